@@ -14,9 +14,9 @@ import { nextCallerOf } from './waiting/local-turns.js'
 import type { LockRuntime } from './waiting/lock-runtime.js'
 import { LockQueues } from './waiting/lock-queues.js'
 import { Drain } from './hold/drain.js'
-import { tellForgotten, tellForgottenGrants } from './warnings/forgotten.js'
+import { tellForgotten, tellForgottenPermits } from './warnings/forgotten.js'
 import type { ReadWriteOrder } from './waiting/read-write-order.js'
-import { Grants } from './hold/grants.js'
+import { OpenPermits } from './hold/open-permits.js'
 import { HeldLease } from './hold/lease.js'
 import { tellLeftOpen } from './warnings/left-open.js'
 import { LongWaits } from './warnings/long-waits.js'
@@ -38,7 +38,7 @@ export class Runtime implements LockRuntime {
   readonly commands: Commands
   readonly watchdog: Watchdog
   readonly compensations: Compensations
-  readonly grants: Grants
+  readonly openPermits: OpenPermits
   /** Of the read/write locks in use, by name: who goes first in this process. */
   readonly readWriteOrders: Map<string, ReadWriteOrder> = new Map<string, ReadWriteOrder>()
   readonly scope: Scope = new Scope()
@@ -79,7 +79,7 @@ export class Runtime implements LockRuntime {
     this.compensations = new Compensations(this.commands, clock)
     this.queues = new LockQueues(this)
     this.longWaits = new LongWaits(this, () => this.#calls.all())
-    this.grants = new Grants(clock, tellForgottenGrants)
+    this.openPermits = new OpenPermits(clock, tellForgottenPermits)
     const { identity } = settings
     this.presence = new Presence({
       commands: this.commands,
@@ -195,7 +195,7 @@ export class Runtime implements LockRuntime {
   /** How much state is there: everything is 0 when idle. */
   stats(): { held: number; waiting: number; contests: number; pending: number; compensating: number } {
     return {
-      held: this.watchdog.size + this.grants.size,
+      held: this.watchdog.size + this.openPermits.size,
       waiting: this.#calls.all().filter(({ parent }) => parent === undefined).length,
       contests: this.queues.size + this.#sharedQueues.size,
       pending: this.#pending,
@@ -220,14 +220,14 @@ export class Runtime implements LockRuntime {
     const closers = Promise.all([...this.#closers].map((closer) => closer()))
     if (!this.#drain.over) {
       const callOff = tellLeftOpen(this)
-      await this.#drain.waitFor(Promise.all([closers, this.watchdog.empty(), this.grants.empty()]))
+      await this.#drain.waitFor(Promise.all([closers, this.watchdog.empty(), this.openPermits.empty()]))
       callOff()
     }
     this.#drained = true
     for (const undo of this.#owed) undo()
     const holds = this.watchdog.holds()
     const listening = holds.flatMap(leasesOf).filter(({ heeded }) => heeded)
-    await Promise.all([...holds.map((hold) => this.#evict(hold)), this.grants.evict()])
+    await Promise.all([...holds.map((hold) => this.#evict(hold)), this.openPermits.evict()])
     await this.#lastWords(listening)
     await this.#within(this.settings.commandTimeout, this.#settled())
     await this.#within(this.settings.commandTimeout, this.compensations.settled())
@@ -236,7 +236,7 @@ export class Runtime implements LockRuntime {
     this.compensations.close()
     this.watchdog.close()
     this.longWaits.close()
-    this.grants.close()
+    this.openPermits.close()
     this.scope.close()
     this.commands.deadlines.close()
     await this.commands.engine.close()
@@ -277,6 +277,6 @@ export class Runtime implements LockRuntime {
   }
 }
 
-function leasesOf({ members }: Hold): readonly HeldLease[] {
-  return members.filter((member) => member instanceof HeldLease)
+function leasesOf({ leases }: Hold): readonly HeldLease[] {
+  return leases.filter((member) => member instanceof HeldLease)
 }

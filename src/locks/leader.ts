@@ -1,6 +1,6 @@
 import { diagnose } from '../diagnostics.js'
 import { RetryPauses } from '../lease/commands/retry.js'
-import { isPassing } from '../lease/commands/trouble.js'
+import { isTransient } from '../lease/commands/trouble.js'
 import { HeldTerm, type Term } from '../lease/hold/fenced-lease.js'
 import type { HeldLease } from '../lease/hold/lease.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
@@ -76,7 +76,7 @@ export class Candidate extends LeaseLock<Term> implements Leader {
         term = this.granted(await this.take(wanted, false), wanted.waitTime)
         return await this.work(term, callback, false)
       } catch (error) {
-        if (!(term === undefined ? lost && isPassing(error) : await isLost(term))) throw error
+        if (!(term === undefined ? lost && isTransient(error) : await isLost(term))) throw error
         diagnose(
           this.name,
           'term-lost',

@@ -16,7 +16,7 @@ export interface Workplace {
   readonly origin?: CallSite | string | undefined
   readonly lossReason: LossReason | undefined
   /** What the work has written was proven to be its own, whatever became of the lease after that. */
-  readonly proven?: boolean
+  readonly confirmed?: boolean
   /** The time that it was given; undefined: it has no end of its own. */
   readonly ownTimeMs: number | undefined
   /** Runs a callback in its scope. */
@@ -59,7 +59,7 @@ export async function runUnder<T, L>(
   const outcome = await lease.release()
   const reason = lossReason ?? (outcome === 'expired' || outcome === 'stolen' ? outcome : undefined)
   // Time that ran out behind a proof may have done so before the COMMIT, when nobody else could enter.
-  const excused = reason === 'expired' && lease.proven === true
+  const excused = reason === 'expired' && lease.confirmed === true
   if (reason !== undefined && !excused) throw new LeaseLostError(lease.lock, { reason, leaseMs }, value)
   return value
 }

@@ -1,5 +1,5 @@
 import type { ObjectType } from '../diagnostics.js'
-import type { Grant } from '../lease/hold/grants.js'
+import type { BarePermits } from '../lease/hold/open-permits.js'
 import type { Hold } from '../lease/hold/hold.js'
 import { HeldLease } from '../lease/hold/lease.js'
 import type { Call } from '../lease/commands/call.js'
@@ -30,26 +30,26 @@ export function ownLocks(runtime: Runtime): readonly OwnLock[] {
   const nowMs = runtime.clock.now()
   return [
     ...runtime.watchdog.holds().map((hold) => ofHold(hold, nowMs)),
-    ...[...runtime.grants.open()].map((grant) => ofGrant(grant, nowMs)),
+    ...[...runtime.openPermits.open()].map((grant) => ofGrant(grant, nowMs)),
     ...runtime.calls().flatMap((call) => (call.parent === undefined && !call.over ? [ofCall(call)] : [])),
   ]
 }
 
-function ofHold({ target, owner, shown, members, grantedAtMs }: Hold, nowMs: number): OwnLock {
-  const origins = members.flatMap((lease) => (lease instanceof HeldLease ? [lease.origin] : []))
+function ofHold({ target, owner, shown, leases, grantedAtMs }: Hold, nowMs: number): OwnLock {
+  const origins = leases.flatMap((lease) => (lease instanceof HeldLease ? [lease.origin] : []))
   return {
     name: target.title,
     type: typeOf(target).toldAs,
     state: 'held',
     owner: shown,
     // Permits are an owner each.
-    holdCount: target.type === 'permits' ? owner.split(',').length : members.length,
+    holdCount: target.type === 'permits' ? owner.split(',').length : leases.length,
     duration: nowMs - grantedAtMs,
     place: String(origins[0] ?? UNNOTED),
   }
 }
 
-function ofGrant({ title, permits, grantedMs, origin }: Grant, nowMs: number): OwnLock {
+function ofGrant({ title, permits, grantedMs, origin }: BarePermits, nowMs: number): OwnLock {
   const duration = nowMs - grantedMs
   const place = String(origin)
   return {

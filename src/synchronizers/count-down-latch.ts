@@ -135,7 +135,7 @@ export class CountedLatch implements CountDownLatch {
     waiter.site = runtime.callSites.note(waiter.startedMs)
     const work = async (): Promise<boolean> => {
       const queue = this.#queue()
-      const end = await queue.pass(waiter)
+      const end = await queue.wait(waiter)
       const open = this.#judged(waiter, queue, end)
       if (open) publishGranted(runtime, waiter, { owner: '', holdCount: 0 })
       else publishTimeout(runtime, waiter)

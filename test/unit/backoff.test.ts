@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { constantBackoff, exponentialBackoff } from '../../src/index.js'
-import { Pauses } from '../../src/lease/targets/backoff.js'
+import { BackoffPauses } from '../../src/lease/targets/backoff.js'
 
 afterEach(() => {
   vi.restoreAllMocks()
@@ -89,7 +89,7 @@ describe('constantBackoff', () => {
 describe('the pauses of one call', () => {
   test('ask for a sequence with the first pause, and once; fractions are rounded up', () => {
     const sequence = vi.fn(() => ({ next: () => 1.2 }))
-    const mine = new Pauses({ sequence })
+    const mine = new BackoffPauses({ sequence })
     expect(sequence).not.toHaveBeenCalled()
     expect([mine.next(), mine.next()]).toEqual([2, 2])
     expect(sequence).toHaveBeenCalledOnce()
@@ -97,10 +97,14 @@ describe('the pauses of one call', () => {
 
   test('refuse what is no pause, and what is no sequence', () => {
     for (const ms of ['5', undefined, null, NaN])
-      expect(() => new Pauses({ sequence: () => ({ next: () => ms as number }) }).next()).toThrow(TypeError)
+      expect(() => new BackoffPauses({ sequence: () => ({ next: () => ms as number }) }).next()).toThrow(
+        TypeError,
+      )
     for (const ms of [0, -1, Infinity])
-      expect(() => new Pauses({ sequence: () => ({ next: () => ms }) }).next()).toThrow(RangeError)
+      expect(() => new BackoffPauses({ sequence: () => ({ next: () => ms }) }).next()).toThrow(RangeError)
     for (const sequence of [undefined, 5, {}, { next: 5 }])
-      expect(() => new Pauses({ sequence: () => sequence as never }).next()).toThrow(/must give an object/)
+      expect(() => new BackoffPauses({ sequence: () => sequence as never }).next()).toThrow(
+        /must give an object/,
+      )
   })
 })

@@ -22,7 +22,7 @@ test('the members of a lease over several servers are heeded if that one is', as
   const heeded = () =>
     runtime.watchdog
       .holds()
-      .flatMap(({ members }) => members.map((one) => one instanceof HeldLease && one.heeded))
+      .flatMap(({ leases }) => leases.map((one) => one instanceof HeldLease && one.heeded))
   expect(heeded()).toEqual([false])
   expect(lease.signal.aborted).toBe(false)
   expect(heeded()).toEqual([true])

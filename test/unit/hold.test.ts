@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { ManualClock } from '../../src/clock.js'
 import type { LossReason } from '../../src/errors.js'
-import { driftAllowance, Hold, wallOffset, type HoldMember } from '../../src/lease/hold/hold.js'
+import { driftAllowance, Hold, wallOffset, type HoldLease } from '../../src/lease/hold/hold.js'
 
 const target = { type: 'lock', name: 'orders', title: 'orders' } as const
 
@@ -15,16 +15,16 @@ const grant = (ttlMs = 10_000, clock = new ManualClock()) => {
     engine: 'memory',
     clock,
     drift: 0.01,
-    confirmation: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs },
+    proof: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs },
     onEnd: (over) => ended.push(over),
   })
   const confirm = (ms: number) => {
-    hold.confirm({ sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs: ms })
+    hold.prove({ sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs: ms })
   }
   return { clock, hold, ended, confirm }
 }
 
-const member = (maxHoldAtMs = Infinity): HoldMember & { readonly told: LossReason[] } => {
+const member = (maxHoldAtMs = Infinity): HoldLease & { readonly told: LossReason[] } => {
   const told: LossReason[] = []
   return { maxHoldAtMs, told, onLost: (reason) => told.push(reason) }
 }
@@ -40,7 +40,7 @@ describe('the deadline', () => {
       engine: 'memory',
       clock,
       drift: 0.01,
-      confirmation: { sentAtMs: 300, wallOffsetMs: wallOffset(clock), ttlMs: 10_000 },
+      proof: { sentAtMs: 300, wallOffsetMs: wallOffset(clock), ttlMs: 10_000 },
       onEnd: () => undefined,
     })
     expect(hold.deadlineMs).toBe(300 + 10_000 - 102)

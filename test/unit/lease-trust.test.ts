@@ -15,11 +15,11 @@ function grant(ttlMs: number) {
     clock,
     drift: 0,
     trustMs: 10_000,
-    confirmation: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs },
+    proof: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs },
     onEnd: () => undefined,
   })
   const confirm = (ms: number, sentAtMs = clock.now()) => {
-    hold.confirm({ sentAtMs, wallOffsetMs: wallOffset(clock), ttlMs: ms })
+    hold.prove({ sentAtMs, wallOffsetMs: wallOffset(clock), ttlMs: ms })
   }
   return { clock, hold, confirm }
 }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
-import { Passing } from '../../src/lease/waiting/passing.js'
+import { Overtaking } from '../../src/lease/waiting/overtaking.js'
 import { CountedSemaphore, type SemaphoreOptions } from '../../src/synchronizers/semaphore/semaphore.js'
 import { hear } from '../contract/hear.js'
 import { noConnection, silence, stage, unavailable, watched, type Stage } from '../support/staged-engine.js'
@@ -169,9 +169,9 @@ describe('large and small requests', () => {
   })
 
   it('passing is shut as long as those who passed come back, and then for a large one that looks', () => {
-    const passing = new Passing(0)
-    passing.passed()
-    passing.passed()
+    const passing = new Overtaking(0)
+    passing.overtook()
+    passing.overtook()
     expect([passing.isOpen(999), passing.isOpen(1_000)]).toEqual([true, false])
     expect(passing.cameBack(1_900)).toBe(false)
     expect([passing.isOpen(2_899), passing.cameBack(2_899)]).toEqual([false, true])
@@ -181,8 +181,8 @@ describe('large and small requests', () => {
   })
 
   it('passing opens again when nobody comes back, and is never shut for long in vain', () => {
-    const passing = new Passing(0)
-    passing.passed()
+    const passing = new Overtaking(0)
+    passing.overtook()
     const shut: number[] = []
     for (let ms = 0; ms < 60_000; ms += passing.restMs(ms))
       if (!passing.isOpen(ms)) shut.push(passing.restMs(ms))

@@ -31,7 +31,7 @@ function stage(longestMs = 30_000) {
       engine: 'memory',
       clock,
       drift: 0,
-      confirmation: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs: 600_000 },
+      proof: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs: 600_000 },
       onEnd: () => undefined,
     })
     order.entered(type, hold)

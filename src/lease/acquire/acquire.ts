@@ -3,7 +3,7 @@ import { ClosedError, SelfHeldError } from '../../errors.js'
 import type { ResolvedAcquireOptions } from '../../options/options.js'
 import { publishFailure, publishGranted, publishStart, publishTimeout } from '../commands/call-events.js'
 import { attempt, failure, leaseMsOf } from './attempt.js'
-import { Pauses, type BackoffPolicy } from '../targets/backoff.js'
+import { BackoffPauses, type BackoffPolicy } from '../targets/backoff.js'
 import { isAwaited } from './awaiting.js'
 import { type Call } from '../commands/call.js'
 import { Busy, LockCall } from '../waiting/lock-call.js'
@@ -17,7 +17,7 @@ import { UNNOTED } from '../commands/call-sites.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import type { EnclosingLease, Path, Step } from '../hold/scope.js'
 import { typeOf, sameLock, type Target } from '../targets/target.js'
-import { attemptOnce, EXCLUSIVE, awaitFirst, waitInLine } from './wait.js'
+import { attemptOnce, EXCLUSIVE, awaitFirst, waitInQueue } from './wait.js'
 
 const NOT_REENTRANT =
   "this kind of lock does not re-enter. Pass the lease on; or set nesting: 'within', if a queue or a server has brought the call there"
@@ -45,7 +45,7 @@ export interface Acquisition extends Nestable {
   /** It is a part of another call. */
   readonly part?: Part | undefined
   /** Whoever asks for it looks whether the holder awaits it: here that does not show. */
-  readonly watched?: true
+  readonly parentChecksNesting?: true
   /** The path of the calling code before this call. */
   readonly from: Path | undefined
   /** The note that a read by `acquire()` leaves on that path. */
@@ -102,8 +102,9 @@ function begin(
     call.nested = enclosing !== undefined
     call.parent = part?.parent
     if (enclosing === undefined) call.from = wanted.from
-    if (enclosing === undefined && wanted.watched !== true) call.outside = outsideOf(runtime, wanted)
-    if (backoff !== undefined) call.pauses = new Pauses(backoff)
+    if (enclosing === undefined && wanted.parentChecksNesting !== true)
+      call.outside = outsideOf(runtime, wanted)
+    if (backoff !== undefined) call.pauses = new BackoffPauses(backoff)
     publishStart(runtime, call)
     return { call, enclosing }
   } catch (error) {
@@ -142,28 +143,28 @@ function enclosingLease(runtime: LockRuntime, wanted: Acquisition): EnclosingLea
   const { target, options } = wanted
   const { within } = options
   if (typeOf(target).shared !== undefined) return undefined
-  if (within !== undefined) return explicitParent(runtime, wanted, within)
+  if (within !== undefined) return namedLease(runtime, wanted, within)
   const step = insideOf(runtime, wanted)
-  return step === undefined ? undefined : parentOf(runtime, wanted, step)
+  return step === undefined ? undefined : enterable(runtime, wanted, step)
 }
 
 /** @throws SelfHeldError or UpgradeError if the lease cannot be entered so */
-function parentOf(
+function enterable(
   runtime: LockRuntime,
   { target, reentrant }: Acquisition,
-  parent: EnclosingLease,
+  outer: EnclosingLease,
 ): EnclosingLease {
   if (!reentrant) throw new SelfHeldError(target.title, NOT_REENTRANT)
-  return entered(runtime, target, parent)
+  return entered(runtime, target, outer)
 }
 
 /** The sides of a read/write lock are one lock, but not one lease. */
-function entered(runtime: LockRuntime, target: Target, parent: EnclosingLease): EnclosingLease {
-  const across = SIDES[target.type] !== undefined && parent.lease.hold.target.type !== target.type
-  return across ? acrossSides(runtime, target, parent) : parent
+function entered(runtime: LockRuntime, target: Target, outer: EnclosingLease): EnclosingLease {
+  const across = SIDES[target.type] !== undefined && outer.lease.hold.target.type !== target.type
+  return across ? acrossSides(runtime, target, outer) : outer
 }
 
-function explicitParent(
+function namedLease(
   runtime: LockRuntime,
   { target, reentrant }: Pick<Acquisition, 'target' | 'reentrant'>,
   within: object,
@@ -180,16 +181,17 @@ function explicitParent(
 /** Enters the lease that the caller is inside of; if it ends meanwhile, the next one outside, and at last competes. */
 async function reenter(runtime: LockRuntime, call: LockCall, wanted: Acquisition): Promise<HeldLease | Busy> {
   for (;;) {
-    const parent = enclosingLease(runtime, wanted)
-    if (parent === undefined) break
+    const outer = enclosingLease(runtime, wanted)
+    if (outer === undefined) break
 
-    const { lease, entry } = parent
+    const { lease, entry } = outer
     const insideRun = (entry ?? runtime.scope.find(call.target)?.entry)?.open === true
     const beside = lease.hold.target.type === 'write' && call.target.type === 'read'
     const result = await (beside ? downgrade : enterNested)(runtime, call, lease)
     if (result instanceof HeldLease) {
       result.insideRun = insideRun
-      if (wanted.watched !== true && !readBeside(call.target, lease)) await tellIfCarried(call, parent)
+      if (wanted.parentChecksNesting !== true && !readBeside(call.target, lease))
+        await tellIfCarried(call, outer)
     }
     if (result !== 'closed') return result
     if (beside) break
@@ -212,7 +214,7 @@ async function contendOutside(
 ): Promise<HeldLease | Busy> {
   const { outside } = call
   if (outside?.entry !== undefined && (await isAwaited(outside.entry)) === 'yes')
-    parentOf(runtime, wanted, outside)
+    enterable(runtime, wanted, outside)
   if (call.parent === undefined) remind(runtime, call)
   return contend(runtime, call, wanted)
 }
@@ -221,7 +223,7 @@ function contend(runtime: LockRuntime, call: LockCall, wanted: Acquisition): Pro
   if (wanted.compete !== undefined) return wanted.compete(runtime, call)
   const attempting = SIDES[call.target.type] ?? EXCLUSIVE
   if (call.options.waitTimeMs === 0) return attemptOnce(runtime, call, attempting)
-  return attempting === READING ? waitToRead(runtime, call) : waitInLine(runtime, call, attempting)
+  return attempting === READING ? waitToRead(runtime, call) : waitInQueue(runtime, call, attempting)
 }
 
 /** Hands the result over, if the caller still wants it. */
@@ -232,7 +234,7 @@ function settle(runtime: LockRuntime, call: LockCall, result: HeldLease | Busy):
   }
   if (call.disowns(result)) throw publishFailure(runtime, call, call.reason)
   const { owner, hold } = result
-  publishGranted(runtime, call, { owner, holdCount: hold.members.length, token: hold.token })
+  publishGranted(runtime, call, { owner, holdCount: hold.leases.length, token: hold.token })
   if (call.parent === undefined) result.origin = call.site ?? UNNOTED
   return result.withMinHold(call.options.minHoldMs)
 }

@@ -25,15 +25,15 @@ export function attempt(runtime: LockRuntime, call: LockCall): Promise<HeldLease
   const ttlMs = leaseMsOf(runtime, call)
   const deadlineMs = call.attemptDeadline(commands.timeoutMs, nowMs)
   const previousHolder = call.takePreviousHolder()
-  const operation = takeover(call, previousHolder, ttlMs) ?? asked(runtime, call, ttlMs)
+  const operation = takeover(call, previousHolder, ttlMs) ?? acquireOperation(runtime, call, ttlMs)
   return commands.send(operation, delivery, { deadlineMs, keepAlive: true, interrupt: call }).then(
     (reply) => {
       previousHolder?.settle(reply.outcome === 'granted' ? 'passed' : 'kept')
-      return answered(runtime, call, { reply, delivery, wallOffsetMs, ttlMs })
+      return readReply(runtime, call, { reply, delivery, wallOffsetMs, ttlMs })
     },
     (error: unknown) => {
       previousHolder?.settle(outcomeFor(error, delivery))
-      if (delivery.sends > 0 && maybeApplied(error)) call.doubt()
+      if (delivery.sends > 0 && maybeApplied(error)) call.markUnsure()
       if (error instanceof EngineError && error.shortfall !== undefined) {
         call.shortfall = error.shortfall
         giveBack(runtime, call, ttlMs)
@@ -44,7 +44,7 @@ export function attempt(runtime: LockRuntime, call: LockCall): Promise<HeldLease
   )
 }
 
-function asked(runtime: LockRuntime, call: LockCall, leaseMs: number): AcquireOperation {
+function acquireOperation(runtime: LockRuntime, call: LockCall, leaseMs: number): AcquireOperation {
   const { target, owner, reader, options } = call
   const type = typeOf(target)
   const line =
@@ -80,7 +80,7 @@ function outcomeFor(error: unknown, delivery: Delivery): 'passed' | 'kept' | 'un
 /** The server has granted it, and cannot be sure to keep it: the next attempt is somebody else's. */
 function giveBack(runtime: LockRuntime, call: LockCall, leaseMs: number): void {
   undo(runtime, call, { leaseMs, sure: false })
-  renewOwner(runtime, call)
+  replaceOwner(runtime, call)
 }
 
 interface Answer {
@@ -90,7 +90,7 @@ interface Answer {
   readonly ttlMs: number
 }
 
-function answered(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLease | Busy | 'again' {
+function readReply(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLease | Busy | 'again' {
   const { reply, delivery, wallOffsetMs, ttlMs } = answer
   call.shortfall = undefined
   call.trouble = undefined
@@ -102,7 +102,7 @@ function answered(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLea
       }
       // Attempts that were surely answered leave no copy behind; any other may.
       const once = delivery.once && !call.unsure
-      const lease = granted(runtime, call, {
+      const lease = leaseOfGrant(runtime, call, {
         sentAtMs: delivery.firstSentAtMs,
         wallOffsetMs,
         ttlMs,
@@ -117,7 +117,7 @@ function answered(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLea
     }
     case 'busy':
       // Another copy of the attempt may still be on its way over an old link.
-      if (!delivery.once) call.doubt()
+      if (!delivery.once) call.markUnsure()
       if ('holder' in reply) return new Busy(reply.holder === '' ? undefined : reply)
       if (call.leased !== undefined)
         call.leased.count = { free: reply.available, total: reply.total, nextMs: reply.ttlMs }
@@ -125,7 +125,7 @@ function answered(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLea
       if (call.unsure) giveBack(runtime, call, ttlMs)
       return new Busy(undefined)
     case 'queued':
-      if (!delivery.once) call.doubt()
+      if (!delivery.once) call.markUnsure()
       call.enqueued()
       if (typeOf(call.target).engineQueue === true) noteSilentHead(runtime, call, reply)
       return busyInLine(reply, call, placeMs(runtime, call))
@@ -141,7 +141,7 @@ function answered(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLea
       throw wrongToken(call.target, reply.key)
     default:
       // Only an owner that was ended before is refused; the next attempt has a new one.
-      renewOwner(runtime, call)
+      replaceOwner(runtime, call)
       return 'again'
   }
 }
@@ -177,7 +177,7 @@ export interface Grant {
 }
 
 /** Makes the lease of a grant, unless it has no validity left: then it is given back. */
-export function granted(runtime: LockRuntime, call: LockCall, grant: Grant): HeldLease | 'again' {
+export function leaseOfGrant(runtime: LockRuntime, call: LockCall, grant: Grant): HeldLease | 'again' {
   const { clock, settings, watchdog } = runtime
   const { target, owner, options } = call
   const nowMs = clock.now()
@@ -195,12 +195,12 @@ export function granted(runtime: LockRuntime, call: LockCall, grant: Grant): Hel
       typeOf(target).reading === true ? settings.lockWatchdogTimeout : Infinity,
       runtime.commands.engine.trustMs ?? Infinity,
     ),
-    confirmation: grant,
+    proof: grant,
     onEnd: watchdog.forget,
   })
   if (hold.isDoubtful(wallOffsetMs) || nowMs >= hold.deadlineMs) {
     undo(runtime, call, { leaseMs: grant.ttlMs, sure: false })
-    renewOwner(runtime, call)
+    replaceOwner(runtime, call)
     return 'again'
   }
   hold.tokenGiven(grant.token)
@@ -211,7 +211,7 @@ export function granted(runtime: LockRuntime, call: LockCall, grant: Grant): Hel
 }
 
 /** The old owner is dead: its release was sent, or will be. */
-export function renewOwner(runtime: LockRuntime, call: LockCall): void {
+export function replaceOwner(runtime: LockRuntime, call: LockCall): void {
   call.become(typeOf(call.target).shared?.newOwner(call.owner) ?? runtime.newOwner())
 }
 

@@ -21,15 +21,15 @@ const TOO_LATE = new EngineError('Other commands of the same owner are not answe
 export async function enterNested(
   runtime: LockRuntime,
   call: LockCall,
-  parent: HeldLease,
+  outer: HeldLease,
 ): Promise<HeldLease | Busy | 'closed'> {
   // What many may have at once, siblings may.
   if (typeOf(call.target).reading === true)
-    return parent.live ? enter(runtime, call, parent) : closed(call, parent)
+    return outer.live ? enter(runtime, call, outer) : closed(call, outer)
   const { waitTimeMs } = call.options
-  const { nestedQueue } = parent
+  const { nestedQueue } = outer
   if (!nestedQueue.tryEnter()) {
-    if (nestedQueue.closed) return closed(call, parent)
+    if (nestedQueue.closed) return closed(call, outer)
     if (waitTimeMs === 0) return new Busy(undefined)
     const waitMs = Math.min(call.deadlineMs - runtime.clock.now(), runtime.settings.lockWatchdogTimeout)
     const limited = waitTimeMs !== Infinity
@@ -40,7 +40,7 @@ export async function enterNested(
       interrupt: call,
     })
     if (turn === 'interrupted') throw call.reason
-    if (turn === 'closed') return closed(call, parent)
+    if (turn === 'closed') return closed(call, outer)
     if (turn === 'timeout' && limited) return new Busy(undefined)
     if (turn === 'timeout')
       throw new SelfHeldError(
@@ -48,9 +48,9 @@ export async function enterNested(
         'another use inside the same lease does not end. End it first',
       )
   }
-  if (parent.released) return closed(call, parent)
+  if (outer.released) return closed(call, outer)
   try {
-    return await enter(runtime, call, parent)
+    return await enter(runtime, call, outer)
   } catch (error) {
     nestedQueue.leave()
     throw error
@@ -58,21 +58,21 @@ export async function enterNested(
 }
 
 /** An explicitly named lease must be there; a scope that ended is left for the next one outside. */
-function closed(call: LockCall, parent: HeldLease): 'closed' {
-  if (call.options.within !== undefined) parent.assertLive()
+function closed(call: LockCall, outer: HeldLease): 'closed' {
+  if (call.options.within !== undefined) outer.assertLive()
   return 'closed'
 }
 
-async function enter(runtime: LockRuntime, call: LockCall, parent: HeldLease): Promise<HeldLease | 'closed'> {
-  const { hold } = parent
+async function enter(runtime: LockRuntime, call: LockCall, outer: HeldLease): Promise<HeldLease | 'closed'> {
+  const { hold } = outer
   const { options, target } = call
   await raiseInTurn(runtime, call, hold)
-  if (parent.released) {
+  if (outer.released) {
     // Others of the same owner may go on: what was counted up for nobody is counted down.
     if (hold.state === 'held') void leaveHold(runtime, hold)
-    return closed(call, parent)
+    return closed(call, outer)
   }
-  parent.assertLive()
+  outer.assertLive()
   return makeLease(runtime, {
     target,
     hold,
@@ -82,7 +82,7 @@ async function enter(runtime: LockRuntime, call: LockCall, parent: HeldLease): P
       typeOf(target).reading === true
         ? undefined
         : () => {
-            parent.nestedQueue.leave()
+            outer.nestedQueue.leave()
           },
   })
 }
@@ -132,7 +132,7 @@ async function raiseCount(runtime: LockRuntime, call: LockCall, hold: Hold): Pro
     if (reply.outcome === 'granted') {
       hold.counted(count)
       hold.tokenGiven(tokenOf(reply))
-      hold.confirm({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, givenMs: reply.givenMs })
+      hold.prove({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, givenMs: reply.givenMs })
       return
     }
     if (reply.outcome === 'badToken') throw wrongToken(target, reply.key)

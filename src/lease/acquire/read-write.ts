@@ -9,7 +9,7 @@ import type { RetryPlan } from '../waiting/look-plan.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { reads, type EnclosingLease } from '../hold/scope.js'
 import type { LockTypeName, Target } from '../targets/target.js'
-import { EXCLUSIVE, waitInLine, waitTogether, type Attempting } from './wait.js'
+import { EXCLUSIVE, waitInQueue, waitTogether, type Attempting } from './wait.js'
 
 /** The next in line is held back as well, and need not be told when to look. */
 const HELD_BACK: RetryPlan = { untilMs: 0, floorMs: 50, capMs: 5_000 }
@@ -37,19 +37,19 @@ export const SIDES: Readonly<Partial<Record<LockTypeName, Attempting<HeldLease>>
 /** Waits for a read lock: at once with all other readers, unless some of them were told that it is busy, or a writer is to go first. */
 export function waitToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
   const held = orderOf(runtime, call.target)?.holdsBack() === true
-  return held ? waitInLine(runtime, call, READING) : waitTogether(runtime, call, READING)
+  return held ? waitInQueue(runtime, call, READING) : waitTogether(runtime, call, READING)
 }
 
 /**
- * Which lease a call enters that is inside of `parent`, which is one of the same read/write lock but of its other
+ * Which lease a call enters that is inside of `outer`, which is one of the same read/write lock but of its other
  * side: a read inside a write is let in beside it, and a write inside a read only enters a write around both.
  * @throws UpgradeError
  */
-export function acrossSides(runtime: LockRuntime, target: Target, parent: EnclosingLease): EnclosingLease {
+export function acrossSides(runtime: LockRuntime, target: Target, outer: EnclosingLease): EnclosingLease {
   const same = runtime.scope.find(target, ({ hold }) => hold.target.type === target.type)
   if (same !== undefined) return same
   if (target.type === 'write') throw new UpgradeError(target.title)
-  return parent
+  return outer
 }
 
 /**
@@ -84,7 +84,7 @@ export async function downgrade(
   }
 
   function lost(): 'closed' {
-    runtime.watchdog.confirmSoon(hold)
+    runtime.watchdog.renewSoon(hold)
     if (reader !== undefined) reader.writer = ''
     return 'closed'
   }

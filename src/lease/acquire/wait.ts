@@ -59,14 +59,14 @@ export async function attemptOnce<G extends object>(
  * Queues up behind the other callers of this process and waits for the lock. Nearly always there is nobody and the
  * first attempt is granted, so that path goes through as few promises as it can.
  */
-export function waitInLine<G extends object>(
+export function waitInQueue<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
   attempting: Attempting<G>,
 ): Promise<G | Busy> {
   if (attempting.alone === true && !runtime.queues.has(call.target))
     return awaitFirst(runtime, call, { attempting, first: attempting.attempt(runtime, call) })
-  const attempted = inLine(runtime, call, attempting)
+  const attempted = withQueue(runtime, call, attempting)
   return attempted.queue.join(call) ? lead(attempted) : queueUp(attempted)
 }
 
@@ -103,7 +103,7 @@ function fallBack<G extends object>(
   call: LockCall,
   { attempting, outcome }: Tried<G>,
 ): Promise<G | Busy> {
-  const attempted = inLine(runtime, call, attempting)
+  const attempted = withQueue(runtime, call, attempting)
   const { queue } = attempted
   if (!queue.has(call)) {
     queue.join(call)
@@ -118,7 +118,7 @@ interface Tried<G extends object> {
   readonly outcome: Outcome
 }
 
-function inLine<G extends object>(
+function withQueue<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
   attempting: Attempting<G>,
@@ -141,7 +141,7 @@ export function waitTogether<G extends object>(
   attempting: Attempting<G>,
 ): Promise<G | Busy> {
   return runtime.queues.has(call.target)
-    ? waitInLine(runtime, call, attempting)
+    ? waitInQueue(runtime, call, attempting)
     : tryBeside(runtime, call, attempting)
 }
 
@@ -166,7 +166,7 @@ function joinLate<G extends object>(
   call: LockCall,
   { attempting, outcome }: Tried<G>,
 ): Promise<G | Busy> {
-  const attempted = inLine(runtime, call, attempting)
+  const attempted = withQueue(runtime, call, attempting)
   const { queue } = attempted
   // Before the outcome is judged, not after: a hint that arrived meanwhile was for nobody.
   if (queue.join(call)) {
@@ -249,7 +249,7 @@ async function judged<G extends object>(
       return 'goOn'
     }
     // A grant was over before it arrived: at once, the next one would be too.
-    queue.outage.answered()
+    queue.outage.servedInVain()
   } catch (error) {
     if (call.fired || !worthRetrying(error)) throw failure(call, error)
     queue.notServed(call, error, sinceMs)

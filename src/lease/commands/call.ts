@@ -93,7 +93,7 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
   }
 
   /** Whether to look now, and only now, if it waits for itself: it has waited for so long. */
-  suspect(afterMs: number): boolean {
+  takeSelfWaitCheck(afterMs: number): boolean {
     if (this.#suspected || this.waitedMs < afterMs) return false
     this.#suspected = true
     return true

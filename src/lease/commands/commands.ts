@@ -11,7 +11,7 @@ import type { Subscription, Topic } from '../../engine/engine.js'
 import type { Operation, ReplyOf } from '../../engine/operations.js'
 import { Deadlines, graceFor, type Waiting } from './deadlines.js'
 import type { Interrupt } from './interrupt.js'
-import { contested, inLine, inTurn } from './neighbours.js'
+import { contested, amongNeighbours, inTurn } from './neighbours.js'
 import { retry } from './retry.js'
 import { Silence } from './silence.js'
 import { located, unavailable, worthRetrying } from './trouble.js'
@@ -72,7 +72,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
 
   /** Listens for releases, and has its turn among those of this process who do. */
   subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
-    return inLine({ name: topic.name, who: this }, this.engine.subscribe(topic, listener))
+    return amongNeighbours({ name: topic.name, who: this }, this.engine.subscribe(topic, listener))
   }
 
   /** How many connections listen for these releases; undefined: that cannot be told. */

@@ -51,7 +51,7 @@ function keyOf({ name, who }: Wanted): string {
 }
 
 /** As long as a queue listens for releases, it has its turn among those of this process that do. */
-export function inLine({ name, who }: Wanted, subscription: Subscription): Subscription {
+export function amongNeighbours({ name, who }: Wanted, subscription: Subscription): Subscription {
   // In memory a release is heard of while it is made.
   if (who.engine.linked !== true) return subscription
   const key = keyOf({ name, who })

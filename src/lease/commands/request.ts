@@ -104,7 +104,7 @@ export async function change<R extends { readonly outcome: string }>(
   const repeated = new Repeated(runtime, request.send)
   runtime.beginRelease()
   try {
-    return answered(subject, await repeated.answer(clock.now() + commands.timeoutMs, true))
+    return accepted(subject, await repeated.answer(clock.now() + commands.timeoutMs, true))
   } catch (error) {
     if (!(error instanceof EngineError)) throw error
     if (repeated.unsure) undo(runtime, subject, request.undo)
@@ -131,7 +131,7 @@ export async function ask<R extends { readonly outcome: string }>(
   if (runtime.closed) throw new ClosedError(subject.title)
   try {
     const repeated = new Repeated(runtime, send, true)
-    return answered(subject, await repeated.answer(clock.now() + commands.timeoutMs, true))
+    return accepted(subject, await repeated.answer(clock.now() + commands.timeoutMs, true))
   } catch (error) {
     throw error instanceof EngineError ? unavailable(error, subject.title, subject.what) : error
   }
@@ -154,7 +154,7 @@ export function wrongType({ what, name, title, expected }: Subject): WrongTypeEr
   return new WrongTypeError(title, name, expected ?? `a ${what.toLowerCase()} (a whole number)`)
 }
 
-function answered<R extends { readonly outcome: string }>(
+function accepted<R extends { readonly outcome: string }>(
   subject: Subject,
   reply: R,
 ): Exclude<R, { readonly outcome: 'foreign' | 'dead' }> {

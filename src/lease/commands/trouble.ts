@@ -57,12 +57,12 @@ export function isServerTrouble(error: unknown): error is ServerTrouble {
 }
 
 /** Whether servers did not serve, and may do so at another attempt. */
-export function isPassing(error: unknown): error is ServerTrouble {
+export function isTransient(error: unknown): error is ServerTrouble {
   return isServerTrouble(error) && !refusals.has(error)
 }
 
 /** Notes that another attempt is of no use. Returns the error. */
-export function lastingly<E extends Error>(error: E): E {
+export function asRefusal<E extends Error>(error: E): E {
   refusals.add(error)
   return error
 }
@@ -74,7 +74,7 @@ export function unavailable(
   what = 'Lock',
 ): UnavailableError | ReplicationError {
   const told = inWords(error, lock, what)
-  return worthRetrying(error) ? told : lastingly(told)
+  return worthRetrying(error) ? told : asRefusal(told)
 }
 
 function inWords(error: unknown, lock: string, what: string): UnavailableError | ReplicationError {

@@ -25,7 +25,7 @@ export abstract class GroupLease implements MemberLease {
   readonly lock: string
   readonly owner: string
   /** A transaction has confirmed it last, as with a single lease. */
-  proven = false
+  confirmed = false
   protected readonly quorum: number
   protected readonly members: MemberLease[]
   /** Its renewal has ended: so is that of members which join later. */
@@ -154,9 +154,9 @@ export abstract class GroupLease implements MemberLease {
         'confirm needs locks in one database, and those of a red lock are on several servers',
       )
     this.assertLive()
-    this.proven = false
+    this.confirmed = false
     for (const member of this.members) await member.confirm(query)
-    this.proven = true
+    this.confirmed = true
   }
 
   run<T>(callback: () => T | PromiseLike<T>): Promise<T> {

@@ -1,7 +1,7 @@
 import type { ReleaseOutcome } from '../../diagnostics.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Compensations } from './compensation.js'
-import type { Grants } from './grants.js'
+import type { OpenPermits } from './open-permits.js'
 import type { Hold } from './hold.js'
 import type { Scope } from './scope.js'
 import type { Watchdog } from './watchdog.js'
@@ -10,7 +10,7 @@ import type { Watchdog } from './watchdog.js'
 export interface HoldRuntime extends CallRuntime {
   readonly watchdog: Watchdog
   readonly compensations: Compensations
-  readonly grants: Grants
+  readonly openPermits: OpenPermits
   readonly scope: Scope
   /** Who of this process comes after the last lease of an owner; undefined: nobody waits, or others have their turn. */
   nextCaller(hold: Hold): NextCaller | undefined

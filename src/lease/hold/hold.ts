@@ -5,15 +5,15 @@ import type { Scheduled } from './schedule.js'
 import { shownOwner, typeOf, type Target } from '../targets/target.js'
 
 /** A lease, as its hold sees it. */
-export interface HoldMember {
-  /** When this member's `maxHold` is over, in monotonic time. */
+export interface HoldLease {
+  /** When this lease's `maxHold` is over, in monotonic time. */
   readonly maxHoldAtMs: number
   /** Called once, when the hold is lost. */
   onLost(reason: LossReason): void
 }
 
 /** When the server was last known to agree, by both clocks. */
-export interface Confirmation {
+export interface Proof {
   /** Monotonic time before the confirming command was sent. */
   readonly sentAtMs: number
   /** How far the wall clock was ahead of the monotonic one then. */
@@ -24,7 +24,7 @@ export interface Confirmation {
   readonly givenMs?: number | undefined
 }
 
-const NONE: readonly HoldMember[] = []
+const NONE: readonly HoldLease[] = []
 
 /** How far the wall clock is ahead of the monotonic one: it grows while the machine sleeps, and when the clock is set. */
 export function wallOffset(clock: Clock): number {
@@ -66,14 +66,14 @@ export class Hold implements Scheduled {
   /** The last renewal failed, perhaps because of another hold in the same command. */
   renewsAlone = false
   /** A transaction has made sure of it: until that ends, the lock is nobody else's, whatever is known here. */
-  confirmed = false
+  inTransaction = false
   /** When `maxHold` is over. */
   maxHoldAtMs: number = Infinity
   /** Until when a release leaves the key, for each lease that wants it, also when that lease is over. */
   #keeps: Map<object, number> | undefined = undefined
   dueAtMs = 0
   heapIndex = -1
-  members: readonly HoldMember[] = NONE
+  leases: readonly HoldLease[] = NONE
   #count = 1
   #frozen = false
   #token = 0
@@ -85,8 +85,8 @@ export class Hold implements Scheduled {
   #endMs = 0
   /** When the lease was cut short, or became suspect: what was sent before says nothing about it any more. */
   #cutAtMs = -Infinity
-  /** When the last confirmation was asked for. */
-  #confirmedMs: number
+  /** When the last proof was asked for. */
+  #provenAtMs: number
   #wallOffsetMs = 0
   #toleranceMs = 0
   #tail: Promise<unknown> | undefined = undefined
@@ -104,9 +104,9 @@ export class Hold implements Scheduled {
     this.mostMs = this.#trustMs
     this.#onEnd = grant.onEnd
     this.grantedAtMs = grant.atMs ?? grant.clock.now()
-    this.#confirmedMs = grant.confirmation.sentAtMs
-    this.roundTripMs = this.grantedAtMs - this.#confirmedMs
-    this.#raise(grant.confirmation)
+    this.#provenAtMs = grant.proof.sentAtMs
+    this.roundTripMs = this.grantedAtMs - this.#provenAtMs
+    this.#raise(grant.proof)
   }
 
   /** The owner, as messages and events show it. */
@@ -150,18 +150,18 @@ export class Hold implements Scheduled {
   }
 
   /** The server has the owner with at least this TTL. To hear that past the deadline is too late. */
-  confirm(confirmation: Confirmation): void {
-    const { sentAtMs } = confirmation
+  prove(proof: Proof): void {
+    const { sentAtMs } = proof
     if (this.#clock.now() >= this.deadlineMs) this.lose('expired')
     else if (sentAtMs > this.#cutAtMs) {
-      this.#confirmedMs = Math.max(this.#confirmedMs, sentAtMs)
-      this.#raise(confirmation)
+      this.#provenAtMs = Math.max(this.#provenAtMs, sentAtMs)
+      this.#raise(proof)
     }
   }
 
   /** Whether the answer to what was sent then is the newest word about the owner, however late it comes. */
   isNews(sentAtMs: number): boolean {
-    return this.state === 'held' && sentAtMs > this.#cutAtMs && sentAtMs >= this.#confirmedMs
+    return this.state === 'held' && sentAtMs > this.#cutAtMs && sentAtMs >= this.#provenAtMs
   }
 
   /**
@@ -177,16 +177,16 @@ export class Hold implements Scheduled {
   }
 
   /** The server has set the end of all of it, to sooner or later than before. */
-  ended(confirmation: Confirmation): void {
+  resetEnd(proof: Proof): void {
     this.#cutAtMs = this.#clock.now()
     if (this.#cutAtMs >= this.deadlineMs) this.lose('expired')
     else {
       this.#endMs = this.deadlineMs = -Infinity
-      this.#raise(confirmation)
+      this.#raise(proof)
     }
   }
 
-  #raise({ sentAtMs, wallOffsetMs, ttlMs: askedMs, givenMs }: Confirmation): void {
+  #raise({ sentAtMs, wallOffsetMs, ttlMs: askedMs, givenMs }: Proof): void {
     const ttlMs = givenMs ?? askedMs
     if (givenMs !== undefined) this.mostMs = Math.min(givenMs, this.#trustMs)
     if (ttlMs > this.longestMs) this.longestMs = ttlMs
@@ -236,19 +236,19 @@ export class Hold implements Scheduled {
   }
 
   /** Adds a lease. */
-  join(member: HoldMember): void {
-    this.members = this.members.length === 0 ? [member] : [...this.members, member]
-    this.maxHoldAtMs = Math.min(this.maxHoldAtMs, member.maxHoldAtMs)
+  join(lease: HoldLease): void {
+    this.leases = this.leases.length === 0 ? [lease] : [...this.leases, lease]
+    this.maxHoldAtMs = Math.min(this.maxHoldAtMs, lease.maxHoldAtMs)
   }
 
   /** Removes a lease; true: it was the last one. */
-  remove(member: HoldMember): boolean {
-    const [first] = this.members
-    this.members =
-      first === member && this.members.length === 1 ? NONE : this.members.filter((other) => other !== member)
-    if (member.maxHoldAtMs === this.maxHoldAtMs && this.maxHoldAtMs !== Infinity)
-      this.maxHoldAtMs = Math.min(Infinity, ...this.members.map((other) => other.maxHoldAtMs))
-    return this.members.length === 0
+  remove(lease: HoldLease): boolean {
+    const [first] = this.leases
+    this.leases =
+      first === lease && this.leases.length === 1 ? NONE : this.leases.filter((other) => other !== lease)
+    if (lease.maxHoldAtMs === this.maxHoldAtMs && this.maxHoldAtMs !== Infinity)
+      this.maxHoldAtMs = Math.min(Infinity, ...this.leases.map((other) => other.maxHoldAtMs))
+    return this.leases.length === 0
   }
 
   /** A release before this time leaves the key for the rest of it; undefined: this lease does not want that any more. */
@@ -263,7 +263,7 @@ export class Hold implements Scheduled {
     return Math.max(0, Math.ceil(Math.max(...this.#keeps.values()) - this.#clock.now()))
   }
 
-  /** Whether the wall clock ran ahead since the last confirmation, as it does while the machine sleeps. */
+  /** Whether the wall clock ran ahead since the last proof, as it does while the machine sleeps. */
   get doubtful(): boolean {
     return this.isDoubtful(wallOffset(this.#clock))
   }
@@ -286,7 +286,7 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * How much time may have passed since the last confirmation without the monotonic clock. A wall clock that was set tells
+   * How much time may have passed since the last proof without the monotonic clock. A wall clock that was set tells
    * the same as one that went on while the machine stood still, so all that it ran ahead counts.
    */
   #missedMs(wallOffsetMs: number): number {
@@ -306,7 +306,7 @@ export class Hold implements Scheduled {
     this.lossReason = reason
     this.#end()
     if (events.lost.hasSubscribers) this.#tellLoss(reason)
-    for (const member of this.members) member.onLost(reason)
+    for (const lease of this.leases) lease.onLost(reason)
   }
 
   #tellLoss(reason: LossReason): void {
@@ -374,7 +374,7 @@ export interface HoldTerms {
   readonly drift: number
   /** For how long the server's word is good, whatever TTL it has set. @defaultValue `Infinity` */
   readonly trustMs?: number | undefined
-  readonly confirmation: Confirmation
+  readonly proof: Proof
   /** Called once, when the hold is lost or ended. */
   readonly onEnd: (hold: Hold) => void
 }

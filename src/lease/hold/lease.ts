@@ -15,7 +15,7 @@ import { endHold, leaveHold } from './release.js'
 import type { CallSite } from '../commands/call-sites.js'
 import type { Entry } from './scope.js'
 import { typeOf, type Target } from '../targets/target.js'
-import { wallOffset, type Hold, type HoldMember } from './hold.js'
+import { wallOffset, type Hold, type HoldLease } from './hold.js'
 import { NestedQueue } from './nested-queue.js'
 
 /**
@@ -85,7 +85,7 @@ const NO_TRANSACTIONS =
 const EXTEND_RANGE = { min: 1, max: Number.MAX_SAFE_INTEGER }
 
 /** The lease that users hold. */
-export class HeldLease implements Lease, HoldMember {
+export class HeldLease implements Lease, HoldLease {
   readonly hold: Hold
   readonly maxHoldAtMs: number
   /** Where it was asked for; undefined for a part of a lease of several locks. */
@@ -97,9 +97,9 @@ export class HeldLease implements Lease, HoldMember {
   /** Somebody has its signal, and may listen for a loss. */
   listened = false
   /** The last transaction that asked had the lock to itself: a loss since then spoils nothing of what that has written. */
-  proven = false
+  confirmed = false
   /** The lease over several servers that it is a vote of. */
-  quorum: QuorumHold | undefined = undefined
+  voteOf: QuorumHold | undefined = undefined
   readonly #runtime: HoldRuntime
   readonly #target: Target
   readonly #grantedAtMs: number
@@ -193,7 +193,7 @@ export class HeldLease implements Lease, HoldMember {
 
   /** This lease, or the vote that has taken its place: whoever runs inside of the one is inside of the other. */
   get current(): HeldLease {
-    return this.quorum?.successorOf(this) ?? this
+    return this.voteOf?.successorOf(this) ?? this
   }
 
   /** Another lease of the same owner, which the server need not count. */
@@ -223,7 +223,7 @@ export class HeldLease implements Lease, HoldMember {
 
   /** Whether a callback of `using` or `run` has not settled. */
   get running(): boolean {
-    return this.#running > 0 || this.quorum?.running === true
+    return this.#running > 0 || this.voteOf?.running === true
   }
 
   /** Whether such a callback has looked at the lease, and so may end because it is told of a loss. */
@@ -241,7 +241,7 @@ export class HeldLease implements Lease, HoldMember {
   }
 
   get holdCount(): number {
-    return this.held ? this.hold.members.length : 0
+    return this.held ? this.hold.leases.length : 0
   }
 
   get signal(): AbortSignal {
@@ -273,15 +273,15 @@ export class HeldLease implements Lease, HoldMember {
     this.assertLive()
     const { hold } = this
     const { target, owner } = hold
-    this.proven = false
+    this.confirmed = false
     // From now on a release goes to the database, which knows when the transaction is over.
-    hold.confirmed = true
+    hold.inTransaction = true
     const renewal = typeOf(target).renew([{ name: target.name, owner }], 1)
-    this.proven = await engine.confirm(renewal, query).catch((error: unknown) => {
+    this.confirmed = await engine.confirm(renewal, query).catch((error: unknown) => {
       throw error instanceof EngineError ? unavailable(error, this.lock, typeOf(target).noun) : error
     })
-    if (!this.proven) hold.vanished()
-    if (!this.proven) this.assertLive()
+    if (!this.confirmed) hold.vanished()
+    if (!this.confirmed) this.assertLive()
   }
 
   /** Lasts for so long at least, but the renewal goes on; 1: asks the server whether it still has the lease. @throws what `extend` does */
@@ -384,7 +384,7 @@ export class HeldLease implements Lease, HoldMember {
       const terms = { deadlineMs, keepAlive: true, onLate }
       const { results, givenMs } = await commands.send(operation, delivery, terms)
       if (results[0] !== 'renewed') hold.vanished()
-      else hold.confirm({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, givenMs })
+      else hold.prove({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, givenMs })
       this.assertLive()
     }
     const goesOn = (error: unknown, atMs: number): boolean => {
@@ -408,7 +408,7 @@ export class HeldLease implements Lease, HoldMember {
     const watched = this.#watched
     if (watched) this.#unwatch()
     const nextCaller =
-      last && !hold.confirmed && releaseOwner === endHold ? this.#runtime.nextCaller(hold) : undefined
+      last && !hold.inTransaction && releaseOwner === endHold ? this.#runtime.nextCaller(hold) : undefined
     if (watched && nextCaller?.fits(hold) === true) {
       nextCaller.give(hold)
       return Promise.resolve(this.#tell('released'))

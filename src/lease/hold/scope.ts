@@ -116,7 +116,7 @@ function isLive(step: Step): step is LiveStep {
 
 /** Whether it has a lease that can be entered, or may have one later. */
 function isOpen(step: Step): boolean {
-  return step.lease === undefined || isLive(step) || step.lease?.quorum?.live === true
+  return step.lease === undefined || isLive(step) || step.lease?.voteOf?.live === true
 }
 
 function isAny(): boolean {

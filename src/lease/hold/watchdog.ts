@@ -6,7 +6,7 @@ import type { RenewReply, RenewResult } from '../../engine/operations.js'
 import type { Commands } from '../commands/commands.js'
 import { Schedule } from './schedule.js'
 import { typeOf, type LockTypeName } from '../targets/target.js'
-import { wallOffset, type Confirmation, type Hold } from './hold.js'
+import { wallOffset, type Proof, type Hold } from './hold.js'
 
 const BATCH = 100
 /** A command is closed when the owners in it have so many: an owner of permits is a list of ids. */
@@ -58,7 +58,7 @@ export class Watchdog {
   #onEmpty: (() => void) | undefined
   readonly #onRenewed: WatchdogOptions['onRenewed']
   /** When all were last confirmed, or will be, because a link was back. */
-  #confirmAtMs = -Infinity
+  #renewAllAtMs = -Infinity
   /** When a link was back the last time, or the machine awake: late answers to what was sent before prove nothing. */
   #soundSinceMs = -Infinity
   /** Ends listening for changes of the links, and for the end of a session, which begins with the first hold. */
@@ -102,11 +102,11 @@ export class Watchdog {
   /** Somebody asks for a hold that the clocks put in doubt. */
   question(hold: Hold): void {
     this.#compareClocks()
-    this.confirmSoon(hold)
+    this.renewSoon(hold)
   }
 
   /** Renews a hold at once, or at that time, because it is in doubt. */
-  confirmSoon(hold: Hold, atMs: number = this.#clock.now()): void {
+  renewSoon(hold: Hold, atMs: number = this.#clock.now()): void {
     if (hold.state !== 'held' || hold.renewing) return
     hold.renewAtMs = Math.min(hold.renewAtMs, atMs)
     this.#plan(hold)
@@ -189,7 +189,7 @@ export class Watchdog {
 
   #listen(): () => void {
     const { engine } = this.#commands
-    const ends = [engine.onLinkChange?.(this.#confirmAll), engine.onSessionLost?.(this.#loseAll)]
+    const ends = [engine.onLinkChange?.(this.#renewAll), engine.onSessionLost?.(this.#loseAll)]
     return () => {
       for (const end of ends) end?.()
     }
@@ -229,13 +229,13 @@ export class Watchdog {
   }
 
   /** Another primary may not know of them: their holders hear of it now, and not at the next renewal. */
-  readonly #confirmAll = (): void => {
+  readonly #renewAll = (): void => {
     const nowMs = this.#clock.now()
     this.#soundSinceMs = nowMs
     // A link that comes and goes all the time costs no more renewals than one that is down.
-    if (this.#confirmAtMs > nowMs) return
-    this.#confirmAtMs = Math.max(nowMs, this.#confirmAtMs + FAST_RETRY_MS)
-    for (const hold of this.#schedule.entries()) this.confirmSoon(hold, this.#confirmAtMs)
+    if (this.#renewAllAtMs > nowMs) return
+    this.#renewAllAtMs = Math.max(nowMs, this.#renewAllAtMs + FAST_RETRY_MS)
+    for (const hold of this.#schedule.entries()) this.renewSoon(hold, this.#renewAllAtMs)
   }
 
   /** What the clocks put in doubt is confirmed now, and not only when somebody asks for it. */
@@ -252,7 +252,7 @@ export class Watchdog {
     }
     for (const hold of slept || ahead ? this.#schedule.entries() : []) {
       if (slept) hold.doubt()
-      if (hold.isDoubtful(wallOffsetMs)) this.confirmSoon(hold)
+      if (hold.isDoubtful(wallOffsetMs)) this.renewSoon(hold)
     }
   }
 
@@ -265,7 +265,7 @@ export class Watchdog {
       const slot = this.#commands.engine.batchKey(name)
       // A lease without a watchdog is only confirmed, with the time that it has left.
       const ttlMs = hold.wantedTtl(hold.watched > 0 ? this.timeoutMs : 1, nowMs)
-      if (hold.renewsAlone || hold.confirmed) {
+      if (hold.renewsAlone || hold.inTransaction) {
         void this.#renewBatch([hold], { slot, ttlMs })
         continue
       }
@@ -292,11 +292,11 @@ export class Watchdog {
       const operation = typeOf(first.target).renew(holds, ttlMs)
       const terms = { deadlineMs, keepAlive: false, onLate }
       const { results, givenMs } = await this.#commands.send(operation, delivery, terms)
-      const confirmation = { ...asking, givenMs, sentAtMs: delivery.firstSentAtMs }
+      const proof = { ...asking, givenMs, sentAtMs: delivery.firstSentAtMs }
       batch.forEach((hold, i) => {
         hold.renewing = false
         // A hold that ended meanwhile is neither renewed nor lost.
-        if (hold.state === 'held') this.#judge(hold, results[i], confirmation)
+        if (hold.state === 'held') this.#judge(hold, results[i], proof)
       })
     } catch (error) {
       for (const hold of batch) {
@@ -308,17 +308,17 @@ export class Watchdog {
   }
 
   /** What the engine said of one that is held. */
-  #judge(hold: Hold, result: RenewResult | undefined, confirmation: Confirmation): void {
-    if (result === 'renewed') this.#renewed(hold, confirmation, hold.deadlineMs - this.#clock.now())
+  #judge(hold: Hold, result: RenewResult | undefined, proof: Proof): void {
+    if (result === 'renewed') this.#renewed(hold, proof, hold.deadlineMs - this.#clock.now())
     else hold.vanished()
   }
 
-  #renewed(hold: Hold, confirmation: Confirmation, slackMs: number): void {
+  #renewed(hold: Hold, proof: Proof, slackMs: number): void {
     const { title } = hold.target
-    hold.confirm(confirmation)
+    hold.prove(proof)
     if (hold.state !== 'held') return
     hold.renewsAlone = false
-    hold.renewAtMs = hold.renewable ? confirmation.sentAtMs + this.#periodOf(hold) : Infinity
+    hold.renewAtMs = hold.renewable ? proof.sentAtMs + this.#periodOf(hold) : Infinity
     // What was sent before a doubt does not end it.
     if (hold.doubtful) hold.renewAtMs = this.#clock.now() + 1
     this.#plan(hold)
@@ -347,7 +347,7 @@ export class Watchdog {
 }
 
 /** A renewal that was sent. */
-export interface Asking extends Pick<Confirmation, 'wallOffsetMs' | 'ttlMs'> {
+export interface Asking extends Pick<Proof, 'wallOffsetMs' | 'ttlMs'> {
   readonly delivery: Delivery
 }
 

@@ -79,7 +79,7 @@ export function checkPolicy(policy: unknown): BackoffPolicy {
 }
 
 /** The pauses of one call by a policy, whatever that answers. Asks the policy when the first one is needed. */
-export class Pauses {
+export class BackoffPauses {
   readonly #policy: BackoffPolicy
   #sequence: BackoffSequence | undefined
 

@@ -81,7 +81,7 @@ export class LatchQueue {
   }
 
   /** Waits until the latch is open, or the waiting is over. @throws what the last look failed with, if that is of no use any more */
-  async pass(waiter: LatchCall): Promise<'open' | 'over'> {
+  async wait(waiter: LatchCall): Promise<'open' | 'over'> {
     const { clock, commands } = this.#runtime
     const untilMs = Math.max(waiter.deadlineMs, waiter.attemptDeadline(commands.timeoutMs))
     const waiting = sleep<End>(waiter, {
@@ -159,7 +159,7 @@ export class LatchQueue {
       (reply) => {
         this.#look = undefined
         // Messages had told of the count, but not that it has come to an end.
-        if (untold && isOpen(reply) && this.#due === undefined) this.#listening.doubt()
+        if (untold && isOpen(reply) && this.#due === undefined) this.#listening.checkLink()
         this.#answered(reply, asked)
       },
       (error: unknown) => {
@@ -172,7 +172,7 @@ export class LatchQueue {
 
   /** Only those that the look was made for may go by it: a later caller may know of a later count. */
   #answered(reply: CountReply, asked: readonly LatchCall[]): void {
-    this.outage.over()
+    this.outage.served()
     this.#plan.answered(this.#runtime.clock.now(), undefined)
     const count = reply.outcome === 'counted' ? reply.count : 0
     for (const waiter of asked) {

@@ -53,7 +53,7 @@ export class Listening {
   }
 
   /** Has the link for messages tested, since one was missed, and tells if it was dead. */
-  doubt(): void {
+  checkLink(): void {
     void this.#subscription?.check?.().then((alive) => {
       if (!alive)
         diagnose(

@@ -53,7 +53,7 @@ export interface PreviousHolder {
 export function nextCallerOf(runtime: LockRuntime, hold: Hold): NextCaller | undefined {
   const queue = hold.transferable ? runtime.queues.find(hold.target) : undefined
   const call = queue?.nextTurn(hold, isSettled(hold))
-  return queue === undefined || call === undefined ? undefined : new CallerInLine(runtime, queue, call)
+  return queue === undefined || call === undefined ? undefined : new QueuedCaller(runtime, queue, call)
 }
 
 /** Whether the engine surely has the owner, once, and nothing more is to be done for it. */
@@ -62,7 +62,7 @@ function isSettled(hold: Hold): boolean {
   return held && !doubtful && once && !frozen && idle && keepMs === 0
 }
 
-class CallerInLine implements NextCaller {
+class QueuedCaller implements NextCaller {
   readonly #runtime: LockRuntime
   readonly #queue: LockQueue
   readonly #call: LockCall

@@ -2,7 +2,7 @@ import type { Clock, Timer } from '../../clock.js'
 import type { ObjectType } from '../../diagnostics.js'
 import type { EngineError, Shortfall } from '../../engine/engine.js'
 import type { ResolvedAcquireOptions } from '../../options/options.js'
-import type { Pauses } from '../targets/backoff.js'
+import type { BackoffPauses } from '../targets/backoff.js'
 import { Call } from '../commands/call.js'
 import { typeOf, type Target } from '../targets/target.js'
 import type { HeldLease } from '../hold/lease.js'
@@ -87,7 +87,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   /** Called when the call is over, whatever came of it. */
   onEnd: (() => void) | undefined = undefined
   /** When to try again, where nobody tells of a release. */
-  pauses: Pauses | undefined = undefined
+  pauses: BackoffPauses | undefined = undefined
   #owner: string
   #previousHolder: PreviousHolder | undefined = undefined
   #unsure = false
@@ -132,7 +132,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   }
 
   /** An attempt of this owner was not surely the only one, or not surely in vain. */
-  doubt(): void {
+  markUnsure(): void {
     this.#unsure = true
   }
 

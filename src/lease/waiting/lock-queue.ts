@@ -174,7 +174,7 @@ export class LockQueue {
   /** The engine has answered the head. */
   answered(): void {
     this.#asking = false
-    this.outage.over()
+    this.outage.served()
   }
 
   /** The head was granted the lock: the next one need not ask, but wait for that lease to end. */
@@ -208,7 +208,7 @@ export class LockQueue {
     const { polls, engineQueue, keyspace } = typeOf(this.target)
     // Elsewhere not every release is told to everybody.
     const comparable = seen === undefined || (keyspace === 'lock' && engineQueue !== true)
-    if (comparable && this.#missed.isProven(nowMs, seen?.holder)) this.#listening.doubt()
+    if (comparable && this.#missed.isProven(nowMs, seen?.holder)) this.#listening.checkLink()
     // A hint may be younger than the answer.
     if (seen === undefined || !this.#listening.live || this.#mustAsk || polls) this.#missed.forget()
     else this.#missed.expect(seen, nowMs)

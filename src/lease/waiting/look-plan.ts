@@ -1,5 +1,5 @@
 import type { WakeupEvent } from '../../diagnostics.js'
-import type { Pauses } from '../targets/backoff.js'
+import type { BackoffPauses } from '../targets/backoff.js'
 
 /** The longest pause between two looks where the caller says nothing, so that a lost message costs seconds and not a whole lease. */
 export const CAP_MS = 5_000
@@ -28,7 +28,7 @@ export interface LookWishes {
   /** The option `pollInterval`. */
   readonly pollMs: number | undefined
   /** Its pauses, where nobody tells of a release. */
-  readonly pauses?: Pauses | undefined
+  readonly pauses?: BackoffPauses | undefined
 }
 
 /** When to look, and what for. */
@@ -116,7 +116,7 @@ export class LookPlan {
     if (cause === 'expiry') this.#expiryAtMs = Infinity
   }
 
-  #planned(fromMs: number, pauses: Pauses | undefined): Pause {
+  #planned(fromMs: number, pauses: BackoffPauses | undefined): Pause {
     if (pauses !== undefined) return { fromMs, longestMs: pauses.next(), capMs: Infinity }
     const { capMs, floorMs, spread } = this.#terms
     // Those who were woken together would look together from then on. Whoever has a moment of its own keeps it.

@@ -31,13 +31,13 @@ export class Outage {
   }
 
   /** The engine has answered, and may be asked again at once. */
-  over(): void {
-    this.answered()
+  served(): void {
+    this.servedInVain()
     this.#pauses.restart()
   }
 
   /** The engine has answered, though nothing came of it: the next pause is longer all the same. */
-  answered(): void {
+  servedInVain(): void {
     this.#served = true
     this.#error = undefined
     this.#sinceMs = undefined

@@ -10,7 +10,7 @@ import { maybeApplied } from '../commands/trouble.js'
 import { Listening } from './listening.js'
 import { LookPlan, shortestPoll, type Look } from './look-plan.js'
 import { Outage, type Turn } from './outage.js'
-import { Passing } from './passing.js'
+import { Overtaking } from './overtaking.js'
 
 /** So many may try at once while it is not known how many permits are free. */
 const BLIND = 64
@@ -74,7 +74,7 @@ export class PermitQueue {
   /** Who looks though no message came, while messages would come. */
   #untold: Waiter | undefined
   /** The first one, while others pass it by. */
-  #passed: { readonly waiter: Waiter; readonly passing: Passing } | undefined
+  #overtaken: { readonly waiter: Waiter; readonly overtaking: Overtaking } | undefined
   #quietUntilMs = 0
   #timer: Timer | undefined
 
@@ -122,7 +122,7 @@ export class PermitQueue {
   leave(waiter: Waiter): void {
     this.#callers.delete(waiter)
     this.#unsure.delete(waiter)
-    if (this.#passed?.waiter === waiter) this.#passed = undefined
+    if (this.#overtaken?.waiter === waiter) this.#overtaken = undefined
     // An attempt without an answer leaves its hint to the next one.
     if (this.#stop(waiter)) this.#due ??= 'left'
     if (this.#callers.size > 0) {
@@ -138,10 +138,10 @@ export class PermitQueue {
   answered(waiter: Waiter, answer: Free): void {
     const { free, nextMs, grant } = answer
     this.#stop(waiter)
-    this.#noteForPassing(waiter, answer)
-    if (waiter === this.#untold && grant !== undefined) this.#listening.doubt()
+    this.#noteOvertaking(waiter, answer)
+    if (waiter === this.#untold && grant !== undefined) this.#listening.checkLink()
     this.#untold = undefined
-    this.outage.over()
+    this.outage.served()
     this.#quietUntilMs = 0
     this.#plan.answered(this.#clock.now(), nextMs)
     // Those who still try were not served yet when this was counted.
@@ -153,7 +153,7 @@ export class PermitQueue {
   /** A grant was over before it arrived: at once, the next one would be too. */
   tooLate(waiter: Waiter): void {
     this.#stop(waiter)
-    this.outage.answered()
+    this.outage.servedInVain()
     this.#due ??= 'left'
     this.#pauseAll()
   }
@@ -231,28 +231,29 @@ export class PermitQueue {
       if (!this.#asleep.has(waiter)) continue
       if (waiter.permits > this.#free) first ??= waiter
       else if (first === undefined) this.#wake(waiter)
-      else if (this.#passingBy(first, nowMs).isOpen(nowMs)) this.#wake(waiter)
+      else if (this.#overtakingOf(first, nowMs).isOpen(nowMs)) this.#wake(waiter)
       else return
     }
   }
 
-  #passingBy(first: Waiter, nowMs: number): Passing {
-    if (this.#passed?.waiter !== first) this.#passed = { waiter: first, passing: new Passing(nowMs) }
-    return this.#passed.passing
+  #overtakingOf(first: Waiter, nowMs: number): Overtaking {
+    if (this.#overtaken?.waiter !== first)
+      this.#overtaken = { waiter: first, overtaking: new Overtaking(nowMs) }
+    return this.#overtaken.overtaking
   }
 
   /** Whoever was passed by is waited for as long as those who passed come back. */
-  #noteForPassing(waiter: Waiter, answer: Free): void {
-    if (this.#passed === undefined) return
-    const { waiter: first, passing } = this.#passed
+  #noteOvertaking(waiter: Waiter, answer: Free): void {
+    if (this.#overtaken === undefined) return
+    const { waiter: first, overtaking } = this.#overtaken
     if (answer.grant === undefined) {
-      if (waiter === first) passing.lookedInVain(this.#clock.now())
+      if (waiter === first) overtaking.lookedInVain(this.#clock.now())
     } else if (waiter !== first && answer.onceOver !== undefined) {
-      passing.passed()
+      overtaking.overtook()
       answer.onceOver(() => {
         // Not before the return is on its way, which is sent in this turn.
         queueMicrotask(() => {
-          if (!passing.cameBack(this.#clock.now()) || this.#passed?.passing !== passing) return
+          if (!overtaking.cameBack(this.#clock.now()) || this.#overtaken?.overtaking !== overtaking) return
           this.#due ??= 'left'
           this.#dispatch()
         })
@@ -299,8 +300,10 @@ export class PermitQueue {
 
   #restMs(first: Waiter, nowMs: number): number {
     const lookMs = Math.max(0, this.#nextLook(nowMs).atMs - nowMs)
-    const passing = this.#passed?.waiter === first ? this.#passed.passing : undefined
-    return passing === undefined || passing.isOpen(nowMs) ? lookMs : Math.min(lookMs, passing.restMs(nowMs))
+    const overtaking = this.#overtaken?.waiter === first ? this.#overtaken.overtaking : undefined
+    return overtaking === undefined || overtaking.isOpen(nowMs)
+      ? lookMs
+      : Math.min(lookMs, overtaking.restMs(nowMs))
   }
 
   #hear(hint: Hint): void {

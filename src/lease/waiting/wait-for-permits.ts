@@ -11,7 +11,7 @@ export interface Tried<G extends object> extends Free {
 }
 
 /** One call in the line of its process. */
-export interface Standing<G extends object> {
+export interface PermitWait<G extends object> {
   readonly runtime: LockRuntime
   readonly queue: PermitQueue
   readonly call: Waiter
@@ -34,7 +34,7 @@ export function permitQueue(
 }
 
 /** Waits until permits are granted. Undefined: the waiting is over. @throws what `failed` makes of the last error */
-export async function standInLine<G extends object>(standing: Standing<G>): Promise<G | undefined> {
+export async function waitForPermits<G extends object>(standing: PermitWait<G>): Promise<G | undefined> {
   const { runtime, queue, call } = standing
   let mine = queue.join(call)
   try {
@@ -63,14 +63,14 @@ export async function standInLine<G extends object>(standing: Standing<G>): Prom
 }
 
 /** Notes that an attempt was not served. @throws if another one is of no use, or the time for trying is over */
-function noteTrouble({ queue, call, failed }: Standing<object>, sinceMs: number, error: unknown): void {
+function noteTrouble({ queue, call, failed }: PermitWait<object>, sinceMs: number, error: unknown): void {
   if (call.fired || !worthRetrying(error)) throw failed(error)
   queue.notServed(call, error, sinceMs)
   if (queue.outage.isHopeless(call)) throw failed(error)
 }
 
 /** The end of the waiting: the last cause decides. */
-function throwLastCause(standing: Standing<object>): void {
+function throwLastCause(standing: PermitWait<object>): void {
   const { call, queue } = standing
   if (call.fired) throw standing.failed(call.reason)
   if (queue.outage.error !== undefined) throw standing.failed(queue.outage.error)

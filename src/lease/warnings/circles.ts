@@ -93,7 +93,7 @@ function findCircle(
 
 function tell(circle: readonly Link[]): void {
   for (const { call } of circle) {
-    call.suspect(0)
+    call.takeSelfWaitCheck(0)
     call.explain()
   }
   const links = circle.map(({ call, holder }, i) => {

@@ -1,5 +1,5 @@
 import { diagnose, warn } from '../../diagnostics.js'
-import type { Grant } from '../hold/grants.js'
+import type { BarePermits } from '../hold/open-permits.js'
 import { HeldLease } from '../hold/lease.js'
 import type { CallSite } from '../commands/call-sites.js'
 import type { Hold } from '../hold/hold.js'
@@ -11,9 +11,9 @@ const LONG_MS = 300_000
 const told = new Set<string>()
 
 /** Tells of leases that are renewed on and on, though nobody has released them or looked at them for long. */
-export function tellForgotten({ grantedAtMs, members }: Hold, nowMs: number): void {
+export function tellForgotten({ grantedAtMs, leases }: Hold, nowMs: number): void {
   if (nowMs - grantedAtMs < LONG_MS) return
-  for (const lease of members) {
+  for (const lease of leases) {
     if (!(lease instanceof HeldLease) || lease.origin === undefined || lease.running || lease.listened)
       continue
     if (nowMs - lease.lookedAtMs >= LONG_MS)
@@ -22,7 +22,7 @@ export function tellForgotten({ grantedAtMs, members }: Hold, nowMs: number): vo
 }
 
 /** Tells of bare permits that have been out for long: they have no lease, and nobody but their holder gives them back. */
-export function tellForgottenGrants(open: Iterable<Grant>, nowMs: number): void {
+export function tellForgottenPermits(open: Iterable<BarePermits>, nowMs: number): void {
   for (const { running, grantedMs, title, origin } of open)
     if (!running && nowMs - grantedMs >= LONG_MS) tell({ what: `A permit of '${title}'`, title, origin }, '')
 }

@@ -29,11 +29,11 @@ export function tellLeftOpen(runtime: LockRuntime): () => void {
   }
 }
 
-function* leftOpen({ watchdog, grants }: LockRuntime): Iterable<string> {
-  for (const { members } of watchdog.holds())
-    for (const lease of members)
+function* leftOpen({ watchdog, openPermits }: LockRuntime): Iterable<string> {
+  for (const { leases } of watchdog.holds())
+    for (const lease of leases)
       if (lease instanceof HeldLease && lease.origin !== undefined && !lease.running)
         yield `'${lease.lock}' at ${String(lease.origin)}`
-  for (const { running, title, origin } of grants.open())
+  for (const { running, title, origin } of openPermits.open())
     if (!running) yield `permits of '${title}' at ${String(origin)}`
 }

@@ -17,6 +17,6 @@ export function originOf(owner: string): string | undefined {
   const runtime = runtimes.get(owner.slice(0, owner.indexOf(':')))?.deref()
   const hold = runtime?.watchdog.holds().find((held) => held.owner === owner)
   if (hold === undefined) return undefined
-  const origins = hold.members.flatMap((lease) => (lease instanceof HeldLease ? (lease.origin ?? []) : []))
+  const origins = hold.leases.flatMap((lease) => (lease instanceof HeldLease ? (lease.origin ?? []) : []))
   return String(origins[0] ?? UNNOTED)
 }

@@ -20,7 +20,7 @@ const REMEDY = {
 export function suspectSelfWaits(runtime: LockRuntime, calls: readonly LockCall[]): void {
   const looked = new Set<string>()
   for (const call of calls) {
-    if (!call.suspect(runtime.settings.lockWatchdogTimeout)) continue
+    if (!call.takeSelfWaitCheck(runtime.settings.lockWatchdogTimeout)) continue
     // Of a crowd that waits for one lock the first is enough: to go through all that is held takes time.
     const { what, target } = call
     const key = `${what} ${target.name}`
@@ -64,7 +64,7 @@ function leasesOf({ runtime, target }: Parts['locks'][number]): readonly HeldLea
   return runtime.watchdog
     .holds()
     .filter((hold) => sameLock(hold.target, target) && !readTogether(hold.target, target))
-    .flatMap(({ members }) => members.filter((lease) => lease instanceof HeldLease))
+    .flatMap(({ leases }) => leases.filter((lease) => lease instanceof HeldLease))
 }
 
 /** Readers do not wait for readers. */

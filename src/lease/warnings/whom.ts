@@ -69,7 +69,7 @@ export function wantedInWords(permits: number): string {
 function takenHere({ watchdog }: LockRuntime, name: string): string {
   const owners = watchdog
     .holds()
-    .flatMap(({ target, members: [lease] }) =>
+    .flatMap(({ target, leases: [lease] }) =>
       target.type === 'permits' && target.name === name && lease !== undefined ? [lease] : [],
     )
   const sites = new Set(owners.map((lease) => String('origin' in lease ? lease.origin : undefined)))

@@ -35,7 +35,7 @@ export class PermitHolders {
 
   /** It may have left them alone: it is asked for each lease. */
   askAgain(): void {
-    for (const hold of this.#holds) this.#runtime.watchdog.confirmSoon(hold)
+    for (const hold of this.#holds) this.#runtime.watchdog.renewSoon(hold)
   }
 
   /** None of the permits is out any more. */
@@ -69,7 +69,7 @@ export class PermitHolders {
     for (const hold of this.#holds) {
       hold.cut(ttlMs, this.#sentAtMs)
       if (hold.owner.includes(',')) continue
-      hold.ended({ sentAtMs: this.#sentAtMs, wallOffsetMs: this.#wallOffsetMs, ttlMs })
+      hold.resetEnd({ sentAtMs: this.#sentAtMs, wallOffsetMs: this.#wallOffsetMs, ttlMs })
       letExpire(hold)
       this.#runtime.watchdog.watch(hold)
     }
@@ -80,6 +80,6 @@ function letExpire(hold: Hold): void {
   for (const lease of leasesOf(hold)) lease.letExpire()
 }
 
-function leasesOf({ members }: Hold): readonly HeldLease[] {
-  return members.filter((member) => member instanceof HeldLease)
+function leasesOf({ leases }: Hold): readonly HeldLease[] {
+  return leases.filter((member) => member instanceof HeldLease)
 }

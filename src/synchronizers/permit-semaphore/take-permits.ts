@@ -5,12 +5,12 @@ import type { Target } from '../../lease/targets/target.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import { attemptOnce } from '../../lease/acquire/wait.js'
 import { tellOtherTotal } from '../permit-number.js'
-import { permitQueue, standInLine, type Tried } from '../../lease/waiting/wait-for-permits.js'
+import { permitQueue, waitForPermits, type Tried } from '../../lease/waiting/wait-for-permits.js'
 
 /** Takes permits with leases: once, or in line with the other calls of this process. @throws as `acquire` */
 export async function takePermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
   if (call.options.waitTimeMs === 0) return attemptOnce(runtime, call, { attempt: tryPermits })
-  const lease = await standInLine<HeldLease>({
+  const lease = await waitForPermits<HeldLease>({
     runtime,
     queue: permitQueue(runtime, 'permits', call.target),
     call,

@@ -12,7 +12,7 @@ import { tellSelfWait } from '../../lease/warnings/self-wait.js'
 import { wantedInWords } from '../../lease/warnings/whom.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
 import { tellMoreFree, tellTooFewFree } from '../permit-number.js'
-import { permitQueue, standInLine, type Tried } from '../../lease/waiting/wait-for-permits.js'
+import { permitQueue, waitForPermits, type Tried } from '../../lease/waiting/wait-for-permits.js'
 import {
   failure,
   REQUEST_MS,
@@ -90,7 +90,7 @@ export async function acquirePermits(
   if (runtime.closing) throw new ClosedError(subject.title)
   const call = new PermitCall(runtime, wanted)
   call.site = runtime.callSites.note(call.startedMs)
-  const take = options.waitTimeMs === 0 ? tryOnce : waitInLine
+  const take = options.waitTimeMs === 0 ? tryOnce : waitInQueue
   const work = async (): Promise<HeldPermits | TooFew> => settled(runtime, call, await take(runtime, call))
   try {
     return await runCall(runtime, call, { work })
@@ -108,8 +108,8 @@ async function tryOnce(runtime: LockRuntime, call: PermitCall): Promise<HeldPerm
   }
 }
 
-async function waitInLine(runtime: LockRuntime, call: PermitCall): Promise<HeldPermits | TooFew> {
-  const grant = await standInLine<HeldPermits>({
+async function waitInQueue(runtime: LockRuntime, call: PermitCall): Promise<HeldPermits | TooFew> {
+  const grant = await waitForPermits<HeldPermits>({
     runtime,
     queue: permitQueue(runtime, 'semaphore', call.subject),
     call,
@@ -122,7 +122,7 @@ async function waitInLine(runtime: LockRuntime, call: PermitCall): Promise<HeldP
 async function tried(runtime: LockRuntime, call: PermitCall): Promise<Tried<HeldPermits>> {
   const { left } = await attempt(runtime, call)
   if (left === undefined) {
-    if (call.suspect(runtime.settings.lockWatchdogTimeout)) {
+    if (call.takeSelfWaitCheck(runtime.settings.lockWatchdogTimeout)) {
       const own = await ownPermits(runtime, call)
       if (own !== undefined) tellSelfWait(call, own)
     }
@@ -143,9 +143,9 @@ async function tried(runtime: LockRuntime, call: PermitCall): Promise<Tried<Held
  * The permits of this process that a call waits for which is a part of the same work: those around the callback that it
  * is called from, or so many taken by `acquire()` that what others may give back is not enough.
  */
-async function ownPermits({ grants }: LockRuntime, call: PermitCall): Promise<HeldPermits | undefined> {
+async function ownPermits({ openPermits }: LockRuntime, call: PermitCall): Promise<HeldPermits | undefined> {
   const awaiting = await awaitingNames()
-  const held = [...grants.open()]
+  const held = [...openPermits.open()]
     .filter((grant) => grant instanceof HeldPermits)
     .filter(({ title }) => title === call.title)
   const around = held.find(({ frame }) => frame !== undefined && awaiting.has(frame.name))
@@ -166,7 +166,7 @@ async function attempt(runtime: LockRuntime, call: PermitCall): Promise<{ readon
     return { left: reply.left }
   }
   // No copy was applied so far. What one takes later nobody would look for: only the first in line asks again.
-  if (!delivery.once || call.unsureSinceMs !== undefined) renewRequest(runtime, call)
+  if (!delivery.once || call.unsureSinceMs !== undefined) replaceRequest(runtime, call)
   switch (reply.outcome) {
     case 'busy':
       call.available = reply.available
@@ -190,7 +190,7 @@ async function send(
 ): Promise<SemaphoreAcquireReply> {
   const { commands, clock } = runtime
   // Its note may be gone, and a copy would count once more.
-  if (clock.now() >= (call.unsureSinceMs ?? Infinity) + RESEND_MS) renewRequest(runtime, call)
+  if (clock.now() >= (call.unsureSinceMs ?? Infinity) + RESEND_MS) replaceRequest(runtime, call)
   const { permits, initial, request } = call
   const limitMs = (call.unsureSinceMs ?? Infinity) + RESEND_MS
   const { name } = call.subject
@@ -204,7 +204,7 @@ async function send(
   } catch (error) {
     if (error instanceof EngineError && error.shortfall !== undefined) {
       // The server has taken them, and cannot be sure to know of it tomorrow: the next attempt is another request.
-      renewRequest(runtime, call)
+      replaceRequest(runtime, call)
       call.shortfall = error.shortfall
     } else if (delivery.sends > 0 && maybeApplied(error)) call.unsureSinceMs ??= delivery.firstSentAtMs
     throw call.fired ? error : engineError(error)
@@ -212,7 +212,7 @@ async function send(
 }
 
 /** Goes on with another request. */
-function renewRequest(runtime: LockRuntime, call: PermitCall): void {
+function replaceRequest(runtime: LockRuntime, call: PermitCall): void {
   abandonRequest(runtime, call)
   call.request = runtime.newOwner()
   call.unsureSinceMs = undefined

@@ -1,7 +1,7 @@
 import { events, type GiveBackOutcome } from '../../diagnostics.js'
 import { tellUnannounced } from '../../lease/commands/call-events.js'
 import type { SemaphoreEndReply } from '../../engine/operations.js'
-import type { Grant } from '../../lease/hold/grants.js'
+import type { BarePermits } from '../../lease/hold/open-permits.js'
 import { giveBackFrame, takeFrame, type HolderFrame } from '../../lease/hold/holder-frame.js'
 import { UNNOTED, type CallSite } from '../../lease/commands/call-sites.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
@@ -36,7 +36,7 @@ export interface Taken {
 }
 
 /** The handle behind the interface. */
-export class HeldPermits implements SemaphoreGrant, Grant, Workplace {
+export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
   /** They have no lease that could be lost. */
   reported = false
   readonly lossReason = undefined
@@ -60,7 +60,7 @@ export class HeldPermits implements SemaphoreGrant, Grant, Workplace {
     this.#taken = taken
     this.grantedMs = runtime.clock.now()
     this.origin = taken.origin ?? UNNOTED
-    runtime.grants.add(this)
+    runtime.openPermits.add(this)
   }
 
   get semaphore(): string {
@@ -132,7 +132,7 @@ export class HeldPermits implements SemaphoreGrant, Grant, Workplace {
       return 'unknown'
     } finally {
       runtime.endRelease()
-      runtime.grants.remove(this)
+      runtime.openPermits.remove(this)
     }
   }
 }

@@ -1,6 +1,6 @@
 import { newDelivery } from '../../../engine/engine.js'
 import type { MultiAcquireReply } from '../../../engine/operations.js'
-import { granted, refuseTooShort, renewOwner } from '../../acquire/attempt.js'
+import { leaseOfGrant, refuseTooShort, replaceOwner } from '../../acquire/attempt.js'
 import { Busy, LockCall } from '../../waiting/lock-call.js'
 import { maybeApplied } from '../../commands/trouble.js'
 import type { HeldLease } from '../../hold/lease.js'
@@ -46,7 +46,7 @@ export async function attemptTogether(
   const send = { deadlineMs: call.attemptDeadline(commands.timeoutMs), keepAlive: true, interrupt: call }
   const undoAll = (): void => {
     for (const { target } of members) compensations.acquire(target, owner, leaseMs)
-    renewOwner(runtime, call)
+    replaceOwner(runtime, call)
   }
   let reply: MultiAcquireReply
   try {
@@ -58,7 +58,7 @@ export async function attemptTogether(
   if (reply.outcome !== 'granted') {
     // Another copy of the attempt may still be on its way over an old link.
     if (!delivery.once) undoAll()
-    else if (reply.outcome === 'dead') renewOwner(runtime, call)
+    else if (reply.outcome === 'dead') replaceOwner(runtime, call)
     return refused(reply, members)
   }
   const grant = {
@@ -76,11 +76,11 @@ export async function attemptTogether(
         { ...options, signal: undefined, maxHoldMs: Infinity },
         { clock, owner },
       )
-      return [member, granted(runtime, of, grant)] as const
+      return [member, leaseOfGrant(runtime, of, grant)] as const
     }),
   )
   if ('busy' in result) {
-    renewOwner(runtime, call)
+    replaceOwner(runtime, call)
     // Who does not wait has no other attempt.
     refuseTooShort(call, clock.now() - delivery.firstSentAtMs, options.waitTimeMs === 0 ? 1 : undefined)
   }

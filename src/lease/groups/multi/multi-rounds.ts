@@ -4,7 +4,7 @@ import type { ResolvedAcquireOptions } from '../../../options/options.js'
 import { Busy, type LockCall } from '../../waiting/lock-call.js'
 import { beginWait } from '../../commands/call-events.js'
 import { sleep } from '../../commands/sleep.js'
-import { isPassing, unavailable, worthRetrying, type ServerTrouble } from '../../commands/trouble.js'
+import { isTransient, unavailable, worthRetrying, type ServerTrouble } from '../../commands/trouble.js'
 import { giveBack } from '../group-call.js'
 import { KeepAlive } from '../keep-alive.js'
 import type { Member, MemberLease } from '../member.js'
@@ -238,7 +238,7 @@ export class Rounds {
       return result instanceof Busy ? { inTheWay: { member, seen: result.seen } } : { lease: result }
     } catch (error) {
       // Perhaps only the step was too short; in the end the last error counts.
-      if (this.#call.fired || only || !isPassing(error)) throw error
+      if (this.#call.fired || only || !isTransient(error)) throw error
       return { inTheWay: { member, error } }
     }
   }

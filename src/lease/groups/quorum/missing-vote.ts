@@ -86,7 +86,7 @@ export class MissingVote {
     const taken = this.#taken
     // Nobody relies on it yet: its loss is no news.
     if (taken !== undefined) taken.reported = true
-    const counts = taken !== undefined && lease.live && (await lease.confirmed()) && taken.live
+    const counts = taken !== undefined && lease.live && (await lease.proveMajority()) && taken.live
     if (!lease.live) this.end()
     else if (counts) lease.admit(taken, index)
     else this.#lookIn(this.#nextPause())
@@ -111,7 +111,7 @@ export class MissingVote {
     // What undoes an earlier attempt of this owner would take the vote away again; a tombstone refuses it for a while after.
     if (runtime.closing || runtime.compensations.size > 0 || leaseMs === 0) return undefined
     const call = new LockCall(target, { ...ONCE, leaseMs }, { clock: runtime.clock, owner: this.#owner })
-    if (this.#unheard !== undefined) call.doubt()
+    if (this.#unheard !== undefined) call.markUnsure()
     // Nobody waits for it, and nobody else may take its owner over.
     call.parent = call
     runtime.begin(call)

@@ -22,7 +22,7 @@ import { quorumTopic } from './quorum-topic.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import type { LiveStep } from '../../hold/scope.js'
 import { typeOf } from '../../targets/target.js'
-import { attemptOnce, waitInLine, type Attempting } from '../../acquire/wait.js'
+import { attemptOnce, waitInQueue, type Attempting } from '../../acquire/wait.js'
 
 /** How to take the lock. */
 export interface QuorumAcquisition {
@@ -53,11 +53,11 @@ export async function acquireQuorum(
   if (parent === undefined)
     call.site = runtime.callSites.note(call.startedMs, inside || call.outside !== undefined)
   if (parent === undefined) remind(runtime, call)
-  const outer = entered?.quorum instanceof HeldQuorumLease ? entered.quorum : undefined
+  const outer = entered?.voteOf instanceof HeldQuorumLease ? entered.voteOf : undefined
   const attempting = attemptingOn(lock, outer)
   return runCall(runtime, call, {
     work: async () => {
-      const waiting = options.waitTimeMs === 0 ? attemptOnce : waitInLine
+      const waiting = options.waitTimeMs === 0 ? attemptOnce : waitInQueue
       const result = await waiting(runtime, call, attempting)
       if (result instanceof HeldQuorumLease && enclosing !== undefined) await tellIfCarried(call, enclosing)
       return settleGroup(runtime, call, result)

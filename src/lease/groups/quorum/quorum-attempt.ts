@@ -4,7 +4,7 @@ import type { Timer } from '../../../clock.js'
 import type { ResolvedAcquireOptions } from '../../../options/options.js'
 import { acquire } from '../../acquire/acquire.js'
 import { Busy, type LockCall } from '../../waiting/lock-call.js'
-import { isPassing, lastingly } from '../../commands/trouble.js'
+import { isTransient, asRefusal } from '../../commands/trouble.js'
 import { giveBack } from '../group-call.js'
 import type { HeldLease } from '../../hold/lease.js'
 import { insideOf } from '../../acquire/nesting.js'
@@ -111,7 +111,7 @@ export class QuorumAttempt {
           leave: (undo: () => void) => this.#unheard.set(index, { owner: this.#owner, undo }),
         },
         nesting: this.#lock.nesting,
-        watched: true as const,
+        parentChecksNesting: true as const,
         from: runtime.scope.current,
         note: undefined,
       }
@@ -231,11 +231,11 @@ export class QuorumAttempt {
     if (this.#leases().length + errors.length < quorum) return this.#busy()
     const results = this.#votes.map(({ result }) => result).sort((a, b) => a.member - b.member)
     const trouble = troubleOf({ title, quorum, size: members.length }, results)
-    const lasting = errors.filter((error) => !isPassing(error))
+    const lasting = errors.filter((error) => !isTransient(error))
     if (lasting.length > members.length - quorum)
       return lasting.some((error) => error instanceof ClosedError) && this.#runtime.closing
         ? new ClosedError(title)
-        : lastingly(trouble)
+        : asRefusal(trouble)
     return new EngineError(trouble.message, { kind: 'unavailable', outcome: 'unknown', cause: trouble })
   }
 

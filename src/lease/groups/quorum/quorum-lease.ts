@@ -106,7 +106,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
   }
 
   /** Whether a majority says now that it has been held all the time. Never rejects. */
-  async confirmed(): Promise<boolean> {
+  async proveMajority(): Promise<boolean> {
     return (await this.#askMost((vote) => vote.raise(1))) === undefined
   }
 
@@ -138,7 +138,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
 
   #enrol(vote: HeldLease, index: number): void {
     this.#indices.set(vote, index)
-    vote.quorum = this
+    vote.voteOf = this
   }
 
   /** What enough members say. */

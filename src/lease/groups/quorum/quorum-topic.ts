@@ -1,5 +1,5 @@
 import type { Engine, Hint, Subscription, Topic } from '../../../engine/engine.js'
-import { inLine, type Wanted } from '../../commands/neighbours.js'
+import { amongNeighbours, type Wanted } from '../../commands/neighbours.js'
 import type { QuorumLock } from './quorum.js'
 import { typeOf } from '../../targets/target.js'
 
@@ -9,7 +9,8 @@ import { typeOf } from '../../targets/target.js'
  */
 export function quorumTopic(lock: QuorumLock, wanted: Wanted): Pick<Engine, 'subscribe'> {
   return {
-    subscribe: (_topic: Topic, listener: (hint: Hint) => void) => inLine(wanted, listenToAll(lock, listener)),
+    subscribe: (_topic: Topic, listener: (hint: Hint) => void) =>
+      amongNeighbours(wanted, listenToAll(lock, listener)),
   }
 }
 

@@ -9,7 +9,7 @@ const LONGEST_MS = 5_000
  *
  *     open ──a time is over──▶ shut ──all are back and the large one has looked in vain, or nobody comes──▶ open
  */
-export class Passing {
+export class Overtaking {
   #open = true
   #stepMs = FIRST_MS
   /** When it changes if nothing else happens. */
@@ -40,7 +40,7 @@ export class Passing {
   }
 
   /** One has passed by. */
-  passed(): void {
+  overtook(): void {
     this.#out += 1
   }
 

@@ -5,7 +5,7 @@ import type { CallSite } from '../commands/call-sites.js'
 const LOOK_MS = 60_000
 
 /** Something taken without an owner, until it is given back. */
-export interface Grant {
+export interface BarePermits {
   /** The name of the object, as the caller gave it. */
   readonly title: string
   /** How many permits it has. */
@@ -20,13 +20,13 @@ export interface Grant {
 }
 
 /** What one `Holdfast` has taken and has to give back by itself: nothing in the server does that for it. */
-export class Grants {
-  readonly #open = new Set<Grant>()
+export class OpenPermits {
+  readonly #open = new Set<BarePermits>()
   readonly #lookout: Lookout
   #onEmpty: (() => void) | undefined
 
   /** `look` is shown them from time to time. */
-  constructor(clock: Clock, look: (open: Iterable<Grant>, nowMs: number) => void) {
+  constructor(clock: Clock, look: (open: Iterable<BarePermits>, nowMs: number) => void) {
     this.#lookout = new Lookout(clock, LOOK_MS, () => {
       look(this.#open, clock.now())
       return this.#open.size > 0
@@ -39,18 +39,18 @@ export class Grants {
   }
 
   /** Those that were not given back. */
-  open(): Iterable<Grant> {
+  open(): Iterable<BarePermits> {
     return this.#open
   }
 
   /** Registers one. */
-  add(grant: Grant): void {
+  add(grant: BarePermits): void {
     this.#open.add(grant)
     this.#lookout.begin()
   }
 
   /** It was given back. */
-  remove(grant: Grant): void {
+  remove(grant: BarePermits): void {
     this.#open.delete(grant)
     if (this.#open.size === 0) this.#onEmpty?.()
   }
