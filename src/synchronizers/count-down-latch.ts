@@ -1,14 +1,11 @@
-import { abortReason } from '../abort-reason.js'
-import { EngineError } from '../engine/engine.js'
-import { ClosedError, WaitTimeoutError } from '../errors.js'
+import { WaitTimeoutError } from '../errors.js'
 import { publishGranted, publishTimeout, tellUnannounced } from '../lease/commands/call-events.js'
-import { runCall } from '../lease/commands/run-call.js'
-import { engineError } from '../lease/commands/trouble.js'
+import { admit, runCall } from '../lease/commands/run-call.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { wholeNumber } from '../options/option-checks.js'
 import { resolveWaitOptions, type WaitOptions } from '../options/options.js'
 import { explainUnbound } from '../unbound.js'
-import { LatchQueue, LatchCall, lookFailed } from '../lease/waiting/latch-queue.js'
+import { LatchQueue, LatchCall } from '../lease/waiting/latch-queue.js'
 import { ask, change, newRequest, type Noted, type Send, type Subject } from '../lease/commands/request.js'
 import { ttlOf, type TrySetOptions } from './try-set.js'
 
@@ -125,33 +122,19 @@ export class CountedLatch implements CountDownLatch {
   #waiter(options: WaitOptions | undefined, trying: boolean): LatchCall {
     const { settings, clock } = this.#runtime
     const resolved = resolveWaitOptions(options, settings, trying)
-    if (resolved.signal?.aborted === true) throw abortReason(resolved.signal)
-    if (this.#runtime.closing) throw new ClosedError(this.name)
-    return new LatchCall(this.name, resolved, clock)
+    admit(this.#runtime, { title: this.name, options: resolved })
+    return new LatchCall(this.name, resolved, { clock })
   }
 
   #wait(waiter: LatchCall): Promise<boolean> {
     const runtime = this.#runtime
-    waiter.site = runtime.callSites.note(waiter.startedMs)
-    const work = async (): Promise<boolean> => {
-      const queue = this.#queue()
-      const end = await queue.wait(waiter)
-      const open = this.#judged(waiter, queue, end)
+    return runCall(runtime, waiter, async () => {
+      const open = await this.#queue().wait(waiter)
+      if (waiter.fired) throw waiter.reason
       if (open) publishGranted(runtime, waiter, { owner: '', holdCount: 0 })
       else publishTimeout(runtime, waiter)
       return open
-    }
-    return runCall(runtime, waiter, { work })
-  }
-
-  /** The end of the waiting: the last cause decides. */
-  #judged(waiter: LatchCall, queue: LatchQueue, end: 'open' | 'over'): boolean {
-    if (waiter.fired) throw waiter.reason
-    if (end === 'open') return true
-    if (queue.outage.error !== undefined) throw lookFailed(this.#subject, engineError(queue.outage.error))
-    if (waiter.count === undefined)
-      throw lookFailed(this.#subject, new EngineError('No answer in time', UNSERVED))
-    return false
+    })
   }
 
   #queue(): LatchQueue {
@@ -181,5 +164,3 @@ export class CountedLatch implements CountDownLatch {
 }
 
 type Look = ConstructorParameters<typeof LatchQueue>[1]['read']
-
-const UNSERVED = { kind: 'unavailable', outcome: 'not-applied' } as const

@@ -90,7 +90,7 @@ describe('an outage', () => {
   const outage = (waitTime?: number) => {
     const clock = new ManualClock()
     const settings = resolveHoldfastOptions({ clock, unavailableAfter: 5_000 })
-    const call = new LatchCall('x', resolveWaitOptions({ waitTime }, settings, false), clock)
+    const call = new LatchCall('x', resolveWaitOptions({ waitTime }, settings, false), { clock })
     return { clock, call, outage: new Outage({ clock, settings }) }
   }
 

@@ -1,11 +1,10 @@
-import { abortReason } from '../../abort-reason.js'
 import { ClosedError, SelfHeldError } from '../../errors.js'
 import type { ResolvedAcquireOptions } from '../../options/options.js'
 import { publishFailure, publishGranted, publishStart, publishTimeout } from '../commands/call-events.js'
-import { attempt, failure, leaseMsOf } from './attempt.js'
-import { BackoffPauses, type BackoffPolicy } from '../targets/backoff.js'
+import { attempt, leaseMsOf } from './attempt.js'
+import type { BackoffPolicy } from '../targets/backoff.js'
 import { isAwaited } from './awaiting.js'
-import { type Call } from '../commands/call.js'
+import type { Call } from '../commands/call.js'
 import { Busy, LockCall } from '../waiting/lock-call.js'
 import { remind, tellIfCarried } from './carried.js'
 import { HeldLease } from '../hold/lease.js'
@@ -18,6 +17,7 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 import type { EnclosingLease, Path, Step } from '../hold/scope.js'
 import { typeOf, sameLock, type Target } from '../targets/target.js'
 import { attemptOnce, EXCLUSIVE, awaitFirst, waitInQueue } from './wait.js'
+import { admit } from '../commands/run-call.js'
 
 const NOT_REENTRANT =
   "this kind of lock does not re-enter. Pass the lease on; or set nesting: 'within', if a queue or a server has brought the call there"
@@ -40,6 +40,8 @@ export interface Acquisition extends Nestable {
   readonly backoff?: BackoffPolicy | undefined
   /** The owner of the first attempt, where that says how much is taken. */
   readonly owner?: string | undefined
+  /** How many permits are wanted, where the object has some. */
+  readonly permits?: number | undefined
   /** How callers wait for each other, where several can hold the object; also tries once. */
   readonly compete?: ((runtime: LockRuntime, call: LockCall) => Promise<HeldLease | Busy>) | undefined
   /** It is a part of another call. */
@@ -63,16 +65,13 @@ export function acquire<R>(
   wanted: Acquisition,
   convert: (result: HeldLease | Busy) => R,
 ): Promise<R> {
-  const { call, enclosing } = begin(runtime, wanted)
+  const call = begin(runtime, wanted)
   const acquiring = isFirst(runtime, call, wanted)
     ? awaitFirst(runtime, call, { attempting: EXCLUSIVE, first: attempt(runtime, call) })
-    : enclosing === undefined
-      ? compete(runtime, call, wanted)
-      : reenter(runtime, call, wanted)
+    : (call.nested ? reenter : compete)(runtime, call, wanted)
   // Still in the caller's turn, but while the server is at work.
   runtime.begin(call)
-  const needed = enclosing !== undefined || call.outside !== undefined
-  if (call.parent === undefined) call.site = runtime.callSites.note(call.startedMs, needed)
+  runtime.callSites.note(call)
   return acquiring.then(
     (result) => {
       finish(runtime, call, wanted)
@@ -80,33 +79,32 @@ export function acquire<R>(
       return convert(settle(runtime, call, result))
     },
     (error: unknown) => {
+      const failure = call.failure(error)
       finish(runtime, call, wanted)
       note(wanted, null)
-      throw publishFailure(runtime, call, failure(call, error))
+      throw publishFailure(runtime, call, failure)
     },
   )
 }
 
-/** The call, and the lease that it enters, if it is inside of one. @throws what is wrong with it, before anything is sent */
-function begin(
-  runtime: LockRuntime,
-  wanted: Acquisition,
-): { readonly call: LockCall; readonly enclosing: EnclosingLease | undefined } {
-  const { target, options, part, backoff } = wanted
+/** Makes the call, and publishes its start. @throws what is wrong with it, before anything is sent */
+function begin(runtime: LockRuntime, wanted: Acquisition): LockCall {
+  const { target, options, part } = wanted
   try {
-    if (options.signal?.aborted === true) throw abortReason(options.signal)
-    const enclosing = enclosingLease(runtime, wanted)
-    if (runtime.closing && enclosing === undefined) throw new ClosedError(target.title)
-    const owner = part?.owner ?? wanted.owner ?? runtime.newOwner()
-    const call = new LockCall(target, options, { clock: runtime.clock, owner })
-    call.nested = enclosing !== undefined
-    call.parent = part?.parent
-    if (enclosing === undefined) call.from = wanted.from
-    if (enclosing === undefined && wanted.parentChecksNesting !== true)
-      call.outside = outsideOf(runtime, wanted)
-    if (backoff !== undefined) call.pauses = new BackoffPauses(backoff)
+    const nested =
+      admit(runtime, { title: target.title, options }, () => enclosingLease(runtime, wanted)) !== undefined
+    const call = new LockCall(target, options, {
+      clock: runtime.clock,
+      owner: part?.owner ?? wanted.owner ?? runtime.newOwner(),
+      nested,
+      parent: part?.parent,
+      from: wanted.from,
+      outside: nested || wanted.parentChecksNesting === true ? undefined : outsideOf(runtime, wanted),
+      permits: wanted.permits,
+      backoff: wanted.backoff,
+    })
     publishStart(runtime, call)
-    return { call, enclosing }
+    return call
   } catch (error) {
     note(wanted, null)
     throw error
@@ -116,10 +114,10 @@ function begin(
 /** Whether a call may ask at once for a lock that one holder has at a time: nobody of this process is at it. */
 function isFirst(
   runtime: LockRuntime,
-  { target, nested, outside, options }: LockCall,
+  { target, underLease, options }: LockCall,
   wanted: Acquisition,
 ): boolean {
-  if (nested || outside !== undefined || options.waitTimeMs === 0) return false
+  if (underLease || options.waitTimeMs === 0) return false
   return wanted.compete === undefined && SIDES[target.type] === undefined && !runtime.queues.has(target)
 }
 
@@ -196,8 +194,7 @@ async function reenter(runtime: LockRuntime, call: LockCall, wanted: Acquisition
     if (result !== 'closed') return result
     if (beside) break
   }
-  call.nested = false
-  call.from = wanted.from
+  call.unnest()
   if (runtime.closing) throw new ClosedError(call.target.title)
   return compete(runtime, call, wanted)
 }
@@ -215,7 +212,7 @@ async function contendOutside(
   const { outside } = call
   if (outside?.entry !== undefined && (await isAwaited(outside.entry)) === 'yes')
     enterable(runtime, wanted, outside)
-  if (call.parent === undefined) remind(runtime, call)
+  remind(runtime, call)
   return contend(runtime, call, wanted)
 }
 

@@ -2,7 +2,7 @@ import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
 import type { ReplyOf } from '../../engine/operations.js'
 import { NotInitialisedError } from '../../errors.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
-import { engineError, maybeApplied, unavailable } from '../commands/trouble.js'
+import { engineError, maybeApplied } from '../commands/trouble.js'
 import { makeLease } from '../hold/fenced-lease.js'
 import type { HeldLease } from '../hold/lease.js'
 import { busyInLine, placeMs, undo } from './fair-place.js'
@@ -12,6 +12,7 @@ import type { PreviousHolder } from '../waiting/local-turns.js'
 import { noteSilentHead } from './silent-head.js'
 import { typeOf, type AcquireOperation, type PassOperation } from '../targets/target.js'
 import { Hold } from '../hold/hold.js'
+import { reads } from '../hold/scope.js'
 
 /** So many grants that were over when they arrived are bad luck; one more is a lease time that is too short. */
 const LATE_GRANTS = 3
@@ -34,11 +35,8 @@ export function attempt(runtime: LockRuntime, call: LockCall): Promise<HeldLease
     (error: unknown) => {
       previousHolder?.settle(outcomeFor(error, delivery))
       if (delivery.sends > 0 && maybeApplied(error)) call.markUnsure()
-      if (error instanceof EngineError && error.shortfall !== undefined) {
-        call.shortfall = error.shortfall
-        giveBack(runtime, call, ttlMs)
-      }
-      if (error instanceof EngineError && error.cause !== undefined) call.trouble = error
+      if (error instanceof EngineError && error.shortfall !== undefined) giveBack(runtime, call, ttlMs)
+      call.attemptFailed(error)
       throw call.fired ? error : engineError(error)
     },
   )
@@ -56,7 +54,7 @@ function acquireOperation(runtime: LockRuntime, call: LockCall, leaseMs: number)
     leaseMs,
     line,
     writer: reader?.writer,
-    reads: reader?.reads,
+    reads: reader !== undefined && runtime.commands.engine.ordered === true && reads(call.from, target),
   })
 }
 
@@ -92,13 +90,12 @@ interface Answer {
 
 function readReply(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLease | Busy | 'again' {
   const { reply, delivery, wallOffsetMs, ttlMs } = answer
-  call.shortfall = undefined
-  call.trouble = undefined
+  call.attemptAnswered()
   switch (reply.outcome) {
     case 'granted': {
-      if ('left' in reply && call.leased !== undefined) {
+      if ('left' in reply) {
         const { left, total, ttlMs: nextMs } = reply
-        call.leased.count = { free: left, total, nextMs: left > 0 ? undefined : nextMs }
+        call.counted({ free: left, total, nextMs: left > 0 ? undefined : nextMs })
       }
       // Attempts that were surely answered leave no copy behind; any other may.
       const once = delivery.once && !call.unsure
@@ -119,8 +116,7 @@ function readReply(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLe
       // Another copy of the attempt may still be on its way over an old link.
       if (!delivery.once) call.markUnsure()
       if ('holder' in reply) return new Busy(reply.holder === '' ? undefined : reply)
-      if (call.leased !== undefined)
-        call.leased.count = { free: reply.available, total: reply.total, nextMs: reply.ttlMs }
+      call.counted({ free: reply.available, total: reply.total, nextMs: reply.ttlMs })
       // Nobody would look for what an older copy takes: only the first in line asks again.
       if (call.unsure) giveBack(runtime, call, ttlMs)
       return new Busy(undefined)
@@ -149,7 +145,7 @@ function readReply(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLe
 /** A lease time that is over before its grant is heard of, again and again, will never do: most likely seconds were meant. */
 export function refuseTooShort(call: LockCall, answeredMs: number, atMost: number = LATE_GRANTS): void {
   const { leaseMs } = call.options
-  if (leaseMs === undefined || ++call.lateGrants < atMost) return
+  if (leaseMs === undefined || call.countLateGrant() < atMost) return
   const message =
     `it was granted, but its leaseTime of ${String(leaseMs)} ms was over when the answer came, after ` +
     `${answeredMs.toFixed(0)} ms; times are in milliseconds`
@@ -218,30 +214,4 @@ export function replaceOwner(runtime: LockRuntime, call: LockCall): void {
 /** The TTL that a grant of this call has. */
 export function leaseMsOf(runtime: LockRuntime, call: LockCall): number {
   return call.options.leaseMs ?? runtime.settings.lockWatchdogTimeout
-}
-
-/** The error that the caller sees. */
-export function failure(call: LockCall, error: unknown): unknown {
-  if (call.fired) return call.reason
-  if (!(error instanceof EngineError)) return error
-  const { kind } = error
-  const { message, cause } = withTrouble(error, call.trouble)
-  // The last attempt may not have been sent; what matters is whether any of them may have been applied.
-  const outcome = call.unsure ? 'unknown' : error.outcome
-  const shortfall = kind === 'unavailable' ? (error.shortfall ?? call.shortfall) : error.shortfall
-  const { target } = call
-  return unavailable(
-    new EngineError(message, { kind, outcome, cause, shortfall }),
-    target.title,
-    typeOf(target).noun,
-  )
-}
-
-/** What was said before counts, too: the end of the waiting may have cut the last attempt short. */
-function withTrouble(
-  error: EngineError,
-  before: EngineError | undefined,
-): Pick<EngineError, 'message' | 'cause'> {
-  if (error.cause !== undefined || before === undefined) return error
-  return { message: `${error.message}; before that: ${before.message}`, cause: before.cause }
 }

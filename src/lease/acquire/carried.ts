@@ -41,8 +41,8 @@ const REMEDY =
 /** Tells after a while of a call that waits for a lease that it runs under: if the holder awaits it, that has no end. */
 export function remind({ clock }: LockRuntime, call: LockCall): void {
   const lease = call.outside?.lease
-  if (lease === undefined) return
-  call.reminder = clock.setTimer(
+  if (lease === undefined || call.parent !== undefined) return
+  const reminder = clock.setTimer(
     () => {
       if (!lease.live) return
       const site = siteOf(call)
@@ -58,6 +58,7 @@ export function remind({ clock }: LockRuntime, call: LockCall): void {
     REMIND_AFTER_MS,
     false,
   )
+  call.onceOver(() => reminder.cancel())
 }
 
 function siteOf({ site, parent }: LockCall): string {

@@ -1,5 +1,5 @@
 import { UpgradeError } from '../../errors.js'
-import { attempt, failure } from './attempt.js'
+import { attempt } from './attempt.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
 import { RetryPauses } from '../commands/retry.js'
 import { worthRetrying } from '../commands/trouble.js'
@@ -21,7 +21,7 @@ export const READING: Attempting<HeldLease> = {
     queue.answered()
   },
   letIn: ({ reader }) => {
-    if (reader !== undefined) reader.letIn = true
+    reader?.letIn()
   },
 }
 
@@ -63,7 +63,7 @@ export async function downgrade(
 ): Promise<HeldLease | Busy | 'closed'> {
   const { clock, settings } = runtime
   const { reader } = call
-  if (reader !== undefined) reader.writer = hold.owner
+  reader?.beside(hold.owner)
   // An owner that was ended is dead, so its name serves one read only.
   if (!hold.read) call.become(hold.owner)
   hold.read = true
@@ -76,16 +76,15 @@ export async function downgrade(
       const result = await READING.attempt(runtime, call)
       if (result !== 'again') return result instanceof Busy ? lost() : result
     } catch (error) {
-      if (call.fired || !worthRetrying(error) || call.waitedMs + pauseMs >= patienceMs)
-        throw failure(call, error)
+      if (call.fired || !worthRetrying(error) || call.waitedMs + pauseMs >= patienceMs) throw error
     }
     await rest(call, { clock, ms: pauseMs })
-    if (call.fired) throw failure(call, call.reason)
+    if (call.fired) throw call.reason
   }
 
   function lost(): 'closed' {
     runtime.watchdog.renewSoon(hold)
-    if (reader !== undefined) reader.writer = ''
+    reader?.beside('')
     return 'closed'
   }
 }
@@ -93,19 +92,15 @@ export async function downgrade(
 async function attemptToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'again'> {
   const { target, options } = call
   const order = orderOf(runtime, target)
-  const { reader } = call
-  const letIn = reader !== undefined && (reader.letIn || reader.writer !== '')
-  if (reader !== undefined) reader.letIn = false
+  const letIn = call.reader?.takePrecedence() === true
   // Whoever reads already must not be held back for a writer that waits for that read.
   if (!letIn && order?.holdsBack() === true && !reads(call.from, target)) {
     if (options.waitTimeMs === 0) return new Busy(undefined)
     runtime.longWaits.begin()
     await order.admission(call)
-    if (call.fired) throw failure(call, call.reason)
+    if (call.fired) throw call.reason
     if (call.overdue) return new Busy(call.seen, HELD_BACK)
   }
-  if (reader !== undefined && runtime.commands.engine.ordered === true)
-    reader.reads = reads(call.from, target)
   const writes = order?.writes ?? 0
   const result = await attempt(runtime, call)
   if (result === 'again') return result
@@ -127,7 +122,7 @@ async function attemptToWrite(runtime: LockRuntime, call: LockCall): Promise<Hel
   const yielding = orderOf(runtime, target)?.yieldToReaders(call)
   // To wait for nothing would let those go first that ask later in the same turn.
   if (yielding !== undefined) await yielding
-  if (call.fired) throw failure(call, call.reason)
+  if (call.fired) throw call.reason
   const result = await attempt(runtime, call)
   if (result === 'again') return result
   if (!(result instanceof Busy)) orderFor(runtime, target).entered('write', result.hold)

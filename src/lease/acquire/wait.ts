@@ -1,5 +1,5 @@
 import { beginWait } from '../commands/call-events.js'
-import { attempt, failure, leaseMsOf } from './attempt.js'
+import { attempt, leaseMsOf } from './attempt.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
 import { RetryPauses } from '../commands/retry.js'
 import { worthRetrying } from '../commands/trouble.js'
@@ -42,12 +42,7 @@ export async function attemptOnce<G extends object>(
   const { clock, commands } = runtime
   const pauses = new RetryPauses()
   for (;;) {
-    let result: G | Busy | 'again'
-    try {
-      result = await attempting.attempt(runtime, call)
-    } catch (error) {
-      throw failure(call, error)
-    }
+    const result = await attempting.attempt(runtime, call)
     if (result !== 'again') return result
     const pauseMs = pauses.next()
     if (clock.now() + pauseMs >= call.startedMs + commands.timeoutMs) return new Busy(undefined)
@@ -154,7 +149,7 @@ function tryBeside<G extends object>(
   return attempting.attempt(runtime, call).then(
     (result) => (isGrant(result) ? result : joinLate(runtime, call, { attempting, outcome: { result } })),
     (error: unknown) => {
-      if (call.fired || !worthRetrying(error)) throw failure(call, error)
+      if (call.fired || !worthRetrying(error)) throw error
       return joinLate(runtime, call, { attempting, outcome: { error } })
     },
   )
@@ -251,9 +246,9 @@ async function judged<G extends object>(
     // A grant was over before it arrived: at once, the next one would be too.
     queue.outage.servedInVain()
   } catch (error) {
-    if (call.fired || !worthRetrying(error)) throw failure(call, error)
+    if (call.fired || !worthRetrying(error)) throw error
     queue.notServed(call, error, sinceMs)
-    if (queue.outage.isHopeless(call)) throw failure(call, error)
+    if (queue.outage.isHopeless(call)) throw error
   }
   return (await queue.backOff(call)) ? 'goOn' : 'over'
 }
@@ -261,7 +256,7 @@ async function judged<G extends object>(
 function noteBusy({ runtime, call, queue }: Attempted<object>, result: Busy): void {
   runtime.acquaintances.meet(result.seen?.holder)
   beginWait(runtime, call, result.seen)
-  call.seen = result.seen
+  call.saw(result.seen)
   queue.busy(result)
 }
 
@@ -269,7 +264,7 @@ function noteBusy({ runtime, call, queue }: Attempted<object>, result: Busy): vo
 function ended<G extends object>({ call, queue, attempting }: Attempted<G>): G | Busy {
   const handedOver = attempting.handedOver?.(call)
   if (handedOver !== undefined) return handedOver
-  if (call.fired) throw failure(call, call.reason)
-  if (queue.outage.error !== undefined) throw failure(call, queue.outage.error)
+  if (call.fired) throw call.reason
+  if (queue.outage.error !== undefined) throw queue.outage.error
   return new Busy(call.seen)
 }

@@ -19,8 +19,7 @@ export function beginWait(
   runtime.longWaits.begin()
   const teller = call.parent ?? call
   // A look for all that wait may be answered when this one has left.
-  if (teller.announced || teller.over || !events.wait.hasSubscribers) return
-  teller.announced = true
+  if (!events.wait.hasSubscribers || !teller.takeAnnouncement()) return
   const { title: lock, type } = teller
   const event = { lock, holder: seen?.holder, holderTtl: seen?.ttlMs, type, engine: engineOf(runtime) }
   events.wait.publish({ ...event, call: teller })

@@ -1,3 +1,5 @@
+import type { Call } from './call.js'
+
 /** A call site, formatted only when it is asked for. */
 export class CallSite {
   readonly #holder: { readonly stack?: string } = {}
@@ -53,8 +55,8 @@ export function awaitingSite(): CallSite {
 /** Stands for a place that was not noted. */
 export const UNNOTED = 'a place that was not noted'
 
-/** `note`, the acquiring behind the lock, its private methods, the method itself, and what explains it: of no method more. */
-const OUR_FRAMES = 6
+/** At most so many frames are ours: `note`, `runCall`, the acquiring, two private methods, the method itself, and its wrapper. */
+const OUR_FRAMES = 7
 /** This function, the one that asks for the place, the one that has awaited the callback, one of Node's, and `tryUsing`. */
 const AWAITED_FRAMES = 5
 const MOST = 20
@@ -68,8 +70,10 @@ export class CallSites {
   #left = MOST
   #refilledAtMs = -Infinity
 
-  /** The place of the running call; undefined: too many were noted just now, and it is not sure to be `needed`. */
-  note(nowMs: number, needed = false): CallSite | undefined {
+  /** Tells a call its site, unless too many were noted just now. The parts of a call have the site of their parent. */
+  note(call: Call): void {
+    if (call.parent !== undefined) return
+    const nowMs = call.startedMs
     if (this.#left < MOST) {
       const refill = Math.floor((nowMs - this.#refilledAtMs) / REFILL_MS)
       if (refill > 0) {
@@ -78,7 +82,7 @@ export class CallSites {
       }
     } else this.#refilledAtMs = nowMs
     if (this.#left > 0) this.#left -= 1
-    else if (!needed) return undefined
-    return new CallSite(OUR_FRAMES)
+    else if (!call.underLease) return
+    call.calledAt(new CallSite(OUR_FRAMES))
   }
 }

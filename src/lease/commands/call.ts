@@ -2,10 +2,12 @@ import { setMaxListeners } from 'node:events'
 import { abortReason } from '../../abort-reason.js'
 import type { Clock } from '../../clock.js'
 import type { ObjectType } from '../../diagnostics.js'
+import { EngineError, type Shortfall } from '../../engine/engine.js'
 import type { CallRuntime } from './call-runtime.js'
 import type { CallSite } from './call-sites.js'
 import type { Linked } from './chain.js'
 import { Interrupt } from './interrupt.js'
+import { unavailable } from './trouble.js'
 
 /** A first attempt may take this long even if `waitTime` is shorter, so that a healthy server can answer it. */
 const FIRST_ATTEMPT_MS = 100
@@ -14,6 +16,15 @@ const FIRST_ATTEMPT_MS = 100
 export interface CallTerms {
   readonly waitTimeMs: number
   readonly signal: AbortSignal | undefined
+}
+
+/** Where a call stands among other calls and leases. */
+export interface CallSetting {
+  readonly clock: Clock
+  /** The call re-enters a lease that is held. */
+  readonly nested?: boolean | undefined
+  /** The call that this one is a part of. `background`: no caller waits for this one. */
+  readonly parent?: Call | 'background' | undefined
 }
 
 /** One call that may wait, whatever for: its deadline, and its ends by signal and by closing. */
@@ -26,26 +37,32 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
   readonly startedMs: number
   /** When waiting is over. */
   readonly deadlineMs: number
-  /** It enters a lease that is held: closing does not end it, as long as that lease goes on. */
-  nested = false
-  /** The `wait` event has been published. */
-  announced = false
-  /** The call that this one is a part of, and which tells and counts for both. */
-  parent: Call | undefined = undefined
-  /** Where it was called, if that was noted. */
+  /** The call that this one is a part of, which publishes events and is counted for both. A background call is its own parent. */
+  readonly parent: Call | undefined
+  /** The call re-enters a lease that is held, so closing does not end it while that lease goes on. */
+  nested: boolean
+  /** The line of the program that made the call, if that was noted. */
   site: CallSite | undefined = undefined
-  /** It has ended, with or without success. */
+  /** The call has ended, with or without success. */
   over = false
   readonly #clock: Clock
   readonly #signal: AbortSignal | undefined
   readonly #onAbort: (() => void) | undefined
   #explained = false
   #suspected = false
+  #announced = false
+  /** Too few replicas had confirmed the last answered attempt. */
+  #shortfall: Shortfall | undefined = undefined
+  /** The last error that named a cause, since the engine last answered. */
+  #trouble: EngineError | undefined = undefined
+  #endListeners: (() => void)[] | undefined = undefined
 
-  constructor(title: string, options: O, clock: Clock) {
+  constructor(title: string, options: O, { clock, nested = false, parent }: CallSetting) {
     super()
     this.title = title
     this.options = options
+    this.nested = nested
+    this.parent = parent === 'background' ? this : parent
     this.#clock = clock
     this.startedMs = clock.now()
     this.deadlineMs = this.startedMs + options.waitTimeMs
@@ -66,6 +83,31 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
 
   /** What it waits for, as messages call it. */
   abstract get what(): 'lock' | 'semaphore' | 'latch'
+
+  /** Whether an attempt may have been applied without our knowing, or may still be on its way. */
+  abstract get unsure(): boolean
+
+  /** Whether the caller runs under a lease of the same lock. Warnings about such a call need its site. */
+  get underLease(): boolean {
+    return this.nested
+  }
+
+  /** The lease that the call was to re-enter has ended, so it competes like any other call. */
+  unnest(): void {
+    this.nested = false
+  }
+
+  /** Keeps the line of the program that made the call. */
+  calledAt(site: CallSite): void {
+    this.site = site
+  }
+
+  /** Whether to publish the `wait` event now. This is true once at most, and never after the end. */
+  takeAnnouncement(): boolean {
+    if (this.#announced || this.over) return false
+    this.#announced = true
+    return true
+  }
 
   /** Whether it is there to wait, however long. */
   get patient(): boolean {
@@ -131,9 +173,48 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
     return this.fired
   }
 
-  /** The call is over: stops listening to the caller's signal. */
+  /** The engine has answered an attempt, so earlier trouble is not reported any more. */
+  attemptAnswered(): void {
+    this.#shortfall = undefined
+    this.#trouble = undefined
+  }
+
+  /** Keeps why an attempt failed, since the end of `waitTime` may cut the last one short before it learns anything. */
+  attemptFailed(error: unknown): void {
+    if (!(error instanceof EngineError)) return
+    if (error.shortfall !== undefined) this.#shortfall = error.shortfall
+    if (error.cause !== undefined) this.#trouble = error
+  }
+
+  /** Turns the error of the last attempt into the one that the caller sees. An abort wins over everything else. */
+  failure(error: unknown): unknown {
+    if (this.fired) return this.reason
+    if (!(error instanceof EngineError)) return error
+    const { kind } = error
+    const before = error.cause === undefined ? this.#trouble : undefined
+    const message = before === undefined ? error.message : `${error.message}; before that: ${before.message}`
+    // The last attempt may not have been sent; what matters is whether any of them may have been applied.
+    const outcome = this.unsure ? 'unknown' : error.outcome
+    const shortfall = kind === 'unavailable' ? (error.shortfall ?? this.#shortfall) : error.shortfall
+    const { cause } = before ?? error
+    return unavailable(new EngineError(message, { kind, outcome, cause, shortfall }), this.title, this.noun)
+  }
+
+  /** {@link what} at the beginning of a sentence. */
+  get noun(): string {
+    return this.what.charAt(0).toUpperCase() + this.what.slice(1)
+  }
+
+  /** Calls back when the call is over, whatever came of it. */
+  onceOver(listener: () => void): void {
+    this.#endListeners ??= []
+    this.#endListeners.push(listener)
+  }
+
+  /** Ends the call, and stops listening to the caller's signal. */
   end(): void {
     this.over = true
     if (this.#onAbort !== undefined) this.#signal?.removeEventListener('abort', this.#onAbort)
+    if (this.#endListeners !== undefined) for (const listener of this.#endListeners.splice(0)) listener()
   }
 }

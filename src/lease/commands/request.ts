@@ -138,7 +138,7 @@ export async function ask<R extends { readonly outcome: string }>(
 }
 
 /** The error that a caller sees. */
-export function failure(subject: Subject, error: EngineError, unsure: boolean): Error {
+function failure(subject: Subject, error: EngineError, unsure: boolean): Error {
   const { message, kind, cause, shortfall } = error
   // The last copy may not have been sent; what matters is whether any of them may have been applied.
   const outcome = unsure ? 'unknown' : error.outcome

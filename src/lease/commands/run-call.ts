@@ -1,25 +1,38 @@
+/** How every call that may wait begins and ends, whatever it waits for. */
+import { abortReason } from '../../abort-reason.js'
+import { ClosedError } from '../../errors.js'
 import { publishFailure, publishStart } from './call-events.js'
 import type { CallRuntime } from './call-runtime.js'
-import type { Call } from './call.js'
+import type { Call, CallTerms } from './call.js'
 
 /**
- * Runs a call that may wait, from its `start` event to its end: meanwhile closing can end it. `work` begins in the caller's turn.
- * @throws what `work` rejects with, as `told` puts it
+ * Checks that a call may begin, before any I/O. While the `Holdfast` closes, only a call that re-enters a lease may.
+ * @returns what `findEntered` has found
+ * @throws the signal's reason, what `findEntered` throws, or ClosedError, in this order
  */
-export async function runCall<R>(
+export function admit<E>(
   runtime: CallRuntime,
-  call: Call,
-  {
-    work,
-    told = (error) => error,
-  }: { readonly work: () => Promise<R>; readonly told?: (error: unknown) => unknown },
-): Promise<R> {
+  { title, options: { signal } }: { readonly title: string; readonly options: CallTerms },
+  findEntered?: () => E | undefined,
+): E | undefined {
+  if (signal?.aborted === true) throw abortReason(signal)
+  const entered = findEntered?.()
+  if (runtime.closing && entered === undefined) throw new ClosedError(title)
+  return entered
+}
+
+/**
+ * Runs a call from its `start` event to its end; meanwhile closing can end it. `work` begins in the caller's turn.
+ * @throws what `work` rejects with, as {@link Call.failure} puts it
+ */
+export async function runCall<R>(runtime: CallRuntime, call: Call, work: () => Promise<R>): Promise<R> {
+  runtime.callSites.note(call)
   publishStart(runtime, call)
   runtime.begin(call)
   try {
     return await work()
   } catch (error) {
-    throw publishFailure(runtime, call, told(error))
+    throw publishFailure(runtime, call, call.failure(error))
   } finally {
     runtime.finish(call)
   }

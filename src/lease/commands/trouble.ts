@@ -19,6 +19,11 @@ export function engineError(error: unknown): EngineError {
   return new EngineError(message, { kind: 'refused', outcome: 'unknown', cause: error })
 }
 
+/** The error of a call whose time ran out before the engine had answered anybody in its queue. */
+export function neverAnswered(): EngineError {
+  return new EngineError('No answer in time', { kind: 'unavailable', outcome: 'not-applied' })
+}
+
 /** Messages that end so say only that nothing came, or that nothing can. */
 const WITHOUT_REASON = /in time$|never called$/
 

@@ -7,9 +7,9 @@ import { beginWait } from '../commands/call-events.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import { Call } from '../commands/call.js'
 import { Interrupt } from '../commands/interrupt.js'
-import { failure, wrongType, type Send, type Subject } from '../commands/request.js'
+import { wrongType, type Send, type Subject } from '../commands/request.js'
 import { sleep } from '../commands/sleep.js'
-import { engineError, worthRetrying } from '../commands/trouble.js'
+import { engineError, neverAnswered, worthRetrying } from '../commands/trouble.js'
 import { Listening } from './listening.js'
 import { LookPlan, shortestPoll } from './look-plan.js'
 import { Outage } from './outage.js'
@@ -29,6 +29,11 @@ export class LatchCall extends Call<ResolvedWaitOptions> {
 
   get what(): 'latch' {
     return 'latch'
+  }
+
+  /** A look changes nothing. */
+  get unsure(): boolean {
+    return false
   }
 
   override whom(): Promise<string> {
@@ -81,7 +86,7 @@ export class LatchQueue {
   }
 
   /** Waits until the latch is open, or the waiting is over. @throws what the last look failed with, if that is of no use any more */
-  async wait(waiter: LatchCall): Promise<'open' | 'over'> {
+  async wait(waiter: LatchCall): Promise<boolean> {
     const { clock, commands } = this.#runtime
     const untilMs = Math.max(waiter.deadlineMs, waiter.attemptDeadline(commands.timeoutMs))
     const waiting = sleep<End>(waiter, {
@@ -98,7 +103,10 @@ export class LatchQueue {
     this.#dispatch()
     const end = await waiting
     if (end instanceof Error) throw end
-    return end === 'open' ? end : 'over'
+    if (end === 'open') return true
+    if (this.outage.error !== undefined) throw this.outage.error
+    if (waiter.count === undefined) throw neverAnswered()
+    return false
   }
 
   #leave(waiter: LatchCall): void {
@@ -164,7 +172,7 @@ export class LatchQueue {
       },
       (error: unknown) => {
         this.#look = undefined
-        if (!interrupt.fired) this.#failed(engineError(error), { asked, sinceMs })
+        if (!interrupt.fired) this.#failed(notApplied(engineError(error)), { asked, sinceMs })
         else this.#dispatch()
       },
     )
@@ -199,8 +207,7 @@ export class LatchQueue {
     this.#due ??= 'new'
     const passing = worthRetrying(error)
     for (const waiter of passing ? [...this.#waiting.keys()] : asked)
-      if (!passing || this.outage.isHopeless(waiter))
-        this.#end(waiter, lookFailed(this.#setting.subject, error))
+      if (!passing || this.outage.isHopeless(waiter)) this.#end(waiter, error)
     this.#dispatch()
   }
 
@@ -216,6 +223,6 @@ function isOpen(reply: CountReply): boolean {
 }
 
 /** A look that failed has changed nothing. */
-export function lookFailed(subject: Subject, { message, kind, cause }: EngineError): Error {
-  return failure(subject, new EngineError(message, { kind, outcome: 'not-applied', cause }), false)
+function notApplied({ message, kind, cause }: EngineError): EngineError {
+  return new EngineError(message, { kind, outcome: 'not-applied', cause })
 }

@@ -1,9 +1,7 @@
-import type { Clock, Timer } from '../../clock.js'
 import type { ObjectType } from '../../diagnostics.js'
-import type { EngineError, Shortfall } from '../../engine/engine.js'
 import type { ResolvedAcquireOptions } from '../../options/options.js'
-import type { BackoffPauses } from '../targets/backoff.js'
-import { Call } from '../commands/call.js'
+import { BackoffPauses, type BackoffPolicy } from '../targets/backoff.js'
+import { Call, type CallSetting } from '../commands/call.js'
 import { typeOf, type Target } from '../targets/target.js'
 import type { HeldLease } from '../hold/lease.js'
 import type { LiveStep, Path } from '../hold/scope.js'
@@ -33,21 +31,28 @@ export interface PermitCount {
   readonly nextMs: number | undefined
 }
 
-/** What a call for permits knows of them. */
-export interface WantedPermits {
-  readonly wanted: number
-  /** What the last answer told. */
-  count: PermitCount | undefined
-}
+/** What lets a reader in although writers of this process wait. */
+class Reader {
+  /** The owner that writes and lets this reader in beside itself; empty: none. */
+  writer = ''
+  #letIn = false
 
-/** How a reader is let in. */
-export interface Reader {
-  /** The owner that writes and lets it in beside itself; empty: none. */
-  writer: string
-  /** Somebody of this process was let in, and lets this call in with it. */
-  letIn: boolean
-  /** The caller reads already: told to engines that keep an order. */
-  reads: boolean
+  /** The read is taken inside the write of this owner; empty: not any more. */
+  beside(writer: string): void {
+    this.writer = writer
+  }
+
+  /** Another reader of this process has got the lock, and the next attempt goes in with it. */
+  letIn(): void {
+    this.#letIn = true
+  }
+
+  /** Whether the attempt that begins now goes ahead of waiting writers. */
+  takePrecedence(): boolean {
+    const letIn = this.#letIn
+    this.#letIn = false
+    return letIn || this.writer !== ''
+  }
 }
 
 /** Several locks that are taken as one. */
@@ -59,49 +64,79 @@ export interface Parts {
   readonly quorum: number
 }
 
+/** What is known of a call for a lock when it begins. */
+export interface LockCallSetting extends CallSetting {
+  /** The owner of the first attempt. */
+  readonly owner: string
+  /** The path of the calling code. */
+  readonly from?: Path | undefined
+  /** The lease that the caller runs under, but waits for like anybody else. */
+  readonly outside?: LiveStep | undefined
+  /** The locks that the call wants, if these are several. */
+  readonly parts?: Parts | undefined
+  /** How many permits the call wants. @defaultValue 1 */
+  readonly permits?: number | undefined
+  /** When to try again, where nobody tells of a release. */
+  readonly backoff?: BackoffPolicy | undefined
+}
+
 /** One call of `acquire` or one of its kin, until it has a lease or not. */
 export class LockCall extends Call<ResolvedAcquireOptions> {
   readonly target: Target
-  /** Too few replicas had confirmed the last answered attempt. */
-  shortfall: Shortfall | undefined = undefined
-  /** How many grants were over before the answer was there. */
-  lateGrants = 0
-  /** Why the last attempt was not served, if anybody said why. */
-  trouble: EngineError | undefined = undefined
-  /** What the last answered attempt saw. */
-  seen: Busy['seen'] = undefined
-  /** The permits that it wants; undefined: it is for something else. */
-  leased: WantedPermits | undefined = undefined
-  /** How it is let in as a reader; undefined: it is none. */
+  readonly outside: LiveStep | undefined
+  readonly parts: Parts | undefined
+  readonly permits: number
+  readonly pauses: BackoffPauses | undefined
+  /** Undefined: the call is not for a read lock. */
   readonly reader: Reader | undefined
-  /** The path of the calling code. */
-  from: Path | undefined = undefined
-  /** What another caller of this process has handed on to it. */
+  /** The holder that the last answered attempt saw. */
+  seen: Busy['seen'] = undefined
+  /** The permits that the last answered attempt counted. */
+  permitCount: PermitCount | undefined = undefined
+  /** The lease that another caller of this process has handed over. */
   handedOver: HeldLease | undefined = undefined
-  /** The lease that it runs under, but waits for like anybody. */
-  outside: LiveStep | undefined = undefined
-  /** Tells of that, if it takes long. */
-  reminder: Timer | undefined = undefined
-  /** The locks that it wants, if these are several. */
-  parts: Parts | undefined = undefined
-  /** Called when the call is over, whatever came of it. */
-  onEnd: (() => void) | undefined = undefined
-  /** When to try again, where nobody tells of a release. */
-  pauses: BackoffPauses | undefined = undefined
+  readonly #from: Path | undefined
   #owner: string
   #previousHolder: PreviousHolder | undefined = undefined
   #unsure = false
   #queued = false
+  #lateGrants = 0
 
-  constructor(
-    target: Target,
-    options: ResolvedAcquireOptions,
-    setting: { readonly clock: Clock; readonly owner: string },
-  ) {
-    super(target.title, options, setting.clock)
+  constructor(target: Target, options: ResolvedAcquireOptions, setting: LockCallSetting) {
+    super(target.title, options, setting)
     this.target = target
+    this.outside = setting.outside
+    this.parts = setting.parts
+    this.permits = setting.permits ?? 1
+    this.pauses = setting.backoff && new BackoffPauses(setting.backoff)
+    this.reader = typeOf(target).reading === true ? new Reader() : undefined
+    this.#from = setting.from
     this.#owner = setting.owner
-    this.reader = typeOf(target).reading === true ? { writer: '', letIn: false, reads: false } : undefined
+  }
+
+  /** The path of the calling code; undefined while the call re-enters, since it competes with nobody then. */
+  get from(): Path | undefined {
+    return this.nested ? undefined : this.#from
+  }
+
+  /** An attempt found this holder in its way. */
+  saw(seen: Busy['seen']): void {
+    this.seen = seen
+  }
+
+  /** An attempt found so many permits. */
+  counted(count: PermitCount): void {
+    this.permitCount = count
+  }
+
+  /** Counts a grant that had expired when it arrived, and returns how many there were. */
+  countLateGrant(): number {
+    return ++this.#lateGrants
+  }
+
+  /** Another caller of this process hands its lock over. */
+  receive(lease: HeldLease): void {
+    this.handedOver = lease
   }
 
   /** The owner of all attempts of this call; a new one after each give-back. */
@@ -121,8 +156,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     return previousHolder
   }
 
-  /** A copy of this owner's acquire may have been applied without our knowing, or may be on its way. */
-  get unsure(): boolean {
+  override get unsure(): boolean {
     return this.#unsure
   }
 
@@ -153,9 +187,8 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     this.settled()
   }
 
-  /** How many permits it wants. */
-  get permits(): number {
-    return this.leased?.wanted ?? 1
+  override get underLease(): boolean {
+    return this.nested || this.outside !== undefined
   }
 
   override get type(): ObjectType {
@@ -175,12 +208,5 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     const { locks, quorum } = this.parts
     const gone = locks.filter(({ runtime: { commands } }) => commands.engine.closed === true)
     return gone.length > locks.length - quorum
-  }
-
-  override end(): void {
-    super.end()
-    this.reminder?.cancel()
-    this.onEnd?.()
-    this.onEnd = undefined
   }
 }

@@ -268,7 +268,7 @@ export class LockQueue {
 
   /** Hands the lock to the head. */
   give(head: LockCall, lease: HeldLease): void {
-    head.handedOver = lease
+    head.receive(lease)
     this.#wake?.('hand-off')
   }
 

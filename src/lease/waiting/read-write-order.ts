@@ -77,10 +77,10 @@ export class ReadWriteOrder {
   readerWaits(call: LockCall): void {
     if (this.#waitingReaders.has(call)) return
     this.#waitingReaders.add(call)
-    call.onEnd = () => {
+    call.onceOver(() => {
       this.#waitingReaders.delete(call)
       this.#rest()
-    }
+    })
   }
 
   /** A reader found the lock busy when so many writes had ended: that was no chance if another one has ended since. */
@@ -93,11 +93,11 @@ export class ReadWriteOrder {
     if (this.#waitingWriters.has(call)) return
     if (this.#waitingWriters.size === 0) this.#holdFromMs = this.#now() + this.#patienceMs
     this.#waitingWriters.add(call)
-    call.onEnd = () => {
+    call.onceOver(() => {
       this.#waitingWriters.delete(call)
       if (this.#waitingWriters.size === 0) this.#writersServed()
       this.#rest()
-    }
+    })
   }
 
   /** Whether new readers have to wait for a writer of this process. */

@@ -17,8 +17,6 @@ export interface PermitWait<G extends object> {
   readonly call: Waiter
   /** Tries once. */
   attempt(): Promise<Tried<G>>
-  /** What the caller is to see of an error. */
-  readonly failed: (error: unknown) => unknown
 }
 
 /** The line of a process for one semaphore; `kind` keeps apart those that have a channel in common. */
@@ -33,7 +31,7 @@ export function permitQueue(
   })
 }
 
-/** Waits until permits are granted. Undefined: the waiting is over. @throws what `failed` makes of the last error */
+/** Waits until permits are granted. Undefined: the waiting is over. @throws the last error */
 export async function waitForPermits<G extends object>(standing: PermitWait<G>): Promise<G | undefined> {
   const { runtime, queue, call } = standing
   let mine = queue.join(call)
@@ -63,15 +61,15 @@ export async function waitForPermits<G extends object>(standing: PermitWait<G>):
 }
 
 /** Notes that an attempt was not served. @throws if another one is of no use, or the time for trying is over */
-function noteTrouble({ queue, call, failed }: PermitWait<object>, sinceMs: number, error: unknown): void {
-  if (call.fired || !worthRetrying(error)) throw failed(error)
+function noteTrouble({ queue, call }: PermitWait<object>, sinceMs: number, error: unknown): void {
+  if (call.fired || !worthRetrying(error)) throw error
   queue.notServed(call, error, sinceMs)
-  if (queue.outage.isHopeless(call)) throw failed(error)
+  if (queue.outage.isHopeless(call)) throw error
 }
 
 /** The end of the waiting: the last cause decides. */
 function throwLastCause(standing: PermitWait<object>): void {
   const { call, queue } = standing
-  if (call.fired) throw standing.failed(call.reason)
-  if (queue.outage.error !== undefined) throw standing.failed(queue.outage.error)
+  if (call.fired) throw call.reason
+  if (queue.outage.error !== undefined) throw queue.outage.error
 }

@@ -1,7 +1,7 @@
 import { diagnose, warn } from '../../diagnostics.js'
 import { EngineError } from '../../engine/engine.js'
 import { asText } from '../../identity.js'
-import { type Call } from '../commands/call.js'
+import type { Call } from '../commands/call.js'
 import { LockCall } from '../waiting/lock-call.js'
 import { holdersAround, tellCircles } from './circles.js'
 import { unavailable } from '../commands/trouble.js'
@@ -111,7 +111,7 @@ export class LongWaits {
     for (const call of this.#calls()) {
       if (call.parent !== undefined || !call.isCutOff(closed)) continue
       const error = new EngineError('The client was closed', { kind: 'closed', outcome: 'not-applied' })
-      call.fire(unavailable(error, call.title, `${call.what.charAt(0).toUpperCase()}${call.what.slice(1)}`))
+      call.fire(unavailable(error, call.title, call.noun))
     }
   }
 }

@@ -78,12 +78,12 @@ function readTogether(held: Target, wanted: Target): boolean {
  */
 function permitHolder(
   runtime: LockRuntime,
-  { target, from, leased, permits }: LockCall,
+  { target, from, permitCount, permits }: LockCall,
 ): HeldLease | undefined {
   for (let step = from?.entered; step !== undefined; step = step.before)
     if (step.lease?.live === true && sameLock(step.target, target)) return step.lease
   const bare = leasesOf({ runtime, target }).filter(isBare)
-  const total = leased?.count?.total ?? target.total ?? Infinity
+  const total = permitCount?.total ?? target.total ?? Infinity
   const held = bare.reduce((sum, { hold }) => sum + hold.owner.split(',').length, 0)
   return total - held < permits ? bare[0] : undefined
 }

@@ -3,7 +3,7 @@ import type { Delivery } from '../../engine/engine.js'
 import type { Operation, PermitsCountReply, ReplyOf } from '../../engine/operations.js'
 import { NotHeldError, WaitTimeoutError } from '../../errors.js'
 import { acquire } from '../../lease/acquire/acquire.js'
-import { Busy, type LockCall } from '../../lease/waiting/lock-call.js'
+import { Busy } from '../../lease/waiting/lock-call.js'
 import { extendTime, type HeldLease } from '../../lease/hold/lease.js'
 import { newPermits } from '../../lease/targets/permit-ids.js'
 import { HeldPermitLease, type PermitLease } from '../../lease/hold/permit-lease.js'
@@ -268,10 +268,8 @@ export class LeasedSemaphore implements PermitSemaphore {
       options: resolveAcquireOptions(options, this.#runtime.settings, trying),
       reentrant: false,
       owner: newPermits(permits),
-      compete: (runtime: LockRuntime, call: LockCall) => {
-        call.leased = { wanted: permits, count: undefined }
-        return takePermits(runtime, call)
-      },
+      permits,
+      compete: takePermits,
       from: this.#runtime.scope.current,
       note: undefined,
     }

@@ -1,4 +1,4 @@
-import { attempt, failure } from '../../lease/acquire/attempt.js'
+import { attempt } from '../../lease/acquire/attempt.js'
 import { Busy, type LockCall, type PermitCount } from '../../lease/waiting/lock-call.js'
 import type { HeldLease } from '../../lease/hold/lease.js'
 import type { Target } from '../../lease/targets/target.js'
@@ -15,14 +15,13 @@ export async function takePermits(runtime: LockRuntime, call: LockCall): Promise
     queue: permitQueue(runtime, 'permits', call.target),
     call,
     attempt: () => tried(runtime, call),
-    failed: (error) => failure(call, error),
   })
   return lease ?? new Busy(undefined)
 }
 
 async function tried(runtime: LockRuntime, call: LockCall): Promise<Tried<HeldLease>> {
   const result = await tryPermits(runtime, call)
-  const { free, nextMs } = call.leased?.count ?? { free: 0, nextMs: undefined }
+  const { free, nextMs } = call.permitCount ?? { free: 0, nextMs: undefined }
   if (typeof result === 'string') return { grant: result, free, nextMs }
   if (result instanceof Busy) return { grant: undefined, free, nextMs }
   const { hold } = result
@@ -38,10 +37,10 @@ async function tried(runtime: LockRuntime, call: LockCall): Promise<Tried<HeldLe
 
 async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'again'> {
   const result = await attempt(runtime, call)
-  const { leased, target } = call
-  if (leased?.count === undefined) return result
-  tellOtherTotal(runtime, { title: target.title, option: target.total }, leased.count.total)
-  if (result instanceof Busy) refuseHopeless(target, leased.wanted, leased.count)
+  const { permits, permitCount, target } = call
+  if (permitCount === undefined) return result
+  tellOtherTotal(runtime, { title: target.title, option: target.total }, permitCount.total)
+  if (result instanceof Busy) refuseHopeless(target, permits, permitCount)
   return result
 }
 

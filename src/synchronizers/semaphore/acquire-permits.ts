@@ -1,11 +1,10 @@
-import { abortReason } from '../../abort-reason.js'
-import { EngineError, newDelivery, type Delivery, type Shortfall } from '../../engine/engine.js'
+import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
 import type { SemaphoreAcquireReply } from '../../engine/operations.js'
-import { ClosedError, NotInitialisedError } from '../../errors.js'
+import { NotInitialisedError } from '../../errors.js'
 import { awaitingNames } from '../../lease/acquire/awaiting.js'
 import { Call } from '../../lease/commands/call.js'
 import { publishGranted, publishTimeout } from '../../lease/commands/call-events.js'
-import { runCall } from '../../lease/commands/run-call.js'
+import { admit, runCall } from '../../lease/commands/run-call.js'
 import { engineError, maybeApplied } from '../../lease/commands/trouble.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import { tellSelfWait } from '../../lease/warnings/self-wait.js'
@@ -13,14 +12,7 @@ import { wantedInWords } from '../../lease/warnings/whom.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
 import { tellMoreFree, tellTooFewFree } from '../permit-number.js'
 import { permitQueue, waitForPermits, type Tried } from '../../lease/waiting/wait-for-permits.js'
-import {
-  failure,
-  REQUEST_MS,
-  RESEND_MS,
-  undo,
-  wrongType,
-  type Subject,
-} from '../../lease/commands/request.js'
+import { REQUEST_MS, RESEND_MS, undo, wrongType, type Subject } from '../../lease/commands/request.js'
 import { HeldPermits, returning } from './held-permits.js'
 
 /** There were too few permits at the end; how many, by the last look. */
@@ -52,11 +44,9 @@ class PermitCall extends Call<ResolvedWaitOptions> {
   /** When the first of the copies was sent that may have been applied without our knowing. */
   unsureSinceMs: number | undefined = undefined
   available: number | undefined = undefined
-  /** Too few replicas had confirmed the last answered attempt. */
-  shortfall: Shortfall | undefined = undefined
 
   constructor(runtime: LockRuntime, { subject, permits, initial, options }: PermitAcquisition) {
-    super(subject.title, options, runtime.clock)
+    super(subject.title, options, runtime)
     this.subject = subject
     this.permits = permits
     this.initial = initial ?? -1
@@ -70,6 +60,10 @@ class PermitCall extends Call<ResolvedWaitOptions> {
 
   get what(): 'semaphore' {
     return 'semaphore'
+  }
+
+  get unsure(): boolean {
+    return this.unsureSinceMs !== undefined
   }
 
   override async whom({ commands }: LockRuntime): Promise<string> {
@@ -86,26 +80,20 @@ export async function acquirePermits(
   wanted: PermitAcquisition,
 ): Promise<HeldPermits | TooFew> {
   const { subject, options } = wanted
-  if (options.signal?.aborted === true) throw abortReason(options.signal)
-  if (runtime.closing) throw new ClosedError(subject.title)
+  admit(runtime, { title: subject.title, options })
   const call = new PermitCall(runtime, wanted)
-  call.site = runtime.callSites.note(call.startedMs)
   const take = options.waitTimeMs === 0 ? tryOnce : waitInQueue
   const work = async (): Promise<HeldPermits | TooFew> => settled(runtime, call, await take(runtime, call))
   try {
-    return await runCall(runtime, call, { work })
+    return await runCall(runtime, call, work)
   } finally {
-    if (call.unsureSinceMs !== undefined) abandonRequest(runtime, call)
+    if (call.unsure) abandonRequest(runtime, call)
   }
 }
 
 async function tryOnce(runtime: LockRuntime, call: PermitCall): Promise<HeldPermits | TooFew> {
-  try {
-    const { left } = await attempt(runtime, call)
-    return left === undefined ? new TooFew(call.available) : granted(runtime, call)
-  } catch (error) {
-    throw failed(call, error)
-  }
+  const { left } = await attempt(runtime, call)
+  return left === undefined ? new TooFew(call.available) : granted(runtime, call)
 }
 
 async function waitInQueue(runtime: LockRuntime, call: PermitCall): Promise<HeldPermits | TooFew> {
@@ -114,7 +102,6 @@ async function waitInQueue(runtime: LockRuntime, call: PermitCall): Promise<Held
     queue: permitQueue(runtime, 'semaphore', call.subject),
     call,
     attempt: () => tried(runtime, call),
-    failed: (error) => failed(call, error),
   })
   return grant ?? new TooFew(call.available)
 }
@@ -159,14 +146,14 @@ async function ownPermits({ openPermits }: LockRuntime, call: PermitCall): Promi
 async function attempt(runtime: LockRuntime, call: PermitCall): Promise<{ readonly left?: number }> {
   const delivery = newDelivery()
   const reply = await send(runtime, call, delivery)
-  call.shortfall = undefined
+  call.attemptAnswered()
   if (reply.outcome === 'granted') {
     call.unsureSinceMs = undefined
     tellMoreFree(runtime, call, reply.left + call.permits)
     return { left: reply.left }
   }
   // No copy was applied so far. What one takes later nobody would look for: only the first in line asks again.
-  if (!delivery.once || call.unsureSinceMs !== undefined) replaceRequest(runtime, call)
+  if (!delivery.once || call.unsure) replaceRequest(runtime, call)
   switch (reply.outcome) {
     case 'busy':
       call.available = reply.available
@@ -205,8 +192,8 @@ async function send(
     if (error instanceof EngineError && error.shortfall !== undefined) {
       // The server has taken them, and cannot be sure to know of it tomorrow: the next attempt is another request.
       replaceRequest(runtime, call)
-      call.shortfall = error.shortfall
     } else if (delivery.sends > 0 && maybeApplied(error)) call.unsureSinceMs ??= delivery.firstSentAtMs
+    call.attemptFailed(error)
     throw call.fired ? error : engineError(error)
   }
 }
@@ -225,16 +212,6 @@ function abandonRequest(runtime: LockRuntime, { subject, request }: PermitCall):
 
 function granted(runtime: LockRuntime, { subject, request, permits, site: origin }: PermitCall): HeldPermits {
   return new HeldPermits(runtime, { subject, request, permits, origin })
-}
-
-function failed(call: PermitCall, error: unknown): unknown {
-  if (call.fired) return call.reason
-  if (!(error instanceof EngineError)) return error
-  const { message, kind, outcome, cause } = error
-  // The end of the waiting may have cut the last attempt short, before its replicas could answer.
-  const shortfall = kind === 'unavailable' ? (error.shortfall ?? call.shortfall) : error.shortfall
-  const last = new EngineError(message, { kind, outcome, cause, shortfall })
-  return failure(call.subject, last, call.unsureSinceMs !== undefined)
 }
 
 /** Hands the result over, if the caller still wants it. */

@@ -1,11 +1,8 @@
-import { abortReason } from '../../../abort-reason.js'
 import type { ObjectType } from '../../../diagnostics.js'
-import { ClosedError } from '../../../errors.js'
 import type { ResolvedAcquireOptions } from '../../../options/options.js'
-import { failure } from '../../acquire/attempt.js'
 import { Busy, LockCall } from '../../waiting/lock-call.js'
 import { remind } from '../../acquire/carried.js'
-import { runCall } from '../../commands/run-call.js'
+import { admit, runCall } from '../../commands/run-call.js'
 import { settleGroup } from '../group-call.js'
 import type { Member } from '../member.js'
 import { HeldMultiLease } from './multi-lease.js'
@@ -29,27 +26,21 @@ export async function acquireAll(
   wanted: MultiAcquisition,
 ): Promise<HeldMultiLease | Busy> {
   const { title, members, options } = wanted
-  if (options.signal?.aborted === true) throw abortReason(options.signal)
-  const inside = isInside(title, members, options)
-  if (runtime.closing && !inside) throw new ClosedError(title)
+  const entered = admit(runtime, wanted, () => enteredMember(wanted))
+  // A red lock among the members looks after its own servers.
+  const locks = members.filter(({ key }) => key === undefined)
   const call = new LockCall({ type: 'lock', name: title, title }, options, {
     clock: runtime.clock,
     owner: runtime.newOwner(),
+    nested: entered !== undefined,
+    outside:
+      options.within === undefined ? members.map((member) => member.outside()).find(Boolean) : undefined,
+    parts: { type: typeOfAll(members), locks, quorum: locks.length },
   })
-  call.nested = inside
-  if (options.within === undefined)
-    call.outside = members.map((member) => member.outside()).find((step) => step !== undefined)
-  call.site = runtime.callSites.note(call.startedMs, inside || call.outside !== undefined)
-  // What a red lock among them waits for is its own affair.
-  const locks = members.filter(({ key }) => key === undefined)
-  call.parts = { type: typeOfAll(members), locks, quorum: locks.length }
   remind(runtime, call)
-  return runCall(runtime, call, {
-    work: async () => {
-      const taken = await new Rounds(runtime, wanted.sorted, call).run()
-      return settleGroup(runtime, call, taken instanceof Busy ? taken : leaseOf(runtime, wanted, taken))
-    },
-    told: (error) => failure(call, error),
+  return runCall(runtime, call, async () => {
+    const taken = await new Rounds(runtime, wanted.sorted, call).run()
+    return settleGroup(runtime, call, taken instanceof Busy ? taken : leaseOf(runtime, wanted, taken))
   })
 }
 
@@ -58,10 +49,11 @@ function typeOfAll([first, ...others]: readonly Member[]): ObjectType {
   return first === undefined || others.length > 0 ? 'multiLock' : typeOf(first.target).toldAs
 }
 
-/** Whether the caller is inside of a member. @throws TypeError for a `within` that has nothing to do with them */
-function isInside(title: string, members: readonly Member[], { within }: ResolvedAcquireOptions): boolean {
-  if (within === undefined) return members.some((member) => member.enclosed())
-  if (members.some((member) => member.within(within) !== undefined)) return true
+/** A member that the caller is inside of. @throws TypeError for a `within` that belongs to none of them */
+function enteredMember({ title, members, options: { within } }: MultiAcquisition): Member | undefined {
+  if (within === undefined) return members.find((member) => member.enclosed())
+  const named = members.find((member) => member.within(within) !== undefined)
+  if (named !== undefined) return named
   throw new TypeError(`within must be a lease of '${title}' or of a part of it, made by the same Holdfast`)
 }
 

@@ -96,7 +96,7 @@ export class Rounds {
   #note({ error, member, seen }: Partial<InTheWay>): void {
     if (error === undefined) {
       this.#heard.answered()
-      this.#call.seen = seen
+      this.#call.saw(seen)
     } else if (!this.#cutShort) this.#heard.notServed(this.#troubleOf(error, member))
   }
 

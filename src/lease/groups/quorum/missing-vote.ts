@@ -110,10 +110,9 @@ export class MissingVote {
     const leaseMs = this.#terms.lease.restMs
     // What undoes an earlier attempt of this owner would take the vote away again; a tombstone refuses it for a while after.
     if (runtime.closing || runtime.compensations.size > 0 || leaseMs === 0) return undefined
-    const call = new LockCall(target, { ...ONCE, leaseMs }, { clock: runtime.clock, owner: this.#owner })
+    const setting = { clock: runtime.clock, owner: this.#owner, parent: 'background' } as const
+    const call = new LockCall(target, { ...ONCE, leaseMs }, setting)
     if (this.#unheard !== undefined) call.markUnsure()
-    // Nobody waits for it, and nobody else may take its owner over.
-    call.parent = call
     runtime.begin(call)
     this.#keepOpen()
     try {

@@ -1,13 +1,11 @@
-import { abortReason } from '../../../abort-reason.js'
-import { ClosedError, UnavailableError } from '../../../errors.js'
+import { UnavailableError } from '../../../errors.js'
 import type { ResolvedAcquireOptions } from '../../../options/options.js'
-import { failure } from '../../acquire/attempt.js'
-import { type Call } from '../../commands/call.js'
+import type { Call } from '../../commands/call.js'
 import { isServerTrouble } from '../../commands/trouble.js'
 import { LockCall, type Busy } from '../../waiting/lock-call.js'
 import { remind, tellIfCarried } from '../../acquire/carried.js'
 import { LockQueue } from '../../waiting/lock-queue.js'
-import { runCall } from '../../commands/run-call.js'
+import { admit, runCall } from '../../commands/run-call.js'
 import { settleGroup } from '../group-call.js'
 import { checkMembers } from './independence.js'
 import { GroupLease } from '../group-lease.js'
@@ -31,6 +29,14 @@ export interface QuorumAcquisition {
   readonly parent?: Call | undefined
 }
 
+/** A call for a lock over several servers. It fails with what its members said, which an attempt carries as its cause. */
+class QuorumCall extends LockCall {
+  override failure(error: unknown): unknown {
+    const failure = super.failure(error)
+    return failure instanceof UnavailableError && isServerTrouble(failure.cause) ? failure.cause : failure
+  }
+}
+
 /** Takes the lock on a majority of the members. @throws what `acquire` throws, and QuorumError */
 export async function acquireQuorum(
   runtime: LockRuntime,
@@ -38,31 +44,24 @@ export async function acquireQuorum(
   { options, parent }: QuorumAcquisition,
 ): Promise<HeldQuorumLease | Busy> {
   const { title } = lock
-  if (options.signal?.aborted === true) throw abortReason(options.signal)
   const enclosing = options.within === undefined ? enclosedQuorum(lock) : undefined
-  const entered = enclosing?.lease ?? namedBy(lock, options)
-  const inside = entered !== undefined
-  if (runtime.closing && !inside) throw new ClosedError(title)
+  const entered = admit(runtime, { title, options }, () => enclosing?.lease ?? namedBy(lock, options))
   checkMembers(lock)
-  const target = { type: 'lock', name: title, title } as const
-  const call = new LockCall(target, options, { clock: runtime.clock, owner: runtime.newOwner() })
-  call.nested = inside
-  call.parent = parent
-  if (!inside) call.outside = outsideQuorum(lock)
-  call.parts = { type: 'redLock', locks: lock.members, quorum: lock.quorum }
-  if (parent === undefined)
-    call.site = runtime.callSites.note(call.startedMs, inside || call.outside !== undefined)
-  if (parent === undefined) remind(runtime, call)
+  const call = new QuorumCall({ type: 'lock', name: title, title }, options, {
+    clock: runtime.clock,
+    owner: runtime.newOwner(),
+    nested: entered !== undefined,
+    parent,
+    outside: entered === undefined ? outsideQuorum(lock) : undefined,
+    parts: { type: 'redLock', locks: lock.members, quorum: lock.quorum },
+  })
+  remind(runtime, call)
   const outer = entered?.voteOf instanceof HeldQuorumLease ? entered.voteOf : undefined
-  const attempting = attemptingOn(lock, outer)
-  return runCall(runtime, call, {
-    work: async () => {
-      const waiting = options.waitTimeMs === 0 ? attemptOnce : waitInQueue
-      const result = await waiting(runtime, call, attempting)
-      if (result instanceof HeldQuorumLease && enclosing !== undefined) await tellIfCarried(call, enclosing)
-      return settleGroup(runtime, call, result)
-    },
-    told: (error) => quorumTrouble(failure(call, error)),
+  return runCall(runtime, call, async () => {
+    const waiting = options.waitTimeMs === 0 ? attemptOnce : waitInQueue
+    const result = await waiting(runtime, call, attemptingOn(lock, outer))
+    if (result instanceof HeldQuorumLease && enclosing !== undefined) await tellIfCarried(call, enclosing)
+    return settleGroup(runtime, call, result)
   })
 }
 
@@ -119,9 +118,4 @@ function attemptingOn(lock: QuorumLock, outer: HeldQuorumLease | undefined): Att
       queue.granted(leaseTimeOf(lock, options.leaseMs))
     },
   }
-}
-
-function quorumTrouble(error: unknown): unknown {
-  const cause = error instanceof UnavailableError ? error.cause : undefined
-  return isServerTrouble(cause) ? cause : error
 }

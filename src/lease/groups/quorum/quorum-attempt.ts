@@ -249,7 +249,7 @@ export class QuorumAttempt {
     const ttlMs = ttls[Math.min(missing, ttls.length) - 1] ?? Infinity
     const [holder] = votes.map((vote) => vote.holder)
     const seen = holder === undefined ? undefined : { holder, ttlMs: ttlMs === Infinity ? -1 : ttlMs }
-    this.#call.seen = seen
+    this.#call.saw(seen)
     const lasting = this.#lasting(votes)
     return (lasting && seen !== undefined) || this.#call.options.waitTimeMs === 0 ? new Busy(seen) : 'again'
   }
