@@ -5,11 +5,11 @@ import { NestedQueue } from '../../src/lease/hold/nested-queue.js'
 
 const make = () => {
   const clock = new ManualClock()
-  const nestedQueue = new NestedQueue(true)
+  const nestedQueue = new NestedQueue(clock, true)
   const order: string[] = []
   const enter = (name: string, waitMs = Infinity) => {
     const interrupt = new Interrupt()
-    const turn = nestedQueue.enter({ clock, waitMs, interrupt })
+    const turn = nestedQueue.enter(interrupt, waitMs)
     void turn.then((outcome) => order.push(`${name} ${outcome}`))
     return interrupt
   }
@@ -54,7 +54,7 @@ test('an interrupt that was there before is told at once', async () => {
   nestedQueue.tryEnter()
   const interrupt = new Interrupt()
   interrupt.fire('reason')
-  expect(await nestedQueue.enter({ clock, waitMs: 1_000, interrupt })).toBe('interrupted')
+  expect(await nestedQueue.enter(interrupt, 1_000)).toBe('interrupted')
   expect(clock.pendingTimers).toBe(0)
 })
 
@@ -72,5 +72,5 @@ test('a closed one sends everybody away', async () => {
   expect(order.at(-1)).toBe('c closed')
   expect(nestedQueue.tryEnter()).toBe(false)
   expect(clock.pendingTimers).toBe(0)
-  expect(new NestedQueue(false).tryEnter()).toBe(false)
+  expect(new NestedQueue(new ManualClock(), false).tryEnter()).toBe(false)
 })

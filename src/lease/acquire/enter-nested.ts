@@ -31,14 +31,9 @@ export async function enterNested(
   if (!nestedQueue.tryEnter()) {
     if (nestedQueue.closed) return closed(call, outer)
     if (waitTimeMs === 0) return new Busy(undefined)
-    const waitMs = Math.min(call.deadlineMs - runtime.clock.now(), runtime.settings.lockWatchdogTimeout)
     const limited = waitTimeMs !== Infinity
     runtime.longWaits.begin()
-    const turn = await nestedQueue.enter({
-      clock: runtime.clock,
-      waitMs: limited ? call.deadlineMs - runtime.clock.now() : waitMs,
-      interrupt: call,
-    })
+    const turn = await nestedQueue.enter(call, limited ? call.restMs : runtime.settings.lockWatchdogTimeout)
     if (turn === 'interrupted') throw call.reason
     if (turn === 'closed') return closed(call, outer)
     if (turn === 'timeout' && limited) return new Busy(undefined)

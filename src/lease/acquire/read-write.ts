@@ -1,15 +1,15 @@
 import { UpgradeError } from '../../errors.js'
 import { attempt } from './attempt.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
-import { RetryPauses } from '../commands/retry.js'
-import { worthRetrying } from '../commands/trouble.js'
-import { ReadWriteOrder, rest } from '../waiting/read-write-order.js'
+import { ReadWriteOrder } from '../waiting/read-write-order.js'
 import type { HeldLease } from '../hold/lease.js'
 import type { RetryPlan } from '../waiting/look-plan.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { reads, type EnclosingLease } from '../hold/scope.js'
 import type { LockTypeName, Target } from '../targets/target.js'
 import { EXCLUSIVE, waitInQueue, waitTogether, type Attempting } from './wait.js'
+import { Outage } from '../waiting/outage.js'
+import { sleep } from '../commands/sleep.js'
 
 /** The next in line is held back as well, and need not be told when to look. */
 const HELD_BACK: RetryPlan = { untilMs: 0, floorMs: 50, capMs: 5_000 }
@@ -61,24 +61,23 @@ export async function downgrade(
   call: LockCall,
   { hold }: HeldLease,
 ): Promise<HeldLease | Busy | 'closed'> {
-  const { clock, settings } = runtime
+  const { clock } = runtime
   const { reader } = call
   reader?.beside(hold.owner)
   // An owner that was ended is dead, so its name serves one read only.
   if (!hold.read) call.become(hold.owner)
   hold.read = true
-  const { waitTimeMs } = call.options
-  const patienceMs = waitTimeMs === Infinity ? settings.unavailableAfter : waitTimeMs
-  const pauses = new RetryPauses()
+  const outage = new Outage(runtime)
   for (;;) {
-    const pauseMs = pauses.next()
+    const pauseMs = outage.nextPause()
     try {
       const result = await READING.attempt(runtime, call)
       if (result !== 'again') return result instanceof Busy ? lost() : result
     } catch (error) {
-      if (call.fired || !worthRetrying(error) || call.waitedMs + pauseMs >= patienceMs) throw error
+      outage.judge({ call, error, sinceMs: call.startedMs })
+      if (pauseMs >= Math.min(call.restMs, outage.patienceMs(call))) throw error
     }
-    await rest(call, { clock, ms: pauseMs })
+    await sleep(call, { clock, ms: Math.min(pauseMs, call.restMs) })
     if (call.fired) throw call.reason
   }
 

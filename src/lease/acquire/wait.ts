@@ -2,10 +2,10 @@ import { beginWait } from '../commands/call-events.js'
 import { attempt, leaseMsOf } from './attempt.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
 import { RetryPauses } from '../commands/retry.js'
-import { worthRetrying } from '../commands/trouble.js'
 import type { LockQueue } from '../waiting/lock-queue.js'
 import type { HeldLease } from '../hold/lease.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
+import { throwIfFinal } from '../waiting/outage.js'
 
 /** How a call tries to get what it wants (`G`), and what its success means to those behind it. */
 export interface Attempting<G extends object> {
@@ -149,7 +149,7 @@ function tryBeside<G extends object>(
   return attempting.attempt(runtime, call).then(
     (result) => (isGrant(result) ? result : joinLate(runtime, call, { attempting, outcome: { result } })),
     (error: unknown) => {
-      if (call.fired || !worthRetrying(error)) throw error
+      throwIfFinal(call, error)
       return joinLate(runtime, call, { attempting, outcome: { error } })
     },
   )
@@ -243,12 +243,9 @@ async function judged<G extends object>(
       noteBusy(attempted, result)
       return 'goOn'
     }
-    // A grant was over before it arrived: at once, the next one would be too.
-    queue.outage.servedInVain()
+    queue.tooLate()
   } catch (error) {
-    if (call.fired || !worthRetrying(error)) throw error
-    queue.notServed(call, error, sinceMs)
-    if (queue.outage.isHopeless(call)) throw error
+    queue.notServed({ call, error, sinceMs })
   }
   return (await queue.backOff(call)) ? 'goOn' : 'over'
 }
@@ -264,7 +261,6 @@ function noteBusy({ runtime, call, queue }: Attempted<object>, result: Busy): vo
 function ended<G extends object>({ call, queue, attempting }: Attempted<G>): G | Busy {
   const handedOver = attempting.handedOver?.(call)
   if (handedOver !== undefined) return handedOver
-  if (call.fired) throw call.reason
-  if (queue.outage.error !== undefined) throw queue.outage.error
+  queue.throwLastCause(call)
   return new Busy(call.seen)
 }

@@ -151,6 +151,11 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
     return this.#clock.now() - this.startedMs
   }
 
+  /** Milliseconds until waiting is over. */
+  get restMs(): number {
+    return this.deadlineMs - this.#clock.now()
+  }
+
   /** Whether waiting is over. */
   get overdue(): boolean {
     return this.#clock.now() >= this.deadlineMs

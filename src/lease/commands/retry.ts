@@ -3,14 +3,14 @@ import type { Commands } from './commands.js'
 const FIRST_MS = 50
 const LONGEST_MS = 1_000
 
-/** The pauses between tries: each is twice as long as the one before, up to a second. */
+/** The pauses between tries: each is twice as long as the one before, up to a limit. */
 export class RetryPauses {
   #nextMs = FIRST_MS
 
-  /** How long to wait before the next try. */
-  next(): number {
-    const ms = this.#nextMs
-    this.#nextMs = Math.min(ms * 2, LONGEST_MS)
+  /** How long to wait before the next try, but no longer than `longestMs`. */
+  next(longestMs: number = LONGEST_MS): number {
+    const ms = Math.min(this.#nextMs, longestMs)
+    this.#nextMs *= 2
     return ms
   }
 

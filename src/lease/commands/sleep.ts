@@ -38,3 +38,55 @@ export function sleep<W = never>(
     call.listen(interrupted)
   })
 }
+
+/** The calls that sleep in one queue, in the order in which they fell asleep. */
+export class Sleepers<C extends Interrupt, W> {
+  readonly #clock: Clock
+  readonly #onAwake: (() => void) | undefined
+  readonly #wakers = new Map<C, (word: W) => void>()
+
+  /** `onAwake` is called in the turn in which a sleep ends, however it does. */
+  constructor(clock: Clock, onAwake?: () => void) {
+    this.#clock = clock
+    this.#onAwake = onAwake
+  }
+
+  /** How many calls sleep. */
+  get size(): number {
+    return this.#wakers.size
+  }
+
+  /** Whether this call sleeps. */
+  has(call: C): boolean {
+    return this.#wakers.has(call)
+  }
+
+  /** Lets a call {@link sleep} until it is woken, for `ms` at most. */
+  sleep(call: C, ms: number): Promise<W | 'timeout' | 'interrupted'> {
+    return sleep<W>(call, {
+      clock: this.#clock,
+      ms,
+      wakeable: (wake) => {
+        this.#wakers.set(call, wake)
+        return () => {
+          this.#wakers.delete(call)
+          this.#onAwake?.()
+        }
+      },
+    })
+  }
+
+  /** Wakes a call, if it sleeps. */
+  wake(call: C, word: W): void {
+    this.#wakers.get(call)?.(word)
+  }
+
+  /** Wakes all calls, or those that `which` chooses. */
+  wakeAll(word: W, which: (call: C) => boolean = () => true): void {
+    for (const call of this) if (which(call)) this.wake(call, word)
+  }
+
+  [Symbol.iterator](): Iterator<C> {
+    return this.#wakers.keys()
+  }
+}

@@ -206,7 +206,7 @@ export class HeldLease implements Lease, HoldLease {
 
   /** Takes turns among the nested holds of this lease. */
   get nestedQueue(): NestedQueue {
-    this.#nestedQueue ??= new NestedQueue(this.live)
+    this.#nestedQueue ??= new NestedQueue(this.#runtime.clock, this.live)
     return this.#nestedQueue
   }
 

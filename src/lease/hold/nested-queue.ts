@@ -1,13 +1,6 @@
 import type { Clock } from '../../clock.js'
 import type { Interrupt } from '../commands/interrupt.js'
-import { sleep } from '../commands/sleep.js'
-
-/** Who waits for a turn, and for how long. */
-export interface EnterTerms {
-  readonly clock: Clock
-  readonly waitMs: number
-  readonly interrupt: Interrupt
-}
+import { Sleepers } from '../commands/sleep.js'
 
 /** How waiting for a turn ended. */
 export type Turn = 'entered' | 'closed' | 'timeout' | 'interrupted'
@@ -19,10 +12,11 @@ export type Turn = 'entered' | 'closed' | 'timeout' | 'interrupted'
 export class NestedQueue {
   #busy = false
   #closed: boolean
-  readonly #waiting = new Set<(turn: 'entered' | 'closed') => void>()
+  readonly #waiting: Sleepers<Interrupt, 'entered' | 'closed'>
 
   /** A nested queue that is not open lets nobody in. */
-  constructor(open: boolean) {
+  constructor(clock: Clock, open: boolean) {
+    this.#waiting = new Sleepers(clock)
     this.#closed = !open
   }
 
@@ -39,29 +33,22 @@ export class NestedQueue {
   }
 
   /** Waits for a turn. */
-  enter({ clock, waitMs, interrupt }: EnterTerms): Promise<Turn> {
+  enter(call: Interrupt, waitMs: number): Promise<Turn> {
     if (this.#closed) return Promise.resolve('closed')
     if (this.tryEnter()) return Promise.resolve('entered')
-    return sleep<'entered' | 'closed'>(interrupt, {
-      clock,
-      ms: waitMs,
-      wakeable: (wake) => {
-        this.#waiting.add(wake)
-        return () => this.#waiting.delete(wake)
-      },
-    })
+    return this.#waiting.sleep(call, waitMs)
   }
 
   /** Lets the next one in. */
   leave(): void {
     const [next] = this.#waiting
     if (next === undefined) this.#busy = false
-    else next('entered')
+    else this.#waiting.wake(next, 'entered')
   }
 
   /** The lease is over: whoever waits must look elsewhere. */
   close(): void {
     this.#closed = true
-    for (const settle of [...this.#waiting]) settle('closed')
+    this.#waiting.wakeAll('closed')
   }
 }

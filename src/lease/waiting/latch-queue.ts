@@ -1,5 +1,4 @@
-import type { Timer } from '../../clock.js'
-import { events, type WakeupEvent } from '../../diagnostics.js'
+import { events } from '../../diagnostics.js'
 import { EngineError, newDelivery, type Hint, type Topic } from '../../engine/engine.js'
 import type { CountReply } from '../../engine/operations.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
@@ -8,13 +7,12 @@ import type { CallRuntime } from '../commands/call-runtime.js'
 import { Call } from '../commands/call.js'
 import { Interrupt } from '../commands/interrupt.js'
 import { wrongType, type Send, type Subject } from '../commands/request.js'
-import { sleep } from '../commands/sleep.js'
+import { Sleepers } from '../commands/sleep.js'
 import { engineError, neverAnswered, worthRetrying } from '../commands/trouble.js'
 import { Listening } from './listening.js'
-import { LookPlan, shortestPoll } from './look-plan.js'
 import { Outage } from './outage.js'
+import { LookTimer, type LookCause } from './look-timer.js'
 
-type Cause = WakeupEvent['cause']
 /** How a look ends the waiting of a caller: the latch is open, its time is over, or the look failed. */
 type End = 'open' | 'over' | Error
 
@@ -57,22 +55,19 @@ export interface LatchQueueSetting {
  * whatever it says, and some time without one lead to a look; at zero all go through that it was made for.
  */
 export class LatchQueue {
-  readonly outage: Outage
+  readonly #outage: Outage
   readonly #runtime: CallRuntime
   readonly #setting: LatchQueueSetting
   readonly #listening: Listening
-  readonly #plan: LookPlan
-  readonly #waiting = new Map<LatchCall, (end: End) => void>()
-  #due: Cause | 'new' | undefined
+  readonly #looks: LookTimer
+  readonly #waiting: Sleepers<LatchCall, End>
   #look: Interrupt | undefined
-  #quietUntilMs = 0
-  #timer: Timer | undefined
 
   constructor(runtime: CallRuntime, setting: LatchQueueSetting) {
     const { subject, topic } = setting
     this.#runtime = runtime
     this.#setting = setting
-    this.outage = new Outage(runtime)
+    this.#outage = new Outage(runtime)
     this.#listening = new Listening({
       messages: runtime.commands.engine,
       title: subject.title,
@@ -82,82 +77,57 @@ export class LatchQueue {
         this.#hear(hint)
       },
     })
-    this.#plan = new LookPlan(() => this.#listening.live)
+    this.#waiting = new Sleepers(runtime.clock, () => this.#endIfEmpty())
+    this.#looks = new LookTimer({
+      clock: runtime.clock,
+      hears: () => this.#listening.live,
+      sleepers: this.#waiting,
+      onTime: () => this.#dispatch(),
+    })
   }
 
-  /** Waits until the latch is open, or the waiting is over. @throws what the last look failed with, if that is of no use any more */
+  /** Waits until the latch is open (true), or the waiting is over. @throws what the last look failed with, if that is of no use any more */
   async wait(waiter: LatchCall): Promise<boolean> {
     const { clock, commands } = this.#runtime
     const untilMs = Math.max(waiter.deadlineMs, waiter.attemptDeadline(commands.timeoutMs))
-    const waiting = sleep<End>(waiter, {
-      clock,
-      ms: untilMs - clock.now(),
-      wakeable: (wake) => {
-        this.#waiting.set(waiter, wake)
-        return () => {
-          this.#leave(waiter)
-        }
-      },
-    })
-    this.#due ??= 'new'
+    const waiting = this.#waiting.sleep(waiter, untilMs - clock.now())
+    this.#looks.request()
     this.#dispatch()
     const end = await waiting
     if (end instanceof Error) throw end
     if (end === 'open') return true
-    if (this.outage.error !== undefined) throw this.outage.error
+    this.#outage.throwLastCause(waiter)
     if (waiter.count === undefined) throw neverAnswered()
     return false
   }
 
-  #leave(waiter: LatchCall): void {
-    this.#waiting.delete(waiter)
+  #endIfEmpty(): void {
     if (this.#waiting.size > 0) return
     // Nobody needs the answer any more.
     this.#look?.fire(undefined)
-    this.#timer?.cancel()
+    this.#looks.stop()
     this.#listening.end()
     this.#setting.onEmpty()
   }
 
-  #end(waiter: LatchCall, end: End): void {
-    this.#waiting.get(waiter)?.(end)
-  }
-
   #dispatch(): void {
-    this.#timer?.cancel()
-    this.#timer = undefined
+    this.#looks.stop()
     if (this.#look !== undefined || this.#waiting.size === 0) return
     const nowMs = this.#runtime.clock.now()
-    if (this.#due !== undefined && nowMs >= this.#quietUntilMs) this.#read(this.#due)
-    else this.#schedule(nowMs)
+    const { due } = this.#looks
+    if (due === undefined || this.#looks.isQuiet(nowMs)) this.#looks.start(nowMs)
+    else this.#read(due)
   }
 
-  #schedule(nowMs: number): void {
-    const { clock } = this.#runtime
-    const quietMs = this.#quietUntilMs - nowMs
-    this.#timer = clock.setTimer(
-      () => {
-        if (quietMs <= 0 && this.#nextLookMs(clock.now()) <= 0) this.#due ??= 'poll'
-        this.#dispatch()
-      },
-      quietMs > 0 ? quietMs : this.#nextLookMs(nowMs),
-      true,
-    )
-  }
-
-  #nextLookMs(nowMs: number): number {
-    return Math.max(0, this.#plan.next(nowMs, { pollMs: shortestPoll(this.#waiting.keys()) }).atMs - nowMs)
-  }
-
-  #read(cause: Cause | 'new'): void {
+  #read(cause: LookCause): void {
     const { clock, commands } = this.#runtime
-    this.#due = undefined
-    if (cause !== 'new' && events.wakeup.hasSubscribers) {
+    this.#looks.looking()
+    if (cause !== 'local' && events.wakeup.hasSubscribers) {
       const { title: lock } = this.#setting.subject
       const engine = commands.engine.name
       events.wakeup.publish({ lock, cause, type: 'countDownLatch', engine, call: undefined })
     }
-    const asked = [...this.#waiting.keys()]
+    const asked = [...this.#waiting]
     const interrupt = new Interrupt()
     const sinceMs = clock.now()
     this.#look = interrupt
@@ -167,7 +137,7 @@ export class LatchQueue {
       (reply) => {
         this.#look = undefined
         // Messages had told of the count, but not that it has come to an end.
-        if (untold && isOpen(reply) && this.#due === undefined) this.#listening.checkLink()
+        if (untold && isOpen(reply) && this.#looks.due === undefined) this.#listening.checkLink()
         this.#answered(reply, asked)
       },
       (error: unknown) => {
@@ -180,12 +150,12 @@ export class LatchQueue {
 
   /** Only those that the look was made for may go by it: a later caller may know of a later count. */
   #answered(reply: CountReply, asked: readonly LatchCall[]): void {
-    this.outage.served()
-    this.#plan.answered(this.#runtime.clock.now(), undefined)
+    this.#outage.served()
+    this.#looks.answered(undefined)
     const count = reply.outcome === 'counted' ? reply.count : 0
     for (const waiter of asked) {
-      if (reply.outcome === 'foreign') this.#end(waiter, wrongType(this.#setting.subject))
-      else if (count <= 0) this.#end(waiter, 'open')
+      if (reply.outcome === 'foreign') this.#waiting.wake(waiter, wrongType(this.#setting.subject))
+      else if (count <= 0) this.#waiting.wake(waiter, 'open')
       else this.#shut(waiter, count)
     }
     if (this.#waiting.size > 0 && count > 0) this.#listening.begin()
@@ -194,7 +164,7 @@ export class LatchQueue {
 
   #shut(waiter: LatchCall, count: number): void {
     waiter.count = count
-    if (waiter.overdue) this.#end(waiter, 'over')
+    if (waiter.overdue) this.#waiting.wake(waiter, 'over')
     else beginWait(this.#runtime, waiter)
   }
 
@@ -202,18 +172,15 @@ export class LatchQueue {
     error: EngineError,
     { asked, sinceMs }: { readonly asked: readonly LatchCall[]; readonly sinceMs: number },
   ): void {
-    this.outage.note(error, sinceMs)
-    this.#quietUntilMs = this.#runtime.clock.now() + this.outage.nextPause()
-    this.#due ??= 'new'
-    const passing = worthRetrying(error)
-    for (const waiter of passing ? [...this.#waiting.keys()] : asked)
-      if (!passing || this.outage.isHopeless(waiter)) this.#end(waiter, error)
+    this.#outage.note(error, sinceMs)
+    this.#looks.backOff(this.#outage)
+    if (worthRetrying(error)) this.#waiting.wakeAll(error, this.#outage.isHopeless)
+    else for (const waiter of asked) this.#waiting.wake(waiter, error)
     this.#dispatch()
   }
 
   #hear(hint: Hint): void {
-    if (hint === 'down') this.#plan.silenced()
-    else this.#due = hint === 'resync' ? 'resync' : 'message'
+    this.#looks.hear(hint)
     this.#dispatch()
   }
 }

@@ -2,7 +2,7 @@ import { diagnose, type WakeupEvent } from '../../diagnostics.js'
 import type { Engine, Hint, Topic } from '../../engine/engine.js'
 import { publishWakeup } from '../commands/call-events.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
-import { sleep } from '../commands/sleep.js'
+import { sleep, Sleepers } from '../commands/sleep.js'
 import type { Hold } from '../hold/hold.js'
 import type { HeldLease } from '../hold/lease.js'
 import { typeOf, type Target } from '../targets/target.js'
@@ -11,7 +11,7 @@ import { LocalTurns, type PreviousHolder } from './local-turns.js'
 import type { Busy, LockCall } from './lock-call.js'
 import { CAP_MS, LookPlan } from './look-plan.js'
 import { MissedRelease, type SeenHolder } from './missed-release.js'
-import { Outage, type Turn } from './outage.js'
+import { Outage, type FailedAttempt, type Turn } from './outage.js'
 import { Yielding } from './yielding.js'
 
 type Cause = WakeupEvent['cause']
@@ -44,7 +44,7 @@ export interface LockQueueSetting {
  */
 export class LockQueue {
   readonly target: Target
-  readonly outage: Outage
+  readonly #outage: Outage
   readonly #setting: LockQueueSetting
   readonly #listening: Listening
   readonly #plan: LookPlan
@@ -52,7 +52,7 @@ export class LockQueue {
   #head: LockCall | undefined
   /** Those behind the head; made with the first of them. */
   #rest: Set<LockCall> | undefined
-  #turns: Map<LockCall, (turn: Turn) => void> | undefined
+  readonly #behind: Sleepers<LockCall, Turn>
   #mustAsk = true
   #asking = false
   /** Wakes the head, which goes on in {@link LockQueue.sleep}; undefined: it does not sleep. */
@@ -72,8 +72,9 @@ export class LockQueue {
   constructor(target: Target, setting: LockQueueSetting) {
     const { messages, topic, runtime } = setting
     this.target = target
-    this.outage = new Outage(runtime)
+    this.#outage = new Outage(runtime)
     this.#setting = setting
+    this.#behind = new Sleepers(runtime.clock)
     this.#listening = new Listening({
       messages,
       title: target.title,
@@ -120,16 +121,7 @@ export class LockQueue {
 
   /** Waits until the caller is the head (`mine`), or its waiting is over. */
   turn(call: LockCall): Promise<Turn | 'timeout' | 'interrupted'> {
-    const { clock } = this.#setting.runtime
-    return sleep<Turn>(call, {
-      clock,
-      ms: call.deadlineMs - clock.now(),
-      wakeable: (wake) => {
-        this.#turns ??= new Map()
-        this.#turns.set(call, wake)
-        return () => this.#turns?.delete(call)
-      },
-    })
+    return this.#behind.sleep(call, call.restMs)
   }
 
   /** Leaves the queue; the next one becomes the head, and the last one takes the subscription along. */
@@ -145,14 +137,14 @@ export class LockQueue {
       this.#yielding?.end()
       this.#listening.end()
       this.#setting.onEmpty()
-    } else this.#turns?.get(next)?.('mine')
+    } else this.#behind.wake(next, 'mine')
   }
 
   /** Lets all who wait in line out of it, so that they try at once and not one after the other; the head tries, too. */
   open(): void {
-    for (const [call, wake] of [...(this.#turns ?? [])]) {
+    for (const call of this.#behind) {
       this.#take(call)
-      wake('mine')
+      this.#behind.wake(call, 'mine')
     }
     this.poke()
   }
@@ -174,7 +166,7 @@ export class LockQueue {
   /** The engine has answered the head. */
   answered(): void {
     this.#asking = false
-    this.outage.served()
+    this.#outage.served()
   }
 
   /** The head was granted the lock: the next one need not ask, but wait for that lease to end. */
@@ -214,14 +206,21 @@ export class LockQueue {
     else this.#missed.expect(seen, nowMs)
   }
 
-  /** An attempt of the head, begun at `sinceMs`, was not served. */
-  notServed(call: LockCall, error: unknown, sinceMs: number): void {
+  /** A grant had expired when it arrived. The next one would, too, if it were asked for at once. */
+  tooLate(): void {
+    this.#outage.servedInVain()
+  }
+
+  /** An attempt of the head was not served. @throws as {@link Outage.judge} */
+  notServed(failed: FailedAttempt): void {
     this.#asking = false
     this.#mustAsk = true
-    if (this.outage.cutShort(call, sinceMs)) return
-    this.outage.note(error, sinceMs)
-    // Each turn would cost them one more time-out.
-    for (const [other, wake] of [...(this.#turns ?? [])]) if (this.outage.isHopeless(other)) wake('hopeless')
+    this.#outage.judge(failed, () => this.#behind.wakeAll('hopeless', this.#outage.isHopeless))
+  }
+
+  /** A call's waiting is over. @throws as {@link Outage.throwLastCause} */
+  throwLastCause(call: LockCall): void {
+    this.#outage.throwLastCause(call)
   }
 
   /** The head leaves the engine alone for a time, a longer one each time, and asks again. False: its waiting is over. */
@@ -229,7 +228,7 @@ export class LockQueue {
     this.#mustAsk = true
     // Where a grant was undone, the next attempt has another owner.
     this.#listening.follow(call.owner)
-    await this.#pause(call, Math.min(this.outage.nextPause(), this.outage.patienceMs(call)))
+    await this.#pause(call, Math.min(this.#outage.nextPause(), this.#outage.patienceMs(call)))
     return !call.overdue && !call.fired
   }
 
@@ -344,7 +343,7 @@ export class LockQueue {
     const { clock } = this.#setting.runtime
     return sleep<Cause>(call, {
       clock,
-      ms: Math.min(ms, call.deadlineMs - clock.now()),
+      ms: Math.min(ms, call.restMs),
       wakeable: (wake) => {
         this.#wake = wake
         return () => {

@@ -134,12 +134,3 @@ export class LookPlan {
     return ms * (0.75 + Math.random() / 2)
   }
 }
-
-/** How often the callers of one queue want somebody to look at least. */
-export function shortestPoll(
-  calls: Iterable<{ readonly options: { readonly pollMs?: number | undefined } }>,
-): number {
-  let shortestMs = Infinity
-  for (const { options } of calls) shortestMs = Math.min(shortestMs, options.pollMs ?? CAP_MS)
-  return shortestMs
-}

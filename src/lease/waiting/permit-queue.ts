@@ -1,21 +1,17 @@
-import type { WakeupEvent } from '../../diagnostics.js'
 import type { Hint, Topic } from '../../engine/engine.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
-import type { Timer } from '../../clock.js'
 import { publishWakeup } from '../commands/call-events.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
-import { sleep } from '../commands/sleep.js'
+import { Sleepers } from '../commands/sleep.js'
 import { maybeApplied } from '../commands/trouble.js'
 import { Listening } from './listening.js'
-import { LookPlan, shortestPoll, type Look } from './look-plan.js'
-import { Outage, type Turn } from './outage.js'
+import { Outage, type FailedAttempt, type Turn } from './outage.js'
 import { Overtaking } from './overtaking.js'
+import { LookTimer, type LookCause } from './look-timer.js'
 
 /** So many may try at once while it is not known how many permits are free. */
 const BLIND = 64
-
-type Cause = WakeupEvent['cause']
 
 /** One caller in the line. */
 export interface Waiter extends Call<ResolvedWaitOptions> {
@@ -53,14 +49,14 @@ export interface PermitQueueSetting {
  *                asleep ──deadline, signal──▶ leaves
  */
 export class PermitQueue {
-  readonly outage: Outage
+  readonly #outage: Outage
   readonly #setting: PermitQueueSetting
   readonly #clock: CallRuntime['clock']
   readonly #listening: Listening
-  readonly #plan: LookPlan
+  readonly #looks: LookTimer
   /** Everybody, in the order of their coming. */
   readonly #callers = new Set<Waiter>()
-  readonly #asleep = new Map<Waiter, (turn: Turn) => void>()
+  readonly #asleep: Sleepers<Waiter, Turn>
   /** Those who try, and have no answer yet. */
   readonly #trying = new Set<Waiter>()
   /** How many permits those want. */
@@ -69,20 +65,16 @@ export class PermitQueue {
   #free = 0
   /** Those whose last attempt had no answer: they may have permits without knowing it, which others wait for. */
   readonly #unsure = new Set<Waiter>()
-  /** Why the first one must look. */
-  #due: Cause | 'left' | undefined
   /** Who looks though no message came, while messages would come. */
   #untold: Waiter | undefined
   /** The first one, while others pass it by. */
   #overtaken: { readonly waiter: Waiter; readonly overtaking: Overtaking } | undefined
-  #quietUntilMs = 0
-  #timer: Timer | undefined
 
   constructor(setting: PermitQueueSetting) {
     const { runtime, title, topic } = setting
     this.#setting = setting
     this.#clock = runtime.clock
-    this.outage = new Outage(runtime)
+    this.#outage = new Outage(runtime)
     this.#listening = new Listening({
       messages: runtime.commands,
       title,
@@ -92,27 +84,26 @@ export class PermitQueue {
         this.#hear(hint)
       },
     })
-    this.#plan = new LookPlan(() => this.#listening.live)
+    this.#asleep = new Sleepers(runtime.clock)
+    this.#looks = new LookTimer({
+      clock: runtime.clock,
+      hears: () => this.#listening.live,
+      sleepers: this.#asleep,
+      onTime: () => this.#dispatch(),
+    })
   }
 
   /** Joins the tail. True: the caller may try at once. */
   join(waiter: Waiter): boolean {
     this.#callers.add(waiter)
-    const calm = this.#asleep.size === 0 && this.#trying.size < BLIND && this.outage.error === undefined
+    const calm = this.#asleep.size === 0 && this.#trying.size < BLIND && this.#outage.error === undefined
     if (calm) this.#start(waiter)
     return calm
   }
 
   /** Sleeps until the caller may try (`mine`), or its waiting is over. */
   turn(waiter: Waiter): Promise<Turn | 'timeout' | 'interrupted'> {
-    const turn = sleep<Turn>(waiter, {
-      clock: this.#clock,
-      ms: waiter.deadlineMs - this.#clock.now(),
-      wakeable: (wake) => {
-        this.#asleep.set(waiter, wake)
-        return () => this.#asleep.delete(waiter)
-      },
-    })
+    const turn = this.#asleep.sleep(waiter, waiter.restMs)
     this.#listening.begin()
     this.#dispatch()
     return turn
@@ -124,12 +115,12 @@ export class PermitQueue {
     this.#unsure.delete(waiter)
     if (this.#overtaken?.waiter === waiter) this.#overtaken = undefined
     // An attempt without an answer leaves its hint to the next one.
-    if (this.#stop(waiter)) this.#due ??= 'left'
+    if (this.#stop(waiter)) this.#looks.request()
     if (this.#callers.size > 0) {
       this.#dispatch()
       return
     }
-    this.#timer?.cancel()
+    this.#looks.stop()
     this.#listening.end()
     this.#setting.onEmpty()
   }
@@ -141,39 +132,34 @@ export class PermitQueue {
     this.#noteOvertaking(waiter, answer)
     if (waiter === this.#untold && grant !== undefined) this.#listening.checkLink()
     this.#untold = undefined
-    this.outage.served()
-    this.#quietUntilMs = 0
-    this.#plan.answered(this.#clock.now(), nextMs)
+    this.#outage.served()
+    this.#looks.answered(nextMs)
     // Those who still try were not served yet when this was counted.
     this.#free = free - this.#wanted
     // Whoever does not fit into what is left has to learn when more is due.
-    if (nextMs === undefined && this.#free > 0 && this.#asleep.size > 0) this.#due ??= 'left'
+    if (nextMs === undefined && this.#free > 0 && this.#asleep.size > 0) this.#looks.request()
   }
 
   /** A grant was over before it arrived: at once, the next one would be too. */
   tooLate(waiter: Waiter): void {
     this.#stop(waiter)
-    this.outage.servedInVain()
-    this.#due ??= 'left'
-    this.#pauseAll()
+    this.#outage.servedInVain()
+    this.#looks.backOff(this.#outage)
   }
 
-  /** The engine did not serve an attempt that was begun at `sinceMs`. */
-  notServed(waiter: Waiter, error: unknown, sinceMs: number): void {
-    if (this.outage.cutShort(waiter, sinceMs)) return
-    this.outage.note(error, sinceMs)
-    this.#stop(waiter)
-    if (maybeApplied(error)) this.#unsure.add(waiter)
-    this.#due ??= 'left'
-    this.#pauseAll()
-    // Each look would cost them one more time-out.
-    for (const [other, wake] of [...this.#asleep]) if (this.outage.isHopeless(other)) wake('hopeless')
+  /** An attempt was not served. @throws as {@link Outage.judge} */
+  notServed(failed: FailedAttempt & { readonly call: Waiter }): void {
+    this.#outage.judge(failed, () => {
+      this.#stop(failed.call)
+      if (maybeApplied(failed.error)) this.#unsure.add(failed.call)
+      this.#looks.backOff(this.#outage)
+      this.#asleep.wakeAll('hopeless', this.#outage.isHopeless)
+    })
   }
 
-  /** Nobody tries for a time, a longer one each time. */
-  #pauseAll(): void {
-    const nowMs = this.#clock.now()
-    if (nowMs >= this.#quietUntilMs) this.#quietUntilMs = nowMs + this.outage.nextPause()
+  /** A call's waiting is over. @throws as {@link Outage.throwLastCause} */
+  throwLastCause(waiter: Waiter): void {
+    this.#outage.throwLastCause(waiter)
   }
 
   #start(waiter: Waiter): void {
@@ -181,8 +167,7 @@ export class PermitQueue {
     this.#unsure.delete(waiter)
     this.#wanted += waiter.permits
     this.#free -= waiter.permits
-    // Whatever the hint told of, this attempt finds.
-    this.#due = undefined
+    this.#looks.looking()
   }
 
   #stop(waiter: Waiter): boolean {
@@ -193,15 +178,15 @@ export class PermitQueue {
 
   #wake(waiter: Waiter): void {
     this.#start(waiter)
-    this.#asleep.get(waiter)?.('mine')
+    this.#asleep.wake(waiter, 'mine')
   }
 
   #dispatch(): void {
     const nowMs = this.#clock.now()
-    if (this.#asleep.size > 0 && nowMs >= this.#quietUntilMs) {
-      if (this.#due !== undefined && !this.#headTries()) this.#look(this.#due)
+    if (this.#asleep.size > 0 && !this.#looks.isQuiet(nowMs)) {
+      if (this.#looks.due !== undefined && !this.#headTries()) this.#look(this.#looks.due)
       // Whoever looks first after an outage finds out whether there still is one.
-      if (this.outage.error === undefined)
+      if (this.#outage.error === undefined)
         for (const waiter of this.#unsure) if (this.#asleep.has(waiter)) this.#wake(waiter)
       this.#letIn(nowMs)
     }
@@ -215,10 +200,10 @@ export class PermitQueue {
   }
 
   /** Lets the first one look how many permits are free. */
-  #look(cause: Cause | 'left'): void {
+  #look(cause: LookCause): void {
     const first = this.#first()
     if (first === undefined) return
-    if (cause !== 'left') publishWakeup(this.#setting.runtime, first, cause)
+    if (cause !== 'local') publishWakeup(this.#setting.runtime, first, cause)
     this.#untold = cause === 'poll' && this.#listening.live ? first : undefined
     this.#wake(first)
   }
@@ -254,7 +239,7 @@ export class PermitQueue {
         // Not before the return is on its way, which is sent in this turn.
         queueMicrotask(() => {
           if (!overtaking.cameBack(this.#clock.now()) || this.#overtaken?.overtaking !== overtaking) return
-          this.#due ??= 'left'
+          this.#looks.request()
           this.#dispatch()
         })
       })
@@ -268,48 +253,21 @@ export class PermitQueue {
 
   /** Sets the timer for what comes next if nothing else happens. */
   #schedule(nowMs: number): void {
-    this.#timer?.cancel()
-    this.#timer = undefined
     const first = this.#first()
     // Those who try come back with an answer, or without.
-    if (first === undefined || this.#trying.size > 0) return
-    const quietMs = this.#quietUntilMs - nowMs
-    const delayMs = quietMs > 0 ? quietMs : this.#restMs(first, nowMs)
-    this.#timer = this.#clock.setTimer(
-      () => {
-        if (quietMs <= 0) this.#due ??= this.#lookDue()
-        this.#dispatch()
-      },
-      delayMs,
-      true,
-    )
+    if (first === undefined || this.#trying.size > 0) this.#looks.stop()
+    else this.#looks.start(nowMs, this.#untilOvertakingMs(first, nowMs))
   }
 
-  /** Why it is time to look, if it is. */
-  #lookDue(): Cause | undefined {
-    const nowMs = this.#clock.now()
-    const { atMs, cause } = this.#nextLook(nowMs)
-    if (atMs > nowMs) return undefined
-    this.#plan.looks(cause)
-    return cause
-  }
-
-  #nextLook(nowMs: number): Look {
-    return this.#plan.next(nowMs, { pollMs: shortestPoll(this.#asleep.keys()) })
-  }
-
-  #restMs(first: Waiter, nowMs: number): number {
-    const lookMs = Math.max(0, this.#nextLook(nowMs).atMs - nowMs)
+  /** How long it is until others may overtake the first caller again; `Infinity`: nobody waits for that. */
+  #untilOvertakingMs(first: Waiter, nowMs: number): number {
     const overtaking = this.#overtaken?.waiter === first ? this.#overtaken.overtaking : undefined
-    return overtaking === undefined || overtaking.isOpen(nowMs)
-      ? lookMs
-      : Math.min(lookMs, overtaking.restMs(nowMs))
+    return overtaking === undefined || overtaking.isOpen(nowMs) ? Infinity : overtaking.restMs(nowMs)
   }
 
   #hear(hint: Hint): void {
     this.#untold = undefined
-    if (hint === 'down') this.#plan.silenced()
-    else this.#due = hint === 'resync' ? 'resync' : 'message'
+    this.#looks.hear(hint)
     this.#dispatch()
   }
 }

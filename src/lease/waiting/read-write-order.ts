@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../clock.js'
 import type { LockCall } from './lock-call.js'
-import { sleep } from '../commands/sleep.js'
+import { Sleepers } from '../commands/sleep.js'
 import type { Hold } from '../hold/hold.js'
 
 /** A local writer that has waited for so long holds back new local readers. */
@@ -50,11 +50,13 @@ export class ReadWriteOrder {
   #holdUntilMs = 0
   /** The longest read that ended while a writer waited. */
   #longestReadMs = 0
-  readonly #held = new Set<() => void>()
-  readonly #yielding = new Set<() => void>()
+  readonly #held: Sleepers<LockCall, 'go'>
+  readonly #yielding: Sleepers<LockCall, 'go'>
 
   constructor(setting: ReadWriteOrderSetting) {
     this.#setting = setting
+    this.#held = new Sleepers(setting.clock)
+    this.#yielding = new Sleepers(setting.clock)
   }
 
   /** How many writes have ended here. */
@@ -112,14 +114,13 @@ export class ReadWriteOrder {
 
   /** Waits until readers are not held back any more, or the call's own waiting is over. */
   async admission(call: LockCall): Promise<void> {
-    while (this.holdsBack() && !call.fired && !call.overdue)
-      await rest(call, { clock: this.#setting.clock, ms: Infinity, waiting: this.#held })
+    while (this.holdsBack() && !call.fired && !call.overdue) await this.#held.sleep(call, call.restMs)
   }
 
   /** Waits until the readers that stand in line after a write have had their chance, but not for long; undefined: there are none. */
   yieldToReaders(call: LockCall): Promise<void> | undefined {
     if (!this.#readersTurn || this.#writers > 0 || this.#waitingReaders.size === 0) return undefined
-    return rest(call, { clock: this.#setting.clock, ms: YIELD_MS, waiting: this.#yielding }).then(() => {
+    return this.#yielding.sleep(call, Math.min(YIELD_MS, call.restMs)).then(() => {
       this.#readersTurn = false
       this.#rest()
     })
@@ -131,7 +132,7 @@ export class ReadWriteOrder {
 
   #readersServed(): void {
     this.#readersTurn = false
-    letGo(this.#yielding)
+    this.#yielding.wakeAll('go')
   }
 
   #readerLeft({ grantedAtMs }: Hold): void {
@@ -190,7 +191,7 @@ export class ReadWriteOrder {
     this.#holding?.cancel()
     this.#holding = undefined
     this.#holdFromMs = this.#now() + this.#patienceMs
-    letGo(this.#held)
+    this.#held.wakeAll('go')
   }
 
   #rest(): void {
@@ -199,27 +200,4 @@ export class ReadWriteOrder {
       this.#waitingReaders.size + this.#waitingWriters.size + this.#held.size + this.#yielding.size
     if (inside + waiting === 0) this.#setting.onIdle()
   }
-}
-
-function letGo(waiting: Set<() => void>): void {
-  for (const settle of [...waiting]) settle()
-}
-
-/** A pause of a call: it ends after a time, when it is told to, or when the call's own waiting is over. */
-export function rest(
-  call: LockCall,
-  terms: { readonly clock: Clock; readonly ms: number; readonly waiting?: Set<() => void> },
-): Promise<unknown> {
-  const { clock, ms, waiting } = terms
-  return sleep<'told'>(call, {
-    clock,
-    ms: Math.min(ms, call.deadlineMs - clock.now()),
-    wakeable: (wake) => {
-      const go = (): void => {
-        wake('told')
-      }
-      waiting?.add(go)
-      return () => waiting?.delete(go)
-    },
-  })
 }

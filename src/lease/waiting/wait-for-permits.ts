@@ -1,6 +1,5 @@
 import type { Topic } from '../../engine/engine.js'
 import { beginWait } from '../commands/call-events.js'
-import { worthRetrying } from '../commands/trouble.js'
 import type { LockRuntime } from './lock-runtime.js'
 import { PermitQueue, type Free, type Waiter } from './permit-queue.js'
 
@@ -32,8 +31,8 @@ export function permitQueue(
 }
 
 /** Waits until permits are granted. Undefined: the waiting is over. @throws the last error */
-export async function waitForPermits<G extends object>(standing: PermitWait<G>): Promise<G | undefined> {
-  const { runtime, queue, call } = standing
+export async function waitForPermits<G extends object>(wait: PermitWait<G>): Promise<G | undefined> {
+  const { runtime, queue, call } = wait
   let mine = queue.join(call)
   try {
     for (; ; mine = false) {
@@ -44,32 +43,18 @@ export async function waitForPermits<G extends object>(standing: PermitWait<G>):
       if (!mine) break
       const sinceMs = runtime.clock.now()
       try {
-        const tried = await standing.attempt()
+        const tried = await wait.attempt()
         if (tried.grant === 'again') queue.tooLate(call)
         else queue.answered(call, tried)
         if (typeof tried.grant === 'object') return tried.grant
       } catch (error) {
-        noteTrouble(standing, sinceMs, error)
+        queue.notServed({ call, error, sinceMs })
       }
       if (call.overdue) break
     }
-    throwLastCause(standing)
+    queue.throwLastCause(call)
     return undefined
   } finally {
     queue.leave(call)
   }
-}
-
-/** Notes that an attempt was not served. @throws if another one is of no use, or the time for trying is over */
-function noteTrouble({ queue, call }: PermitWait<object>, sinceMs: number, error: unknown): void {
-  if (call.fired || !worthRetrying(error)) throw error
-  queue.notServed(call, error, sinceMs)
-  if (queue.outage.isHopeless(call)) throw error
-}
-
-/** The end of the waiting: the last cause decides. */
-function throwLastCause(standing: PermitWait<object>): void {
-  const { call, queue } = standing
-  if (call.fired) throw call.reason
-  if (queue.outage.error !== undefined) throw queue.outage.error
 }

@@ -1,22 +1,26 @@
-import { EngineError } from '../../../engine/engine.js'
 import { QuorumError, ReplicationError, UnavailableError } from '../../../errors.js'
 import type { LockCall } from '../../waiting/lock-call.js'
 import { beginWait } from '../../commands/call-events.js'
-import { sleep } from '../../commands/sleep.js'
-import { unavailable } from '../../commands/trouble.js'
+import { Sleepers } from '../../commands/sleep.js'
+import { neverAnswered, unavailable, type ServerTrouble } from '../../commands/trouble.js'
 import type { Member } from '../member.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
-import type { Heard, Trouble } from './heard.js'
 import { typeOf } from '../../targets/target.js'
-import { patienceMs, SILENT_MS, type Turn } from '../../waiting/outage.js'
+import { SILENT_MS, type Outage, type Turn } from '../../waiting/outage.js'
 
-/** A caller in the line. */
+/** Why a server did not serve a multi-lock. */
+export interface Trouble {
+  readonly error: ServerTrouble
+  /** The locks on that server that were asked for. */
+  readonly members: readonly Member[]
+}
+
+/** A caller in the queue. */
 interface Entry {
   readonly call: LockCall
-  readonly heard: Heard
+  /** What the caller knows of its servers, by its own last try or from callers before it. Each may want other servers. */
+  readonly outage: Outage<Trouble>
   readonly keys: ReadonlySet<string>
-  /** Called when nobody before it wants any of the same locks, or that it is of no use to wait; undefined: it was told. */
-  tell: ((turn: Turn) => void) | undefined
 }
 
 /**
@@ -27,10 +31,12 @@ export class GroupQueue {
   readonly #runtime: LockRuntime
   readonly #onEmpty: () => void
   readonly #entries: Entry[] = []
+  readonly #asleep: Sleepers<LockCall, Turn>
 
   constructor(runtime: LockRuntime, onEmpty: () => void) {
     this.#runtime = runtime
     this.#onEmpty = onEmpty
+    this.#asleep = new Sleepers(runtime.clock)
   }
 
   /** The line of a process. */
@@ -39,16 +45,16 @@ export class GroupQueue {
   }
 
   /**
-   * Gives a turn at once, or waits for one; the function ends it. Undefined: the waiting is over, and `heard` says what
+   * Gives a turn at once, or waits for one; the function ends it. Undefined: the waiting is over, and `outage` says what
    * was in the way. Rejects with the reason why the call ended.
    */
   turn(
     call: LockCall,
     members: readonly Member[],
-    heard: Heard,
+    outage: Outage<Trouble>,
   ): (() => void) | Promise<(() => void) | undefined> {
     const keys = new Set(members.map(keyOf))
-    const entry: Entry = { call, heard, keys, tell: undefined }
+    const entry: Entry = { call, outage, keys }
     const free = this.#isFree(entry)
     this.#entries.push(entry)
     const leave = (): void => {
@@ -59,18 +65,8 @@ export class GroupQueue {
 
   async #untilTurn(entry: Entry, leave: () => void): Promise<(() => void) | undefined> {
     const { call } = entry
-    const { clock } = this.#runtime
     beginWait(this.#runtime, call)
-    const turn = await sleep<Turn>(call, {
-      clock,
-      ms: call.deadlineMs - clock.now(),
-      wakeable: (wake) => {
-        entry.tell = wake
-        return () => {
-          entry.tell = undefined
-        }
-      },
-    })
+    const turn = await this.#asleep.sleep(call, call.restMs)
     if (turn === 'mine') return leave
     if (turn === 'timeout') this.#lookAround(entry)
     leave()
@@ -90,44 +86,38 @@ export class GroupQueue {
   #leave(entry: Entry): void {
     this.#entries.splice(this.#entries.indexOf(entry), 1)
     for (const other of [...this.#entries]) {
-      if (other.tell === undefined) continue
+      if (!this.#asleep.has(other.call)) continue
       hearFrom(entry, other)
-      // Each turn would cost it one more time-out.
-      if (this.#isHopeless(other)) other.tell('hopeless')
-      else if (this.#isFree(other)) other.tell('mine')
+      if (other.outage.isHopeless(other.call)) this.#asleep.wake(other.call, 'hopeless')
+      else if (this.#isFree(other)) this.#asleep.wake(other.call, 'mine')
     }
     if (this.#entries.length === 0) this.#onEmpty()
   }
 
   /** For whoever has waited to the end and was told nothing: the one whose turn it is may not have left yet. */
   #lookAround(entry: Entry): void {
-    const { call, heard } = entry
+    const { call, outage } = entry
     for (const other of this.#entries) {
-      if (heard.known) return
+      if (outage.known) return
       hearFrom(other, entry)
     }
-    const silent = this.#entries.every((other) => !other.heard.known)
+    const silent = this.#entries.every((other) => !other.outage.known)
     if (!silent || call.waitedMs < SILENT_MS) return
-    const error = new EngineError('No answer in time', { kind: 'unavailable', outcome: 'not-applied' })
-    heard.notServed({ sinceMs: call.startedMs, error: unavailable(error, call.title), members: [] })
-  }
-
-  /** Whether a call without a time limit has found no server for so long. */
-  #isHopeless({ call, heard: { trouble } }: Entry): boolean {
-    return trouble !== undefined && patienceMs(call, trouble.sinceMs, this.#runtime) <= 0
+    outage.note({ error: unavailable(neverAnswered(), call.title), members: [] }, call.startedMs)
   }
 }
 
 /** Whoever waits knows what those before it have met, as far as that is about the same locks. */
-function hearFrom(before: Entry, { call, heard, keys }: Entry): void {
-  const { served, trouble } = before.heard
-  if (served && overlap(before.keys, keys)) heard.answered()
-  if (trouble?.members.some((member) => keys.has(keyOf(member))) === true)
-    heard.notServed({ ...trouble, error: retold(trouble.error, call.title) })
+function hearFrom(before: Entry, { call, outage, keys }: Entry): void {
+  const { known, error: trouble, sinceMs = 0 } = before.outage
+  if (trouble === undefined) {
+    if (known && overlap(before.keys, keys)) outage.served()
+  } else if (trouble.members.some((member) => keys.has(keyOf(member))))
+    outage.note({ ...trouble, error: retold(trouble.error, call.title) }, sinceMs)
 }
 
 /** The same trouble under the name of another call. */
-function retold(error: Trouble['error'], title: string): Trouble['error'] {
+function retold(error: ServerTrouble, title: string): ServerTrouble {
   // It tells of servers, not of the call.
   if (error instanceof QuorumError) return error
   if (error instanceof ReplicationError) return new ReplicationError(title, error, error.cause)

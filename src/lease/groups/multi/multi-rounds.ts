@@ -9,10 +9,9 @@ import { giveBack } from '../group-call.js'
 import { KeepAlive } from '../keep-alive.js'
 import type { Member, MemberLease } from '../member.js'
 import { attemptTogether, canGoTogether } from './multi-attempt.js'
-import { GroupQueue } from './group-queue.js'
-import { Heard, type Trouble } from './heard.js'
+import { GroupQueue, type Trouble } from './group-queue.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
-import { isCutShort, patienceMs } from '../../waiting/outage.js'
+import { Outage } from '../../waiting/outage.js'
 
 /** The leases of all members. */
 export type Collected = ReadonlyMap<Member, MemberLease>
@@ -47,7 +46,7 @@ export class Rounds {
   readonly #runtime: LockRuntime
   readonly #members: readonly Member[]
   readonly #call: LockCall
-  readonly #heard = new Heard()
+  readonly #outage: Outage<Trouble>
   #round = 0
   /** When a server was asked last. */
   #askedMs = 0
@@ -56,6 +55,7 @@ export class Rounds {
     this.#runtime = runtime
     this.#members = members
     this.#call = call
+    this.#outage = new Outage(runtime)
   }
 
   /** Goes on until all are taken, or the waiting is over. */
@@ -64,7 +64,7 @@ export class Rounds {
     for (let blocked: Member | undefined; ; this.#round += 1) {
       const turn = this.#alone
         ? undefined
-        : GroupQueue.of(this.#runtime).turn(call, this.#members, this.#heard)
+        : GroupQueue.of(this.#runtime).turn(call, this.#members, this.#outage)
       // To wait for a turn that is there would let those go first that ask later in the same turn of the event loop.
       const endTurn = turn instanceof Promise ? await turn : turn
       if (endTurn === undefined && !this.#alone) return this.#ended()
@@ -82,7 +82,7 @@ export class Rounds {
   async #pause(): Promise<void> {
     const call = this.#call
     const { clock } = this.#runtime
-    await sleep(call, { clock, ms: Math.min(this.#grown(PAUSE), call.deadlineMs - clock.now()) })
+    await sleep(call, { clock, ms: Math.min(this.#grown(PAUSE), call.restMs) })
     if (call.fired) throw call.reason
   }
 
@@ -95,23 +95,21 @@ export class Rounds {
   /** Keeps what an attempt has found out, for the end of the waiting and for those who stand behind. */
   #note({ error, member, seen }: Partial<InTheWay>): void {
     if (error === undefined) {
-      this.#heard.answered()
+      this.#outage.served()
       this.#call.saw(seen)
-    } else if (!this.#cutShort) this.#heard.notServed(this.#troubleOf(error, member))
+    } else if (!this.#outage.cutShort(this.#call, this.#askedMs))
+      this.#outage.note(
+        this.#troubleOf(error, member),
+        this.#outage.known ? this.#askedMs : this.#call.startedMs,
+      )
   }
 
-  /** The end of `waitTime` cut an attempt short before it could mean anything: what was seen before counts. */
-  get #cutShort(): boolean {
-    return this.#heard.served && isCutShort(this.#call, this.#askedMs, this.#runtime)
-  }
-
-  #troubleOf(error: Trouble['error'], member: Member | undefined): Trouble {
-    const { known, trouble: before } = this.#heard
+  #troubleOf(error: ServerTrouble, member: Member | undefined): Trouble {
+    const before = this.#outage.error?.error
     // An attempt may have been cut short before its replicas could answer.
-    const short = before?.error instanceof ReplicationError && error instanceof UnavailableError
+    const short = before instanceof ReplicationError && error instanceof UnavailableError
     return {
-      sinceMs: known ? this.#askedMs : this.#call.startedMs,
-      error: short ? before.error : error,
+      error: short ? before : error,
       // Those that go together are on one server.
       members: member === undefined || this.#canGoTogether ? this.#members : [member],
     }
@@ -119,18 +117,12 @@ export class Rounds {
 
   /** Whether another round is of no use. */
   get #over(): boolean {
-    return this.#call.options.waitTimeMs === 0 || this.#call.overdue || this.#restOfTrouble() <= 0
-  }
-
-  /** How long a call without a time limit goes on trying to reach the server. */
-  #restOfTrouble(): number {
-    const { trouble } = this.#heard
-    return trouble === undefined ? Infinity : patienceMs(this.#call, trouble.sinceMs, this.#runtime)
+    return this.#call.options.waitTimeMs === 0 || this.#call.overdue || this.#outage.isHopeless(this.#call)
   }
 
   /** The end of the waiting: the last cause decides. @throws what the servers failed with, if that is why */
   #ended(): Busy {
-    const { trouble } = this.#heard
+    const trouble = this.#outage.error
     if (trouble !== undefined) throw trouble.error
     return new Busy(this.#call.seen)
   }
@@ -230,11 +222,13 @@ export class Rounds {
     const restMs = options.waitTimeMs === 0 ? 0 : Math.max(1, deadlineMs - this.#askedMs)
     // The only one is waited for to the end: there is nothing that anybody else could wait for.
     const only = this.#members.length === 1
-    const waitTimeMs = only ? restMs : Math.min(restMs, patience, Math.max(1, this.#restOfTrouble()))
+    const waitTimeMs = only
+      ? restMs
+      : Math.min(restMs, patience, Math.max(1, this.#outage.patienceMs(this.#call)))
     try {
       const part = { parent: this.#call, owner }
       const result = await member.acquire(optionsFor(member, { ...options, waitTimeMs, signal }), part)
-      if (!this.#heard.known) this.#heard.answered()
+      if (!this.#outage.known) this.#outage.served()
       return result instanceof Busy ? { inTheWay: { member, seen: result.seen } } : { lease: result }
     } catch (error) {
       // Perhaps only the step was too short; in the end the last error counts.

@@ -5,11 +5,10 @@ import { HeldLease } from '../../hold/lease.js'
 import { leaseTimeOf, type QuorumLock, type QuorumMember, type Unheard } from './quorum.js'
 import type { HeldQuorumLease } from './quorum-lease.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
+import { RetryPauses } from '../../commands/retry.js'
 
 /** Whether a lease around this one has the vote costs no command, so it is asked more often than a server. */
 const LOOK_AROUND_MS = 1_000
-/** What is in the way is most often an attempt of somebody else, which is given back within milliseconds. */
-const FIRST_PAUSE_MS = 50
 
 /** What a lease over several servers lacks. */
 export interface MissingTerms {
@@ -49,7 +48,8 @@ export class MissingVote {
   #settle: (() => void) | undefined
   #taken: HeldLease | undefined
   #timer: Timer | undefined
-  #pauseMs = FIRST_PAUSE_MS
+  /** The first pauses are short: most often an attempt of somebody else is in the way, which is given back within milliseconds. */
+  readonly #pauses = new RetryPauses()
 
   constructor(runtime: LockRuntime, terms: MissingTerms) {
     const { lost, lease, unheard } = terms
@@ -57,7 +57,7 @@ export class MissingVote {
     this.#terms = terms
     this.#owner = unheard?.owner ?? lost?.hold.owner ?? lease.owner
     this.#suppose(unheard)
-    this.#lookIn(lost === undefined ? this.#nextPause() : 0)
+    this.#lookIn(lost === undefined ? this.#pauses.next(this.#periodMs) : 0)
   }
 
   /** The lease is over: nothing is left of the vote. */
@@ -89,13 +89,7 @@ export class MissingVote {
     const counts = taken !== undefined && lease.live && (await lease.proveMajority()) && taken.live
     if (!lease.live) this.end()
     else if (counts) lease.admit(taken, index)
-    else this.#lookIn(this.#nextPause())
-  }
-
-  #nextPause(): number {
-    const pauseMs = Math.min(this.#pauseMs, this.#periodMs)
-    this.#pauseMs *= 2
-    return pauseMs
+    else this.#lookIn(this.#pauses.next(this.#periodMs))
   }
 
   /** The vote, if it is free. */
