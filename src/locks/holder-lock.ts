@@ -146,7 +146,7 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
       within: (lease) => partOf(lease, runtime, target),
       acquire: async (options, part) => {
         const from = runtime.scope.current
-        const wanted = { target, nesting, options, reentrant, backoff, part, from, note: undefined }
+        const wanted = { target, nesting, options, reentrant, backoff, part, from }
         return acquire<HeldLease | Busy>(runtime, wanted, identity)
       },
     }
@@ -218,8 +218,9 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
   #bare(options: AcquireOptions | undefined, trying: boolean): Acquisition {
     const wanted = this.#wanted(options, trying)
     // Whoever reads lets the reads of its own tree in, however long writers wait.
-    if (typeOf(this.#target).reading === true) wanted.note = this.#runtime.scope.noteRead(this.#target)
-    return wanted
+    return typeOf(this.#target).reading === true
+      ? { ...wanted, read: this.#runtime.scope.noteRead(this.#target) }
+      : wanted
   }
 
   #wanted(options: AcquireOptions | undefined, trying: boolean): Acquisition {
@@ -232,7 +233,6 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
       reentrant,
       backoff,
       from: scope.current,
-      note: undefined,
     }
   }
 }

@@ -10,8 +10,8 @@ import { refuseLazy } from './lazy-result.js'
 export interface Workplace {
   /** The name of the object. */
   readonly lock: string
-  /** Whoever waits for the work is told of a loss by a rejection. */
-  reported: boolean
+  /** A loss needs no process warning: whoever cares hears of it in another way. */
+  muteLossWarning?(): void
   /** Where it was asked for, if that is noted. */
   readonly origin?: CallSite | string | undefined
   readonly lossReason: LossReason | undefined
@@ -40,7 +40,7 @@ export async function runUnder<T, L>(
 ): Promise<T> {
   let value: T
   let entered = false as boolean
-  lease.reported = true
+  lease.muteLossWarning?.()
   try {
     const work = (): T | PromiseLike<T> => {
       entered = true

@@ -26,7 +26,7 @@ const grant = (ttlMs = 10_000, clock = new ManualClock()) => {
 
 const member = (maxHoldAtMs = Infinity): HoldLease & { readonly told: LossReason[] } => {
   const told: LossReason[] = []
-  return { maxHoldAtMs, told, onLost: (reason) => told.push(reason) }
+  return { maxHoldAtMs, watched: false, told, onLost: (reason) => told.push(reason) }
 }
 
 describe('the deadline', () => {

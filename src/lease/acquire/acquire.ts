@@ -12,9 +12,8 @@ import { undo } from './fair-place.js'
 import { enterNested } from './enter-nested.js'
 import { insideOf, outsideOf, readBeside, type Nestable } from './nesting.js'
 import { acrossSides, downgrade, READING, SIDES, waitToRead } from './read-write.js'
-import { UNNOTED } from '../commands/call-sites.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
-import type { EnclosingLease, Path, Step } from '../hold/scope.js'
+import { settleRead, type EnclosingLease, type Path, type Step } from '../hold/scope.js'
 import { typeOf, sameLock, type Target } from '../targets/target.js'
 import { attemptOnce, EXCLUSIVE, awaitFirst, waitInQueue } from './wait.js'
 import { admit } from '../commands/run-call.js'
@@ -51,7 +50,7 @@ export interface Acquisition extends Nestable {
   /** The path of the calling code before this call. */
   readonly from: Path | undefined
   /** The note that a read by `acquire()` leaves on that path. */
-  note: Step | undefined
+  readonly read?: Step | undefined
 }
 
 /**
@@ -75,13 +74,13 @@ export function acquire<R>(
   return acquiring.then(
     (result) => {
       finish(runtime, call, wanted)
-      note(wanted, result instanceof Busy ? null : result)
+      settleRead(wanted.read, result instanceof Busy ? null : result)
       return convert(settle(runtime, call, result))
     },
     (error: unknown) => {
       const failure = call.failure(error)
       finish(runtime, call, wanted)
-      note(wanted, null)
+      settleRead(wanted.read, null)
       throw publishFailure(runtime, call, failure)
     },
   )
@@ -106,7 +105,7 @@ function begin(runtime: LockRuntime, wanted: Acquisition): LockCall {
     publishStart(runtime, call)
     return call
   } catch (error) {
-    note(wanted, null)
+    settleRead(wanted.read, null)
     throw error
   }
 }
@@ -119,11 +118,6 @@ function isFirst(
 ): boolean {
   if (underLease || options.waitTimeMs === 0) return false
   return wanted.compete === undefined && SIDES[target.type] === undefined && !runtime.queues.has(target)
-}
-
-/** Notes on the caller's path what its read came to; null: nothing. */
-function note({ note: step }: Acquisition, lease: HeldLease | null): void {
-  if (step !== undefined) step.lease = lease
 }
 
 function finish(runtime: LockRuntime, call: LockCall, { part }: Acquisition): void {
@@ -187,7 +181,7 @@ async function reenter(runtime: LockRuntime, call: LockCall, wanted: Acquisition
     const beside = lease.hold.target.type === 'write' && call.target.type === 'read'
     const result = await (beside ? downgrade : enterNested)(runtime, call, lease)
     if (result instanceof HeldLease) {
-      result.insideRun = insideRun
+      if (insideRun) result.takenInsideRun()
       if (wanted.parentChecksNesting !== true && !readBeside(call.target, lease))
         await tellIfCarried(call, outer)
     }
@@ -232,6 +226,6 @@ function settle(runtime: LockRuntime, call: LockCall, result: HeldLease | Busy):
   if (call.disowns(result)) throw publishFailure(runtime, call, call.reason)
   const { owner, hold } = result
   publishGranted(runtime, call, { owner, holdCount: hold.leases.length, token: hold.token })
-  if (call.parent === undefined) result.origin = call.site ?? UNNOTED
+  result.takenBy(call)
   return result.withMinHold(call.options.minHoldMs)
 }

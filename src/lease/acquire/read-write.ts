@@ -64,9 +64,7 @@ export async function downgrade(
   const { clock } = runtime
   const { reader } = call
   reader?.beside(hold.owner)
-  // An owner that was ended is dead, so its name serves one read only.
-  if (!hold.read) call.become(hold.owner)
-  hold.read = true
+  if (hold.lendOwner()) call.become(hold.owner)
   const outage = new Outage(runtime)
   for (;;) {
     const pauseMs = outage.nextPause()

@@ -4,7 +4,6 @@ import { Busy, type LockCall } from '../waiting/lock-call.js'
 import type { GroupLease } from './group-lease.js'
 import { HeldLease } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
-import { UNNOTED } from '../commands/call-sites.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 
 /** What giving back may take before the caller goes on without its answer. */
@@ -22,8 +21,7 @@ export function settleGroup<L extends GroupLease>(
   }
   if (call.disowns(result)) throw call.reason
   publishGranted(runtime, call, { owner: result.owner, holdCount: result.grantedCount })
-  if (call.parent === undefined)
-    for (const part of result.parts()) if (part instanceof HeldLease) part.origin = call.site ?? UNNOTED
+  for (const part of result.parts()) if (part instanceof HeldLease) part.takenBy(call)
   result.keepFor(call.options.minHoldMs)
   return result
 }

@@ -78,9 +78,9 @@ export abstract class GroupLease implements MemberLease {
   protected abstract releaseMembers(): Promise<ReleaseOutcome>
   abstract raise(ms: number): Promise<void>
 
-  /** Whoever waits for the work is told of a loss by a rejection. */
-  set reported(reported: boolean) {
-    this.#loss.reported = reported
+  /** A loss needs no process warning: whoever cares hears of it in another way. */
+  muteLossWarning(): void {
+    this.#loss.mute()
   }
 
   get live(): boolean {
@@ -128,7 +128,7 @@ export abstract class GroupLease implements MemberLease {
 
   get signal(): AbortSignal {
     this.#loss.observe()
-    for (const part of this.parts()) if (part instanceof HeldLease) part.listened = true
+    for (const part of this.parts()) if (part instanceof HeldLease) part.markListened()
     if (this.#released === undefined) this.#stillHeld()
     return this.#loss.signal
   }

@@ -3,11 +3,14 @@ import { events } from '../../diagnostics.js'
 import type { Loss, LossReason } from '../../errors.js'
 import type { Scheduled } from './schedule.js'
 import { shownOwner, typeOf, type Target } from '../targets/target.js'
+import type { Renewal } from './watchdog.js'
 
 /** A lease, as its hold sees it. */
 export interface HoldLease {
   /** When this lease's `maxHold` is over, in monotonic time. */
   readonly maxHoldAtMs: number
+  /** Whether the watchdog keeps this lease alive. */
+  readonly watched: boolean
   /** Called once, when the hold is lost. */
   onLost(reason: LossReason): void
 }
@@ -25,6 +28,7 @@ export interface Proof {
 }
 
 const NONE: readonly HoldLease[] = []
+const isWatched = (lease: HoldLease): boolean => lease.watched
 
 /** How far the wall clock is ahead of the monotonic one: it grows while the machine sleeps, and when the clock is set. */
 export function wallOffset(clock: Clock): number {
@@ -49,22 +53,14 @@ export class Hold implements Scheduled {
   readonly roundTripMs: number
   state: 'held' | 'lost' | 'ended' = 'held'
   lossReason: LossReason | undefined = undefined
-  /** A reader has, or had, the name of this owner, which writes. */
-  read = false
-  /** How many leases need the watchdog. */
-  watched = 0
   /** Monotonic time at which this process gives up, before the server can. */
   deadlineMs = 0
   /** The longest time for which the engine's word is good, as far as it has said so. */
   mostMs: number
   /** The longest time that it was granted or extended for. */
   longestMs = 0
-  /** When the watchdog renews next; `Infinity` without it. */
-  renewAtMs: number = Infinity
-  /** A renewal is under way. */
-  renewing = false
-  /** The last renewal failed, perhaps because of another hold in the same command. */
-  renewsAlone = false
+  /** What the watchdog knows of it. */
+  readonly renewal: Renewal = { atMs: Infinity, underWay: false, alone: false }
   /** A transaction has made sure of it: until that ends, the lock is nobody else's, whatever is known here. */
   inTransaction = false
   /** When `maxHold` is over. */
@@ -77,6 +73,7 @@ export class Hold implements Scheduled {
   #count = 1
   #frozen = false
   #token = 0
+  #ownerLent = false
   readonly #clock: Clock
   readonly #engine: string
   readonly #drift: number
@@ -112,6 +109,23 @@ export class Hold implements Scheduled {
   /** The owner, as messages and events show it. */
   get shown(): string {
     return shownOwner(this.target, this.owner)
+  }
+
+  /** Whether any of its leases needs the watchdog. */
+  get watched(): boolean {
+    return this.leases.some(isWatched)
+  }
+
+  /** A transaction is about to confirm it. From now on a release goes to the database, which knows when that is over. */
+  joinTransaction(): void {
+    this.inTransaction = true
+  }
+
+  /** Whether a read inside this write may use the same owner. Only the first may, since an owner that was ended is dead. */
+  lendOwner(): boolean {
+    const first = !this.#ownerLent
+    this.#ownerLent = true
+    return first
   }
 
   /** The hold count in the engine, as far as it was confirmed. */
@@ -211,12 +225,12 @@ export class Hold implements Scheduled {
 
   /** The time that it has by itself; undefined: the watchdog gives it more. */
   get ownTimeMs(): number | undefined {
-    return this.watched > 0 ? undefined : this.longestMs
+    return this.watched ? undefined : this.longestMs
   }
 
   /** Whether the server has to be asked again and again: for a watchdog, or because its word is good for a time only. */
   get renewable(): boolean {
-    return this.watched > 0 || this.#endMs - this.deadlineMs > this.#toleranceMs
+    return this.watched || this.#endMs - this.deadlineMs > this.#toleranceMs
   }
 
   /** The TTL to ask for so that the server has the owner for `ttlMs` and at least until the end of the lease. */

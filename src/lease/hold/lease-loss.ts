@@ -12,8 +12,7 @@ type Origin = CallSite | string | undefined
  */
 export class LeaseLoss {
   readonly #lock: string
-  /** Whoever waits for the work is told of a loss by a rejection. */
-  reported = false
+  #muted = false
   #loss: Loss | undefined
   #observed = false
   #signal: LossSignal | undefined
@@ -29,6 +28,11 @@ export class LeaseLoss {
   /** How the lease was lost; undefined: it was not, so far. */
   get loss(): Loss | undefined {
     return this.#loss
+  }
+
+  /** A loss needs no process warning: whoever cares hears of it in another way. */
+  mute(): void {
+    this.#muted = true
   }
 
   /** Somebody looks at the lease, and so may find out by himself. */
@@ -68,8 +72,7 @@ export class LeaseLoss {
     if (loss === undefined) return
     this.#whenLost?.(loss.reason)
     if (this.#signal !== undefined) this.#signal.abort(new LeaseLostError(this.#lock, loss))
-    else if (!this.#observed && !this.reported && loss.reason !== 'closed')
-      warnOfLoss(this.#lock, loss, origin)
+    else if (!this.#observed && !this.#muted && loss.reason !== 'closed') warnOfLoss(this.#lock, loss, origin)
   }
 
   /** The lease was released. */

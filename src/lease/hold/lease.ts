@@ -12,11 +12,12 @@ import { giveBackFrame, takeFrame } from './holder-frame.js'
 import type { HoldRuntime } from './hold-runtime.js'
 import { LeaseLoss } from './lease-loss.js'
 import { endHold, leaveHold } from './release.js'
-import type { CallSite } from '../commands/call-sites.js'
-import type { Entry } from './scope.js'
+import { UNNOTED, type CallSite } from '../commands/call-sites.js'
+import { closeEntry, type Entry } from './scope.js'
 import { typeOf, type Target } from '../targets/target.js'
 import { wallOffset, type Hold, type HoldLease } from './hold.js'
 import { NestedQueue } from './nested-queue.js'
+import type { Call } from '../commands/call.js'
 
 /**
  * One successful acquisition. `held` and `signal` tell the truth about it at any time: a lease ends for its
@@ -88,10 +89,9 @@ const EXTEND_RANGE = { min: 1, max: Number.MAX_SAFE_INTEGER }
 export class HeldLease implements Lease, HoldLease {
   readonly hold: Hold
   readonly maxHoldAtMs: number
+  watched: boolean
   /** Where it was asked for; undefined for a part of a lease of several locks. */
   origin: CallSite | string | undefined = undefined
-  /** It was taken inside of a `lease.run` of the same lock: that the lock re-enters there holds under it, too. */
-  insideRun = false
   /** When its holder got it, or looked at it last. */
   lookedAtMs: number
   /** Somebody has its signal, and may listen for a loss. */
@@ -104,11 +104,11 @@ export class HeldLease implements Lease, HoldLease {
   readonly #target: Target
   readonly #grantedAtMs: number
   #onEnd: (() => void) | undefined
-  #watched: boolean
   /** Made when there first is something to note or to tell. */
   #lossTold: LeaseLoss | undefined
   #nestedQueue: NestedQueue | undefined
   #running = 0
+  #insideRun = false
   #released: Promise<ReleaseOutcome> | undefined
 
   static {
@@ -120,13 +120,12 @@ export class HeldLease implements Lease, HoldLease {
     this.#runtime = runtime
     this.#target = target
     this.hold = hold
-    this.#watched = terms.watched
+    this.watched = terms.watched
     this.#onEnd = terms.onEnd
     this.#grantedAtMs = terms.atMs ?? runtime.clock.now()
     this.lookedAtMs = this.#grantedAtMs
     this.maxHoldAtMs = this.#grantedAtMs + terms.maxHoldMs
     hold.join(this)
-    if (terms.watched) hold.watched += 1
     runtime.watchdog.watch(hold, this.#grantedAtMs)
   }
 
@@ -136,6 +135,26 @@ export class HeldLease implements Lease, HoldLease {
 
   get owner(): string {
     return this.hold.shown
+  }
+
+  /** Notes where the program asked for the lease. For a part of another call, that call does so. */
+  takenBy({ parent, site }: Call): void {
+    if (parent === undefined) this.origin = site ?? UNNOTED
+  }
+
+  /** The lease was taken inside a `lease.run` of the same lock, so the lock re-enters under it, too. */
+  takenInsideRun(): void {
+    this.#insideRun = true
+  }
+
+  /** The lease is one vote of a lease over several servers. */
+  voteFor(whole: QuorumHold): void {
+    this.voteOf = whole
+  }
+
+  /** Somebody has its signal, or that of the lease which it is a part of. */
+  markListened(): void {
+    this.listened = true
   }
 
   /** The lease is handed over to its caller, and lasts so long at least: what is given back before is free at once. */
@@ -156,8 +175,8 @@ export class HeldLease implements Lease, HoldLease {
 
   /** Ends the renewal on behalf of this lease: the key stays until the release, or the end of its TTL. */
   letExpire(): void {
-    if (!this.#watched) return
-    this.#unwatch()
+    if (!this.watched) return
+    this.watched = false
     this.#runtime.watchdog.watch(this.hold)
   }
 
@@ -171,9 +190,9 @@ export class HeldLease implements Lease, HoldLease {
     return { runtime: this.#runtime, target: this.#target }
   }
 
-  /** Whoever waits for the work is told of a loss by a rejection. */
-  set reported(reported: boolean) {
-    this.#loss.reported = reported
+  /** A loss needs no process warning: whoever cares hears of it in another way. */
+  muteLossWarning(): void {
+    this.#loss.mute()
   }
 
   /** Whether the lease was made by this runtime. */
@@ -200,7 +219,7 @@ export class HeldLease implements Lease, HoldLease {
   beside(): HeldLease {
     const { hold } = this
     hold.freezeCount()
-    const terms = { target: this.#target, hold, watched: this.#watched, maxHoldMs: Infinity }
+    const terms = { target: this.#target, hold, watched: this.watched, maxHoldMs: Infinity }
     return new HeldLease(this.#runtime, terms)
   }
 
@@ -246,7 +265,7 @@ export class HeldLease implements Lease, HoldLease {
 
   get signal(): AbortSignal {
     this.#look()
-    this.listened = true
+    this.markListened()
     if (this.#released === undefined) this.#stillHeld()
     else this.#loss.end()
     return this.#loss.signal
@@ -261,7 +280,7 @@ export class HeldLease implements Lease, HoldLease {
 
   async extend(ms: number): Promise<void> {
     await this.raise(extendTime(ms))
-    if (this.#watched) this.#unwatch()
+    this.watched = false
     this.#runtime.watchdog.watch(this.hold)
   }
 
@@ -274,8 +293,7 @@ export class HeldLease implements Lease, HoldLease {
     const { hold } = this
     const { target, owner } = hold
     this.confirmed = false
-    // From now on a release goes to the database, which knows when the transaction is over.
-    hold.inTransaction = true
+    hold.joinTransaction()
     const renewal = typeOf(target).renew([{ name: target.name, owner }], 1)
     this.confirmed = await engine.confirm(renewal, query).catch((error: unknown) => {
       throw error instanceof EngineError ? unavailable(error, this.lock, typeOf(target).noun) : error
@@ -297,7 +315,7 @@ export class HeldLease implements Lease, HoldLease {
   /** Runs a callback of `using` or `run` in the scope of this lease. @throws LeaseLostError or NotHeldError if it cannot be entered */
   work<T>(callback: () => T | PromiseLike<T>, { shows, open }: WorkTerms): Promise<T> {
     const frame = takeFrame()
-    const entry: Entry = { frame, shows, open: open || this.insideRun }
+    const entry: Entry = { frame, shows, open: open || this.#insideRun }
     this.#running += 1
     return frame.wait(
       () => {
@@ -306,7 +324,7 @@ export class HeldLease implements Lease, HoldLease {
       },
       () => {
         this.#running -= 1
-        entry.frame = undefined
+        closeEntry(entry)
         giveBackFrame(frame)
       },
     )
@@ -363,11 +381,6 @@ export class HeldLease implements Lease, HoldLease {
     return hold.held
   }
 
-  #unwatch(): void {
-    this.#watched = false
-    this.hold.watched -= 1
-  }
-
   async #raise(leastMs: number): Promise<void> {
     const { commands, clock, watchdog } = this.#runtime
     const { hold } = this
@@ -405,8 +418,8 @@ export class HeldLease implements Lease, HoldLease {
     const last = hold.remove(this)
     this.#over()
     this.#lossTold?.end()
-    const watched = this.#watched
-    if (watched) this.#unwatch()
+    const { watched } = this
+    this.watched = false
     const nextCaller =
       last && !hold.inTransaction && releaseOwner === endHold ? this.#runtime.nextCaller(hold) : undefined
     if (watched && nextCaller?.fits(hold) === true) {

@@ -93,6 +93,16 @@ export class Scope {
   }
 }
 
+/** The callback has ended, though code that it started may still find its entry. */
+export function closeEntry(entry: Entry): void {
+  entry.frame = undefined
+}
+
+/** Completes what {@link Scope.noteRead} has noted with the lease that the read has got; null: it got none. */
+export function settleRead(step: Step | undefined, lease: HeldLease | null): void {
+  if (step !== undefined) step.lease = lease
+}
+
 /** Whether a path has a live read of this lock: one that was taken by `acquire()`, or one that it is inside of. */
 export function reads(path: Path | undefined, target: Target): boolean {
   const isSame = (step: LiveStep): boolean => sameLock(step.target, target)

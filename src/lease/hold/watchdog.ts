@@ -24,6 +24,15 @@ const UPTIME_TOLERANCE_MS = 1_500
 /** `Date.now()` counts whole milliseconds. */
 const WALL_TOLERANCE_MS = 2
 
+/** Where the renewal of one hold stands. */
+export interface Renewal {
+  /** When it is renewed next; `Infinity`: never. */
+  atMs: number
+  underWay: boolean
+  /** The last renewal failed, perhaps because of another hold in the same command. */
+  alone: boolean
+}
+
 /** What the watchdog needs to know. */
 export interface WatchdogOptions {
   readonly commands: Commands
@@ -89,10 +98,10 @@ export class Watchdog {
     if (hold.state !== 'held') return
     // What the clocks did while nothing was held says nothing about this one.
     if (this.#timer === undefined) this.#compareClocks()
-    if (!hold.renewable) hold.renewAtMs = Infinity
-    else if (hold.renewAtMs === Infinity)
+    if (!hold.renewable) hold.renewal.atMs = Infinity
+    else if (hold.renewal.atMs === Infinity)
       // A hold of a lease with little time left, whose own acquire did not raise it, cannot wait for a whole period.
-      hold.renewAtMs = Math.min(
+      hold.renewal.atMs = Math.min(
         nowMs + this.#periodOf(hold),
         hold.deadlineMs - Math.min(this.timeoutMs, hold.mostMs) / 2,
       )
@@ -107,8 +116,8 @@ export class Watchdog {
 
   /** Renews a hold at once, or at that time, because it is in doubt. */
   renewSoon(hold: Hold, atMs: number = this.#clock.now()): void {
-    if (hold.state !== 'held' || hold.renewing) return
-    hold.renewAtMs = Math.min(hold.renewAtMs, atMs)
+    if (hold.state !== 'held' || hold.renewal.underWay) return
+    hold.renewal.atMs = Math.min(hold.renewal.atMs, atMs)
     this.#plan(hold)
   }
 
@@ -159,7 +168,7 @@ export class Watchdog {
   }
 
   #plan(hold: Hold): void {
-    const renewAtMs = hold.renewing ? Infinity : hold.renewAtMs
+    const renewAtMs = hold.renewal.underWay ? Infinity : hold.renewal.atMs
     this.#schedule.put(hold, Math.min(hold.deadlineMs, hold.maxHoldAtMs, renewAtMs))
     this.#arm()
   }
@@ -168,7 +177,7 @@ export class Watchdog {
   #arm(): void {
     const { first } = this.#schedule
     if (first === undefined) return
-    const renewal = first.dueAtMs === first.renewAtMs
+    const renewal = first.dueAtMs === first.renewal.atMs
     const dueAtMs = renewal ? Math.max(first.dueAtMs, this.#restUntilMs) : first.dueAtMs
     if (this.#timer !== undefined && this.#timerAtMs <= dueAtMs) return
     this.#leave ??= this.#listen()
@@ -212,7 +221,7 @@ export class Watchdog {
       else if (hold.maxHoldAtMs <= nowMs) hold.lose('max-hold')
       else if (hold.dueAtMs > nowMs && due.length === 0) break
       else if (due.length === most) break
-      else if (hold.dueAtMs === hold.renewAtMs && !hold.renewing) this.#take(hold, due)
+      else if (hold.dueAtMs === hold.renewal.atMs && !hold.renewal.underWay) this.#take(hold, due)
       else if (hold.dueAtMs > nowMs) break
       // Its deadline was raised since.
       else this.#plan(hold)
@@ -223,7 +232,7 @@ export class Watchdog {
   }
 
   #take(hold: Hold, due: Hold[]): void {
-    hold.renewing = true
+    hold.renewal.underWay = true
     due.push(hold)
     this.#schedule.put(hold, Math.min(hold.deadlineMs, hold.maxHoldAtMs))
   }
@@ -264,8 +273,8 @@ export class Watchdog {
       const { type, name } = hold.target
       const slot = this.#commands.engine.batchKey(name)
       // A lease without a watchdog is only confirmed, with the time that it has left.
-      const ttlMs = hold.wantedTtl(hold.watched > 0 ? this.timeoutMs : 1, nowMs)
-      if (hold.renewsAlone || hold.inTransaction) {
+      const ttlMs = hold.wantedTtl(hold.watched ? this.timeoutMs : 1, nowMs)
+      if (hold.renewal.alone || hold.inTransaction) {
         void this.#renewBatch([hold], { slot, ttlMs })
         continue
       }
@@ -294,14 +303,14 @@ export class Watchdog {
       const { results, givenMs } = await this.#commands.send(operation, delivery, terms)
       const proof = { ...asking, givenMs, sentAtMs: delivery.firstSentAtMs }
       batch.forEach((hold, i) => {
-        hold.renewing = false
+        hold.renewal.underWay = false
         // A hold that ended meanwhile is neither renewed nor lost.
         if (hold.state === 'held') this.#judge(hold, results[i], proof)
       })
     } catch (error) {
       for (const hold of batch) {
         // While a slot moves, one hold that cannot be renewed must not keep the others from it.
-        hold.renewsAlone = slot !== ''
+        hold.renewal.alone = slot !== ''
         this.#failed(hold, error)
       }
     }
@@ -317,14 +326,14 @@ export class Watchdog {
     const { title } = hold.target
     hold.prove(proof)
     if (hold.state !== 'held') return
-    hold.renewsAlone = false
-    hold.renewAtMs = hold.renewable ? proof.sentAtMs + this.#periodOf(hold) : Infinity
+    hold.renewal.alone = false
+    hold.renewal.atMs = hold.renewable ? proof.sentAtMs + this.#periodOf(hold) : Infinity
     // What was sent before a doubt does not end it.
-    if (hold.doubtful) hold.renewAtMs = this.#clock.now() + 1
+    if (hold.doubtful) hold.renewal.atMs = this.#clock.now() + 1
     this.#plan(hold)
     this.#onRenewed?.(hold, this.#clock.now())
     if (events.renewed.hasSubscribers) events.renewed.publish({ ...this.#about(hold), slack: slackMs })
-    if (hold.watched > 0 && slackMs < this.timeoutMs / 2)
+    if (hold.watched && slackMs < this.timeoutMs / 2)
       diagnose(title, 'renewal-late', `Renewed with only ${String(Math.round(slackMs))} ms left`)
   }
 
@@ -334,14 +343,14 @@ export class Watchdog {
 
   /** Tried again quickly: only "not yours" and the deadline end a hold. */
   #failed(hold: Hold, error: unknown): void {
-    hold.renewing = false
+    hold.renewal.underWay = false
     if (hold.state !== 'held') return
     const nowMs = this.#clock.now()
     if (events.renewFailed.hasSubscribers) {
       const slack = hold.deadlineMs - nowMs
       events.renewFailed.publish({ ...this.#about(hold), slack, error })
     }
-    hold.renewAtMs = nowMs + Math.min(FAST_RETRY_MS, this.#periodMs / 10)
+    hold.renewal.atMs = nowMs + Math.min(FAST_RETRY_MS, this.#periodMs / 10)
     this.#plan(hold)
   }
 }

@@ -42,7 +42,7 @@ export class PermitHolders {
   lose(): void {
     for (const hold of this.#holds) {
       // Whoever gave them back knows of it: no warning that nobody looked.
-      for (const lease of leasesOf(hold)) lease.reported = true
+      for (const lease of leasesOf(hold)) lease.muteLossWarning()
       hold.vanished()
     }
   }
@@ -52,7 +52,7 @@ export class PermitHolders {
     const { watchdog } = this.#runtime
     for (const hold of this.#holds) {
       hold.cut(ms)
-      if (hold.watched > 0 && ms >= watchdog.timeoutMs) continue
+      if (hold.watched && ms >= watchdog.timeoutMs) continue
       letExpire(hold)
       watchdog.watch(hold)
     }

@@ -271,7 +271,6 @@ export class LeasedSemaphore implements PermitSemaphore {
       permits,
       compete: takePermits,
       from: this.#runtime.scope.current,
-      note: undefined,
     }
     return acquire(this.#runtime, request, presented)
   }

@@ -121,7 +121,7 @@ async function tried(runtime: LockRuntime, call: PermitCall): Promise<Tried<Held
     free: left,
     nextMs: Infinity,
     onceOver: (listener) => {
-      grant.onceOver = listener
+      grant.onceOver(listener)
     },
   }
 }

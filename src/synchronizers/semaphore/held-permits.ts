@@ -37,16 +37,13 @@ export interface Taken {
 
 /** The handle behind the interface. */
 export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
-  /** They have no lease that could be lost. */
-  reported = false
   readonly lossReason = undefined
   readonly ownTimeMs = undefined
   readonly permits: number
   readonly request: string
   /** Where its holder waits for a callback; undefined: none works under it. */
   frame: HolderFrame | undefined = undefined
-  /** Told when the release begins. */
-  onceOver: (() => void) | undefined = undefined
+  #onOver: (() => void) | undefined = undefined
   readonly #runtime: LockRuntime
   readonly #taken: Taken
   readonly grantedMs: number
@@ -98,8 +95,13 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
   readonly release = (): Promise<GiveBackOutcome> => {
     if (this.#release !== undefined) return this.#release
     this.#release = this.#giveBack().then((outcome) => this.#published(outcome))
-    this.onceOver?.()
+    this.#onOver?.()
     return this.#release
+  }
+
+  /** Calls back when the release begins. */
+  onceOver(listener: () => void): void {
+    this.#onOver = listener
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

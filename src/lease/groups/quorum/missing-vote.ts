@@ -85,7 +85,7 @@ export class MissingVote {
     if (lease.live && this.#taken?.live !== true) this.#taken = await this.#take()
     const taken = this.#taken
     // Nobody relies on it yet: its loss is no news.
-    if (taken !== undefined) taken.reported = true
+    taken?.muteLossWarning()
     const counts = taken !== undefined && lease.live && (await lease.proveMajority()) && taken.live
     if (!lease.live) this.end()
     else if (counts) lease.admit(taken, index)

@@ -113,7 +113,6 @@ export class QuorumAttempt {
         nesting: this.#lock.nesting,
         parentChecksNesting: true as const,
         from: runtime.scope.current,
-        note: undefined,
       }
       const result = await acquire<HeldLease | Busy>(runtime, request, (given) => given)
       suspectUntilMs.delete(runtime)

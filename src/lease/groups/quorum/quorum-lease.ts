@@ -138,7 +138,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
 
   #enrol(vote: HeldLease, index: number): void {
     this.#indices.set(vote, index)
-    vote.voteOf = this
+    vote.voteFor(this)
   }
 
   /** What enough members say. */
