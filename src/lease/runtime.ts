@@ -60,9 +60,6 @@ export class Runtime implements LockRuntime {
   #drawn = 0
   readonly #begun = new AbortController()
   readonly #drain: Drain
-  #drained = false
-  /** What undoes the rest, if draining is over before. */
-  readonly #owed = new Set<() => void>()
   #closing: Promise<void> | undefined
 
   constructor(engine: Engine, settings: ResolvedHoldfastOptions) {
@@ -142,18 +139,7 @@ export class Runtime implements LockRuntime {
    * that it is done, or need not be.
    */
   owe(undo: () => void): () => void {
-    if (this.#drained) undo()
-    let settle = (): void => undefined
-    const settled = new Promise<void>((resolve) => {
-      settle = resolve
-    })
-    const forget = this.atClose(() => settled)
-    this.#owed.add(undo)
-    return () => {
-      this.#owed.delete(undo)
-      forget()
-      settle()
-    }
+    return this.#drain.owe(undo)
   }
 
   /** Who of this process comes after the last lease of an owner; undefined: nobody waits, or others have their turn. */
@@ -223,8 +209,7 @@ export class Runtime implements LockRuntime {
       await this.#drain.waitFor(Promise.all([closers, this.watchdog.empty(), this.openPermits.empty()]))
       callOff()
     }
-    this.#drained = true
-    for (const undo of this.#owed) undo()
+    this.#drain.collectDebts()
     const holds = this.watchdog.holds()
     const listening = holds.flatMap(leasesOf).filter(({ heeded }) => heeded)
     await Promise.all([...holds.map((hold) => this.#evict(hold)), this.openPermits.evict()])

@@ -97,3 +97,31 @@ it('nor is it a theft when the lock is released before that vote is asked for ag
   expect(await held.release()).toBe('released')
   expect(await others().tryAcquire()).not.toBeNull()
 })
+
+it('closing while a vote is still on its way frees nothing under the work', async () => {
+  const { clock, engines, runtimes, red, others } = stageQuorum()
+  engines[2].direction = lateGrants(clock)
+  const done = gate()
+  const work = red.using(() => done.opened)
+  await clock.advance(1)
+  const closed = Promise.all(runtimes.map((runtime) => runtime.close()))
+  await clock.advance(1_000)
+  expect(await others().tryAcquire()).toBeNull()
+  done.open()
+  await work
+  await closed
+  expect(await others().tryAcquire()).not.toBeNull()
+})
+
+it.each([0, 100])('a member that closes with a drain of %d ms gives such a vote back', async (drain) => {
+  const { clock, engines, runtimes, red } = stageQuorum({ apart: true })
+  engines[2].direction = lateGrants(clock)
+  const held = await red.acquire()
+  const closed = runtimes[2]?.close(drain)
+  await clock.advance(drain)
+  await closed
+  expect(await engines[2].execute({ op: 'lock.inspect', name: 'x' }, newDelivery())).toEqual({
+    outcome: 'free',
+  })
+  expect(held.held).toBe(true)
+})

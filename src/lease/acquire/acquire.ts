@@ -126,7 +126,7 @@ function finish(runtime: LockRuntime, call: LockCall, { part }: Acquisition): vo
   const undoIt = (): void => {
     undo(runtime, call, { leaseMs: leaseMsOf(runtime, call), sure: !call.unsure })
   }
-  if (part?.leave !== undefined && part.owner === call.owner && !runtime.closing) part.leave(undoIt)
+  if (part?.leave !== undefined && part.owner === call.owner) part.leave(undoIt)
   else undoIt()
 }
 

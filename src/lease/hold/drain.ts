@@ -9,6 +9,10 @@ export class Drain {
   #untilMs = Infinity
   #timer: Timer | undefined
   #onOver: (() => void) | undefined
+  /** What undoes each debt, if the time is over before it is settled. */
+  readonly #debts = new Set<() => void>()
+  #onSettled: (() => void) | undefined
+  #collected = false
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -37,12 +41,32 @@ export class Drain {
       )
   }
 
-  /** Waits for the work, but not longer than until then. */
+  /** Notes a debt: something that may have to be undone later. Returns how to say that it is done, or need not be. */
+  owe(undo: () => void): () => void {
+    if (this.#collected) undo()
+    this.#debts.add(undo)
+    return () => {
+      this.#debts.delete(undo)
+      if (this.#debts.size === 0) this.#onSettled?.()
+    }
+  }
+
+  /** Undoes what is still owed, and from now on each new debt at once. */
+  collectDebts(): void {
+    this.#collected = true
+    for (const undo of this.#debts) undo()
+  }
+
+  /** Waits until the work is done and nothing is owed, or until the time is over. */
   async waitFor(work: Promise<unknown>): Promise<void> {
     const limit = new Promise<void>((resolve) => {
       this.#onOver = resolve
     })
-    if (!this.over) await Promise.race([work, limit])
+    const settled = new Promise<void>((resolve) => {
+      if (this.#debts.size === 0) resolve()
+      else this.#onSettled = resolve
+    })
+    if (!this.over) await Promise.race([Promise.all([work, settled]), limit])
     this.#end()
   }
 

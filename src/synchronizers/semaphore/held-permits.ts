@@ -37,6 +37,7 @@ export interface Taken {
 
 /** The handle behind the interface. */
 export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
+  /** They have no lease that could be lost. */
   readonly lossReason = undefined
   readonly ownTimeMs = undefined
   readonly permits: number

@@ -56,6 +56,8 @@ export class QuorumAttempt {
   readonly #votes: Vote[] = []
   /** By member. A majority keeps them: to undo one would free the votes of all where the members are one server. */
   readonly #unheard = new Map<number, Unheard>()
+  /** The members whose `Holdfast` waits with closing for a vote that is still on its way, and how to let each go on. */
+  readonly #awaited = new Map<number, () => void>()
   readonly #ended = new AbortController()
   #timer: Timer | undefined
   #result: HeldQuorumLease | 'refused' | undefined
@@ -108,7 +110,11 @@ export class QuorumAttempt {
         part: {
           parent: this.#call,
           owner: this.#owner,
-          leave: (undo: () => void) => this.#unheard.set(index, { owner: this.#owner, undo }),
+          leave: (undo: () => void) => {
+            // Later there would be no connection to undo it with.
+            if (runtime.closing && !this.#awaited.has(index)) undo()
+            else this.#unheard.set(index, { owner: this.#owner, undo })
+          },
         },
         nesting: this.#lock.nesting,
         parentChecksNesting: true as const,
@@ -185,6 +191,7 @@ export class QuorumAttempt {
       void lease?.release()
     } else if (lease === undefined) held.miss(result.member, unheard)
     else held.admit(lease, result.member)
+    this.#awaited.get(result.member)?.()
   }
 
   #grant(): HeldQuorumLease {
@@ -198,7 +205,18 @@ export class QuorumAttempt {
     for (const { lease, result } of this.#votes)
       if (lease === undefined) held.miss(result.member, this.#unheard.get(result.member))
     this.#result = held
+    this.#awaitRest()
     return held
+  }
+
+  /** A member that closes now must not undo its vote under the holder's work, before its drain is over. */
+  #awaitRest(): void {
+    for (const [index, { runtime }] of this.#lock.members.entries())
+      if (!runtime.closing && !this.#votes.some(({ result }) => result.member === index))
+        this.#awaited.set(
+          index,
+          runtime.owe(() => this.#awaited.delete(index)),
+        )
   }
 
   async #refuse(): Promise<Result> {
