@@ -1,7 +1,8 @@
 /** The figures of a run object by object, as a file for whoever looks into one of them: too many for the docs. */
 import { titleOf } from './acks.js'
-import { crossed, type Measures } from './measures.js'
-import { ms, type Ran } from './report-page.js'
+import { handOverTimes } from './hand-overs.js'
+import { crossed, signals, totals, type Measures } from './measures.js'
+import { figure, ms, table, type Ran } from './report-page.js'
 
 const COLUMNS = `- **sections**: how often it was held, beginning in the time from this fault to the next.
 - **overlap**: for how long two holders believed in it together (for permits: in more than there are) that nothing in the next two columns explains.
@@ -18,7 +19,29 @@ The last three rows of a table are used by one worker alone, and have no lease t
 /** The page, in Markdown. */
 export function figuresOf(ran: readonly Ran[]): string {
   const sections = ran.flatMap((one) => [`## ${titleOf(one)}`, '', ...tables(crossed(one.story))])
-  return `${['# Figures of a safety run', '', COLUMNS, '', ...sections].join('\n').trimEnd()}\n`
+  return `${['# Figures of a safety run', '', amounts(ran), '', COLUMNS, '', ...sections].join('\n').trimEnd()}\n`
+}
+
+/** What was done where, a line a deployment. */
+function amounts(ran: readonly Ran[]): string {
+  const heads = [
+    ...['deployment', 'sections', 'nested', 'faults', 'not granted', 'writes', 'late', 'refused by a fence'],
+    ...['from a release to who waited, ms: p50, p99, most', 'loss signals, ms: p50, p99, most'],
+  ]
+  return table(heads, ran.map(amountOf))
+}
+
+function amountOf(ran: Ran): readonly string[] {
+  const { sections, nested, faults, refusals, writes } = totals(ran.story)
+  const refused = [...refusals.values()].reduce((sum, count) => sum + count, 0)
+  const counts = [sections, nested, faults, refused, writes.inTime, writes.late, writes.refused]
+  return [
+    titleOf(ran),
+    ...counts.map((count) => count.toLocaleString('en')),
+    ...[handOverTimes(ran.story), signals(ran.story)].map((times) =>
+      times === undefined ? '' : [times.p50, times.p99, times.max].map(figure).join(', '),
+    ),
+  ]
 }
 
 function tables(rows: readonly Measures[]): string[] {

@@ -20,39 +20,39 @@ export const LAG_MS = 100
 /** By the word that stands in the history. */
 export const EXPECTED = {
   alone: {
-    what: 'what a primary said after it had lost its replicas, and before it died',
-    why: 'unless `acks` is a number, those count that are connected, so that a primary without any grants alone',
+    what: 'writes to a primary that had lost its replicas',
+    why: 'unless `acks` is a number, only connected replicas count',
     closedBy: '`acks` as a number for grants, and `min-replicas-to-write` on the servers for renewals',
     ofGrants: true,
   },
   split: {
-    what: 'what the old primary said after another one had begun, and before it refused to write',
-    why: 'unless `acks` is a number, those count that are connected, and of two replicas one stays a while; all that the old one takes is thrown away',
+    what: 'writes to the old primary during a switch',
+    why: 'it keeps granting while one replica remains',
     closedBy:
       '`acks` as a number for grants, and `min-replicas-to-write` as the number of replicas for renewals',
     ofGrants: true,
   },
   other: {
-    what: 'what another replica had confirmed than the one that took over',
-    why: 'a grant waits for as many replicas as the option asks for, by default for one, whichever they are',
+    what: 'grants confirmed only by a replica that was not promoted',
+    why: 'by default, any one replica suffices',
     closedBy: '`acks` as the number of replicas',
     ofGrants: true,
   },
   uncounted: {
-    what: 'what a primary granted alone, in the second in which replicas had come back',
-    why: 'a count of those in step is believed for a second, unless `acks` is a number',
+    what: 'grants made just after replicas returned',
+    why: 'the replica count is cached for a second',
     closedBy: '`acks` as a number',
     ofGrants: true,
   },
   renewals: {
-    what: 'renewals and releases that the one which took over had not got',
+    what: 'renewals and releases that the new primary missed',
     why: 'they wait for no replica',
-    closedBy: '`min-replicas-to-write` as the number of replicas, but for those of the last moment',
+    closedBy: '`min-replicas-to-write` as the number of replicas, except for the very last',
     ofGrants: false,
   },
   releases: {
     what: 'releases that had not reached the disk when PostgreSQL was killed',
-    why: 'they do not wait for it: such a lock stays closed until its time is over',
+    why: 'the lock stays taken until it expires',
     closedBy: 'nothing: it costs time, and never gives a lock twice',
     ofGrants: false,
     ofReleases: true,

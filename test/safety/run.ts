@@ -3,7 +3,6 @@
  * See `--help`. The last line counts the checks.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
 import { settingsOf, titleOf, type Setting } from './acks.js'
 import { HELP, parseArguments, type RunOptions } from './arguments.js'
 import { checkCoverage, judge, judgeSoFar } from './checker.js'
@@ -20,7 +19,6 @@ import { SHAPE_PLANS } from './shapes.js'
 import { shownPage, type Result } from './shown/page.js'
 import { SHOWN } from './shown/shown.js'
 import type { Verdict } from './shown/stage.js'
-import { updateSummary } from './summary.js'
 import { thingsOf } from './things.js'
 import { World } from './world.js'
 
@@ -130,6 +128,7 @@ async function demonstrate(): Promise<Counts & { readonly results: readonly Resu
   for (const shown of SHOWN) {
     const without = await shown.without()
     judged('two holders', without, shown.title)
+    console.log(`          ${shown.made}`)
     const seen: Verdict[] = []
     for (const { what, then, trial } of shown.remedies) {
       const verdict = await trial()
@@ -141,20 +140,17 @@ async function demonstrate(): Promise<Counts & { readonly results: readonly Resu
   return { ...counts, results }
 }
 
-/** With the default name the page of guarantees beside it tells the sum of it. */
-async function writeReport(
+function writeReport(
   { report, figures }: RunOptions,
   ran: readonly Ran[],
   { mutants, shown }: { readonly mutants: readonly Tried[]; readonly shown: readonly Result[] },
-): Promise<void> {
+): void {
   if (figures !== undefined) writeFileSync(figures, figuresOf(ran))
   if (report === undefined) return
   const command = ['npm run test:safety --', ...process.argv.slice(2)].join(' ')
   const date = new Date().toISOString().slice(0, 10)
   const before = existsSync(report) ? readFileSync(report, 'utf8') : ''
   writeFileSync(report, pageOf(ran, { command, date, mutants, shown: shownPage(shown), before }))
-  if (basename(report) === 'safety-report.md')
-    await updateSummary(join(dirname(report), 'guarantees.md'), ran)
 }
 
 /** Every fault once, however long that takes, and then over again in another order until the time is over. */
@@ -299,7 +295,7 @@ async function main(args: readonly string[]): Promise<number> {
       ran.push(result)
       // Written anew after each, so that a run that is cut short leaves what it has.
       const inOrder = [...ran].sort((one, other) => placeOf(one) - placeOf(other))
-      await writeReport(options, inOrder, { mutants: tried, shown: demonstrated.results })
+      writeReport(options, inOrder, { mutants: tried, shown: demonstrated.results })
     })
   }
   console.log(`${String(counts.passed)} passed, ${String(counts.failed)} failed`)

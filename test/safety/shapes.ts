@@ -90,7 +90,7 @@ const SHORT_ON_DATABASES: readonly Fault[] = [
 
 function databasePlan(name: DatabaseName, own: ShapePlan['own'], clients: readonly ClientName[]): ShapePlan {
   return {
-    what: 'one database, with its own defaults; a red lock has two servers of Redis besides, which bear no faults',
+    what: 'one SQL server with default settings',
     open: () => DatabaseShape.open(name),
     replicas: 0,
     own,
@@ -113,7 +113,7 @@ const SHORT_ON_ZOOKEEPER: readonly Fault[] = [
 
 export const SHAPE_PLANS: Readonly<Record<ShapeName, ShapePlan>> = {
   single: {
-    what: 'one server; a red lock has two more, which bear no faults, so that a majority is always there',
+    what: 'one server',
     open: () => SingleShape.open(),
     replicas: 0,
     own: SINGLE_FAULTS,
@@ -123,7 +123,7 @@ export const SHAPE_PLANS: Readonly<Record<ShapeName, ShapePlan>> = {
     without: [],
   },
   replicas: {
-    what: 'a primary and two replicas; whoever is promoted, the workers are led there',
+    what: 'a primary and two replicas; workers follow promotions',
     open: (replication) => ReplicasShape.open(replication),
     replicas: REPLICAS,
     own: REPLICAS_FAULTS,
@@ -153,7 +153,7 @@ export const SHAPE_PLANS: Readonly<Record<ShapeName, ShapePlan>> = {
     without: ['red'],
   },
   masters: {
-    what: 'five servers that know nothing of each other',
+    what: 'five independent servers',
     open: () => MastersShape.open(),
     replicas: 0,
     own: MASTERS_FAULTS,

@@ -216,7 +216,7 @@ test('the page has a column for each shape, and says what was expected there and
     { command: 'npm run test:safety', date: '2026-01-31', mutants: [], shown: '' },
   )
   expect(page).toContain('| fault | single | replicas |')
-  expect(page).toContain('single: 1 times, 1 overlaps, 100 ms in all; replicas: 1 times')
+  expect(page).toContain('single: 1 time, 1 overlap, 100 ms in all; replicas: 1 time')
   expect(page).toContain('`min-replicas-to-write`')
   expect(page).toContain('two 100 |')
 })

@@ -3,6 +3,8 @@ import { expect, test } from 'vitest'
 import { figuresOf } from '../safety/figures-page.js'
 import { crossed } from '../safety/measures.js'
 import { pageOf, type Ran } from '../safety/report-page.js'
+import { shownPage, type Result } from '../safety/shown/page.js'
+import { SHOWN } from '../safety/shown/shown.js'
 import { A, B, Chronicle, LOCK } from './safety-chronicle.js'
 
 const GHOST = 'client-a:7'
@@ -57,14 +59,16 @@ function cellsOf(page: string): string[][] {
 }
 
 test('the figures have a column for each, and as many cells as columns', () => {
-  const rows = cellsOf(figuresOf([ran]))
+  const [totals = '', objects = ''] = figuresOf([ran]).split('\n## ')
+  expect(cellsOf(totals).map(([, first]) => first)).toEqual(['deployment', '---', 'single'])
+  const rows = cellsOf(objects)
   const [heads = [], , cells = []] = rows
   const cellOf = (head: string): string | undefined => cells[heads.indexOf(head)]
   expect(rows.map(({ length }) => length)).toEqual(rows.map(() => heads.length))
   expect([cellOf('object'), cellOf('lost updates'), cellOf('left-overs')]).toEqual([LOCK, '1', '1'])
 })
 
-test('the page has a line for each fault, with what became of two holders in each deployment', () => {
+test('the page has one table: a line for each fault, with what became of two holders in each deployment', () => {
   const both = new Chronicle()
     .fault(1, 5)
     .grant(10, '1.1#1', A)
@@ -77,16 +81,15 @@ test('the page has a line for each fault, with what became of two holders in eac
       ran,
       { ...replicas, acks: 'all' },
       { ...replicas, acks: 'any', story: both },
+      { ...ran, shape: 'postgres' },
       { ...ran, shape: 'mysql' },
     ],
     facts,
   )
-  const [heads, , cells, otherHeads, , otherCells] = cellsOf(page).slice(-6)
-  expect(heads).toEqual(['', 'fault', 'single', 'replicas', ''])
-  expect(cells).toEqual(['', 'links cut', '3005', '3005; **two 30.0**', ''])
-  expect([otherHeads, otherCells]).toEqual([
-    ['', 'fault', 'mysql', ''],
-    ['', 'links cut', '3005', ''],
+  expect(cellsOf(page)).toEqual([
+    ['', 'fault', 'single', 'replicas', 'databases', ''],
+    ['', '---', '--:', '--:', '--:', ''],
+    ['', 'links cut', '3005', '3005; **two 30.0**', '3005', ''],
   ])
 })
 
@@ -94,8 +97,8 @@ test('a run that tries no broken locks leaves on the page what the last one foun
   const mutant = { name: 'release-mute', what: 'a release tells nobody', caught: true }
   const before = pageOf([ran], { ...facts, command: 'the full run', mutants: [mutant] })
   const after = pageOf([ran], { ...facts, command: 'a shorter one', before })
-  expect(after).toContain('All were found by `the full run` on')
-  expect(after).toContain('On **single**:\n\n- release-mute: a release tells nobody\n')
+  expect(after).toContain('`the full run` found 1 of 1 ')
+  expect(pageOf([ran], facts)).toContain('None were tried.')
   expect(after.match(/^## /gm)).toEqual(before.match(/^## /gm))
 })
 
@@ -105,14 +108,23 @@ test('a broken lock that was not found stands out', () => {
     { name: 'no-wait', what: 'grants wait for no replica', shape: 'replicas', caught: false },
   ] as const
   const page = pageOf([ran], { ...facts, mutants })
-  expect(page).toContain('Those in bold were **not found**')
-  expect(page).toContain('On **replicas**:\n\n- **no-wait**: grants wait for no replica\n')
+  expect(page).toContain('found 1 of 2 ')
+  expect(page).toContain('**Not found** on replicas: no-wait (grants wait for no replica).')
 })
 
 test('checks that were broken say where', () => {
   const findings = [{ check: 'overlap', at: 1, lock: LOCK, calls: [], what: 'two holders' }] as const
-  expect(pageOf([ran], facts)).toContain('All held, everywhere:')
+  expect(pageOf([ran], facts)).toContain('passed on every deployment')
   const page = pageOf([{ ...ran, findings }], facts)
-  expect(page).toMatch(/^- no two owners .*: \*\*broken\*\* \(single 1 times\)$/m)
-  expect(page).not.toContain('All held')
+  expect(page).toMatch(/^- no two owners .* \(single: 1 time\)$/m)
+  expect(page).not.toContain('passed on every deployment')
+})
+
+test('a hole is listed with what each remedy did, and says so if it was not reproduced', () => {
+  const pageWith = (without: Result['without']): string =>
+    shownPage(SHOWN.slice(0, 1).map((shown) => ({ shown, without, with: ['refused'] })))
+  expect(pageWith('two holders')).toMatch(
+    /^- \*\*A primary dies .* grant\.\*\* `replication` .*: refused\.$/m,
+  )
+  expect(pageWith('one holder')).toContain('(not reproduced: one holder)')
 })

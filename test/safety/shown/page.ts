@@ -10,19 +10,16 @@ export interface Result {
   readonly with: readonly Verdict[]
 }
 
-/** A table in Markdown. */
+const INTRODUCTION =
+  'Each case was [staged](../test/safety/shown/shown.ts) to produce two holders, then repeated with a remedy, whose result follows.'
+
+/** A list in Markdown: each hole, and what was seen with each remedy. Empty if none was demonstrated. */
 export function shownPage(results: readonly Result[]): string {
-  const rows = results.flatMap(({ shown, without, with: seen }) =>
-    shown.remedies.map(({ what }, place) =>
-      place === 0
-        ? [shown.title, shown.made, `**${without}**`, what, seen[place] ?? '']
-        : ['', '', '', what, seen[place] ?? ''],
-    ),
-  )
-  const lines = rows.map((cells) => `| ${cells.join(' | ')} |`)
-  return [
-    '| hole | how it is made | without | closed by | then |',
-    '| --- | --- | --- | --- | --- |',
-    ...lines,
-  ].join('\n')
+  if (results.length === 0) return ''
+  const lines = results.map(({ shown, without, with: seen }) => {
+    const surprise = without === 'two holders' ? '' : ` (not reproduced: ${without})`
+    const remedies = shown.remedies.map(({ what }, index) => `${what}: ${seen[index] ?? ''}.`)
+    return `- **${shown.title}${surprise}.** ${remedies.join(' ')}`
+  })
+  return `${INTRODUCTION}\n\n${lines.join('\n')}`
 }

@@ -64,7 +64,7 @@ export const SHOWN: readonly Shown[] = [
     remedies: [{ what: "`acks: 'all'`", then: 'refused', trial: () => wrongReplica({ acks: 'all' }) }],
   },
   {
-    title: 'A primary that was cut off grants on',
+    title: 'An isolated primary keeps granting',
     made: 'The replica is promoted while the old primary lives; one program stays with the old one',
     without: () => split({ acks: 0 }),
     remedies: [
@@ -111,12 +111,12 @@ export const SHOWN: readonly Shown[] = [
     ],
   },
   {
-    title: 'The clock of a server jumps ahead whose vote a red lock needs',
+    title: 'The clock jumps ahead on a server whose vote a red lock needs',
     made: 'Two of three servers vote, as the third is down; one of the two jumps by two minutes; the third comes back and votes for somebody else',
     without: () => member(jump),
     remedies: [
       {
-        what: 'All three had voted: a member that is down is brought back before anything else goes wrong',
+        what: 'Bringing a failed member back first, so that all three vote',
         then: 'one holder',
         trial: () => clockStep(3),
       },
@@ -133,7 +133,7 @@ export const SHOWN: readonly Shown[] = [
         trial: () => member(restarted, { args: AOF }),
       },
       {
-        what: 'It is started only after the longest lease',
+        what: 'Restarting it only after the longest lease',
         then: 'one holder',
         trial: () => member(restartedAfterwards, { leaseTime: SHORT_LEASE_MS }),
       },
