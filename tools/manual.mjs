@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 
 const README_LINES = 180
 /** As `wc -w docs/*.md` counts them. Code and what a tool has written count, too, since a reader scrolls past them. */
-const WORDS = 40_400
+const WORDS = 35_000
 const CELL_CHARACTERS = 150
 /** What is no page of ours. */
 const LEFT_OUT = /^(\..*|node_modules|dist|build|coverage)$/
