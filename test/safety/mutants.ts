@@ -192,8 +192,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'lease/hold/lease.ts',
-        from: `last && !hold.confirmed && releaseOwner === endHold`,
-        to: `!hold.confirmed && releaseOwner === endHold`,
+        from: `last && !hold.inTransaction && releaseOwner === endHold`,
+        to: `!hold.inTransaction && releaseOwner === endHold`,
       },
       { file: 'lease/waiting/local-turns.ts', from: `&& count === 1 && fresh`, to: `&& count > 0 && fresh` },
     ],
