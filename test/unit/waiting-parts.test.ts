@@ -1,9 +1,11 @@
 /** What all queues of waiting callers are made of. */
 import { describe, expect, test } from 'vitest'
 import { ManualClock } from '../../src/clock.js'
+import { EngineError } from '../../src/engine/engine.js'
 import { Interrupt } from '../../src/lease/commands/interrupt.js'
-import { sleep } from '../../src/lease/commands/sleep.js'
+import { sleep, Sleepers } from '../../src/lease/commands/sleep.js'
 import { LookPlan } from '../../src/lease/waiting/look-plan.js'
+import { LookTimer } from '../../src/lease/waiting/look-timer.js'
 import { LatchCall } from '../../src/lease/waiting/latch-queue.js'
 import { Outage } from '../../src/lease/waiting/outage.js'
 import { resolveHoldfastOptions, resolveWaitOptions } from '../../src/options/options.js'
@@ -38,6 +40,55 @@ describe('a sleep', () => {
     expect(await end).toBe('interrupted')
     expect(await sleep(call, { clock, ms: 100 })).toBe('interrupted')
     expect(clock.pendingTimers).toBe(0)
+  })
+})
+
+test('sleepers are woken by choice, and forgotten however their sleep ends', async () => {
+  const clock = new ManualClock()
+  const left: number[] = []
+  const sleepers: Sleepers<Interrupt, 'go'> = new Sleepers(clock, () => left.push(sleepers.size))
+  const [chosen, aborted, late] = [new Interrupt(), new Interrupt(), new Interrupt()]
+  const ends = [chosen, aborted, late].map((call) => sleepers.sleep(call, 100))
+  sleepers.wakeAll('go', (call) => call === chosen)
+  aborted.fire('reason')
+  await clock.advance(100)
+  expect(await Promise.all(ends)).toEqual(['go', 'interrupted', 'timeout'])
+  expect(left).toEqual([2, 1, 0])
+})
+
+describe('the timer of looks', () => {
+  const timer = (...pollIntervals: (number | undefined)[]) => {
+    const clock = new ManualClock()
+    const settings = resolveHoldfastOptions({ clock })
+    const sleepers = pollIntervals.map(
+      (pollInterval) => new LatchCall('x', resolveWaitOptions({ pollInterval }, settings, false), { clock }),
+    )
+    const fired: unknown[] = []
+    const onTime = () => fired.push([clock.now(), looks.due])
+    const looks: LookTimer = new LookTimer({ clock, hears: () => true, sleepers, onTime })
+    return { clock, looks, fired }
+  }
+
+  test('goes by the shortest pollInterval, and calls for no look when it is set to fire earlier', async () => {
+    const { clock, looks, fired } = timer(undefined, 300, 900)
+    looks.start(0, 100)
+    await clock.advance(100)
+    looks.start(100)
+    await clock.advance(10_000)
+    expect(fired).toEqual([
+      [100, undefined],
+      [300, 'poll'],
+    ])
+  })
+
+  test('pauses once for looks that fail together, and no message shortens that', async () => {
+    const { clock, looks, fired } = timer(undefined)
+    looks.backOff({ nextPause: () => 50 })
+    looks.backOff({ nextPause: () => 100 })
+    looks.hear('one')
+    looks.start(0)
+    await clock.advance(10_000)
+    expect(fired).toEqual([[50, 'message']])
   })
 })
 
@@ -104,6 +155,16 @@ describe('an outage', () => {
     expect([patient, brief].map(({ call, outage: it }) => it.isHopeless(call))).toEqual([true, false])
     patient.outage.served()
     expect([patient.outage.isHopeless(patient.call), patient.outage.error]).toEqual([false, undefined])
+  })
+
+  test('is not caused by a refusal, which ends only the call that met it', () => {
+    const { call, outage: it } = outage()
+    const refused = new EngineError('no rights', { kind: 'refused', outcome: 'not-applied' })
+    expect(() => it.judge({ call, error: refused, sinceMs: 0 })).toThrow(refused)
+    expect(() => it.throwLastCause(call)).not.toThrow()
+    const away = new EngineError('away', { kind: 'unavailable', outcome: 'not-applied' })
+    it.judge({ call, error: away, sinceMs: 0 })
+    expect(() => it.throwLastCause(call)).toThrow(away)
   })
 
   test('is not what the end of waitTime cuts short, once the engine has answered', async () => {
