@@ -8,7 +8,7 @@ import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { build as bundle } from 'esbuild'
+import { build as bundle, transform } from 'esbuild'
 import { rollUp } from './declarations.mjs'
 import { bundleInParts, PART_FILES } from './parts.mjs'
 import { withoutComments } from './without-comments.mjs'
@@ -20,6 +20,7 @@ const INPUTS = [
   'tsconfig.build.json',
   'tools/build.mjs',
   'tools/declarations.mjs',
+  'tools/part-plan.mjs',
   'tools/parts.mjs',
   'tools/without-comments.mjs',
   'package.json',
@@ -30,9 +31,7 @@ const CLIENTS = ['@valkey/valkey-glide', 'ioredis', 'mariadb', 'mysql2', 'pg', '
 
 const SOURCES = ['src', 'cli/src']
 const RESULTS = [
-  ...['index.cjs', 'holdfast.cjs', ...PART_FILES, 'index.d.cts', 'otel.cjs', 'otel.d.cts'].map((file) =>
-    join('dist', file),
-  ),
+  ...['index.cjs', ...PART_FILES, 'index.d.cts', 'otel.cjs', 'otel.d.cts'].map((file) => join('dist', file)),
   ...['holdfast.js', 'guardian.js'].map((file) => join('cli/dist', file)),
 ]
 
@@ -72,17 +71,29 @@ const SETTINGS = {
   platform: 'node',
   target: 'node20',
   format: 'cjs',
-  charset: 'utf8',
   logLevel: 'warning',
 }
 
 async function compileLibrary(folder) {
-  const texts = await bundleInParts({ root, entry: join(root, 'src/index.ts'), settings: SETTINGS })
-  // Above each module esbuild writes where it was: whoever looks for that finds its functions by their names.
-  const plain = (text) => loadingAnywhere(text).replace(/^\/\/ src\/.*\n/gm, '')
-  const code = new Map([...texts].map(([file, text]) => [file, plain(text)]))
+  const texts = await bundleInParts(SETTINGS)
+  const code = new Map([...texts].map(([file, text]) => [file, loadingAnywhere(text)]))
   refuseOthers([...code.values()].join('\n'), CLIENTS)
-  for (const [file, text] of code) writeFileSync(join(folder, file), text)
+  for (const [file, text] of code) writeFileSync(join(folder, file), await compact(text))
+}
+
+/**
+ * Shortens white space and syntax, which saves a fifth of the code. Names stay, for stack traces, and lines stay short, since Node prints
+ * the line of an uncaught error. The result is ASCII: one other character makes V8 keep the whole text in two bytes a character.
+ */
+async function compact(code) {
+  const settings = {
+    target: SETTINGS.target,
+    minifyWhitespace: true,
+    minifySyntax: true,
+    lineLimit: 120,
+    charset: 'ascii',
+  }
+  return (await transform(code, settings)).code
 }
 
 async function compileMetrics(outfile) {

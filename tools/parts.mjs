@@ -1,117 +1,103 @@
-// Bundles the library in parts: what only some programs use is read from a file of its own when it is first called. esbuild can do that
-// for ES modules only, and not at a call that is no promise, such as `new Holdfast(pool)`.
-import { join, relative } from 'node:path'
+// Bundles the library in the parts of part-plan.mjs. esbuild can split ES modules only, and cannot read a part at a call that gives no
+// promise, such as `new Holdfast(client)`.
+//
+// Each source is in one part, so an error that one part throws is an instance of the class that another one knows. A part puts what
+// others need of it into the table `$shared`. It is given that table and does not require it: a test runner may have emptied its
+// cache of modules since the import, and would make a second main part.
+import { createHash } from 'node:crypto'
+import { join, relative, sep } from 'node:path'
 import { build } from 'esbuild'
+import { MAIN, PARTS, planParts, SOURCES, withBases } from './part-plan.mjs'
 import { withoutComments } from './without-comments.mjs'
 
-/** The files that begin each part. All that only they import goes with them; what the main part has, they take from there. */
-const PARTS = {
-  stores: [
-    'src/stores/on-database.ts',
-    'src/stores/in-memory.ts',
-    'src/engine/sql/clients/detect.ts',
-    'src/engine/sql/clients/connect.ts',
-  ],
-  zookeeper: ['src/stores/on-zookeeper.ts'],
-  doctor: ['src/doctor/doctor.ts', 'src/engine/redis/doctor/examine.ts'],
-  watch: ['src/watch/watch.ts'],
-  glide: ['src/engine/redis/clients/glide/glide.ts', 'src/engine/redis/clients/glide/connect-glide.ts'],
-}
-
-/** Their files. */
+/** The files of all parts. */
 export const PART_FILES = Object.keys(PARTS).map((part) => `${part}.cjs`)
 
-/** What the main part shows to the others, and to nobody else: nobody finds it who lists the exports. */
-const SHARED = 'shared'
-
-/** Gives the text of `holdfast.cjs` and of the parts that are to lie beside it. `settings`: how esbuild is to work. */
-export async function bundleInParts({ root, entry, settings }) {
-  const common = {
-    ...settings,
-    bundle: true,
-    format: 'cjs',
-    absWorkingDir: root,
-    metafile: true,
-    write: false,
-  }
-  const files = Object.entries(PARTS).flatMap(([part, paths]) =>
-    paths.map((path) => [join(root, path), part]),
-  )
-  const elsewhere = new Map(files)
-
-  // First only to see what belongs to it.
-  const main = await build({
-    ...common,
-    entryPoints: [entry],
-    plugins: [leaveOut(elsewhere), withoutComments],
-  })
-  const own = new Set(Object.keys(main.metafile.inputs).map((path) => join(root, path)))
-  const used = new Set()
-  const texts = new Map()
-  for (const [part, paths] of Object.entries(PARTS)) {
-    const contents = paths.map((path) => `export * from './${path}'`).join('\n')
-    const others = new Map(files.filter(([, name]) => name !== part))
-    const { outputFiles } = await build({
-      ...common,
-      stdin: { contents, resolveDir: root },
-      plugins: [leaveOut(others), takeFromMain({ root, own, used }), withoutComments],
-    })
-    texts.set(`${part}.cjs`, outputFiles[0].text)
-  }
-  const { outputFiles } = await build({
-    ...common,
-    stdin: { contents: withShared(relative(root, entry), [...used].sort()), resolveDir: root },
-    plugins: [leaveOut(elsewhere), withoutComments],
-  })
-  return texts.set('holdfast.cjs', whenCalled(outputFiles[0].text))
+/** Gives the text of each part by the name of its file. `settings`: how esbuild is to work. */
+export async function bundleInParts(settings) {
+  const plan = planParts()
+  const parts = Object.keys(PARTS)
+  const texts = await Promise.all(parts.map((part) => bundlePart(part, plan, settings)))
+  const digest = createHash('sha256').update(texts.join()).digest('hex').slice(0, 16)
+  return new Map(parts.map((part, i) => [`${part}.cjs`, (part === MAIN ? asMain : asPart)(texts[i], digest)]))
 }
 
-/** Imports of these files become those of their parts. */
-function leaveOut(elsewhere) {
+async function bundlePart(part, plan, settings) {
+  const { outputFiles } = await build({
+    ...settings,
+    absWorkingDir: SOURCES,
+    stdin: { contents: entryOf(part, plan), resolveDir: SOURCES },
+    plugins: [fromOtherParts(part, plan), withoutComments],
+    write: false,
+  })
+  return outputFiles[0].text.replace(
+    /\brequire\("later:([^"]+)"\)/g,
+    (_, source) => `$later("${plan.partOf.get(source)}", "${source}")`,
+  )
+}
+
+/** A module that puts into `$shared` what other parts import from this one. */
+function entryOf(part, { crossings }) {
+  const wanted = crossings.filter(({ owner }) => owner === part)
+  const lines = [...new Set(wanted.map(({ source }) => source))].flatMap((source, i) => {
+    const members = namesFrom(source, wanted).map((name) => `${name}: source${i}.${name}`)
+    return [`import * as source${i} from './${source}.js'`, `$shared['${source}'] = { ${members} }`]
+  })
+  return [...(part === MAIN ? ["export * from './index.js'"] : []), ...lines].join('\n')
+}
+
+function namesFrom(source, crossings) {
+  return [...new Set(crossings.filter((one) => one.source === source).flatMap(({ names }) => names))]
+}
+
+/** Names from a base become plain variables, which cost a call nothing. Those from any other part are looked up at each use. */
+function fromOtherParts(part, { partOf, crossings }) {
+  const taken = crossings.filter(({ user }) => user === part)
   return {
     name: 'other-parts',
-    setup({ onResolve }) {
-      onResolve({ filter: /^\./ }, ({ path, resolveDir }) => {
-        const part = elsewhere.get(join(resolveDir, path.replace(/\.js$/, '.ts')))
-        return part === undefined ? undefined : { path: `./${part}.cjs`, external: true }
-      })
-    },
-  }
-}
-
-/** So there is one of each: an error that one part throws is an instance of the class that another one knows. */
-function takeFromMain({ root, own, used }) {
-  return {
-    name: 'main-part',
     setup({ onResolve, onLoad }) {
       onResolve({ filter: /^\./ }, ({ path, resolveDir }) => {
-        const file = join(resolveDir, path.replace(/\.js$/, '.ts'))
-        if (!own.has(file)) return undefined
-        used.add(relative(root, file))
-        return { path: relative(root, file), namespace: 'main' }
+        const source = relative(SOURCES, join(resolveDir, path)).replaceAll(sep, '/').replace(/\.js$/, '')
+        const owner = partOf.get(source)
+        if (owner === part) return undefined
+        if (withBases(part).includes(owner)) return { path: source, namespace: 'base' }
+        return { path: `later:${source}`, external: true }
       })
-      onResolve({ filter: /holdfast\.cjs$/, namespace: 'main' }, ({ path }) => ({ path, external: true }))
-      onLoad({ filter: /./, namespace: 'main' }, ({ path }) => ({
-        contents: `module.exports = require('./holdfast.cjs').${SHARED}[${JSON.stringify(path)}]`,
+      onLoad({ filter: /./, namespace: 'base' }, ({ path }) => ({
+        contents: `export const { ${namesFrom(path, taken)} } = $shared['${path}']`,
       }))
     },
   }
 }
 
-function withShared(entry, paths) {
-  const imports = paths.map((path, i) => `import * as part${i} from './${path}'`)
-  const members = paths.map((path, i) => `${JSON.stringify(path)}: part${i}`)
-  return [
-    `export * from './${entry}'`,
-    ...imports,
-    `Object.defineProperty(module.exports, '${SHARED}', { value: { ${members.join(', ')} } })`,
-  ].join('\n')
+/** The main part reads the others. Their files are named by literals, so that bundlers take them along. */
+function asMain(code, digest) {
+  const others = Object.entries(PARTS)
+    .filter(([part]) => part !== MAIN)
+    .map(([part, { base }]) => `"${part}": { base: "${base}", read: () => require("./${part}.cjs") }`)
+  return `"use strict";
+var $shared = {};
+var $unread = { ${others} };
+function $readPart(name) {
+  if ($unread[name] === undefined) return;
+  $readPart($unread[name].base);
+  const part = $unread[name].read();
+  if (part.digest !== "${digest}")
+    throw new Error("The package holdfast was replaced after this program had imported it (" + name + ".cjs is of another version): start the program again");
+  part.run($shared, $later);
+  $unread[name] = undefined;
+}
+function $later(part, source) {
+  return new Proxy({}, { get: (_, name) => ($readPart(part), $shared[source][name]) });
+}
+${code}`
 }
 
-/** What esbuild reads at the start is read when something of it is first used. */
-function whenCalled(code) {
-  return code.replace(
-    /^var (\w+) = require\("(\.\/\w+\.cjs)"\);$/gm,
-    (_, name, file) => `var ${name} = new Proxy({}, { get: (_, member) => require("${file}")[member] });`,
-  )
+/** The parentheses tell V8 that the function will run, which saves it from parsing the text twice. */
+function asPart(code, digest) {
+  return `"use strict";
+exports.digest = "${digest}";
+exports.run = (function ($shared, $later) {
+${code}});
+`
 }

@@ -11,7 +11,8 @@ const compilerOptions = {
 /** By path: each part of the package asks for many of the same. */
 const texts = new Map()
 
-function textOf(path) {
+/** A source as JavaScript without comments. */
+export function textOf(path) {
   if (!texts.has(path))
     texts.set(path, ts.transpileModule(readFileSync(path, 'utf8'), { compilerOptions }).outputText)
   return texts.get(path)

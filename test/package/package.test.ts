@@ -43,7 +43,7 @@ function linksOf(page: string): readonly string[] {
 describe('the packed package', () => {
   it('holds the build and the documents for users, and nothing else', () => {
     const expected =
-      /^(dist\/(index|holdfast|stores|zookeeper|doctor|watch|glide|otel)\.(cjs|d\.cts)|observability\/[\w-]+\.(json|yaml)|docs\/[\w-]+\.md|examples\/[\w-]+\.m?[jt]s|[A-Z]+(\.md)?|package\.json)$/
+      /^(dist\/([a-z-]+\.cjs|(index|otel)\.d\.cts)|observability\/[\w-]+\.(json|yaml)|docs\/[\w-]+\.md|examples\/[\w-]+\.m?[jt]s|[A-Z]+(\.md)?|package\.json)$/
     expect(packed.files.filter((file) => !expected.test(file))).toEqual([])
     expect(packed.files).toEqual(expect.arrayContaining(['package.json', 'LICENSE', 'dist/index.cjs']))
   })
@@ -119,10 +119,14 @@ describe('the packed package', () => {
 
     it('where a test runner loads CommonJS by itself, and there is no import()', () => {
       const text = `const { compileFunction } = require('node:vm')
-        const code = require('node:fs').readFileSync('node_modules/holdfast/dist/holdfast.cjs', 'utf8')
-        const loaded = { exports: {} }
-        compileFunction(code, ['module', 'exports', 'require'])(loaded, loaded.exports, require)
-        ${connecting('loaded.exports.Holdfast')}`
+        function load(name) {
+          if (!name.startsWith('./')) return require(name)
+          const code = require('node:fs').readFileSync('node_modules/holdfast/dist/' + name, 'utf8')
+          const loaded = { exports: {} }
+          compileFunction(code, ['module', 'exports', 'require'])(loaded, loaded.exports, load)
+          return loaded.exports
+        }
+        ${connecting("load('./index.cjs').Holdfast")}`
       project.write('runner.cjs', text)
       expect(project.node('runner.cjs')).toEqual({ status: 0, stdout: '"UnavailableError"\n', stderr: '' })
     })
