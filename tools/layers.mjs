@@ -52,6 +52,8 @@ function layerNamed(file) {
   if (file === 'index.ts' || file === 'holdfast.ts') return file.slice(0, -3)
   const [top, second, third] = file.split('/')
   if (second === undefined || top === 'options') return 'base'
+  // It imports nothing, and client adapters and guards need it without the rest of the contract.
+  if (file === 'engine/delivery.ts') return 'base'
   if (top === 'lease') return `lease/${second.replace('.ts', '')}`
   if (top !== 'engine') return top
   if (third === undefined || second === 'operations') return 'contract'

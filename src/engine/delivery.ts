@@ -1,25 +1,29 @@
 /**
- * What became of one operation on its way: the engine writes how often and when it was sent, the caller
- * writes that nobody waits for it any more.
+ * The record of one operation's way to the server. The engine notes how often and when it was sent; the caller notes that nobody
+ * waits for it any more. Anybody may read the fields, but only the functions of this file write them.
  */
 export interface Delivery {
-  /** Set by the caller. From then on the engine never sends this operation (again). */
+  /** The caller has given up. From then on the operation is never sent (again). */
   abandoned: boolean
-  /** Set by the engine while it waits for a connection; called by whoever abandons, so that nothing is left waiting. */
-  onAbandon: (() => void) | undefined
-  /** How often it was sent. */
+  /** Ends the engine's wait for a connection when the caller gives up. */
+  onAbandon?: (() => void) | undefined
+  /** How often the operation was sent, or handed to the client library. */
   sends: number
   /**
-   * Monotonic milliseconds right before the first and the last sending; 0 before any. Of what is done in several steps, that of
-   * the write which proves the result: the holder's deadline counts from there.
+   * Monotonic milliseconds right before the first sending; 0 before any. The holder's deadline counts from here, so for an operation
+   * of several steps this is the time of the write that proves the result.
    */
   firstSentAtMs: number
+  /** Monotonic milliseconds right before the last sending; 0 before any. */
   lastSentAtMs: number
-  /** True only if it is certain that the engine got this operation at most once. */
+  /**
+   * True only if the server certainly got the operation at most once. With Redis that means: it was sent once, over a link that was
+   * not re-established before the reply. False also stands for "cannot tell".
+   */
   once: boolean
 }
 
-/** A delivery before its first sending. */
+/** Makes the delivery of an operation that has not been sent yet. */
 export function newDelivery(): Delivery {
   return {
     abandoned: false,
@@ -35,4 +39,49 @@ export function newDelivery(): Delivery {
 export function abandon(delivery: Delivery): void {
   delivery.abandoned = true
   delivery.onAbandon?.()
+}
+
+/** Sets the one listener that {@link abandon} calls; undefined removes it. */
+export function setAbandonListener(delivery: Delivery, listener: (() => void) | undefined): void {
+  delivery.onAbandon = listener
+}
+
+/** Notes that the operation is being sent now, and returns `nowMs`. */
+export function noteSending(delivery: Delivery, nowMs: number): number {
+  if (delivery.sends === 0) delivery.firstSentAtMs = nowMs
+  delivery.lastSentAtMs = nowMs
+  delivery.sends += 1
+  return nowMs
+}
+
+/** Notes the times of an operation that does not travel as one command of its own. {@link countSendings} counts it. */
+export function noteSendTimes(delivery: Delivery, firstMs: number, lastMs: number): void {
+  delivery.firstSentAtMs = firstMs
+  delivery.lastSentAtMs = lastMs
+}
+
+/** Counts sendings whose times {@link noteSendTimes} notes. */
+export function countSendings(delivery: Delivery, count: number): void {
+  delivery.sends += count
+}
+
+/** Lets the holder's deadline count from the write that proves the result. */
+export function noteProof(delivery: Delivery, provenAtMs: number): void {
+  delivery.firstSentAtMs = provenAtMs
+}
+
+/** Notes whether it is certain, as of now, that the server got the operation at most once. */
+export function noteOnce(delivery: Delivery, once: boolean): void {
+  delivery.once = once
+}
+
+/** Notes that the operation has its reply. It then counts as sent, even if the engine had nothing to write. */
+export function noteAnswered(delivery: Delivery, once: boolean): void {
+  delivery.once = once
+  delivery.sends = Math.max(delivery.sends, 1)
+}
+
+/** Notes that the last sending changed nothing. If it certainly was the only one, the next sending counts as the first. */
+export function noteNoEffect(delivery: Delivery): void {
+  if (delivery.once) delivery.sends = 0
 }

@@ -1,6 +1,7 @@
 import { systemClock } from '../clock.js'
+import { abandon, newDelivery, type Delivery } from '../engine/delivery.js'
 import { createPort } from '../engine/redis/clients/detect.js'
-import { type ClientPort, type Delivery, plainRun, PortError } from '../engine/redis/clients/port.js'
+import { type ClientPort, plainRun, PortError } from '../engine/redis/clients/port.js'
 import { guardPass, type GuardPassReply } from '../engine/redis/scripts.js'
 import { StaleTokenError, UnavailableError, WrongTypeError } from '../errors.js'
 import { describe, duration, refuseUnknown } from '../options/option-checks.js'
@@ -88,12 +89,12 @@ export class RedisGuard implements AsyncDisposable {
   }
 
   async #run(args: Parameters<typeof guardPass.encode>[0]): Promise<GuardPassReply> {
-    const delivery: Delivery = { abandoned: false, sends: 0, firstSentAtMs: 0, lastSentAtMs: 0, once: false }
+    const delivery = newDelivery()
     let stop = (): void => undefined
     const late = new Promise<never>((_, reject) => {
       const timer = systemClock.setTimer(
         () => {
-          delivery.abandoned = true
+          abandon(delivery)
           reject(
             new UnavailableError('The guard got no answer in time', undefined, { outcome: sent(delivery) }),
           )

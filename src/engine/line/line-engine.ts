@@ -1,16 +1,8 @@
 import type { Clock } from '../../clock.js'
 import { globMatcher } from '../../glob.js'
 import type { ObjectType } from '../../diagnostics.js'
-import {
-  abandon,
-  EngineError,
-  newDelivery,
-  type Delivery,
-  type Engine,
-  type Hint,
-  type Subscription,
-  type Topic,
-} from '../engine.js'
+import { abandon, newDelivery, noteAnswered, noteSending, type Delivery } from '../delivery.js'
+import { EngineError, type Engine, type Hint, type Subscription, type Topic } from '../engine.js'
 import type { AnyExamination, ExaminationOrder } from '../examination.js'
 import type { Operation, PresenceOperation, ReplyOf } from '../operations.js'
 import { Claims } from './claims.js'
@@ -18,7 +10,6 @@ import { fairHandlers, fencedHandlers, lockHandlers, readWriteHandlers, type Lin
 import { Hints } from './hints.js'
 import { applyToLatch } from './latches.js'
 import { LineLocks } from './line-locks.js'
-import { noteSending } from './line-setting.js'
 import { LineView } from './line-view.js'
 import { multiHandlers } from './multi.js'
 import { Numbers } from './numbers.js'
@@ -154,8 +145,7 @@ export class LineEngine implements Engine {
     if (this.connected && READS.has(operation.op)) noteSending(delivery, this.#clock.now())
     const reply = await this.#execute(operation, delivery)
     // Nothing is ever sent twice, and what was not answered is looked for.
-    delivery.once = first
-    delivery.sends = Math.max(delivery.sends, 1)
+    noteAnswered(delivery, first)
     return reply as ReplyOf<O>
   }
 

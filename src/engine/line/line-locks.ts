@@ -1,11 +1,12 @@
 import type { Clock } from '../../clock.js'
-import { EngineError, type Delivery } from '../engine.js'
+import { noteProof, noteSending, type Delivery } from '../delivery.js'
+import { EngineError } from '../engine.js'
 import { firstOf, standingOf, type PlaceKind } from '../model/line.js'
 import type { HeldName, QueuedReply, RenewReply, RenewResult } from '../operations.js'
 import type { Claim, Claimant } from './claim.js'
 import type { Claims } from './claims.js'
 import type { Hints } from './hints.js'
-import { isForeign, noteSending, proveAgain, restOf, UNKNOWN_MS, type LineSetting } from './line-setting.js'
+import { isForeign, proveAgain, restOf, UNKNOWN_MS, type LineSetting } from './line-setting.js'
 import type { Line, LineSession, Proven, StoredPlace } from './port.js'
 import { givenUp, type Sessions } from './sessions.js'
 
@@ -329,7 +330,7 @@ export class LineLocks {
     },
     delivery: Delivery,
   ): Taken {
-    delivery.firstSentAtMs = grant.provenAtMs
+    noteProof(delivery, grant.provenAtMs)
     claim.provenAtMs = grant.provenAtMs
     claim.count = grant.count ?? 1
     // Never before the holder gives up, who counts from the proof.

@@ -1,5 +1,6 @@
 import type { Clock } from '../../clock.js'
-import { EngineError, type Delivery } from '../engine.js'
+import { noteProof, noteSending, type Delivery } from '../delivery.js'
+import { EngineError } from '../engine.js'
 import { firstOf, type PlaceKind } from '../model/line.js'
 import type { Claim } from './claim.js'
 import type { Claims } from './claims.js'
@@ -21,14 +22,6 @@ export interface LineSetting {
 /** How long an owner still has its place. */
 export function restOf({ untilMs }: Pick<Claim, 'untilMs'>, nowMs: number): number {
   return untilMs === Infinity ? UNKNOWN_MS : Math.max(0, Math.ceil(untilMs - nowMs))
-}
-
-/** Notes that something is sent now. */
-export function noteSending(delivery: Delivery, nowMs: number): number {
-  if (delivery.sends === 0) delivery.firstSentAtMs = nowMs
-  delivery.lastSentAtMs = nowMs
-  delivery.sends += 1
-  return nowMs
 }
 
 /** Whether something else is under the name: a line belongs to the kind of its first place. */
@@ -58,6 +51,6 @@ export async function proveAgain(
       kind: 'unavailable',
       outcome: 'not-applied',
     })
-  delivery.firstSentAtMs = provenAtMs
+  noteProof(delivery, provenAtMs)
   return { sentAtMs, provenAtMs, gone }
 }

@@ -1,9 +1,10 @@
 import type { Clock } from '../../clock.js'
-import { EngineError, type Delivery } from '../engine.js'
+import { noteSending, type Delivery } from '../delivery.js'
+import { EngineError } from '../engine.js'
 import { sharesOf, type PlaceKind } from '../model/line.js'
 import type { InspectReply, SurveyReply } from '../operations.js'
 import type { Claims } from './claims.js'
-import { isForeign, noteSending, restOf, UNKNOWN_MS, type LineSetting } from './line-setting.js'
+import { isForeign, restOf, UNKNOWN_MS, type LineSetting } from './line-setting.js'
 import type { StoredPlace } from './port.js'
 import type { Sessions } from './sessions.js'
 

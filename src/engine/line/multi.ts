@@ -1,4 +1,11 @@
-import { abandon, newDelivery, type Delivery } from '../engine.js'
+import {
+  abandon,
+  countSendings,
+  newDelivery,
+  noteSendTimes,
+  setAbandonListener,
+  type Delivery,
+} from '../delivery.js'
 import type { Handlers, MultiAcquire, MultiAcquireReply, MultiOperation } from '../operations.js'
 import type { Lines } from './handlers.js'
 import type { Taken } from './line-locks.js'
@@ -20,16 +27,19 @@ async function acquireAll(
   // Whoever holds one does not stand in the line of another.
   const wanted = { kind: 'lock', owner, leaseMs, count: 1, tokens: false, waits: false } as const
   const parts = names.map((name) => ({ name, delivery: newDelivery() }))
-  delivery.onAbandon = () => {
+  setAbandonListener(delivery, () => {
     for (const part of parts) abandon(part.delivery)
-  }
+  })
   const all = await Promise.allSettled(
     parts.map((part) => locks.acquire({ ...wanted, name: part.name }, part.delivery)),
   )
-  delivery.onAbandon = undefined
-  delivery.sends += 1
-  delivery.firstSentAtMs = Math.min(...parts.map((part) => part.delivery.firstSentAtMs))
-  delivery.lastSentAtMs = Math.max(...parts.map((part) => part.delivery.lastSentAtMs))
+  setAbandonListener(delivery, undefined)
+  countSendings(delivery, 1)
+  noteSendTimes(
+    delivery,
+    Math.min(...parts.map((part) => part.delivery.firstSentAtMs)),
+    Math.max(...parts.map((part) => part.delivery.lastSentAtMs)),
+  )
   const index = all.findIndex((one) => !isGranted(one))
   const inTheWay = all[index]
   if (inTheWay === undefined) return { outcome: 'granted' }

@@ -1,8 +1,9 @@
 import type { Clock } from '../../clock.js'
-import type { Delivery, Topic } from '../engine.js'
+import { noteSending, type Delivery } from '../delivery.js'
+import type { Topic } from '../engine.js'
 import { at, type KeyState, type Step } from '../model/state.js'
 import type { Hints } from './hints.js'
-import { noteSending, type LineSetting } from './line-setting.js'
+import type { LineSetting } from './line-setting.js'
 import { givenUp, type Sessions } from './sessions.js'
 import { stateIn, textOf, type TextKind } from './texts.js'
 

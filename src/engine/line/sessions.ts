@@ -1,5 +1,6 @@
 import { pause, type Clock } from '../../clock.js'
-import { EngineError, type Delivery } from '../engine.js'
+import { setAbandonListener, type Delivery } from '../delivery.js'
+import { EngineError } from '../engine.js'
 import type { LineSession, LineStore } from './port.js'
 
 /** The pause before a store that gave no session is asked again. */
@@ -85,11 +86,11 @@ export class Sessions {
     return new Promise((resolve) => {
       const go = (): void => {
         this.#waiting.delete(go)
-        delivery.onAbandon = undefined
+        setAbandonListener(delivery, undefined)
         resolve()
       }
       this.#waiting.add(go)
-      delivery.onAbandon = go
+      setAbandonListener(delivery, go)
     })
   }
 

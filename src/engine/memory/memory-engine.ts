@@ -1,6 +1,7 @@
 import { globMatcher } from '../../glob.js'
+import { noteOnce, noteSending, type Delivery } from '../delivery.js'
 import { objectHandlers } from '../by-model/handlers.js'
-import type { DataListener, DataTopic, Engine, Hint, Delivery, Subscription, Topic } from '../engine.js'
+import type { DataListener, DataTopic, Engine, Hint, Subscription, Topic } from '../engine.js'
 import type { Handlers, Operation, ReplyOf } from '../operations.js'
 import type { MemoryStore } from './memory-store.js'
 import { clientsOn, presenceHandlers } from './presence.js'
@@ -31,11 +32,8 @@ export class MemoryEngine implements Engine {
   }
 
   async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
-    const nowMs = this.#store.clock.now()
-    if (delivery.sends === 0) delivery.firstSentAtMs = nowMs
-    delivery.lastSentAtMs = nowMs
-    delivery.sends += 1
-    delivery.once = delivery.sends === 1
+    noteSending(delivery, this.#store.clock.now())
+    noteOnce(delivery, delivery.sends === 1)
     // The compiler cannot see that handler and reply belong to this operation; the table pairs them.
     const handler: unknown = BY_NAME[operation.op]
     const reply = (handler as Handler<O>)(operation, this.#store)

@@ -1,4 +1,5 @@
-import { PortError, type ClientPort, type Delivery } from './clients/port.js'
+import { countSendings, noteNoEffect, noteOnce, noteSendTimes, type Delivery } from '../delivery.js'
+import { PortError, type ClientPort } from './clients/port.js'
 import type { RawReply, Run, ScriptCall } from './clients/port.js'
 import type { BatchScript } from './script.js'
 
@@ -142,18 +143,16 @@ class Call<R> {
 
   markSent({ sends, firstSentAtMs }: Delivery): void {
     const { delivery } = this
-    if (this.#unsent) delivery.firstSentAtMs = firstSentAtMs
-    delivery.lastSentAtMs = firstSentAtMs
-    delivery.sends += sends
-    delivery.once = false
+    noteSendTimes(delivery, this.#unsent ? firstSentAtMs : delivery.firstSentAtMs, firstSentAtMs)
+    countSendings(delivery, sends)
+    noteOnce(delivery, false)
   }
 
   /** Null: this one failed, or was not executed, and has to say by itself why. */
   answer(reply: RawReply, once: boolean): void {
-    this.delivery.once = this.#unsent && once
+    noteOnce(this.delivery, this.#unsent && once)
     if (reply === null) {
-      // What follows is the first that counts.
-      if (this.delivery.once) this.delivery.sends = 0
+      noteNoEffect(this.delivery)
       if (this.#port.readiness === 'ready') this.runAlone()
       else this.fail(linkLost(this.delivery.once ? 'not-applied' : 'unknown'), once)
       return
@@ -162,7 +161,7 @@ class Call<R> {
   }
 
   fail(error: unknown, once: boolean): void {
-    this.delivery.once = this.#unsent && once
+    noteOnce(this.delivery, this.#unsent && once)
     this.#settle(({ failed }) => failed(error))
   }
 

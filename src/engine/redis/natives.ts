@@ -1,4 +1,4 @@
-import { newDelivery, type Delivery } from '../engine.js'
+import { newDelivery, noteNoEffect, type Delivery } from '../delivery.js'
 import { isForbidden, isUnknown } from './clients/errors.js'
 import { PortError, type ClientPort, type RawReply } from './clients/port.js'
 import { failed } from './failed.js'
@@ -96,8 +96,7 @@ export class Natives {
       // One key that holds something else says nothing of the next.
       else if (error.kind === 'refused' && isForGood(error.message)) unable()
     }
-    // It is certain that this did nothing, and is the only one that was sent: what follows is the first that counts.
-    if (delivery.once) delivery.sends = 0
+    noteNoEffect(delivery)
     return undefined
   }
 }

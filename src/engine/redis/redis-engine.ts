@@ -1,11 +1,11 @@
 import type { Clock } from '../../clock.js'
+import { setAbandonListener, type Delivery } from '../delivery.js'
 import {
   EngineError,
   type DataListener,
   type DataTopic,
   type Engine,
   type Hint,
-  type Delivery,
   type Subscription,
   type Topic,
 } from '../engine.js'
@@ -233,12 +233,12 @@ export class RedisEngine implements Engine {
     while (this.#port.readiness === 'waiting' && !delivery.abandoned) {
       await new Promise<void>((resolve) => {
         const withdraw = this.#port.onceReady(resolve)
-        delivery.onAbandon = () => {
+        setAbandonListener(delivery, () => {
           withdraw()
           resolve()
-        }
+        })
       })
-      delivery.onAbandon = undefined
+      setAbandonListener(delivery, undefined)
     }
     if (delivery.abandoned) throw givenUp()
     const { readiness, client } = this.#port

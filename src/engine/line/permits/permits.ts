@@ -1,5 +1,6 @@
 import type { Clock } from '../../../clock.js'
-import { EngineError, type Delivery } from '../../engine.js'
+import { noteProof, noteSending, type Delivery } from '../../delivery.js'
+import { EngineError } from '../../engine.js'
 import { isBefore } from '../../model/line.js'
 import type {
   ForeignReply,
@@ -18,7 +19,7 @@ import type {
 import type { Claim, Claimant } from '../claim.js'
 import type { Claims } from '../claims.js'
 import type { Hints } from '../hints.js'
-import { noteSending, proveAgain, restOf, type LineSetting } from '../line-setting.js'
+import { proveAgain, restOf, type LineSetting } from '../line-setting.js'
 import type { Numbers } from '../numbers.js'
 import { totalOf } from './permit-totals.js'
 import type { LineSession, StoredPlace } from '../port.js'
@@ -202,7 +203,7 @@ export class Permits {
       await Promise.all(mine.map((permit) => session.leave(permit)))
       return { ...busy, available: total - (all.length - mine.length) }
     }
-    delivery.firstSentAtMs = provenAtMs
+    noteProof(delivery, provenAtMs)
     for (const claim of claims) this.#claims.hold(claim, Math.max(sentAtMs, provenAtMs) + leaseMs)
     return { outcome: 'granted', left: total - all.length, total, ttlMs: Infinity }
   }

@@ -4,9 +4,11 @@
  * An adapter (one file per client library) implements {@link ClientPort}; nothing above this folder
  * knows which library is in use. A new method needs a reason.
  */
+import type { Delivery } from '../../delivery.js'
 import type { ClientSetting } from '../../examination.js'
 import type { SubscriberEvents, SubscriberPort } from '../../messages/subscriber-port.js'
 
+export type { Delivery } from '../../delivery.js'
 export type { ClientSetting } from '../../examination.js'
 export type { ChannelKind, SubscriberEvents, SubscriberPort } from '../../messages/subscriber-port.js'
 
@@ -53,25 +55,6 @@ export function plainRun(delivery: Delivery): Run<RawReply> {
       throw error
     },
   }
-}
-
-/**
- * What became of one call on its way: the port writes how often and over which link it was sent, the
- * engine writes that nobody waits for it any more.
- */
-export interface Delivery {
-  /** Set by the engine. From then on the port never hands this call to the client (again). */
-  abandoned: boolean
-  /** How often the call was handed to the client. */
-  sends: number
-  /** Monotonic milliseconds right before the first and before the last hand-over; 0 before any. */
-  firstSentAtMs: number
-  lastSentAtMs: number
-  /**
-   * True only if it is certain that the server got this call at most once: handed over once, over one
-   * link that was not re-established between the hand-over and the reply. `false` also means "cannot tell".
-   */
-  once: boolean
 }
 
 /** Which node has what, as a client knows. */
@@ -186,7 +169,7 @@ export interface ClientPort {
   /**
    * Sends EVALSHA, and EVAL on the same node upon NOSCRIPT. Only to be called when `readiness` is
    * `ready`, so that nothing is left in a client's offline queue. Settles as `run` says, which is given a {@link PortError}
-   * for whatever fails. It has no time-out of its own: the engine stops waiting and sets `delivery.abandoned`.
+   * for whatever fails. It has no time-out of its own: the engine stops waiting and abandons the delivery.
    */
   run<R>(call: ScriptCall, run: Run<R>): Promise<R>
   /**

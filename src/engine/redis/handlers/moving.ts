@@ -3,7 +3,8 @@
  * a server refuses every script that names a key which is there beside one that is not, such as a tombstone that nobody has
  * left (`getNodeByQuery` in the servers' cluster.c). A script that names a single key is always served.
  */
-import { EngineError, newDelivery, type Delivery } from '../../engine.js'
+import { newDelivery, noteNoEffect, type Delivery } from '../../delivery.js'
+import { EngineError } from '../../engine.js'
 import type { AcquireReply, InspectReply } from '../../operations.js'
 import { replyCode } from '../clients/errors.js'
 import { isTimeout } from '../clients/glide/glide-errors.js'
@@ -51,8 +52,7 @@ export async function endedApart<R>(
   // First of all: a late acquire must never find the lock free, and no tombstone yet.
   if (grave.entombMs > 0) await runner.send(scripts.lockEntomb, grave, newDelivery())
   if (delivery.abandoned) throw error
-  // If it is certain that nothing was done, what follows is the first that counts.
-  if (delivery.once) delivery.sends = 0
+  noteNoEffect(delivery)
   return end({ tombstone: own, entombMs: 0 })
 }
 

@@ -1,12 +1,6 @@
+import { noteOnce, noteSending, type Delivery } from '../../../delivery.js'
 import { abandonedCall, queuedInTransaction, replyCode, toPortError } from '../errors.js'
-import {
-  PortError,
-  type Delivery,
-  type RawReply,
-  type Readiness,
-  type Run,
-  type ScriptCall,
-} from '../port.js'
+import { PortError, type RawReply, type Readiness, type Run, type ScriptCall } from '../port.js'
 import { needsText, noteKnown, noteUnknown } from './unknown-scripts.js'
 
 /** A connection that scripts are sent over, as an adapter shows it. */
@@ -40,22 +34,22 @@ export function runScript<R>(link: ScriptLink, call: ScriptCall, run: Run<R>): P
   const { delivery } = run
   const unsent = delivery.sends === 0
   const epoch = link.epoch
-  delivery.once = false
+  noteOnce(delivery, false)
   if (delivery.abandoned) return failing(run, abandonedCall(unsent))
   const failed = (error: unknown): R | Promise<R> => {
     const code = replyCode(error)
     // A reply, and be it an error, over the link that the call went out on: it was sent no second time.
     const unbroken = code !== undefined && link.epoch === epoch
-    delivery.once = unsent && unbroken
+    noteOnce(delivery, unsent && unbroken)
     if (code !== 'NOSCRIPT') return run.failed(failure(link, error, unbroken))
     return runText({ link, call, delivery, epoch, noScript: error }).then(run.decode, run.failed)
   }
   try {
     const byText = needsText(link, call)
-    markSent(link, delivery)
+    noteSending(delivery, link.now())
     return (byText ? link.evaluate(call) : link.evalsha(call)).then((reply) => {
       if (byText) noteKnown(link, call)
-      delivery.once = unsent && link.epoch === epoch
+      noteOnce(delivery, unsent && link.epoch === epoch)
       return read(link, reply, run)
     }, failed)
   } catch (error) {
@@ -87,16 +81,16 @@ export async function runCommand(
 ): Promise<RawReply> {
   const unsent = delivery.sends === 0
   const { epoch } = link
-  delivery.once = false
+  noteOnce(delivery, false)
   if (delivery.abandoned) throw abandonedCall(unsent)
   try {
-    markSent(link, delivery)
+    noteSending(delivery, link.now())
     const reply = await link.direct(words, key)
-    delivery.once = unsent && link.epoch === epoch
+    noteOnce(delivery, unsent && link.epoch === epoch)
     return decoded(link, reply)
   } catch (error) {
     const unbroken = replyCode(error) !== undefined && link.epoch === epoch
-    delivery.once = unsent && unbroken
+    noteOnce(delivery, unsent && unbroken)
     throw failure(link, error, unbroken)
   }
 }
@@ -117,24 +111,17 @@ async function runText({ link, call, delivery, epoch, noScript }: FirstTry): Pro
     noteUnknown(link, call)
     throw delivery.abandoned ? abandonedCall(unbroken, noScript) : notReady(unbroken, noScript)
   }
-  delivery.once = false
+  noteOnce(delivery, false)
   try {
-    markSent(link, delivery)
+    noteSending(delivery, link.now())
     const reply = await link.evaluate(call)
-    delivery.once = once && link.epoch === epoch
+    noteOnce(delivery, once && link.epoch === epoch)
     return decoded(link, reply)
   } catch (error) {
     const still = replyCode(error) !== undefined && link.epoch === epoch
-    delivery.once = once && still
+    noteOnce(delivery, once && still)
     throw failure(link, error, still)
   }
-}
-
-function markSent(link: ScriptLink, delivery: Delivery): void {
-  const nowMs = link.now()
-  if (delivery.sends === 0) delivery.firstSentAtMs = nowMs
-  delivery.lastSentAtMs = nowMs
-  delivery.sends += 1
 }
 
 function decoded(link: ScriptLink, reply: unknown): RawReply {

@@ -1,5 +1,6 @@
+import { noteOnce, type Delivery } from '../../../delivery.js'
 import { toWaitError } from '../errors.js'
-import { PortError, type Demand, type Delivery, type Primaries, type RawReply } from '../port.js'
+import { PortError, type Demand, type Primaries, type RawReply } from '../port.js'
 import type { ScriptCall, ServerLink, WaitedReply } from '../port.js'
 import { runScript, type ScriptLink } from './script-run.js'
 import { within } from '../../../../within.js'
@@ -146,7 +147,7 @@ class WaitConnection {
     } catch (error) {
       this.close()
       for (const item of batch) {
-        item.delivery.once = false
+        noteOnce(item.delivery, false)
         item.reject(new PortError(String(error), { kind: 'connection', outcome: 'unknown', cause: error }))
       }
     }
