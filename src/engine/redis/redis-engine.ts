@@ -16,7 +16,7 @@ import { PortError, type ClientPort } from './clients/port.js'
 import type { RawReply, SubscriberEvents, SubscriberPort } from './clients/port.js'
 import { ConfirmedGrants } from './confirmed-grants.js'
 import { examine } from './doctor/examine.js'
-import { failed, givenUp } from './failed.js'
+import { givenUp } from './failed.js'
 import { fairCommands } from './handlers/fair.js'
 import { fencedCommands } from './handlers/fenced.js'
 import { latchCommands } from './handlers/latch.js'
@@ -36,7 +36,6 @@ import { channelOf, keyspaceChannel, presenceKey, unsafeInCluster } from './name
 import { bounded, Replication, type ReplicationSetting } from './replication.js'
 import { scan } from './scan.js'
 import { ScriptRoute, ScriptSender } from './script-sender.js'
-import { SHARDED_PROBE } from './sharded.js'
 import { slotOf } from './clients/slot.js'
 import { Subscriptions, type Listener } from '../messages/subscriptions.js'
 
@@ -91,9 +90,6 @@ export class RedisEngine implements Engine {
   /** Runs the scripts of grants, which replicas may have to confirm. */
   readonly #confirming: ScriptRunner
   readonly #patienceMs: number
-  /** Whether messages go by slots; undefined: nobody has asked the servers yet. */
-  #sharded: boolean | undefined
-  #asking: Promise<void> | undefined
   readonly #subscriptions: Subscriptions | undefined
   readonly #options: RedisEngineOptions
   #tellsAudience = true
@@ -105,7 +101,8 @@ export class RedisEngine implements Engine {
     this.#options = options
     const { replication, clock, patienceMs = PATIENCE_MS } = options
     this.#patienceMs = patienceMs
-    const route = new ScriptRoute(port, clock)
+    const sharded = port.cluster ? SHARDED[options.shardedPubSub ?? 'auto'] : false
+    const route = new ScriptRoute(port, clock, sharded)
     this.#route = route
     this.#runner = new ScriptSender(route)
     this.#confirming = this.#runner
@@ -119,14 +116,13 @@ export class RedisEngine implements Engine {
       })
       this.#confirming = new ScriptSender(route, grants)
     }
-    this.#setSharded(port.cluster ? SHARDED[options.shardedPubSub ?? 'auto'] : false)
     const { subscriber } = options
     if (subscriber !== undefined)
-      this.#subscriptions = new Subscriptions((events) => subscriber(events, this.#sharded === true), clock)
+      this.#subscriptions = new Subscriptions((events) => subscriber(events, route.sharded === true), clock)
   }
 
   execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
-    if (this.#port.readiness !== 'ready' || this.#sharded === undefined)
+    if (this.#port.readiness !== 'ready' || this.#route.sharded === undefined)
       return this.#later(operation, delivery)
     // The compiler cannot see that handler and reply belong to this operation; the table pairs them.
     const handler = BY_NAME[operation.op] as Handler<O>
@@ -159,7 +155,7 @@ export class RedisEngine implements Engine {
 
   subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
     // Nobody listens before the first attempt, which has asked the servers.
-    if (this.#sharded === undefined) return NOT_LIVE
+    if (this.#route.sharded === undefined) return NOT_LIVE
     const { family, name, owner } = topic
     const own = channelOf(topic)
     const subscription =
@@ -250,29 +246,11 @@ export class RedisEngine implements Engine {
     if (readiness === 'subscriber')
       throw new EngineError(SUBSCRIBER_HINT, { kind: 'refused', outcome: 'not-applied' })
     // The first operation in a cluster asks how messages go there, as Redisson does: both sides must do the same.
-    if (this.#sharded === undefined) {
-      this.#asking ??= this.#askForShards().finally(() => {
-        this.#asking = undefined
-      })
-      await this.#asking
+    if (this.#route.sharded === undefined) {
+      await this.#route.learnSharding(this.#patienceMs)
       return this.#later(operation, delivery)
     }
     return this.execute(operation, delivery)
-  }
-
-  async #askForShards(): Promise<void> {
-    try {
-      await bounded(this.#patienceMs, this.#port.ask(SHARDED_PROBE))
-      this.#setSharded(true)
-    } catch (error) {
-      if (!(error instanceof PortError) || error.kind !== 'refused') failed(error)
-      this.#setSharded(false)
-    }
-  }
-
-  #setSharded(sharded: boolean | undefined): void {
-    this.#sharded = sharded
-    this.#route.publish = sharded === true ? 'SPUBLISH' : 'PUBLISH'
   }
 }
 

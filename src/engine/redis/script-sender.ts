@@ -8,7 +8,9 @@ import type { ConfirmedGrants } from './confirmed-grants.js'
 import { failed } from './failed.js'
 import type { ScriptRunner } from './handlers/script-runner.js'
 import { Natives } from './natives.js'
+import { bounded } from './replication.js'
 import type { ScriptDefinition } from './script.js'
+import { SHARDED_PROBE } from './sharded.js'
 
 /** The server's word, and what proxies say instead. */
 const CROSS_SLOT = /CROSSSLOT|same slot/i
@@ -19,15 +21,17 @@ export class ScriptRoute {
   readonly clock: Clock
   readonly natives: Natives
   readonly batches: Batches
-  /** The command by which scripts publish. */
-  publish: 'PUBLISH' | 'SPUBLISH' = 'PUBLISH'
+  /** Whether messages go by the slot of their channel. It is undefined until the servers have been asked. */
+  sharded: boolean | undefined
   /** The keys of one script must share a slot. */
   bySlot: boolean
+  #asking: Promise<void> | undefined
 
-  constructor(port: ClientPort, clock: Clock) {
+  constructor(port: ClientPort, clock: Clock, sharded: boolean | undefined) {
     this.port = port
     this.clock = clock
     this.natives = new Natives(port)
+    this.sharded = sharded
     this.bySlot = port.cluster
     this.batches = new Batches(port, this.#learnSlots)
   }
@@ -46,6 +50,23 @@ export class ScriptRoute {
   readonly failed = (error: unknown): ForeignReply => {
     this.#learnSlots(error)
     return failed(error)
+  }
+
+  /** Asks the servers whether they have sharded messages. Concurrent callers share one question. */
+  learnSharding(patienceMs: number): Promise<void> {
+    return (this.#asking ??= this.#askForShards(patienceMs).finally(() => {
+      this.#asking = undefined
+    }))
+  }
+
+  async #askForShards(patienceMs: number): Promise<void> {
+    try {
+      await bounded(patienceMs, this.port.ask(SHARDED_PROBE))
+      this.sharded = true
+    } catch (error) {
+      if (!(error instanceof PortError) || error.kind !== 'refused') failed(error)
+      this.sharded = false
+    }
   }
 
   /** A single address may stand before a cluster; then the next try goes out slot by slot. */
@@ -69,7 +90,7 @@ export class ScriptSender implements ScriptRunner {
   }
 
   get publish(): string {
-    return this.#route.publish
+    return this.#route.sharded === true ? 'SPUBLISH' : 'PUBLISH'
   }
 
   now(): number {
