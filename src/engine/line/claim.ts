@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import type { Timer } from '../../clock.js'
+import type { Clock, Timer } from '../../clock.js'
 import type { Topic } from '../engine.js'
 import type { PlaceKind } from '../model/line.js'
 import type { Entrant, LineSession, StoredPlace } from './port.js'
@@ -23,6 +23,12 @@ interface Standing {
   readonly state?: ClaimState
 }
 
+/** The time that taking a place has proved, and the wall clock when that was sent. */
+interface EntryProof {
+  readonly provenAtMs: number
+  readonly wallMs: number
+}
+
 /**
  * What one owner of this process has, or wants, in one line.
  *
@@ -34,27 +40,26 @@ export class Claim implements Entrant {
   readonly name: string
   readonly kind: PlaceKind
   readonly owner: string
-  /** All that it has ends with this one. */
+  /** The claim's place ends with this session. */
   readonly session: LineSession
-  /** How often the owner has entered. */
+  /** The owner's hold count. */
   count = 1
-  /** What taking the place has proven, and the wall clock then; undefined: it was found again. */
-  entry: { readonly provenAtMs: number; readonly wallMs: number } | undefined
-  /** When it was last proven that it holds. */
+  /** The proof from taking the place. A place that was found again after a lost answer has none. */
+  entry: EntryProof | undefined
+  /** When a write last proved that the owner holds. */
   provenAtMs = 0
-  /** When its time is over; `Infinity`: it waits. */
+  /** When the hold expires; `Infinity` while the owner waits. */
   untilMs: number = Infinity
-  /** A release before this time leaves the place closed for the rest of it. */
+  /** A release before this time leaves the place closed until then. */
   keepUntilMs = 0
-  /** When that was said: what was asked before does not make it last longer. */
+  /** When the owner released a place that stays closed. A renewal sent before that does not extend it. */
   keptAtMs: number = -Infinity
-  timer: Timer | undefined
-  /** It is being ended, and belongs to nobody any more. */
-  dismissal: Promise<void> | undefined
-  /** Since when it stands in the line. */
+  /** When the owner first entered the line. */
   sinceMs = 0
-  /** How long it has stood there before it went in with a reader, past writers that wait. */
+  /** How long the owner had waited when it joined a reader, past waiting writers. */
   patienceMs = 0
+  #timer: Timer | undefined
+  #dismissal: Promise<void> | undefined
   #state: ClaimState
   #id: string
   #place: StoredPlace | undefined
@@ -85,6 +90,11 @@ export class Claim implements Entrant {
     return this.#place
   }
 
+  /** Whether the claim is being ended, and belongs to nobody any more. */
+  get dismissed(): boolean {
+    return this.#dismissal !== undefined
+  }
+
   /** Where its waiters listen. */
   get family(): Topic['family'] {
     return FAMILIES[this.kind]
@@ -102,6 +112,13 @@ export class Claim implements Entrant {
     this.#place = place
   }
 
+  /** The owner has taken this place by a write sent at `sentAtMs`, and waits in it. */
+  enter(place: StoredPlace, proof: EntryProof, sentAtMs: number): void {
+    this.entry = proof
+    this.sinceMs ||= sentAtMs
+    this.wait(place)
+  }
+
   /** It waits in this place. */
   wait(place: StoredPlace): void {
     this.#place = place
@@ -113,10 +130,52 @@ export class Claim implements Entrant {
     this.#state = 'unsure'
   }
 
-  /** It is the first, and has what it wanted. */
-  hold(): void {
+  /** The owner holds until `untilMs`. An existing hold is never shortened. */
+  hold(untilMs: number): void {
+    this.untilMs = this.#state === 'held' ? Math.max(this.untilMs, untilMs) : untilMs
     this.#state = 'held'
     this.unwatch()
+  }
+
+  /** A write has proved that the owner holds. */
+  prove(atMs: number): void {
+    this.provenAtMs = atMs
+  }
+
+  /** The owner has entered or left a nested hold. */
+  recount(count: number): void {
+    this.count = count
+  }
+
+  /** The owner passes waiting writers after it has waited so long; 0 if it passes nobody. */
+  notePatience(ms: number): void {
+    this.patienceMs = ms
+  }
+
+  /** The owner has released, but its place stays closed until `untilMs`. The expiry has to be scheduled anew. */
+  keep(untilMs: number, nowMs: number): void {
+    this.untilMs = untilMs
+    this.keptAtMs = nowMs
+    this.#timer?.cancel()
+  }
+
+  /** When the owner releases, its place is to stay closed until `untilMs`. */
+  keepAfterRelease(untilMs: number): void {
+    this.keepUntilMs = untilMs
+  }
+
+  /** Calls back when the hold expires, however often it is extended before. */
+  scheduleExpiry(clock: Clock, onExpiry: () => void): void {
+    const check = (): void => {
+      if (clock.now() < this.untilMs) this.scheduleExpiry(clock, onExpiry)
+      else onExpiry()
+    }
+    this.#timer = clock.setTimer(check, this.untilMs - clock.now(), false)
+  }
+
+  /** Starts `dismiss` on the first call. Later calls share its promise. */
+  dismissOnce(dismiss: () => Promise<void>): Promise<void> {
+    return (this.#dismissal ??= dismiss())
   }
 
   /** There is no such place: the next one has another id. */
@@ -156,7 +215,7 @@ export class Claim implements Entrant {
   /** It is over, here. */
   end(): void {
     this.#state = 'ended'
-    this.timer?.cancel()
+    this.#timer?.cancel()
     this.unwatch()
   }
 

@@ -48,7 +48,7 @@ export class Claims {
   /** What an owner has in this session; made if there is nothing. */
   open(claimant: Claimant, session: LineSession): Claim {
     const found = this.find(claimant)
-    const ends = found?.dismissal !== undefined
+    const ends = found?.dismissed === true
     if (found?.session === session && !ends) return found
     if (!ends) found?.end()
     const claim = new Claim(claimant, session)
@@ -97,16 +97,13 @@ export class Claims {
   /** The owner has its place until then, unless that is later already. */
   hold(claim: Claim, untilMs: number): void {
     const wasHeld = claim.state === 'held'
-    claim.hold()
-    claim.untilMs = wasHeld ? Math.max(claim.untilMs, untilMs) : untilMs
+    claim.hold(untilMs)
     if (!wasHeld) this.#arm(claim)
   }
 
   /** The owner has left its place, which stays closed until then. */
   keep(claim: Claim, untilMs: number): void {
-    claim.untilMs = untilMs
-    claim.keptAtMs = this.#clock.now()
-    claim.timer?.cancel()
+    claim.keep(untilMs, this.#clock.now())
     this.#arm(claim)
   }
 
@@ -124,7 +121,7 @@ export class Claims {
 
   /** Ends a place, however often that has to be tried, unless its session ends first. Never rejects. */
   dismiss(claim: Claim): Promise<void> {
-    return (claim.dismissal ??= this.#dismiss(claim))
+    return claim.dismissOnce(() => this.#dismiss(claim))
   }
 
   async #dismiss(claim: Claim): Promise<void> {
@@ -161,14 +158,7 @@ export class Claims {
   }
 
   #arm(claim: Claim): void {
-    claim.timer = this.#clock.setTimer(
-      () => {
-        if (this.#clock.now() < claim.untilMs) this.#arm(claim)
-        else void this.dismiss(claim)
-      },
-      claim.untilMs - this.#clock.now(),
-      false,
-    )
+    claim.scheduleExpiry(this.#clock, () => void this.dismiss(claim))
   }
 }
 

@@ -98,7 +98,7 @@ export class LineLocks {
   leave({ count, ...claimant }: Claimant & { readonly count: number }): 'kept' | 'gone' {
     const claim = this.#heldIn(this.#sessions.present, claimant)
     if (claim === undefined) return 'gone'
-    claim.count = count
+    claim.recount(count)
     return 'kept'
   }
 
@@ -152,7 +152,7 @@ export class LineLocks {
     const { sentAtMs, provenAtMs, gone } = await proveAgain(session, places, { delivery, clock })
     const results = claims.map((claim): RenewResult => {
       if (claim?.place === undefined || gone.has(claim.place)) return 'gone'
-      claim.provenAtMs = provenAtMs
+      claim.prove(provenAtMs)
       this.#claims.prolong(claim, Math.max(sentAtMs, provenAtMs) + ttlMs, sentAtMs)
       return 'renewed'
     })
@@ -171,10 +171,8 @@ export class LineLocks {
         const wallMs = this.#clock.wall()
         const sentAtMs = noteSending(delivery, this.#clock.now())
         const entered = await session.enter(claim)
-        claim.entry = { provenAtMs: entered.provenAtMs, wallMs }
         place = entered.place
-        claim.wait(place)
-        claim.sinceMs ||= sentAtMs
+        claim.enter(place, { provenAtMs: entered.provenAtMs, wallMs }, sentAtMs)
         line = entered.line
         if (!wanted.tokens && !isForeign(line, claim.kind) && standingOf(line.places, claim.id) === 'first')
           return this.#grant(claim, { ...wanted, ...entered, sentAtMs, token: 0 }, delivery)
@@ -198,7 +196,7 @@ export class LineLocks {
           : this.#move(claim, { beside: reader, wanted, delivery }))
         if (taken !== undefined) return taken
         // The reader has ended meanwhile: this one did not pass anybody.
-        claim.patienceMs = 0
+        claim.notePatience(0)
       }
       line = undefined
     }
@@ -239,7 +237,7 @@ export class LineLocks {
     if (reads !== true && standsMs < Math.max(PATIENCE_MS, 2 * reader.patienceMs)) return undefined
     if (places.some((place) => place.kind === 'write' && place.number === reader.place?.number))
       return undefined
-    claim.patienceMs = reads === true ? reader.patienceMs : standsMs
+    claim.notePatience(reads === true ? reader.patienceMs : standsMs)
     return reader.place
   }
 
@@ -331,8 +329,8 @@ export class LineLocks {
     delivery: Delivery,
   ): Taken {
     noteProof(delivery, grant.provenAtMs)
-    claim.provenAtMs = grant.provenAtMs
-    claim.count = grant.count ?? 1
+    claim.prove(grant.provenAtMs)
+    claim.recount(grant.count ?? 1)
     // Never before the holder gives up, who counts from the proof.
     this.#claims.hold(claim, Math.max(grant.sentAtMs, grant.provenAtMs) + grant.leaseMs)
     return { outcome: 'granted', token: grant.token }
@@ -350,7 +348,7 @@ export class LineLocks {
     if (untilMs <= this.#clock.now()) return false
     const { name, owner } = claim
     const inside = claim.kind === 'write' ? this.#claims.find({ kind: 'read', name, owner }) : undefined
-    if (inside?.state === 'held') inside.keepUntilMs = untilMs
+    if (inside?.state === 'held') inside.keepAfterRelease(untilMs)
     else this.#claims.keep(claim, untilMs)
     return inside?.state !== 'held'
   }
