@@ -8,13 +8,13 @@ export { abandon, newDelivery, type Delivery } from './delivery.js'
 
 /** Why an engine did not answer. */
 export type EngineErrorKind =
-  /** Not reachable, or not able to serve now: worth another try. */
+  /** The store cannot be reached or cannot serve now. Another try may succeed. */
   | 'unavailable'
-  /** It refuses and will refuse again. */
+  /** The store refuses the operation and will refuse it again. */
   | 'refused'
   /** The user's client is closed. */
   | 'closed'
-  /** Not sent, because the caller had abandoned the operation. */
+  /** The operation was not sent, because the caller had abandoned it. */
   | 'abandoned'
 
 /** What is known about an operation without a reply. */
@@ -23,23 +23,23 @@ export interface EngineTrouble {
   /** Whether the operation may have been executed, or may be later. */
   readonly outcome: 'not-applied' | 'unknown'
   readonly cause?: unknown
-  /** It was granted, but too few replicas have it. */
+  /** Set if the operation was granted but too few replicas confirmed it. */
   readonly shortfall?: Shortfall | undefined
 }
 
-/** How many replicas had confirmed a grant, and how many would have had to. */
+/** How many replicas confirmed a grant, and how many were required. */
 export interface Shortfall {
   readonly acks: number
   readonly wanted: number
 }
 
-/** An operation without a reply. */
+/** The error for an operation that got no reply. */
 export class EngineError extends Error {
   override readonly name: string = 'EngineError'
   readonly kind: EngineErrorKind
   /** Whether the operation may have been executed, or may be later. */
   readonly outcome: 'not-applied' | 'unknown'
-  /** It was granted, but too few replicas have it: it has to be undone. */
+  /** Set if the operation was granted but too few replicas confirmed it. The grant has to be undone. */
   readonly shortfall: Shortfall | undefined
 
   constructor(message: string, { kind, outcome, cause, shortfall }: EngineTrouble) {
@@ -54,7 +54,7 @@ export class EngineError extends Error {
 export interface Topic {
   readonly family: 'lock' | 'mutex' | 'read-write' | 'semaphore' | 'latch'
   readonly name: string
-  /** The waiter, where each has a channel of its own. It hears what is told to all of that name, too. */
+  /** The waiter, if each waiter has its own channel. It also gets the messages for all waiters of the name. */
   readonly owner?: string
 }
 
@@ -69,12 +69,9 @@ export type Hint = 'one' | 'all' | 'resync' | 'down'
 export interface Subscription {
   /** Settles when the engine has confirmed (true), or could not subscribe (false). Never rejects. */
   readonly live: Promise<boolean>
-  /** The engine has no messages by nature: that none come is no trouble, and told to nobody. */
+  /** The engine never sends messages, so their absence is not reported as a fault. */
   readonly silent?: true
-  /**
-   * Finds out whether messages can come at all, after one was missed. False: the link for them was dead, and another one
-   * is opened. Never rejects.
-   */
+  /** Checks the link after a message was missed. Resolves to false if it was dead, and then opens another. Never rejects. */
   check?(): Promise<boolean>
   /** Gives the share back. */
   close(): void
@@ -94,43 +91,47 @@ export interface News {
   readonly event: string
 }
 
-/** Hears of writes. `resync`: some may have been missed; `down`: nothing is told until the next `resync`. */
+/** Receives news of writes. `resync` means that some may have been missed; after `down` none come until the next `resync`. */
 export type DataListener = (news: News | 'resync' | 'down') => void
 
-/** Where the state of locks lives. */
+/** The contract between the runtime and a store that keeps the state of locks. */
 export interface Engine {
-  /** For messages, e.g. `memory`, `redis (ioredis)`. */
+  /** The engine's name in messages, e.g. `memory` or `redis (ioredis)`. */
   readonly name: string
-  /** Put before every base name. */
+  /** The prefix that is put before every base name. */
   readonly keyPrefix: string
-  /** Answers and messages come over links, and are there when the event loop gets to them. */
+  /** Replies and messages arrive over connections, so they are seen only when the event loop reads them. */
   readonly linked?: true
   /**
-   * How long its word is good that somebody holds something, whatever time that was taken for: holders ask again before. Undefined:
-   * for all of that time.
+   * How long a grant or renewal can be trusted, whatever lease time was requested. Holders renew before this time is
+   * over. If it is undefined, the whole lease time can be trusted.
    */
   readonly trustMs?: number
-  /** Whoever waits has a place in it, and nobody who comes later goes first: not even a reader, while a writer waits. */
+  /** The engine serves waiters in order of arrival. Not even a reader passes a waiting writer. */
   readonly ordered?: true
-  /** Whether it has a connection, as far as the client says; undefined: it needs none. */
+  /** Whether the client reports a connection; undefined if the engine needs none. */
   readonly connected?: boolean
-  /** Whether its client was closed; undefined: it has none. */
+  /** Whether the client was closed; undefined if the engine has no client. */
   readonly closed?: boolean
-  /** Calls back when its client is closed, as far as that is told. Returns how to stop. */
+  /** Calls back when the client reports that it was closed. Returns a function that removes the listener. */
   onClosed?(listener: () => void): () => void
-  /** Where its servers are, as a user would write it, and what went wrong last on the way there: for messages. */
+  /** The servers' address as a user would write it, and the last error in reaching them. Both are for messages. */
   readonly whereabouts?: { readonly address: string; readonly trouble: Error | undefined }
-  /** Commands were not answered again and again: opens the engine's own connections anew, never the user's. */
+  /** Reopens the engine's own connections, never the user's. It is called when commands repeatedly go unanswered. */
   reopen?(): void
   /** Atomically executes one operation. Rejects with {@link EngineError} only. No time-out of its own. */
   execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>>
-  /** Calls back when a link is back, as far as that is told: what is held may have changed meanwhile. Returns how to stop. */
+  /**
+   * Calls back when the client reports a reconnection, after which holds may have changed. Returns a function that
+   * removes the listener.
+   */
   onLinkChange?(listener: () => void): () => void
-  /** Calls back when everything that it holds is gone at once, as with the session that it belonged to. Returns how to stop. */
+  /** Calls back when all holds are lost at once, as when their session ends. Returns a function that removes the listener. */
   onSessionLost?(listener: () => void): () => void
   /**
-   * Whether the hold of this renewal is there, asked in a transaction of the user's: until that ends, nobody else gets the lock.
-   * Undefined: no transaction of the user's can lead here. Rejects with what the query does; TypeError outside of a transaction.
+   * Checks inside the user's transaction that the hold of this renewal exists. Nobody else gets the lock until that
+   * transaction ends. Engines that no transaction of the user's can reach omit the method. Rejects with the query's
+   * error, or with a TypeError outside a transaction.
    */
   confirm?(renewal: Renew<string>, query: SqlQuery): Promise<boolean>
   /** Listens for wake-ups. */
@@ -139,22 +140,23 @@ export interface Engine {
   audience?(topic: Topic): Promise<number | undefined>
   /** Listens for writes of data, by whomever. */
   listenTo(topic: DataTopic, listener: DataListener): Subscription
-  /** Holds with equal keys may share one renewal. Where this is not '', one that failed is asked for again hold by hold. */
+  /** Holds with equal batch keys may share one renewal. If the key is not empty, a failed renewal is retried hold by hold. */
   batchKey(name: string): string
   /**
-   * All names that fit a pattern in Redis' glob syntax, with those of other data, in pages and in no order. One may come twice; of what
-   * is made or removed meanwhile nothing is sure. Rejects with {@link EngineError} only.
+   * Lists the names that match a pattern in Redis' glob syntax, including those of other data, in pages and in no
+   * order. A name may come twice, and one that is created or removed meanwhile may or may not come. Rejects with {@link
+   * EngineError} only.
    */
   names(pattern: string): AsyncIterable<readonly string[]>
-  /** The same for the clients that have told of their process (`presence.tell`). */
+  /** Lists the clients that have described their process (`presence.tell`), with the guarantees of {@link Engine.names}. */
   clients(): AsyncIterable<readonly string[]>
   /** Refuses a name that cannot be safe on this engine, by throwing; without I/O. */
   checkName(name: string, family?: Topic['family']): void
-  /** Refuses a type of object that this engine does not have, by throwing what to use instead; without I/O. */
+  /** Throws if the engine lacks this type of object, with a message that says what to use instead. It does no I/O. */
   checkObject?(type: ObjectType): void
   /** Refuses keys, or a pattern, that cannot be watched on this engine, by throwing; without I/O. */
   checkWatch(what: string | readonly string[]): void
-  /** Finds out what there is to know about its servers; undefined: it has none. Never rejects for what they answer. */
+  /** Collects facts about the servers for the doctor. Engines without servers omit it. No answer of a server makes it reject. */
   examine?(order: ExaminationOrder): Promise<AnyExamination>
   /** Closes what the engine itself opened. Never rejects. */
   close(): Promise<void>

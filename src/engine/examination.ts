@@ -64,9 +64,9 @@ export type ClientHurt =
 /** A setting of the client that hurts, in the words of its library. */
 export interface ClientSetting {
   readonly hurt: ClientHurt
-  /** As it is, e.g. `enableOfflineQueue: true`. */
+  /** The current setting, e.g. `enableOfflineQueue: true`. */
   readonly setting: string
-  /** As it would be better. */
+  /** The recommended setting. */
   readonly better: string
 }
 
@@ -74,9 +74,9 @@ export interface ClientSetting {
 export interface Lacking {
   readonly object: ObjectKind
   readonly commands: readonly string[]
-  /** As patterns for an ACL rule, without `~`. */
+  /** The keys, as patterns for an ACL rule without `~`. */
   readonly keys: readonly string[]
-  /** As patterns for an ACL rule, without `&`. */
+  /** The channels, as patterns for an ACL rule without `&`. */
   readonly channels: readonly string[]
 }
 
@@ -151,7 +151,7 @@ export interface TableStorage {
   /** `logged` or `unlogged` on PostgreSQL, the engine elsewhere. */
   readonly kind: string
   readonly bytes: number
-  /** As the database estimates it. */
+  /** The number of rows, as the database estimates it. */
   readonly rows: number
 }
 
@@ -167,7 +167,7 @@ export interface TableFacts {
   readonly lacking: readonly TableRight[]
   /** What the database says against the statements of locks; '': nothing, or they were not tried. */
   readonly unfit: string
-  /** Undefined: it is not there. */
+  /** How the table is stored; undefined if it does not exist. */
   readonly storage: Asked<TableStorage> | undefined
 }
 
@@ -182,7 +182,7 @@ export interface FollowerFacts {
 export interface ServerIdentity {
   /** Another one for each server. */
   readonly server: string
-  /** The same for servers that have copies of the same data; '': that cannot be told. */
+  /** An id that is equal for servers with copies of the same data; empty if it is unknown. */
   readonly data: string
 }
 
@@ -243,7 +243,7 @@ export interface EnsembleServer {
   readonly address: string
   /** False: it has no majority, or begins only now. */
   readonly serves: boolean
-  /** Undefined: it does not say so. */
+  /** The server's version; undefined if it does not report one. */
   readonly version: string | undefined
   /** The unit of its times; undefined: it does not say so. */
   readonly tickMs: number | undefined
@@ -252,11 +252,11 @@ export interface EnsembleServer {
 /** What was found out about a ZooKeeper. */
 export interface EnsembleExamination {
   readonly ensemble: {
-    /** Those of the address. */
+    /** The servers that the address names. */
     readonly servers: readonly (EnsembleServer | SilentServer)[]
     readonly session: Asked<EnsembleSession>
     readonly path: string
-    /** Undefined: nobody logs in. */
+    /** The user that logs in; undefined without a login. */
     readonly user: string | undefined
   }
 }

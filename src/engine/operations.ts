@@ -75,7 +75,7 @@ export type ReplyOf<O extends Operation> = O extends { readonly op: infer Op ext
   ? Replies[Op]
   : never
 
-/** A function for each operation `O` of a family, as an engine has it; `A`: what else it gets. */
+/** An engine's table of handlers for the operations `O` of one family. `A` lists the further arguments of each handler. */
 export type Handlers<O extends Operation, A extends readonly unknown[], Async extends boolean> = {
   readonly [Op in keyof Pick<Replies, O['op']>]: (
     operation: Extract<O, { readonly op: Op }>,

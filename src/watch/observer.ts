@@ -70,7 +70,7 @@ export class Observer {
   readonly #ear: Ear
   readonly #stop = new Interrupt()
   readonly #known = new Map<string, Known>()
-  /** Those with an end, by its time. */
+  /** The keys that have a TTL, ordered by expiry. */
   readonly #due = new Schedule<Known>()
   #heard = new Map<string, Heard>()
   readonly #sampled = new Set<string>()

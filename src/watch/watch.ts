@@ -77,7 +77,7 @@ export class DataWatch implements Watch {
   readonly #title: string
   readonly #callbacks: Callbacks
   readonly #iterations = new Set<Changes>()
-  /** Of a watch without callbacks, until somebody takes it. */
+  /** A watch that starts without callbacks buffers for its first iteration here, until that iteration begins. */
   #firstIteration: Changes | undefined
   readonly #ending = new AbortController()
   #over: Over | undefined

@@ -107,7 +107,7 @@ export class Claim implements Entrant {
     return result
   }
 
-  /** It has this place, whatever that is good for; undefined: it has none. */
+  /** Sets the claim's place without changing its state. */
   stand(place: StoredPlace | undefined): void {
     this.#place = place
   }
@@ -119,7 +119,7 @@ export class Claim implements Entrant {
     this.wait(place)
   }
 
-  /** It waits in this place. */
+  /** The owner waits in this place. */
   wait(place: StoredPlace): void {
     this.#place = place
     this.#state = 'waiting'
@@ -202,7 +202,7 @@ export class Claim implements Entrant {
       onChange()
     })
     if (seen === undefined) return undefined
-    // That may be told before the answer is.
+    // The change may be reported before the answer arrives.
     if (!watch.changed) this.#watched = { id: place.id, ...seen }
     return seen.owner
   }
@@ -212,7 +212,7 @@ export class Claim implements Entrant {
     this.#watched = undefined
   }
 
-  /** It is over, here. */
+  /** Ends the claim in this process. Nothing is written to the store. */
   end(): void {
     this.#state = 'ended'
     this.#timer?.cancel()

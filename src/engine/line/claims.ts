@@ -7,7 +7,7 @@ import type { LineSession } from './port.js'
 /** The pause before a place that could not be ended is ended again. */
 const PAUSE_MS = 100
 
-/** What is told of them. */
+/** The events that {@link Claims} reports to the engine. */
 export interface ClaimEvents {
   /** A lock was left, so that its line goes on. */
   onLeft(claim: Claim): void

@@ -233,7 +233,7 @@ export class LineEngine implements Engine {
       case 'latch.delete':
       case 'latch.inspect':
         return applyToLatch(operation, delivery, this.#parts.numbers)
-      // That of a permit semaphore: there is no other.
+      // This deletes a permit semaphore, since the engine has no other kind.
       case 'semaphore.delete':
         return deleteTotal(this.#parts.numbers, operation, delivery)
       // What was deleted has given nobody anything that could be taken back.

@@ -23,7 +23,7 @@ export interface Wanted extends Claimant {
   readonly reads?: boolean | undefined
 }
 
-/** What became of that. */
+/** The outcome of an attempt to take a lock. */
 export type Taken =
   | { readonly outcome: 'granted'; readonly token: number }
   | QueuedReply
@@ -131,7 +131,7 @@ export class LineLocks {
       try {
         return await this.#claims.leave(claim)
       } catch (error) {
-        // Its caller may give up sooner than we may.
+        // The caller may give up, but the place still has to be ended.
         void this.#claims.dismiss(claim)
         throw error
       }
@@ -202,7 +202,7 @@ export class LineLocks {
     }
   }
 
-  /** That of taking the place, if it will do. The monotonic clock stands still while the machine sleeps. */
+  /** Gives the proof from taking the place, if it is recent enough. The monotonic clock stands still while the machine sleeps. */
   #youngProof(
     { entry, session }: Claim,
     { tokens, leaseMs }: Wanted,
@@ -298,7 +298,7 @@ export class LineLocks {
   ): Promise<Taken | undefined> {
     const { place, session } = claim
     const sentAtMs = noteSending(delivery, this.#clock.now())
-    // It may be there already, and only its answer was lost.
+    // The place may exist already, if only the answer was lost.
     const entered = await (place === undefined
       ? session.enterBeside(claim, beside)
       : session.confirm(place, { token: false }).then((proof) => proof && { ...proof, place }))

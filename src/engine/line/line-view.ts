@@ -8,7 +8,7 @@ import { isForeign, restOf, UNKNOWN_MS, type LineSetting } from './line-setting.
 import type { StoredPlace } from './port.js'
 import type { Sessions } from './sessions.js'
 
-/** So many owners are told of. */
+/** The most owners that a reply lists. */
 const MOST = 100
 
 /** Permits are the only other things of ours that somebody holds. */

@@ -25,7 +25,7 @@ export interface StoredPlace extends Place {
 /** All that is under one name. */
 export interface Line {
   readonly places: readonly StoredPlace[]
-  /** Something else is there, too. */
+  /** The name also holds data that is not a place. */
   readonly strange: boolean
   /** The highest token that was given; 0: none, as far as the store remembers. */
   readonly token: number
@@ -35,7 +35,7 @@ export interface Line {
 export interface Entrant {
   readonly name: string
   readonly kind: PlaceKind
-  /** For the place: a new UUID. */
+  /** The id of the new place, a fresh UUID. */
   readonly id: string
   readonly owner: string
 }
@@ -59,7 +59,10 @@ export interface Confirming {
 
 /** Permits that are out: places of which many are held at once. */
 export interface PermitStore {
-  /** All of a name, with what was written before this call, whoever did. `onChange` is called once when one comes or goes. */
+  /**
+   * Lists the permits of a name, including all that anybody wrote before this call. `onChange` is called once when one
+   * comes or goes.
+   */
   all(name: string, onChange?: () => void): Promise<readonly StoredPlace[]>
   /** Adds permits with these ids, all or none, and gives all that are out then. They can be found by their ids. */
   add(name: string, ids: readonly string[]): Promise<Proven & { readonly all: readonly StoredPlace[] }>
@@ -72,7 +75,7 @@ export interface LineSessionListener {
   onDown(): void
   /** Watches go on, but something may have been missed. */
   onUp(): void
-  /** It is over, and with it all its places. */
+  /** The session has ended, and all its places with it. */
   onOver(): void
 }
 
@@ -88,14 +91,17 @@ export interface LineSession {
   readonly trouble: Error | undefined
   listen(listener: LineSessionListener): () => void
 
-  /** Takes a place at the end, and gives all that are before it. One that is unknown afterwards can be found by its id. */
+  /**
+   * Takes a place at the end of the line, and lists the places before it. If the outcome is unknown, the place can be
+   * found by its id.
+   */
   enter(entrant: Entrant): Promise<Proven & { readonly place: StoredPlace; readonly line: Line }>
   /** Takes a place beside another one, with its number; undefined: that one has ended. It can be found by its id, too. */
   enterBeside(
     entrant: Entrant,
     place: StoredPlace,
   ): Promise<(Proven & { readonly place: StoredPlace }) | undefined>
-  /** All places of a name. `fresh`: with all that was written before this call, whoever did. */
+  /** Lists the places of a name. With `fresh`, the list includes all that anybody wrote before this call. */
   look(name: string, fresh?: boolean): Promise<Line>
   /** Calls back once when the place ends or changes. Gives its owner, and how to stop; undefined: it has ended, and nobody is called. */
   watch(
@@ -106,11 +112,11 @@ export interface LineSession {
   ownerOf(place: StoredPlace): Promise<string | undefined>
   /** Makes sure by a write that a place is there; undefined: it is not. `token`: 0, unless one was wanted. */
   confirm(place: StoredPlace, wanted: Confirming): Promise<(Proven & { readonly token: number }) | undefined>
-  /** The same for many: those that are not there any more. */
+  /** Makes sure by a write that these places exist, and names those that are gone. */
   prove(places: readonly StoredPlace[]): Promise<Proven & { readonly gone: ReadonlySet<StoredPlace> }>
   /** Ends a place. False: it had ended. */
   leave(place: StoredPlace): Promise<boolean>
-  /** What is no place in a line. */
+  /** Stores the state that is not a place in a line. */
   readonly texts: TextStore
   readonly permits: PermitStore
   /** The number of a write that is made now. */
@@ -121,11 +127,11 @@ export interface LineSession {
   tell(client: string, card: string): Promise<void>
   /** The text of a process; undefined: it tells none. */
   cardOf(client: string): Promise<string | undefined>
-  /** The processes that have one. */
+  /** Lists the processes that have stored a text with `tell`. */
   clients(): Promise<readonly string[]>
   /** Takes the text back. */
   forget(client: string): Promise<void>
-  /** Which data these are: the same for all who see them. */
+  /** Gives an id of the store's data, which is equal for all sessions that see the same data. */
   identify(): Promise<string>
   /** Ends the session, and so all its places. Never rejects. */
   close(): Promise<void>

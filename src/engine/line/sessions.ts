@@ -9,12 +9,12 @@ const PAUSE_MS = 500
 /** Where sessions come from. */
 export interface SessionsSetting {
   readonly store: LineStore
-  /** One that is open already. */
+  /** The first session, which is open already. */
   readonly first: LineSession
   readonly clock: Clock
 }
 
-/** What is told of the sessions. */
+/** The events that {@link Sessions} reports to the engine. */
 export interface SessionEvents {
   /** There is no connection now. */
   onDown(): void

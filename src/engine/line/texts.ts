@@ -6,9 +6,9 @@ export type TextKind = 'latch' | 'permits'
 
 /** A text as it was read. */
 export interface StoredText {
-  /** Undefined: there is none. */
+  /** The stored text; undefined if there is none. */
   readonly text: string | undefined
-  /** Of what was read: whoever writes has to have seen the last one. */
+  /** The version that was read. A write succeeds only with the latest version. */
   readonly version: number
   /** Something else is under the name. */
   readonly strange: boolean

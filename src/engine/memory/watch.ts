@@ -45,7 +45,7 @@ function look(state: KeyState, nowMs: number): Look {
   return { type: typeOf(value), mark: JSON.stringify(value, plain), exact: true, ttlMs: ttlOf(state, nowMs) }
 }
 
-/** As it would be in Redis. */
+/** Gives the type that the value would have in Redis. */
 function typeOf(value: NonNullable<KeyState['value']>): string {
   if (value.kind === 'foreign') return value.hash ? 'hash' : 'list'
   return value.kind === 'mutex' || value.kind === 'count' ? 'string' : 'hash'

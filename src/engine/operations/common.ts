@@ -1,4 +1,4 @@
-/** What operations and replies of several families look like. */
+/** The operations and replies that several families share. */
 
 /** Ends an owner, whatever its count. */
 export interface Release<Op extends string> {
@@ -15,9 +15,9 @@ export interface Release<Op extends string> {
 export interface Pass<Op extends string> {
   readonly op: Op
   readonly name: string
-  /** Who has it. */
+  /** The owner that holds the object now. */
   readonly owner: string
-  /** Who is to have it, once. */
+  /** The owner that is to hold it next, with a count of 1. */
   readonly nextOwner: string
   readonly leaseMs: number
 }
@@ -59,11 +59,11 @@ export interface ForeignReply {
  */
 export interface QueuedReply {
   readonly outcome: 'queued'
-  /** When the owner might come to it, as Redisson tells: after the last one before it, or after the holder. */
+  /** The earliest turn that the owner can expect, as Redisson computes it: after the waiter before it, or after the holder. */
   readonly untilMs: number
-  /** Of the lock; -1: it has none, -2: it is free, and the head has not come for it yet. */
+  /** The TTL of the lock. It is -1 if the lock has none, and -2 if the lock is free and the head has not taken it yet. */
   readonly ttlMs: number
-  /** Empty: the lock is free. */
+  /** The owner that holds the lock; empty if the lock is free. */
   readonly holder: string
   /** The first of the queue. */
   readonly head: string
@@ -74,7 +74,7 @@ export interface QueuedReply {
 /** The owner holds the lock with the wanted count, and with at least the wanted TTL, or with that of the engine. */
 export interface GrantedReply {
   readonly outcome: 'granted'
-  /** The TTL that the engine gives, where it does not do as it was asked. */
+  /** The TTL that the engine gave, if it differs from the one requested. */
   readonly givenMs?: number
 }
 
@@ -94,9 +94,9 @@ export type AcquireReply =
 export type PassReply =
   /** It is the next owner who holds the lock. */
   | GrantedReply
-  /** Neither of them was there, and nobody else is. */
+  /** Neither the old nor the next owner holds the lock, and it is free. */
   | { readonly outcome: 'gone' }
-  /** Neither of them was there, but somebody else is. */
+  /** Neither the old nor the next owner holds the lock; somebody else does. */
   | { readonly outcome: 'taken' }
   /** The next owner was ended before. */
   | { readonly outcome: 'dead' }
@@ -123,7 +123,7 @@ export type RenewResult = 'renewed' | 'gone' | 'taken'
 /** What a renewal answers, in the order of the holds. */
 export interface RenewReply {
   readonly results: readonly RenewResult[]
-  /** The TTL that the engine gives, where it does not do as it was asked. */
+  /** The TTL that the engine gave, if it differs from the one requested. */
   readonly givenMs?: number
 }
 

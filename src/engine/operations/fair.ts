@@ -31,7 +31,10 @@ export interface FairAbandon {
   readonly lookMs: number
 }
 
-/** Takes an owner out of the queue that is its head and leaves the lock free, unless somebody listens for it: then it is told once more. */
+/**
+ * Removes a head of the queue that does not take the free lock. If somebody still listens on its channel, it is
+ * notified again instead.
+ */
 export interface FairSkip {
   readonly op: 'fair.skip'
   readonly name: string
@@ -44,21 +47,21 @@ export type FairAcquireReply = AcquireReply
 /** What abandoning an owner answers. */
 export type FairAbandonReply =
   | { readonly outcome: 'left' }
-  /** Left, but the message to the next one was refused; it finds out by polling. */
+  /** The owner has left, but the message to the next waiter was refused. That waiter finds out by polling. */
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'none' }
 
 /** What skipping a head answers. */
 export type FairSkipReply =
   | { readonly outcome: 'skipped' }
-  /** It lives, as far as can be told, or is not the head of a free lock. */
+  /** The owner seems to be alive, or is not the head of a free lock. */
   | { readonly outcome: 'kept' }
 
 /** The operations of the fair lock that are not the lock's. */
 export type FairOperation =
   FairAcquire | FairAbandon | FairSkip | Release<'fair.release'> | Force<'fair.force'>
 
-/** Their replies. */
+/** The reply to each {@link FairOperation}. */
 export interface FairReplies {
   'fair.acquire': FairAcquireReply
   'fair.abandon': FairAbandonReply

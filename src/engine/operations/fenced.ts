@@ -32,7 +32,7 @@ export interface BadTokenReply {
 
 /** The owner holds the lock. */
 export interface FencedGrantedReply extends GrantedReply {
-  /** Higher than all that were given before, also for a repeated copy of one attempt. */
+  /** The token is higher than all earlier ones, even for a repeated copy of one attempt. */
   readonly token: number
 }
 
@@ -48,7 +48,7 @@ export type FencedTokenReply = { readonly outcome: 'known'; readonly token: numb
 /** The operations of the fenced lock that are not the lock's. */
 export type FencedOperation = FencedAcquire | Pass<'fenced.pass'> | FencedToken | FencedRaise
 
-/** Their replies. */
+/** The reply to each {@link FencedOperation}. */
 export interface FencedReplies {
   'fenced.acquire': FencedAcquireReply
   'fenced.pass': FencedPassReply

@@ -5,7 +5,7 @@ import type { CountReply, DeadReply, Requested, SetReply } from './semaphore.js'
 /** Sets the count of a latch that is open. */
 export interface LatchSet extends Requested<'latch.set'> {
   readonly count: number
-  /** 0: none. */
+  /** The TTL of the latch; 0 for none. */
   readonly ttlMs: number
 }
 
@@ -46,7 +46,7 @@ export type LatchDeleteReply =
   | DeadReply
   | ForeignReply
 
-/** Their replies. */
+/** The reply to each {@link LatchOperation}. */
 export interface LatchReplies {
   'latch.set': SetReply
   'latch.countDown': LatchCountDownReply

@@ -41,7 +41,7 @@ export type LockOperation =
   | Inspect<'lock.inspect'>
   | Force<'lock.force'>
 
-/** Their replies. */
+/** The reply to each {@link LockOperation}. */
 export interface LockReplies {
   'lock.acquire': AcquireReply
   'lock.leave': LeaveReply

@@ -36,7 +36,7 @@ export interface MultiReleaseReply {
   readonly results: readonly ReleaseReply['outcome'][]
 }
 
-/** Their replies. */
+/** The reply to each {@link MultiOperation}. */
 export interface MultiReplies {
   'multi.acquire': MultiAcquireReply
   'multi.release': MultiReleaseReply

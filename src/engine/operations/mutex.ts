@@ -27,7 +27,7 @@ export type MutexOperation =
   | Inspect<'mutex.inspect'>
   | Force<'mutex.force'>
 
-/** Their replies. */
+/** The reply to each {@link MutexOperation}. */
 export interface MutexReplies {
   'mutex.acquire': AcquireReply
   'mutex.release': ReleaseReply

@@ -54,11 +54,11 @@ export interface PermitsSet<Op extends 'permits.set' | 'permits.try-set'> {
   readonly request: string
 }
 
-/** Changes by how many permits there are in all. A request is applied once. */
+/** Changes the total number of permits by a difference. A request is applied once. */
 export interface PermitsAdd {
   readonly op: 'permits.add'
   readonly name: string
-  /** May be negative. */
+  /** The difference, which may be negative. */
   readonly permits: number
   /** What the change starts from if nobody has set a number before. */
   readonly total: number | undefined
@@ -69,7 +69,7 @@ export interface PermitsAdd {
 export interface PermitsGrantedReply extends GrantedReply {
   /** How many are still available. */
   readonly left: number
-  /** Of how many in all. */
+  /** The total number of permits. */
   readonly total: number
   /** When the next permit expires, if none is available; `Infinity`: none does. */
   readonly ttlMs: number
@@ -117,7 +117,7 @@ export type PermitsSetReply =
 /** What changing the number answers. */
 export type PermitsAddReply =
   | Exclude<PermitsSetReply, { readonly outcome: 'exists' }>
-  /** Not done: in all, or of those that are available, there would be more or fewer than ±(2^53−1). */
+  /** Nothing was changed, because the total or the available permits would leave the range ±(2^53−1). */
   | { readonly outcome: 'overflow' }
 
 /** The operations of the semaphore with leases. */
@@ -133,7 +133,7 @@ export type PermitsOperation =
   | PermitsSet<'permits.try-set'>
   | PermitsAdd
 
-/** Their replies. */
+/** The reply to each {@link PermitsOperation}. */
 export interface PermitsReplies {
   'permits.acquire': PermitsAcquireReply
   'permits.release': ReleaseReply

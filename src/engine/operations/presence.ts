@@ -1,6 +1,6 @@
-/** Who the processes are that hold and wait: a text for each, which engines keep and do not read. */
+/** Each process that holds or waits describes itself in a text, which engines store without reading it. */
 
-/** Tells of a process, for some time. */
+/** Stores the description of a process for a limited time. */
 export interface PresenceTell {
   readonly op: 'presence.tell'
   /** What the owners of its locks begin with. */
@@ -15,7 +15,7 @@ export interface PresenceTellReply {
   readonly outcome: 'told'
 }
 
-/** Asks for what a process has told. */
+/** Reads the description of a process. */
 export interface PresenceAsk {
   readonly op: 'presence.ask'
   readonly client: string
@@ -39,7 +39,7 @@ export interface PresenceEndReply {
 /** The operations on processes. */
 export type PresenceOperation = PresenceTell | PresenceAsk | PresenceEnd
 
-/** Their replies. */
+/** The reply to each {@link PresenceOperation}. */
 export interface PresenceReplies {
   'presence.tell': PresenceTellReply
   'presence.ask': PresenceAskReply

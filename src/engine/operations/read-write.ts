@@ -50,7 +50,7 @@ export type ReadWriteOperation =
   | Inspect<'write.inspect'>
   | Force<'write.force'>
 
-/** Their replies. */
+/** The reply to each {@link ReadWriteOperation}. */
 export interface ReadWriteReplies {
   'read.acquire': AcquireReply
   'read.leave': LeaveReply

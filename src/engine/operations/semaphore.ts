@@ -8,7 +8,7 @@ import type { ForeignReply } from './common.js'
 export interface Requested<Op extends string> {
   readonly op: Op
   readonly name: string
-  /** Never used for anything else. */
+  /** The id of the request, which is never used for another one. */
   readonly request: string
   /** How long the note of the request is kept. */
   readonly requestMs: number
@@ -17,7 +17,7 @@ export interface Requested<Op extends string> {
 /** Takes permits. */
 export interface SemaphoreAcquire extends Requested<'semaphore.acquire'> {
   readonly permits: number
-  /** Where the number is missing, it begins with this; -1: it is not begun. */
+  /** The value that a missing number starts with; -1 leaves it missing. */
   readonly initial: number
 }
 
@@ -30,20 +30,20 @@ export interface SemaphoreEnd extends Requested<'semaphore.end'> {
 /** Adds permits, or takes some off whether they are there or not. */
 export interface SemaphoreAdd extends Requested<'semaphore.add'> {
   readonly permits: number
-  /** Where the number is missing, it begins with this; -1: it stays missing. */
+  /** The value that a missing number starts with; -1 leaves it missing. */
   readonly initial: number
 }
 
 /** Takes all permits that are free. */
 export interface SemaphoreDrain extends Requested<'semaphore.drain'> {
-  /** Where the number is missing, it begins with this; 0: it stays missing. */
+  /** The value that a missing number starts with; 0 leaves it missing. */
   readonly initial: number
 }
 
 /** Sets the number where it is missing. */
 export interface SemaphoreSet extends Requested<'semaphore.set'> {
   readonly permits: number
-  /** 0: none. */
+  /** The TTL of the number; 0 for none. */
   readonly ttlMs: number
 }
 
@@ -87,7 +87,7 @@ export type SemaphoreEndReply =
   | { readonly outcome: 'unannounced' }
   /** The number is missing, or not one that can take the permits back. */
   | { readonly outcome: 'gone' }
-  /** It had taken nothing, and will not. */
+  /** The request had taken nothing, and its late copies will be refused. */
   | { readonly outcome: 'marked' }
   | ForeignReply
 
@@ -109,7 +109,7 @@ export type SemaphoreDrainReply =
 export type SetReply =
   | { readonly outcome: 'set' }
   | { readonly outcome: 'unannounced' }
-  /** It was there before. */
+  /** The number existed already and was not changed. */
   | { readonly outcome: 'kept' }
   | DeadReply
   | ForeignReply
@@ -118,7 +118,7 @@ export type SetReply =
 export type SemaphoreDeleteReply =
   | { readonly outcome: 'deleted' }
   | { readonly outcome: 'unannounced' }
-  /** There was none. */
+  /** The number did not exist. */
   | { readonly outcome: 'missing' }
   | DeadReply
   | ForeignReply
@@ -127,7 +127,7 @@ export type SemaphoreDeleteReply =
 export type CountReply =
   { readonly outcome: 'counted'; readonly count: number } | { readonly outcome: 'missing' } | ForeignReply
 
-/** Their replies. */
+/** The reply to each {@link SemaphoreOperation}. */
 export interface SemaphoreReplies {
   'semaphore.acquire': SemaphoreAcquireReply
   'semaphore.end': SemaphoreEndReply

@@ -9,16 +9,16 @@ export interface ServerIdentify {
 
 /** What a server answers; equal ids mean that two servers are not independent. */
 export interface ServerIdentifyReply {
-  /** Of this run of the server. */
+  /** Identifies this run of the server. */
   readonly runId: string
-  /** Of the data: a primary and its replicas share it. */
+  /** Identifies the data: a primary and its replicas have the same id. */
   readonly dataId: string
 }
 
 /** The operations on the server. */
 export type ServerOperation = ServerIdentify
 
-/** Their replies. */
+/** The reply to each {@link ServerOperation}. */
 export interface ServerReplies {
   'server.identify': ServerIdentifyReply
 }

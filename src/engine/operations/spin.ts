@@ -4,7 +4,7 @@ import type { Force, ForceReply, Release, ReleaseReply } from './common.js'
 /** The operations of the spin lock that are not the lock's. */
 export type SpinOperation = Release<'spin.release'> | Force<'spin.force'>
 
-/** Their replies. */
+/** The reply to each {@link SpinOperation}. */
 export interface SpinReplies {
   'spin.release': ReleaseReply
   'spin.force': ForceReply

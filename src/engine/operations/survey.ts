@@ -9,9 +9,9 @@ export interface SurveyLook {
 /** A lock that is held. */
 export interface SurveyedLock {
   readonly outcome: 'held'
-  /** The kinds that their data show: a fenced or a spin lock looks as any other, and a fair one if somebody stands in line. */
+  /** The type as far as the data show it. Fenced and spin locks appear as `lock`, and so does a fair lock without waiters. */
   readonly type: 'lock' | 'fair' | 'read' | 'write' | 'mutex' | 'permits'
-  /** -1: without end. */
+  /** The TTL of the lock; -1 if it never expires. */
   readonly ttlMs: number
   /** Owner → hold count. At most 100 permits. */
   readonly holders: ReadonlyMap<string, number>
@@ -25,7 +25,7 @@ export type SurveyReply = SurveyedLock | { readonly outcome: 'none' }
 /** The operations of looking. */
 export type SurveyOperation = SurveyLook
 
-/** Their replies. */
+/** The reply to each {@link SurveyOperation}. */
 export interface SurveyReplies {
   'survey.look': SurveyReply
 }

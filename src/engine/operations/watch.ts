@@ -5,7 +5,10 @@ export interface WatchNotices {
   readonly op: 'watch.notices'
 }
 
-/** `all`: of every write and expiry; `some`: of some kinds; `unknown`: it does not say; `none`: of nothing. */
+/**
+ * Which writes the engine notifies of: `all` writes and expiries, `some` kinds, or `none`. It is `unknown` if the
+ * server does not say.
+ */
 export interface WatchNoticesReply {
   readonly notices: 'all' | 'some' | 'unknown' | 'none'
 }
@@ -13,7 +16,7 @@ export interface WatchNoticesReply {
 /** Looks at keys. */
 export interface WatchLook {
   readonly op: 'watch.look'
-  /** Of one batch, see `Engine.batchKey`. */
+  /** The keys must all have the same `Engine.batchKey`. */
   readonly keys: readonly string[]
   /** Values up to this size are read whole. */
   readonly exactBytes: number
@@ -23,9 +26,9 @@ export interface WatchLook {
 export interface Look {
   /** The type; undefined: there is no such key. */
   readonly type: string | undefined
-  /** Equal for equal values. */
+  /** A fingerprint, which is equal for equal values. */
   readonly mark: string
-  /** The whole value stands behind the mark; otherwise a sample. */
+  /** Whether the mark covers the whole value, and not only a sample. */
   readonly exact: boolean
   /** The rest of the key's life; -1: without end. */
   readonly ttlMs: number
@@ -41,7 +44,7 @@ export interface WatchScan {
   readonly op: 'watch.scan'
   /** In Redis' glob syntax. */
   readonly pattern: string
-  /** `0` begins. */
+  /** The cursor from the last reply; `0` starts a scan. */
   readonly cursor: string
 }
 
@@ -87,7 +90,7 @@ export interface WatchForeignReply {
 /** The operations of watching. */
 export type WatchOperation = WatchNotices | WatchLook | WatchScan | WatchMarks | WatchMark
 
-/** Their replies. */
+/** The reply to each {@link WatchOperation}. */
 export interface WatchReplies {
   'watch.notices': WatchNoticesReply
   'watch.look': WatchLookReply

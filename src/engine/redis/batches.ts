@@ -148,7 +148,10 @@ class Call<R> {
     noteOnce(delivery, false)
   }
 
-  /** Null: this one failed, or was not executed, and has to say by itself why. */
+  /**
+   * Settles the call with its part of the reply. Null means that it failed or was not executed: it is then sent alone,
+   * to learn why.
+   */
   answer(reply: RawReply, once: boolean): void {
     noteOnce(this.delivery, this.#unsent && once)
     if (reply === null) {
@@ -179,7 +182,7 @@ class Call<R> {
   }
 }
 
-/** What becomes of all of them. Once one of them is given up they are not sent together (again), but each by itself. */
+/** The delivery of a whole batch. Once one call is abandoned the batch is not sent (again), and each call goes by itself. */
 class SharedDelivery implements Delivery {
   sends = 0
   firstSentAtMs = 0

@@ -29,7 +29,7 @@ export interface Done {
  */
 export class Natives {
   readonly #port: ClientPort
-  /** Undefined: not known yet. */
+  /** The server's command for a conditional delete; undefined until that is known. */
   #deleter: (typeof DELETERS)[number] | 'none' | undefined
   #canSet = true
   #asking = false

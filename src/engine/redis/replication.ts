@@ -121,7 +121,7 @@ function acksOf(acks: 'any' | 'majority' | 'all', replicas: number): number {
     case 'all':
       return replicas
     case 'majority':
-      // Of the primary and its replicas together, the primary being one.
+      // With the primary, this many replicas are a majority of all servers.
       return Math.floor((replicas + 1) / 2)
     case 'any':
       return Math.min(1, replicas)

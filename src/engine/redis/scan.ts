@@ -2,7 +2,7 @@ import { failed } from './failed.js'
 import type { ClientPort, RawReply } from './clients/port.js'
 import { bounded } from './replication.js'
 
-/** So many keys a server looks at in one step: a millisecond's work, in which nobody else is served. */
+/** How many keys a server scans in one step. That takes a millisecond, in which it serves nobody else. */
 const STEP = '1000'
 
 /**

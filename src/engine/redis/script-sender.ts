@@ -120,7 +120,7 @@ export class ScriptSender implements ScriptRunner {
     const call = { script, keys, args: values }
     // Nearly always there is nothing to wait for, and that way has no promise more than any other.
     if (this.#grants?.needsNothing(call) === false) return this.#grants.run(definition, call, delivery)
-    // As the route runs a script, but without one call more on the way to the server.
+    // This repeats `ScriptRoute.run`, to save a call on the way to the server.
     const { port, batches, bySlot, failed } = this.#route
     const run: Run<R | ForeignReply> = { delivery, decode, failed }
     return batches.join(call, run, bySlot ? undefined : batch) ?? port.run(call, run)

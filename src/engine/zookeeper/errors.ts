@@ -27,7 +27,7 @@ export async function unless<T>(code: ZooKeeperErrorCode, work: Promise<T>): Pro
   }
 }
 
-/** The same result, or an {@link EngineError}. */
+/** Awaits `work`, and turns the client's errors into {@link EngineError}. */
 export async function engineErrors<T>(work: Promise<T>): Promise<T> {
   try {
     return await work

@@ -28,7 +28,7 @@ export function newPlace(line: string, { id, kind }: Entrant): string {
 /** The path of a place that has the number of another one. */
 export function placeBeside({ path, number }: StoredPlace, entrant: Entrant): string {
   const line = path.slice(0, path.lastIndexOf('/'))
-  // As the server writes it.
+  // The number is formatted as the server does it.
   const digits = `${number < 0 ? '-' : ''}${String(Math.abs(number)).padStart(number < 0 ? 9 : 10, '0')}`
   return newPlace(line, entrant) + digits
 }

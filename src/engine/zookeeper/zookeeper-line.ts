@@ -137,7 +137,7 @@ export class ZooKeeperLine implements LineSession {
         const { proof } = await this.#session.multi(left.map(({ path }) => ({ op: 'check', path })))
         return { ...this.#proven(proof), gone }
       } catch (error) {
-        // One that is not there makes the whole fail, and is named.
+        // A missing node fails the whole transaction, and the error names its step.
         const missing = error instanceof ZooKeeperError && error.code === 'NoNode' ? error.step : undefined
         const place = left[missing ?? -1]
         if (place === undefined) throw engineErrorOf(error)

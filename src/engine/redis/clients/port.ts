@@ -35,18 +35,18 @@ export interface ScriptCall {
 export type RawReply = null | number | string | readonly RawReply[]
 
 /**
- * What the engine makes of a reply, or of a {@link PortError}. It is handed down, since each promise between the client and
- * the caller costs as much as a good part of the rest.
+ * Turns a reply or a {@link PortError} into the engine's result. The port calls these functions itself, because each
+ * further promise between client and caller would be a large part of a call's cost.
  */
 export interface Run<R> {
   readonly delivery: Delivery
-  /** A reply in the port's form; may throw. */
+  /** Turns a reply in the port's form into the result. It may throw. */
   readonly decode: (reply: RawReply) => R
-  /** Gives what stands for the failure, or throws. */
+  /** Turns a failure into the result, or throws. */
   readonly failed: (error: unknown) => R
 }
 
-/** A run whose outcome is wanted as the port gives it. */
+/** Makes a run that passes the port's reply or error on unchanged. */
 export function plainRun(delivery: Delivery): Run<RawReply> {
   return {
     delivery,
@@ -57,7 +57,7 @@ export function plainRun(delivery: Delivery): Run<RawReply> {
   }
 }
 
-/** Which node has what, as a client knows. */
+/** The client's knowledge of which primary serves which slot. */
 export interface Primaries {
   /** The address of the primary that has a key's or a channel's slot; empty: not known, or there is only one. */
   addressOf(key: string): string
@@ -70,7 +70,7 @@ export interface Primaries {
 /** How many replicas a write is waited for, and how long. */
 export interface Demand {
   readonly acks: number
-  /** For WAIT itself. */
+  /** The time-out that is passed to WAIT. */
   readonly timeoutMs: number
   /** After this time without any answer the connection counts as broken. */
   readonly limitMs: number
@@ -138,7 +138,7 @@ export interface ServerLink {
   command(args: readonly string[]): Promise<unknown>
   /** A reply in one form for all clients. */
   decode(reply: unknown): RawReply
-  /** Also while it is still being opened. Never throws. */
+  /** Closes the connection, even while it is being opened. Never throws. */
   close(): void
 }
 
@@ -183,7 +183,7 @@ export interface ClientPort {
    * while WAIT holds the connection share the next one. Otherwise like {@link ClientPort.command}.
    */
   runAndWait(call: ScriptCall, delivery: Delivery, demand: Demand): Promise<WaitedReply>
-  /** Which primary has a key: equal for equal ones. */
+  /** Names the primary of a key. Keys on the same primary get the same name. */
   primaryOf(key: string): string
   /**
    * Asks a primary what no script may ask, e.g. CONFIG GET: the one that has `key`, or any. Only to be called when
@@ -203,7 +203,10 @@ export interface ClientPort {
    * alive). `sharded`: for channels of kind `shard` and no others, one connection for each node of a cluster.
    */
   subscriber(events: SubscriberEvents, sharded: boolean): SubscriberPort
-  /** Opens the connection that scripts go over anew, where it is not the user's: it seems to be dead without a word. */
+  /**
+   * Reopens the connection for scripts, unless it is the user's. It is called when that connection seems to have died
+   * silently.
+   */
   reopen?(): void
   /** Closes the connections that the port itself opened. Never the user's client. Never rejects. */
   close(): Promise<void>

@@ -9,7 +9,7 @@ import { SHARDED_PROBE } from '../sharded.js'
 import { NEEDS } from './needs.js'
 import { examinePrimary } from './primary.js'
 
-/** Of the engine that asks. */
+/** The parts of the engine that an examination uses. */
 export interface ExaminedEngine {
   readonly port: ClientPort
   readonly clock: Clock

@@ -26,7 +26,7 @@ export interface PrimaryOrder {
   readonly name: string | undefined
   readonly limitMs: number
   readonly clock: Clock
-  /** That of the client. */
+  /** The database that the client has selected. */
   readonly database: number
   /** Messages go by slot. */
   readonly sharded: boolean
@@ -140,7 +140,7 @@ function confirmed(reply: Asked<RawReply>): Asked<true> {
   return 'why' in reply ? reply : { value: true }
 }
 
-/** That the command is unknown is an answer; that it is not allowed, or took too long, is none. */
+/** An unknown command means "no". A forbidden command or a time-out leaves the question open. */
 function shardedOf(reply: Asked<RawReply>): Asked<boolean> {
   if ('value' in reply) return { value: true }
   return isUnknown(reply.why) ? { value: false } : reply

@@ -13,7 +13,7 @@ export interface ReplicaOrder {
   readonly limitMs: number
 }
 
-/** So many are asked: each costs a connection. */
+/** The most replicas that are asked, since each costs a connection. */
 const MOST = 8
 
 /** Asks the replicas that a primary lists, each over a connection of its own; never rejects. */

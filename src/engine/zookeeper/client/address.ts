@@ -2,7 +2,7 @@
 export interface ZooKeeperAddress {
   readonly servers: readonly ZooKeeperServer[]
   readonly tls: boolean
-  /** Undefined: nobody logs in. */
+  /** The user that logs in; undefined without a login. */
   readonly user: string | undefined
   readonly password: string | undefined
   /** The node below which all others are: a path that begins with a slash and does not end with one. */
@@ -18,7 +18,7 @@ export interface ZooKeeperServer {
 const FORM = /^zookeeper(s?):\/\/(?:([^/?#]*)@)?([^/?#@]*)(\/[^?#@]*)?$/i
 const HOST = /^(?:\[([0-9a-f:.]+)\]|([^:[\]\s]+))(?::(\d{1,5}))?$/i
 const HIGHEST_PORT = 65_535
-/** Those of ZooKeeper's own documents, for `clientPort` and `secureClientPort`. */
+/** The ports that ZooKeeper's documentation uses for `clientPort` and `secureClientPort`. */
 const USUAL_PORTS = { plain: 2_181, tls: 2_281 }
 const USUAL_ROOT = '/holdfast'
 const EXAMPLE = 'zookeeper://user:password@a:2181,b:2181,c:2181/locks'

@@ -34,11 +34,11 @@ export interface Hello {
   readonly limitMs: number
 }
 
-/** What is told of a connection. */
+/** The events of a connection. */
 export interface ConnectionEvents {
   /** A watched node has changed: the event's number, and the path on the server. */
   onEvent(event: number, path: string): void
-  /** It is gone, once it was greeted. Requests under way reject after this. */
+  /** The connection was lost after its handshake. Pending requests reject after this call. */
   onLost(cause: Error): void
 }
 

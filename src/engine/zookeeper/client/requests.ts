@@ -8,7 +8,7 @@ export interface Request<T> {
   readonly op: number
   /** For messages: `create /locks/a`. */
   readonly what: string
-  /** It goes through the leader and is committed, so that its answer proves that the session lives. */
+  /** A write is committed through the leader, so its answer proves that the session lives. */
   readonly isWrite: boolean
   /** Where one number stands for all requests of a kind. */
   readonly xid?: number
@@ -188,7 +188,7 @@ export class NodeRequests {
 
   #result(op: number, from: JuteReader): StepResult {
     if (op === OP.create) return { path: this.#pathIn(from) }
-    // That of a container.
+    // This is the result of creating a container.
     if (op === OP.create2) return { path: this.#created(from).path }
     return op === OP.setData ? { stat: statOf(from) } : {}
   }

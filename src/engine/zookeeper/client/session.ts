@@ -35,7 +35,7 @@ export interface SessionSettings {
  * All methods that give a promise reject with {@link ZooKeeperError} only.
  */
 export interface Session {
-  /** As in `ephemeralOwner` of the nodes that it has made. */
+  /** The session's id, which its nodes show as `ephemeralOwner`. */
   readonly id: bigint
   /** After how long without a sign of life the servers end the session. They say it, anew with each connection. */
   readonly timeoutMs: number
@@ -116,7 +116,7 @@ export type CreateMode =
 
 /** A node that was made. */
 export interface Created {
-  /** Its path, with the number of a sequential one. */
+  /** The path of the new node, including the number of a sequential one. */
   readonly path: string
   readonly stat: Stat
 }
@@ -142,7 +142,7 @@ export interface StepResult {
 /** A node's children. */
 export interface Children {
   readonly names: readonly string[]
-  /** That of the node itself. */
+  /** The stat of the parent node. */
   readonly stat: Stat
 }
 
@@ -162,7 +162,7 @@ export interface Stat {
   readonly mzxid: number
   /** When it was made, in epoch milliseconds of the server. */
   readonly ctime: number
-  /** Of its data: 0 when it is made, and one more with each change. */
+  /** The version of the node's data: 0 at creation, and one more with each change. */
   readonly version: number
   /** The session whose end removes it; 0n: none. */
   readonly ephemeralOwner: bigint

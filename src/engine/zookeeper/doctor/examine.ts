@@ -17,11 +17,11 @@ import { nameIn } from '../names.js'
 import { placeAt } from '../places.js'
 import { askServer, type AskedServer } from './ask-server.js'
 
-/** So many names are looked at. */
+/** The most names that are examined. */
 const MOST = 100
 /** What Holdfast and Curator put below a name besides places. */
 const OURS: ReadonlySet<string> = new Set(['latch', 'permits', 'leases', 'locks'])
-/** As a server says that it has no majority, or is not ready yet. One that is `read-only` takes no locks. */
+/** Matches the reply of a server that has no majority or is not ready yet. A `read-only` server takes no locks either. */
 const IDLE = /not currently serving requests|^Mode: read-only/m
 
 /** Asks; never rejects. */
@@ -62,7 +62,7 @@ async function examineSession(settings: SessionSettings, limitMs: number): Promi
   }
 }
 
-/** Those who vote; one server alone names none. */
+/** Counts the voting servers. A standalone server names none. */
 async function membersOf(session: Session): Promise<number> {
   const { data } = await session.getData('/zookeeper/config')
   return data.toString().match(/^server\.\d+=(?!.*:observer)/gm)?.length ?? 1
@@ -101,7 +101,7 @@ async function examineNames(
   return { foreign: those('foreign'), shut: those('shut') }
 }
 
-/** It ends with this session at the latest. */
+/** Tries to create a node, which ends with this session at the latest. */
 async function tryToMake(session: Session, root: string): Promise<void> {
   const { path } = await session.create(`${root}/~doctor-${randomUUID()}`, Buffer.alloc(0), 'ephemeral')
   await session.delete(path)

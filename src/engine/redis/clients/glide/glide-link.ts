@@ -81,7 +81,7 @@ export class GlideLink {
       : this.#link.command(args)
   }
 
-  /** Also while it is still being opened. Never throws; nobody is told of a drop. */
+  /** Closes the link, even while it is being opened. It never throws and reports no drop. */
   close(): void {
     this.#closed = true
     this.#isReady = false

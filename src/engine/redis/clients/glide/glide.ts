@@ -31,7 +31,7 @@ const PROBE_AGAIN_MS = 100
 /** How long a question may take until a connection of our own asks why. */
 const PATIENCE_MS = 300
 const ANY_NODE = { decoder: BYTES } as const
-/** Of the primary, where a PING may be answered by a replica. */
+/** A script reaches the primary, whereas a replica may answer a PING. */
 const PROBE = ['EVAL', 'return 1', '0']
 
 /**
@@ -152,7 +152,7 @@ export class GlidePort implements ClientPort, CommandLink {
     return this.#openWaitLink(address)
   }
 
-  /** It bounds every command, keeps none for later, and always reconnects. */
+  /** No setting does harm: the client bounds every command, queues none for later, and always reconnects. */
   settings(): readonly ClientSetting[] {
     return []
   }

@@ -12,12 +12,12 @@ export interface Target {
 
 /** What is asked of a server's certificate. */
 export interface TlsSettings {
-  /** Undefined: those that Node knows. */
+  /** The trusted certificate authorities; undefined for Node's own. */
   readonly ca?: string | Buffer | string[] | undefined
   readonly rejectUnauthorized: boolean
 }
 
-/** What is told of a connection. */
+/** The events of a connection. */
 export interface OwnLinkEvents {
   /** A reply that nobody has asked for. */
   onPush?(reply: Reply): void

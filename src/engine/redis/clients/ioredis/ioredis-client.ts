@@ -18,7 +18,7 @@ export interface IoredisOptions {
   readonly autoResendUnfulfilledCommands?: boolean | undefined
   readonly enableAutoPipelining?: boolean | undefined
   readonly showFriendlyErrorStack?: boolean | undefined
-  /** Of a cluster: how the addresses that its nodes tell are reached. */
+  /** Maps the addresses that a cluster's nodes announce to those by which they are reached. */
   readonly natMap?: NatMap | undefined
 }
 
@@ -81,11 +81,11 @@ export interface IoredisClient {
   disconnect(reconnect?: boolean): void
   duplicate(options: object): IoredisClient
   duplicate(startupNodes: readonly never[], options: object): IoredisClient
-  /** Of a cluster: the addresses that it was given. Private in the library's types. */
+  /** The addresses that a cluster client was given. The field is private in the library's types. */
   readonly startupNodes?: readonly unknown[] | undefined
-  /** Of a cluster. */
+  /** Lists the clients of a cluster's nodes. */
   nodes?(): readonly IoredisClient[]
-  /** Of a cluster: the addresses that have each slot, the primary's first. */
+  /** The addresses that serve each slot of a cluster, the primary's first. */
   readonly slots?: readonly (readonly string[] | undefined)[] | undefined
   refreshSlotsCache?(): void
   on(event: string | symbol, listener: (...args: never[]) => void): unknown

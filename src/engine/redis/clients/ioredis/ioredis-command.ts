@@ -84,7 +84,7 @@ function lighter(own: OwnCommand): CommandClass {
     isResolved = false
     protocol = 2
     replyMapping: unknown = 'legacy'
-    /** Of the client's option `commandTimeout`. */
+    /** The timer for the client's option `commandTimeout`. */
     _commandTimeoutTimer: NodeJS.Timeout | undefined = undefined
 
     constructor(name: string, args: readonly string[], raw: boolean) {

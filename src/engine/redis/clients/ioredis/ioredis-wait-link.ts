@@ -39,7 +39,7 @@ function askedSlots(client: IoredisClient): AskedSlots | undefined {
   return slots
 }
 
-/** As the option `natMap` says. */
+/** Translates an address by the option `natMap`. */
 function translated({ options: { natMap } }: IoredisClient, address: string): string {
   const node = typeof natMap === 'function' ? natMap(address) : natMap?.[address]
   return node === undefined || node === null ? address : `${node.host}:${String(node.port)}`
@@ -85,7 +85,7 @@ function addressesIn(list: readonly unknown[]): string {
   return list.map(addressIn).join(', ')
 }
 
-/** As the library takes it: an address, a port, or an object with both. */
+/** Reads a node in any form that ioredis accepts: an address, a port, or an object with both. */
 function addressIn(node: unknown): string {
   if (typeof node === 'number') return `localhost:${String(node)}`
   if (typeof node === 'string') return withoutSecrets(node)

@@ -44,7 +44,7 @@ const RECONNECT_AT_MOST_EVERY_MS = 10_000
 const PATIENCE_MS = 300
 
 const GOING: ReadonlySet<string> = new Set(['reconnecting', 'disconnecting', 'close'])
-/** Those of a cluster's nodes are left out: a node that is dead gets links again and again. */
+/** The events that announce a new link. Those of cluster nodes are left out, since a dead node gets new links again and again. */
 const LINKS = ['ready']
 const ENDS = ['end']
 const ENDED = { status: 'end' } as const

@@ -51,7 +51,7 @@ function clientFor(library: NodeRedisModule, address: Address): Made {
         sentinelRootNodes: hosts,
         nodeClientOptions: { ...options(address), database: address.database },
         sentinelClientOptions: options(address.sentinel),
-        // Else nobody hears that a server refuses who comes.
+        // Without this option, a server's refusal of the connection is not reported.
         passthroughClientErrorEvents: true,
       })
       return { client, ping: () => client.sendCommand(false, ['PING']) }

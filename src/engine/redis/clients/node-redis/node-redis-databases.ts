@@ -43,7 +43,7 @@ export function describeSeveralDatabases(value: object): string | undefined {
   return `a client of createMultiDb${form}, which may switch to a database where the locks that you hold are free: give one of create${form}`
 }
 
-/** As the functions that make clients are named. */
+/** Names the form of a client after the function that creates it. */
 function formOf(client: AnyNodeRedis): string {
   if (isCluster(client)) return 'Cluster'
   if (isSentinel(client)) return 'Sentinel'

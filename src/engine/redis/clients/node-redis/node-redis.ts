@@ -38,10 +38,13 @@ import { normalise } from '../replies.js'
 import { runCommand, runScript, type CommandLink } from '../shared/script-run.js'
 import { hasMethods } from '../shared/shape.js'
 
-/** Of a client, and of a Sentinel client. Those of a cluster's nodes are left out: a node that is dead tries again and again. */
+/**
+ * The events by which plain and Sentinel clients announce a new link. Cluster nodes are left out, since a dead one
+ * retries for ever.
+ */
 const LINKS = ['ready', 'topology-change']
 const ENDS = ['end']
-/** Of a cluster's nodes; of a primary and the Sentinels, which version 5 keeps to itself. */
+/** The error events of cluster nodes, and those of a primary and its Sentinels, which version 5 does not pass on. */
 const TROUBLES = ['node-error', 'client-error']
 const NO_MAPPING = { typeMapping: undefined } as const
 const LOOK_EVERY_MS = 50

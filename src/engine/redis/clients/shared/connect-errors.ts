@@ -5,13 +5,13 @@ export class UnknownToLibrary extends TypeError {}
 
 /** What goes wrong while a client connects. */
 export interface Troubles {
-  /** It tells more than the end that a library, or our patience, then comes to. */
+  /** Gives the last error, which says more than the library's final error or our time-out. */
   readonly last: () => unknown
   /** Rejects when a server refuses who comes: by itself the client may go on asking. Never resolves. */
   readonly refused: Promise<never>
 }
 
-/** Also inside what a library makes of it; the last one is valkey-glide's own word. */
+/** Matches a server's refusal, also inside a library's own message. The last alternative is valkey-glide's wording. */
 const UNWELCOME = /\b(WRONGPASS|NOAUTH|NOPERM|No such master|refused to switch database)\b/
 
 /** Whether a server has refused what is asked of it, or whoever asks: trying again is of no use. */
@@ -36,7 +36,7 @@ export function troublesOf(client: {
   return { last: () => last, refused }
 }
 
-/** Of a cluster of ioredis none of whose nodes can be used, what the last one of them said. */
+/** Gives the last node's error where an ioredis cluster could use none of its nodes. */
 function causeOf(error: unknown): unknown {
   const ofNode = ofOneNode(error)
   return ofNode instanceof Error ? ofNode : error

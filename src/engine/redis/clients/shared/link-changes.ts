@@ -4,7 +4,7 @@ interface Emitter {
   off(event: string, listener: () => void): unknown
 }
 
-/** Those who want to know of one client, and how to stop listening to it. */
+/** The listeners for one client, and how to stop listening to it. */
 interface Audience {
   readonly told: Set<{ readonly changed: () => void }>
   readonly leave: () => void

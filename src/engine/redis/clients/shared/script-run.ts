@@ -20,7 +20,7 @@ export interface ScriptLink {
   onReadonly(): void
 }
 
-/** One that commands are sent over, too. */
+/** A link that also sends plain commands. */
 export interface CommandLink extends ScriptLink {
   /** To the node of its key. */
   direct(words: readonly string[], key: string): Promise<unknown>

@@ -25,7 +25,7 @@ interface Waiting extends Item {
   reject(error: unknown): void
 }
 
-/** Not ASK: a node that just gets a slot answers TRYAGAIN to scripts of which any key is missing, as a tombstone is. */
+/** ASK is not followed: a node that imports a slot answers TRYAGAIN to a script with any missing key, such as a tombstone. */
 const MOVED = /^-?MOVED \d+ (\S+:\d+)/
 
 /**
@@ -105,7 +105,7 @@ class WaitConnection {
   async #work(): Promise<void> {
     this.#working = true
     while (this.#queue.length > 0) {
-      // Also lets those of the same turn come along.
+      // This wait also lets the other scripts of the same turn join the batch.
       const link = await this.#ready(limitOf(this.#queue))
       const batch = this.#queue.splice(0)
       if (link instanceof PortError) for (const item of batch) item.reject(link)
