@@ -9,23 +9,24 @@ import { explainUnbound } from '../unbound.js'
 import { LeaseLock, type CountingLock } from './holder-lock.js'
 
 /**
- * The re-entrant lock with fencing tokens, on the same keys as Redisson's `RFencedLock`. A lock alone cannot keep a
- * holder from writing after its time; a store that refuses lower tokens can, see `RedisGuard` and `SqlGuard`.
+ * The re-entrant lock with fencing tokens, on the same keys as Redisson's `RFencedLock`. A lock cannot stop
+ * an expired holder from writing; a store that rejects lower tokens can: see `RedisGuard` and `SqlGuard`.
  */
 export interface FencedLock extends CountingLock<FencedLease> {
-  /** The highest token that was given so far, to whomever; 0: none yet. @throws UnavailableError, WrongTypeError, ClosedError */
+  /** The highest token issued so far, or 0. @throws UnavailableError, WrongTypeError, ClosedError */
   token(): Promise<number>
   /**
-   * Lets every lease from now on have a token higher than `floor`, that of a store (`StaleTokenError.floor`); resolves to
-   * the highest token until then. For a lock whose server has lost its data: its counter begins at 1 again, and the store
-   * would refuse as many holders as there were before. A counter that is as high already stays, so it does no harm to
-   * call this at every `StaleTokenError`, and then to acquire again.
-   * @throws UnavailableError, WrongTypeError, ClosedError; TypeError or RangeError for a floor outside 1…2^53−2
+   * Makes all future tokens exceed `floor` (a store's `StaleTokenError.floor`), and resolves to the previous
+   * highest token. Use it when the lock's server has lost its data: the counter restarts at 1, and the store
+   * rejects every holder until it catches up. The counter is never lowered, so it is safe to call this on
+   * every `StaleTokenError` and acquire again.
+   * @throws UnavailableError, WrongTypeError, ClosedError; TypeError or RangeError for a floor outside
+   * 1…2^53−2
    */
   raiseToken(floor: number): Promise<number>
 }
 
-/** The object behind the interface. */
+/** Implements `FencedLock`. */
 export class TokenLock extends LeaseLock<FencedLease> implements FencedLock {
   readonly #runtime: LockRuntime
   readonly #target: Target

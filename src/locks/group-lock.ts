@@ -13,7 +13,7 @@ import type { ExclusiveLock } from './holder-lock.js'
 import type { Holder } from './holder.js'
 import { UsableLock } from './usable-lock.js'
 
-/** What locks that are made of several have in common. Cheap: no I/O and no registration until used. */
+/** Base class of multi-locks and red locks. Cheap: no I/O and no registration until used. */
 export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
   extends UsableLock<L, H>
   implements ExclusiveLock<L>
@@ -38,7 +38,7 @@ export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
   abstract forceRelease(): Promise<boolean>
 
   async acquire(options?: AcquireOptions): Promise<L> {
-    // Its caller may change the options meanwhile.
+    // Read this first: the caller may mutate the options during the wait.
     const waitMs = waitTimeOf(options, this.runtime.settings)
     return this.granted(await this.take(options, false), waitMs)
   }
@@ -48,7 +48,10 @@ export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
     return result instanceof Busy ? null : result
   }
 
-  /** The options of a call, checked. To be asked for where the lock is taken: a call's place is looked for so many frames above. */
+  /**
+   * Validates a call's options. `take` calls this rather than being wrapped by it, because call-site capture
+   * counts stack frames.
+   */
   protected resolved(options: AcquireOptions | undefined, trying: boolean): ResolvedAcquireOptions {
     return resolveAcquireOptions(options, this.runtime.settings, trying)
   }

@@ -20,15 +20,15 @@ import { explainUnbound, lostObject } from '../unbound.js'
 import { holderOf, type Holder } from './holder.js'
 import { UsableLock } from './usable-lock.js'
 
-/** What a callback under a lock gets, and what may come back. */
+/** A callback that runs while the lock is held. */
 export type UnderLease<T, L extends Lease = Lease> = (lease: L) => T | PromiseLike<T>
 
-/** What `tryUsing` answers. */
+/** The result of `tryUsing`. */
 export type TryUsingResult<T> = Acquired<T> | NotAcquired
 
 /** The callback ran. */
 export interface Acquired<T> {
-  /** The lock was ours. */
+  /** The lock was acquired. */
   readonly acquired: true
   /** What the callback returned. */
   readonly value: T
@@ -40,71 +40,90 @@ export interface NotAcquired {
   readonly acquired: false
 }
 
-/** Acquiring and looking, the same for every lock with one holder at a time. */
+/** The methods shared by all locks with one holder at a time. */
 export interface ExclusiveLock<L extends Lease = Lease> {
   /** The name, as it was given. */
   readonly name: string
   /**
    * Waits for the lock, by default until `signal` aborts.
-   * @throws WaitTimeoutError when `waitTime` is over, UnavailableError, WrongTypeError, ClosedError, or the signal's reason
+   * @throws WaitTimeoutError when `waitTime` is over, UnavailableError, WrongTypeError, ClosedError, or the
+   * signal's reason
    */
   acquire(options?: AcquireOptions): Promise<L>
   /**
-   * Tries once, or for `waitTime`. Null: somebody else has it. Trouble and abort reject.
+   * Tries once, or for `waitTime`. Resolves to null if the lock is busy.
    * @throws UnavailableError, WrongTypeError, ClosedError, or the signal's reason
    */
   tryAcquire(options?: AcquireOptions): Promise<L | null>
   /**
-   * Acquires, runs the callback, releases. If the lease is lost meanwhile, `lease.signal` aborts and this still
-   * waits for the callback; its error always wins.
-   * @throws what the callback throws; LeaseLostError with the callback's `value` if the lease was lost; what `acquire` throws
+   * Acquires, runs the callback, releases. If the lease is lost, `lease.signal` aborts, but the callback is
+   * still awaited and its error takes precedence.
+   * @throws what the callback throws; LeaseLostError with the callback's `value` if the lease was lost; what
+   * `acquire` throws
    */
   using<T>(callback: UnderLease<T, L>): Promise<T>
   /** Acquires with these options, runs the callback, releases. */
   using<T>(options: AcquireOptions, callback: UnderLease<T, L>): Promise<T>
-  /** `using` if the lock can be had at once, or within `waitTime`. @throws as `using`, but not when busy */
+  /** Like `using`, but tries only once, or for `waitTime`. @throws as `using`, but not when busy */
   tryUsing<T>(callback: UnderLease<T, L>): Promise<TryUsingResult<T>>
-  /** Tries to acquire with these options, and runs the callback if it has the lock. */
+  /** Tries to acquire with these options, and runs the callback on success. */
   tryUsing<T>(options: AcquireOptions, callback: UnderLease<T, L>): Promise<TryUsingResult<T>>
-  /** Whether anybody holds the lock. Asks the primary. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * Whether anybody holds the lock. Asks the primary.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   isLocked(): Promise<boolean>
-  /** Whether this owner (`lease.owner`) holds the lock. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * Whether this owner (`lease.owner`) holds the lock.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   isHeldBy(owner: string): Promise<boolean>
-  /** Who holds the lock, or this side of a read/write lock; of several readers the first. Undefined: nobody. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * The holder of the lock (or of this side of a read/write lock), if any; the first if there are several
+   * readers.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   holder(): Promise<Holder | undefined>
-  /** Milliseconds until the server would free the lock; 0: it is free, `Infinity`: its key has no TTL. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * Milliseconds until the lock expires: 0 if free, `Infinity` if its key has no TTL.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   remainingTime(): Promise<number>
   /**
-   * Takes the lock away from whoever holds it now; they are told at their next renewal. For operators.
-   * Resolves to whether there was somebody. @throws UnavailableError, ClosedError, WrongTypeError (data of another kind stays untouched)
+   * For operators: frees the lock regardless of its holder, who finds out at the next renewal. Resolves to
+   * whether it was held.
+   * @throws UnavailableError, ClosedError, WrongTypeError (data of another kind stays untouched)
    */
   forceRelease(): Promise<boolean>
 }
 
-/** Looks of locks that count how often their holder has entered. */
+/** A lock that counts how many times its holder has entered. */
 export interface CountingLock<L extends Lease = Lease> extends ExclusiveLock<L> {
-  /** How often this owner, or without one whoever holds the lock, has entered; 0: it is free. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * The hold count of `owner` (by default the current holder), or 0 if not held.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   holdCount(owner?: string): Promise<number>
 }
 
-/** How a lock is entered by those who hold it. */
+/** Whether and how a holder may re-enter a lock. */
 export interface Reentry {
   readonly reentrant: boolean
-  /** @defaultValue that of the `Holdfast` */
+  /** @defaultValue the `Holdfast` setting */
   readonly nesting?: Nesting | undefined
 }
 
-/** What makes a lock object what it is. */
+/** The configuration of a lock object. */
 export interface LockNature<L extends Lease> extends Reentry {
   readonly target: Target
   readonly backoff?: BackoffPolicy | undefined
-  /** What holds for calls that do not say it. @defaultValue the settings of the `Holdfast` */
+  /** Defaults for options that a call omits. @defaultValue the settings of the `Holdfast` */
   readonly defaults?: ResolvedHoldfastOptions | undefined
-  /** The lease as the callers of this object get it. */
+  /** Converts the internal lease to the type callers get. */
   readonly present: (lease: HeldLease) => L
 }
 
-/** The lock objects behind the interfaces. Cheap: no I/O and no registration until used. */
+/** Implements the lock interfaces. Cheap: no I/O and no registration until used. */
 export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> implements CountingLock<L> {
   readonly #runtime: LockRuntime
   readonly #nature: LockNature<L>
@@ -127,7 +146,7 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
     return this.#target.title
   }
 
-  /** This lock as one of several that are taken as one. */
+  /** This lock as a member of a multi-lock. */
   get enrolment(): Member {
     const runtime = this.#runtime
     const { target, reentrant, backoff } = this.#nature
@@ -137,7 +156,7 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
       target,
       reentrant,
       key: undefined,
-      // One that does not re-enter has to be asked by itself, since it may refuse.
+      // A non-reentrant lock that the scope already holds is acquired separately, since it may throw.
       get joins() {
         return target.type === 'lock' && (reentrant || runtime.scope.find(target) === undefined)
       },
@@ -152,7 +171,7 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
     }
   }
 
-  // The way of a free lock: each call that is spared here is one less in every acquire.
+  // This is the fast path: every function call avoided here is saved on each acquire.
   acquire(options?: AcquireOptions): Promise<L> {
     if (!(#runtime in Object(this))) return Promise.reject(lostObject('lock', 'acquire'))
     const waitMs = waitTimeOf(options, this.#runtime.settings)
@@ -214,10 +233,10 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
     return this.#nature.present(lease)
   }
 
-  /** What a call that gives the lease to its caller asks for. */
+  /** Builds the request for `acquire` and `tryAcquire`, which return the lease. */
   #bare(options: AcquireOptions | undefined, trying: boolean): Acquisition {
     const wanted = this.#wanted(options, trying)
-    // Whoever reads lets the reads of its own tree in, however long writers wait.
+    // Record the read, so that further reads in this async call tree can pass waiting writers.
     return typeOf(this.#target).reading === true
       ? { ...wanted, read: this.#runtime.scope.noteRead(this.#target) }
       : wanted
@@ -237,9 +256,9 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
   }
 }
 
-/** A lock object whose leases have nothing special. */
+/** A lock object with plain leases. */
 export class HolderLock extends LeaseLock<Lease> {
-  /** A boolean says whether it re-enters, and nothing else. */
+  /** A boolean `reentry` is short for `{ reentrant }`. */
   constructor(runtime: LockRuntime, target: Target, reentry: Reentry | boolean) {
     const { reentrant, nesting } = typeof reentry === 'boolean' ? { reentrant: reentry } : reentry
     super(runtime, { target, reentrant, nesting, present: plain })

@@ -6,22 +6,22 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 
 /** Who holds a lock. */
 export interface Holder {
-  /** As `lease.owner` tells it. */
+  /** The holder's `lease.owner`. */
   readonly owner: string
-  /** How often the owner has entered. */
+  /** How many times the owner has entered. */
   readonly holdCount: number
-  /** When the server would free the lock, in milliseconds from now; `Infinity`: its key has no TTL. */
+  /** Milliseconds until the lock expires; `Infinity` if its key has no TTL. */
   readonly remaining: number
-  /** The process; undefined: it tells nothing of itself, as those of Java, or it has ended. */
+  /** The holder's process; undefined if it has exited or publishes no identity (e.g. Java). */
   readonly process: Identity | undefined
   /**
-   * Since when, by the clock of its machine in milliseconds since 1970; undefined: it has not told that yet, as it does after a
+   * When the hold began, in epoch milliseconds on the holder's clock. Undefined until published, after a
    * second or two.
    */
   readonly since: number | undefined
 }
 
-/** Asks who holds a lock; of several readers the first. @throws what `look` throws */
+/** Fetches a lock's holder, or its first reader. @throws what `look` throws */
 export async function holderOf(runtime: LockRuntime, target: Target): Promise<Holder | undefined> {
   const seen = await look(runtime, target)
   const [found] = [...(seen?.holders ?? [])].filter(([, count]) => count > 0)
@@ -30,7 +30,7 @@ export async function holderOf(runtime: LockRuntime, target: Target): Promise<Ho
   return holderFrom({ owner, holdCount, ttlMs: seen.ttlMs }, await runtime.acquaintances.cardOf(owner))
 }
 
-/** A holder as it was seen, with what its process tells. */
+/** Combines an observed owner with what its process has published. */
 export function holderFrom(
   { owner, holdCount, ttlMs }: { readonly owner: string; readonly holdCount: number; readonly ttlMs: number },
   card: Card | undefined,

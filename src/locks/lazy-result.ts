@@ -1,18 +1,18 @@
-/** What work has given back that begins only when somebody takes it: by then the lock is free. */
+/** Detects lazy callback results, whose work would start only after the release. */
 import { warn } from '../diagnostics.js'
 import { awaitingSite, UNNOTED } from '../lease/commands/call-sites.js'
 
-/** Whose result it is. */
+/** Where a result came from. */
 export interface Origin {
   readonly title: string
   readonly callback: (...given: never[]) => unknown
-  /** What to do about it: see the options of the `Holdfast`. */
+  /** The `Holdfast` option of the same name. */
   readonly lazyResults: 'warn' | 'error'
-  /** Where the lock was asked for; undefined: the object does not note that. Written out only when it is needed. */
+  /** The call site of the acquire, if the object records it. Formatted only on demand. */
   readonly site?: { toString(): string } | undefined
 }
 
-/** Enough of a callback to find it by. */
+/** How many characters of a callback's source to quote. */
 const SHOWN = 80
 
 const REMEDIES = {
@@ -22,10 +22,13 @@ const REMEDIES = {
   'a stream': 'return what resolves at its end, as pipeline() of node:stream/promises does',
 } as const
 
-/** The callbacks that were told of, by their text, and each with its places: callbacks of one text may stand in many. */
+/**
+ * Callbacks already reported, by source text and by call site plus text: the same text may occur at many
+ * sites.
+ */
 const told = new Set<string>()
 
-/** Tells of a result whose work has not begun. @throws TypeError if it is to be an error */
+/** Warns about a result whose work has not started. @throws TypeError if `lazyResults` is `'error'` */
 export function refuseLazy(value: unknown, { title, callback, lazyResults, site }: Origin): void {
   const kind = typeof value === 'object' && value !== null ? lazyKindOf(value) : undefined
   if (kind === undefined) return
@@ -37,24 +40,24 @@ export function refuseLazy(value: unknown, { title, callback, lazyResults, site 
     (text.length > SHOWN ? `${text.slice(0, SHOWN)}…` : text)
   if (lazyResults === 'error') throw new TypeError(message)
   const at = String(site ?? awaitingSite())
-  // On a busy path not every call's place is noted. The next ones will be.
+  // Hot paths do not record every call site. Without one, deduplicate by text: a later call will have it.
   if (told.has(at === UNNOTED ? code : `${at} ${code}`)) return
   told.add(code).add(`${at} ${code}`)
   warn('HOLDFAST_LAZY_RESULT', `${message}, at ${at}`, title)
 }
 
 function lazyKindOf(value: object): keyof typeof REMEDIES | undefined {
-  // Not asked for what is not there: some objects throw then.
+  // Test with `in` first: some objects throw when a missing property is read.
   const has = (name: string | symbol): boolean =>
     name in value && typeof Reflect.get(value, name) === 'function'
-  // A subject can be told things, and has begun already.
+  // With `next` it is a Subject, which is already running.
   if (has('subscribe') && has('pipe') && !has('next')) return 'an Observable'
   if (has('read') && has('pipe')) return isUsed(value) ? undefined : 'a stream'
   if (has(Symbol.asyncIterator)) return isUsed(value) ? undefined : 'an async iterator'
   return Object.prototype.toString.call(value) === '[object Generator]' ? 'a generator' : undefined
 }
 
-/** A stream of Node or of the web that somebody reads, or has read. */
+/** Whether a Node or web stream is being, or has been, consumed. */
 function isUsed(value: object): boolean {
   return ['readableDidRead', 'readableFlowing', 'destroyed', 'locked'].some(
     (name) => name in value && Reflect.get(value, name) === true,

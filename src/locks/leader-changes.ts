@@ -11,7 +11,7 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { abortSignal, duration, LONGEST, refuseUnknown } from '../options/option-checks.js'
 import { holderOf, type Holder } from './holder.js'
 
-/** Who leads. */
+/** The current leader. */
 export interface CurrentLeader extends Holder {
   /** The token of the term. */
   readonly token: number
@@ -19,9 +19,13 @@ export interface CurrentLeader extends Holder {
 
 /** How to observe. */
 export interface ObserveOptions {
-  /** Ends the observing, which then throws the signal's reason. */
+  /** Stops the iterator, which then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined
-  /** The longest pause between two looks, in milliseconds; a resignation is heard of at once where there are messages. 1…2^53−1. @defaultValue 1 000 */
+  /**
+   * The longest pause between polls, in milliseconds. With pub/sub, a resignation is seen immediately.
+   * 1…2^53−1.
+   * @defaultValue 1 000
+   */
   readonly pollInterval?: number | undefined
 }
 
@@ -29,7 +33,7 @@ const KEYS: ReadonlySet<string> = new Set<keyof ObserveOptions>(['signal', 'poll
 const POLL_MS = 1_000
 const LEFT = Symbol('left')
 
-/** Who leads now, with the token of that very term. @throws what `holderOf` throws */
+/** Fetches the leader and the token of the same term. @throws what `holderOf` throws */
 export async function currentLeader(
   runtime: LockRuntime,
   target: Target,
@@ -38,13 +42,13 @@ export async function currentLeader(
     const holder = await holderOf(runtime, target)
     if (holder === undefined) return undefined
     const after = await highestToken(runtime, target)
-    // Whoever was elected between the questions has a higher one.
+    // An election between the two reads would have raised the token.
     if (after === token) return { ...holder, token }
     token = after
   }
 }
 
-/** Checks the options, and tells of each change. @throws TypeError or RangeError for bad options */
+/** Validates the options and yields each change of leader. @throws TypeError or RangeError for bad options */
 export function changesOf(
   runtime: LockRuntime,
   target: Target,
@@ -56,7 +60,7 @@ export function changesOf(
   const observation = new Observation(runtime, target, pollMs)
   const changes = observation.changes(signal)
   const end = changes.return.bind(changes)
-  // A generator alone would first wait for the next change.
+  // A generator's own `return` would wait for the next change.
   changes.return = (value) => {
     observation.leave()
     return end(value)
@@ -64,14 +68,14 @@ export function changesOf(
   return changes
 }
 
-/** Looks who leads: after each message, and from time to time, since nobody tells of an election. */
+/** Reads the leader after each release message, and also polls, since elections are not published. */
 class Observation {
   readonly #runtime: LockRuntime
   readonly #target: Target
   readonly #pollMs: number
   readonly #end = new Interrupt()
   readonly #listening: Listening
-  /** Something was told since the last look. */
+  /** A wake-up has arrived since the last read. */
   #told = false
   #wake: (() => void) | undefined
 
@@ -108,7 +112,7 @@ class Observation {
           yield leader
         }
         if (leader !== undefined && leader !== 'unknown') pauses.restart()
-        // While nobody leads, somebody will soon.
+        // Poll faster while there is no leader: an election is likely soon.
         await this.#sleep(leader === undefined ? Math.min(pauses.next(), this.#pollMs) : this.#pollMs)
       }
       if (this.#end.reason !== LEFT) throw this.#end.reason
@@ -118,7 +122,7 @@ class Observation {
     }
   }
 
-  /** Nobody wants to hear more. */
+  /** Ends the iteration without an error. */
   leave(): void {
     this.#end.fire(LEFT)
   }

@@ -11,40 +11,42 @@ import { LeaseLock } from './holder-lock.js'
 import { changesOf, currentLeader, type CurrentLeader, type ObserveOptions } from './leader-changes.js'
 import { argumentsOf } from './run-under.js'
 
-/** What a leader does; told by `term.signal` to end. */
+/** The leader's work. It should stop when `term.signal` aborts. */
 export type UnderTerm<T> = (term: Term) => T | PromiseLike<T>
 
 /**
- * One leader among all processes that campaign under one name. On the server it is the fenced lock of that name, renewed for as long as
- * its process leads.
+ * Elects one leader among the processes that campaign under a name. Stored as the fenced lock of that name,
+ * renewed while the process leads.
  */
 export interface Leader {
   /** The name, as it was given. */
   readonly name: string
   /**
    * Waits until this process leads.
-   * @throws WaitTimeoutError when `waitTime` is over, UnavailableError, WrongTypeError, ClosedError, or the signal's reason
+   * @throws WaitTimeoutError when `waitTime` is over, UnavailableError, WrongTypeError, ClosedError, or the
+   * signal's reason
    */
   campaign(options?: WaitOptions): Promise<Term>
   /**
-   * Campaigns, runs the callback as the leader, and resigns when that has settled. If the term is lost before, it campaigns again, through
-   * outages too, and runs the callback once more: what that one returned or threw counts only while it led.
-   * @throws what the callback throws, and what `campaign` does
+   * Campaigns, runs the callback as leader, and resigns when it settles. If the term is lost first, discards
+   * the callback's result or error, campaigns again (even through outages) and reruns it.
+   * @throws what the callback or `campaign` throws
    */
   run<T>(callback: UnderTerm<T>): Promise<T>
-  /** Campaigns with these options, which are for the waiting only, and runs the callback as the leader. */
+  /** Campaigns and runs the callback as leader. The options apply only to the wait. */
   run<T>(options: WaitOptions, callback: UnderTerm<T>): Promise<T>
-  /** Who leads now; undefined: nobody. @throws UnavailableError, WrongTypeError, ClosedError */
+  /** The current leader, if any. @throws UnavailableError, WrongTypeError, ClosedError */
   current(): Promise<CurrentLeader | undefined>
   /**
-   * Tells who leads, at once and after every change; undefined: nobody does. Terms that begin and end between two looks may be
-   * missing, and while the server cannot be asked, nothing is told.
-   * @throws while it is read ClosedError, WrongTypeError, the signal's reason; UnavailableError if the server refuses
+   * Yields the leader (undefined if none) now and after each change. May miss terms that begin and end
+   * between two polls, and yields nothing while the server is unreachable.
+   * @throws during iteration: ClosedError, WrongTypeError, the signal's reason; UnavailableError if the
+   * server refuses
    */
   observe(options?: ObserveOptions): AsyncIterableIterator<CurrentLeader | undefined>
 }
 
-/** The object behind the interface: a fenced lock whose callers wait for as long as it takes. */
+/** Implements `Leader` as a fenced lock with no default time limits. */
 export class Candidate extends LeaseLock<Term> implements Leader {
   readonly #target: Target
 
@@ -53,7 +55,7 @@ export class Candidate extends LeaseLock<Term> implements Leader {
   }
 
   constructor(runtime: LockRuntime, target: Target) {
-    // A term without end is the point of it, whatever the defaults of locks are.
+    // Terms are open-ended, so the time limits configured for locks do not apply.
     const defaults = { ...runtime.settings, leaseTime: undefined, waitTime: undefined, maxHold: Infinity }
     super(runtime, { target, reentrant: true, defaults, present: termOf })
     this.#target = target
@@ -108,7 +110,10 @@ function termOf(lease: HeldLease): Term {
   throw new TypeError(`The lease of lock '${lease.lock}' is no term`)
 }
 
-/** Lost to others or to time, as its release may be the first to tell. What ends because its `Holdfast` is closed is not begun again. */
+/**
+ * Whether the term was lost, which only the release may reveal. False after `close()`, so that `run` does not
+ * campaign again.
+ */
 async function isLost(term: HeldLease): Promise<boolean> {
   const { lossReason } = term
   if (lossReason !== undefined) return lossReason !== 'closed'

@@ -13,19 +13,19 @@ import { LeaseLock, ownerArgument, type ExclusiveLock } from './holder-lock.js'
 import { RedLockObject } from './red-lock.js'
 
 /**
- * Several locks as one: all or none. Its looks are about all of them: `isLocked` whether any member is held, so that
- * somebody who wants all has to wait; `isHeldBy` whether this owner holds every member; `remainingTime` until all
- * would be free; `forceRelease` takes every member from whoever holds it.
+ * Several locks acquired as one: all or none. `isLocked` is true if any member is held, since a caller would
+ * then have to wait; `isHeldBy` requires every member; `remainingTime` is the time until all expire;
+ * `forceRelease` frees every member.
  */
 export type MultiLock = ExclusiveLock<MultiLease>
 
-/** A lock that was given, and what it is to the runtime. */
+/** A lock passed by the caller, and the runtime's view of it. */
 interface Part {
   readonly lock: Pick<ExclusiveLock, 'isLocked' | 'holder' | 'isHeldBy' | 'remainingTime' | 'forceRelease'>
   readonly member: Member
 }
 
-/** The multi-lock behind the interface. */
+/** Implements `MultiLock`. */
 export class MultiLockObject extends GroupLock<MultiLease, HeldMultiLease> implements MultiLock {
   readonly parts: readonly Part[]
   readonly #members: readonly Member[]
@@ -35,7 +35,7 @@ export class MultiLockObject extends GroupLock<MultiLease, HeldMultiLease> imple
     explainUnbound(this, 'lock', ['isLocked', 'holder', 'isHeldBy', 'remainingTime', 'forceRelease'])
   }
 
-  /** @throws TypeError for what is no lock; RangeError for none, and for two kinds of lock under one name */
+  /** @throws TypeError for a non-lock; RangeError for an empty list, or two types of lock with one name */
   constructor(runtime: LockRuntime, locks: readonly unknown[]) {
     const parts = merged(partsOf(locks))
     super(runtime, parts.map(({ member }) => member.target.title).join(' + '))
@@ -111,7 +111,7 @@ function isSame(one: Member, other: Member): boolean {
   throw new RangeError(`locks has '${one.target.title}' as two kinds of lock: ${kinds}`)
 }
 
-/** The same order for all callers of all processes, so that they seldom get in each other's way. */
+/** Sorts members the same way in every process, so that callers rarely block each other. */
 function inOrder({ target: one }: Member, { target: other }: Member): number {
   if (one.name !== other.name) return one.name < other.name ? -1 : 1
   return one.type < other.type ? -1 : 1

@@ -17,16 +17,19 @@ import { holderOf, type Holder } from './holder.js'
 import { ownerArgument, type ExclusiveLock } from './holder-lock.js'
 
 /**
- * One lock over several independent servers: whoever has a majority of them has it, and it outlives the loss of the
- * others. On each server it is the re-entrant lock of that name. Its looks tell what a majority says: `isLocked`
- * whether a majority is taken, `isHeldBy` whether this owner has a majority, `remainingTime` until no majority would
- * be taken any more; they throw QuorumError when too few servers answer.
+ * One lock over several independent servers. Holding it takes a majority, so it survives the loss of the
+ * rest. Each server stores the re-entrant lock of that name. Queries go by majority: `isLocked` if a majority
+ * is held, `isHeldBy` if this owner holds one, `remainingTime` until no majority is held. They throw
+ * QuorumError if too few servers answer.
  */
 export type RedLock = ExclusiveLock
 
 /** How a lock over several servers behaves. */
 export interface RedLockOptions extends NestingOptions {
-  /** How long one attempt waits for a member, in milliseconds. 1…2^53−1. @defaultValue a tenth of the lease time, from 50 to 500 */
+  /**
+   * How long one attempt waits for a member, in milliseconds. 1…2^53−1.
+   * @defaultValue a tenth of the lease time, from 50 to 500
+   */
   readonly memberTimeout?: number | undefined
 }
 
@@ -41,7 +44,7 @@ export function quorumLockOf(
   refuseUnknown(options, OPTION_KEYS, 'red lock options')
   const { memberTimeout } = options
   const ids = members.map(({ runtime }) => runtime.clientId)
-  // A call enters all of the members, or none.
+  // A call must re-enter all members or none, so the strictest setting wins.
   const strict = members.some(({ runtime }) => runtime.settings.nesting === 'within')
   return {
     title: name,
@@ -53,7 +56,7 @@ export function quorumLockOf(
   }
 }
 
-/** The red lock behind the interface. */
+/** Implements `RedLock`. */
 export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements RedLock {
   readonly #lock: QuorumLock
 
@@ -66,7 +69,7 @@ export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements 
     this.#lock = lock
   }
 
-  /** This lock as one of several that are taken as one. */
+  /** This lock as a member of a multi-lock. */
   get enrolment(): Member {
     const lock = this.#lock
     const { title, members, key } = lock
@@ -82,7 +85,8 @@ export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements 
         members.some(({ runtime, target }) => partOf(lease, runtime, target) !== undefined)
           ? lease
           : undefined,
-      // An owner of its own, since a plain lock of that name on one of the members may be beside it.
+      // Use a separate owner: the multi-lock may also contain a plain lock of this name on one of the
+      // servers.
       acquire: (options, { parent }): Promise<GroupLease | Busy> =>
         acquireQuorum(this.runtime, lock, { options, parent }),
     }
@@ -101,7 +105,7 @@ export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements 
     const holders = await this.#all(({ runtime, target }) => holderOf(runtime, target))
     const times = (one: Holder): number => holders.filter((other) => other?.owner === one.owner).length
     const found = holders.filter((holder) => holder !== undefined && times(holder) >= this.#lock.quorum)
-    // Each process tells of itself on one of the servers.
+    // A process publishes its identity on only one of the servers.
     return found.find((holder) => holder?.process !== undefined) ?? found[0]
   }
 
@@ -128,7 +132,7 @@ export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements 
     return { title, quorum, size: members.length }
   }
 
-  /** Whether it is so on a majority; decided as soon as that is sure. @throws QuorumError */
+  /** Whether `question` holds on a majority; settles as soon as that is certain. @throws QuorumError */
   #majority(question: (seen: Holders | undefined) => boolean): Promise<boolean> {
     const { members, quorum } = this.#lock
     if (this.runtime.closed) return Promise.reject(new ClosedError(this.name))
@@ -159,7 +163,7 @@ export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements 
     })
   }
 
-  /** What the members answer, if a majority does. @throws QuorumError */
+  /** Collects the members' replies; a majority must answer. @throws QuorumError */
   async #all<T>(ask: (member: QuorumMember) => Promise<T>): Promise<readonly T[]> {
     const { members, quorum } = this.#lock
     if (this.runtime.closed) throw new ClosedError(this.name)

@@ -10,14 +10,14 @@ import { refuseLazy } from './lazy-result.js'
 export interface Workplace {
   /** The name of the object. */
   readonly lock: string
-  /** A loss needs no process warning: whoever cares hears of it in another way. */
+  /** Suppresses the process warning for a loss that is reported another way. */
   muteLossWarning?(): void
-  /** Where it was asked for, if that is noted. */
+  /** The call site of the acquire, if recorded. */
   readonly origin?: CallSite | string | undefined
   readonly lossReason: LossReason | undefined
-  /** What the work has written was proven to be its own, whatever became of the lease after that. */
+  /** `confirm()` proved ownership for the work's writes, whatever happened to the lease later. */
   readonly confirmed?: boolean
-  /** The time that it was given; undefined: it has no end of its own. */
+  /** The fixed lease time, if there is one. */
   readonly ownTimeMs: number | undefined
   /** Runs a callback in its scope. */
   work<T>(callback: () => T | PromiseLike<T>, terms: WorkTerms): Promise<T>
@@ -52,23 +52,23 @@ export async function runUnder<T, L>(
   } catch (error) {
     failed?.()
     await lease.release()
-    // Closing may come between the grant and the work.
+    // `close()` may run between the grant and the callback.
     throw !entered && lease.lossReason === 'closed' ? new ClosedError(lease.lock) : error
   }
   const { lossReason, ownTimeMs: leaseMs } = lease
   const outcome = await lease.release()
   const reason = lossReason ?? (outcome === 'expired' || outcome === 'stolen' ? outcome : undefined)
-  // Time that ran out behind a proof may have done so before the COMMIT, when nobody else could enter.
+  // Expiry after `confirm()` is not a loss: it may have come before the COMMIT, when nobody else could enter.
   const excused = reason === 'expired' && lease.confirmed === true
   if (reason !== undefined && !excused) throw new LeaseLostError(lease.lock, { reason, leaseMs }, value)
   return value
 }
 
-/** What `using` is given. */
+/** The parsed arguments of `using`. */
 interface UsingArguments<C> {
   readonly options: AcquireOptions | undefined
   readonly callback: C
-  /** A callback that fails gives `minHold` up. */
+  /** Whether to drop `minHold` if the callback throws. */
   readonly waives: boolean
 }
 
@@ -81,7 +81,7 @@ export function argumentsOf<C extends (...given: never[]) => unknown>(
     throw new TypeError('Options come before the callback: (options, callback)')
   const [options, callback] = typeof first === 'function' ? [undefined, first] : [first, second]
   if (typeof callback !== 'function') {
-    // Options without a callback are right as far as they go.
+    // If the first argument is an options object, the second is the one at fault.
     const given: unknown = typeof first === 'object' ? second : first
     throw new TypeError(`The callback must be a function, but is ${describe(given)}`)
   }

@@ -7,12 +7,12 @@ import { explainUnbound } from '../unbound.js'
 import type { TryUsingResult, UnderLease } from './holder-lock.js'
 import { argumentsOf, runUnder, type Workplace } from './run-under.js'
 
-/** A lease as `using` ends it. */
+/** What `using` needs of a lease. */
 interface Usable extends Workplace {
   waiveMinHold(): void
 }
 
-/** Running a callback under a lock: the same for all locks with one holder at a time, however they are taken. */
+/** Implements `using` and `tryUsing` for all locks; subclasses supply the acquisition. */
 export abstract class UsableLock<L extends Lease, H extends Usable> {
   abstract readonly name: string
 
@@ -21,7 +21,7 @@ export abstract class UsableLock<L extends Lease, H extends Usable> {
   }
 
   protected abstract get runtime(): LockRuntime
-  /** Takes the lock: once, or for as long as the options say. */
+  /** Acquires the lock. With `trying`, `waitTime` defaults to 0. */
   protected abstract take(options: AcquireOptions | undefined, trying: boolean): Promise<H | Busy>
   /** The lease as callers see it. */
   protected abstract present(held: H): L
@@ -47,7 +47,7 @@ export abstract class UsableLock<L extends Lease, H extends Usable> {
     return { acquired: true, value: await this.work(result, callback, waives) }
   }
 
-  /** What a call has come to that was ready to wait for so long. @throws WaitTimeoutError */
+  /** Returns the lease, or throws if the lock was still busy after `waitMs`. @throws WaitTimeoutError */
   protected granted(result: H | Busy, waitMs: number): H {
     if (!(result instanceof Busy)) return result
     const { seen } = result
@@ -55,7 +55,7 @@ export abstract class UsableLock<L extends Lease, H extends Usable> {
     throw new WaitTimeoutError(this.name, waitMs, seen && { ...seen, who })
   }
 
-  /** Runs a callback under a lease, and releases it. `waives`: a failure gives `minHold` up. */
+  /** Runs a callback under a lease, then releases. With `waives`, a failure drops `minHold`. */
   protected work<T>(held: H, callback: UnderLease<T, L>, waives: boolean): Promise<T> {
     const failed = waives ? () => held.waiveMinHold() : undefined
     return runUnder(held, this.present(held), { callback, settings: this.runtime.settings, failed })
