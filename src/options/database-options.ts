@@ -1,29 +1,35 @@
 import { describe, inRange } from './option-checks.js'
 
-/** What only a database needs: PostgreSQL, MySQL or MariaDB. */
+/** Options for PostgreSQL, MySQL and MariaDB. */
 export interface DatabaseOptions {
-  /** The table of locks, perhaps with a schema before it. Programs with different tables do not exclude each other. @defaultValue `'holdfast_locks'` */
+  /**
+   * The lock table, optionally schema-qualified. Programs with different tables do not exclude each other.
+   * @defaultValue `'holdfast_locks'`
+   */
   readonly table?: string | undefined
-  /** Whether the table is made when it is missed. `false`: you have made it. @defaultValue `true` */
+  /** Whether to create the table if it is missing. @defaultValue `true` */
   readonly createTable?: boolean | undefined
-  /** How many connections of our own there may be for statements; idle ones are closed. 1…100. @defaultValue 3 */
+  /** The most connections Holdfast opens for statements; idle ones are closed. 1…100. @defaultValue 3 */
   readonly connections?: number | undefined
 }
 
-/** The settings for databases, after the options were checked. */
+/** Validated database options. */
 export interface ResolvedDatabase {
   readonly table: readonly string[]
   readonly createTable: boolean
   readonly connections: number
 }
 
-/** The options that mean nothing elsewhere. */
+/** The options that apply only to databases. */
 export const DATABASE_KEYS = ['table', 'createTable', 'connections'] as const
 
 const TABLE = /^\w+(\.\w+)?$/
 const MOST = 100
 
-/** Checks the options and fills in the defaults. @throws TypeError or RangeError naming the option, its bound and the value */
+/**
+ * Checks the options and fills in the defaults.
+ * @throws TypeError or RangeError naming the option, its bound and the value
+ */
 export function resolveDatabase({ table, createTable, connections }: DatabaseOptions): ResolvedDatabase {
   if (createTable !== undefined && typeof createTable !== 'boolean')
     throw new TypeError(`createTable must be a boolean, but is ${describe(createTable)}`)

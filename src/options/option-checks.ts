@@ -4,10 +4,10 @@ export interface Range {
   readonly max: number
 }
 
-/** The largest number of milliseconds that there may be. */
+/** The longest finite duration, in milliseconds. */
 export const LONGEST: number = Number.MAX_SAFE_INTEGER
 
-/** Checks a number of things. @throws TypeError or RangeError naming the option, the bounds and the value */
+/** Validates a count. @throws TypeError or RangeError naming the option, the bounds and the value */
 export function wholeNumber(value: unknown, option: string, min = 1): number {
   if (typeof value !== 'number' || Number.isNaN(value))
     throw new TypeError(`${option} must be a number, but is ${describe(value)}`)
@@ -23,14 +23,14 @@ export function checkName(name: unknown, what = "A lock's name"): string {
   if (name.length === 0) throw new RangeError(`${what} must not be empty`)
   if (!name.isWellFormed())
     throw new RangeError(`${what} must be valid Unicode, but ${JSON.stringify(name)} has a lone surrogate`)
-  // No character of a string takes more than three.
+  // A UTF-16 code unit takes at most three bytes in UTF-8, so short names need no measuring.
   const bytes = name.length * 3 <= 1_024 ? 0 : Buffer.byteLength(name)
   if (bytes > 1_024)
     throw new RangeError(`${what} must not exceed 1024 bytes in UTF-8, but has ${String(bytes)}`)
   return name
 }
 
-/** Checks what `nameMapper` has made of a name. @throws TypeError or RangeError naming the mapper */
+/** Validates the result of `nameMapper`. @throws TypeError or RangeError naming the mapper */
 export function checkMapped(mapped: unknown, name: string): string {
   if (mapped === name) return name
   try {
@@ -41,12 +41,15 @@ export function checkMapped(mapped: unknown, name: string): string {
   }
 }
 
-/** Checks a duration in milliseconds and rounds fractions up; undefined stays undefined. @throws TypeError or RangeError */
+/**
+ * Checks a duration in milliseconds and rounds fractions up; undefined stays undefined.
+ * @throws TypeError or RangeError
+ */
 export function duration(value: number | undefined, option: string, range: Range): number | undefined {
   return value === undefined ? undefined : Math.ceil(inRange(value, option, range))
 }
 
-/** Refuses keys that no option has: a mistyped `leaseTime` would be dangerous. @throws TypeError */
+/** Rejects unknown keys: ignoring a mistyped `leaseTime` would be dangerous. @throws TypeError */
 export function refuseUnknown(options: object, known: ReadonlySet<string>, what: string): void {
   if (typeof options !== 'object' || (options as object | null) === null || Array.isArray(options))
     throw new TypeError(`${what} must be an object, but are ${describe(options)}`)
@@ -56,7 +59,7 @@ export function refuseUnknown(options: object, known: ReadonlySet<string>, what:
   }
 }
 
-/** A value for a message: its kind and, where short, itself. */
+/** Describes a value for an error message. */
 export function describe(value: unknown): string {
   if (value === null) return 'null'
   switch (typeof value) {
@@ -86,7 +89,7 @@ export function inRange(value: unknown, option: string, { min, max }: Range): nu
 
 /** Checks a signal. @throws TypeError */
 export function abortSignal(value: unknown): AbortSignal {
-  // By shape: test environments bring classes of their own.
+  // Duck-typed, because test environments have their own AbortSignal class.
   const shape = value as Partial<AbortSignal> | null
   if (
     typeof shape === 'object' &&

@@ -22,16 +22,19 @@ import {
 } from './replication-options.js'
 import { resolveZooKeeper, type ResolvedZooKeeper, type ZooKeeperOptions } from './zookeeper-options.js'
 
-/** Which calls enter again, without naming it, a lease that they run under: see {@link HoldfastOptions.nesting}. */
+/** Which calls implicitly re-enter an enclosing lease: see {@link HoldfastOptions.nesting}. */
 export type Nesting = 'context' | 'within'
 
-/** How a lock that may re-enter is made. */
+/** Options of a re-entrant lock. */
 export interface NestingOptions {
-  /** Which calls enter a lease of this lock again: see `nesting` of the `Holdfast`. @defaultValue that of the `Holdfast` */
+  /**
+   * Which calls re-enter this lock: see the `Holdfast` option `nesting`.
+   * @defaultValue the `Holdfast` setting
+   */
   readonly nesting?: 'context' | 'within' | undefined
 }
 
-/** What acquiring uses where the call says nothing. */
+/** Defaults for acquire options that a call omits. */
 export interface AcquireDefaults {
   /** For `acquire` and `using`. @defaultValue `Infinity` */
   readonly waitTime?: number | undefined
@@ -41,68 +44,100 @@ export interface AcquireDefaults {
 
 /** Settings of a `Holdfast`. All times are milliseconds. */
 export interface HoldfastOptions extends DatabaseOptions {
-  /** Put before every name. @defaultValue `''` */
+  /** Prepended to every name. @defaultValue `''` */
   readonly keyPrefix?: string | undefined
-  /** Maps every name, before the prefix is put before it. @defaultValue the name itself */
+  /** Maps every name before `keyPrefix` is added. @defaultValue the name itself */
   readonly nameMapper?: ((name: string) => string) | undefined
-  /** The TTL of leases without `leaseTime`; they are renewed every third of it. 100…2^53−1. @defaultValue 30 000 */
+  /**
+   * The TTL of leases without `leaseTime`; they are renewed every third of it. 100…2^53−1.
+   * @defaultValue 30 000
+   */
   readonly lockWatchdogTimeout?: number | undefined
-  /** How long a fair lock keeps the place of a waiter without `waitTime` that died; Redisson's default. 1…2^53−1. @defaultValue 300 000 */
+  /**
+   * How long a fair lock keeps a dead waiter queued if it had no `waitTime`. The default is Redisson's.
+   * 1…2^53−1.
+   * @defaultValue 300 000
+   */
   readonly fairLockWaitTimeout?: number | undefined
-  /** Bounds every single command to the server. 1…2^53−1. @defaultValue 3 000 */
+  /** The timeout of each command to the server. 1…2^53−1. @defaultValue 3 000 */
   readonly commandTimeout?: number | undefined
-  /** How long a call without `waitTime` tries to reach the server before it fails, at most one `commandTimeout` longer. 0…∞. @defaultValue 10 000 */
+  /**
+   * How long a call without `waitTime` retries an unreachable server before failing; may overrun by one
+   * `commandTimeout`. 0…∞.
+   * @defaultValue 10 000
+   */
   readonly unavailableAfter?: number | undefined
-  /** After this time a lease counts as lost (`max-hold`): its signal aborts and renewal ends; the key stays until its release or the end of its TTL. 1…∞. @defaultValue `Infinity` */
+  /**
+   * After this time a lease counts as lost (`max-hold`): its signal aborts and renewal ends; the key stays
+   * until its release or the end of its TTL. 1…∞.
+   * @defaultValue `Infinity`
+   */
   readonly maxHold?: number | undefined
-  /** How much the clocks of client and server may drift apart during a lease, as a part of it; 2 ms are added. 0…0.5. @defaultValue 0.01 */
+  /**
+   * Allowed drift between client and server clocks, as a fraction of the lease time; 2 ms are added. 0…0.5.
+   * @defaultValue 0.01
+   */
   readonly clockDrift?: number | undefined
-  /** How waiters hear of releases: a connection of our own, open while somebody waits and a little longer; none (they poll); or a client of yours that only subscribes. @defaultValue `'auto'` */
+  /**
+   * How waiters learn of releases. `'auto'`: a dedicated connection, open while calls wait and briefly after.
+   * `'off'`: polling. Or pass a client used only for subscribing.
+   * @defaultValue `'auto'`
+   */
   readonly subscriber?: 'auto' | 'off' | object | undefined
-  /** In a cluster: whether messages go only to the node that has the slot of their name (`SPUBLISH`). All sides must do the same; Redisson's rule by default: yes, if the servers can. @defaultValue `'auto'` */
+  /**
+   * Whether a cluster uses sharded pub/sub (`SPUBLISH`). All processes must agree. `'auto'` follows Redisson:
+   * on if the servers support it.
+   * @defaultValue `'auto'`
+   */
   readonly shardedPubSub?: 'auto' | 'on' | 'off' | undefined
   /**
-   * What a grant waits for where the server has replicas. By default for the first of them that has it, within a second. (Redisson
-   * waits up to a second for all, and grants if at least one has it: the same promise, later.) @defaultValue `{ acks: 'any', timeout: 1_000 }`
+   * How a grant waits for replicas, if any. By default it waits up to a second for the first. (Redisson waits
+   * up to a second for all, then requires one: the same guarantee, but slower.)
+   * @defaultValue `{ acks: 'any', timeout: 1_000 }`
    */
   readonly replication?: ReplicationOptions | undefined
   /**
-   * Whether a lock that other callers of this process wait for passes from one to the next without a command: one turn
-   * for each in line, for 10 ms at most, before other processes have theirs. @defaultValue true
+   * Whether a lock passes between waiting callers of this process without a command. Each queued caller gets
+   * one turn before other processes get theirs; hand-offs stop 10 ms after the grant.
+   * @defaultValue true
    */
   readonly handOff?: boolean | undefined
   /**
-   * Which calls enter again a lock that their own async context holds. `'context'`: all of them, although queues, timers,
-   * servers and batches may have brought a call there that is not the holder's; of one that the holder does not await a
-   * process warning tells, once for each place in the code. `'within'`: only those inside of `lease.run` and those
-   * with the option `within`; the others wait like anybody. @defaultValue `'context'`
+   * Which calls re-enter a lock held by their async context. `'context'`: all, even unrelated calls that
+   * inherited the context through a queue, timer, server or batch; a call that the holder does not await
+   * causes a process warning, once per call site. `'within'`: only calls inside `lease.run` or with the
+   * `within` option; others wait.
+   * @defaultValue `'context'`
    */
   readonly nesting?: 'context' | 'within' | undefined
   /**
-   * What becomes of a callback under a lock or a permit that gives back an Observable, an iterator or a stream which
-   * nobody has begun to use: its work would run after the release. `'warn'`: a process warning, once for each place in
-   * the code. `'error'`: the call rejects with a `TypeError`. @defaultValue `'warn'`
+   * What happens if a callback under a lock or permit returns an unconsumed Observable, iterator or stream,
+   * whose work would run after the release. `'warn'`: a process warning, once per call site. `'error'`: the
+   * call rejects with a `TypeError`.
+   * @defaultValue `'warn'`
    */
   readonly lazyResults?: 'warn' | 'error' | undefined
   /**
-   * A call that has waited for so long tells once whom it waits for, by a process warning and the diagnosis `long-wait`; of
-   * several that wait for the same one tells for all. 0…∞; 0: never. @defaultValue 30 000
+   * After waiting this long, a call reports once what blocks it, as a process warning and a `long-wait`
+   * diagnosis. Calls waiting for the same object share one report. 0…∞; 0 disables it.
+   * @defaultValue 30 000
    */
   readonly longWait?: number | undefined
   /**
-   * What others are told of this process while it holds a lock or waits for one: in messages, and where somebody looks who has
-   * a lock. `false`: nothing. It is no secret to anybody who may read the store. @defaultValue machine and process id
+   * What this process publishes about itself while it holds or awaits a lock, for messages and holder
+   * queries; `false` for nothing. Visible to anyone who can read the store.
+   * @defaultValue machine and process id
    */
   readonly identity?: false | IdentityOptions | undefined
-  /** What acquiring uses where the call says nothing; `waitTime` is for `acquire` and `using` only. */
+  /** Defaults for options that a call omits; `waitTime` is for `acquire` and `using` only. */
   readonly defaults?: AcquireDefaults | undefined
-  /** For addresses of ZooKeeper: how to log in, and who may use the locks. */
+  /** ZooKeeper authentication, access control and TLS. */
   readonly zookeeper?: ZooKeeperOptions | undefined
-  /** For tests: where time comes from. @defaultValue the machine's clocks */
+  /** The time source, for tests. @defaultValue the machine's clocks */
   readonly clock?: Clock | undefined
 }
 
-/** A lease, as far as options need it. */
+/** The part of a lease that `within` needs. */
 export interface AnyLease {
   /** The name of its lock. */
   readonly lock: string
@@ -112,34 +147,52 @@ export interface AnyLease {
 
 /** How to acquire. All times are milliseconds; fractions are rounded up. */
 export interface AcquireOptions {
-  /** How long to wait: 0 one attempt, `Infinity` until `signal` aborts. @defaultValue `Infinity` for `acquire` and `using`, 0 for `tryAcquire` and `tryUsing` */
+  /**
+   * How long to wait: 0 one attempt, `Infinity` until `signal` aborts.
+   * @defaultValue `Infinity` for `acquire` and `using`, 0 for `tryAcquire` and `tryUsing`
+   */
   readonly waitTime?: number | undefined
-  /** After this time the server frees the lock by itself. 1…2^53−1. @defaultValue none: the watchdog keeps the lock alive */
+  /**
+   * After this time the server frees the lock by itself. 1…2^53−1.
+   * @defaultValue none: the watchdog keeps the lock alive
+   */
   readonly leaseTime?: number | undefined
-  /** Ends the waiting, never the hold. The call rejects with the signal's reason. */
+  /** Aborts the wait, never a held lease. The call rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined
-  /** Enters this lease of the same lock once more. */
+  /** A lease of the same lock to re-enter. */
   readonly within?: AnyLease | undefined
   /**
-   * A release before this time has passed since the grant leaves the lock closed for the rest of it. For a job that several hosts
-   * start: longer than their clocks are apart, and clearly shorter than its period. 0…2^53−1. @defaultValue 0
+   * Keeps the lock taken for this long after the grant, even if released earlier. For a job that several
+   * hosts start, choose more than their clock skew and well below the job's period. 0…2^53−1.
+   * @defaultValue 0
    */
   readonly minHold?: number | undefined
-  /** Whether `minHold` also counts when the callback of `using` or `tryUsing` throws. `false`: the lock is free at once, so that another host can try. @defaultValue `true` */
+  /**
+   * Whether `minHold` also counts when the callback of `using` or `tryUsing` throws. `false`: the lock is
+   * free at once, so that another host can try.
+   * @defaultValue `true`
+   */
   readonly minHoldOnError?: boolean | undefined
-  /** After this time the lease counts as lost (`max-hold`): its signal aborts and renewal ends; the key stays until its release or the end of its TTL. 1…∞. @defaultValue that of the `Holdfast` */
+  /**
+   * After this time the lease counts as lost (`max-hold`): its signal aborts and renewal ends; the key stays
+   * until its release or the end of its TTL. 1…∞.
+   * @defaultValue that of the `Holdfast`
+   */
   readonly maxHold?: number | undefined
   /** The longest pause between two attempts of a waiter. 1…2^53−1. @defaultValue 5 000; 500 for a mutex */
   readonly pollInterval?: number | undefined
 }
 
-/** How to wait, for what has no lease. All times are milliseconds; fractions are rounded up. */
+/** Options for calls that wait. All times are milliseconds; fractions are rounded up. */
 export interface WaitOptions {
-  /** How long to wait: 0 one attempt, `Infinity` until `signal` aborts. @defaultValue `Infinity`; 0 for what begins with `try` */
+  /**
+   * How long to wait: 0 for one attempt, `Infinity` until `signal` aborts.
+   * @defaultValue `Infinity`; 0 for `try…` methods
+   */
   readonly waitTime?: number | undefined
   /** Ends the waiting. The call rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined
-  /** The longest pause between two looks of a waiter. 1…2^53−1. @defaultValue 5 000 */
+  /** The longest pause between a waiter's polls. 1…2^53−1. @defaultValue 5 000 */
   readonly pollInterval?: number | undefined
 }
 
@@ -161,14 +214,14 @@ export interface ResolvedHoldfastOptions {
   readonly lazyResults: 'warn' | 'error'
   /** 0: never. */
   readonly longWait: number
-  /** Undefined: nothing is told. */
+  /** Undefined: no identity is published. */
   readonly identity: ToldIdentity | undefined
   readonly waitTime: number | undefined
   readonly leaseTime: number | undefined
   readonly clock: Clock
   readonly database: ResolvedDatabase
   readonly zookeeper: ResolvedZooKeeper
-  /** Which of them were given. */
+  /** The options that the user set explicitly. */
   readonly given: ReadonlySet<string>
 }
 
@@ -232,7 +285,10 @@ const WAIT_KEYS: ReadonlySet<string> = new Set<keyof WaitOptions>(['waitTime', '
 
 const DEFAULTS_KEYS: ReadonlySet<string> = new Set(['waitTime', 'leaseTime'])
 
-/** Checks the settings of a `Holdfast` and fills in the defaults. @throws TypeError or RangeError naming the option */
+/**
+ * Checks the settings of a `Holdfast` and fills in the defaults.
+ * @throws TypeError or RangeError naming the option
+ */
 export function resolveHoldfastOptions(options: HoldfastOptions = {}): ResolvedHoldfastOptions {
   refuseUnknown(options, HOLDFAST_KEYS, 'Holdfast options')
   const defaults = options.defaults === undefined ? {} : options.defaults
@@ -268,7 +324,10 @@ export function resolveHoldfastOptions(options: HoldfastOptions = {}): ResolvedH
   } satisfies ResolvedHoldfastOptions)
 }
 
-/** Checks the options of one call and fills in the defaults. @throws TypeError or RangeError naming the option */
+/**
+ * Checks the options of one call and fills in the defaults.
+ * @throws TypeError or RangeError naming the option
+ */
 export function resolveAcquireOptions(
   options: AcquireOptions | undefined,
   settings: ResolvedHoldfastOptions,
@@ -297,7 +356,9 @@ export function resolveAcquireOptions(
   }
 }
 
-/** How long a call is about to wait, unchecked. To be read before the call: who changes its options meanwhile changes nothing. */
+/**
+ * A call's `waitTime`, unvalidated. Read it before the call, since the caller may mutate the options later.
+ */
 export function waitTimeOf(
   options: { readonly waitTime?: number | undefined } | undefined,
   settings: ResolvedHoldfastOptions,
@@ -337,7 +398,10 @@ function plainAcquire(settings: ResolvedHoldfastOptions): ResolvedAcquireOptions
   return plainOptions(settings).long
 }
 
-/** Checks the options of a call that waits, and fills in the defaults. @throws TypeError or RangeError naming the option */
+/**
+ * Checks the options of a call that waits, and fills in the defaults.
+ * @throws TypeError or RangeError naming the option
+ */
 export function resolveWaitOptions(
   given: WaitOptions | undefined,
   settings: ResolvedHoldfastOptions,
@@ -387,7 +451,7 @@ function shardedOption(value: unknown): 'auto' | 'on' | 'off' {
   throw new TypeError(`shardedPubSub must be 'auto', 'on' or 'off', but is ${describe(value)}`)
 }
 
-/** Checks which calls are to re-enter. @throws TypeError */
+/** Validates the `nesting` option. @throws TypeError */
 export function nestingOption(value: unknown): Nesting | undefined {
   if (value === undefined || value === 'context' || value === 'within') return value
   throw new TypeError(`nesting must be 'context' or 'within', but is ${describe(value)}`)

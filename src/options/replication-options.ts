@@ -1,18 +1,23 @@
 import { describe, duration, LONGEST, refuseUnknown, wholeNumber } from './option-checks.js'
 
-/** What a grant waits for where the server has replicas. */
+/** How a grant waits for the server's replicas. */
 export interface ReplicationOptions {
   /**
-   * How many replicas must have a grant before the caller gets it: a number, at least one if there are any (`'any'`),
-   * as many as make a majority together with the primary, all that are in step, or 0 for none. With a number, nothing
-   * is granted while fewer are there. @defaultValue `'any'`
+   * How many replicas must acknowledge a grant before the caller gets it. `'any'`: one, if there are any.
+   * `'majority'`: a majority, counting the primary. `'all'`: all that are in sync. A number (0 for none)
+   * blocks grants while there are fewer replicas.
+   * @defaultValue `'any'`
    */
   readonly acks?: number | 'any' | 'majority' | 'all' | undefined
-  /** How long the replicas are waited for, in milliseconds; then the grant is undone and tried again. 1…2^53−1, and less than `commandTimeout`. @defaultValue 1 000, or a third of a `commandTimeout` below 3 000 */
+  /**
+   * Milliseconds to wait for replicas before the grant is undone and retried. 1…2^53−1, and less than
+   * `commandTimeout`.
+   * @defaultValue 1 000, or a third of a `commandTimeout` below 3 000
+   */
   readonly timeout?: number | undefined
 }
 
-/** What grants wait for, after the options were checked. */
+/** Validated replication options. */
 export interface ResolvedReplication {
   readonly acks: number | 'any' | 'majority' | 'all'
   readonly timeoutMs: number
@@ -22,7 +27,10 @@ export interface ResolvedReplication {
 const KEYS: ReadonlySet<string> = new Set<keyof ReplicationOptions>(['acks', 'timeout'])
 const WORDS: ReadonlySet<unknown> = new Set(['any', 'majority', 'all'])
 
-/** Checks the option and fills in the defaults. @throws TypeError or RangeError naming the option, its bound and the value */
+/**
+ * Checks the option and fills in the defaults.
+ * @throws TypeError or RangeError naming the option, its bound and the value
+ */
 export function resolveReplication(
   given: ReplicationOptions | undefined,
   commandTimeout: number,

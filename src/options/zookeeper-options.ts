@@ -1,33 +1,40 @@
 import { describe, refuseUnknown } from './option-checks.js'
 
-/** Text in PEM, or its bytes. */
+/** PEM data, as text or bytes. */
 export type Pem = string | Uint8Array
 
-/** How to speak TLS with servers, by the names that Node has for it. */
+/** TLS options, named as in `node:tls`. */
 export interface TlsOptions {
-  /** Whom to trust. @defaultValue whom Node trusts */
+  /** Trusted CA certificates. @defaultValue Node's */
   readonly ca?: Pem | undefined
   /** The client's certificate, where servers want one. @defaultValue none */
   readonly cert?: Pem | undefined
-  /** Its key. */
+  /** The private key for `cert`. */
   readonly key?: Pem | undefined
-  /** What the key is locked with. */
+  /** The passphrase of `key`. */
   readonly passphrase?: string | undefined
-  /** The name that certificates must have, if it is not the host's. */
+  /** The name to expect in server certificates, if not the host name. */
   readonly servername?: string | undefined
 }
 
-/** What only ZooKeeper needs. */
+/** Options for ZooKeeper. */
 export interface ZooKeeperOptions {
-  /** How user and password of the address are told: by ZooKeeper's own scheme, or by SASL with DIGEST-MD5. @defaultValue `'digest'` */
+  /**
+   * How to authenticate with the address's user and password: ZooKeeper's digest scheme, or SASL DIGEST-MD5.
+   * @defaultValue `'digest'`
+   */
   readonly login?: 'digest' | 'sasl' | undefined
-  /** Who may use what Holdfast makes: everybody, or only who logs in with the same name. All who share a lock need the same. @defaultValue `'open'` */
+  /**
+   * Who may access the nodes Holdfast creates: anyone, or only the same user. All processes sharing a lock
+   * must agree.
+   * @defaultValue `'open'`
+   */
   readonly acl?: 'open' | 'creator' | undefined
   /** For addresses that begin with `zookeepers:`. */
   readonly tls?: TlsOptions | undefined
 }
 
-/** The settings for ZooKeeper, after the options were checked. */
+/** Validated ZooKeeper options. */
 export interface ResolvedZooKeeper {
   readonly login: 'digest' | 'sasl' | undefined
   readonly acl: 'open' | 'creator'
@@ -35,7 +42,7 @@ export interface ResolvedZooKeeper {
   readonly tls: ResolvedTls | undefined
 }
 
-/** As Node takes it. */
+/** Options for `node:tls`. */
 export interface ResolvedTls {
   readonly ca?: string
   readonly cert?: string
