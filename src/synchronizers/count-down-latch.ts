@@ -10,31 +10,34 @@ import { ask, change, newRequest, type Noted, type Send, type Subject } from '..
 import { ttlOf, type TrySetOptions } from './try-set.js'
 
 /**
- * A count that opens at zero for everybody who waits, on the same key as Redisson's `RCountDownLatch`. A latch whose
- * count was never set, was set to zero, was counted down to zero, or was deleted is open, and can be set: they are the
- * same in Redis.
+ * A counter that releases all waiters at zero, on the same key as Redisson's `RCountDownLatch`. A latch that
+ * was never set, set to zero, counted down to zero or deleted is open and can be set: Redis stores these
+ * states alike.
  */
 export interface CountDownLatch {
   /** The name, as it was given. */
   readonly name: string
   /**
-   * Sets the count of a latch that is open; resolves to whether it did. With 0 the latch stays open. With
-   * `outcome: 'unknown'` it may have: others may count on it already, so it stays. Do it again; false means that there
-   * is a count, too: somebody waits for it, or died before it was counted down. With a `ttl` such a one is forgotten, and
-   * the latch open for whoever still waits. @throws UnavailableError, WrongTypeError, ClosedError; RangeError outside 0…2^53−1
+   * Sets the count if the latch is open, and resolves to whether it did; 0 leaves it open. After
+   * `outcome: 'unknown'`, retry: the count may be set, and is not undone because others may rely on it. False
+   * also means a count exists, in use or left by a dead process. With `ttl` the count expires, which opens
+   * the latch for remaining waiters.
+   * @throws UnavailableError, WrongTypeError, ClosedError; RangeError outside 0…2^53−1
    */
   trySetCount(count: number, options?: TrySetOptions): Promise<boolean>
   /**
-   * Counts down by one and resolves to what is left; an open latch stays open. Counted at most once: a call that
-   * rejects with `outcome: 'unknown'` is undone in the background, unless it opened the latch or the next round began.
+   * Counts down by one and resolves to what is left; an open latch stays open. Counted at most once: a call
+   * that rejects with `outcome: 'unknown'` is undone in the background, unless it opened the latch or the
+   * next round began.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   countDown(): Promise<number>
-  /** How often it has still to be counted down; 0: it is open. @throws UnavailableError, WrongTypeError, ClosedError */
+  /** The remaining count; 0 if the latch is open. @throws UnavailableError, WrongTypeError, ClosedError */
   getCount(): Promise<number>
   /**
    * Waits until the latch is open, by default until `signal` aborts.
-   * @throws WaitTimeoutError when `waitTime` is over, UnavailableError, WrongTypeError, ClosedError, or the signal's reason
+   * @throws WaitTimeoutError when `waitTime` is over, UnavailableError, WrongTypeError, ClosedError, or the
+   * signal's reason
    */
   wait(options?: WaitOptions): Promise<void>
   /**
@@ -43,13 +46,14 @@ export interface CountDownLatch {
    */
   tryWait(options?: WaitOptions): Promise<boolean>
   /**
-   * Removes the latch and lets everybody go who waits, here and in Java; resolves to whether there was one. With
-   * `outcome: 'unknown'` it may have: do it again. @throws UnavailableError, WrongTypeError, ClosedError
+   * Deletes the latch and releases all waiters, including Java's; resolves to whether it existed. After
+   * `outcome: 'unknown'` it may be deleted: retry.
+   * @throws UnavailableError, WrongTypeError, ClosedError
    */
   delete(): Promise<boolean>
 }
 
-/** The object behind the interface. Cheap: no I/O and no registration until used. */
+/** Implements `CountDownLatch`. Cheap: no I/O and no registration until used. */
 export class CountedLatch implements CountDownLatch {
   readonly #runtime: LockRuntime
   readonly #subject: Subject
@@ -61,7 +65,7 @@ export class CountedLatch implements CountDownLatch {
   constructor(runtime: LockRuntime, target: { readonly name: string; readonly title: string }) {
     this.#runtime = runtime
     this.#subject = { what: 'Latch', ...target }
-    // Each part of some work is often told to call it at its end.
+    // Bound because it is often passed as a completion callback.
     this.countDown = this.countDown.bind(this)
   }
 

@@ -3,7 +3,7 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { returning } from './semaphore/held-permits.js'
 import { change, newRequest, type Subject } from '../lease/commands/request.js'
 
-/** Removes the number of a semaphore, at most once. @throws UnavailableError, WrongTypeError, ClosedError */
+/** Deletes a semaphore's counter, at most once. @throws UnavailableError, WrongTypeError, ClosedError */
 export function deleteNumber(
   runtime: LockRuntime,
   subject: Subject,

@@ -1,17 +1,17 @@
 import { describe, wholeNumber } from '../options/option-checks.js'
 
-/** What a call takes. */
+/** The parsed arguments of `acquire`. */
 export interface Wanted<O extends object> {
   readonly permits: number
   readonly options: O | undefined
 }
 
-/** What a call takes, and what then runs under it. */
+/** The parsed arguments of `using`. */
 export interface Work<F, O extends object> extends Wanted<O> {
   readonly callback: F
 }
 
-/** The arguments of an acquire: a number, options, both in this order, or none. @throws TypeError or RangeError */
+/** Parses the arguments of `acquire`: `([permits], [options])`. @throws TypeError or RangeError */
 export function wantedOf<O extends object>(given: readonly unknown[]): Wanted<O> {
   const [first, second, ...rest] = given
   const optionsFirst = typeof first === 'object' && first !== null && !Array.isArray(first)
@@ -25,7 +25,7 @@ export function wantedOf<O extends object>(given: readonly unknown[]): Wanted<O>
   }
 }
 
-/** The arguments of `using`: those of an acquire, and the callback behind them. @throws TypeError or RangeError */
+/** Parses the arguments of `using`: `([permits], [options], callback)`. @throws TypeError or RangeError */
 export function workOf<F, O extends object>(given: readonly unknown[]): Work<F, O> {
   const callback = given.at(-1)
   if (typeof callback !== 'function')

@@ -1,27 +1,32 @@
 import { diagnose, warn } from '../diagnostics.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 
-/** So many semaphores are named by one `Holdfast`: a limit for each user that was changed would fill the log. */
+/**
+ * The most semaphores one `Holdfast` warns about: changing a per-user limit would otherwise flood the log.
+ */
 const MOST_TOLD = 10
-/** A call for more permits than are free may wait so long without a word. */
+/** How long a call may wait for more permits than are free before a warning. */
 const LONG_WAIT_MS = 10_000
 
 const told = new WeakMap<LockRuntime, Set<string>>()
 
-/** A semaphore as its caller knows it. */
+/** A semaphore as the caller configured it. */
 export interface Expected {
   readonly title: string
   /** The option `permits`. */
   readonly option: number | undefined
 }
 
-/** Tells, once for each semaphore, that it has another number of permits in all than the option says. */
+/** Warns, once per semaphore, if its total differs from the `permits` option. */
 export function tellOtherTotal(runtime: LockRuntime, { title, option }: Expected, total: number): void {
   if (option === undefined || option === total) return
   tell(runtime, title, () => `${has(title, String(total), option)} set(${String(option)}) changes the number`)
 }
 
-/** The same for a bare semaphore, which does not know its total: it is at least what is free, or was just taken. */
+/**
+ * Warns if a bare semaphore exceeds the `permits` option. It stores no total, so the permits free or just
+ * taken serve as a lower bound.
+ */
 export function tellMoreFree(runtime: LockRuntime, { title, option }: Expected, atLeast: number): void {
   if (option === undefined || option >= atLeast) return
   tell(
@@ -32,14 +37,14 @@ export function tellMoreFree(runtime: LockRuntime, { title, option }: Expected, 
   )
 }
 
-/** Tells, once for each semaphore, of a call that may be waiting for permits which do not exist. */
+/** Warns, once per semaphore, that a call may be waiting for permits that do not exist. */
 export function tellTooFewFree(
   runtime: LockRuntime,
   call: Expected & { readonly permits: number; readonly waitedMs: number },
   free: number,
 ): void {
   const { title, option, permits, waitedMs } = call
-  // Where nothing is free, others are at work.
+  // If no permit is free, assume ordinary contention.
   if (option === undefined || free < 1 || waitedMs < LONG_WAIT_MS) return
   tell(
     runtime,

@@ -1,8 +1,8 @@
 import { duration, refuseUnknown } from '../options/option-checks.js'
 
-/** How the number of a semaphore or a latch is set. */
+/** Options of `trySet` and `trySetCount`. */
 export interface TrySetOptions {
-  /** After this time in milliseconds the server forgets the number. 1…2^53−1. @defaultValue never */
+  /** Milliseconds until the count expires. 1…2^53−1. @defaultValue never */
   readonly ttl?: number | undefined
 }
 

@@ -3,7 +3,7 @@ import { type AcquireOptions } from '../../options/options.js'
 import type { Wanted } from '../permit-count.js'
 import type { PermitOptions } from './permit-semaphore.js'
 
-/** So many permits can be taken or given back in one call: each is an entry of its own in Redis. */
+/** The most permits one call may acquire or release: each is a separate entry in Redis. */
 const MOST_PERMITS = 1_000
 
 const PERMIT_KEYS: ReadonlySet<string> = new Set<keyof PermitOptions>([
@@ -14,10 +14,10 @@ const PERMIT_KEYS: ReadonlySet<string> = new Set<keyof PermitOptions>([
   'pollInterval',
 ])
 
-/** What a call takes. */
+/** The parsed arguments of `acquire`. */
 export type LeasedPermits = Wanted<AcquireOptions>
 
-/** Checks what an acquire is given. @throws TypeError or RangeError */
+/** Validates the arguments of `acquire`. @throws TypeError or RangeError */
 export function checked<W extends LeasedPermits>(wanted: W): W {
   const { permits, options } = wanted
   if (options !== undefined) refuseUnknown(options, PERMIT_KEYS, 'permit options')
@@ -27,7 +27,7 @@ export function checked<W extends LeasedPermits>(wanted: W): W {
   )
 }
 
-/** The id of a permit. @throws TypeError or RangeError */
+/** Validates and lowercases a permit id. @throws TypeError or RangeError */
 export function permitId(value: unknown): string {
   if (typeof value !== 'string')
     throw new TypeError(`A permit's id must be a string, but is ${describe(value)}`)
@@ -35,7 +35,7 @@ export function permitId(value: unknown): string {
   throw new RangeError(`A permit's id must be 32 hex characters, but is ${JSON.stringify(value)}`)
 }
 
-/** The ids of permits. @throws TypeError or RangeError; also for an empty list and for an id that is there twice */
+/** Validates permit ids. @throws TypeError or RangeError, also for an empty list or duplicates */
 export function permitIds(value: unknown): readonly string[] {
   if (!Array.isArray(value))
     throw new TypeError(`The ids of permits must be an array, but are ${describe(value)}`)

@@ -4,8 +4,8 @@ import type { Target } from '../../lease/targets/target.js'
 import { wallOffset, type Hold } from '../../lease/hold/hold.js'
 
 /**
- * The leases of this process that some permits belong to, while these are given back or changed by their ids: a lease
- * must not be believed in when one of its permits is not out any more.
+ * Keeps local leases in step while their permits are released or changed by id: a lease must not appear held
+ * once one of its permits is gone.
  */
 export class PermitHolders {
   readonly #runtime: LockRuntime
@@ -28,26 +28,26 @@ export class PermitHolders {
       )
   }
 
-  /** The engine is about to be asked to give the permits back: whether they are held can't be told until it has answered. */
+  /** Call before sending the release: the leases are in doubt until the engine replies. */
   doubt(): void {
     for (const hold of this.#holds) hold.suspect()
   }
 
-  /** It may have left them alone: it is asked for each lease. */
+  /** Rechecks each lease with the engine, which may not have released the permits. */
   askAgain(): void {
     for (const hold of this.#holds) this.#runtime.watchdog.renewSoon(hold)
   }
 
-  /** None of the permits is out any more. */
+  /** Marks the leases as lost: the permits are gone. */
   lose(): void {
     for (const hold of this.#holds) {
-      // Whoever gave them back knows of it: no warning that nobody looked.
+      // The caller already knows, so skip the warning about an unnoticed loss.
       for (const lease of leasesOf(hold)) lease.muteLossWarning()
       hold.vanished()
     }
   }
 
-  /** The engine is about to be asked to let a permit expire in `ms`: a lease that would last longer gives up by then. */
+  /** Call before setting a permit to expire in `ms`: caps longer leases at that time. */
   shorten(ms: number): void {
     const { watchdog } = this.#runtime
     for (const hold of this.#holds) {
@@ -58,13 +58,16 @@ export class PermitHolders {
     }
   }
 
-  /** Runs a command about one permit when its lease has no other under way, which would be answered in another order. */
+  /** Runs a command on one permit after its lease's pending commands, so that replies stay in order. */
   inTurn<T>(command: () => Promise<T>): Promise<T> {
     const [hold] = this.#holds
     return hold === undefined ? command() : hold.serially(command)
   }
 
-  /** The permit expires in `ms`, counted from the asking; that is all that is to know of a lease of this permit alone. */
+  /**
+   * Records that the permit expires `ttlMs` after the request. Only a single-permit lease can be extended by
+   * this.
+   */
   updated(ttlMs: number): void {
     for (const hold of this.#holds) {
       hold.cut(ttlMs, this.#sentAtMs)

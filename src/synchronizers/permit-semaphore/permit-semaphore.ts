@@ -22,12 +22,12 @@ import { PermitHolders } from './permit-holders.js'
 import { takePermits } from './take-permits.js'
 import { ask, change, type Subject } from '../../lease/commands/request.js'
 
-/** How a permit semaphore is made. */
+/** Options of a permit semaphore. */
 export interface PermitSemaphoreOptions {
   /**
-   * How many permits there are in all, if nobody has set a number before: `set` changes one that is there, and a process
-   * warning (`HOLDFAST_PERMITS`) says that it differs. With this option a call for more than there are is refused.
-   * 1…2^53−1. @defaultValue none: somebody has to `trySet` it
+   * The total number of permits, if none is set yet. A different existing total stays (use `set`) and causes
+   * a `HOLDFAST_PERMITS` process warning. With this option, requests above the total are rejected. 1…2^53−1.
+   * @defaultValue none: call `trySet` first
    */
   readonly permits?: number | undefined
 }
@@ -35,106 +35,135 @@ export interface PermitSemaphoreOptions {
 /** How to acquire permits. All times are milliseconds; fractions are rounded up. */
 export type PermitOptions = Omit<AcquireOptions, 'within' | 'minHold' | 'minHoldOnError'>
 
-/** What a callback under permits gets, and what may come back. */
+/** A callback that runs while permits are held. */
 export type UnderPermitLease<T> = UnderLease<T, PermitLease>
 
 /**
- * A number of permits, each with an id and a lease: what a crashed process held comes back by itself. On the same keys
- * as Redisson's `RPermitExpirableSemaphore`. Permits taken without `leaseTime` are kept by the watchdog. It does not
- * re-enter: nested use takes another permit.
+ * A semaphore whose permits each have an id and a lease, so those of a crashed process are reclaimed. On the
+ * same keys as Redisson's `RPermitExpirableSemaphore`. The watchdog renews permits taken without `leaseTime`.
+ * Not re-entrant: nested use takes another permit.
  */
 export interface PermitSemaphore {
   /** The name, as it was given. */
   readonly name: string
   /**
-   * Waits for permits, all or none, by default for one and until `signal` aborts. At most 1 000. More than there are in
-   * all are a `RangeError` as soon as the server says so, if the semaphore has the option `permits`: they would be waited
-   * for without end. Where `set` or `add` has changed the total, that one counts; 0 is a pause. Without the option nobody
-   * knows what the total may come to, and too many are waited for.
-   * @throws RangeError; WaitTimeoutError when `waitTime` is over, NotInitialisedError, UnavailableError, WrongTypeError, ClosedError, or the signal's reason
+   * Waits for permits (default 1, at most 1 000), all or none, by default until `signal` aborts. With the
+   * `permits` option, a request above the server's total, as changed by `set` or `add`, throws `RangeError`
+   * rather than wait forever. A total of 0 means paused: requests within the option wait. Without the option,
+   * oversized requests wait, since the total may still grow.
+   * @throws RangeError; WaitTimeoutError when `waitTime` is over, NotInitialisedError, UnavailableError,
+   * WrongTypeError, ClosedError, or the signal's reason
    */
   acquire(permits?: number, options?: PermitOptions): Promise<PermitLease>
   /** Waits for one permit, with these options. */
   acquire(options: PermitOptions): Promise<PermitLease>
   /**
-   * Tries once, or for `waitTime`. Null: too few are available. Trouble and abort reject, and so do more than there are.
-   * @throws RangeError as `acquire`; NotInitialisedError, UnavailableError, WrongTypeError, ClosedError, or the signal's reason
+   * Tries once, or for `waitTime`. Resolves to null if too few permits are available.
+   * @throws RangeError as `acquire`; NotInitialisedError, UnavailableError, WrongTypeError, ClosedError, or
+   * the signal's reason
    */
   tryAcquire(permits?: number, options?: PermitOptions): Promise<PermitLease | null>
   /** Tries to take one permit, with these options. */
   tryAcquire(options: PermitOptions): Promise<PermitLease | null>
   /**
-   * Acquires, runs the callback, releases. If the lease is lost meanwhile, `lease.signal` aborts and this still
-   * waits for the callback; its error always wins.
-   * @throws what the callback throws; LeaseLostError with the callback's `value` if the lease was lost; what `acquire` throws
+   * Acquires, runs the callback, releases. If the lease is lost, `lease.signal` aborts, but the callback is
+   * still awaited and its error takes precedence.
+   * @throws what the callback throws; LeaseLostError with the callback's `value` if the lease was lost; what
+   * `acquire` throws
    */
   using<T>(callback: UnderPermitLease<T>): Promise<T>
-  /** Takes so many permits, or one with these options, and runs the callback. */
+  /** Runs the callback under this many permits, or one with these options. */
   using<T>(first: number | PermitOptions, callback: UnderPermitLease<T>): Promise<T>
-  /** Takes so many permits with these options, and runs the callback. */
+  /** Runs the callback under this many permits, with these options. */
   using<T>(permits: number, options: PermitOptions, callback: UnderPermitLease<T>): Promise<T>
-  /** `using` if the permits can be had at once, or within `waitTime`. @throws as `using`, but not when too few are available */
+  /**
+   * Like `using`, but tries only once, or for `waitTime`.
+   * @throws as `using`, but not when too few are available
+   */
   tryUsing<T>(callback: UnderPermitLease<T>): Promise<TryUsingResult<T>>
-  /** Runs the callback if it can have so many permits, or one with these options. */
+  /** Tries for this many permits, or one with these options; runs the callback on success. */
   tryUsing<T>(first: number | PermitOptions, callback: UnderPermitLease<T>): Promise<TryUsingResult<T>>
-  /** Runs the callback if it can have so many permits with these options. */
+  /** Tries for this many permits with these options; runs the callback on success. */
   tryUsing<T>(
     permits: number,
     options: PermitOptions,
     callback: UnderPermitLease<T>,
   ): Promise<TryUsingResult<T>>
   /**
-   * Releases a permit by its id: one that another process took, or that was handed over. It is taken from its holder,
-   * whose lease is lost (`stolen`): one of this `Holdfast` at once. **One elsewhere learns it at its next renewal**, and
-   * a lease with a `leaseTime`, which is not renewed, at its own end; until then both believe in the permit, and
-   * somebody else may have it. A lease at hand is better ended by its own `release()`.
-   * @throws NotHeldError if it is not out (unknown, released, expired): nothing changes then; UnavailableError, WrongTypeError, ClosedError
+   * Releases a permit by id, e.g. one taken by another process or handed over. Its holder's lease is lost
+   * (`stolen`), immediately if in this `Holdfast`. **A lease elsewhere finds out only at its next renewal**,
+   * or at its end if it has a `leaseTime`; until then it appears held while another caller may have the
+   * permit. If you have the lease, prefer its `release()`.
+   * @throws NotHeldError if the permit is unknown, released or expired (nothing changes); UnavailableError,
+   * WrongTypeError, ClosedError
    */
   release(id: string): Promise<void>
   /**
-   * Releases several permits by their ids, all or none. While it is asked for, leases of this `Holdfast` that have some are not `held`;
-   * they are again if none was released. @throws NotHeldError if one of them is not out, and as `release`
+   * Releases permits by id, all or none. Affected leases of this `Holdfast` are not `held` during the call,
+   * and recover if nothing was released.
+   * @throws NotHeldError if any permit is not held, and as `release`
    */
   releaseAll(ids: readonly string[]): Promise<void>
   /**
-   * Releases those of the permits that are out, with the same effect on their leases as `release`. Resolves to their
-   * number; after a break in the link it may count too few.
+   * Releases whichever of these permits are held, affecting their leases as `release` does. Resolves to how
+   * many, which may be too low after a dropped connection.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   tryRelease(ids: readonly string[]): Promise<number>
   /**
-   * Lets a permit expire in `ms` from now, sooner or later than before; false: it is not out. For permits without a
-   * watchdog whose lease is elsewhere, or that Java took: a lease at hand has `extend`. **A lease elsewhere does not
-   * learn of an earlier end**, and believes in the permit until its own; its watchdog, if it has one, renews the permit
-   * all the same. A lease of this `Holdfast` follows: it ends with the first of its permits, and its watchdog ends,
-   * unless it has several permits and `ms` is not shorter than `lockWatchdogTimeout`. With `outcome: 'unknown'` it may
-   * have been done. @throws UnavailableError, WrongTypeError, ClosedError; RangeError for `ms` outside 1…2^53−1
+   * Sets a permit to expire `ms` from now, earlier or later than before; false if it is not held. Meant for
+   * permits held elsewhere without a watchdog, or by Java: if you have the lease, use `extend`. **A lease
+   * elsewhere does not learn of an earlier expiry**: it appears held until its own deadline, and its
+   * watchdog, if any, keeps renewing. A lease of this `Holdfast` ends with its earliest permit, and renewal
+   * stops unless it has several permits and `ms` ≥ `lockWatchdogTimeout`. After `outcome: 'unknown'` the
+   * change may have been applied.
+   * @throws UnavailableError, WrongTypeError, ClosedError; RangeError for `ms` outside 1…2^53−1
    */
   updateLeaseTime(id: string, ms: number): Promise<boolean>
-  /** Milliseconds until a permit expires; 0: it is not out, `Infinity`: it never expires. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * Milliseconds until a permit expires: 0 if not held, `Infinity` if it never does.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   remainingTime(id: string): Promise<number>
-  /** How many permits can be had now, expired ones included; negative after the total was lowered under them. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * How many permits are free, counting expired ones; negative if the total was lowered below the number
+   * held.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   available(): Promise<number>
-  /** How many permits are out and not expired. @throws UnavailableError, WrongTypeError, ClosedError */
+  /** How many unexpired permits are held. @throws UnavailableError, WrongTypeError, ClosedError */
   acquired(): Promise<number>
-  /** How many permits there are in all; 0: nobody has set a number. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * The total number of permits; if unset, the `permits` option or 0.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   total(): Promise<number>
-  /** Sets how many permits there are in all, from 0 on, if nobody has before; resolves to whether it did. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * Sets the total (0 or more) if it is unset; resolves to whether it did.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   trySet(permits: number): Promise<boolean>
-  /** Sets how many permits there are in all, those that are out included; 0: nobody gets one any more. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * Sets the total, which includes held permits; 0 stops new grants.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   set(permits: number): Promise<void>
-  /** Adds to how many permits there are in all, or takes off that. @throws UnavailableError, WrongTypeError, ClosedError; RangeError if more than 2^53−1 came of it */
+  /**
+   * Adds to the total; a negative number lowers it.
+   * @throws UnavailableError, WrongTypeError, ClosedError; RangeError if the result exceeds ±(2^53−1)
+   */
   add(permits: number): Promise<void>
   /**
-   * Removes the number, so that a limit which nobody uses leaves no key: one for each user, say. Resolves to whether there
-   * was one. Permits that are out stay so, and count when the next `acquire` begins the number anew: where everybody gives the
-   * option `permits`, it may be called at any time. Without that option, and in Java, acquiring fails until somebody sets a
-   * number. With `outcome: 'unknown'` it may have been removed: do it again. @throws UnavailableError, WrongTypeError, ClosedError
+   * Deletes the counter, so that an idle limit (e.g. per user) leaves no key; resolves to whether it existed.
+   * Held permits stay held and are counted when the next `acquire` recreates it, so this is always safe if
+   * all callers pass the `permits` option. Without it, and in Java, acquiring fails until a total is set.
+   * After `outcome: 'unknown'` it may be deleted: retry.
+   * @throws UnavailableError, WrongTypeError, ClosedError
    */
   delete(): Promise<boolean>
 }
 
-/** The permit semaphore behind the interface. Cheap: no I/O and no registration until used. */
+/** Implements `PermitSemaphore`. Cheap: no I/O and no registration until used. */
 export class LeasedSemaphore implements PermitSemaphore {
   readonly #runtime: LockRuntime
   readonly #target: Target
@@ -248,7 +277,7 @@ export class LeasedSemaphore implements PermitSemaphore {
   }
 
   async delete(): Promise<boolean> {
-    // What dead processes have left beside the number goes first.
+    // Counting first purges the expired permits that dead processes left behind.
     await this.#count()
     return this.#told(await deleteNumber(this.#runtime, this.#subject)).outcome !== 'missing'
   }
@@ -277,7 +306,7 @@ export class LeasedSemaphore implements PermitSemaphore {
 
   async #giveAll(ids: readonly string[]): Promise<void> {
     const { number, once } = await this.#give(ids, true)
-    // A copy of the command that was sent before may have been the one that gave them back.
+    // If the command was resent, an earlier copy may have released the permits.
     if (number === 0 && once) throw new NotHeldError(this.name, notOut(ids, this.name))
   }
 
@@ -295,7 +324,7 @@ export class LeasedSemaphore implements PermitSemaphore {
         return this.#runtime.commands.send(operation, delivery, terms)
       })
       const none = this.#told(reply).outcome === 'none'
-      // Of a list that was left alone, some may be out.
+      // If an all-or-none release of several permits was refused, some may still be held.
       if (!none || !all || ids.length === 1) holders.lose()
       return { number: reply.outcome === 'none' ? 0 : reply.number, once: sentOnce(deliveries) }
     } finally {
@@ -315,7 +344,9 @@ export class LeasedSemaphore implements PermitSemaphore {
     )
   }
 
-  /** Makes a change once; if there is no answer, a copy of it that comes later makes it no more. */
+  /**
+   * Applies a change at most once. Without a reply, cancels the request so that a late copy has no effect.
+   */
   #change<C extends Change>(
     operation: C,
   ): Promise<Exclude<ReplyOf<C>, { readonly outcome: 'foreign' | 'dead' }>> {

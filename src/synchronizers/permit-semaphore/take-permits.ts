@@ -7,7 +7,7 @@ import { attemptOnce } from '../../lease/acquire/wait.js'
 import { tellOtherTotal } from '../permit-number.js'
 import { permitQueue, waitForPermits, type Tried } from '../../lease/waiting/wait-for-permits.js'
 
-/** Takes permits with leases: once, or in line with the other calls of this process. @throws as `acquire` */
+/** Acquires leased permits, in one attempt or through this process's queue. @throws as `acquire` */
 export async function takePermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
   if (call.options.waitTimeMs === 0) return attemptOnce(runtime, call, { attempt: tryPermits })
   const lease = await waitForPermits<HeldLease>({
@@ -44,7 +44,10 @@ async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLea
   return result
 }
 
-/** Whoever has said how many there are, and wants more than there are, would wait without end; but none at all are a pause. */
+/**
+ * With the `permits` option, rejects a request above the total, which would wait forever. A total of 0 or
+ * less means paused, so requests within the option still wait.
+ */
 function refuseHopeless(target: Target, permits: number, { total }: PermitCount): void {
   const { total: option } = target
   if (option === undefined || permits <= total || (permits <= option && total < 1)) return

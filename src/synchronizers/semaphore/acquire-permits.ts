@@ -15,7 +15,7 @@ import { permitQueue, waitForPermits, type Tried } from '../../lease/waiting/wai
 import { REQUEST_MS, RESEND_MS, undo, wrongType, type Subject } from '../../lease/commands/request.js'
 import { HeldPermits, returning } from './held-permits.js'
 
-/** There were too few permits at the end; how many, by the last look. */
+/** The result when too few permits were free, with the last observed count. */
 export class TooFew {
   readonly available: number | undefined
 
@@ -24,24 +24,24 @@ export class TooFew {
   }
 }
 
-/** What to take. */
+/** A request for permits. */
 export interface PermitAcquisition {
   readonly subject: Subject
   readonly permits: number
-  /** With how many permits a semaphore begins that has no number yet; undefined: it does not. */
+  /** The initial count for an unset semaphore; undefined leaves it unset. */
   readonly initial: number | undefined
   readonly options: ResolvedWaitOptions
 }
 
-/** One call of `acquire` or one of its kin, until it has its permits or not. */
+/** The state of one call that acquires permits. */
 class PermitCall extends Call<ResolvedWaitOptions> {
   readonly subject: Subject
   readonly permits: number
   readonly initial: number
   readonly option: number | undefined
-  /** Of all attempts of this call, as long as they are answered. */
+  /** The request id, reused across attempts as long as they get replies. */
   request: string
-  /** When the first of the copies was sent that may have been applied without our knowing. */
+  /** When the first command with an unknown outcome was sent. */
   unsureSinceMs: number | undefined = undefined
   available: number | undefined = undefined
 
@@ -74,7 +74,10 @@ class PermitCall extends Call<ResolvedWaitOptions> {
   }
 }
 
-/** Takes permits, or waits for them. @throws the signal's reason, ClosedError, UnavailableError, WrongTypeError, NotInitialisedError */
+/**
+ * Takes permits, or waits for them.
+ * @throws the signal's reason, ClosedError, UnavailableError, WrongTypeError, NotInitialisedError
+ */
 export async function acquirePermits(
   runtime: LockRuntime,
   wanted: PermitAcquisition,
@@ -127,8 +130,8 @@ async function tried(runtime: LockRuntime, call: PermitCall): Promise<Tried<Held
 }
 
 /**
- * The permits of this process that a call waits for which is a part of the same work: those around the callback that it
- * is called from, or so many taken by `acquire()` that what others may give back is not enough.
+ * Detects a self-wait. Returns a local grant whose callback awaits this call, or one from `acquire()` if such
+ * grants hold so many permits that releases by others cannot satisfy the call.
  */
 async function ownPermits({ openPermits }: LockRuntime, call: PermitCall): Promise<HeldPermits | undefined> {
   const awaiting = await awaitingNames()
@@ -142,7 +145,7 @@ async function ownPermits({ openPermits }: LockRuntime, call: PermitCall): Promi
   return left < call.permits ? bare[0] : undefined
 }
 
-/** Sends the acquire once. Without `left`: there were too few. */
+/** Makes one attempt. `left` is absent if too few permits were free. */
 async function attempt(runtime: LockRuntime, call: PermitCall): Promise<{ readonly left?: number }> {
   const delivery = newDelivery()
   const reply = await send(runtime, call, delivery)
@@ -152,7 +155,8 @@ async function attempt(runtime: LockRuntime, call: PermitCall): Promise<{ readon
     tellMoreFree(runtime, call, reply.left + call.permits)
     return { left: reply.left }
   }
-  // No copy was applied so far. What one takes later nobody would look for: only the first in line asks again.
+  // No copy has been applied yet, but a late one could take permits unnoticed, since only the head of the
+  // queue retries. So cancel the request.
   if (!delivery.once || call.unsure) replaceRequest(runtime, call)
   switch (reply.outcome) {
     case 'busy':
@@ -176,7 +180,7 @@ async function send(
   delivery: Delivery,
 ): Promise<SemaphoreAcquireReply> {
   const { commands, clock } = runtime
-  // Its note may be gone, and a copy would count once more.
+  // The server's record of the request may have expired, so a resend could be applied twice.
   if (clock.now() >= (call.unsureSinceMs ?? Infinity) + RESEND_MS) replaceRequest(runtime, call)
   const { permits, initial, request } = call
   const limitMs = (call.unsureSinceMs ?? Infinity) + RESEND_MS
@@ -190,7 +194,8 @@ async function send(
     )
   } catch (error) {
     if (error instanceof EngineError && error.shortfall !== undefined) {
-      // The server has taken them, and cannot be sure to know of it tomorrow: the next attempt is another request.
+      // The permits were taken but not replicated, so a failover could forget them. Undo, and use a new
+      // request.
       replaceRequest(runtime, call)
     } else if (delivery.sends > 0 && maybeApplied(error)) call.unsureSinceMs ??= delivery.firstSentAtMs
     call.attemptFailed(error)
@@ -198,7 +203,7 @@ async function send(
   }
 }
 
-/** Goes on with another request. */
+/** Cancels the request and switches to a new id. */
 function replaceRequest(runtime: LockRuntime, call: PermitCall): void {
   abandonRequest(runtime, call)
   call.request = runtime.newOwner()

@@ -8,41 +8,41 @@ import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import type { Workplace } from '../../locks/run-under.js'
 import { Repeated, REQUEST_MS, type Send, type Subject } from '../../lease/commands/request.js'
 
-/** A return without an answer goes on in the background for so long, unless a copy of it was sent before. */
+/** How long an unanswered release is retried in the background, unless a copy was already sent. */
 const PERSIST_MS = 300_000
 
-/** Permits that were taken, until they are given back. They have no lease: if this process dies, they are lost. */
+/** A handle to acquired permits. They have no lease: if this process dies, they are lost. */
 export interface SemaphoreGrant extends AsyncDisposable {
   /** The name of the semaphore, as it was given. */
   readonly semaphore: string
-  /** How many they are. */
+  /** The number of permits. */
   readonly permits: number
-  /** Whether they were given back, or are about to be. */
+  /** Whether the release has started or finished. */
   readonly released: boolean
-  /** Gives all of them back, once however often it is called. Never rejects. */
+  /** Releases all permits of this grant. Idempotent; never rejects. */
   release(): Promise<GiveBackOutcome>
   /** Gives the permits back, as `release()` does. */
   [Symbol.asyncDispose](): Promise<void>
 }
 
-/** Which permits. */
+/** Identifies acquired permits. */
 export interface Taken {
   readonly subject: Subject
-  /** Under which they were taken; they are given back under the same. */
+  /** The id of the acquiring request, reused for the release. */
   readonly request: string
   readonly permits: number
-  /** Where they were asked for, if that was noted. */
+  /** The call site of the acquire, if recorded. */
   readonly origin?: CallSite | undefined
 }
 
-/** The handle behind the interface. */
+/** Implements `SemaphoreGrant`. */
 export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
-  /** They have no lease that could be lost. */
+  /** Bare permits have no lease to lose. */
   readonly lossReason = undefined
   readonly ownTimeMs = undefined
   readonly permits: number
   readonly request: string
-  /** Where its holder waits for a callback; undefined: none works under it. */
+  /** The holder frame awaiting the callback, while one is running. */
   frame: HolderFrame | undefined = undefined
   #onOver: (() => void) | undefined = undefined
   readonly #runtime: LockRuntime
@@ -140,7 +140,7 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
   }
 }
 
-/** Gives permits back; with 0 of them: undoes whatever the request has taken, if anything. */
+/** Builds the release command. With 0 permits, it undoes whatever the request took. */
 export function returning(
   { commands }: LockRuntime,
   { subject: { name }, request, permits }: Taken,

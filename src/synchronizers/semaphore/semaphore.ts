@@ -13,89 +13,108 @@ import { ask, change, newRequest, type Noted, type Send, type Subject } from '..
 import { wantedOf, workOf, type Wanted } from '../permit-count.js'
 import { ttlOf, type TrySetOptions } from '../try-set.js'
 
-/** How a semaphore begins. */
+/** Options of a semaphore. */
 export interface SemaphoreOptions {
   /**
-   * With how many permits it begins where nobody has set a number yet, and the most that this object takes in one
-   * call. It changes no number that is there: `add` does, and a process warning (`HOLDFAST_PERMITS`) says if that is higher. 1…2^53−1. @defaultValue none: acquiring fails until `trySet` was called
+   * The initial count if none is set, and the most this object takes in one call. An existing count stays
+   * (use `add`); a higher one causes a `HOLDFAST_PERMITS` process warning. 1…2^53−1.
+   * @defaultValue none: acquiring fails until `trySet` was called
    */
   readonly permits?: number | undefined
 }
 
-/** What runs under permits. */
+/** A callback that runs while permits are held. */
 export type UnderPermits<T> = (grant: SemaphoreGrant) => T | PromiseLike<T>
 
 /**
- * A number of permits that all processes share, on the same key as Redisson's `RSemaphore`. It is a bare number
- * without owners or leases: **permits of a process that dies are lost** until somebody adds them again. Where that
- * matters, use a permit semaphore.
+ * A permit counter shared by all processes, on the same key as Redisson's `RSemaphore`. It has no owners or
+ * leases: **permits of a process that dies are lost** until added again. If that matters, use a permit
+ * semaphore.
  *
- * Numbers of permits are whole, from 1 to 2^53−1; others are a `RangeError` or `TypeError` before any I/O. So are more
- * permits in one call than the option `permits`: they would be waited for without end. Where `add` has raised the
- * number, give the highest one as `permits`, or leave the option out; without it, too many are waited for.
+ * Permit counts are integers from 1 to 2^53−1; other values throw `RangeError` or `TypeError` before any I/O.
+ * So does a request above the `permits` option, which would wait forever. If `add` raises the total, pass the
+ * highest total as `permits`, or omit the option, in which case oversized requests wait.
  *
- * A change that rejects with `outcome: 'unknown'` is undone in the background, if it was made; but not `trySet`.
+ * A change that rejects with `outcome: 'unknown'` is undone in the background, except `trySet` and `delete`.
  */
 export interface Semaphore {
   /** The name, as it was given. */
   readonly name: string
   /**
    * Takes permits (one by default), all or none, and waits for them, by default until `signal` aborts.
-   * @throws WaitTimeoutError when `waitTime` is over, NotInitialisedError, UnavailableError, WrongTypeError, ClosedError, or the signal's reason
+   * @throws WaitTimeoutError when `waitTime` is over, NotInitialisedError, UnavailableError, WrongTypeError,
+   * ClosedError, or the signal's reason
    */
   acquire(permits?: number, options?: WaitOptions): Promise<SemaphoreGrant>
   /** Waits for one permit, with these options. */
   acquire(options: WaitOptions): Promise<SemaphoreGrant>
   /**
-   * Takes permits if they are free at once, or within `waitTime`. Null: they were not.
+   * Tries once, or for `waitTime`. Resolves to null if too few permits are free.
    * @throws NotInitialisedError, UnavailableError, WrongTypeError, ClosedError, or the signal's reason
    */
   tryAcquire(permits?: number, options?: WaitOptions): Promise<SemaphoreGrant | null>
   /** Tries to take one permit, with these options. */
   tryAcquire(options: WaitOptions): Promise<SemaphoreGrant | null>
-  /** Takes one permit, runs the callback, gives it back. @throws what the callback throws, or what `acquire` throws */
+  /**
+   * Takes one permit, runs the callback, gives it back.
+   * @throws what the callback throws, or what `acquire` throws
+   */
   using<T>(callback: UnderPermits<T>): Promise<T>
-  /** Takes so many permits, or one with these options, and runs the callback. */
+  /** Runs the callback under this many permits, or one with these options. */
   using<T>(first: number | WaitOptions, callback: UnderPermits<T>): Promise<T>
-  /** Takes so many permits with these options, and runs the callback. */
+  /** Runs the callback under this many permits, with these options. */
   using<T>(permits: number, options: WaitOptions, callback: UnderPermits<T>): Promise<T>
-  /** `using` if the permit can be had at once, or within `waitTime`. @throws as `using`, but not when there are too few */
+  /**
+   * Like `using`, but tries only once, or for `waitTime`.
+   * @throws as `using`, but not when there are too few
+   */
   tryUsing<T>(callback: UnderPermits<T>): Promise<TryUsingResult<T>>
-  /** Runs the callback if it can have so many permits, or one with these options. */
+  /** Tries for this many permits, or one with these options; runs the callback on success. */
   tryUsing<T>(first: number | WaitOptions, callback: UnderPermits<T>): Promise<TryUsingResult<T>>
-  /** Runs the callback if it can have so many permits with these options. */
+  /** Tries for this many permits with these options; runs the callback on success. */
   tryUsing<T>(permits: number, options: WaitOptions, callback: UnderPermits<T>): Promise<TryUsingResult<T>>
   /**
-   * Gives permits back by number, whoever took them: for permits that Java took, or that came from `drain`. What was
-   * acquired here is given back by its handle. A semaphore without a number gets this one, unless it has the option
-   * `permits`: then there was nothing to give back. @throws UnavailableError, WrongTypeError, ClosedError; RangeError above 2^53−1
+   * Releases permits regardless of who took them, e.g. Java or `drain`. For permits from `acquire`, use the
+   * grant's `release()`. An unset semaphore starts at this count, unless it has the `permits` option: then
+   * nothing changes.
+   * @throws UnavailableError, WrongTypeError, ClosedError; RangeError above 2^53−1
    */
   release(permits?: number): Promise<void>
-  /** Gives permits back as `release` does, but only where there is a number; resolves to whether there was one. @throws as `release` */
+  /** Like `release`, but only if the count is set; resolves to whether it was. @throws as `release` */
   releaseIfExists(permits?: number): Promise<boolean>
-  /** Takes all permits that are free, and resolves to how many. The TTL stays. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * Takes all permits that are free, and resolves to how many. The TTL stays.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   drain(): Promise<number>
-  /** How many permits are free; negative after more were taken off with `add` than were free. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * How many permits are free; negative if `add` removed more than were free.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   available(): Promise<number>
   /**
-   * Sets the number (from 0 on) if there is none yet; resolves to whether it did. With `outcome: 'unknown'` it may have:
-   * others may count on the number already, so it stays. Do it again; false means that there is a number, too.
+   * Sets the count (0 or more) if it is unset; resolves to whether it did. After `outcome: 'unknown'`, retry:
+   * the count may be set, and is not undone because others may rely on it. False also means a count exists.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   trySet(permits: number, options?: TrySetOptions): Promise<boolean>
-  /** Changes the number by so many permits, which may be negative and does not wait then. The TTL stays. @throws UnavailableError, WrongTypeError, ClosedError; RangeError beyond 2^53−1 */
+  /**
+   * Adds permits; a negative number removes them without waiting. Keeps the TTL.
+   * @throws UnavailableError, WrongTypeError, ClosedError; RangeError beyond 2^53−1
+   */
   add(permits: number): Promise<void>
   /**
-   * Removes the number; resolves to whether there was one. The next `acquire` begins it anew if it has the option
-   * `permits`, **without regard to permits that are out**: for when nobody works, or to get back those of dead processes.
-   * With `outcome: 'unknown'` it may have been removed: do it again. @throws UnavailableError, WrongTypeError, ClosedError
+   * Deletes the counter; resolves to whether it existed. With the `permits` option the next `acquire`
+   * recreates it, **ignoring permits still held**: use it when idle, or to recover those of dead processes.
+   * After `outcome: 'unknown'` it may be deleted: retry.
+   * @throws UnavailableError, WrongTypeError, ClosedError
    */
   delete(): Promise<boolean>
 }
 
 const SEMAPHORE_KEYS: ReadonlySet<string> = new Set<keyof SemaphoreOptions>(['permits'])
 
-/** The object behind the interface. Cheap: no I/O and no registration until used. */
+/** Implements `Semaphore`. Cheap: no I/O and no registration until used. */
 export class CountedSemaphore implements Semaphore {
   readonly #runtime: LockRuntime
   readonly #subject: Subject
@@ -133,7 +152,7 @@ export class CountedSemaphore implements Semaphore {
   async using<T>(...given: readonly unknown[]): Promise<T> {
     const work = workOf<UnderPermits<T>, WaitOptions>(given)
     const grant = await this.#acquire(work)
-    // With an await, so that the caller shows in a trace of what the callback leads to.
+    // The await keeps the caller in async stack traces taken inside the callback.
     return await runUnder(grant, grant, { callback: work.callback, settings: this.#runtime.settings })
   }
 
@@ -150,7 +169,7 @@ export class CountedSemaphore implements Semaphore {
 
   async release(permits = 1): Promise<void> {
     const back = wholeNumber(permits, 'permits')
-    // A number of its own would be taken for the whole of a semaphore that knows how it begins.
+    // With the `permits` option, do not create a missing counter: the released count would become the total.
     await this.#add(back, this.#initial === undefined ? 0 : -1)
   }
 
@@ -225,7 +244,7 @@ export class CountedSemaphore implements Semaphore {
     })
   }
 
-  /** Resolves to whether there was a number to add to, or is one now. */
+  /** Resolves to whether the counter existed or was created. */
   async #add(permits: number, initial: number): Promise<boolean> {
     const on = newRequest(this.#runtime, this.#subject)
     const { outcome } = await this.#change(on, (delivery, terms) =>
