@@ -10,19 +10,22 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { describe, refuseUnknown } from '../options/option-checks.js'
 import { holderFrom, type Holder } from '../locks/holder.js'
 
-/** Which locks to look for. */
+/** Which locks to list. */
 export interface LocksOptions {
-  /** Their names, in Redis' glob syntax (`*`, `?`, `[abc]`, `\` before a character that is meant as it is). @defaultValue `'*'` */
+  /** A Redis glob for their names (`*`, `?`, `[abc]`, `\` to escape). @defaultValue `'*'` */
   readonly pattern?: string | undefined
 }
 
 /** Somebody who waits for a lock. */
 export interface Waiter {
-  /** The owner that stands in line for a fair lock; undefined: others wait without an order between processes. */
+  /** The owner in a fair lock's queue; undefined for other locks, which do not order processes. */
   readonly owner: string | undefined
-  /** The process; undefined: it tells nothing of itself. */
+  /** The waiter's process, if it publishes its identity. */
   readonly process: Identity | undefined
-  /** Since when, by the clock of its machine in milliseconds since 1970; undefined: it tells after a second. */
+  /**
+   * When the wait began, in epoch milliseconds on the waiter's clock. Undefined until published, after a
+   * second.
+   */
   readonly since: number | undefined
 }
 
@@ -30,19 +33,19 @@ export interface Waiter {
 export interface LockInUse {
   /** The name in the store, without the `keyPrefix` of this `Holdfast`. */
   readonly name: string
-  /** What its data look like: a spin lock is a `lock` for those outside, and so is a fair one that nobody stands in line for. */
+  /** The type, inferred from stored data: a spin lock, or a fair lock without waiters, appears as `lock`. */
   readonly type: ObjectType
-  /** Whoever holds it; of permits at most 100. */
+  /** The holders; at most 100 for permits. */
   readonly holders: readonly Holder[]
-  /** Milliseconds until the server would free it; `Infinity`: its key has no TTL. */
+  /** Milliseconds until it expires; `Infinity` if its key has no TTL. */
   readonly remaining: number
-  /** Whoever is known to wait, in the order of a fair lock's queue, or oldest first; of one process at most 100. */
+  /** Known waiters, in a fair lock's queue order or else oldest first; at most 100 per process. */
   readonly queue: readonly Waiter[]
 }
 
 const KEYS: ReadonlySet<string> = new Set<keyof LocksOptions>(['pattern'])
 
-/** Checks which locks are meant; gives the pattern of their full names. @throws TypeError or RangeError */
+/** Validates the options and returns the prefixed pattern. @throws TypeError or RangeError */
 export function resolvePattern(options: LocksOptions, prefix: string): string {
   refuseUnknown(options, KEYS, 'locks options')
   const { pattern = '*' } = options
@@ -54,7 +57,7 @@ export function resolvePattern(options: LocksOptions, prefix: string): string {
   return globEscape(prefix) + pattern
 }
 
-/** Looks through all locks of these names. @throws UnavailableError, ClosedError */
+/** Yields the held locks that match the pattern. @throws UnavailableError, ClosedError */
 export async function* allLocks(
   runtime: LockRuntime,
   { pattern, prefix }: { readonly pattern: string; readonly prefix: string },
@@ -63,10 +66,10 @@ export async function* allLocks(
   const only = globLiteral(pattern)
   const cards = await allCards(runtime).catch((error: unknown) => {
     if (only === undefined || !isRefused(error)) throw error
-    // Whoever may not look for all processes may still ask for those that hold this one.
+    // A user without permission to list all processes may still look up this lock's holders.
     return undefined
   })
-  // One name need not be looked for among all others.
+  // A literal name needs no scan.
   const names = only === undefined ? runtime.commands.engine.names(pattern) : justOne(only)
   for await (const page of reachable(runtime, names)) {
     const fresh = [...new Set(page)].filter((name) => !told.has(name))
@@ -85,12 +88,12 @@ async function* justOne(name: string): AsyncGenerator<readonly string[], void, u
   yield await Promise.resolve([name])
 }
 
-/** `must`: whoever asks for this one wants to know that the user may not. */
+/** Reads one lock. With `must`, a permission error is thrown rather than skipped. */
 async function look(runtime: LockRuntime, name: string, must: boolean): Promise<SurveyReply> {
   try {
     return await runtime.commands.ask({ op: 'survey.look', name }, name)
   } catch (error) {
-    // A name that the user has no right to is somebody else's affair.
+    // Skip names that the user has no permission for: they belong to someone else.
     if (!must && isRefused(error)) return { outcome: 'none' }
     throw error
   }
@@ -100,7 +103,7 @@ function isRefused(error: unknown): boolean {
   return error instanceof UnavailableError && isRefusal(error)
 }
 
-/** What every process tells that tells anything. */
+/** Fetches the cards of all processes that publish one. */
 async function allCards(runtime: LockRuntime): Promise<readonly Card[]> {
   const cards = new Map<string, Card>()
   for await (const clients of reachable(runtime, runtime.commands.engine.clients())) {
@@ -118,7 +121,7 @@ async function cardsOf({ acquaintances }: LockRuntime, owners: Iterable<string>)
   return cards.filter((card) => card !== undefined)
 }
 
-/** The same pages, with the errors that callers know. */
+/** Passes pages through, translating engine errors to public ones. */
 async function* reachable<T>(
   runtime: LockRuntime,
   pages: AsyncIterable<T>,
@@ -153,7 +156,7 @@ function inUse({ name, title, lock, cards }: Seen): LockInUse {
   }
 }
 
-/** An owner begins with its client; a permit is listed by who has it. */
+/** Finds an owner's card by its client id prefix or, for a permit, by the card's list of holds. */
 function cardFor(owner: string, cards: readonly Card[]): Card | undefined {
   return cards.find(
     ({ identity, holding }) =>

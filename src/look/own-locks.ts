@@ -11,21 +11,21 @@ import type { Runtime } from '../lease/runtime.js'
 export interface OwnLock {
   /** The name, as it was given. */
   readonly name: string
-  /** What it is. */
+  /** The object's type. */
   readonly type: ObjectType
   /** Whether it is held, or waited for. */
   readonly state: 'held' | 'waiting'
-  /** The owner in the store; undefined: it waits, or the object knows no owners. */
+  /** The owner in the store; undefined while waiting, or if the object has no owners. */
   readonly owner: string | undefined
-  /** How often the owner has entered, or how many permits were taken; 0: it waits. */
+  /** The hold count, or the number of permits taken; 0 while waiting. */
   readonly holdCount: number
-  /** How long that has been so, in milliseconds. */
+  /** Milliseconds spent in this state. */
   readonly duration: number
-  /** The place in the program that asked for it, as in a stack trace. */
+  /** The call site, formatted as in a stack trace. */
   readonly place: string
 }
 
-/** What one `Holdfast` holds and waits for, without I/O: first what is held. */
+/** Lists a `Holdfast`'s holds, then its waiting calls, without I/O. */
 export function ownLocks(runtime: Runtime): readonly OwnLock[] {
   const nowMs = runtime.clock.now()
   return [
@@ -42,7 +42,7 @@ function ofHold({ target, owner, shown, leases, grantedAtMs }: Hold, nowMs: numb
     type: typeOf(target).toldAs,
     state: 'held',
     owner: shown,
-    // Permits are an owner each.
+    // For permits, the owner is a comma-separated list of their ids.
     holdCount: target.type === 'permits' ? owner.split(',').length : leases.length,
     duration: nowMs - grantedAtMs,
     place: String(origins[0] ?? UNNOTED),
