@@ -2,16 +2,16 @@ import type { Attributes } from '@opentelemetry/api'
 import type { ObjectEvent } from '../diagnostics.js'
 import { shielded } from './shielded.js'
 
-/** Whether names of locks are told, or what is made of them. */
+/** Whether to report lock names, or a function mapping them to labels. */
 export type Naming = boolean | ((name: string) => string | undefined)
 
-/** What metrics and spans tell of the object that an event is about. */
+/** Returns the metric and span attributes for an event's object. */
 export type AttributesOf = (event: ObjectEvent) => Attributes
 
-/** So many are kept, each with its label. */
+/** The most attribute sets to cache. */
 const MOST_KEPT = 2_000
 
-/** Makes attributes, of which there are few as long as there are few labels: then equal ones are the same object. */
+/** Builds and caches attributes, so that equal sets are the same object until the cache is full. */
 export function attributesBy(names: Naming): AttributesOf {
   const kept = new Map<string, Attributes>()
   return ({ lock, type, engine }) => {
@@ -32,7 +32,7 @@ function labelOf(names: Naming, lock: string): string | undefined {
   return typeof label === 'string' ? label : undefined
 }
 
-/** The kind of an error, out of a set that stays small; its message may have the name of a lock. */
+/** A low-cardinality error type. The message is omitted because it may contain a lock name. */
 export function errorAttributes(error: unknown): Attributes {
   const code = typeof error === 'object' && error !== null && 'code' in error ? error.code : undefined
   const known = typeof code === 'string' && code.startsWith('HOLDFAST_')

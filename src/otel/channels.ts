@@ -2,19 +2,19 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { HoldfastEvents } from '../diagnostics.js'
 import { shielded } from './shielded.js'
 
-/** What is done with the events of some channels. */
+/** Event listeners by channel name. */
 export type Listeners = {
   readonly [Name in keyof HoldfastEvents]?: (event: HoldfastEvents[Name]) => void
 }
 
-/** Makes something of events. */
+/** A consumer of events. */
 export interface Observer {
   readonly listeners: Listeners
-  /** Settles what is open: no more events come. */
+  /** Finishes anything still open; no more events follow. */
   end(): void
 }
 
-/** Has an observer hear what is published. Returns how to stop. */
+/** Subscribes an observer. Returns a function that stops it. */
 export function listen(observer: Observer): () => void {
   const listeners = Object.entries(observer.listeners) as readonly (readonly [string, Listener])[]
   const stops = listeners.map(([channel, listener]) => hear(channel, listener))
@@ -34,7 +34,8 @@ function hear(channel: string, listener: Listener): () => void {
       listener(message as object)
     })
   }
-  // There an event costs less. A copy of the first release in the same process has no such channel, nor enough to tell.
+  // Events are cheaper on this channel. A copy of Holdfast's first version in the same process does not
+  // publish on it, but its events lack the required fields anyway.
   const listed = `${channel}:listed`
   subscribe(listed, onMessage)
   return () => {

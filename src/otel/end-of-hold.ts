@@ -18,7 +18,7 @@ const ENDS: Readonly<Record<ReleaseEvent['outcome'], End>> = {
   unknown: { outcome: 'unknown' },
 }
 
-/** What the last event of a hold says: some losses are found out by the release only. */
+/** Classifies a hold's last event. Some losses are only discovered on release. */
 export function endOfHold(event: LostEvent | ReleaseEvent): End {
   return 'reason' in event ? { outcome: 'lost', reason: event.reason } : ENDS[event.outcome]
 }

@@ -7,13 +7,13 @@ interface Holder<T> {
 }
 
 /**
- * Who holds what, each with a note from the grant. Events of holders that came before the first look, or are a part of a
- * lock over several, lead to nothing.
+ * Tracks current holders, each with a note created at the grant. Ignores holders that predate the observer or
+ * are members of a multi-lock or red lock.
  */
 export class Holders<T> {
   readonly #holders = new Map<string, Holder<T>>()
 
-  /** A lease was granted; the first one of its holder makes the note. */
+  /** Records a grant. A holder's first lease creates the note. */
   enter(event: LockEvent, note: () => T): void {
     // Nobody holds a latch.
     if (event.owner === '') return
@@ -23,22 +23,22 @@ export class Holders<T> {
     else holder.leases += 1
   }
 
-  /** A lease was released. The note, if it was the last one of its holder. */
+  /** Records a release. Returns the note if this was the holder's last lease. */
   leave(event: ReleaseEvent): T | undefined {
     const key = keyOf(event)
     const holder = this.#holders.get(key)
     if (holder === undefined) return undefined
     holder.leases -= 1
-    // The last release of a lock over several tells what became of its parts, which others may go on holding.
+    // Count leases for a group lock: its last release reports on its members, which others may still hold.
     const grouped = event.type === 'multiLock' || event.type === 'redLock'
     if (grouped || event.outcome === 'unknown') return holder.leases > 0 ? undefined : this.#forget(key)
     if (event.outcome !== 'still-held') return this.#forget(key)
-    // The part of a lock over several is entered without a word, but not left so.
+    // A member of a group lock publishes a release but no grant, so the count may be too low.
     holder.leases = Math.max(holder.leases, 1)
     return undefined
   }
 
-  /** All leases of a holder are over. Its note, if it had any. */
+  /** Records the loss of all of a holder's leases. Returns its note, if any. */
   lose(event: LockEvent): T | undefined {
     return this.#forget(keyOf(event))
   }
@@ -57,7 +57,7 @@ export class Holders<T> {
   }
 }
 
-/** Who writes may read beside that, under the same owner: these are two holds. */
+/** A writer may also read under the same owner; these are two holds. */
 function keyOf({ type, owner, lock }: LockEvent): string {
   return `${type === 'readLock' ? 'read ' : ''}${owner} ${lock}`
 }

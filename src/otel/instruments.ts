@@ -1,9 +1,9 @@
 import type { Counter, Histogram, Meter, Observable, UpDownCounter } from '@opentelemetry/api'
 import { SummedCounter } from './summed-counter.js'
 
-/** Seconds. Locks are waited for and held from parts of a millisecond to minutes. */
+/** Buckets in seconds. Wait and hold times range from under a millisecond to minutes. */
 const TIMES = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300]
-/** Seconds, fine where a watchdog of the usual 30 s comes late. */
+/** Buckets in seconds, finest where a renewal is late for the default 30 s watchdog. */
 const SLACKS = [0.1, 0.5, 1, 2.5, 5, 7.5, 10, 15, 20, 30, 60, 300]
 
 /** Everything that is measured. */
@@ -18,7 +18,7 @@ export interface Instruments {
   readonly held: SummedCounter
   readonly waiting: UpDownCounter
   readonly wakeups: Counter
-  /** Measures nothing: its callbacks are how the API tells that somebody is about to look. */
+  /** Records nothing: its callback signals that metrics are about to be collected. */
   readonly look: Observable
 }
 

@@ -24,10 +24,10 @@ const REASONS: Readonly<Record<LossReason, true>> = {
   unknown: true,
 }
 
-/** For so many combinations of attributes trouble is counted from 0; an SDK keeps no more of them apart, either. */
+/** The most attribute sets whose counters are initialised to 0; matches the SDK's cardinality limit. */
 const MOST_BEGUN = 2_000
 
-/** Counts and measures, at the latest when somebody looks. */
+/** Records metrics in batches, at the latest on collection. */
 export class LockMetrics implements Observer {
   readonly listeners: Listeners = this.#later({
     'holdfast:acquire:wait': (event) => {
@@ -65,9 +65,9 @@ export class LockMetrics implements Observer {
   })
   readonly #attributes: AttributesOf
   readonly #meter: () => Meter
-  /** Made with the first event, since a program may set up the global provider after it has asked for metrics. */
+  /** Created on the first event, since the global provider may be set up after `observeLocks`. */
   #made: Instruments | undefined
-  /** What was added must be taken away under the same attributes, whatever a label function says by then. */
+  /** A decrement must use the increment's attributes, even if the label function's result has changed. */
   readonly #waiting = new Map<object, Attributes>()
   readonly #holders = new Holders<Attributes>()
   readonly #begun = new Set<Attributes>()
@@ -107,7 +107,7 @@ export class LockMetrics implements Observer {
       all.map(([channel, listener]) => [
         channel,
         (event: object) => {
-          // Whoever looks before there are instruments sees nothing of what waits here.
+          // Create the instruments now: without their callback, a collection would not flush the backlog.
           this.#made ??= this.#make()
           this.#backlog.add(() => {
             listener(event)
@@ -141,7 +141,7 @@ export class LockMetrics implements Observer {
     })
   }
 
-  /** What is counted for the first time would show no increase, and no alert, if it had not been 0 before. */
+  /** Starts the counters at 0; otherwise the first event would show no increase and trigger no alert. */
   #beginAtZero(attributes: Attributes): void {
     if (this.#begun.has(attributes) || this.#begun.size === MOST_BEGUN) return
     this.#begun.add(attributes)
@@ -166,7 +166,7 @@ export class LockMetrics implements Observer {
   }
 }
 
-/** A histogram takes nothing below 0, and a lease may be renewed in its last moment. */
+/** Clamps at 0: histograms reject negative values, and a lease may be renewed at the last moment. */
 function seconds(ms: number): number {
   return Math.max(0, ms) / 1_000
 }

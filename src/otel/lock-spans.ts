@@ -20,13 +20,13 @@ import { Holders } from './holders.js'
 
 interface Acquiring {
   readonly span: Span
-  /** That of the caller. */
+  /** The caller's context. */
   readonly around: Context
 }
 
 /**
- * Makes a span of each call, and one of each hold. The second stands beside the first, under whatever the caller was in, and
- * links to it: a lock is held after it was acquired, not meanwhile.
+ * Creates a span per call and one per hold. Both are children of the caller's span, since holding follows
+ * acquiring; the hold span links to the acquire span.
  */
 export class LockSpans implements Observer {
   readonly listeners: Listeners = {
@@ -79,7 +79,7 @@ export class LockSpans implements Observer {
   #start(event: AcquireStartEvent): void {
     const around = context.active()
     const span = this.#tracer.startSpan('holdfast.acquire', { attributes: this.#attributes(event) }, around)
-    // Of a trace that nobody keeps there is nothing more to tell.
+    // Unsampled calls need no further tracking.
     if (span.isRecording()) this.#calls.set(event.call, { span, around })
   }
 

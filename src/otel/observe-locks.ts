@@ -7,13 +7,16 @@ import { LockSpans } from './lock-spans.js'
 
 /** What to observe, and where it goes. */
 export interface ObserveOptions {
-  /** Takes the metrics; `false`: there are none. @defaultValue a meter of the global provider, as it is when the first lock is used */
+  /**
+   * The meter to use; `false` disables metrics.
+   * @defaultValue a meter of the global provider at the time of the first lock use
+   */
   readonly meter?: Meter | false | undefined
-  /** Takes the spans; `false`: there are none. @defaultValue a tracer of the global provider */
+  /** The tracer to use; `false` disables spans. @defaultValue a tracer of the global provider */
   readonly tracer?: Tracer | false | undefined
   /**
-   * Whether metrics and spans tell the names of locks. Each name makes series of its own, so `true` is for programs with few
-   * of them. A function makes a label of a name, such as `orders` of `orders:42`; undefined: no label.
+   * Whether metrics and spans include lock names. Each name creates its own series, so use `true` only with
+   * few names. A function maps a name to a label (`orders:42` to `orders`), or to undefined for none.
    * @defaultValue `false`
    */
   readonly names?: boolean | ((name: string) => string | undefined) | undefined
@@ -22,9 +25,9 @@ export interface ObserveOptions {
 const KEYS: ReadonlySet<string> = new Set<keyof ObserveOptions>(['meter', 'tracer', 'names'])
 
 /**
- * Makes metrics and spans of what all locks, semaphores and latches of this process do, whichever `Holdfast` made them. Call
- * it once: what is observed twice counts twice. Returns how to stop. Whatever fails here is told to OpenTelemetry's `diag`,
- * and never to a lock.
+ * Records metrics and spans for the locks, semaphores and latches of every `Holdfast` in this process. Call
+ * it once, or events count twice. Returns a function that stops recording. Failures go to OpenTelemetry's
+ * `diag` and never affect a lock.
  * @throws TypeError for bad options
  */
 export function observeLocks(options: ObserveOptions = {}): () => void {
@@ -42,7 +45,7 @@ export function observeLocks(options: ObserveOptions = {}): () => void {
   }
 }
 
-/** How the library calls itself to OpenTelemetry. */
+/** The instrumentation scope name. */
 const SCOPE = 'holdfast'
 
 function checked<T extends Meter | Tracer>(
@@ -51,7 +54,7 @@ function checked<T extends Meter | Tracer>(
   method: keyof T,
 ): T | false | undefined {
   if (value === undefined || value === false) return value
-  // By shape: a program may have several copies of the API.
+  // Duck-typed, because a program may load several copies of the API.
   const shape = value as Partial<T> | null
   if (typeof shape === 'object' && typeof shape?.[method] === 'function') return value
   const kind = option === 'meter' ? 'Meter, as getMeter() gives one,' : 'Tracer, as getTracer() gives one,'

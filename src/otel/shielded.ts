@@ -1,6 +1,9 @@
 import { diag } from '@opentelemetry/api'
 
-/** Does what must not disturb a lock: an error in a subscriber of a channel would end the process. Undefined: it failed. */
+/**
+ * Runs `work`; on error, logs it and returns undefined. An error thrown by a channel subscriber would crash
+ * the process.
+ */
 export function shielded<T>(work: () => T): T | undefined {
   try {
     return work()
@@ -14,6 +17,6 @@ function tell(error: unknown): void {
   try {
     diag.error('holdfast: observing locks failed', error)
   } catch {
-    // The logger is the program's, and nobody is left to be told.
+    // The application's logger threw, so there is nowhere left to report to.
   }
 }

@@ -1,6 +1,6 @@
 import type { Attributes, Counter, UpDownCounter } from '@opentelemetry/api'
 
-/** Adds up for a counter, which looks for the series of the attributes each time that it is told something. */
+/** Batches increments, because a counter looks up the series for its attributes on every `add`. */
 export class SummedCounter {
   readonly #counter: Counter | UpDownCounter
   readonly #sums = new Map<Attributes, number>()
@@ -9,12 +9,12 @@ export class SummedCounter {
     this.#counter = counter
   }
 
-  /** As that of a counter. Attributes are the same if they are the same object. */
+  /** Like `Counter.add`. Attributes are compared by identity. */
   add(value: number, attributes: Attributes): void {
     this.#sums.set(attributes, (this.#sums.get(attributes) ?? 0) + value)
   }
 
-  /** Tells the counter. */
+  /** Writes the sums to the counter. */
   flush(): void {
     for (const [attributes, sum] of this.#sums) this.#counter.add(sum, attributes)
     this.#sums.clear()
