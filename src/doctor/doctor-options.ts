@@ -1,23 +1,24 @@
 import { OBJECT_KINDS, type ObjectKind } from '../engine/examination.js'
 import { checkName, describe, duration, LONGEST, refuseUnknown } from '../options/option-checks.js'
 
-/** What is to be looked at, and how. */
+/** What the doctor checks, and how. */
 export interface ExaminationOptions {
   /**
-   * The kinds of objects that are in use: what the user may not do for them is an error, and only of them is spoken. By
-   * default it is looked at all, and what is lacking is a warning.
+   * The kinds of object in use. Only these are checked, and missing permissions are errors. By default all
+   * kinds are checked, and missing permissions are warnings.
    */
   readonly objects?: readonly ObjectKind[] | undefined
   /**
-   * With what the names begin under which the user's rights are tried; `nameMapper` and `keyPrefix` apply. Give one that
-   * your rules allow. The names end in a random number, and nothing stays there. @defaultValue `'holdfast:doctor'`
+   * The prefix of the names used to test permissions; `nameMapper` and `keyPrefix` apply. Choose one that
+   * your ACL allows. The names get a random suffix, and no data is left behind.
+   * @defaultValue `'holdfast:doctor'`
    */
   readonly name?: string | undefined
   /** How far the clocks of server and client may differ, in milliseconds. 0…2^53−1. @defaultValue 1 000 */
   readonly clockTolerance?: number | undefined
 }
 
-/** What is to be looked at, after the options were checked. */
+/** Validated doctor options. */
 export interface ResolvedDoctorOptions {
   readonly objects: readonly ObjectKind[]
   readonly named: boolean
@@ -34,7 +35,7 @@ const KEYS: ReadonlySet<string> = new Set<keyof ExaminationOptions | 'members'>(
 const KNOWN: ReadonlySet<unknown> = new Set(OBJECT_KINDS)
 const CLOCK_TOLERANCE_MS = 1_000
 
-/** Checks the options but for the members. @throws TypeError or RangeError naming the option */
+/** Validates all options except `members`. @throws TypeError or RangeError naming the option */
 export function resolveDoctorOptions(options: ExaminationOptions): ResolvedDoctorOptions {
   refuseUnknown(options, KEYS, 'doctor options')
   const { objects, name = 'holdfast:doctor', clockTolerance } = options

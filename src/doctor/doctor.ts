@@ -13,13 +13,13 @@ import { judgePrimary } from './judge-primary.js'
 import { reportOf, type DoctorReport } from './report.js'
 import { judgeEnsemble } from './zookeeper/judge-ensemble.js'
 
-/** One Holdfast, as far as it is examined. */
+/** The parts of a `Holdfast` that the doctor examines. */
 export interface Patient {
   readonly engine: Engine
-  /** Whether its client is the user's, who has commands of his own there. */
+  /** Whether the application supplied the client, and may send its own commands on it. */
   readonly lent: boolean
   readonly settings: ResolvedHoldfastOptions
-  /** Maps a name and puts the prefixes before it. @throws for what cannot be used */
+  /** Maps and prefixes a name. @throws if the name is invalid */
   readonly nameOf: (name: string) => string
 }
 
@@ -29,7 +29,7 @@ export async function examineAll(
   members: readonly Patient[],
   options: ResolvedDoctorOptions,
 ): Promise<DoctorReport> {
-  // A server of several members is asked for each of them: only so it is seen that it is one.
+  // Deduplicate by engine: a server shared by several members must be queried through each to detect that.
   const all = [...new Map([patient, ...members].map((one) => [one.engine, one])).values()]
   const orders = all.map((one) => ({ one, nameOf: namer(one, options.name) }))
   const examined = await Promise.all(
@@ -68,7 +68,7 @@ function judge(
   const standard = { ...options, replication: settings.replication }
   return [
     ...examination.primaries.flatMap((primary) => judgePrimary(examination, primary, standard)),
-    // Where nobody answers, it is no news that nobody lets us listen.
+    // If every server is down, a failed subscription is not worth reporting.
     ...(examination.primaries.some((primary) => !('down' in primary))
       ? judgeSubscriber(examination, subscriberOff)
       : []),
@@ -82,11 +82,11 @@ const IN_MEMORY: Finding = findingsOf('memory')('note', 'memory-engine', {
   remedy: 'nothing, if that is meant; else connect to a Redis, a Valkey, a database or a ZooKeeper.',
 })
 
-/** Names that nobody uses. */
+/** Generates unused names for probes. */
 function namer({ nameOf }: Patient, name: string): (n: number) => string {
   const mark = randomBytes(8).toString('hex')
   const named = (n: number): string => nameOf(`${name}:${mark}:${String(n)}`)
-  // What cannot be a name is refused before anything is asked.
+  // Reject an invalid name before any I/O.
   named(0)
   return named
 }

@@ -1,4 +1,4 @@
-/** All that can be found, see `docs/doctor.md`. Codes never change their meaning. */
+/** All finding codes: see `docs/doctor.md`. Codes never change their meaning. */
 export const FINDING_CODES = [
   'acl-channel',
   'acl-database',
@@ -70,12 +70,12 @@ export const FINDING_CODES = [
   'unreachable',
 ] as const
 
-/** One of them. */
+/** The code of a finding. */
 export type FindingCode = (typeof FINDING_CODES)[number]
 
 /**
- * How much it matters: `error`, locks fail or are lost without a fault; `warning`, one fault (a restart, a failover)
- * breaks them; `note`, to know.
+ * `error`: locks fail or are lost in normal operation. `warning`: one fault (a restart, a failover) breaks
+ * them. `note`: for information.
  */
 export type FindingSeverity = 'note' | 'warning' | 'error'
 
@@ -83,7 +83,7 @@ export type FindingSeverity = 'note' | 'warning' | 'error'
 export interface Finding {
   /** Stable; `docs/doctor.md` lists all. */
   readonly code: FindingCode
-  /** How much it hurts. */
+  /** How serious it is. */
   readonly severity: FindingSeverity
   /** The server's address, or `client`, or which members. */
   readonly subject: string
@@ -100,13 +100,13 @@ export function titleOf(address: string): string {
   return address === '' ? 'the server' : address
 }
 
-/** The words of a finding. */
+/** The text fields of a finding. */
 export type Words = Pick<Finding, 'what' | 'consequence' | 'remedy'>
 
 /** Makes findings of one subject. */
 export type Find = (severity: FindingSeverity, code: FindingCode, words: Words) => Finding
 
-/** For a subject. */
+/** Returns a finding factory for a subject. */
 export function findingsOf(subject: string): Find {
   return (severity, code, words) => ({ code, severity, subject, ...words })
 }

@@ -1,7 +1,7 @@
 import type { PrimaryFacts } from '../engine/examination.js'
 import type { Find, Finding } from './finding.js'
 
-/** Judges how far the clocks of server and client differ, as far as that is sure. */
+/** Checks the clock offset between server and client, allowing for measurement error. */
 export function judgeClock({ clock }: PrimaryFacts, toleranceMs: number, find: Find): readonly Finding[] {
   if ('why' in clock) return []
   const { offsetMs, uncertaintyMs } = clock.value

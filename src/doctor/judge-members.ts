@@ -1,8 +1,8 @@
-/** Whether the members of a red lock are what a majority needs. */
+/** Checks the number and independence of a red lock's members. */
 import type { Fields, PrimaryFacts, SilentServer } from '../engine/examination.js'
 import { findingsOf, type Finding } from './finding.js'
 
-/** What is looked at of a member. */
+/** The facts needed to compare members. */
 export interface Member {
   readonly cluster: boolean
   readonly primaries: readonly (Pick<PrimaryFacts, 'address' | 'info'> | SilentServer)[]
@@ -14,7 +14,7 @@ interface Identity {
   readonly info: Fields | undefined
 }
 
-/** Judges the members by what their servers say of themselves; a member in this process's memory has none. */
+/** Compares the identities that the members' servers report. In-memory members are undefined. */
 export function judgeMembers(members: readonly (Member | undefined)[]): readonly Finding[] {
   const all = members.flatMap((member, i) =>
     (member?.primaries ?? []).map((primary) => identityOf(i, primary)),
@@ -25,7 +25,7 @@ export function judgeMembers(members: readonly (Member | undefined)[]): readonly
   return [
     ...judgeCount(members.length),
     ...unknown.map(silent),
-    // A whole cluster, by a cluster client, is a member like any other.
+    // A whole cluster, reached through a cluster client, is a valid member.
     ...known
       .filter(({ member, info }) => info?.get('cluster_enabled') === '1' && members[member]?.cluster !== true)
       .map(inCluster),
@@ -84,7 +84,7 @@ function judgePair(one: Identity, other: Identity): readonly Finding[] {
   const remedy = 'give each member a server of its own, which is nobody’s replica.'
   if (same('run_id'))
     return [find('error', 'member-same-server', { what: 'They are the same server.', consequence, remedy })]
-  // One that has not read the data yet shares no history with its primary.
+  // Before its first sync a replica has a different replication id, so compare addresses too.
   if (same('master_replid') || follows(one, other) || follows(other, one))
     return [
       find('error', 'member-same-data', {

@@ -1,4 +1,4 @@
-/** Whether releases are heard of. */
+/** Checks that release messages reach waiters. */
 import type { Examination, PrimaryFacts } from '../engine/examination.js'
 import { findingsOf, type Find, type Finding } from './finding.js'
 
@@ -24,7 +24,7 @@ export function judgeSubscriber({ subscriber }: Examination, off: boolean): read
   ]
 }
 
-/** Judges whether we tell messages the way that Redisson does: by slot in a cluster whose servers can. */
+/** Checks that Holdfast publishes as Redisson does: sharded, if the cluster supports it. */
 export function judgeSharding(
   { cluster, shardedPubSub }: Pick<Examination, 'cluster' | 'shardedPubSub'>,
   { sharded }: PrimaryFacts,
@@ -63,7 +63,7 @@ function notSaid(why: string, find: Find): Finding {
   })
 }
 
-/** Judges whether the server tells of writes, for watches. */
+/** Checks keyspace notifications, which watches use. */
 export function judgeEvents({ settings }: PrimaryFacts, find: Find): readonly Finding[] {
   const events = settings.get('notify-keyspace-events')
   if (events === undefined || 'why' in events) return []

@@ -1,15 +1,15 @@
-/** What a restart costs. */
+/** Checks what a restart would lose. */
 import type { Asked, Fields } from '../engine/examination.js'
 import type { Find, Finding } from './finding.js'
 
-/** What is known of it. */
+/** A server's persistence state and settings. */
 export interface PersistenceFacts {
   readonly info: Fields
   readonly save: Asked<string> | undefined
   readonly appendfsync: Asked<string> | undefined
 }
 
-/** Judges what a server that starts again still knows. */
+/** Checks which data survives a server restart. */
 export function judgePersistence(facts: PersistenceFacts, find: Find): readonly Finding[] {
   const { info } = facts
   if (!info.has('aof_enabled')) return []
@@ -21,7 +21,10 @@ export function judgePersistence(facts: PersistenceFacts, find: Find): readonly 
   ]
 }
 
-/** By the server's own rule for MISCONF: a snapshot counts only where some are planned, and a rewriting never does. */
+/**
+ * Mirrors the server's MISCONF rule: a failed snapshot blocks writes only if `save` is set, a failed AOF
+ * rewrite never.
+ */
 function judgeFailures({ info, save }: PersistenceFacts, find: Find): readonly Finding[] {
   const failed = (field: string): boolean => (info.get(field) ?? 'ok') !== 'ok'
   const hasLog = info.get('aof_enabled') === '1'
@@ -80,7 +83,7 @@ const KEEP_LOG =
   'CONFIG SET appendonly yes, and CONFIG REWRITE. For the members of a red lock also appendfsync always, which costs a write to the disk for each step.'
 
 function judgeSnapshots(save: Asked<string> | undefined, find: Find): readonly Finding[] {
-  // Without an answer it is among what was not told.
+  // An unreadable setting is already reported as `not-told`.
   if (save === undefined || 'why' in save) return []
   if (save.value === '')
     return [

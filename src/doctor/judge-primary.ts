@@ -9,12 +9,12 @@ import { judgePriorities, judgeReplicaClocks } from './judge-replicas.js'
 import { judgeReplication } from './judge-replication.js'
 import { judgeCommands, judgeRights } from './judge-rights.js'
 
-/** By what servers are judged. */
+/** The settings servers are checked against. */
 export interface Standard {
   readonly replication: ResolvedReplication
   readonly clockToleranceMs: number
   readonly objects: readonly ObjectKind[]
-  /** The objects were asked for by name. */
+  /** The `objects` option was given. */
   readonly named: boolean
 }
 
@@ -82,7 +82,7 @@ function judgeCluster({ cluster }: PrimaryFacts, find: Find): readonly Finding[]
 
 const SLOTS = 16_384
 
-/** What is not known because the server did not say it. */
+/** Reports the queries that the server did not answer. */
 function judgeAnswers(
   { info, settings, clock, missing, lacking, scripts }: PrimaryFacts,
   find: Find,

@@ -1,7 +1,7 @@
 import type { ClockReading, PrimaryFacts, ReplicaFacts } from '../engine/examination.js'
 import type { Find, Finding } from './finding.js'
 
-/** Judges the clocks that replicas would bring along. */
+/** Checks the replicas' clocks, which apply after a failover. */
 export function judgeReplicaClocks(
   { clock, replicas }: Pick<PrimaryFacts, 'clock' | 'replicas'>,
   toleranceMs: number,
@@ -60,7 +60,7 @@ function judgeClock(
   ]
 }
 
-/** Judges whether any replica may take over, where Sentinels decide that. */
+/** Checks that Sentinel may promote at least one replica. */
 export function judgePriorities(
   { replicas }: Pick<PrimaryFacts, 'replicas'>,
   find: Find,

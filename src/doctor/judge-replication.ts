@@ -4,7 +4,7 @@ import { listedReplicas, type ListedReplicas } from '../engine/replicas.js'
 import type { ResolvedReplication } from '../options/replication-options.js'
 import type { Find, Finding } from './finding.js'
 
-/** What is known of them. */
+/** A server's replication state and settings. */
 export interface ReplicationFacts {
   readonly info: Fields
   readonly minReplicas: Asked<string> | undefined
@@ -12,7 +12,7 @@ export interface ReplicationFacts {
   readonly setting: ResolvedReplication
 }
 
-/** Judges replicas present against what grants wait for. */
+/** Checks the connected replicas against the `replication` option. */
 export function judgeReplication(facts: ReplicationFacts, find: Find): readonly Finding[] {
   const { info, setting } = facts
   if (!info.has('role')) return []
@@ -53,7 +53,7 @@ function judgeMinimum(
   replicas: number,
   find: Find,
 ): readonly Finding[] {
-  // The server tells of good replicas only if it wants some.
+  // INFO has this field only when min-replicas-to-write is in effect.
   const good = info.get('min_slaves_good_slaves')
   if (good === undefined) return replicas === 0 ? [] : [minimumOff(find)]
   const wanted = minReplicas !== undefined && 'value' in minReplicas ? Number(minReplicas.value) : 1
@@ -120,7 +120,7 @@ function judgeAcks(
         remedy: "a second replica, with 'any' or 'majority'; or a shorter repl-timeout.",
       }),
     ]
-  // Of the primary and its replicas together, the primary being one.
+  // The primary counts towards the majority.
   const confirming = acks === 'majority' ? Math.floor((replicas + 1) / 2) : acks
   if (replicas < 2 || acks === 'all' || (typeof acks === 'number' && acks >= replicas)) return []
   return [

@@ -1,8 +1,8 @@
-/** What the user may not do, and what the server cannot. */
+/** Checks for missing permissions and commands. */
 import type { Lacking, PrimaryFacts } from '../engine/examination.js'
 import type { Find, Finding } from './finding.js'
 
-/** `named`: the objects were asked for by name, so that they are in use; otherwise they may be. */
+/** Checks ACL permissions. `named`: the caller listed the objects, so they are known to be in use. */
 export function judgeRights(primary: PrimaryFacts, named: boolean, find: Find): readonly Finding[] {
   const { scripts, database, lacking, user = 'The user' } = primary
   if ('why' in scripts) return [noScripts(scripts.why, find)]
@@ -48,7 +48,7 @@ function objectShut(
   })
 }
 
-/** What comes of lacking rights where no lock fails. */
+/** Consequences of missing permissions that do not break locks. */
 const WITHOUT: Readonly<Partial<Record<string, string>>> = {
   identity: 'others are not told who holds a lock, and see the id of its owner only.',
   locks: 'holdfast.locks() fails, or shows less.',

@@ -6,9 +6,9 @@ export interface DoctorReport {
   readonly findings: readonly Finding[]
   /** No error and no warning. Notes do not count. */
   readonly ok: boolean
-  /** The addresses of the servers that were asked, as the client knows them. Empty on the memory engine. */
+  /** The addresses of the examined servers, as the client knows them. Empty on the memory engine. */
   readonly places: readonly string[]
-  /** The report as people read it. */
+  /** The report as readable text. */
   text(): string
   /** `text()`. */
   toString(): string
@@ -17,7 +17,7 @@ export interface DoctorReport {
 const RANKS: Readonly<Record<FindingSeverity, number>> = { error: 0, warning: 1, note: 2 }
 const LINE_LENGTH = 100
 
-/** Sorts what was found. */
+/** Builds the report, worst findings first. */
 export function reportOf(places: readonly string[], found: readonly Finding[]): DoctorReport {
   const findings = [...found].sort((one, other) => RANKS[one.severity] - RANKS[other.severity])
   const text = (): string => textOf(places, findings)
@@ -42,7 +42,7 @@ function summary(findings: readonly Finding[]): string {
   return counts.length === 0 ? 'Nothing was found' : counts.join(', ')
 }
 
-/** What several servers have in common is told once. */
+/** Merges findings that differ only in their subject. */
 function alike(findings: readonly Finding[]): readonly Finding[] {
   const told = new Map<string, Finding>()
   for (const finding of findings) {

@@ -1,8 +1,8 @@
-/** What lies between a database and this process: clocks and messages. */
+/** Checks clock offset and notifications between a database and this process. */
 import type { DatabaseFacts } from '../../engine/examination.js'
 import { findingsOf, type Find, type Finding, type Words } from '../finding.js'
 
-/** Judges how far the clocks of database and client differ, as far as that is sure. */
+/** Checks the clock offset between database and client, allowing for measurement error. */
 export function judgeDatabaseClock(
   { clock }: DatabaseFacts,
   toleranceMs: number,
@@ -30,7 +30,7 @@ const DEAF =
   'waiters hear of no release: they ask again and again, come up to half a second late, and cost the database up to 50 reads a second each.'
 const DIRECT = 'pass a pool that leads to the database itself as the option subscriber'
 
-/** Judges whether a message to oneself arrives. */
+/** Checks that a test notification arrived. */
 export function judgeMessage(
   { dialect, heard, ownSubscriber }: DatabaseFacts,
   off: boolean,
@@ -56,7 +56,7 @@ export function judgeMessage(
   return heard.value ? [] : [find('warning', 'message-lost', ownSubscriber ? ELSEWHERE : POOLED)]
 }
 
-/** The listener takes itself for one that hears. */
+/** LISTEN succeeded, so waiters keep the slow poll interval. */
 const LATE = 'waiters hear of no release: they look again by themselves, up to five seconds late.'
 
 const POOLED: Words = {

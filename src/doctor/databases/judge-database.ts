@@ -6,7 +6,7 @@ import { judgeMysql } from './judge-mysql.js'
 import { judgePostgres } from './judge-postgres.js'
 import { judgeTable, judgeTransactions } from './judge-table.js'
 
-/** By what a database is judged. */
+/** The settings a database is checked against. */
 export interface DatabaseStandard {
   readonly clockToleranceMs: number
   /** The option `subscriber` is `'off'`. */
@@ -27,7 +27,7 @@ export function judgeDatabase(
     ...server,
     ...judgeTransactions(facts, find),
     ...judgeDatabaseClock(facts, clockToleranceMs, find),
-    // A server that only follows takes no messages either.
+    // A read-only server cannot deliver notifications either, so skip that check.
     ...(readOnly ? [] : judgeMessage(facts, subscriberOff)),
     ...judgeRefusals(facts, find),
   ]
@@ -43,7 +43,7 @@ function silent(why: string, find: Find): Finding {
   })
 }
 
-/** What is not known because the database did not say it. */
+/** Reports the queries that the database did not answer. */
 function judgeRefusals(facts: DatabaseFacts, find: Find): readonly Finding[] {
   const { settings, follows, followers, oldestTransactionMs, table, clock } = facts
   const storage = 'value' in table ? table.value.storage : table

@@ -2,13 +2,13 @@
 import type { AnyExamination, DatabaseFacts } from '../../engine/examination.js'
 import type { Member } from '../judge-members.js'
 
-/** What tells members apart, by the names that Redis has for it. */
+/** Maps a member's identity to the field names of Redis' INFO. */
 export function asMember(examination: AnyExamination | undefined): Member | undefined {
-  // There is no red lock on a ZooKeeper, which is a majority by itself.
+  // Red locks do not support ZooKeeper, which has its own quorum.
   if (examination === undefined || 'ensemble' in examination) return undefined
   if (!('database' in examination)) return examination
   const { database } = examination
-  // One that is away, or does not say who it is, is judged by itself.
+  // A database that is down or does not identify itself is checked alone, not compared.
   if ('down' in database || 'why' in database.identity) return { cluster: false, primaries: [] }
   const { server, data } = database.identity.value
   const info = new Map([['run_id', server], ['master_replid', data], ...sourceOf(database)])

@@ -1,4 +1,4 @@
-/** What a crash and a failover cost on MySQL and MariaDB. */
+/** Checks crash and failover safety on MySQL and MariaDB. */
 import type { DatabaseFacts, Fields } from '../../engine/examination.js'
 import type { Find, Finding } from '../finding.js'
 import { asyncReplication, noReplica } from './judge-replicas.js'
@@ -44,7 +44,7 @@ function writableReplica(source: string, find: Find): Finding {
   })
 }
 
-/** Servers that agree on each commit, and whether several of them take writes; undefined: it is none of them. */
+/** Detects Galera or Group Replication, and whether several nodes accept writes; undefined if neither. */
 function groupIn(settings: Fields): { readonly what: string; readonly several: boolean } | undefined {
   const nodes = Number(settings.get('wsrep_cluster_size') ?? 0)
   if (settings.get('wsrep_on') === 'ON' && nodes > 1)
@@ -63,7 +63,7 @@ function severalPrimaries(what: string, find: Find): Finding {
   })
 }
 
-/** Where others have each commit, too, a machine that fails takes nothing along. */
+/** Checks commit durability. In a group it is only a note, since other nodes have each commit. */
 function judgeCommits(settings: Fields, inGroup: boolean, find: Find): readonly Finding[] {
   const binlogged = settings.get('log_bin') === 'ON'
   const wanted = ['innodb_flush_log_at_trx_commit', ...(binlogged ? ['sync_binlog'] : [])]

@@ -1,4 +1,4 @@
-/** What a crash and a failover cost on PostgreSQL. */
+/** Checks crash and failover safety on PostgreSQL. */
 import type { DatabaseFacts, Fields } from '../../engine/examination.js'
 import type { Find, Finding } from '../finding.js'
 import { asyncReplication, noReplica } from './judge-replicas.js'
@@ -90,7 +90,7 @@ function judgeStandbys(
   ]
 }
 
-/** `a, b` and `2 (a, b, c)`, with FIRST or ANY before it. */
+/** Parses the required count from `a, b` or `[FIRST|ANY] 2 (a, b, c)`. */
 function wantedStandbys(names: string): number {
   const [, count = '1'] = /^\s*(?:(?:first|any)\s+)?(\d+)\s*\(/i.exec(names) ?? []
   return Number(count)

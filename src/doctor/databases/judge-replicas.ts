@@ -1,7 +1,7 @@
-/** What a failover costs, whatever the database. */
+/** Failover findings shared by all databases. */
 import type { Find, Finding } from '../finding.js'
 
-/** Nobody takes over. */
+/** There is no replica to fail over to. */
 export function noReplica(find: Find): Finding {
   return find('note', 'no-replica', {
     what: 'The server has no replica that it knows of.',
@@ -11,7 +11,7 @@ export function noReplica(find: Find): Finding {
   })
 }
 
-/** Somebody may take over who does not know of the last grants. */
+/** A promoted replica may lack the latest grants. */
 export function asyncReplication(
   { count, what, remedy }: { readonly count: number; readonly what: string; readonly remedy: string },
   find: Find,

@@ -1,13 +1,13 @@
-/** The table of locks: where it is, who may use it, and how it is kept. */
+/** Checks the lock table's location, privileges and storage. */
 import type { DatabaseFacts, TableFacts, TableStorage } from '../../engine/examination.js'
 import type { Find, Finding } from '../finding.js'
 
 const LARGE_BYTES = 64 * 2 ** 20
-/** Few rows are longer, with all that is queued in them. */
+/** A size that few rows exceed, even with their queue. */
 const ROW_BYTES = 16 * 2 ** 10
 const LONG_MS = 600_000
 
-/** Judges the table. `readOnly`: why it cannot be made has been said. */
+/** Checks the table. With `readOnly`, a missing table is not reported: the cause already was. */
 export function judgeTable(facts: DatabaseFacts, readOnly: boolean, find: Find): readonly Finding[] {
   if ('why' in facts.table) return []
   const table = facts.table.value
@@ -101,7 +101,7 @@ function grown(name: string, { kind, bytes, rows }: TableStorage, find: Find): F
   })
 }
 
-/** Judges for how long old row versions have had to be kept. */
+/** Reports a long transaction, which blocks cleanup of old row versions. */
 export function judgeTransactions({ oldestTransactionMs }: DatabaseFacts, find: Find): readonly Finding[] {
   if ('why' in oldestTransactionMs || oldestTransactionMs.value < LONG_MS) return []
   return [

@@ -11,7 +11,7 @@ import { judgeSession } from './judge-session.js'
 
 type Ensemble = EnsembleExamination['ensemble']
 
-/** Judges all its servers, what a session is worth there, and the path of the locks. */
+/** Checks the ensemble's servers, the session timeout and the lock path. */
 export function judgeEnsemble(ensemble: Ensemble): readonly Finding[] {
   const { servers, session, path } = ensemble
   const find = findingsOf(servers.map(({ address }) => address).join(','))
@@ -27,7 +27,7 @@ export function judgeEnsemble(ensemble: Ensemble): readonly Finding[] {
   ]
 }
 
-/** `others`: some of them serve. */
+/** Checks one server. `others`: another server may serve, since a session was established. */
 function judgeServer(server: EnsembleServer | SilentServer, others: boolean): readonly Finding[] {
   const find = findingsOf(server.address)
   const severity = others ? 'warning' : 'error'
@@ -72,7 +72,7 @@ function whereabouts({ servers, path, user }: Ensemble, { givenMs }: EnsembleSes
   })
 }
 
-/** How many servers there are, and how many of them the address has. */
+/** Checks the ensemble's size, and that the address lists all its servers. */
 function judgeMembers(named: number, { members }: EnsembleSession, find: Find): readonly Finding[] {
   if ('why' in members) return []
   const count = members.value
@@ -95,7 +95,7 @@ function judgeMembers(named: number, { members }: EnsembleSession, find: Find): 
   ]
 }
 
-/** Milliseconds, for people. */
+/** Formats milliseconds as seconds. */
 export function secondsOf(ms: number): string {
   return `${String(ms / 1_000)} s`
 }

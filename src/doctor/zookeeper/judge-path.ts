@@ -1,4 +1,4 @@
-/** The node below which all locks are: whether it is there, and whose it is. */
+/** Checks the existence, permissions and children of the locks' parent node. */
 import type { Asked, EnsemblePath } from '../../engine/examination.js'
 import type { Find, Finding } from '../finding.js'
 
@@ -63,7 +63,7 @@ function strange(path: string, names: readonly string[], find: Find): Finding {
   })
 }
 
-/** Other programs' words: in quotes, and only so long. */
+/** Quotes and truncates node names, which other programs wrote. */
 function listed(names: readonly string[]): string {
   const shown = names.slice(0, MOST_NAMES).map((name) => {
     const isLong = name.length > LONGEST_NAME

@@ -1,11 +1,14 @@
-/** For how long the servers wait for a process that says nothing. */
+/** Checks how long the servers keep a silent client's session. */
 import type { EnsembleSession } from '../../engine/examination.js'
 import type { Find, Finding } from '../finding.js'
 
-/** A server tells the leader of its clients every half tick: below this a lock may go to the next one too early. */
+/**
+ * Servers report client activity to the leader every half tick, so a shorter session may free a lock too
+ * early.
+ */
 const FEWEST_TICKS = 2
 
-/** Judges the time of a session. `tickMs`: undefined where the servers do not say it. */
+/** Checks the session timeout. `tickMs` is undefined if the servers do not report it. */
 export function judgeSession(
   { wantedMs, givenMs }: EnsembleSession,
   tickMs: number | undefined,
