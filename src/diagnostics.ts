@@ -2,13 +2,13 @@ import { channel, type Channel } from 'node:diagnostics_channel'
 import type { LossReason } from './errors.js'
 import { aboutName } from './identity.js'
 
-/** What every event tells. */
+/** Fields of every event. */
 export interface NamedEvent {
   /** The name of the lock, as the caller gave it. */
   readonly lock: string
 }
 
-/** The type of an object, by the method that makes it; the two sides of `readWriteLock` are types of their own. */
+/** An object's type, named after its factory method; each side of a `readWriteLock` has its own. */
 export type ObjectType =
   | 'lock'
   | 'fairLock'
@@ -24,27 +24,30 @@ export type ObjectType =
   | 'permitSemaphore'
   | 'countDownLatch'
 
-/** What events about an object tell beside its name. */
+/** Fields of events about an object. */
 export interface ObjectEvent extends NamedEvent {
-  /** What it is. Not listed: it can be read, but `console.log(event)` and `{ ...event }` leave it out. */
+  /** The object's type. Not listed (non-enumerable): `console.log(event)` and `{ ...event }` omit it. */
   readonly type: ObjectType
-  /** Where its state is, e.g. `memory`, `redis (ioredis)`. Not listed. */
+  /** The store, e.g. `memory`, `redis (ioredis)`. Not listed (non-enumerable). */
   readonly engine: string
 }
 
-/** What events about one call tell. */
+/** Fields of events about one call. */
 export interface CallEvent extends ObjectEvent {
-  /** The same object in all events of one call, and in those of no other: to be compared, not to be read. Not listed. */
+  /**
+   * An opaque object unique to the call: compare by identity to correlate events. Not listed
+   * (non-enumerable).
+   */
   readonly call: object
 }
 
-/** What events about one holder tell. */
+/** Fields of events about one holder. */
 export interface LockEvent extends ObjectEvent {
-  /** The owner in Redis; of a semaphore, the request under which the permits were taken; of a latch, empty. */
+  /** The owner in the store. For a semaphore, the id of the acquiring request; for a latch, empty. */
   readonly owner: string
 }
 
-/** What events about the end of a call tell. */
+/** Fields of events that end a call. */
 export interface WaitedEvent extends CallEvent {
   /** From the call to this event, in milliseconds. */
   readonly waited: number
@@ -52,13 +55,13 @@ export interface WaitedEvent extends CallEvent {
 
 /** `holdfast:acquire:start`: a call begins. */
 export interface AcquireStartEvent extends CallEvent {
-  /** What the call is ready to wait, in milliseconds; `Infinity`: until it is aborted. */
+  /** The call's wait limit in milliseconds; `Infinity`: until aborted. */
   readonly waitTime: number
 }
 
 /** `holdfast:acquire:wait`: the lock is busy and the call begins to wait. */
 export interface AcquireWaitEvent extends CallEvent {
-  /** The holder that was seen; undefined for one who joined a queue in its own process. */
+  /** The observed holder; undefined if the call joined a queue in its own process. */
   readonly holder: string | undefined
   /** The holder's TTL in milliseconds; -1: its key has none. */
   readonly holderTtl: number | undefined
@@ -66,9 +69,9 @@ export interface AcquireWaitEvent extends CallEvent {
 
 /** `holdfast:acquire:granted`. */
 export interface AcquireGrantedEvent extends LockEvent, WaitedEvent {
-  /** How often the owner has entered now; of a semaphore, how many permits were taken; of a latch, 0. */
+  /** The owner's hold count. For a semaphore, the permits taken; for a latch, 0. */
   readonly holdCount: number
-  /** The fencing token; undefined: the object has none. Not listed. */
+  /** The fencing token, if the object has one. Not listed (non-enumerable). */
   readonly token: number | undefined
 }
 
@@ -81,7 +84,7 @@ export interface AcquireAbortedEvent extends WaitedEvent {
   readonly reason: unknown
 }
 
-/** `holdfast:acquire:failed`: the engine did not serve, or other data is under the name. */
+/** `holdfast:acquire:failed`: the store was unavailable, or the key holds other data. */
 export interface AcquireFailedEvent extends WaitedEvent {
   /** What the call rejects with. */
   readonly error: unknown
@@ -89,7 +92,7 @@ export interface AcquireFailedEvent extends WaitedEvent {
 
 /** `holdfast:renew:ok`. */
 export interface RenewOkEvent extends LockEvent {
-  /** How much of the lease was left when the renewal was confirmed, in milliseconds: the early warning. */
+  /** Milliseconds left on the lease when the renewal was confirmed. Low values are an early warning. */
   readonly slack: number
 }
 
@@ -97,69 +100,83 @@ export interface RenewOkEvent extends LockEvent {
 export interface RenewFailedEvent extends LockEvent {
   /** How much of the lease is left, in milliseconds. */
   readonly slack: number
-  /** Why. */
+  /** Why the renewal failed. */
   readonly error: unknown
 }
 
 /** `holdfast:lost`: a lease ended without `release()`. */
 export interface LostEvent extends LockEvent {
-  /** Why. */
+  /** Why the lease was lost. */
   readonly reason: LossReason
-  /** From the grant to the loss, in milliseconds. Not listed. */
+  /** From the grant to the loss, in milliseconds. Not listed (non-enumerable). */
   readonly held: number
 }
 
-/** `holdfast:release`: a release is over. */
+/** `holdfast:release`: a release has finished. */
 export interface ReleaseEvent extends LockEvent {
-  /** What `release()` tells; of a semaphore's handle, what that tells. */
+  /** The result of `release()` on the lease or semaphore grant. */
   readonly outcome: ReleaseOutcome | GiveBackOutcome
   /** From the grant to the end of the release, in milliseconds. */
   readonly held: number
 }
 
-/** What `release()` tells. */
+/** The result of `release()`. */
 export type ReleaseOutcome =
   /** The lock was ours and is free now (or will be when `minHold` is over). */
   | 'released'
-  /** This hold is over; other holds of the same owner keep the lock. */
+  /** This lease has ended; other leases of the same owner keep the lock. */
   | 'still-held'
   /** The lease had run out before; somebody else may have the lock by now. */
   | 'expired'
   /** The lock had been removed, or somebody else has it. Nothing of theirs was touched. */
   | 'stolen'
-  /** It cannot be told: no answer in time, or more than one copy of the release may have arrived. */
+  /** No reply came in time, or the server may have received the release more than once. */
   | 'unknown'
 
-/** What giving bare permits back comes to. */
+/** The result of releasing a `SemaphoreGrant`. */
 export type GiveBackOutcome =
-  /** They are free again. */
+  /** The permits are free again. */
   | 'released'
-  /** The semaphore is not there any more: it was removed, its TTL is over, or other data is in its place. */
+  /** The semaphore was deleted, has expired, or was replaced by other data. */
   | 'gone'
-  /** No answer in time; it goes on in the background. */
+  /** No reply in time; the release is retried in the background. */
   | 'unknown'
 
 /** `holdfast:wakeup`: a waiter is about to try again. */
 export interface WakeupEvent extends ObjectEvent {
-  /** `message` from a release; `expiry` the holder's TTL is over; `poll` by time; `resync` messages may have been missed; `hand-off` another caller of the process hands the lock on. */
+  /**
+   * `message`: a release was published. `expiry`: the holder's TTL elapsed. `poll`: a timer. `resync`:
+   * messages may have been missed. `hand-off`: a caller in this process passed the lock on.
+   */
   readonly cause: 'message' | 'poll' | 'expiry' | 'resync' | 'hand-off'
-  /** The call that tries again, as in its other events; undefined: one look is for all that wait. Not listed. */
+  /**
+   * The retrying call, as in its other events; undefined if one poll serves all waiters. Not listed
+   * (non-enumerable).
+   */
   readonly call: object | undefined
 }
 
 /** `holdfast:diagnosis`: something that works, but not as it should. */
 export interface DiagnosisEvent extends NamedEvent {
   /**
-   * `no-ttl` a holder's key has no TTL; `unannounced` the message of a release was refused;
-   * `subscribe-failed` waiting by polling; `link-silent` the connection for messages was dead without a word, and another
-   * one is opened; `self-wait` a call waits for a lock that its own async tree
-   * holds, or several wait for each other; `long-wait` a call has waited for long; `left-open` what was
-   * taken by `acquire()` has not been released or looked at for long; `renewal-late` a lease was renewed with less than half of its time left; `compensating` a call
-   * of unknown outcome is undone in the background; `members` those of a lock over several servers are not
-   * independent, or their number is one that does not pay; `term-lost` a leader has lost its term, and campaigns again; `permits` a semaphore has another number than its option says; `watch-callback` a callback of a watch failed;
-   * `watch-trouble` a watch cannot look; `watch-polling` it looks from time to time, as nobody tells it of writes;
-   * `watch-missed` it found what it had not been told; `watch-sampled` a value is too large to be compared whole;
-   * `watch-pattern` a key that is not there is called like a pattern.
+   * - `no-ttl`: a holder's key has no TTL.
+   * - `unannounced`: the server refused to publish a release.
+   * - `subscribe-failed`: waiters fall back to polling.
+   * - `link-silent`: the subscriber connection died silently and is being replaced.
+   * - `self-wait`: a call waits for a lock its own async tree holds, or calls wait for each other.
+   * - `long-wait`: a call has waited for `longWait`.
+   * - `left-open`: a result of `acquire()` has not been released or checked for a long time.
+   * - `renewal-late`: a lease was renewed with less than half its time left.
+   * - `compensating`: a call of unknown outcome is being undone in the background.
+   * - `members`: a red lock's members are not independent, or their number adds no safety.
+   * - `term-lost`: a leader lost its term and campaigns again.
+   * - `permits`: a semaphore's count differs from its `permits` option.
+   * - `watch-callback`: a watch's callback failed.
+   * - `watch-trouble`: a watch cannot read.
+   * - `watch-polling`: a watch polls because it gets no notifications.
+   * - `watch-missed`: a watch found a change it was not notified of.
+   * - `watch-sampled`: a value is too large to compare in full.
+   * - `watch-pattern`: a missing key's name looks like a pattern.
    */
   readonly kind:
     | 'no-ttl'
@@ -180,7 +197,7 @@ export interface DiagnosisEvent extends NamedEvent {
     | 'watch-missed'
     | 'watch-sampled'
     | 'watch-pattern'
-  /** What has happened, in words. */
+  /** A readable description. */
   readonly message: string
 }
 
@@ -188,15 +205,15 @@ export interface DiagnosisEvent extends NamedEvent {
 export interface HoldfastEvents {
   /** A call begins. */
   'holdfast:acquire:start': AcquireStartEvent
-  /** It begins to wait. */
+  /** A call starts waiting. */
   'holdfast:acquire:wait': AcquireWaitEvent
-  /** It has the lock. */
+  /** A call acquired the lock. */
   'holdfast:acquire:granted': AcquireGrantedEvent
-  /** Its `waitTime` is over. */
+  /** A call's `waitTime` elapsed. */
   'holdfast:acquire:timeout': AcquireTimeoutEvent
-  /** It was aborted. */
+  /** A call was aborted. */
   'holdfast:acquire:aborted': AcquireAbortedEvent
-  /** It failed. */
+  /** A call failed. */
   'holdfast:acquire:failed': AcquireFailedEvent
   /** A lease was renewed. */
   'holdfast:renew:ok': RenewOkEvent
@@ -204,7 +221,7 @@ export interface HoldfastEvents {
   'holdfast:renew:failed': RenewFailedEvent
   /** A lease was lost. */
   'holdfast:lost': LostEvent
-  /** A release is over. */
+  /** A release finished. */
   'holdfast:release': ReleaseEvent
   /** A waiter tries again. */
   'holdfast:wakeup': WakeupEvent
@@ -212,13 +229,13 @@ export interface HoldfastEvents {
   'holdfast:diagnosis': DiagnosisEvent
 }
 
-/** What events did not tell in the first release. */
+/** Event fields added after the first version. */
 const LATER: readonly string[] = ['type', 'engine', 'call', 'token']
 
 /**
- * An event's channel, as documented, and a second one for listeners that hear of every lock, such as metrics. What an event
- * did not tell in the first release is there, but not listed, so that a program which compares a whole event with all that it
- * knows finds no more than it did. To hide a field takes longer than all else of an event: on the second channel all are listed.
+ * Publishes an event on two channels. On the documented one, fields added after the first version are
+ * non-enumerable, so deep comparisons of events keep working. Hiding a field costs more than the rest of the
+ * event, so high-volume subscribers such as metrics use the `:listed` channel, where all are enumerable.
  */
 class EventChannel<E extends object> {
   readonly #documented: Channel
@@ -231,7 +248,7 @@ class EventChannel<E extends object> {
     this.#unlisted = name === 'holdfast:lost' ? [...LATER, 'held'] : LATER
   }
 
-  /** Publish only if there are any, so that nobody pays for events that nobody hears. */
+  /** Check this before building an event, so that unobserved events cost nothing. */
   get hasSubscribers(): boolean {
     return this.#documented.hasSubscribers || this.#listed.hasSubscribers
   }

@@ -1,6 +1,9 @@
 import { aboutName, asText } from './identity.js'
 
-/** The codes of all errors that Holdfast itself raises. Test `code` rather than the class: two copies of a package break `instanceof`. */
+/**
+ * The codes of all errors that Holdfast itself raises. Test `code` rather than the class: two copies of a
+ * package break `instanceof`.
+ */
 export type HoldfastErrorCode =
   | 'HOLDFAST_WAIT_TIMEOUT'
   | 'HOLDFAST_UNAVAILABLE'
@@ -34,7 +37,7 @@ export abstract class HoldfastError extends Error {
   }
 }
 
-/** The lock was still held by somebody else, or what was waited for had not come, when `waitTime` was over. */
+/** `waitTime` elapsed before the lock or permits became available, or the latch opened. */
 export class WaitTimeoutError extends HoldfastError {
   readonly code = 'HOLDFAST_WAIT_TIMEOUT'
   /** The owner that was seen last, if one was seen. */
@@ -47,7 +50,7 @@ export class WaitTimeoutError extends HoldfastError {
     const holder = typeof seen === 'object' ? seen : undefined
     const who = holder === undefined ? '' : ` by ${inWords(holder)}`
     const what = typeof seen === 'string' ? seen : `Lock '${lock}' is still held${who}`
-    // Whoever waits for so little has most likely meant seconds.
+    // Such a short wait was probably meant in seconds.
     const unit = waitTime > 0 && waitTime < 50 ? '; times are in milliseconds' : ''
     super(`${what} after waiting ${String(Math.ceil(waitTime))} ms${unit}`, lock)
     this.holder = holder?.holder
@@ -55,7 +58,7 @@ export class WaitTimeoutError extends HoldfastError {
   }
 }
 
-/** Who was seen with a lock. */
+/** The last observed holder of a lock. */
 export interface SeenHolder {
   /** The owner. */
   readonly holder: string
@@ -73,10 +76,13 @@ export interface UnavailableWhy {
   readonly cause?: unknown
 }
 
-/** Holdfast could not talk to the engine, or the engine could not serve. The client's or server's own error is the `cause`. */
+/** The store was unreachable or could not serve the request. `cause` is the client's or server's error. */
 export class UnavailableError extends HoldfastError {
   readonly code = 'HOLDFAST_UNAVAILABLE'
-  /** `not-applied`: surely nothing was changed. `unknown`: the command may have been executed, or may be later; Holdfast undoes it in the background. */
+  /**
+   * `not-applied`: surely nothing was changed. `unknown`: the command may have been executed, or may be
+   * later; Holdfast undoes it in the background.
+   */
   readonly outcome: 'unknown' | 'not-applied'
 
   /** Made by Holdfast only. */
@@ -88,21 +94,27 @@ export class UnavailableError extends HoldfastError {
 
 /**
  * Why a lease ended without `release()`:
- * `expired` its time ran out; `stolen` the server says that it is somebody else's or was removed;
- * `max-hold` it was held for `maxHold`; `closed` the `Holdfast` was closed under it;
- * `unknown` it is no loss yet, but in doubt until the server has confirmed it, since the machine slept or its clock was set.
+ * - `expired`: its time ran out.
+ * - `stolen`: the lock was removed or has another owner.
+ * - `max-hold`: it was held for `maxHold`.
+ * - `closed`: the `Holdfast` was closed.
+ * - `unknown`: not lost yet, but in doubt until the server confirms it, after a machine sleep, a clock change
+ *   or a change to its permits.
  */
 export type LossReason = 'expired' | 'stolen' | 'max-hold' | 'closed' | 'unknown'
 
-/** The lease is lost, or in doubt: somebody else may hold the lock by now. Also the reason of `lease.signal`, when it is lost. */
+/**
+ * The lease is lost, or in doubt: somebody else may hold the lock by now. Also the reason of `lease.signal`,
+ * when it is lost.
+ */
 export class LeaseLostError extends HoldfastError {
   readonly code = 'HOLDFAST_LEASE_LOST'
-  /** Why. */
+  /** Why the lease was lost. */
   readonly reason: LossReason
   /** What the callback of `using` returned, if it ended normally although the lease was lost. */
   readonly value: unknown
 
-  /** Made by Holdfast only. `loss`: the reason, or with it the time that the lease had. */
+  /** Made by Holdfast only. `loss` is the reason, optionally with the lease time. */
   constructor(
     lock: string,
     loss: LossReason | { readonly reason: LossReason; readonly leaseMs: number | undefined },
@@ -117,7 +129,7 @@ export class LeaseLostError extends HoldfastError {
   }
 }
 
-/** A loss, and the time that the lease had. */
+/** A loss reason and the lease time. */
 export interface Loss {
   readonly reason: LossReason
   /** Undefined: the watchdog renewed it. */
@@ -125,7 +137,7 @@ export interface Loss {
 }
 
 function ranOut(leaseMs: number): string {
-  // Whoever gives so little has most likely meant seconds.
+  // Such a short lease was probably meant in seconds.
   const unit = leaseMs < 1_000 ? '; times are in milliseconds' : ''
   return `lost: its time of ${String(leaseMs)} ms ran out before it was released${unit}`
 }
@@ -139,7 +151,7 @@ const LOSS_TEXT: Readonly<Record<LossReason, string>> = {
     'in doubt until the server has confirmed it: the machine slept, its clock was set, or its permits are being changed',
 }
 
-/** The lease was released before: there is nothing to assert, extend or enter. Or a permit is not out that was to be given back. */
+/** A released lease was asserted, extended or entered, or a permit to be released is not held. */
 export class NotHeldError extends HoldfastError {
   readonly code = 'HOLDFAST_NOT_HELD'
 
@@ -149,7 +161,9 @@ export class NotHeldError extends HoldfastError {
   }
 }
 
-/** Nobody has set how many permits the semaphore has, so waiting for one would never end. Nothing was taken. */
+/**
+ * Nobody has set how many permits the semaphore has, so waiting for one would never end. Nothing was taken.
+ */
 export class NotInitialisedError extends HoldfastError {
   readonly code = 'HOLDFAST_NOT_INITIALISED'
 
@@ -162,7 +176,7 @@ export class NotInitialisedError extends HoldfastError {
   }
 }
 
-/** The caller's own scope holds the lock, and waiting for it cannot end. */
+/** The caller's own scope holds the lock, so waiting would deadlock. */
 export class SelfHeldError extends HoldfastError {
   readonly code = 'HOLDFAST_SELF_HELD'
 
@@ -172,11 +186,14 @@ export class SelfHeldError extends HoldfastError {
   }
 }
 
-/** What one member of a lock over several servers answered. */
+/** The result from one member of a red lock. */
 export interface MemberResult {
-  /** Its place in the list that was given. */
+  /** The index in the list of members. */
   readonly member: number
-  /** `granted`: it agreed; `busy`: somebody else holds the lock there; `error`: it could not be asked, or did not answer in time. */
+  /**
+   * `granted`: it agreed; `busy`: somebody else holds the lock there; `error`: it could not be asked, or did
+   * not answer in time.
+   */
   readonly outcome: 'granted' | 'busy' | 'error'
   /** Who holds the lock there, when it is busy. */
   readonly holder?: string | undefined
@@ -184,10 +201,10 @@ export interface MemberResult {
   readonly error?: unknown
 }
 
-/** Too few members of a lock over several servers could be reached. What was taken is given back, or lost. */
+/** Too few members of a red lock were reachable. Any that were acquired are released or lost. */
 export class QuorumError extends HoldfastError {
   readonly code = 'HOLDFAST_QUORUM'
-  /** What each member answered; `member` is its place in the list that was given. */
+  /** Each member's result; `member` is its index in the list of members. */
   readonly members: readonly MemberResult[]
 
   /** Made by Holdfast only. */
@@ -209,12 +226,12 @@ function reasonOf(error: unknown): string {
 
 const REPLICATION_ADVICE = 'Look at the replicas, or ask for fewer by the option replication'
 
-/** The server granted, but too few of its replicas confirmed that they have it. What was taken is given back. */
+/** Too few replicas acknowledged a grant, so the grant is undone. */
 export class ReplicationError extends HoldfastError {
   readonly code = 'HOLDFAST_REPLICATION'
   /** How many replicas confirmed the last attempt in time. */
   readonly acks: number
-  /** How many had to. */
+  /** How many were required. */
   readonly wanted: number
 
   /** Made by Holdfast only. */
@@ -234,7 +251,10 @@ export class ReplicationError extends HoldfastError {
   }
 }
 
-/** The caller's own scope reads, and asks to write: it would wait for itself, and two of its kind for each other. Nothing was sent. */
+/**
+ * The caller asked for the write lock inside its own read. It would deadlock with itself, or with another
+ * upgrading reader. Nothing was sent.
+ */
 export class UpgradeError extends HoldfastError {
   readonly code = 'HOLDFAST_UPGRADE'
 
@@ -248,7 +268,7 @@ export class UpgradeError extends HoldfastError {
   }
 }
 
-/** Another kind of value, or somebody's data, is stored under the lock's name. It was not touched. */
+/** The lock's key holds another type of value, or unrelated data. It was not touched. */
 export class WrongTypeError extends HoldfastError {
   readonly code = 'HOLDFAST_WRONG_TYPE'
   /** The Redis key. */
@@ -264,7 +284,10 @@ export class WrongTypeError extends HoldfastError {
   }
 }
 
-/** A guarded store has seen a higher fencing token: the caller's lease is over, whatever it believes. Nothing was changed. */
+/**
+ * A guarded store has seen a higher fencing token, so the caller's lease is stale even if it appears held.
+ * Nothing was changed.
+ */
 export class StaleTokenError extends HoldfastError {
   readonly code = 'HOLDFAST_STALE_TOKEN'
   /** What was to be read or written. */
@@ -299,7 +322,7 @@ export class ClosedError extends HoldfastError {
   }
 }
 
-/** By these words and not by the classes' own names, which bundlers shorten. */
+/** Error names come from these keys, because bundlers minify class names. */
 const NAMED = {
   WaitTimeoutError,
   UnavailableError,

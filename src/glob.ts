@@ -1,10 +1,10 @@
 /**
- * Redis' glob patterns, over bytes of UTF-8 as there: `*` anything, `?` one byte, `[abc]`, `[^abc]`, `[a-c]` one
- * of, or none of, a set, `\x` the character itself.
+ * Redis glob patterns, matched on UTF-8 bytes as Redis does: `*` anything, `?` one byte, `[abc]` or `[a-c]` a
+ * set, `[^abc]` a negated set, `\x` a literal character.
  */
 
 interface Token {
-  /** Whether a character fits; undefined: `*`. */
+  /** Tests one character; undefined for `*`. */
   readonly fits: ((character: string) => boolean) | undefined
 }
 
@@ -16,7 +16,8 @@ export function globMistake(pattern: string): string | undefined {
       const set = setAt(characters, at)
       if (set === undefined) return "its '[' is never closed"
       if (set.ranges.length === 0) return 'it has an empty set'
-      // Redis goes by bytes, of which such a character has several, and their order depends on the server's processor.
+      // Redis matches single bytes, but such a character has several, and how they compare depends on the
+      // CPU.
       if (set.ranges.flat().some((end) => end > '\x7f')) return 'it has a character outside ASCII in a set'
       at = set.end
     } else if (characters[at] === '\\') {
@@ -27,18 +28,18 @@ export function globMistake(pattern: string): string | undefined {
   return undefined
 }
 
-/** A pattern that fits this text and no other. */
+/** Returns a pattern that matches only this text. */
 export function globEscape(text: string): string {
   return text.replace(/[\\*?[\]^]/g, '\\$&')
 }
 
-/** The only text that a pattern fits; undefined: it fits others, too. */
+/** The only text a pattern matches, or undefined if it has wildcards. */
 export function globLiteral(pattern: string): string | undefined {
   const plain = pattern.replace(/\\([^])/g, '')
   return /[*?[]/.test(plain) ? undefined : pattern.replace(/\\([^])/g, '$1')
 }
 
-/** Tells whether a text fits a pattern that has no mistake. */
+/** Compiles a pattern that has passed `globMistake`. */
 export function globMatcher(pattern: string): (text: string) => boolean {
   const tokens = tokensOf(pattern)
   return (text) => fits(tokens, bytesOf(text))
@@ -56,7 +57,7 @@ function fits(tokens: readonly Token[], text: readonly string[]): boolean {
       token += 1
       at += 1
     } else if (star >= 0) {
-      // The last star takes one character more.
+      // Backtrack: the last star consumes one more character.
       retry += 1
       at = retry
       token = star + 1
@@ -91,13 +92,13 @@ function bytesOf(text: string): readonly string[] {
 }
 
 interface CharacterSet {
-  /** Where its `]` stands. */
+  /** The index of the closing `]`. */
   readonly end: number
   readonly not: boolean
   readonly ranges: readonly (readonly [from: string, to: string])[]
 }
 
-/** The set that begins here, read as Redis does; undefined: it has no end. */
+/** Parses the set at `start` as Redis does; undefined if it is unclosed. */
 function setAt(pattern: readonly string[], start: number): CharacterSet | undefined {
   const not = pattern[start + 1] === '^'
   const ranges: (readonly [string, string])[] = []
@@ -108,7 +109,7 @@ function setAt(pattern: readonly string[], start: number): CharacterSet | undefi
       ranges.push([second, second])
       at += 1
     } else if (second === '-' && third !== undefined) {
-      // Whatever comes third, be it a bracket, is the end of the range.
+      // The third character ends the range, even if it is `]`.
       ranges.push(first <= third ? [first, third] : [third, first])
       at += 2
     } else ranges.push([first, first])

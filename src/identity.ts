@@ -2,45 +2,45 @@ import { hostname } from 'node:os'
 import { describe, refuseUnknown } from './options/option-checks.js'
 
 /**
- * What a `Holdfast` tells others of its process, beside its locks. Every store keeps exactly this, so that tables that were
- * made by hand stay valid.
+ * What a `Holdfast` publishes about its process. Every store keeps exactly these fields, so manually created
+ * tables stay valid.
  */
 export interface Identity {
-  /** What the owners of its locks begin with: a UUID. */
+  /** The UUID that prefixes its lock owners. */
   readonly client: string
   /** The machine's name: 1 to 255 characters. */
   readonly host: string
   /** The process id: from 0 to 2^31−1. */
   readonly pid: number
-  /** The application, if it has told its name: 1 to 64 characters. */
+  /** The application's name, if set: 1 to 64 characters. */
   readonly name: string | undefined
-  /** Its version, if it has told that: 1 to 64 characters. */
+  /** The application's version, if set: 1 to 64 characters. */
   readonly version: string | undefined
-  /** When the `Holdfast` was made, by the clock of its machine: whole milliseconds since 1970. */
+  /** When the `Holdfast` was created, in whole epoch milliseconds on its own clock. */
   readonly since: number
 }
 
-/** How a process is to be told of. */
+/** How this process identifies itself. */
 export interface IdentityOptions {
   /** The application, e.g. `billing`. 1 to 64 characters. @defaultValue none */
   readonly name?: string | undefined
   /** Its version. 1 to 64 characters. @defaultValue none */
   readonly version?: string | undefined
-  /** The machine. 1 to 255 characters. @defaultValue what the system calls it */
+  /** The machine. 1 to 255 characters. @defaultValue the system's host name */
   readonly host?: string | undefined
 }
 
-/** The longest texts. Characters are UTF-16 code units; none is a control character. */
+/** Maximum lengths in UTF-16 code units. Control characters are not allowed. */
 export const IDENTITY_LENGTHS = { host: 255, name: 64, version: 64 } as const
 
-/** What is the same for all that one program makes. */
+/** The identity fields not specific to one `Holdfast`. */
 export type ToldIdentity = Omit<Identity, 'client' | 'since'>
 
 const KEYS: ReadonlySet<string> = new Set<keyof IdentityOptions>(['name', 'version', 'host'])
 const CONTROL = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/u
 const EVERY_CONTROL = new RegExp(CONTROL, 'gu')
 
-/** Checks how the process is to be told of; undefined: not at all. @throws TypeError or RangeError */
+/** Validates the `identity` option; returns undefined if disabled. @throws TypeError or RangeError */
 export function identityOption(value: false | IdentityOptions | undefined): ToldIdentity | undefined {
   if (value === false) return undefined
   const options = value ?? {}
@@ -53,7 +53,7 @@ export function identityOption(value: false | IdentityOptions | undefined): Told
   }
 }
 
-/** Whether a text may stand in this place of an identity. */
+/** Whether a value is valid for this identity field. */
 export function isIdentityText(value: unknown, place: keyof typeof IDENTITY_LENGTHS): value is string {
   return (
     typeof value === 'string' &&
@@ -63,17 +63,19 @@ export function isIdentityText(value: unknown, place: keyof typeof IDENTITY_LENG
   )
 }
 
-/** What others wrote, such as the owner of a lock, so that it stays text in messages, whatever prints them. */
+/** Replaces control characters in untrusted text, such as a lock's owner, so it is safe to print. */
 export function asText(written: string): string {
   return written.replace(EVERY_CONTROL, '?')
 }
 
-/** A message in which this name stays text, too. All else is left as it is: what a server or a callback says may have lines. */
+/**
+ * Sanitises only `name` within a message: text from a server or callback may contain legitimate line breaks.
+ */
 export function aboutName(message: string, name = ''): string {
   return message.split(name).join(asText(name))
 }
 
-/** The process in words, e.g. `billing@host-3, pid 412`. */
+/** Formats an identity, e.g. `billing@host-3, pid 412`. */
 export function identityInWords({ name, host, pid }: Pick<Identity, 'name' | 'host' | 'pid'>): string {
   return `${name === undefined ? '' : `${name}@`}${host}, pid ${String(pid)}`
 }

@@ -1,6 +1,6 @@
 import { isAsyncFunction } from 'node:util/types'
 
-/** A class whose methods are looked after. */
+/** A class whose methods are wrapped. */
 interface Made {
   readonly name: string
   readonly prototype: object
@@ -8,8 +8,9 @@ interface Made {
 }
 
 /**
- * Lets methods that were passed on without their object, as in `const { acquire } = lock`, say so and how to call them: the
- * language's own error speaks of private members. `which`: @defaultValue all methods of the class itself
+ * Wraps methods so that an unbound call, as after `const { acquire } = lock`, explains the fix: the native
+ * error only mentions private members. `which` selects the methods.
+ * @defaultValue all methods of the class itself
  */
 export function explainUnbound(
   made: Made,
@@ -25,7 +26,7 @@ export function explainUnbound(
     if (name === 'constructor' || typeof method !== 'function') continue
     const explained = function (this: unknown, ...given: readonly unknown[]): unknown {
       if (this instanceof made) return Reflect.apply(method, this, given) as unknown
-      // What gives a promise rejects.
+      // Async methods reject rather than throw.
       if (isAsyncFunction(method)) return Promise.reject(lostObject(what, name))
       throw lostObject(what, name)
     }

@@ -1,6 +1,9 @@
 import { systemClock, type Clock } from './clock.js'
 
-/** What the work gives, or an error after so long: a client waits for ever for a server that takes connections and says nothing. */
+/**
+ * Awaits `work`, but rejects after `limitMs`: clients wait forever on a server that accepts connections and
+ * never replies.
+ */
 export function within<T>(limitMs: number, work: Promise<T>, keepAlive: boolean): Promise<T> {
   return new Promise((resolve, reject) => {
     const late = (): void => {
@@ -15,7 +18,7 @@ export function within<T>(limitMs: number, work: Promise<T>, keepAlive: boolean)
   })
 }
 
-/** Resolves when the work has ended, however it did, or after so long. */
+/** Resolves when `work` settles, or after `limitMs`. */
 export function endedWithin(
   limitMs: number,
   work: Promise<unknown>,
