@@ -1,14 +1,19 @@
 import { describe, duration, refuseUnknown } from '../../options/option-checks.js'
 
-/** How the waiter of a spin lock paces its attempts. Make one object and give it to as many locks as you like. */
+/**
+ * How the waiter of a spin lock paces its attempts. Make one object and give it to as many locks as you like.
+ */
 export interface BackoffPolicy {
-  /** A fresh sequence of pauses; asked for by each call whose first attempt found the lock taken. */
+  /** Returns a fresh sequence of pauses. Called once per call whose first attempt found the lock taken. */
   sequence(): BackoffSequence
 }
 
 /** The pauses of one call. */
 export interface BackoffSequence {
-  /** Milliseconds to sleep after one more attempt that found the lock taken. 1…2^53−1; fractions are rounded up. */
+  /**
+   * Milliseconds to sleep after one more attempt that found the lock taken. 1…2^53−1; fractions are rounded
+   * up.
+   */
   next(): number
 }
 
@@ -30,8 +35,9 @@ const EXPONENTIAL_KEYS: ReadonlySet<string> = new Set<keyof ExponentialBackoffOp
 ])
 
 /**
- * Pauses that grow, and drift apart among those who wait: the next one is the one before, times `factor`, and a
- * random number of milliseconds below the count of pauses so far, but at most `max`. As Redisson's default.
+ * Growing pauses with jitter, so that waiters drift apart. Each pause is the previous one times `factor`,
+ * plus a random number of milliseconds below the count of pauses so far, capped at `max`. This matches
+ * Redisson's default.
  * @throws TypeError or RangeError naming the option
  */
 export function exponentialBackoff(options: ExponentialBackoffOptions = {}): BackoffPolicy {
@@ -72,13 +78,13 @@ function factorOption(factor: unknown = 2): number {
   return factor
 }
 
-/** Checks a policy of the caller's. @throws TypeError */
+/** Validates a policy supplied by the caller. @throws TypeError */
 export function checkPolicy(policy: unknown): BackoffPolicy {
   if (hasMethod(policy, 'sequence')) return policy as BackoffPolicy
   throw new TypeError(`backoff must be an object with a method sequence, but is ${describe(policy)}`)
 }
 
-/** The pauses of one call by a policy, whatever that answers. Asks the policy when the first one is needed. */
+/** The pauses of one call, validated as the policy returns them. The sequence is created on first use. */
 export class BackoffPauses {
   readonly #policy: BackoffPolicy
   #sequence: BackoffSequence | undefined
@@ -87,7 +93,10 @@ export class BackoffPauses {
     this.#policy = policy
   }
 
-  /** The next pause in milliseconds. @throws TypeError or RangeError for an answer that is none, and what the policy throws */
+  /**
+   * The next pause in milliseconds.
+   * @throws TypeError or RangeError if the policy returns an invalid value, and whatever the policy throws
+   */
   next(): number {
     this.#sequence ??= this.#begin()
     const ms: unknown = this.#sequence.next()

@@ -2,26 +2,26 @@ import { isIdentityText, type Identity } from '../../identity.js'
 
 /** A lock that a process holds, or waits for. */
 export interface CardEntry {
-  /** As the `type` of events. */
+  /** The lock type, as in the `type` field of events. */
   readonly type: string
   /** The full name, as the store has it. */
   readonly name: string
-  /** Its owner there, or a permit's id. A call that waits has none yet. */
+  /** The owner in the store, or a permit's id. Absent for a waiting call. */
   readonly owner?: string
-  /** Since when, by the clock of its machine: whole milliseconds since 1970. */
+  /** When the hold or wait began, by the process's own clock: whole milliseconds since 1970. */
   readonly since: number
-  /** How many calls wait for it, if more than one does: `since` is that of the oldest. */
+  /** The number of waiting calls, if more than one. `since` then refers to the oldest. */
   readonly count?: number
 }
 
-/** What a process tells of itself. */
+/** The record that a process publishes about itself. */
 export interface Card {
   readonly identity: Identity
-  /** When it was written, by the clock of its machine: whole milliseconds since 1970. */
+  /** When the card was written, by the process's own clock: whole milliseconds since 1970. */
   readonly at: number
-  /** What it has held for longer than a second, oldest first. */
+  /** Locks held for longer than a second, oldest first. */
   readonly holding: readonly CardEntry[]
-  /** What it has waited for longer than a second, oldest first. */
+  /** Locks waited for longer than a second, oldest first. */
   readonly waiting: readonly CardEntry[]
   /** How many entries were left out. */
   readonly more: number
@@ -29,15 +29,17 @@ export interface Card {
 
 type Writing = Omit<Card, 'more'> & Partial<Pick<Card, 'more'>>
 
-/** So many letters of names and owners are told: of some twenty long names, or of a hundred short ones. */
+/**
+ * Character budget for the names and owners in each list: about twenty long names, or a hundred short ones.
+ */
 const MOST_LETTERS = 8_000
-/** So many locks, and so many waiters of one. */
+/** The maximum number of entries in each list of a card, and of waiters listed for one lock. */
 export const MOST_ENTRIES = 100
-/** What is longer was not written by us. */
+/** A longer card cannot have been written by this library. */
 const LONGEST = 65_536
 const MOST_PID = 2 ** 31 - 1
 
-/** The card as a text. Its format is part of docs/protocol.md. `more`: entries that are left out already. */
+/** Serializes a card in the format of docs/protocol.md. `more` counts entries the caller already left out. */
 export function writeCard({ identity, at, holding, waiting, more: others = 0 }: Writing): string {
   const { host, pid, name, version, since } = identity
   const [held, waited] = [firstOf(holding), firstOf(waiting)]
@@ -54,7 +56,7 @@ function firstOf(entries: readonly CardEntry[]): readonly CardEntry[] {
   return end === -1 ? entries : entries.slice(0, end)
 }
 
-/** Reads what a client has told; undefined: it is no card. */
+/** Parses the card that a client published. Returns undefined if the text is not a valid card. */
 export function readCard(client: string, text: string): Card | undefined {
   const value = text.length > LONGEST ? undefined : parsed(text)
   if (typeof value !== 'object' || value === null) return undefined

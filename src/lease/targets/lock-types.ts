@@ -1,10 +1,13 @@
 import { permitsInstead, shownPermits } from './permit-ids.js'
 import type { LockTypeName, LockType } from './target.js'
 
-/** What an acquire says that takes no place in the engine's queue. */
+/** The terms of an acquire that does not join the engine's queue. */
 const NO_LINE = { waitMs: 0, join: false, placed: false }
 
-/** A waiter behind the head of a queue looks by itself after this time at the latest; who should look earlier is told. */
+/**
+ * The longest poll interval behind the head of the engine's queue. A waiter that should check sooner is
+ * notified.
+ */
 export const BEHIND_MS = 10_000
 
 /** What all locks on a hash of owners have in common. */
@@ -40,7 +43,7 @@ const fair: LockType = {
   topic: ({ name }, owner) => ({ family: 'lock', name, ...(owner === undefined ? {} : { owner }) }),
   acquire: (target, owner, terms) => {
     const { leaseMs, line = NO_LINE } = terms
-    // Who is inside need not stand in line again.
+    // A re-entering owner already holds the lock, so it skips the engine's queue.
     if (terms.count > 1) return hash.acquire(target, owner, terms)
     return { op: 'fair.acquire', name: target.name, owner, leaseMs, ...line, lookMs: BEHIND_MS }
   },
@@ -63,7 +66,7 @@ const fenced: LockType = {
   }),
 }
 
-/** Whoever leads has the fenced lock of that name. */
+/** The leader is the holder of the fenced lock of the same name. */
 const leader: LockType = { ...fenced, toldAs: 'leader', patient: true }
 
 const spin: LockType = {
@@ -159,7 +162,7 @@ const write: LockType = {
   force: ({ name }, owners) => ({ op: 'write.force', name, owners }),
 }
 
-/** How each type is asked for. */
+/** The operations and traits of each lock type. */
 export const LOCK_TYPES: Readonly<Record<LockTypeName, LockType>> = {
   fair,
   permits,

@@ -13,7 +13,7 @@ import type {
 } from '../../engine/operations.js'
 import { LOCK_TYPES } from './lock-types.js'
 
-/** The types of what an owner can hold. */
+/** The types of object that an owner can hold. */
 export type LockTypeName =
   'fair' | 'permits' | 'lock' | 'mutex' | 'fenced' | 'leader' | 'spin' | 'read' | 'write'
 
@@ -24,7 +24,7 @@ export interface Target {
   readonly name: string
   /** The name as the caller gave it. */
   readonly title: string
-  /** How many permits there are in all, if the object has some and its maker said so. */
+  /** The total number of permits, if the object is a semaphore that was created with a total. */
   readonly total?: number | undefined
 }
 
@@ -33,11 +33,11 @@ export interface AcquireTerms {
   /** The hold count that the owner is to have. */
   readonly count: number
   readonly leaseMs: number
-  /** How to stand in line, where the engine has a queue; undefined: not at all. */
+  /** How to wait in the engine's queue, if there is one. Undefined means do not join it. */
   readonly line?: Line | undefined
-  /** The writer that lets this reader in beside itself; empty: none. */
+  /** The owner of the write lock inside which this read is taken; empty if there is none. */
   readonly writer?: string | undefined
-  /** The caller reads already, and is not to wait for writers that wait for it. */
+  /** The caller already holds a read lock, so it must not queue behind writers that are waiting for it. */
   readonly reads?: boolean | undefined
 }
 
@@ -45,15 +45,15 @@ export interface AcquireTerms {
 export interface Line {
   /** How long the place is kept. */
   readonly waitMs: number
-  /** Take one, if the object cannot be had at once. */
+  /** Whether to join the queue if the object is not available at once. */
   readonly join: boolean
-  /** The owner has had one before. */
+  /** Whether an earlier attempt already gave the owner a place. */
   readonly placed: boolean
 }
 
-/** How to end an owner that may stand in a queue. */
+/** How to end an owner that may be in the engine's queue. */
 export interface AbandonTerms {
-  /** How long its attempts wanted its place to be kept. */
+  /** The `waitMs` that the owner's attempts sent to reserve its place. */
   readonly waitMs: number
   readonly entombMs: number
 }
@@ -88,11 +88,11 @@ export type InspectOperation = Extract<AnyOperation, { readonly op: `${string}.i
 /** An operation that takes the object away from owners that were seen. */
 export type ForceOperation = Extract<AnyOperation, { readonly op: `${string}.force` }>
 
-/** How the objects of a type are asked for: what differs between them, and nothing else. */
+/** Everything that differs between lock types, and nothing else. */
 export interface LockType {
-  /** What events call it. */
+  /** The type's name in events. */
   readonly toldAs: ObjectType
-  /** Types with one keyspace are the same lock under the same name, whatever the class. */
+  /** Objects with the same keyspace and name are the same lock, whatever their class. */
   readonly keyspace: string
   /** What is expected under the name, for messages. */
   readonly what: string
@@ -100,42 +100,45 @@ export interface LockType {
   readonly polls: boolean
   /** Each grant carries a token. */
   readonly tokens?: true
-  /** Its callers are there to wait, however long: nobody has to be told. */
+  /** Callers are expected to wait indefinitely, so there is no long-wait warning. */
   readonly patient?: true
   /** What the object is called in messages. @defaultValue `'Lock'` */
   readonly noun?: 'Semaphore'
-  /** Several hold the object at once, each with an owner of its own kind; nobody re-enters, or waits for oneself. */
+  /**
+   * Set if several callers hold the object at once, with owners in a format specific to the type. Nested
+   * calls neither re-enter an outer lease nor count as waiting for it.
+   */
   readonly shared?: {
     /** A new owner in place of one that was ended. */
     newOwner(old: string): string
-    /** The owner for messages and events: it may be of a thousand ids. */
+    /** Abbreviates the owner for messages and events, since it may consist of a thousand ids. */
     shown(owner: string): string
   }
-  /** The engine has a queue for it. */
+  /** The engine keeps a queue of waiters for this type. */
   readonly engineQueue?: true
-  /** Its holders let each other in, and the renewal of another may cut the time for which the server knows them. */
+  /** Holders share the lock, and one holder's renewal may shorten how long the server keeps the others. */
   readonly reading?: true
-  /** Where a waiter hears of releases; undefined: nowhere. */
+  /** The topic on which releases are published; undefined if they are not. */
   topic(target: Target, owner?: string): Topic | undefined
   acquire(target: Target, owner: string, terms: AcquireTerms): AcquireOperation
-  /** Puts an owner in the place of another one that ends; undefined: that is not done with this type. */
+  /** Replaces a releasing owner with the next one. Absent if the type does not support hand-off. */
   pass?(
     target: Target,
     owner: string,
     nextOwner: { readonly owner: string; readonly leaseMs: number },
   ): PassOperation
-  /** Undefined: the object knows no counts. */
+  /** Lowers the hold count. Returns undefined if the type has no hold counts. */
   leave(target: Target, owner: string, count: number): LeaveOperation | undefined
   release(target: Target, owner: string, terms: ReleaseTerms): ReleaseOperation
-  /** Ends an owner that was handed to nobody, where it may stand in a queue; undefined: a release does that. */
+  /** Ends an owner that got no lease and may still be in the engine's queue. If absent, `release` is used. */
   abandon?(target: Target, owner: string, terms: AbandonTerms): FairAbandon
   renew(holds: readonly HeldName[], ttlMs: number): RenewOperation
-  /** Undefined: who holds the object is nobody's question. */
+  /** Reads the holders. Returns undefined if the type does not support that. */
   inspect(target: Target): InspectOperation | undefined
   force(target: Target, owners: readonly string[]): ForceOperation | undefined
 }
 
-/** How this object is asked for. */
+/** Returns the operations and traits of the target's type. */
 export function typeOf(target: Target): LockType {
   return LOCK_TYPES[target.type]
 }
