@@ -1,16 +1,16 @@
-/** What a call tells through the diagnostics channels. Of a part of another call that one tells. */
+/** The events that a call publishes on the diagnostics channels. A part is reported through its parent. */
 import { diagnose, events, type WakeupEvent } from '../../diagnostics.js'
 import type { CallRuntime } from './call-runtime.js'
 import type { Call } from './call.js'
 
-/** The call begins. */
+/** Publishes the `start` event. */
 export function publishStart(runtime: CallRuntime, call: Call): void {
   if (call.parent !== undefined || !events.start.hasSubscribers) return
   const { title: lock, type, options } = call
   events.start.publish({ lock, waitTime: options.waitTimeMs, type, engine: engineOf(runtime), call })
 }
 
-/** The call has to wait: it is looked after from now on, and told of once. `seen`: who holds what it waits for. */
+/** Starts monitoring for long waits and publishes `wait`, once per call. `seen` is the current holder. */
 export function beginWait(
   runtime: CallRuntime,
   call: Call,
@@ -18,14 +18,14 @@ export function beginWait(
 ): void {
   runtime.longWaits.begin()
   const teller = call.parent ?? call
-  // A look for all that wait may be answered when this one has left.
+  // A check shared by all waiters may be answered after this call has ended.
   if (!events.wait.hasSubscribers || !teller.takeAnnouncement()) return
   const { title: lock, type } = teller
   const event = { lock, holder: seen?.holder, holderTtl: seen?.ttlMs, type, engine: engineOf(runtime) }
   events.wait.publish({ ...event, call: teller })
 }
 
-/** The call is about to try again. */
+/** Publishes the `wakeup` event: the call is about to retry. */
 export function publishWakeup(
   runtime: Pick<CallRuntime, 'commands'>,
   call: Call,
@@ -36,7 +36,7 @@ export function publishWakeup(
   events.wakeup.publish({ lock, cause, type, engine: engineOf(runtime), call: parent })
 }
 
-/** The call has what it wanted. `token`: 0, or omitted, if the object has none. */
+/** Publishes the `granted` event. `token` is 0 or omitted if the object has no fencing tokens. */
 export function publishGranted(
   runtime: CallRuntime,
   call: Call,
@@ -44,7 +44,7 @@ export function publishGranted(
 ): void {
   if (call.parent !== undefined || !events.granted.hasSubscribers) return
   const { owner, holdCount, token = 0 } = grant
-  // In one piece: one that is put together of several takes many times as long.
+  // A single object literal, because merging several objects is many times slower.
   events.granted.publish({
     lock: call.title,
     owner,
@@ -57,14 +57,14 @@ export function publishGranted(
   })
 }
 
-/** The waiting is over, in vain. */
+/** Publishes the `timeout` event. */
 export function publishTimeout(runtime: CallRuntime, call: Call): void {
   if (call.parent !== undefined || !events.timeout.hasSubscribers) return
   const { title: lock, type, waitedMs: waited } = call
   events.timeout.publish({ lock, waited, type, engine: engineOf(runtime), call })
 }
 
-/** The call was aborted, or not served. Returns the error. */
+/** Publishes `aborted` if the call was interrupted, otherwise `failed`. Returns the error. */
 export function publishFailure(runtime: CallRuntime, call: Call, error: unknown): unknown {
   const { parent, fired, title: lock, type } = call
   if (parent !== undefined || !(fired ? events.aborted : events.failed).hasSubscribers) return error
@@ -74,7 +74,7 @@ export function publishFailure(runtime: CallRuntime, call: Call, error: unknown)
   return error
 }
 
-/** Tells if the server has done what it was asked for, but may not publish it. */
+/** Reports a diagnostic if the server applied an operation but refused to publish its message. */
 export function tellUnannounced(title: string, what: string, outcome: string): void {
   if (outcome === 'unannounced')
     diagnose(title, outcome, `The server refused to publish ${what}; waiters find out by polling`)

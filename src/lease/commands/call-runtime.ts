@@ -9,24 +9,24 @@ export interface CallRuntime {
   readonly settings: ResolvedHoldfastOptions
   readonly clock: Clock
   readonly commands: Commands
-  /** What all owners of this `Holdfast` begin with. */
+  /** The prefix of the owners that `newOwner` creates. */
   readonly clientId: string
   /** Whether `close` was called. */
   readonly closing: boolean
-  /** Aborts when `close` is called, and running work may still go on. */
+  /** Aborts as soon as `close` is called, while running work may still be draining. */
   readonly closingSignal: AbortSignal
-  /** Nothing is left but to close connections. */
+  /** Whether shutdown is complete except for closing the connections. */
   readonly closed: boolean
   readonly callSites: CallSites
   readonly longWaits: {
-    /** A call has to wait. */
+    /** Starts monitoring for long waits. Called whenever a call has to wait. */
     begin(): void
   }
   readonly compensations: {
-    /** Does something in the background; what it rejects with is of no use to anybody any more. */
+    /** Runs work in the background. Rejections are ignored, since no caller is left to receive them. */
     background(title: string, message: string, work: () => Promise<unknown>): void
   }
-  /** An owner that nobody else has. */
+  /** Creates a unique owner. */
   newOwner(): string
   /** Registers a call, so that closing can end it. */
   begin(call: Call): void
@@ -36,8 +36,11 @@ export interface CallRuntime {
   beginRelease(): void
   /** A release is over. */
   endRelease(): void
-  /** Registers what is to end first when this is closed. Returns how to withdraw it. */
+  /** Registers a callback that runs when closing begins. Returns a function that unregisters it. */
   atClose(closer: () => Promise<void>): () => void
-  /** What the callers of this process for one object share; made with the first, and gone when it says that it is empty. */
+  /**
+   * Returns the queue that this process's callers share for one object. The queue is created on first use and
+   * dropped when it calls `onEmpty`.
+   */
   sharedQueue<T extends object>(key: string, make: (onEmpty: () => void) => T): T
 }

@@ -5,20 +5,22 @@ export class CallSite {
   readonly #holder: { readonly stack?: string } = {}
   readonly #ours: number
 
-  /** Remembers the current stack. `ours`: so many of its frames are the library's own, if their files do not tell. */
+  /**
+   * Captures the stack. `ours` is the number of library frames to skip if file names cannot identify them.
+   */
   constructor(ours: number) {
     this.#ours = ours
     const limit = Error.stackTraceLimit
-    // No deeper than needed: this is on the path of many an acquire.
+    // Capture no more frames than needed, because many acquires pay for this.
     Error.stackTraceLimit = ours + 1
     Error.captureStackTrace(this.#holder, CallSite)
     Error.stackTraceLimit = limit
   }
 
-  /** The caller's line. */
+  /** The caller's stack frame. */
   toString(): string {
     const { stack } = this.#holder
-    // Programs may put a formatter of their own in place, which gives anything.
+    // A custom `Error.prepareStackTrace` can return any value.
     if (typeof stack !== 'string') return UNKNOWN
     const lines = stack.split('\n').filter((line) => line.trimStart().startsWith('at '))
     return (programLine(lines) ?? lines[this.#ours])?.trim().replace(/^at /, '') ?? UNKNOWN
@@ -27,50 +29,62 @@ export class CallSite {
 
 const UNKNOWN = 'an unknown place'
 
-/** What programs call. Bundlers change the names of functions and classes, but not those of methods. */
+/** Matches our public methods. Bundlers rename functions and classes, but not methods. */
 const OUR_METHOD = /^\s*at (?:async )?([^\s(]+\.(?:acquire|tryAcquire|using|tryUsing|campaign|run)) /
 
 /** The first line of a trace that is not the library's own. */
 function programLine(lines: readonly string[]): string | undefined {
   const file = /([^\s(]+):\d+:\d+\)?$/.exec(lines[0] ?? '')?.[1]
   if (file === undefined) return undefined
-  // All of the library lies in one folder, or, as a package, in one file: in a bundle that is the program's, too.
+  // The library is one folder in source form and one file as a package. In a bundle, that file also contains
+  // the program.
   const ours = file.replace(/lease[\\/]commands[\\/]call-sites\.ts$/, '')
   const method = ours === file ? lines.findIndex((line) => OUR_METHOD.test(line)) : -1
   if (method !== -1) {
     const [name, caller] = [method, method + 1].map((at) => OUR_METHOD.exec(lines[at] ?? '')?.[1])
-    // What explains a method that was passed on without its object stands behind it, under the same name.
+    // The `explainUnbound` wrapper adds a second frame with the same method name.
     return lines[method + (caller === name ? 2 : 1)]
   }
   const foreign = lines.filter((line) => !line.includes(ours))
-  // Where a program awaits, a line of Node's own may stand before its function.
+  // In an async trace, a Node-internal frame may precede the program's function.
   return foreign.find((line) => !line.includes('(node:')) ?? foreign[0]
 }
 
-/** The place of whoever awaits the running code, which one of our methods has called. */
+/**
+ * Captures the call site that awaits the running code. Must be called from under one of our public methods.
+ */
 export function awaitingSite(): CallSite {
   return new CallSite(AWAITED_FRAMES)
 }
 
-/** Stands for a place that was not noted. */
+/** Placeholder for a call site that was not captured. */
 export const UNNOTED = 'a place that was not noted'
 
-/** At most so many frames are ours: `note`, `runCall`, the acquiring, two private methods, the method itself, and its wrapper. */
+/**
+ * The maximum number of library frames: `note`, `runCall`, the acquiring function, two private methods, the
+ * public method and its wrapper.
+ */
 const OUR_FRAMES = 7
-/** This function, the one that asks for the place, the one that has awaited the callback, one of Node's, and `tryUsing`. */
+/**
+ * The frames to skip: `awaitingSite`, its caller, the function that awaited the callback, a Node-internal
+ * frame and `tryUsing`.
+ */
 const AWAITED_FRAMES = 5
 const MOST = 20
 const REFILL_MS = 10
 
 /**
- * Notes where locks are asked for. A stack trace takes as long as a good part of an acquire: some in a row are free,
- * after that one comes each 10 ms.
+ * Captures the call sites of acquires. A stack trace costs a good part of an acquire, so captures are
+ * rate-limited: a short burst, then one every 10 ms.
  */
 export class CallSites {
   #left = MOST
   #refilledAtMs = -Infinity
 
-  /** Tells a call its site, unless too many were noted just now. The parts of a call have the site of their parent. */
+  /**
+   * Captures a call's site, subject to the rate limit unless the call is under a lease of the same lock.
+   * Parts use their parent's call site.
+   */
   note(call: Call): void {
     if (call.parent !== undefined) return
     const nowMs = call.startedMs

@@ -9,16 +9,18 @@ import type { Linked } from './chain.js'
 import { Interrupt } from './interrupt.js'
 import { unavailable } from './trouble.js'
 
-/** A first attempt may take this long even if `waitTime` is shorter, so that a healthy server can answer it. */
+/**
+ * A first attempt may take this long even if `waitTime` is shorter, so that a healthy server can answer it.
+ */
 const FIRST_ATTEMPT_MS = 100
 
-/** How long a call is ready to wait, and what ends it before. */
+/** How long a call may wait, and the signal that ends it early. */
 export interface CallTerms {
   readonly waitTimeMs: number
   readonly signal: AbortSignal | undefined
 }
 
-/** Where a call stands among other calls and leases. */
+/** How a call relates to other calls and leases. */
 export interface CallSetting {
   readonly clock: Clock
   /** The call re-enters a lease that is held. */
@@ -27,7 +29,9 @@ export interface CallSetting {
   readonly parent?: Call | 'background' | undefined
 }
 
-/** One call that may wait, whatever for: its deadline, and its ends by signal and by closing. */
+/**
+ * Base class of every call that may wait. It has a deadline, and can be ended by its signal or by `close`.
+ */
 export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt implements Linked<Call> {
   before: Call | undefined = undefined
   after: Call | undefined = undefined
@@ -37,11 +41,14 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
   readonly startedMs: number
   /** When waiting is over. */
   readonly deadlineMs: number
-  /** The call that this one is a part of, which publishes events and is counted for both. A background call is its own parent. */
+  /**
+   * The call that this one is a part of, which publishes events and is counted for both. A background call is
+   * its own parent.
+   */
   readonly parent: Call | undefined
   /** The call re-enters a lease that is held, so closing does not end it while that lease goes on. */
   nested: boolean
-  /** The line of the program that made the call, if that was noted. */
+  /** The call site, if it was captured. */
   site: CallSite | undefined = undefined
   /** The call has ended, with or without success. */
   over = false
@@ -53,7 +60,7 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
   #announced = false
   /** Too few replicas had confirmed the last answered attempt. */
   #shortfall: Shortfall | undefined = undefined
-  /** The last error that named a cause, since the engine last answered. */
+  /** The latest error with a `cause` since the engine last answered. */
   #trouble: EngineError | undefined = undefined
   #endListeners: (() => void)[] | undefined = undefined
 
@@ -72,16 +79,16 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
       this.#onAbort = () => {
         this.fire(abortReason(signal))
       }
-      // One signal for all calls of a program is usual, and its listeners are no leak: each goes with its call.
+      // Programs often share one signal among all calls. That is no leak: each call removes its listener.
       if (signal instanceof EventTarget) setMaxListeners(0, signal)
       signal.addEventListener('abort', this.#onAbort, { once: true })
     }
   }
 
-  /** The type of what it waits for, as events call it. */
+  /** The type of the awaited object, as named in events. */
   abstract get type(): ObjectType
 
-  /** What it waits for, as messages call it. */
+  /** The kind of the awaited object, as named in messages. */
   abstract get what(): 'lock' | 'semaphore' | 'latch'
 
   /** Whether an attempt may have been applied without our knowing, or may still be on its way. */
@@ -97,7 +104,7 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
     this.nested = false
   }
 
-  /** Keeps the line of the program that made the call. */
+  /** Records the call site. */
   calledAt(site: CallSite): void {
     this.site = site
   }
@@ -109,39 +116,41 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
     return true
   }
 
-  /** Whether it is there to wait, however long. */
+  /** Whether the call is expected to wait indefinitely, and so gets no long-wait warning. */
   get patient(): boolean {
     return false
   }
 
-  /** Asks for whom or what it waits, in words that follow its name. */
+  /** Describes what blocks the call, as a phrase that follows the object's name in a warning. */
   whom(runtime: CallRuntime): Promise<string> {
     return Promise.resolve(`has not come (${runtime.commands.engine.name})`)
   }
 
-  /** Whether what it waits for cannot come, when the client of its `Holdfast` is closed, or is not. */
+  /**
+   * Whether closed clients make success impossible. `closed` refers to the client of the call's `Holdfast`.
+   */
   isCutOff(closed: boolean): boolean {
     return closed
   }
 
-  /** A warning has said for whom it waits. */
+  /** Whether a warning has already reported what blocks this call. */
   get explained(): boolean {
     return this.#explained
   }
 
-  /** Somebody has looked whether it waits for itself. */
+  /** Whether the call has already been checked for waiting on itself. */
   get suspected(): boolean {
     return this.#suspected
   }
 
-  /** Whether to look now, and only now, if it waits for itself: it has waited for so long. */
+  /** Whether to run the self-wait check now. True at most once, after the call has waited `afterMs`. */
   takeSelfWaitCheck(afterMs: number): boolean {
     if (this.#suspected || this.waitedMs < afterMs) return false
     this.#suspected = true
     return true
   }
 
-  /** A warning says for whom it waits. */
+  /** Records that a warning has reported what blocks this call. */
   explain(): void {
     this.#explained = true
   }
@@ -161,7 +170,7 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
     return this.#clock.now() >= this.deadlineMs
   }
 
-  /** Until when an attempt begun now may take. */
+  /** The deadline for an attempt that starts now. */
   attemptDeadline(commandTimeoutMs: number, nowMs: number = this.#clock.now()): number {
     const { waitTimeMs } = this.options
     const longest = nowMs + commandTimeoutMs
@@ -172,7 +181,7 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
     )
   }
 
-  /** Whether the caller aborted in the tick in which it got what it wanted: then that is given back. */
+  /** Releases the grant and returns true if the call was interrupted in the tick in which it succeeded. */
   disowns(got: { release(): Promise<unknown> }): boolean {
     if (this.fired) void got.release()
     return this.fired
@@ -184,14 +193,19 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
     this.#trouble = undefined
   }
 
-  /** Keeps why an attempt failed, since the end of `waitTime` may cut the last one short before it learns anything. */
+  /**
+   * Records why an attempt failed, because `waitTime` may cut the last attempt short before it finds a cause.
+   */
   attemptFailed(error: unknown): void {
     if (!(error instanceof EngineError)) return
     if (error.shortfall !== undefined) this.#shortfall = error.shortfall
     if (error.cause !== undefined) this.#trouble = error
   }
 
-  /** Turns the error of the last attempt into the one that the caller sees. An abort wins over everything else. */
+  /**
+   * Turns the error of the last attempt into the one that the caller sees. An abort wins over everything
+   * else.
+   */
   failure(error: unknown): unknown {
     if (this.fired) return this.reason
     if (!(error instanceof EngineError)) return error

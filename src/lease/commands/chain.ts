@@ -1,33 +1,33 @@
-/** Something that can stand in a chain. */
+/** An item of a chain. */
 export interface Linked<T> {
   /** Its neighbours; written by {@link Chain} only. */
   before: T | undefined
   after: T | undefined
 }
 
-/** A list in the order of adding from which anything can be taken out at once; it needs no memory of its own. */
+/** An intrusive doubly linked list: insertion order, O(1) removal and no allocations. */
 export class Chain<T extends Linked<T>> {
   #first: T | undefined
   #last: T | undefined
 
-  /** The oldest one. */
+  /** The oldest item. */
   get first(): T | undefined {
     return this.#first
   }
 
-  /** The newest one. */
+  /** The newest item. */
   get last(): T | undefined {
     return this.#last
   }
 
-  /** All of them, as they are now. */
+  /** Returns a snapshot of the items. */
   all(): readonly T[] {
     const all: T[] = []
     for (let item = this.#first; item !== undefined; item = item.after) all.push(item)
     return all
   }
 
-  /** Adds one at the end. */
+  /** Appends an item. */
   add(item: T): void {
     item.before = this.#last
     if (this.#last === undefined) this.#first = item
@@ -35,7 +35,7 @@ export class Chain<T extends Linked<T>> {
     this.#last = item
   }
 
-  /** Takes one out that is in. */
+  /** Removes an item, which must be in the chain. */
   remove(item: T): void {
     const { before, after } = item
     if (before === undefined) this.#first = after

@@ -16,7 +16,7 @@ import { retry } from './retry.js'
 import { Silence } from './silence.js'
 import { located, unavailable, worthRetrying } from './trouble.js'
 
-/** How long, and for whom, a command may run. */
+/** How long to wait for a command's reply, and what ends the wait early. */
 export interface CommandTerms {
   /** Monotonic time at which the caller stops waiting. */
   readonly deadlineMs: number
@@ -26,7 +26,7 @@ export interface CommandTerms {
   readonly interrupt?: Interrupt | undefined
 }
 
-/** The terms of a command whose answer tells something also when nobody waits for it any more. */
+/** The terms of a command whose reply is still useful after the caller has stopped waiting. */
 export interface LateTerms<R> extends CommandTerms {
   /** Gets the answer, if it comes after the command was given up. */
   readonly onLate?: ((reply: R) => void) | undefined
@@ -37,7 +37,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
   readonly engine: Engine
   readonly clock: Clock
   readonly timeoutMs: number
-  /** Of the commands under way; those with a deadline out of order have a timer of their own. */
+  /** The deadlines of commands in flight. A command whose deadline is out of order uses its own timer. */
   readonly deadlines: Deadlines
   readonly #silence = new Silence()
 
@@ -49,8 +49,8 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
   }
 
   /**
-   * Sends one operation once. At the deadline, or when interrupted, the operation is abandoned: whether it
-   * was sent stands in `delivery`.
+   * Sends an operation once. It is abandoned at the deadline or on interruption; `delivery` records whether
+   * it was sent.
    */
   send<O extends Operation>(
     operation: O,
@@ -61,7 +61,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
       abandon(delivery)
       return Promise.reject(asError(terms.interrupt.reason))
     }
-    // First of all, so that the server is at work while the rest is done.
+    // Send first, so that the server works while we do the bookkeeping.
     const name = contested(this, operation)
     const execution =
       name === undefined
@@ -70,17 +70,20 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
     return new Command<ReplyOf<O>>(this, delivery, terms).settledBy(execution)
   }
 
-  /** Listens for releases, and has its turn among those of this process who do. */
+  /** Subscribes to releases, and takes turns with other subscribed `Holdfast` instances of this process. */
   subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
     return amongNeighbours({ name: topic.name, who: this }, this.engine.subscribe(topic, listener))
   }
 
-  /** How many connections listen for these releases; undefined: that cannot be told. */
+  /** The number of connections subscribed to the topic; undefined if unknown. */
   async audience(topic: Topic): Promise<number | undefined> {
     return this.engine.audience?.(topic)
   }
 
-  /** Sends an operation that may be repeated freely until it is answered, within one command time-out. @throws UnavailableError */
+  /**
+   * Retries an idempotent operation until it is answered, for at most one command time-out.
+   * @throws UnavailableError
+   */
   async ask<O extends Operation>(operation: O, lock: string): Promise<ReplyOf<O>> {
     const deadlineMs = this.clock.now() + this.timeoutMs
     const terms = { deadlineMs, keepAlive: true }
@@ -104,7 +107,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
     })
   }
 
-  /** There was an answer, or an error that tells as much. */
+  /** Records that the engine responded, with a reply or an error. */
   heard(): void {
     this.#silence.end()
   }
@@ -115,7 +118,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
     const silentMs = this.#silence.note(delivery.lastSentAtMs, this.clock.now())
     if (silentMs === undefined || this.engine.connected !== true) return noAnswer('')
     this.engine.reopen?.()
-    // A link that died without a word looks like this; the client does not give it up by itself.
+    // This is the symptom of a silently dead connection, which the client does not drop by itself.
     return noAnswer(`: the client is connected, but silent for ${String(Math.round(silentMs / 1_000))} s`)
   }
 
@@ -171,7 +174,7 @@ class Command<R> implements Waiting {
     return this.#terms.keepAlive
   }
 
-  /** Settles as the execution does, unless the command is over before. */
+  /** Settles with the execution's result, unless the command times out or is interrupted first. */
   settledBy(execution: Promise<R>): Promise<R> {
     return new Promise((resolve, reject) => {
       this.#reject = reject

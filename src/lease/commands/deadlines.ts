@@ -4,20 +4,20 @@ import { Chain, type Linked } from './chain.js'
 /** A command that waits for its reply. */
 export interface Waiting extends Linked<Waiting> {
   readonly deadlineMs: number
-  /** Whether waiting for it keeps the process alive. */
+  /** Whether waiting for the reply keeps the process alive. */
   readonly keepAlive: boolean
   /** Called once, when the deadline has passed. */
   onDeadline(): void
 }
 
-/** A timer that fires later than this after its time tells of an event loop that stood still. */
+/** A timer that fires later than this indicates a stalled event loop. */
 const LATE_MS = 5
-/** Enough for a command that could not be written before, and for its reply. */
+/** Enough time to write a command that the stall held up, and to read its reply. */
 const GRACE_MS = 100
 
 /**
- * How long a deadline that is looked at late is put off: what the event loop stood still, the reply had no chance to be
- * read, and perhaps the command none to be written. 0: it is in time.
+ * How long to postpone a deadline that is checked late; 0 if the check is on time. While the event loop was
+ * stalled, the reply could not be read, and the command may not even have been written.
  */
 export function graceFor(deadlineMs: number, nowMs: number): number {
   const lateMs = nowMs - deadlineMs
@@ -25,8 +25,8 @@ export function graceFor(deadlineMs: number, nowMs: number): number {
 }
 
 /**
- * Deadlines that come in the order in which they are added, as those of commands with one time-out do: a list
- * with one timer, so that a command costs neither a timer nor a place in a heap.
+ * Deadlines that expire in insertion order, as those of commands with the same time-out do. They share one
+ * list and one timer, so a command needs neither its own timer nor a heap entry.
  */
 export class Deadlines {
   readonly #clock: Clock
@@ -35,34 +35,37 @@ export class Deadlines {
   #timer: Timer | undefined
   #timerAtMs = Infinity
   #closed = false
-  /** Deadlines up to this one were put off, once and together. */
+  /** Deadlines up to this time have already had their one, shared grace period. */
   #putOffMs = -Infinity
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  /** Whether a deadline may be added: it is not earlier than those that are there. */
+  /** Whether a deadline can be appended without breaking the order. */
   fits(deadlineMs: number): boolean {
     const { last } = this.#chain
     return last === undefined || last.deadlineMs <= deadlineMs
   }
 
-  /** Adds one at the end. */
+  /** Appends a command. */
   add(waiting: Waiting): void {
     this.#chain.add(waiting)
     if (waiting.keepAlive) this.#count(1)
     if (this.#timer === undefined || waiting.deadlineMs < this.#timerAtMs) this.#arm(waiting)
   }
 
-  /** Takes one out. */
+  /** Removes a command. */
   remove(waiting: Waiting): void {
     this.#chain.remove(waiting)
     if (waiting.keepAlive) this.#count(-1)
     if (this.#closed) this.#rest()
   }
 
-  /** From now on no timer outlives the last deadline: tools that look for what a program has left open would find it. */
+  /**
+   * From now on, cancels the timer whenever the list is empty, so that open-handle detectors do not report
+   * it.
+   */
   close(): void {
     this.#closed = true
     this.#rest()
@@ -74,7 +77,8 @@ export class Deadlines {
     this.#timer = undefined
   }
 
-  // The timer stays when its command is done: it fires once in a time-out's length, finds nothing, and rests.
+  // The timer is left running when its command completes. It fires once per time-out period, and is not
+  // re-armed if the list is empty.
   #arm(first: Waiting, delayMs: number = Math.max(0, first.deadlineMs - this.#clock.now())): void {
     this.#timer?.cancel()
     this.#timerAtMs = first.deadlineMs

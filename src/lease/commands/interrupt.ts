@@ -1,4 +1,4 @@
-/** Hears why a call is to end. */
+/** Receives the reason why a call was interrupted. */
 export type InterruptListener = (reason: unknown) => void
 
 /** Ends the waiting of one call, once: its caller aborts, or the `Holdfast` is closed. */
@@ -6,7 +6,7 @@ export class Interrupt {
   #fired = false
   #reason: unknown = undefined
   #listener: InterruptListener | undefined = undefined
-  /** Those beside the first one, which is nearly always the only one. */
+  /** Additional listeners. There is nearly always just one, so the set is created lazily. */
   #others: Set<InterruptListener> | undefined = undefined
 
   /** Whether the call was ended. */
@@ -30,14 +30,14 @@ export class Interrupt {
     for (const listener of listeners) listener?.(reason)
   }
 
-  /** Tells a listener of the end, at once if that has come before. */
+  /** Adds a listener, or calls it at once if the interrupt has already fired. */
   listen(listener: InterruptListener): void {
     if (this.#fired) listener(this.#reason)
     else if (this.#listener === undefined) this.#listener = listener
     else (this.#others ??= new Set()).add(listener)
   }
 
-  /** The listener does not wait for anything any more. */
+  /** Removes a listener. */
   ignore(listener: InterruptListener): void {
     if (this.#listener === listener) this.#listener = undefined
     else this.#others?.delete(listener)

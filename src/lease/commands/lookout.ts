@@ -2,26 +2,26 @@ import { AsyncResource } from 'node:async_hooks'
 import type { Clock, Timer } from '../../clock.js'
 
 /**
- * Looks after something from time to time, for as long as there is anything to look after: one timer, however much that
- * is, and none otherwise. It never keeps the process alive.
+ * Runs a periodic check for as long as there is something to monitor. It uses one timer while active and none
+ * while idle, and never keeps the process alive.
  */
 export class Lookout {
   readonly #clock: Clock
   readonly #everyMs: number
   readonly #look: () => boolean
-  /** It belongs to the `Holdfast`, not to the request that happened to begin it. */
+  /** Runs the timer in the async context of the `Holdfast`, not of the request that happened to start it. */
   readonly #context = new AsyncResource('HoldfastLookout')
   #timer: Timer | undefined
   #closed = false
 
-  /** `look` says whether there is anything left for the next time. */
+  /** `look` returns whether another check is needed. */
   constructor(clock: Clock, everyMs: number, look: () => boolean) {
     this.#clock = clock
     this.#everyMs = everyMs
     this.#look = look
   }
 
-  /** There is something to look after. Costs nothing while that was so before. */
+  /** Starts the periodic check, unless it is already running. */
   begin(): void {
     if (this.#timer !== undefined || this.#closed) return
     this.#timer = this.#context.runInAsyncScope(() =>

@@ -1,46 +1,50 @@
 /**
- * Several `Holdfast` of one process that want the same lock. Between processes chance decides who is first after a release.
- * In one process the answer to the holder and the message to the others are read in the same turn of the event loop, always
- * in the same order, and whoever comes first there would get the lock nearly every time. So these take turns: whoever was
- * served longest ago tries at once, and each of the others some turns of the loop later.
+ * Fairness among `Holdfast` instances of one process that want the same lock. Between processes, chance
+ * decides who is first after a release. Within a process, the holder's reply and the others' messages are
+ * read in the same event-loop turn, always in the same order, so one instance would win nearly every time.
+ * Instances therefore take turns: the least recently served tries at once, and each of the others a few
+ * event-loop turns later.
  */
 import type { Engine, Subscription } from '../../engine/engine.js'
 import { isGrant } from '../../engine/granting.js'
 import type { Operation } from '../../engine/operations.js'
 
-/** So many turns of the event loop pass before a message that is there already is read, and the next attempt is written. */
+/** The event-loop turns needed to read a message that has already arrived and write the next attempt. */
 const TURNS = 3
-/** More of them than these need not be waited for one by one. */
+/** Caps the delay: an attempt waits for at most this many neighbours. */
 const MOST_AHEAD = 8
 
-/** What is granted in another order: that of the queue, or to a caller of the same process. */
+/** Operations that have their own order: the engine's queue, or a hand-off within the process. */
 const IN_ORDER: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'fair.acquire',
   'lock.pass',
   'fenced.pass',
 ])
 
-/** Whoever sends commands, over a client of its own. */
+/** A sender of commands with its own client. */
 interface Neighbour {
   readonly engine: Pick<Engine, 'linked' | 'whereabouts'>
 }
 
-/** Who listens for releases, with how many queues, by server and name of the object: first whoever was served longest ago. */
+/**
+ * Per server and object name: the subscribed neighbours, least recently served first, each with its number of
+ * queues.
+ */
 const lines = new Map<string, Map<Neighbour, number>>()
 
-/** Kept, since unit tests put timers of their own in its place. */
+/** Captured at load time, because unit tests may install fake timers. */
 const nextTurn = setImmediate
 
-/** Where somebody stands: for what, and who. */
+/** A neighbour and the name of the object it wants. */
 export interface Wanted {
   readonly name: string
   readonly who: Neighbour
 }
 
-/** Where each one's servers are: asked once, since it is looked at for each attempt while anybody waits. */
+/** Each neighbour's server address. Cached, because every attempt needs it while any caller is waiting. */
 const addresses = new WeakMap<Neighbour, string>()
 
-/** What the name is on one server may be free on another. */
+/** Includes the address, because the same name on another server is a different lock. */
 function keyOf({ name, who }: Wanted): string {
   let address = addresses.get(who)
   if (address === undefined) {
@@ -50,9 +54,9 @@ function keyOf({ name, who }: Wanted): string {
   return `${address} ${name}`
 }
 
-/** As long as a queue listens for releases, it has its turn among those of this process that do. */
+/** Registers the neighbour for taking turns until the returned subscription is closed. */
 export function amongNeighbours({ name, who }: Wanted, subscription: Subscription): Subscription {
-  // In memory a release is heard of while it is made.
+  // The memory engine delivers a release message during the release itself.
   if (who.engine.linked !== true) return subscription
   const key = keyOf({ name, who })
   const line = lines.get(key) ?? new Map<Neighbour, number>()
@@ -75,20 +79,20 @@ export function amongNeighbours({ name, who }: Wanted, subscription: Subscriptio
   }
 }
 
-/** The name that an operation tries to get and for which others of this process wait, if there is one. */
+/** Returns a name that the operation acquires and another neighbour is waiting for, if there is one. */
 export function contested(who: Neighbour, operation: Operation): string | undefined {
-  // Nearly always nobody waits for anything.
+  // The common case is that no caller is waiting.
   if (lines.size === 0 || IN_ORDER.has(operation.op) || !isGrant(operation)) return undefined
   return namesOf(operation).find((name) => hasOthers({ name, who }))
 }
 
-/** One try to get it. */
+/** One attempt to acquire the object. */
 export interface Attempt<R> extends Wanted {
   run(): Promise<R>
   isGrant(result: R): boolean
 }
 
-/** Tries when those have tried whose turn it is before this one. */
+/** Runs the attempt after the neighbours ahead have had time to make theirs. */
 export function inTurn<R>(attempt: Attempt<R>): Promise<R> {
   return hasOthers(attempt) ? afterOthers(attempt) : attempt.run()
 }

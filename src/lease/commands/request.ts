@@ -5,12 +5,12 @@ import { retry } from './retry.js'
 import { engineError, maybeApplied, unavailable, worthRetrying } from './trouble.js'
 import type { CallRuntime } from './call-runtime.js'
 
-/** How long the server keeps the note of a request. */
+/** How long the server remembers a request, in order to recognize duplicates. */
 export const REQUEST_MS = 60_000
-/** How long after its first sending a request may be sent again: the note of the first copy is surely there. */
+/** How long after the first send a request may be resent. The server is sure to remember it for that long. */
 export const RESEND_MS = 30_000
 
-/** An undoing is tried for so long: clients may send what was in flight once more after a break. */
+/** How long an undo is retried. Clients may resend in-flight commands after a reconnect. */
 const UNDO_MS = 300_000
 
 /** The object that a request is about. */
@@ -25,19 +25,19 @@ export interface Subject {
   readonly expected?: string
 }
 
-/** A request, as operations name it. */
+/** The fields that identify a request in an operation. */
 export interface Noted {
   readonly name: string
   readonly request: string
   readonly requestMs: number
 }
 
-/** Begins a request about an object. */
+/** Creates a request with a unique id. */
 export function newRequest(runtime: CallRuntime, { name }: Subject): Noted {
   return { name, request: runtime.newOwner(), requestMs: REQUEST_MS }
 }
 
-/** One sending of a request. */
+/** Sends a request once. */
 export type Send<R> = (delivery: Delivery, terms: CommandTerms) => Promise<R>
 
 /** A request that is sent again until it is answered, as long as that is safe. */
@@ -49,14 +49,16 @@ export class Repeated<R> {
   readonly #always: boolean
   #limitMs = Infinity
 
-  /** `always`: copies do no harm at any time, not only as long as the note of the first one lasts. */
+  /**
+   * `always` means that duplicates are harmless at any time, not only while the server remembers the request.
+   */
   constructor(runtime: CallRuntime, send: Send<R>, always = false) {
     this.#runtime = runtime
     this.#send = send
     this.#always = always
   }
 
-  /** Sends until there is an answer, or until then. @throws EngineError */
+  /** Retries until the request is answered or `untilMs` is reached. @throws EngineError */
   answer(untilMs: number, keepAlive: boolean): Promise<R> {
     const { commands } = this.#runtime
     const lastMs = (): number => Math.min(untilMs, this.#limitMs)
@@ -91,8 +93,9 @@ export class Repeated<R> {
 }
 
 /**
- * Asks for a change that is made at most once. If there is no answer, `undo` goes on in the background: it takes back
- * what can be taken back, and refuses copies that come after it. @throws UnavailableError, WrongTypeError, ClosedError
+ * Requests a change that is applied at most once. If the outcome is unknown, `undo` runs in the background:
+ * it reverts what it can, and makes the server refuse later copies.
+ * @throws UnavailableError, WrongTypeError, ClosedError
  */
 export async function change<R extends { readonly outcome: string }>(
   runtime: CallRuntime,
@@ -121,7 +124,10 @@ export function undo(runtime: CallRuntime, subject: Subject, send: Send<unknown>
   )
 }
 
-/** Reads something, as often as it takes. @throws UnavailableError, WrongTypeError, ClosedError */
+/**
+ * Runs a read, retrying for at most one command time-out.
+ * @throws UnavailableError, WrongTypeError, ClosedError
+ */
 export async function ask<R extends { readonly outcome: string }>(
   runtime: CallRuntime,
   subject: Subject,
@@ -149,7 +155,7 @@ function failure(subject: Subject, error: EngineError, unsure: boolean): Error {
   )
 }
 
-/** Other data is under the name. */
+/** The error for a name that holds data of another type. */
 export function wrongType({ what, name, title, expected }: Subject): WrongTypeError {
   return new WrongTypeError(title, name, expected ?? `a ${what.toLowerCase()} (a whole number)`)
 }

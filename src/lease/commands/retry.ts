@@ -14,7 +14,7 @@ export class RetryPauses {
     return ms
   }
 
-  /** A try was answered: the next pause is a short one again. */
+  /** Resets to the shortest pause, after a try was answered. */
   restart(): void {
     this.#nextMs = FIRST_MS
   }
@@ -24,11 +24,11 @@ export class RetryPauses {
 export interface Retried<T> {
   /** One try. */
   readonly attempt: () => Promise<T>
-  /** Whether there is another try at that time, after this error. */
+  /** Whether to retry at `atMs` after this error. */
   readonly goesOn: (error: unknown, atMs: number) => boolean
   /** Whether the pauses keep the process alive. */
   readonly keepAlive: boolean
-  /** What a try failed with that was made before. */
+  /** The error of a try that the caller has already made. */
   readonly failed?: unknown
 }
 

@@ -6,7 +6,8 @@ import type { CallRuntime } from './call-runtime.js'
 import type { Call, CallTerms } from './call.js'
 
 /**
- * Checks that a call may begin, before any I/O. While the `Holdfast` closes, only a call that re-enters a lease may.
+ * Checks that a call may begin, before any I/O. While the `Holdfast` closes, only a call that re-enters a
+ * lease may.
  * @returns what `findEntered` has found
  * @throws the signal's reason, what `findEntered` throws, or ClosedError, in this order
  */
@@ -22,8 +23,9 @@ export function admit<E>(
 }
 
 /**
- * Runs a call from its `start` event to its end; meanwhile closing can end it. `work` begins in the caller's turn.
- * @throws what `work` rejects with, as {@link Call.failure} puts it
+ * Runs a call from its `start` event to its end, registered so that `close` can interrupt it. `work` starts
+ * synchronously.
+ * @throws the rejection of `work`, converted by {@link Call.failure}
  */
 export async function runCall<R>(runtime: CallRuntime, call: Call, work: () => Promise<R>): Promise<R> {
   runtime.callSites.note(call)

@@ -1,19 +1,19 @@
-/** So many commands, one after the other, without an answer to any: that is no accident. */
+/** This many consecutive unanswered commands are unlikely to be a coincidence. */
 const SEVERAL = 3
 
-/** Since when an engine answers nothing, though commands are sent to it. */
+/** Tracks how long an engine has left all commands unanswered. */
 export class Silence {
   /** Commands in a row without an answer; those that were under way together count as one. */
   #unanswered = 0
   #sinceMs = 0
   #givenUpAtMs = -Infinity
 
-  /** There was an answer. Called for each command, so that it must cost nothing. */
+  /** Records a reply. Called for every command, so it must be cheap. */
   end(): void {
     this.#unanswered = 0
   }
 
-  /** A command that was sent then is given up now. Returns how long nothing was answered, once that was so for several. */
+  /** Records a command that timed out. After several in a row, returns how long the silence has lasted. */
   note(sentAtMs: number, nowMs: number): number | undefined {
     if (this.#unanswered === 0) this.#sinceMs = sentAtMs
     if (this.#unanswered === 0 || sentAtMs >= this.#givenUpAtMs) {

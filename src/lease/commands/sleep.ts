@@ -1,18 +1,21 @@
 import type { Clock, Timer } from '../../clock.js'
 import type { Interrupt } from './interrupt.js'
 
-/** How long to sleep, and who may end that before. */
+/** How long to sleep, and how to be woken early. */
 export interface SleepTerms<W> {
   readonly clock: Clock
-  /** `Infinity`: until it is woken. */
+  /** `Infinity` means sleep until woken. */
   readonly ms: number
-  /** Takes what wakes the sleeper, with a word. Returns how to forget it, which is done as soon as the sleep is over. */
+  /**
+   * Receives the function that wakes the sleeper. Returns a cleanup function, called as soon as the sleep
+   * ends.
+   */
   readonly wakeable?: (wake: (word: W) => void) => () => void
 }
 
 /**
- * Sleeps on behalf of a call. Resolves to the word that it was woken with; `timeout`: its time is over; `interrupted`: the
- * call is to end.
+ * Sleeps on behalf of a call. Resolves to the value passed to `wake`, to `timeout` when the time is up, or to
+ * `interrupted` when the call is interrupted.
  */
 export function sleep<W = never>(
   call: Interrupt,
@@ -45,7 +48,7 @@ export class Sleepers<C extends Interrupt, W> {
   readonly #onAwake: (() => void) | undefined
   readonly #wakers = new Map<C, (word: W) => void>()
 
-  /** `onAwake` is called in the turn in which a sleep ends, however it does. */
+  /** `onAwake` is called synchronously whenever a sleep ends, for any reason. */
   constructor(clock: Clock, onAwake?: () => void) {
     this.#clock = clock
     this.#onAwake = onAwake

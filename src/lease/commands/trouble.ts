@@ -1,4 +1,4 @@
-/** What kept an operation from being answered, for those who try again and for callers. */
+/** Classifies failed operations for retry loops, and converts them to the errors that callers see. */
 import { EngineError, type Engine } from '../../engine/engine.js'
 import { QuorumError, ReplicationError, UnavailableError } from '../../errors.js'
 
@@ -12,7 +12,10 @@ export function maybeApplied(error: unknown): boolean {
   return !(error instanceof EngineError) || error.outcome === 'unknown'
 }
 
-/** An error of the engine; a reply that no script gives is one, too: something between us and the server answers in its place. */
+/**
+ * Wraps any error as an `EngineError`. That covers a reply that no script returns, which means that something
+ * between us and the server answered instead.
+ */
 export function engineError(error: unknown): EngineError {
   if (error instanceof EngineError) return error
   const message = error instanceof Error ? error.message : String(error)
@@ -24,10 +27,10 @@ export function neverAnswered(): EngineError {
   return new EngineError('No answer in time', { kind: 'unavailable', outcome: 'not-applied' })
 }
 
-/** Messages that end so say only that nothing came, or that nothing can. */
+/** Matches messages that report a missing reply or connection without giving a cause. */
 const WITHOUT_REASON = /in time$|never called$/
 
-/** The same error with what its reader needs: the last known reason, where it tells none itself, and where the servers are. */
+/** Adds the server address to an error, and the last known cause if the message gives none. */
 export function located(error: Error, { whereabouts }: Engine): Error {
   if (!(error instanceof EngineError) || whereabouts === undefined || error.kind === 'abandoned') return error
   const { address, trouble } = whereabouts
@@ -43,7 +46,7 @@ export function located(error: Error, { whereabouts }: Engine): Error {
   })
 }
 
-/** Errors of callers after which another attempt is of no use. */
+/** Caller-facing errors for which a retry is pointless. */
 const refusals = new WeakSet()
 
 /** Whether the engine refuses, and will refuse again. */
@@ -51,22 +54,22 @@ export function isRefusal(error: UnavailableError): boolean {
   return refusals.has(error)
 }
 
-/** What a caller is told when servers did not serve. */
+/** The errors that a caller sees when servers fail to serve a request. */
 export type ServerTrouble = UnavailableError | ReplicationError | QuorumError
 
-/** Whether this is why servers did not serve. */
+/** Whether the error reports a server failure. */
 export function isServerTrouble(error: unknown): error is ServerTrouble {
   return (
     error instanceof UnavailableError || error instanceof ReplicationError || error instanceof QuorumError
   )
 }
 
-/** Whether servers did not serve, and may do so at another attempt. */
+/** Whether the error is a server failure that a retry may overcome. */
 export function isTransient(error: unknown): error is ServerTrouble {
   return isServerTrouble(error) && !refusals.has(error)
 }
 
-/** Notes that another attempt is of no use. Returns the error. */
+/** Marks the error as not worth retrying, and returns it. */
 export function asRefusal<E extends Error>(error: E): E {
   refusals.add(error)
   return error
