@@ -7,7 +7,10 @@ import { retry } from '../commands/retry.js'
 import { typeOf, shownOwner, type ReleaseOperation, type Target } from '../targets/target.js'
 import type { Hold } from './hold.js'
 
-/** How long an ended owner's late acquires are refused. What is later than that costs at most one lease. */
+/**
+ * How long a tombstone refuses an ended owner's late acquires. An even later one blocks the lock for at most
+ * one lease time.
+ */
 export const ENTOMB_MS = 60_000
 
 /**
@@ -26,7 +29,7 @@ export class Compensations {
     this.#clock = clock
   }
 
-  /** How many are under way. */
+  /** The number of compensations in progress. */
   get size(): number {
     return this.#running.size
   }
@@ -42,19 +45,19 @@ export class Compensations {
     this.#start(() => operation, leaseMs + ENTOMB_MS)
   }
 
-  /** Ends an owner that gave up waiting, in the queue and wherever else it may be. */
+  /** Removes an owner that gave up waiting from the engine's queue, and from the lock if it was granted. */
   abandon(operation: Operation, forMs: number): void {
     this.#start(() => operation, forMs)
   }
 
-  /** Goes on with a release that got no answer, until the key must have expired by itself. */
+  /** Keeps retrying an unanswered release until the key must have expired anyway. */
   release(hold: Hold, entombMs: number): void {
     diagnose(hold.target.title, 'compensating', `The release of ${hold.shown} got no answer and is repeated`)
     const restMs = Math.max(hold.deadlineMs - this.#clock.now(), 0)
     this.#start(() => endOperation(hold, entombMs), restMs + ENTOMB_MS)
   }
 
-  /** Does anything else in the background; what it rejects with is of no use to anybody any more. */
+  /** Runs other work in the background. Rejections are ignored, since no caller is left to receive them. */
   background(title: string, message: string, work: () => Promise<unknown>): void {
     diagnose(title, 'compensating', message)
     const run = work()
@@ -66,13 +69,16 @@ export class Compensations {
     this.#running.add(run)
   }
 
-  /** Resolves when everything is undone, or given up: because of `close`, or since the client is closed for good. */
+  /**
+   * Resolves when everything is undone, or given up: because of `close`, or since the client is closed for
+   * good.
+   */
   async settled(): Promise<void> {
     this.#ending = true
     await Promise.all(this.#running)
   }
 
-  /** Gives up what is not undone. */
+  /** Abandons the unfinished compensations. */
   close(): void {
     this.#closed = true
   }
@@ -86,7 +92,8 @@ export class Compensations {
     const commands = this.#commands
     const clock = this.#clock
     let answered = false
-    // A server that is slower than a command may take would be asked again and again for what it has done.
+    // Accept late replies. Otherwise a server slower than the command time-out would be asked over and over
+    // for work it has already done.
     const hearLate = (delivery: Delivery) => (): void => {
       answered ||= delivery.once
     }
@@ -102,7 +109,7 @@ export class Compensations {
   }
 }
 
-/** The end of a hold as it has to be asked for now: what is left of `minHold` becomes less with each repetition. */
+/** Builds the release of a hold. Call it for each retry, because the remaining `minHold` keeps shrinking. */
 export function endOperation(hold: Hold, entombMs: number): ReleaseOperation {
   return typeOf(hold.target).release(hold.target, hold.owner, { keepMs: hold.keepMs, entombMs })
 }

@@ -1,15 +1,17 @@
 import type { Clock, Timer } from '../../clock.js'
 
-/** How long running work may go on after closing has begun, unless somebody says otherwise. */
+/** The default time that running work gets to finish after closing begins. */
 const DRAIN_MS = 10_000
 
-/** The time that running work has after closing has begun. Several may ask for an end: the earliest counts. */
+/**
+ * The grace period for running work after closing begins. If several deadlines are set, the earliest wins.
+ */
 export class Drain {
   readonly #clock: Clock
   #untilMs = Infinity
   #timer: Timer | undefined
   #onOver: (() => void) | undefined
-  /** What undoes each debt, if the time is over before it is settled. */
+  /** The undo callback of each debt, run if the drain ends before the debt is settled. */
   readonly #debts = new Set<() => void>()
   #onSettled: (() => void) | undefined
   #collected = false
@@ -23,13 +25,16 @@ export class Drain {
     return this.#untilMs === -Infinity
   }
 
-  /** Lets it end in so many milliseconds, if that is earlier than before; who gives none leaves it to the others. */
+  /**
+   * Ends the drain in `ms`, unless it already ends sooner. Undefined keeps an existing deadline, or else sets
+   * the default.
+   */
   endIn(ms: number | undefined): void {
     const untilMs = this.#clock.now() + (ms ?? DRAIN_MS)
     if (untilMs >= this.#untilMs || (ms === undefined && this.#untilMs !== Infinity)) return
     this.#timer?.cancel()
     this.#untilMs = untilMs
-    // Without a timer, so that it ends on a clock that stands still, too.
+    // No timer for 0, so that the drain also ends under a frozen clock.
     if (ms === 0) this.#end()
     else
       this.#timer = this.#clock.setTimer(
@@ -41,7 +46,9 @@ export class Drain {
       )
   }
 
-  /** Notes a debt: something that may have to be undone later. Returns how to say that it is done, or need not be. */
+  /**
+   * Registers a debt: something that may have to be undone later. Returns a function that settles the debt.
+   */
   owe(undo: () => void): () => void {
     if (this.#collected) undo()
     this.#debts.add(undo)
@@ -51,7 +58,7 @@ export class Drain {
     }
   }
 
-  /** Undoes what is still owed, and from now on each new debt at once. */
+  /** Undoes all outstanding debts. Debts registered later are undone immediately. */
   collectDebts(): void {
     this.#collected = true
     for (const undo of this.#debts) undo()

@@ -4,12 +4,14 @@ import type { HoldRuntime } from './hold-runtime.js'
 import { HeldPermitLease } from './permit-lease.js'
 import { typeOf } from '../targets/target.js'
 
-/** A lease with a number that grows with every grant of its lock, so that a store can refuse those who hold it no more. */
+/**
+ * A lease with a number that grows with every grant of its lock, so that a store can reject stale holders.
+ */
 export interface FencedLease extends Lease {
   /**
-   * The fencing token: higher than that of every earlier holder, and still to be read when the lease is lost.
-   * Entering once more gives a higher one, which the leases around it then have too: they are one holder. So read
-   * it when you write, rather than before.
+   * The fencing token: higher than that of every earlier holder, and still readable after the lease is lost.
+   * Re-entering yields a higher token, which the outer leases share because they are the same holder. Read it
+   * at the time of each write rather than caching it.
    */
   readonly token: number
 }
@@ -23,7 +25,10 @@ export class HeldFencedLease extends HeldLease implements FencedLease {
 
 /** The time for which a process leads: the lease of a fenced lock. */
 export interface Term extends FencedLease {
-  /** Aborts when the term is lost, and at once when `close()` begins, with a `LeaseLostError` or `ClosedError` as reason. */
+  /**
+   * Aborts when the term is lost, and at once when `close()` begins, with a `LeaseLostError` or `ClosedError`
+   * as reason.
+   */
   readonly signal: AbortSignal
   /** Ends the term, so that another candidate can lead, as `release` does. */
   resign(): Promise<ReleaseOutcome>
@@ -43,7 +48,7 @@ export class HeldTerm extends HeldFencedLease implements Term {
   }
 }
 
-/** The lease that an object of this type gives. */
+/** Creates a lease of the class that matches the target's type. */
 export function makeLease(runtime: HoldRuntime, terms: LeaseTerms): HeldLease {
   const type = typeOf(terms.target)
   if (type.shared !== undefined) return new HeldPermitLease(runtime, terms)

@@ -12,16 +12,21 @@ export interface HoldRuntime extends CallRuntime {
   readonly compensations: Compensations
   readonly openPermits: OpenPermits
   readonly scope: Scope
-  /** Who of this process comes after the last lease of an owner; undefined: nobody waits, or others have their turn. */
+  /**
+   * The local caller to hand the lock to after the hold's last lease. Undefined if none is waiting, or if it
+   * is the turn of other processes.
+   */
   nextCaller(hold: Hold): NextCaller | undefined
 }
 
-/** A caller of this process that waits for the lock of an owner that ends. */
+/** A caller of this process that is waiting for a lock that is being released. */
 export interface NextCaller {
-  /** Whether it can have the owner as it is: it wants the time that this has. */
+  /** Whether the caller can take over the hold unchanged, including its remaining time. */
   fits(hold: Hold): boolean
-  /** Gives it the owner as it is, without a command. */
+  /** Hands the hold to the caller unchanged, without a command. */
   give(hold: Hold): void
-  /** Lets it put its own owner in the place of this one; if that fails, this one is ended as usual. Never rejects. */
+  /**
+   * Lets the caller replace the hold's owner with its own, falling back to a normal release. Never rejects.
+   */
   replace(hold: Hold): Promise<ReleaseOutcome>
 }

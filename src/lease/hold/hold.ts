@@ -15,22 +15,25 @@ export interface HoldLease {
   onLost(reason: LossReason): void
 }
 
-/** When the server was last known to agree, by both clocks. */
+/** The server's word on an owner's TTL, timestamped by both clocks. */
 export interface Proof {
-  /** Monotonic time before the confirming command was sent. */
+  /** Monotonic time just before the command was sent. */
   readonly sentAtMs: number
   /** How far the wall clock was ahead of the monotonic one then. */
   readonly wallOffsetMs: number
-  /** The TTL that the server has set or raised, as it was asked to. */
+  /** The TTL that the server was asked to set or raise. */
   readonly ttlMs: number
-  /** The one that it has given instead; undefined: it did as it was asked. */
+  /** The TTL that the server granted instead; undefined if it granted the requested one. */
   readonly givenMs?: number | undefined
 }
 
 const NONE: readonly HoldLease[] = []
 const isWatched = (lease: HoldLease): boolean => lease.watched
 
-/** How far the wall clock is ahead of the monotonic one: it grows while the machine sleeps, and when the clock is set. */
+/**
+ * How far the wall clock is ahead of the monotonic one: it grows while the machine sleeps, and when the clock
+ * is set.
+ */
 export function wallOffset(clock: Clock): number {
   return clock.wall() - clock.now()
 }
@@ -55,17 +58,22 @@ export class Hold implements Scheduled {
   lossReason: LossReason | undefined = undefined
   /** Monotonic time at which this process gives up, before the server can. */
   deadlineMs = 0
-  /** The longest time for which the engine's word is good, as far as it has said so. */
+  /** The longest time for which a proof is valid, given any TTL limit that the engine has reported. */
   mostMs: number
-  /** The longest time that it was granted or extended for. */
+  /** The longest TTL that the hold was granted or extended for. */
   longestMs = 0
-  /** What the watchdog knows of it. */
+  /** The watchdog's state for this hold. */
   readonly renewal: Renewal = { atMs: Infinity, underWay: false, alone: false }
-  /** A transaction has made sure of it: until that ends, the lock is nobody else's, whatever is known here. */
+  /**
+   * Set once `lease.confirm` is used. A transaction that confirmed the hold keeps others out until it ends,
+   * whatever the local state says.
+   */
   inTransaction = false
   /** When `maxHold` is over. */
   maxHoldAtMs: number = Infinity
-  /** Until when a release leaves the key, for each lease that wants it, also when that lease is over. */
+  /**
+   * Per lease, the time until which a release must leave the key (`minHold`). Entries outlive their leases.
+   */
   #keeps: Map<object, number> | undefined = undefined
   dueAtMs = 0
   heapIndex = -1
@@ -78,11 +86,11 @@ export class Hold implements Scheduled {
   readonly #engine: string
   readonly #drift: number
   readonly #trustMs: number
-  /** When the lease is over as far as the server was told; the deadline may be earlier. */
+  /** When the lease ends according to the TTL on the server; the deadline may be earlier. */
   #endMs = 0
-  /** When the lease was cut short, or became suspect: what was sent before says nothing about it any more. */
+  /** When the hold was last shortened or became suspect. Replies to commands sent earlier are no proof. */
   #cutAtMs = -Infinity
-  /** When the last proof was asked for. */
+  /** When the command behind the latest proof was sent. */
   #provenAtMs: number
   #wallOffsetMs = 0
   #toleranceMs = 0
@@ -116,24 +124,30 @@ export class Hold implements Scheduled {
     return this.leases.some(isWatched)
   }
 
-  /** A transaction is about to confirm it. From now on a release goes to the database, which knows when that is over. */
+  /**
+   * Called before a transaction confirms the hold. From then on a release must go to the database, which
+   * knows when the transaction ends.
+   */
   joinTransaction(): void {
     this.inTransaction = true
   }
 
-  /** Whether a read inside this write may use the same owner. Only the first may, since an owner that was ended is dead. */
+  /**
+   * Whether a read inside this write may use the same owner. Only the first may, since an owner that was
+   * ended is dead.
+   */
   lendOwner(): boolean {
     const first = !this.#ownerLent
     this.#ownerLent = true
     return first
   }
 
-  /** The hold count in the engine, as far as it was confirmed. */
+  /** The hold count that the engine last acknowledged. */
   get count(): number {
     return this.#count
   }
 
-  /** The engine has confirmed this hold count. */
+  /** Records a hold count that the engine acknowledged. */
   counted(count: number): void {
     this.#count = count
   }
@@ -143,7 +157,10 @@ export class Hold implements Scheduled {
     return this.#frozen
   }
 
-  /** A nested command of unknown outcome was sent, or a lease has joined that the engine is not to count. */
+  /**
+   * Stops updating the engine's count, after a nested command of unknown outcome or when a lease joins
+   * uncounted.
+   */
   freezeCount(): void {
     this.#frozen = true
   }
@@ -153,7 +170,7 @@ export class Hold implements Scheduled {
     return this.#token
   }
 
-  /** A grant has brought this fencing token. */
+  /** Records the fencing token of a grant. */
   tokenGiven(token: number): void {
     if (token > this.#token) this.#token = token
   }
@@ -163,7 +180,10 @@ export class Hold implements Scheduled {
     return driftAllowance(ttlMs, this.#drift)
   }
 
-  /** The server has the owner with at least this TTL. To hear that past the deadline is too late. */
+  /**
+   * Records proof that the server has the owner with at least this TTL. A proof that arrives after the
+   * deadline is too late, and the hold expires.
+   */
   prove(proof: Proof): void {
     const { sentAtMs } = proof
     if (this.#clock.now() >= this.deadlineMs) this.lose('expired')
@@ -173,14 +193,16 @@ export class Hold implements Scheduled {
     }
   }
 
-  /** Whether the answer to what was sent then is the newest word about the owner, however late it comes. */
+  /**
+   * Whether the reply to a command sent at `sentAtMs` is the newest information on the owner, however late.
+   */
   isNews(sentAtMs: number): boolean {
     return this.state === 'held' && sentAtMs > this.#cutAtMs && sentAtMs >= this.#provenAtMs
   }
 
   /**
-   * The server was told at that time, or will be now, that a part of the lease ends in `ttlMs`. If that is sooner than before,
-   * it counts from now on. What was asked before is no news any more.
+   * Records that the server was told at `atMs`, or is about to be told, to end part of the lease in `ttlMs`.
+   * An earlier end takes effect immediately. Replies to earlier commands no longer count as proof.
    */
   cut(ttlMs: number, atMs: number = this.#clock.now()): void {
     const endMs = atMs + ttlMs - this.allowance(ttlMs)
@@ -190,7 +212,7 @@ export class Hold implements Scheduled {
     this.deadlineMs = Math.min(this.deadlineMs, endMs)
   }
 
-  /** The server has set the end of all of it, to sooner or later than before. */
+  /** Records that the server has set a new end for the whole hold, earlier or later than the previous one. */
   resetEnd(proof: Proof): void {
     this.#cutAtMs = this.#clock.now()
     if (this.#cutAtMs >= this.deadlineMs) this.lose('expired')
@@ -217,33 +239,37 @@ export class Hold implements Scheduled {
     this.deadlineMs = slept ? deadlineMs : Math.max(this.deadlineMs, deadlineMs)
   }
 
-  /** How it was lost, and after which time if that was not renewed; undefined: it was not. */
+  /** Why the hold was lost, with its lease time if it had no watchdog; undefined if it was not lost. */
   get loss(): Loss | undefined {
     const { lossReason: reason } = this
     return reason === undefined ? undefined : { reason, leaseMs: this.ownTimeMs }
   }
 
-  /** The time that it has by itself; undefined: the watchdog gives it more. */
+  /** The fixed lease time; undefined if the watchdog renews the hold. */
   get ownTimeMs(): number | undefined {
     return this.watched ? undefined : this.longestMs
   }
 
-  /** Whether the server has to be asked again and again: for a watchdog, or because its word is good for a time only. */
+  /**
+   * Whether the hold needs periodic renewals: it has a watchdog, or its proof runs out before its lease time.
+   */
   get renewable(): boolean {
     return this.watched || this.#endMs - this.deadlineMs > this.#toleranceMs
   }
 
-  /** The TTL to ask for so that the server has the owner for `ttlMs` and at least until the end of the lease. */
+  /**
+   * The TTL to ask for so that the server has the owner for `ttlMs` and at least until the end of the lease.
+   */
   wantedTtl(ttlMs: number, nowMs: number = this.#clock.now()): number {
     return Math.max(ttlMs, Math.ceil(this.#endMs - nowMs))
   }
 
-  /** The machine slept: nothing is sure until the server confirms. */
+  /** Puts the hold in doubt until the next proof, for example after the machine slept. */
   doubt(): void {
     this.#wallOffsetMs = -Infinity
   }
 
-  /** Something is about to be done that may end the owner: only what is asked from now on tells whether it has. */
+  /** Called before an operation that may end the owner. Only commands sent from now on count as proof. */
   suspect(): void {
     this.#cutAtMs = this.#clock.now()
     this.doubt()
@@ -255,7 +281,7 @@ export class Hold implements Scheduled {
     this.maxHoldAtMs = Math.min(this.maxHoldAtMs, lease.maxHoldAtMs)
   }
 
-  /** Removes a lease; true: it was the last one. */
+  /** Removes a lease. Returns true if it was the last one. */
   remove(lease: HoldLease): boolean {
     const [first] = this.leases
     this.leases =
@@ -265,7 +291,7 @@ export class Hold implements Scheduled {
     return this.leases.length === 0
   }
 
-  /** A release before this time leaves the key for the rest of it; undefined: this lease does not want that any more. */
+  /** Makes a release leave the key until `atMs` on behalf of `lease`. Undefined withdraws that request. */
   keepUntil(atMs: number | undefined, lease: object): void {
     if (atMs === undefined) this.#keeps?.delete(lease)
     else (this.#keeps ??= new Map()).set(lease, atMs)
@@ -282,38 +308,43 @@ export class Hold implements Scheduled {
     return this.isDoubtful(wallOffset(this.#clock))
   }
 
-  /** Whether a wall clock that is now so far ahead of the monotonic one ran ahead since then. */
+  /** Whether the given wall-clock offset shows that the wall clock ran ahead since the last proof. */
   isDoubtful(wallOffsetMs: number): boolean {
     return this.#missedMs(wallOffsetMs) > 0
   }
 
-  /** Whether the lock is ours right now. Finds out by itself that the deadline has passed. */
+  /** Whether the lock is ours right now. Marks the hold as expired if the deadline has passed. */
   get held(): boolean {
     if (this.state === 'held' && this.#clock.now() >= this.deadlineMs) this.lose('expired')
     return this.remainingMs > 0
   }
 
-  /** Milliseconds until the deadline, less those that the monotonic clock may have missed; 0 when not held. */
+  /**
+   * Milliseconds until the deadline, less those that the monotonic clock may have missed; 0 when not held.
+   */
   get remainingMs(): number {
     if (this.state !== 'held') return 0
     return Math.max(0, this.deadlineMs - this.#clock.now() - this.#missedMs(wallOffset(this.#clock)))
   }
 
   /**
-   * How much time may have passed since the last proof without the monotonic clock. A wall clock that was set tells
-   * the same as one that went on while the machine stood still, so all that it ran ahead counts.
+   * How much time the monotonic clock may have missed since the last proof. A wall-clock adjustment is
+   * indistinguishable from a suspended machine, so the whole jump counts.
    */
   #missedMs(wallOffsetMs: number): number {
     const aheadMs = wallOffsetMs - this.#wallOffsetMs
     return aheadMs > this.#toleranceMs ? aheadMs : 0
   }
 
-  /** The engine says that the owner is not there any more: its time ran out, or somebody else has taken it away. */
+  /**
+   * The engine says that the owner is not there any more: its time ran out, or somebody else has taken it
+   * away.
+   */
   vanished(): void {
     this.lose(this.#clock.now() < this.deadlineMs ? 'stolen' : 'expired')
   }
 
-  /** Ends the hold as lost and tells every lease, once. */
+  /** Marks the hold as lost and notifies every lease, once. */
   lose(reason: LossReason): void {
     if (this.state !== 'held') return
     this.state = 'lost'
@@ -380,20 +411,23 @@ export interface HoldTerms {
   readonly once: boolean
   /** Another caller of this process may take the owner over. @defaultValue false */
   readonly transferable?: boolean | undefined
-  /** The name of the engine that has it. */
+  /** The name of the engine that granted the hold. */
   readonly engine: string
   readonly clock: Clock
-  /** The time on it. @defaultValue it is asked */
+  /** The time of the grant. @defaultValue `clock.now()` */
   readonly atMs?: number
   readonly drift: number
-  /** For how long the server's word is good, whatever TTL it has set. @defaultValue `Infinity` */
+  /** How long a proof stays valid, whatever TTL the server has set. @defaultValue `Infinity` */
   readonly trustMs?: number | undefined
   readonly proof: Proof
   /** Called once, when the hold is lost or ended. */
   readonly onEnd: (hold: Hold) => void
 }
 
-/** How much earlier than the server the holder gives up: a part of the TTL and 2 ms, but never more than half of it. */
+/**
+ * How much earlier than the server the holder gives up: a part of the TTL and 2 ms, but never more than half
+ * of it.
+ */
 export function driftAllowance(ttlMs: number, drift: number): number {
   return Math.min(ttlMs * drift + 2, ttlMs / 2)
 }

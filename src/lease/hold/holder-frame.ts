@@ -1,26 +1,26 @@
 /**
- * A function in which a holder waits for its callback. No other one of the process has the same name, so that a stack
- * trace, which lists who awaits whom, tells whether this holder awaits the running code.
+ * The function in which a holder awaits its callback. Its name is unique in the process, so an async stack
+ * trace shows whether this holder is awaiting the running code.
  */
 export interface HolderFrame {
   readonly name: string
-  /** Gives what the work gives; `end` runs as soon as that is over. */
+  /** Resolves to the result of `work`, and calls `end` as soon as `work` settles. */
   readonly wait: <T>(work: () => T | PromiseLike<T>, end: () => void) => Promise<T>
 }
 
-/** So many are kept for the next holders. */
+/** The maximum number of frames pooled for reuse. */
 const MOST_IDLE = 1_000
 const idle: HolderFrame[] = []
 
-// Another copy of the package in the same process begins elsewhere.
+// A random start avoids name clashes with another copy of the package in the same process.
 let made = Math.floor(Math.random() * 1e6) * 1e3
 
-/** A frame for one callback. Made once and used by one holder after the other, since naming a function takes time. */
+/** Takes a frame for one callback. Frames are pooled, because naming a function is slow. */
 export function takeFrame(): HolderFrame {
   return idle.pop() ?? makeFrame()
 }
 
-/** Leaves a frame to the next holder: nothing that it waited for is going on any more. */
+/** Returns a frame to the pool. The work that it awaited must have settled. */
 export function giveBackFrame(frame: HolderFrame): void {
   if (idle.length < MOST_IDLE) idle.push(frame)
 }

@@ -3,12 +3,12 @@ import { LeaseLostError, type Loss, type LossReason } from '../../errors.js'
 import type { CallSite } from '../commands/call-sites.js'
 import { LossSignal } from './loss-signal.js'
 
-/** Undefined: a lease of several locks is meant, or one inside of another. */
+/** The call site that acquired a lease; undefined if none was assigned, as for a part of another call. */
 type Origin = CallSite | string | undefined
 
 /**
- * How a lease tells of its loss: by its signal, and to the lease that it is a part of; where nobody has looked at it, by a
- * process warning.
+ * Reports the loss of a lease through its signal and to its group lease. If the holder never checked the
+ * lease, emits a process warning instead.
  */
 export class LeaseLoss {
   readonly #lock: string
@@ -20,32 +20,32 @@ export class LeaseLoss {
   #isHeeded: (() => boolean) | undefined
   #whenLost: ((reason: LossReason) => void) | undefined
 
-  /** `lock`: its name, for messages. */
+  /** `lock` is the lock's name, for messages. */
   constructor(lock: string) {
     this.#lock = lock
   }
 
-  /** How the lease was lost; undefined: it was not, so far. */
+  /** How the lease was lost; undefined if it has not been. */
   get loss(): Loss | undefined {
     return this.#loss
   }
 
-  /** A loss needs no process warning: whoever cares hears of it in another way. */
+  /** Suppresses the process warning, for a loss that is reported in another way. */
   mute(): void {
     this.#muted = true
   }
 
-  /** Somebody looks at the lease, and so may find out by himself. */
+  /** Records that the holder checks the lease, and so can notice a loss without a warning. */
   observe(): void {
     this.#observed = true
   }
 
-  /** Whether somebody has looked at the lease, or at the one that it is a part of. */
+  /** Whether the holder has checked the lease, or the group lease that it belongs to. */
   get heeded(): boolean {
     return this.#isHeeded?.() ?? this.#observed
   }
 
-  /** What the holder listens to. */
+  /** The signal that aborts when the lease is lost. */
   get signal(): AbortSignal {
     this.#signal ??= new LossSignal()
     if (this.#loss !== undefined) this.#signal.abort(new LeaseLostError(this.#lock, this.#loss))
@@ -53,7 +53,7 @@ export class LeaseLoss {
     return this.#signal.signal
   }
 
-  /** Tells a loss to the lease of several locks that this one is a part of; one that was before at once. */
+  /** Registers the group lease's loss listener, and calls it at once if the lease is already lost. */
   watch(listener: (reason: LossReason) => void, isHeeded: () => boolean): void {
     this.#observed = true
     this.#isHeeded = isHeeded
@@ -61,12 +61,12 @@ export class LeaseLoss {
     if (this.#loss !== undefined) listener(this.#loss.reason)
   }
 
-  /** The lease is lost; told with {@link tell}, as soon as its other ends are tied up. */
+  /** Records the loss. Call {@link tell} to report it once the lease has cleaned up. */
   note(loss: Loss): void {
     this.#loss = loss
   }
 
-  /** Tells of the loss. `origin`: where the lease was asked for. */
+  /** Reports the loss. `origin` is the call site that acquired the lease. */
   tell(origin: Origin): void {
     const loss = this.#loss
     if (loss === undefined) return
@@ -82,7 +82,7 @@ export class LeaseLoss {
   }
 }
 
-/** Tells of a lost lease that nobody looked at. */
+/** Warns about a lost lease that its holder never checked. */
 function warnOfLoss(lock: string, { reason, leaseMs }: Loss, origin: Origin): void {
   const after = reason === 'expired' && leaseMs !== undefined ? ` after its ${String(leaseMs)} ms` : ''
   const site = origin === undefined ? '' : `. It was taken at ${String(origin)}`

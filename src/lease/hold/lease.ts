@@ -36,7 +36,10 @@ export interface Lease extends AsyncDisposable {
   readonly holdCount: number
   /** Aborts when the lease is lost, with a `LeaseLostError` as reason. A normal release does not abort it. */
   readonly signal: AbortSignal
-  /** Does nothing while held. @throws LeaseLostError when lost, or in doubt (`reason` `unknown`); NotHeldError when released */
+  /**
+   * Does nothing while held.
+   * @throws LeaseLostError when lost, or in doubt (`reason` `unknown`); NotHeldError when released
+   */
   assertHeld(): void
   /**
    * Makes the lease last at least `ms` from now and ends its watchdog. Never shortens.
@@ -44,15 +47,21 @@ export interface Lease extends AsyncDisposable {
    */
   extend(ms: number): Promise<void>
   /**
-   * Makes sure, in a transaction on the database that has the lock, that the lease is still ours: nobody else gets the lock before
-   * that transaction ends. To be the last statement before its COMMIT.
-   * @throws LeaseLostError, NotHeldError or UnavailableError: roll back; TypeError where the lock is in no database, or outside of a
-   * transaction; what the query rejects with
+   * Verifies, inside a transaction on the database that stores the lock, that the lease is still held. Nobody
+   * else can then get the lock until that transaction ends. Call it as the last statement before COMMIT.
+   * @throws LeaseLostError, NotHeldError or UnavailableError, after which you must roll back; TypeError if
+   * the lock is not in a database or there is no transaction; whatever the query rejects with
    */
   confirm(query: SqlQuery): Promise<void>
-  /** Runs a callback in the scope of this lease: the same lock re-enters there. @throws LeaseLostError or NotHeldError if it cannot be entered */
+  /**
+   * Runs a callback in the scope of this lease, where the same lock re-enters.
+   * @throws LeaseLostError or NotHeldError if the lease cannot be entered
+   */
   run<T>(callback: () => T | PromiseLike<T>): Promise<T>
-  /** Ends the lease. Idempotent, never rejects, never touches somebody else's lock. Can be passed on: `work.finally(lease.release)`. */
+  /**
+   * Ends the lease. Idempotent, never rejects, never touches somebody else's lock. Can be passed on:
+   * `work.finally(lease.release)`.
+   */
   release(): Promise<ReleaseOutcome>
 }
 
@@ -66,7 +75,7 @@ export interface LeaseTerms {
   /** Kept alive by the watchdog. */
   readonly watched: boolean
   readonly maxHoldMs: number
-  /** The time on the clock. @defaultValue it is asked */
+  /** The time of the grant. @defaultValue `clock.now()` */
   readonly atMs?: number
   /** Called when the lease is over; lets the next sibling in. */
   readonly onEnd?: (() => void) | undefined
@@ -77,7 +86,7 @@ export interface QuorumHold {
   readonly live: boolean
   /** Whether a callback of `using` or `run` has not settled. */
   readonly running: boolean
-  /** What has taken the place of a vote that was lost. */
+  /** The vote that replaced a lost one. */
   successorOf(vote: HeldLease): HeldLease | undefined
 }
 
@@ -90,21 +99,23 @@ export class HeldLease implements Lease, HoldLease {
   readonly hold: Hold
   readonly maxHoldAtMs: number
   watched: boolean
-  /** Where it was asked for; undefined for a part of a lease of several locks. */
+  /**
+   * The call site that acquired the lease. Undefined for a part of a group lease until the group is granted.
+   */
   origin: CallSite | string | undefined = undefined
-  /** When its holder got it, or looked at it last. */
+  /** When the holder acquired or last checked the lease. */
   lookedAtMs: number
-  /** Somebody has its signal, and may listen for a loss. */
+  /** Whether the signal has been read, so that the holder may be listening for a loss. */
   listened = false
-  /** The last transaction that asked had the lock to itself: a loss since then spoils nothing of what that has written. */
+  /** Whether the last `confirm` succeeded. If so, a later loss does not affect that transaction's writes. */
   confirmed = false
-  /** The lease over several servers that it is a vote of. */
+  /** The quorum lease in which this lease is a vote. */
   voteOf: QuorumHold | undefined = undefined
   readonly #runtime: HoldRuntime
   readonly #target: Target
   readonly #grantedAtMs: number
   #onEnd: (() => void) | undefined
-  /** Made when there first is something to note or to tell. */
+  /** Created on first use. */
   #lossTold: LeaseLoss | undefined
   #nestedQueue: NestedQueue | undefined
   #running = 0
@@ -137,7 +148,7 @@ export class HeldLease implements Lease, HoldLease {
     return this.hold.shown
   }
 
-  /** Notes where the program asked for the lease. For a part of another call, that call does so. */
+  /** Records the call site. For a part of another call, the parent does this. */
   takenBy({ parent, site }: Call): void {
     if (parent === undefined) this.origin = site ?? UNNOTED
   }
@@ -147,28 +158,33 @@ export class HeldLease implements Lease, HoldLease {
     this.#insideRun = true
   }
 
-  /** The lease is one vote of a lease over several servers. */
+  /** Makes this lease a vote of a quorum lease. */
   voteFor(whole: QuorumHold): void {
     this.voteOf = whole
   }
 
-  /** Somebody has its signal, or that of the lease which it is a part of. */
+  /** Records that the signal of this lease, or of its group lease, has been read. */
   markListened(): void {
     this.listened = true
   }
 
-  /** The lease is handed over to its caller, and lasts so long at least: what is given back before is free at once. */
+  /**
+   * Applies `minHold` as the lease is handed to its caller. A grant released before this point frees the lock
+   * at once.
+   */
   withMinHold(minHoldMs: number): this {
     if (minHoldMs > 0) this.hold.keepUntil(this.#grantedAtMs + minHoldMs, this)
     return this
   }
 
-  /** A release within this time from now leaves the key for the rest of it. */
+  /** Makes a release leave the key until `ms` from now. */
   keepFor(ms: number): void {
     if (ms > 0) this.hold.keepUntil(this.#runtime.clock.now() + ms, this)
   }
 
-  /** Takes `minHold` back: a release frees the lock at once, unless another lease of the same owner wants it closed. */
+  /**
+   * Cancels `minHold`: a release frees the lock at once, unless another lease of the same owner has its own.
+   */
   waiveMinHold(): void {
     this.hold.keepUntil(undefined, this)
   }
@@ -180,7 +196,7 @@ export class HeldLease implements Lease, HoldLease {
     this.#runtime.watchdog.watch(this.hold)
   }
 
-  /** Tells a loss to the lease of several locks that this one is a part of. */
+  /** Registers the loss listener of the group lease that this lease belongs to. */
   watchLoss(listener: (reason: LossReason) => void, isHeeded: () => boolean): void {
     this.#loss.watch(listener, isHeeded)
   }
@@ -190,7 +206,7 @@ export class HeldLease implements Lease, HoldLease {
     return { runtime: this.#runtime, target: this.#target }
   }
 
-  /** A loss needs no process warning: whoever cares hears of it in another way. */
+  /** Suppresses the process warning, for a loss that is reported in another way. */
   muteLossWarning(): void {
     this.#loss.mute()
   }
@@ -210,7 +226,7 @@ export class HeldLease implements Lease, HoldLease {
     return this.#released === undefined && this.hold.state === 'held'
   }
 
-  /** This lease, or the vote that has taken its place: whoever runs inside of the one is inside of the other. */
+  /** This lease, or the vote that replaced it. Code inside a lost vote counts as inside its replacement. */
   get current(): HeldLease {
     return this.voteOf?.successorOf(this) ?? this
   }
@@ -223,7 +239,7 @@ export class HeldLease implements Lease, HoldLease {
     return new HeldLease(this.#runtime, terms)
   }
 
-  /** Takes turns among the nested holds of this lease. */
+  /** The queue in which nested uses of this lease take turns. */
   get nestedQueue(): NestedQueue {
     this.#nestedQueue ??= new NestedQueue(this.#runtime.clock, this.live)
     return this.#nestedQueue
@@ -245,7 +261,9 @@ export class HeldLease implements Lease, HoldLease {
     return this.#running > 0 || this.voteOf?.running === true
   }
 
-  /** Whether such a callback has looked at the lease, and so may end because it is told of a loss. */
+  /**
+   * Whether a callback is running and the lease has been checked, so that reporting a loss may end the work.
+   */
   get heeded(): boolean {
     return this.running && this.#loss.heeded
   }
@@ -302,7 +320,11 @@ export class HeldLease implements Lease, HoldLease {
     if (!this.confirmed) this.assertLive()
   }
 
-  /** Lasts for so long at least, but the renewal goes on; 1: asks the server whether it still has the lease. @throws what `extend` does */
+  /**
+   * Makes the lease last at least `ms` without stopping its renewal. Pass 1 just to check that the server
+   * still has the lease.
+   * @throws the same errors as `extend`
+   */
   async raise(ms: number): Promise<void> {
     this.assertLive()
     await this.hold.serially(() => this.#raise(ms))
@@ -312,7 +334,10 @@ export class HeldLease implements Lease, HoldLease {
     return this.work(callback, { shows: isAsyncFunction(callback), open: true })
   }
 
-  /** Runs a callback of `using` or `run` in the scope of this lease. @throws LeaseLostError or NotHeldError if it cannot be entered */
+  /**
+   * Runs a callback of `using` or `run` in the scope of this lease.
+   * @throws LeaseLostError or NotHeldError if the lease cannot be entered
+   */
   work<T>(callback: () => T | PromiseLike<T>, { shows, open }: WorkTerms): Promise<T> {
     const frame = takeFrame()
     const entry: Entry = { frame, shows, open: open || this.#insideRun }
@@ -338,7 +363,7 @@ export class HeldLease implements Lease, HoldLease {
   /** Bound, so that it can be passed on: `promise.finally(lease.release)`. */
   readonly release = (): Promise<ReleaseOutcome> => (this.#released ??= this.#end(endHold))
 
-  /** Releases the lease, with another way to end the owner if this is its last one. */
+  /** Releases the lease, using `end` to end the owner if this is the hold's last lease. */
   releaseBy(end: typeof endHold): Promise<ReleaseOutcome> {
     return (this.#released ??= this.#end(end))
   }
@@ -412,7 +437,7 @@ export class HeldLease implements Lease, HoldLease {
     }
   }
 
-  // Everything up to the first command happens in the caller's turn: no renewal and no re-entry after it.
+  // Everything up to the first command runs synchronously, so no renewal or re-entry can follow the release.
   #end(releaseOwner: typeof endHold): Promise<ReleaseOutcome> {
     const { hold } = this
     const last = hold.remove(this)
@@ -429,7 +454,7 @@ export class HeldLease implements Lease, HoldLease {
     const ending = last
       ? (nextCaller?.replace(hold) ?? releaseOwner(this.#runtime, hold))
       : leaveHold(this.#runtime, hold)
-    // Still in the caller's turn, but while the server is at work.
+    // Still synchronous, but after the send, so that it overlaps with the server's work.
     if (last) hold.end()
     else this.#runtime.watchdog.watch(hold)
     this.#runtime.beginRelease()

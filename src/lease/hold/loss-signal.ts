@@ -1,24 +1,24 @@
 import { AsyncResource } from 'node:async_hooks'
 import { setMaxListeners } from 'node:events'
 
-/** The signal by which a lease tells of its loss, made when somebody first asks for it. */
+/** The signal that reports the loss of a lease. Created on first access. */
 export class LossSignal {
   readonly #controller = new AbortController()
-  /** Listeners hear of a loss in the context of the code that looks at the signal, not in that of a timer. */
+  /** Runs listeners in the async context of the code that first read the signal, not in that of a timer. */
   readonly #context = new AsyncResource('HoldfastLease')
   #over = false
 
   constructor() {
-    // Whatever works under a lease may listen, and that is no leak: the signal goes with the lease.
+    // Any number of tasks under a lease may listen. That is no leak: the signal is discarded with the lease.
     setMaxListeners(0, this.#controller.signal)
   }
 
-  /** What the holder looks at. */
+  /** The signal exposed as `lease.signal`. */
   get signal(): AbortSignal {
     return this.#controller.signal
   }
 
-  /** The lease is lost. */
+  /** Aborts the signal because the lease is lost. */
   abort(error: Error): void {
     if (this.signal.aborted) return
     this.#context.runInAsyncScope(() => {
@@ -27,7 +27,7 @@ export class LossSignal {
     this.end()
   }
 
-  /** The lease is over. Tools that look for what a program has left open, as Jest does, need to hear of that. */
+  /** Destroys the async resource, so that open-handle detectors such as Jest's do not report it. */
   end(): void {
     if (this.#over) return
     this.#over = true

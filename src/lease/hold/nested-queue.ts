@@ -6,8 +6,8 @@ import { Sleepers } from '../commands/sleep.js'
 export type Turn = 'entered' | 'closed' | 'timeout' | 'interrupted'
 
 /**
- * Lets one at a time of a lease's nested holders in, in the order of their coming: siblings under
- * `Promise.all` take turns although they share an owner.
+ * Admits the nested holders of a lease one at a time, in arrival order. Siblings under `Promise.all`
+ * therefore take turns although they share an owner.
  */
 export class NestedQueue {
   #busy = false
@@ -27,7 +27,7 @@ export class NestedQueue {
     return true
   }
 
-  /** Whether it was closed: there is nothing to enter any more. */
+  /** Whether the outer lease has ended, so that it can no longer be entered. */
   get closed(): boolean {
     return this.#closed
   }
@@ -39,14 +39,14 @@ export class NestedQueue {
     return this.#waiting.sleep(call, waitMs)
   }
 
-  /** Lets the next one in. */
+  /** Admits the next waiter. */
   leave(): void {
     const [next] = this.#waiting
     if (next === undefined) this.#busy = false
     else this.#waiting.wake(next, 'entered')
   }
 
-  /** The lease is over: whoever waits must look elsewhere. */
+  /** Wakes all waiters with `closed`, because the outer lease has ended. */
   close(): void {
     this.#closed = true
     this.#waiting.wakeAll('closed')

@@ -4,28 +4,30 @@ import type { CallSite } from '../commands/call-sites.js'
 
 const LOOK_MS = 60_000
 
-/** Something taken without an owner, until it is given back. */
+/** A grant of ownerless permits that has not been released yet. */
 export interface BarePermits {
   /** The name of the object, as the caller gave it. */
   readonly title: string
-  /** How many permits it has. */
+  /** The number of permits in the grant. */
   readonly permits: number
-  /** Whether a callback works under it. */
+  /** Whether a callback is running under the grant. */
   readonly running: boolean
-  /** Where it was asked for. */
+  /** The call site that acquired the permits. */
   readonly origin: CallSite | string
   readonly grantedMs: number
-  /** Gives it back. Never rejects. */
+  /** Releases the permits. Never rejects. */
   release(): Promise<unknown>
 }
 
-/** What one `Holdfast` has taken and has to give back by itself: nothing in the server does that for it. */
+/**
+ * The bare permits that one `Holdfast` holds. It must release them itself, as the server never expires them.
+ */
 export class OpenPermits {
   readonly #open = new Set<BarePermits>()
   readonly #lookout: Lookout
   #onEmpty: (() => void) | undefined
 
-  /** `look` is shown them from time to time. */
+  /** `look` is called periodically with the open grants. */
   constructor(clock: Clock, look: (open: Iterable<BarePermits>, nowMs: number) => void) {
     this.#lookout = new Lookout(clock, LOOK_MS, () => {
       look(this.#open, clock.now())
@@ -33,29 +35,29 @@ export class OpenPermits {
     })
   }
 
-  /** How many there are. */
+  /** The number of open grants. */
   get size(): number {
     return this.#open.size
   }
 
-  /** Those that were not given back. */
+  /** The grants that have not been released. */
   open(): Iterable<BarePermits> {
     return this.#open
   }
 
-  /** Registers one. */
+  /** Registers a grant. */
   add(grant: BarePermits): void {
     this.#open.add(grant)
     this.#lookout.begin()
   }
 
-  /** It was given back. */
+  /** Unregisters a released grant. */
   remove(grant: BarePermits): void {
     this.#open.delete(grant)
     if (this.#open.size === 0) this.#onEmpty?.()
   }
 
-  /** Resolves when there are none. */
+  /** Resolves when no grant is open. */
   empty(): Promise<void> {
     return new Promise((resolve) => {
       if (this.#open.size === 0) resolve()
@@ -63,12 +65,12 @@ export class OpenPermits {
     })
   }
 
-  /** Looks after them no more. */
+  /** Stops the periodic check. */
   close(): void {
     this.#lookout.close()
   }
 
-  /** Gives back all that no callback works under. */
+  /** Releases every grant that has no running callback. */
   async evict(): Promise<void> {
     const idle = [...this.#open].filter(({ running }) => !running)
     await Promise.all(idle.map((grant) => grant.release()))

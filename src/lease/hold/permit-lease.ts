@@ -2,9 +2,12 @@ import { HeldLease, type Lease } from './lease.js'
 
 /** One or several permits of a semaphore, taken together: they are renewed, lost and released together. */
 export interface PermitLease extends Lease {
-  /** Stands for the permits in messages and events: the id of the first, and `+` how many more there are. */
+  /** Identifies the permits in messages and events: the first id, followed by `+N` if there are N more. */
   readonly owner: string
-  /** The ids of the permits, 32 hex characters each: by them another process can look after or release them. */
+  /**
+   * The ids of the permits, 32 hex characters each. Another process can use them to manage or release the
+   * permits.
+   */
   readonly ids: readonly string[]
 }
 

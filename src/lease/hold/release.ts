@@ -10,7 +10,7 @@ import type { HoldRuntime } from './hold-runtime.js'
 import { typeOf } from '../targets/target.js'
 import type { Hold } from './hold.js'
 
-/** Leaves one hold of several. Never rejects. */
+/** Lowers the hold count when a lease other than the last one is released. Never rejects. */
 export function leaveHold(runtime: HoldRuntime, hold: Hold): Promise<ReleaseOutcome> {
   const lost = lossOutcome(hold)
   if (lost !== undefined) return Promise.resolve(lost)
@@ -21,8 +21,8 @@ export function leaveHold(runtime: HoldRuntime, hold: Hold): Promise<ReleaseOutc
 export function endHold(runtime: HoldRuntime, hold: Hold): Promise<ReleaseOutcome> {
   const lost = lossOutcome(hold)
   if (lost !== undefined) {
-    // The key may outlive our belief in it by the drift allowance and by a machine's sleep; others need not wait for that.
-    // Of several permits some may be left when others are lost.
+    // The key may outlive the local deadline, because of the drift allowance or a machine's sleep, so release
+    // it rather than make others wait. Likewise, some permits of a lost lease may still exist.
     const left = hold.lossReason === 'expired' || typeOf(hold.target).shared !== undefined
     if (left) void hold.lastly(() => finish(runtime, hold, false))
     return Promise.resolve(lost)
@@ -84,7 +84,7 @@ export interface Ending {
   readonly delivery: Delivery
 }
 
-/** Tries again until the command's time is over, since a repeated release does no harm; then goes on in the background. */
+/** Retries a release, which is idempotent, until the command's deadline. Then continues in the background. */
 export async function persist(ending: Ending, send: CommandTerms, failed: unknown): Promise<ReleaseOutcome> {
   const { runtime, hold, entombMs, delivery } = ending
   const { commands, clock, compensations } = runtime
@@ -113,6 +113,6 @@ export function judge(
   const inTime = delivery.firstSentAtMs < hold.deadlineMs
   // The first of several copies may have been the one that removed our field.
   if (!delivery.once) return inTime ? 'released' : 'unknown'
-  // Sent in time, but answered later, it may have been on its way when the lease ran out.
+  // If the reply came after the deadline, the lease may have expired while the release was in flight.
   return nowMs < hold.deadlineMs ? 'stolen' : 'expired'
 }

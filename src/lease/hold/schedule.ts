@@ -1,11 +1,11 @@
-/** Something with a time at which it wants to be looked at. */
+/** An entry with a due time. */
 export interface Scheduled {
   dueAtMs: number
-  /** Its index in the heap of the schedule; -1: it is in none. Written by {@link Schedule} only. */
+  /** The entry's index in the heap, or -1 if it is not scheduled. Written by {@link Schedule} only. */
   heapIndex: number
 }
 
-/** What is due when: a binary heap whose entries know where they are, so that each can be moved or taken out. */
+/** A binary min-heap by due time. Entries store their index, so that any of them can be moved or removed. */
 export class Schedule<T extends Scheduled> {
   readonly #items: T[] = []
 

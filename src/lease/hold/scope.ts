@@ -3,25 +3,27 @@ import type { HolderFrame } from './holder-frame.js'
 import type { HeldLease } from './lease.js'
 import { sameLock, type Target } from '../targets/target.js'
 
-/** One callback of `using` or `lease.run`, as the code that it leads to finds it. */
+/** One callback of `using` or `lease.run`, as seen by the code in its async context. */
 export interface Entry {
-  /** Where the holder waits for the callback; undefined: it has ended. */
+  /** The frame in which the holder awaits the callback; undefined once the callback has ended. */
   frame: HolderFrame | undefined
   /** The callback is an async function, so that traces show what it awaits. */
   readonly shows: boolean
-  /** It is one of `lease.run`, or inside of one: the lock re-enters there whatever `nesting` says. */
+  /**
+   * The callback belongs to `lease.run` or runs inside one, so the lock re-enters whatever `nesting` says.
+   */
   readonly open: boolean
 }
 
-/** A lease on the path that led to the running code, and those before it. */
+/** A lease on the async path to the running code, linked to the earlier steps. */
 export interface Step {
   before: Step | undefined
   readonly target: Target
-  /** How the lease was entered; undefined: it was not, but taken by `acquire()`. */
+  /** How the lease was entered; undefined if it was only taken by `acquire()`. */
   readonly entry: Entry | undefined
-  /** Undefined while its acquire has not been answered; null: it came to nothing. */
+  /** Undefined while the acquire is pending; null if it got no lease. */
   lease: HeldLease | null | undefined
-  /** How many steps there were up to here when they were last counted, and with how many they are looked through. */
+  /** The number of steps up to here when last counted. At `limit`, finished steps are pruned. */
   length: number
   limit: number
 }
@@ -31,27 +33,32 @@ export interface LiveStep extends Step {
   lease: HeldLease
 }
 
-/** A lease that a call enters; without an entry it was named, and not found in the caller's context. */
+/**
+ * The outer lease that a call re-enters. It has no entry if it was passed as `within` rather than found in
+ * the caller's context.
+ */
 export type EnclosingLease = Pick<LiveStep, 'lease' | 'entry'>
 
 /** The path that led to the running code. */
 export interface Path {
-  /** The leases whose callbacks it runs in, the innermost first. */
+  /** The leases whose callbacks enclose the running code, innermost first. */
   readonly entered: Step | undefined
   /** The reads that the same async tree took by `acquire()` and may still hold, the last one first. */
   readonly reads: Step | undefined
 }
 
 const NOWHERE: Path = { entered: undefined, reads: undefined }
-/** So many steps that are over may stay on a path, and as many again as are not: each step costs the same. */
+/**
+ * A path is pruned at twice its open steps plus this many, which keeps the amortized cost per step constant.
+ */
 const SPARE = 8
 
-/** The scopes of one `Holdfast`: which leases the running code is inside of. Never required to be there. */
+/** Tracks which leases of one `Holdfast` the running code is inside of. The context may always be absent. */
 export class Scope {
   readonly #storage = new AsyncLocalStorage<Path>()
   #closed = false
 
-  /** Where the running code is. */
+  /** The path to the running code. */
   get current(): Path | undefined {
     return this.#storage.getStore()
   }
@@ -61,7 +68,7 @@ export class Scope {
     return liveOn(this.current?.entered, isAny) !== undefined
   }
 
-  /** The innermost live lease of the same lock that the running code is inside of, and that fits. */
+  /** The innermost live lease of the same lock that encloses the running code and satisfies `fits`. */
   find(target: Target, fits: (lease: HeldLease) => boolean = isAny): LiveStep | undefined {
     return liveOn(this.current?.entered, ({ lease, target: other }) => sameLock(other, target) && fits(lease))
   }
@@ -74,9 +81,10 @@ export class Scope {
   }
 
   /**
-   * Notes that the calling async tree takes a read lock by `acquire()`. Must run in the caller's own turn, so that
-   * what the caller does next inherits the note. The store is ours alone: no context of the user changes. Done only where
-   * somebody asks for it later, since a storage in use makes every promise of the process dearer.
+   * Records that the calling async tree takes a read lock by `acquire()`. Must run synchronously in the
+   * caller, so that the caller's continuation inherits the record. The storage is private, so no user context
+   * changes. Used only where the record is needed later, because an active `AsyncLocalStorage` slows down
+   * every promise in the process.
    */
   noteRead(target: Target): Step | undefined {
     if (this.#closed) return undefined
@@ -86,7 +94,7 @@ export class Scope {
     return step
   }
 
-  /** Forgets all paths for good: each storage in use makes every promise of the process dearer. */
+  /** Disables the storage for good, because each active one slows down every promise in the process. */
   close(): void {
     this.#closed = true
     this.#storage.disable()
@@ -98,12 +106,12 @@ export function closeEntry(entry: Entry): void {
   entry.frame = undefined
 }
 
-/** Completes what {@link Scope.noteRead} has noted with the lease that the read has got; null: it got none. */
+/** Completes a step from {@link Scope.noteRead} with the read's lease, or with null if it got none. */
 export function settleRead(step: Step | undefined, lease: HeldLease | null): void {
   if (step !== undefined) step.lease = lease
 }
 
-/** Whether a path has a live read of this lock: one that was taken by `acquire()`, or one that it is inside of. */
+/** Whether a path has a live read of this lock, either taken by `acquire()` or entered through a callback. */
 export function reads(path: Path | undefined, target: Target): boolean {
   const isSame = (step: LiveStep): boolean => sameLock(step.target, target)
   const isRead = (step: LiveStep): boolean => isSame(step) && step.lease.hold.target.type === 'read'
@@ -119,12 +127,12 @@ function isLive(step: Step): step is LiveStep {
   const { lease } = step
   if (lease === undefined || lease === null) return false
   if (lease.live) return true
-  // A vote of a lease over several servers may have been taken again.
+  // A lost vote of a quorum lease may have been replaced.
   step.lease = lease.current
   return step.lease !== lease && step.lease.live
 }
 
-/** Whether it has a lease that can be entered, or may have one later. */
+/** Whether the step has a live lease, or may get one later. */
 function isOpen(step: Step): boolean {
   return step.lease === undefined || isLive(step) || step.lease?.voteOf?.live === true
 }
@@ -142,7 +150,7 @@ function stepAfter(
   return { before, target, lease, entry, length: before.length + 1, limit: before.limit }
 }
 
-/** Takes out the steps that are over: the path of a long loop must not grow. */
+/** Prunes finished steps, so that the path of a long loop does not grow. */
 function tidy(last: Step): void {
   let length = 1
   for (let step = last; step.before !== undefined;) {

@@ -9,24 +9,26 @@ import { typeOf, type LockTypeName } from '../targets/target.js'
 import { wallOffset, type Proof, type Hold } from './hold.js'
 
 const BATCH = 100
-/** A command is closed when the owners in it have so many: an owner of permits is a list of ids. */
+/**
+ * A batch is full once its owners exceed this many characters, since an owner of permits is a list of ids.
+ */
 const BATCH_LETTERS = 20_000
 /** Renewals that fall due within this part of the period go out together. */
 const AHEAD = 0.1
-/** So many batches go out at once; what is more waits for a part of the period, so that all of it is spread. */
+/** The usual limit of batches per tick. The rest wait for a fraction of the period, to spread the load. */
 const AT_ONCE = 10
 const PAUSES = 100
 const FAST_RETRY_MS = 1_000
-/** So often the clocks are compared while anything is held, since nobody tells of a sleep, or of a clock that was set. */
+/** How often the clocks are compared while anything is held. No event reports a sleep or a clock change. */
 const COMPARE_MS = 1_000
 /** `os.uptime()` counts whole seconds on some systems. */
 const UPTIME_TOLERANCE_MS = 1_500
 /** `Date.now()` counts whole milliseconds. */
 const WALL_TOLERANCE_MS = 2
 
-/** Where the renewal of one hold stands. */
+/** The renewal state of one hold. */
 export interface Renewal {
-  /** When it is renewed next; `Infinity`: never. */
+  /** When the next renewal is due; `Infinity` for never. */
   atMs: number
   underWay: boolean
   /** The last renewal failed, perhaps because of another hold in the same command. */
@@ -39,7 +41,7 @@ export interface WatchdogOptions {
   readonly clock: Clock
   /** The TTL that renewals set. */
   readonly timeoutMs: number
-  /** Called for each renewal that was confirmed. */
+  /** Called after each successful renewal. */
   readonly onRenewed?: (hold: Hold, nowMs: number) => void
 }
 
@@ -59,18 +61,20 @@ export class Watchdog {
   #closed = false
   #timer: Timer | undefined
   #timerAtMs = Infinity
-  /** No renewals before this time: the last tick took all that may go out at once. */
+  /** No renewals before this time, because the last tick reached its limit. */
   #restUntilMs = -Infinity
   /** How far the other clocks were ahead of the monotonic one when they were compared. */
   #uptimeOffsetMs: number
   #wallOffsetMs: number
   #onEmpty: (() => void) | undefined
   readonly #onRenewed: WatchdogOptions['onRenewed']
-  /** When all were last confirmed, or will be, because a link was back. */
+  /** When the latest renewal of all holds after a reconnect was, or is, due. */
   #renewAllAtMs = -Infinity
-  /** When a link was back the last time, or the machine awake: late answers to what was sent before prove nothing. */
+  /**
+   * The time of the last reconnect or wake from sleep. Late replies to commands sent earlier are no proof.
+   */
   #soundSinceMs = -Infinity
-  /** Ends listening for changes of the links, and for the end of a session, which begins with the first hold. */
+  /** Unsubscribes from link changes and session loss. The subscription starts with the first hold. */
   #leave: (() => void) | undefined
 
   constructor({ commands, clock, timeoutMs, onRenewed }: WatchdogOptions) {
@@ -93,14 +97,15 @@ export class Watchdog {
     return this.#schedule.size
   }
 
-  /** Takes a hold in, or looks at it anew after a change. */
+  /** Adds a hold, or reschedules it after a change. */
   watch(hold: Hold, nowMs: number = this.#clock.now()): void {
     if (hold.state !== 'held') return
-    // What the clocks did while nothing was held says nothing about this one.
+    // Reset the baseline: clock jumps while nothing was held do not affect this hold.
     if (this.#timer === undefined) this.#compareClocks()
     if (!hold.renewable) hold.renewal.atMs = Infinity
     else if (hold.renewal.atMs === Infinity)
-      // A hold of a lease with little time left, whose own acquire did not raise it, cannot wait for a whole period.
+      // A nested lease may join a hold that has little time left without raising its TTL. That hold cannot
+      // wait a whole period.
       hold.renewal.atMs = Math.min(
         nowMs + this.#periodOf(hold),
         hold.deadlineMs - Math.min(this.timeoutMs, hold.mostMs) / 2,
@@ -108,13 +113,13 @@ export class Watchdog {
     this.#plan(hold)
   }
 
-  /** Somebody asks for a hold that the clocks put in doubt. */
+  /** Called when a holder checks a hold that the clocks put in doubt. Renews the hold at once. */
   question(hold: Hold): void {
     this.#compareClocks()
     this.renewSoon(hold)
   }
 
-  /** Renews a hold at once, or at that time, because it is in doubt. */
+  /** Brings the renewal of a doubtful hold forward to `atMs`, by default now. */
   renewSoon(hold: Hold, atMs: number = this.#clock.now()): void {
     if (hold.state !== 'held' || hold.renewal.underWay) return
     hold.renewal.atMs = Math.min(hold.renewal.atMs, atMs)
@@ -122,8 +127,8 @@ export class Watchdog {
   }
 
   /**
-   * The answer to a renewal that was given up. The engine did what it was asked for, however slowly: that proves as much as
-   * it would have in time, unless the link was replaced or the machine slept meanwhile, or something newer is known.
+   * Handles the reply to a renewal that timed out. The engine did execute it, so the reply is as good a proof
+   * as a timely one, unless the link was replaced, the machine slept or newer information arrived meanwhile.
    */
   hearLate(
     asked: readonly Hold[],
@@ -137,7 +142,7 @@ export class Watchdog {
     })
   }
 
-  /** Lets a hold go: from here on no reply counts for it. */
+  /** Stops watching a hold. Later replies for it are ignored. */
   readonly forget = (hold: Hold): void => {
     this.#schedule.remove(hold)
     if (this.#schedule.size === 0) this.#onEmpty?.()
@@ -158,11 +163,11 @@ export class Watchdog {
     this.#leave?.()
     if (this.#closed) return
     this.#closed = true
-    // Tools that look for what a program has left open, as Jest does, need to hear of that.
+    // Otherwise open-handle detectors such as Jest's would report the async resource.
     this.#context.emitDestroy()
   }
 
-  /** A third of the time that the engine gives, which may be less than it was asked for. */
+  /** The renewal period: a third of the TTL that the engine grants, which may be less than was requested. */
   #periodOf({ mostMs }: Hold): number {
     return Math.min(this.#periodMs, mostMs / 3)
   }
@@ -173,7 +178,7 @@ export class Watchdog {
     this.#arm()
   }
 
-  // A timer that fires too early costs one look; so it stays when the first hold goes.
+  // An early timer costs only one idle tick, so it is not reset when the first hold is removed.
   #arm(): void {
     const { first } = this.#schedule
     if (first === undefined) return
@@ -204,7 +209,9 @@ export class Watchdog {
     }
   }
 
-  /** All that the engine held for this process is gone: nobody has to find that out one by one. */
+  /**
+   * The session has ended and taken every hold with it, so there is no need to wait for each renewal to fail.
+   */
   readonly #loseAll = (): void => {
     for (const hold of this.#schedule.entries()) hold.lose('expired')
   }
@@ -213,7 +220,7 @@ export class Watchdog {
     this.#compareClocks()
     const nowMs = this.#clock.now()
     const due: Hold[] = []
-    // All must be through in half a period.
+    // The limit grows with the number of holds, so that all can be renewed within half a period.
     const most = Math.max(AT_ONCE * BATCH, Math.ceil((2 * this.#schedule.size) / PAUSES))
     for (let hold = this.#schedule.first; hold !== undefined; hold = this.#schedule.first) {
       if (hold.dueAtMs > nowMs + this.#periodMs * AHEAD) break
@@ -223,7 +230,7 @@ export class Watchdog {
       else if (due.length === most) break
       else if (hold.dueAtMs === hold.renewal.atMs && !hold.renewal.underWay) this.#take(hold, due)
       else if (hold.dueAtMs > nowMs) break
-      // Its deadline was raised since.
+      // The hold's deadline was raised after it was scheduled.
       else this.#plan(hold)
     }
     if (due.length === most) this.#restUntilMs = nowMs + this.#periodMs / PAUSES
@@ -237,17 +244,22 @@ export class Watchdog {
     this.#schedule.put(hold, Math.min(hold.deadlineMs, hold.maxHoldAtMs))
   }
 
-  /** Another primary may not know of them: their holders hear of it now, and not at the next renewal. */
+  /**
+   * Renews all holds after a reconnect. A new primary may not have them, and their holders should learn that
+   * now rather than at the next renewal.
+   */
   readonly #renewAll = (): void => {
     const nowMs = this.#clock.now()
     this.#soundSinceMs = nowMs
-    // A link that comes and goes all the time costs no more renewals than one that is down.
+    // Rate-limited, so that a flapping link causes no more renewals than one that is down.
     if (this.#renewAllAtMs > nowMs) return
     this.#renewAllAtMs = Math.max(nowMs, this.#renewAllAtMs + FAST_RETRY_MS)
     for (const hold of this.#schedule.entries()) this.renewSoon(hold, this.#renewAllAtMs)
   }
 
-  /** What the clocks put in doubt is confirmed now, and not only when somebody asks for it. */
+  /**
+   * Detects sleep and clock jumps, and renews the affected holds without waiting for a holder to check them.
+   */
   #compareClocks(): void {
     const nowMs = this.#clock.now()
     const uptimeOffsetMs = this.#clock.uptime() - nowMs
@@ -272,13 +284,13 @@ export class Watchdog {
     for (const hold of due) {
       const { type, name } = hold.target
       const slot = this.#commands.engine.batchKey(name)
-      // A lease without a watchdog is only confirmed, with the time that it has left.
+      // A lease without a watchdog only needs a new proof, so it asks for just the time it has left.
       const ttlMs = hold.wantedTtl(hold.watched ? this.timeoutMs : 1, nowMs)
       if (hold.renewal.alone || hold.inTransaction) {
         void this.#renewBatch([hold], { slot, ttlMs })
         continue
       }
-      // On one server it is nearly always that of the one before.
+      // On a single server, a hold nearly always belongs to the same group as the previous one.
       if (group?.type !== type || group.slot !== slot || group.ttlMs !== ttlMs)
         group = groupFor(groups, { type, slot, ttlMs, holds: [] })
       group.holds.push(hold)
@@ -309,14 +321,14 @@ export class Watchdog {
       })
     } catch (error) {
       for (const hold of batch) {
-        // While a slot moves, one hold that cannot be renewed must not keep the others from it.
+        // Retry separately: during a slot migration, one failing hold must not block the rest of its batch.
         hold.renewal.alone = slot !== ''
         this.#failed(hold, error)
       }
     }
   }
 
-  /** What the engine said of one that is held. */
+  /** Applies the engine's renewal result to a live hold. */
   #judge(hold: Hold, result: RenewResult | undefined, proof: Proof): void {
     if (result === 'renewed') this.#renewed(hold, proof, hold.deadlineMs - this.#clock.now())
     else hold.vanished()
@@ -328,7 +340,7 @@ export class Watchdog {
     if (hold.state !== 'held') return
     hold.renewal.alone = false
     hold.renewal.atMs = hold.renewable ? proof.sentAtMs + this.#periodOf(hold) : Infinity
-    // What was sent before a doubt does not end it.
+    // A renewal sent before the doubt arose does not resolve it.
     if (hold.doubtful) hold.renewal.atMs = this.#clock.now() + 1
     this.#plan(hold)
     this.#onRenewed?.(hold, this.#clock.now())
@@ -341,7 +353,7 @@ export class Watchdog {
     return { lock: target.title, owner, type: typeOf(target).toldAs, engine: this.#commands.engine.name }
   }
 
-  /** Tried again quickly: only "not yours" and the deadline end a hold. */
+  /** Schedules a quick retry. A failed renewal does not end a hold; only "not yours" or the deadline does. */
   #failed(hold: Hold, error: unknown): void {
     hold.renewal.underWay = false
     if (hold.state !== 'held') return
@@ -360,7 +372,7 @@ export interface Asking extends Pick<Proof, 'wallOffsetMs' | 'ttlMs'> {
   readonly delivery: Delivery
 }
 
-/** What one script can renew. */
+/** Holds that one script can renew together. */
 interface Group {
   readonly type: LockTypeName
   /** In a cluster, its slot; elsewhere ''. */
@@ -377,7 +389,7 @@ function groupFor(groups: Map<string, Group>, empty: Group): Group {
   return empty
 }
 
-/** Renewals that go out in one command: so many owners, or fewer if these stand for many permits. */
+/** Splits a group into one batch per command: up to `BATCH` owners, or fewer if they list many permits. */
 function batchesOf(group: readonly Hold[]): readonly (readonly Hold[])[] {
   const batches: Hold[][] = []
   let letters = Infinity
