@@ -13,12 +13,12 @@ import { Listening } from './listening.js'
 import { Outage } from './outage.js'
 import { LookTimer, type LookCause } from './look-timer.js'
 
-/** How a look ends the waiting of a caller: the latch is open, its time is over, or the look failed. */
+/** How a check ends a caller's wait: the latch is open, the caller's time is up, or the check failed. */
 type End = 'open' | 'over' | Error
 
 /** One call that waits for a latch. */
 export class LatchCall extends Call<ResolvedWaitOptions> {
-  /** What the last look saw that was begun after this call. */
+  /** The count seen by the latest check that started after this call did. */
   count: number | undefined = undefined
 
   get type(): 'countDownLatch' {
@@ -29,7 +29,7 @@ export class LatchCall extends Call<ResolvedWaitOptions> {
     return 'latch'
   }
 
-  /** A look changes nothing. */
+  /** Always false, because checking a latch changes nothing. */
   get unsure(): boolean {
     return false
   }
@@ -46,13 +46,14 @@ export interface LatchQueueSetting {
   readonly subject: Subject
   readonly topic: Topic
   readonly read: Send<CountReply>
-  /** The last caller has left. */
+  /** Called when the last caller has left. */
   readonly onEmpty: () => void
 }
 
 /**
- * The callers of one process that wait for one latch: they share a subscription and every look. Each message,
- * whatever it says, and some time without one lead to a look; at zero all go through that it was made for.
+ * The callers of one process that wait for one latch. They share a subscription and every check of the count.
+ * Any message triggers a check, as does a period without one. A count of zero releases the callers that were
+ * waiting when the check started.
  */
 export class LatchQueue {
   readonly #outage: Outage
@@ -86,7 +87,10 @@ export class LatchQueue {
     })
   }
 
-  /** Waits until the latch is open (true), or the waiting is over. @throws what the last look failed with, if that is of no use any more */
+  /**
+   * Resolves to true when the latch opens, or to false when the wait times out.
+   * @throws the error of the last check, if retrying is pointless or time has run out
+   */
   async wait(waiter: LatchCall): Promise<boolean> {
     const { clock, commands } = this.#runtime
     const untilMs = Math.max(waiter.deadlineMs, waiter.attemptDeadline(commands.timeoutMs))
@@ -136,7 +140,7 @@ export class LatchQueue {
     this.#setting.read(newDelivery(), terms).then(
       (reply) => {
         this.#look = undefined
-        // Messages had told of the count, but not that it has come to an end.
+        // Polling found the latch open although we are subscribed, so a message was missed.
         if (untold && isOpen(reply) && this.#looks.due === undefined) this.#listening.checkLink()
         this.#answered(reply, asked)
       },
@@ -148,7 +152,10 @@ export class LatchQueue {
     )
   }
 
-  /** Only those that the look was made for may go by it: a later caller may know of a later count. */
+  /**
+   * Applies a reply only to callers that were waiting when the check began: later ones may know a newer
+   * count.
+   */
   #answered(reply: CountReply, asked: readonly LatchCall[]): void {
     this.#outage.served()
     this.#looks.answered(undefined)
@@ -189,7 +196,7 @@ function isOpen(reply: CountReply): boolean {
   return reply.outcome === 'counted' ? reply.count <= 0 : reply.outcome === 'missing'
 }
 
-/** A look that failed has changed nothing. */
+/** Marks the error as `not-applied`, because a check changes nothing. */
 function notApplied({ message, kind, cause }: EngineError): EngineError {
   return new EngineError(message, { kind, outcome: 'not-applied', cause })
 }

@@ -5,15 +5,15 @@ import type { Engine, Hint, Subscription, Topic } from '../../engine/engine.js'
 export interface ListeningTerms {
   readonly messages: Pick<Engine, 'subscribe' | 'audience'>
   readonly title: string
-  /** Where it is told; undefined: nowhere. */
+  /** The topic to subscribe to; undefined if nothing is published. */
   readonly topic: Topic | undefined
-  /** What the messages are about, for whoever reads that there are none. */
+  /** What the messages are about, for the diagnostic when subscribing fails. */
   readonly about: 'releases' | 'permits' | 'the count'
-  /** Hears of each message, and of the ends of silences. */
+  /** Called for each message, and when the subscription goes down or becomes live. */
   readonly onHint: (hint: Hint) => void
 }
 
-/** How a queue hears of releases: one subscription for all of its callers, from the first who has to wait to the last. */
+/** The subscription that all callers of a queue share, from the first wait until the last caller leaves. */
 export class Listening {
   readonly #terms: ListeningTerms
   #topic: Topic | undefined
@@ -25,12 +25,15 @@ export class Listening {
     this.#topic = terms.topic
   }
 
-  /** Whether messages come. */
+  /** Whether the subscription is delivering messages. */
   get live(): boolean {
     return this.#live
   }
 
-  /** Subscribes, if that is not done. The confirmation is a wake-up, for what happened in between. */
+  /**
+   * Subscribes, unless already subscribed. The acknowledgement acts as a wake-up, to cover anything published
+   * before it.
+   */
   begin(): void {
     const topic = this.#topic
     if (this.#subscription !== undefined || topic === undefined) return
@@ -45,14 +48,14 @@ export class Listening {
     })
   }
 
-  /** Where each waiter has a channel of its own, another owner has another one. */
+  /** Switches to a new owner's channel, for lock types where each waiter has its own. */
   follow(owner: string): void {
     if (this.#topic?.owner === undefined || this.#topic.owner === owner) return
     this.end()
     this.#topic = { ...this.#topic, owner }
   }
 
-  /** Has the link for messages tested, since one was missed, and tells if it was dead. */
+  /** Tests the subscriber connection after a missed message, and reports a diagnostic if it was dead. */
   checkLink(): void {
     void this.#subscription?.check?.().then((alive) => {
       if (!alive)
@@ -64,13 +67,13 @@ export class Listening {
     })
   }
 
-  /** How many other connections listen; undefined: that cannot be told. */
+  /** The number of other subscribed connections; undefined if unknown. */
   async others(): Promise<number | undefined> {
     const count = this.#topic === undefined ? undefined : await this.#terms.messages.audience?.(this.#topic)
     return count === undefined ? undefined : Math.max(0, count - (this.#live ? 1 : 0))
   }
 
-  /** Nobody waits any more. */
+  /** Unsubscribes. */
   end(): void {
     this.#subscription?.close()
     this.#subscription = undefined

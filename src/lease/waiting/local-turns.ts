@@ -1,11 +1,11 @@
 /**
- * Local hand-off: when the last lease of an owner ends and other callers of this process wait for the same lock, it
- * goes to the next one without being free in between.
+ * Local hand-off: when the last lease of an owner ends while other callers of this process are waiting, the
+ * lock goes to the next caller without becoming free in between.
  *
- * Where both are kept alive by the watchdog, the next one takes over the owner in the engine, with its deadline and its
- * renewal, and no command is sent. Otherwise one command puts a new owner in the place of the old one, with a time, and
- * a fencing token, of its own. Everyone who was in line at the first such turn gets one, as long as the turns do not
- * take too long; then the lock is released, and other processes go first.
+ * If both use the watchdog, the next caller takes over the owner with its deadline and renewal, and no
+ * command is sent. Otherwise one command replaces the owner with a new one that has its own TTL and fencing
+ * token. Every caller that was queued at the first hand-off gets a turn, within a time limit. Then the lock
+ * is released and other processes go first.
  */
 import type { ReleaseOutcome } from '../../diagnostics.js'
 import type { NextCaller } from '../hold/hold-runtime.js'
@@ -17,24 +17,27 @@ import type { LockCall } from './lock-call.js'
 import type { LockQueue } from './lock-queue.js'
 import type { LockRuntime } from './lock-runtime.js'
 
-/** After this time other processes are to have their turn, however short the line is. */
+/** After this time other processes get their turn, however short the queue is. */
 const LONGEST_MS = 10
 
-/** So many turns follow each other where nobody else waits: then the process may attend to other things. */
+/** The turns allowed in a row when no other process waits. The limit lets this process do other work. */
 const TURNS_ALONE = 64
 
-/** Turns that callers of one process take one after the other, while nobody else can have the lock. */
+/** A run of hand-offs among callers of one process, during which no other process can get the lock. */
 export class LocalTurns {
   #left: number
   readonly #untilMs: number
 
-  /** One for each who waits, or more if nobody else does. The first begins when the lock was granted. */
+  /**
+   * Allows one turn per waiting caller, or more if no other process waits. The time limit runs from the
+   * grant.
+   */
   constructor(waiting: number, grantedAtMs: number, alone: boolean) {
     this.#left = alone ? Math.max(waiting, TURNS_ALONE) : waiting
     this.#untilMs = grantedAtMs + LONGEST_MS
   }
 
-  /** Whether there is another one, which begins now. */
+  /** Takes the next turn. Returns false if the run is over. */
   take(nowMs: number): boolean {
     if (this.#left === 0 || nowMs >= this.#untilMs) return false
     this.#left -= 1
@@ -42,21 +45,21 @@ export class LocalTurns {
   }
 }
 
-/** A holder of this process whose place another caller is to have. */
+/** A holder in this process whose owner the next caller is about to replace. */
 export interface PreviousHolder {
   readonly owner: string
-  /** Called once with what came of it; `unsure`: it may have happened. */
+  /** Called once with the outcome. `unsure` means that the owner may have been replaced. */
   settle(result: 'passed' | 'kept' | 'unsure'): void
 }
 
-/** The next caller of this process for the lock of an owner that ends; undefined: there is none, or it is not its turn. */
+/** The local caller to hand an ending hold's lock to; undefined if there is none or it is not its turn. */
 export function nextCallerOf(runtime: LockRuntime, hold: Hold): NextCaller | undefined {
   const queue = hold.transferable ? runtime.queues.find(hold.target) : undefined
   const call = queue?.nextTurn(hold, isSettled(hold))
   return queue === undefined || call === undefined ? undefined : new QueuedCaller(runtime, queue, call)
 }
 
-/** Whether the engine surely has the owner, once, and nothing more is to be done for it. */
+/** Whether the hold is safe to hand off: surely held, acquired exactly once, and with nothing pending. */
 function isSettled(hold: Hold): boolean {
   const { held, doubtful, once, frozen, idle, keepMs } = hold
   return held && !doubtful && once && !frozen && idle && keepMs === 0
@@ -103,7 +106,7 @@ class QueuedCaller implements NextCaller {
   }
 }
 
-/** The owner may be gone because its place was taken as it should be. */
+/** After an unsure hand-off, a missing owner may have been replaced as intended rather than stolen. */
 function doubted(outcome: ReleaseOutcome): ReleaseOutcome {
   return outcome === 'stolen' ? 'unknown' : outcome
 }

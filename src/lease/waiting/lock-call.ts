@@ -12,7 +12,7 @@ import type { RetryPlan } from './look-plan.js'
 /** The lock was still busy at the end: what `tryAcquire` turns into null and `acquire` into an error. */
 export class Busy {
   readonly seen: { readonly holder: string; readonly ttlMs: number } | undefined
-  /** When to look again; undefined: at the end of the TTL that was seen. */
+  /** When to retry; undefined means when the observed TTL runs out. */
   readonly retryPlan: RetryPlan | undefined
 
   constructor(seen: { readonly holder: string; readonly ttlMs: number } | undefined, retryPlan?: RetryPlan) {
@@ -21,28 +21,28 @@ export class Busy {
   }
 }
 
-/** The permits of an object that several can hold, as an answer told of them. */
+/** The permit counts of a semaphore, as reported in a reply. */
 export interface PermitCount {
   /** How many are free. */
   readonly free: number
   /** How many there are in all. */
   readonly total: number
-  /** When the next one expires, `Infinity`: none does; undefined: that was not told. */
+  /** The time until the next permit expires; `Infinity` if none will, undefined if not reported. */
   readonly nextMs: number | undefined
 }
 
-/** What lets a reader in although writers of this process wait. */
+/** The state that lets a reader go ahead of waiting writers of this process. */
 class Reader {
-  /** The owner that writes and lets this reader in beside itself; empty: none. */
+  /** The owner of the write lock inside which this read is taken; empty if there is none. */
   writer = ''
   #letIn = false
 
-  /** The read is taken inside the write of this owner; empty: not any more. */
+  /** Sets the owner of the outer write lock. An empty string clears it. */
   beside(writer: string): void {
     this.writer = writer
   }
 
-  /** Another reader of this process has got the lock, and the next attempt goes in with it. */
+  /** Gives the next attempt precedence, because another reader of this process has just got the lock. */
   letIn(): void {
     this.#letIn = true
   }
@@ -57,10 +57,10 @@ class Reader {
 
 /** Several locks that are taken as one. */
 export interface Parts {
-  /** What events call them together. */
+  /** The group's type in events. */
   readonly type: ObjectType
   readonly locks: readonly { readonly runtime: LockRuntime; readonly target: Target }[]
-  /** So many of them are needed. */
+  /** How many of the locks are needed. */
   readonly quorum: number
 }
 
@@ -70,24 +70,26 @@ export interface LockCallSetting extends CallSetting {
   readonly owner: string
   /** The path of the calling code. */
   readonly from?: Path | undefined
-  /** The lease that the caller runs under, but waits for like anybody else. */
+  /**
+   * The outer lease that the caller runs under but may not re-enter, and so waits for like any other caller.
+   */
   readonly outside?: LiveStep | undefined
   /** The locks that the call wants, if these are several. */
   readonly parts?: Parts | undefined
   /** How many permits the call wants. @defaultValue 1 */
   readonly permits?: number | undefined
-  /** When to try again, where nobody tells of a release. */
+  /** Paces the retries for lock types that publish no releases. */
   readonly backoff?: BackoffPolicy | undefined
 }
 
-/** One call of `acquire` or one of its kin, until it has a lease or not. */
+/** One call of `acquire` or a related method, until it gets a lease or gives up. */
 export class LockCall extends Call<ResolvedAcquireOptions> {
   readonly target: Target
   readonly outside: LiveStep | undefined
   readonly parts: Parts | undefined
   readonly permits: number
   readonly pauses: BackoffPauses | undefined
-  /** Undefined: the call is not for a read lock. */
+  /** Set only if the call is for a read lock. */
   readonly reader: Reader | undefined
   /** The holder that the last answered attempt saw. */
   seen: Busy['seen'] = undefined
@@ -119,12 +121,12 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     return this.nested ? undefined : this.#from
   }
 
-  /** An attempt found this holder in its way. */
+  /** Records the holder that blocked an attempt. */
   saw(seen: Busy['seen']): void {
     this.seen = seen
   }
 
-  /** An attempt found so many permits. */
+  /** Records the permit counts that an attempt saw. */
   counted(count: PermitCount): void {
     this.permitCount = count
   }
@@ -134,22 +136,22 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     return ++this.#lateGrants
   }
 
-  /** Another caller of this process hands its lock over. */
+  /** Receives the lease that another caller of this process hands over. */
   receive(lease: HeldLease): void {
     this.handedOver = lease
   }
 
-  /** The owner of all attempts of this call; a new one after each give-back. */
+  /** The owner that this call's attempts use. It is replaced whenever an attempt is undone. */
   get owner(): string {
     return this.#owner
   }
 
-  /** The next attempt is to take the place of a holder of this process. */
+  /** Makes the next attempt replace the owner of a holder in this process. */
   follow(previousHolder: PreviousHolder): void {
     this.#previousHolder = previousHolder
   }
 
-  /** That holder, once: whoever takes it has to settle with it. */
+  /** Returns and clears the previous holder. The caller must then call its `settle`. */
   takePreviousHolder(): PreviousHolder | undefined {
     const previousHolder = this.#previousHolder
     this.#previousHolder = undefined
@@ -165,7 +167,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     return this.#queued
   }
 
-  /** An attempt of this owner was not surely the only one, or not surely in vain. */
+  /** Records that an attempt may have been applied unnoticed, or that a copy may still be in flight. */
   markUnsure(): void {
     this.#unsure = true
   }
@@ -175,13 +177,15 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     this.#queued = true
   }
 
-  /** The call has nothing more to undo for its owner: a lease, or a release that will be sent, sees to that. */
+  /**
+   * Records that the call has nothing left to undo: a lease or a pending release now takes care of the owner.
+   */
   settled(): void {
     this.#unsure = false
     this.#queued = false
   }
 
-  /** Goes on as another owner. */
+  /** Switches to a new owner. */
   become(owner: string): void {
     this.#owner = owner
     this.settled()

@@ -20,15 +20,15 @@ type Cause = WakeupEvent['cause']
 export interface LockQueueSetting {
   readonly runtime: Pick<CallRuntime, 'clock' | 'settings' | 'commands'>
   readonly messages: Pick<Engine, 'subscribe' | 'audience'>
-  /** Where releases are told; undefined: nowhere. */
+  /** The topic on which releases are published; undefined if they are not. */
   readonly topic: Topic | undefined
-  /** The last caller has left. */
+  /** Called when the last caller has left. */
   readonly onEmpty: () => void
 }
 
 /**
- * The callers of one process that want one lock. Only the head talks to the engine. What is known of the lock, of messages
- * and of the engine belongs to the queue, so that the next head goes on where the last one left.
+ * The callers of one process that want one lock. Only the head talks to the engine. The queue owns the state
+ * of the lock, the subscription and any outage, so the next head continues where the last one stopped.
  *
  *        ┌─────── pause ◀──not served──┐
  *        ▼                             │
@@ -39,8 +39,8 @@ export interface LockQueueSetting {
  *        └──message, end of a TTL,── asleep ──another caller gives it his hold──▶ gone
  *           nothing for long, or another caller's place to take
  *
- * What comes while the head is asking counts after the answer. The deadline, the signal and `close()` end a call in any
- * state. Callers behind the head are asleep until one of them is the next head.
+ * A hint that arrives while the head is asking takes effect after the reply. The deadline, the signal and
+ * `close()` end a call in any state. Callers behind the head sleep until they become the head.
  */
 export class LockQueue {
   readonly target: Target
@@ -50,22 +50,22 @@ export class LockQueue {
   readonly #plan: LookPlan
   readonly #missed = new MissedRelease()
   #head: LockCall | undefined
-  /** Those behind the head; made with the first of them. */
+  /** The callers behind the head. Created on first use. */
   #rest: Set<LockCall> | undefined
   readonly #behind: Sleepers<LockCall, Turn>
   #mustAsk = true
   #asking = false
-  /** Wakes the head, which goes on in {@link LockQueue.sleep}; undefined: it does not sleep. */
+  /** Wakes the head, which resumes in {@link LockQueue.sleep}. Undefined while the head is awake. */
   #wake: ((cause: Cause) => void) | undefined
-  /** Why the head is to ask again, if it was told so while it did not sleep. */
+  /** The cause of a wake-up that arrived while the head was awake. */
   #unheeded: Cause | undefined
-  /** Turns of this process while it has the lock. */
+  /** The current run of local hand-offs. */
   #localTurns: LocalTurns | undefined
-  /** The next grant is one of these turns, and not the first of others. */
+  /** The next grant continues the current run of local turns instead of starting a new one. */
   #passing = false
-  /** What is left to others; made when there first is something to leave. */
+  /** Lets other processes go first after local turns. Created on first use. */
   #yielding: Yielding | undefined
-  /** How often somebody is to look, by those that have said so; with how many they are. */
+  /** Maps each explicit `pollInterval` to the number of callers that set it. */
   #polling: Map<number, number> | undefined
   #warnedOfTtl = false
 
@@ -97,7 +97,7 @@ export class LockQueue {
     return this.#mustAsk
   }
 
-  /** Joins the tail. True: the caller is the head. */
+  /** Appends the caller. Returns true if it is the head. */
   join(call: LockCall): boolean {
     const { pollMs } = call.options
     if (pollMs !== undefined) {
@@ -114,7 +114,7 @@ export class LockQueue {
     return false
   }
 
-  /** Whether the caller stands in the queue. */
+  /** Whether the caller is in the queue. */
   has(call: LockCall): boolean {
     return this.#head === call || this.#rest?.has(call) === true
   }
@@ -124,10 +124,10 @@ export class LockQueue {
     return this.#behind.sleep(call, call.restMs)
   }
 
-  /** Leaves the queue; the next one becomes the head, and the last one takes the subscription along. */
+  /** Removes the caller. The next caller becomes the head; if there is none, the subscription ends. */
   leave(call: LockCall): void {
     if (call === this.#head) {
-      // An attempt without an answer leaves its hint to the next one.
+      // The unanswered attempt may have consumed a hint, so the next head must ask.
       if (this.#asking) this.#mustAsk = true
       this.#asking = false
     }
@@ -140,7 +140,7 @@ export class LockQueue {
     } else this.#behind.wake(next, 'mine')
   }
 
-  /** Lets all who wait in line out of it, so that they try at once and not one after the other; the head tries, too. */
+  /** Removes and wakes all callers behind the head, so that they try concurrently. The head retries too. */
   open(): void {
     for (const call of this.#behind) {
       this.#take(call)
@@ -149,13 +149,15 @@ export class LockQueue {
     this.poke()
   }
 
-  /** The head is to try again: something has changed in this process. */
+  /** Makes the head retry, because something has changed in this process. */
   poke(): void {
     this.#mustAsk = true
     this.#wake?.('message')
   }
 
-  /** The head asks the engine now. Said before, not after: a hint that arrives meanwhile must not be lost. */
+  /**
+   * Marks the start of the head's attempt. Call it before sending, so that a hint arriving meanwhile is kept.
+   */
   ask(): void {
     this.#mustAsk = false
     this.#asking = true
@@ -169,7 +171,7 @@ export class LockQueue {
     this.#outage.served()
   }
 
-  /** The head was granted the lock: the next one need not ask, but wait for that lease to end. */
+  /** Records a grant to the head. The next head waits for that lease to end instead of asking. */
   granted(leaseMs: number): void {
     this.answered()
     if (!this.#passing) this.#localTurns = undefined
@@ -178,9 +180,9 @@ export class LockQueue {
     this.#plan.answered(this.#setting.runtime.clock.now(), leaseMs)
   }
 
-  /** Somebody else holds the lock, or comes before us. */
+  /** Records that another owner holds the lock or is ahead of us, and plans the next attempt. */
   busy({ seen, retryPlan }: Busy): void {
-    // It may be busy without a holder, as for those who stand behind others.
+    // A lock can be busy without a holder, for example when others are ahead in the engine's queue.
     if (seen !== undefined) this.found(seen)
     this.answered()
     const untilMs = retryPlan?.untilMs ?? seen?.ttlMs ?? -1
@@ -194,19 +196,21 @@ export class LockQueue {
     )
   }
 
-  /** The head has seen who holds the lock; undefined: nobody did. */
+  /** Checks for a missed release, given the holder that the head saw (undefined if the lock was free). */
   found(seen: SeenHolder | undefined): void {
     const nowMs = this.#setting.runtime.clock.now()
     const { polls, engineQueue, keyspace } = typeOf(this.target)
-    // Elsewhere not every release is told to everybody.
+    // Other lock types do not publish every release to every waiter.
     const comparable = seen === undefined || (keyspace === 'lock' && engineQueue !== true)
     if (comparable && this.#missed.isProven(nowMs, seen?.holder)) this.#listening.checkLink()
-    // A hint may be younger than the answer.
+    // A pending hint may be newer than this reply.
     if (seen === undefined || !this.#listening.live || this.#mustAsk || polls) this.#missed.forget()
     else this.#missed.expect(seen, nowMs)
   }
 
-  /** A grant had expired when it arrived. The next one would, too, if it were asked for at once. */
+  /**
+   * Records a grant that had expired on arrival. An immediate retry would too, so the back-off keeps growing.
+   */
   tooLate(): void {
     this.#outage.servedInVain()
   }
@@ -218,12 +222,12 @@ export class LockQueue {
     this.#outage.judge(failed, () => this.#behind.wakeAll('hopeless', this.#outage.isHopeless))
   }
 
-  /** A call's waiting is over. @throws as {@link Outage.throwLastCause} */
+  /** Called when a call's wait has ended. @throws as {@link Outage.throwLastCause} */
   throwLastCause(call: LockCall): void {
     this.#outage.throwLastCause(call)
   }
 
-  /** The head leaves the engine alone for a time, a longer one each time, and asks again. False: its waiting is over. */
+  /** Pauses the head before a retry, longer each time. Returns false if its wait has ended. */
   async backOff(call: LockCall): Promise<boolean> {
     this.#mustAsk = true
     // Where a grant was undone, the next attempt has another owner.
@@ -232,13 +236,15 @@ export class LockQueue {
     return !call.overdue && !call.fired
   }
 
-  /** Sleeps until a hint, the holder's expiry, or the next look. False: the waiting is over. */
+  /**
+   * Sleeps until a hint, the holder's expiry or the next poll. Returns false if the call's wait has ended.
+   */
   async sleep(call: LockCall): Promise<boolean> {
     this.#listening.begin()
-    // It may have been given the lock while it was on its way here, when there was nobody to wake.
+    // The lock may have been handed over before the call got here, when there was no sleeper to wake.
     if (this.#mustAsk || call.handedOver !== undefined) return true
     const { pauses, deadlineMs } = call
-    // The head looks for all.
+    // The head polls for the whole queue, so the shortest interval applies.
     const pollMs = this.#polling && Math.min(call.options.pollMs ?? CAP_MS, ...this.#polling.keys())
     const nowMs = this.#setting.runtime.clock.now()
     const look = this.#plan.next(nowMs, { pollMs, pauses })
@@ -252,7 +258,7 @@ export class LockQueue {
     return true
   }
 
-  /** The next caller for the lock of a holder that ends; undefined: there is none, or other processes have their turn. */
+  /** The caller to hand an ending hold's lock to; undefined if there is none or other processes go first. */
   nextTurn({ grantedAtMs, roundTripMs }: Hold, isSettled: boolean): LockCall | undefined {
     const next = isSettled ? this.#idleHead : undefined
     const alone = this.#yielding?.alone === true
@@ -271,7 +277,7 @@ export class LockQueue {
     this.#wake?.('hand-off')
   }
 
-  /** Lets the head ask for the place of a holder that ends. */
+  /** Wakes the head to replace the owner of a releasing holder. */
   pass(head: LockCall, previousHolder: PreviousHolder): void {
     head.follow(previousHolder)
     this.#passing = true
@@ -279,18 +285,18 @@ export class LockQueue {
     this.#wake?.('hand-off')
   }
 
-  /** The head, if it only waits and has no reason to do anything else. */
+  /** The head, if it is idly waiting and is not a part of another call. */
   get #idleHead(): LockCall | undefined {
     const head = this.#head
     const waits = !this.#asking && !this.#mustAsk && head?.fired === false && !head.overdue
     return waits && head.parent === undefined ? head : undefined
   }
 
-  /** The turns of this process are over: others go first. */
+  /** Ends the run of local turns and lets other processes go first. */
   #giveWay(roundTripMs: number): void {
     this.#localTurns = undefined
     this.#passing = false
-    // Where they stand in line already, nothing has to be left to them.
+    // An engine that orders its waiters already puts the other processes first.
     if (this.#setting.runtime.commands.engine.ordered === true) return
     this.#yielding ??= new Yielding({
       clock: this.#setting.runtime.clock,
@@ -303,7 +309,7 @@ export class LockQueue {
   }
 
   #take(call: LockCall): void {
-    // It may have been let out of the line when its waiting ended.
+    // `open` may already have removed the call just as its wait ended.
     if (!this.has(call)) return
     const { pollMs } = call.options
     const others = pollMs === undefined ? 0 : (this.#polling?.get(pollMs) ?? 0) - 1

@@ -6,8 +6,8 @@ import { typeOf, type LockTypeName, type Target } from '../targets/target.js'
 type Queues = Map<string, LockQueue | LockCall>
 
 /**
- * Who of this process is at which lock. Nearly always that is one caller, who gets it at the first attempt: it is noted, and
- * a queue is made only when it has to wait, or when somebody comes while it asks.
+ * The callers of this process, by lock. Nearly always a lock has one caller, whose first attempt succeeds, so
+ * only that call is recorded. A queue is created when the call has to wait or a second caller arrives.
  */
 export class LockQueues {
   readonly #runtime: CallRuntime
@@ -17,14 +17,14 @@ export class LockQueues {
     this.#runtime = runtime
   }
 
-  /** How many locks somebody is at. */
+  /** The number of queues and lone callers. */
   get size(): number {
     let size = 0
     for (const queues of this.#byType.values()) size += queues.size
     return size
   }
 
-  /** Whether anybody is at it. */
+  /** Whether a caller of this process is acquiring the lock. */
   has({ type, name }: Target): boolean {
     return this.#byType.get(type)?.has(name) === true
   }
@@ -35,13 +35,13 @@ export class LockQueues {
     return found instanceof LockQueue ? found : undefined
   }
 
-  /** Notes the only caller for a lock, which asks the engine. */
+  /** Records the only caller for a lock while its first attempt is in flight. */
   note(call: LockCall): void {
-    // Where the engine has a queue, nobody stands behind anybody here.
+    // If the engine queues the waiters, callers do not also queue behind each other locally.
     if (typeOf(call.target).engineQueue !== true) this.#of(call.target).set(call.target.name, call)
   }
 
-  /** The caller that went ahead has the lock. Returns the queue that has formed behind it, if any. */
+  /** Called when the lone caller gets the lock. Returns the queue that has formed behind it, if any. */
   arrived({ target }: LockCall): LockQueue | undefined {
     const queues = this.#of(target)
     const found = queues.get(target.name)
@@ -50,10 +50,10 @@ export class LockQueues {
     return undefined
   }
 
-  /** The queue for a lock; made with the first who needs it, and gone with the last. */
+  /** Returns the queue for a lock. It is created on demand and dropped when its last caller leaves. */
   open(target: Target, caller?: LockCall): LockQueue {
     const queues = this.#of(target)
-    // Each waiter of a fair lock has a queue of its own, as it has a channel.
+    // Each waiter of a fair lock has its own channel, and therefore its own queue.
     const key = typeOf(target).engineQueue === true && caller !== undefined ? caller.owner : target.name
     const found = queues.get(key)
     if (found instanceof LockQueue) return found

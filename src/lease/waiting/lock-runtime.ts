@@ -7,15 +7,18 @@ import type { ReadWriteOrder } from './read-write-order.js'
 export interface LockRuntime extends HoldRuntime {
   readonly queues: LockQueues
   readonly acquaintances: {
-    /** Finds out who has this owner, for messages. */
+    /** Looks up the process behind an owner, for use in messages. */
     meet(owner: string | undefined): void
-    /** Who has a lock, and for how long, as far as that was found out. */
+    /** Describes the owner's process and how long it has held the lock, as far as known. */
     inWords(owner: string): string | undefined
-    /** Asks what the process behind an owner tells of itself. Never rejects. */
+    /** Fetches the card of the process behind an owner. Never rejects. */
     cardOf(owner: string): Promise<Card | undefined>
   }
-  /** Something may have to be undone here later: `close` waits for that. Returns how to say that it is done, or need not be. */
+  /**
+   * Registers something that may have to be undone later. `close` waits until the returned function is
+   * called.
+   */
   owe(undo: () => void): () => void
-  /** Of the read/write locks in use, by name: who goes first in this process. */
+  /** The local order of readers and writers for each read/write lock in use, by name. */
   readonly readWriteOrders: Map<string, ReadWriteOrder>
 }

@@ -1,25 +1,27 @@
 import type { WakeupEvent } from '../../diagnostics.js'
 import type { BackoffPauses } from '../targets/backoff.js'
 
-/** The longest pause between two looks where the caller says nothing, so that a lost message costs seconds and not a whole lease. */
+/**
+ * The default limit on the pause between checks, so that a lost message costs seconds and not a whole lease.
+ */
 export const CAP_MS = 5_000
-/** Pauses without messages grow from the first to the last by half each time. */
+/** Without a subscription, the poll interval grows by half each time, from the first value to the last. */
 const FIRST_POLL_MS = 20
 const LAST_POLL_MS = 500
-/** The shortest pause before a look at an expiry; doubled while what was due does not come. */
+/** The shortest pause before checking for an expiry. It doubles while the expected expiry fails to happen. */
 const FLOOR_MS = 5
 
-/** When a waiter that nobody wakes looks again. */
+/** When a waiter retries if no message wakes it. */
 export interface RetryPlan {
-  /** Until something is due; -1: nothing that is known of. */
+  /** The time until the next expected expiry; -1 if none is known. */
   readonly untilMs: number
-  /** The shortest pause before that; it grows while what was due does not come. */
+  /** The shortest pause before checking for that expiry. It grows while the expiry fails to happen. */
   readonly floorMs: number
-  /** The longest pause, unless the caller wants another. */
+  /** The longest pause, unless the caller sets `pollInterval`. */
   readonly capMs: number
-  /** The caller can only shorten it. */
+  /** `pollInterval` can only shorten `capMs`. */
   readonly strict?: true
-  /** Many may have the same plan: they must not all look at one moment. */
+  /** Adds jitter, because many waiters may have the same plan. */
   readonly spread?: true
 }
 
@@ -27,31 +29,31 @@ export interface RetryPlan {
 export interface LookWishes {
   /** The option `pollInterval`. */
   readonly pollMs: number | undefined
-  /** Its pauses, where nobody tells of a release. */
+  /** The waiter's back-off, for lock types that publish no releases. */
   readonly pauses?: BackoffPauses | undefined
 }
 
-/** When to look, and what for. */
+/** When to check next, and why. */
 export interface Look {
   readonly atMs: number
   readonly cause: Extract<WakeupEvent['cause'], 'expiry' | 'poll'>
 }
 
-/** The time until the next look without a reason. */
+/** The pause until the next poll. */
 interface Pause {
   readonly fromMs: number
-  /** What there is to wait for; `Infinity`: a message. */
+  /** The polling or back-off interval; `Infinity` while waiting for a message. */
   readonly longestMs: number
-  /** So long at most, unless the caller wants something else. */
+  /** The upper limit, unless the caller sets `pollInterval`. */
   readonly capMs: number
 }
 
 const USUAL: Omit<RetryPlan, 'untilMs'> = { floorMs: FLOOR_MS, capMs: CAP_MS }
 
 /**
- * When the callers of one queue look by themselves: when a holder's time is over, now and then while messages come, and
- * often while there are none. A plan lasts until the engine has answered again: else callers that come and leave would put
- * the look off for ever.
+ * Plans when a queue checks the engine without a message: when a holder's TTL runs out, occasionally while
+ * subscribed, and often while not. A plan stays fixed until the engine answers again. Otherwise callers that
+ * join and leave could postpone the check forever.
  */
 export class LookPlan {
   readonly #hears: () => boolean
@@ -59,19 +61,19 @@ export class LookPlan {
   #pollMs = FIRST_POLL_MS
   #floorMs = FLOOR_MS
   #expiryAtMs = Infinity
-  /** The pause until the next look without a reason; undefined: the engine has answered since it was planned. */
+  /** The pause until the next poll. Cleared when the engine answers. */
   #pause: Pause | undefined
-  /** The last look came by itself, for this reason. */
+  /** The cause of the last check, if this plan triggered it. */
   #looked: Look['cause'] | undefined
 
-  /** `hears`: whether messages come. */
+  /** `hears` returns whether messages are being delivered. */
   constructor(hears: () => boolean) {
     this.#hears = hears
   }
 
   /**
-   * The engine has answered. `untilMs`: how long it is until something expires; -1 or `Infinity`: nothing does; undefined:
-   * that was not told, and what was known before counts.
+   * Records a reply. `untilMs` is the time until the next expiry: -1 or `Infinity` if there is none, or
+   * undefined if it was not reported, which keeps the previous value.
    */
   answered(nowMs: number, untilMs: number | undefined, terms: Omit<RetryPlan, 'untilMs'> = USUAL): void {
     this.#pause = undefined
@@ -80,26 +82,26 @@ export class LookPlan {
     if (untilMs > this.#floorMs) this.#floorMs = terms.floorMs
     else if (this.#looked === 'expiry') {
       this.#floorMs = Math.min(this.#floorMs * 2, CAP_MS)
-      // One look that came too early counts once.
+      // Double the floor only once per premature check.
       this.#looked = undefined
     }
     this.#floorMs = Math.max(terms.floorMs, this.#floorMs)
     this.#expiryAtMs = untilMs < 0 ? Infinity : nowMs + Math.max(untilMs + 1, this.#floorMs)
   }
 
-  /** There was a message: whatever was due late has come. */
+  /** Resets the floor after a message, since the overdue event has now happened. */
   heard(): void {
     this.#floorMs = this.#terms.floorMs
     this.#looked = undefined
   }
 
-  /** No more messages come: the next look is soon. */
+  /** Restarts fast polling, because the subscription is down. */
   silenced(): void {
     this.#pollMs = FIRST_POLL_MS
     this.#pause = undefined
   }
 
-  /** The next look, if nothing else happens before. */
+  /** The next check, unless something wakes the queue first. */
   next(nowMs: number, wishes: LookWishes): Look {
     const { fromMs, longestMs, capMs } = (this.#pause ??= this.#planned(nowMs, wishes.pauses))
     const { pollMs } = wishes
@@ -110,7 +112,7 @@ export class LookPlan {
       : { atMs: pollAtMs, cause: 'poll' }
   }
 
-  /** The waiter looks because of that; undefined: for another reason. */
+  /** Records the cause of the check that starts now; undefined if this plan did not trigger it. */
   looks(cause: Look['cause'] | undefined): void {
     this.#looked = cause
     if (cause === 'expiry') this.#expiryAtMs = Infinity
@@ -119,7 +121,8 @@ export class LookPlan {
   #planned(fromMs: number, pauses: BackoffPauses | undefined): Pause {
     if (pauses !== undefined) return { fromMs, longestMs: pauses.next(), capMs: Infinity }
     const { capMs, floorMs, spread } = this.#terms
-    // Those who were woken together would look together from then on. Whoever has a moment of its own keeps it.
+    // Without jitter, waiters that were woken together would keep polling together. A waiter that last woke
+    // on its own poll is already offset.
     const part = spread === true && this.#looked !== 'poll' ? 1 - Math.random() / 2 : 1
     return {
       fromMs,

@@ -6,13 +6,15 @@ import type { Call } from '../commands/call.js'
 import { CAP_MS, LookPlan, type Look } from './look-plan.js'
 import type { Outage } from './outage.js'
 
-/** Why a queue has to look. `local`: because of something in this process, which is no wake-up to publish. */
+/**
+ * Why a queue has to check the engine. A `local` cause lies in this process and publishes no `wakeup` event.
+ */
 export type LookCause = WakeupEvent['cause'] | 'local'
 
 /** What a {@link LookTimer} works with. */
 export interface LookTimerSetting {
   readonly clock: Clock
-  /** Whether messages come. */
+  /** Whether messages are being delivered. */
   readonly hears: () => boolean
   /** The calls that sleep: the shortest `pollInterval` among them counts. */
   readonly sleepers: Iterable<Call<ResolvedWaitOptions>>
@@ -21,8 +23,9 @@ export interface LookTimerSetting {
 }
 
 /**
- * Carries out a {@link LookPlan} for a queue whose callers all sleep, as those of semaphores and latches do: it knows whether
- * a look is due and why, and keeps one timer for the next. The head of a lock's queue sleeps until the planned time itself.
+ * Runs a {@link LookPlan} for a queue whose callers all sleep, as with semaphores and latches. It tracks
+ * whether a check is due and why, and keeps one timer for the next. A lock queue needs no such timer, because
+ * its head sleeps until the planned time.
  */
 export class LookTimer {
   readonly #setting: LookTimerSetting
@@ -36,46 +39,49 @@ export class LookTimer {
     this.#plan = new LookPlan(setting.hears)
   }
 
-  /** Why a look is due; undefined: none is. */
+  /** Why a check is due; undefined if none is. */
   get due(): LookCause | undefined {
     return this.#due
   }
 
-  /** Whether the engine is left alone at that time, even if a look is due. */
+  /** Whether the queue is backing off, which delays even a check that is due. */
   isQuiet(nowMs: number): boolean {
     return nowMs < this.#quietUntilMs
   }
 
-  /** Something in this process calls for a look. */
+  /** Requests a check because of a change in this process. */
   request(): void {
     this.#due ??= 'local'
   }
 
-  /** A message calls for a look, and the end of messages for polling. */
+  /** Makes a check due after a message, or switches to polling when the subscription goes down. */
   hear(hint: Hint): void {
     if (hint === 'down') this.#plan.silenced()
     else this.#due = hint === 'resync' ? 'resync' : 'message'
   }
 
-  /** A look begins, which finds whatever has happened so far. */
+  /** Marks the start of a check, which satisfies all requests so far. */
   looking(): void {
     this.#due = undefined
   }
 
-  /** The engine has answered a look. `untilMs`: see {@link LookPlan.answered}. */
+  /** Records the reply to a check. For `untilMs`, see {@link LookPlan.answered}. */
   answered(untilMs: number | undefined): void {
     this.#quietUntilMs = 0
     this.#plan.answered(this.#setting.clock.now(), untilMs)
   }
 
-  /** A look came to nothing, and is repeated after a pause. Looks that fail together share one pause. */
+  /** Schedules a failed check for a retry after a pause. Checks that fail together share one pause. */
   backOff(outage: Pick<Outage, 'nextPause'>): void {
     const nowMs = this.#setting.clock.now()
     this.request()
     if (!this.isQuiet(nowMs)) this.#quietUntilMs = nowMs + outage.nextPause()
   }
 
-  /** Sets the timer to the end of the pause, or else to the next planned look, but no more than `mostMs` ahead. */
+  /**
+   * Sets the timer to the end of the back-off, if any. Otherwise sets it to the next planned check, at most
+   * `mostMs` ahead.
+   */
   start(nowMs: number, mostMs: number = Infinity): void {
     const { clock, onTime } = this.#setting
     const quiet = this.isQuiet(nowMs)

@@ -6,27 +6,27 @@ export interface SeenHolder {
 }
 
 /**
- * Notices that a lock was released of which no message told. The end of a TTL is told by nobody, so that a holder counts
- * only for as long as the engine would have kept the lock without it.
+ * Detects a release whose message never arrived. Expiry publishes no message, so a holder's disappearance
+ * counts only before its last known TTL runs out.
  */
 export class MissedRelease {
   #process = ''
   #untilMs = -Infinity
 
-  /** Somebody holds the lock, and the end of that will be told. */
+  /** Records a holder whose release should produce a message. */
   expect({ holder, ttlMs }: SeenHolder, nowMs: number): void {
     this.#process = processOf(holder)
     this.#untilMs = ttlMs < 0 ? Infinity : nowMs + ttlMs
   }
 
-  /** There was a message, or nothing is known of the holder. */
+  /** Clears the expectation, after a message or when the holder is unknown. */
   forget(): void {
     this.#untilMs = -Infinity
   }
 
-  /** Whether the release of the expected holder was missed; `holder`: who holds the lock now, undefined: nobody. */
+  /** Whether the expected holder's release was missed. `holder` is the current holder, if any. */
   isProven(nowMs: number, holder: string | undefined): boolean {
-    // Callers of one process hand the lock on among themselves, and tell nobody.
+    // A hand-off within one process publishes no message.
     return nowMs < this.#untilMs && (holder === undefined || processOf(holder) !== this.#process)
   }
 }

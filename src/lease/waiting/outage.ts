@@ -6,7 +6,7 @@ import { worthRetrying } from '../commands/trouble.js'
 /** An attempt that the end of `waitTime` cut off within this time says nothing about the server. */
 export const SILENT_MS = 500
 
-/** Why a caller in a queue goes on: it is its turn, or no server will serve it. */
+/** Why a queued caller is woken: it is its turn, or the outage has lasted too long to keep waiting. */
 export type Turn = 'mine' | 'hopeless'
 
 type Judging = Pick<CallRuntime, 'clock' | 'settings'>
@@ -20,8 +20,8 @@ export interface FailedAttempt<E = unknown> {
 }
 
 /**
- * What the callers of one queue know of an engine that does not serve them: since when, why, how long to leave it alone, and
- * when to give up. The end of a call's own `waitTime` is no trouble of the engine's.
+ * The outage state that a queue's callers share: when and why the engine stopped serving, how long to back
+ * off, and when to give up. A call's own `waitTime` running out does not count as an engine failure.
  */
 export class Outage<E = unknown> {
   readonly #runtime: Judging
@@ -34,12 +34,12 @@ export class Outage<E = unknown> {
     this.#runtime = runtime
   }
 
-  /** What the last attempt failed with; undefined: it was answered. */
+  /** The error of the last attempt; undefined if it was answered. */
   get error(): E | undefined {
     return this.#error
   }
 
-  /** When the first of the attempts began that were not served; undefined: the last one was. */
+  /** When the current run of failed attempts began; undefined if the last attempt was served. */
   get sinceMs(): number | undefined {
     return this.#sinceMs
   }
@@ -49,27 +49,28 @@ export class Outage<E = unknown> {
     return this.#served || this.#error !== undefined
   }
 
-  /** The engine has answered, and may be asked again at once. */
+  /** Records a reply, and resets the back-off. */
   served(): void {
     this.servedInVain()
     this.#pauses.restart()
   }
 
-  /** The engine has answered, though nothing came of it: the next pause is longer all the same. */
+  /** Records a reply that was of no use. The outage is over, but the back-off keeps growing. */
   servedInVain(): void {
     this.#served = true
     this.#error = undefined
     this.#sinceMs = undefined
   }
 
-  /** An attempt that was begun at `sinceMs` was not served. */
+  /** Records a failed attempt that began at `sinceMs`. */
   note(error: E, sinceMs: number): void {
     this.#error = error
     this.#sinceMs ??= sinceMs
   }
 
   /**
-   * Decides whether a call tries again after a failed attempt. `onOutage` is called if the failure counts against the engine.
+   * Decides whether a call tries again after a failed attempt. `onOutage` is called if the failure counts
+   * against the engine.
    * @throws the attempt's error, if another attempt is of no use or the call has run out of patience
    */
   judge({ call, error, sinceMs }: FailedAttempt<E>, onOutage?: () => void): void {
@@ -80,13 +81,16 @@ export class Outage<E = unknown> {
     if (this.isHopeless(call)) throw error as unknown
   }
 
-  /** A call's waiting is over: the last cause decides. Returns if the object was only busy. @throws the abort's reason, or the last error */
+  /**
+   * Called when a call's wait has ended. Returns normally if the object was merely busy.
+   * @throws the abort reason, or the error of the last attempt
+   */
   throwLastCause(call: Call): void {
     if (call.fired) throw call.reason
     if (this.#error !== undefined) throw this.#error as unknown
   }
 
-  /** Whether the end of its own `waitTime` cut an attempt of a call short: what was known of the engine before counts. */
+  /** Whether the call's own `waitTime` cut the attempt short, in which case the failure is not recorded. */
   cutShort(call: Call, sinceMs: number): boolean {
     const { clock, settings } = this.#runtime
     return (
@@ -94,12 +98,15 @@ export class Outage<E = unknown> {
     )
   }
 
-  /** How long to leave the engine alone: longer each time, and not the same for all processes. */
+  /** The next back-off pause: longer each time, with jitter so that processes do not retry together. */
   nextPause(): number {
     return this.#pauses.next() * (0.75 + Math.random() / 2)
   }
 
-  /** Whether a call without a time limit gives up. Those that sleep are asked, too: each turn would cost them one more time-out. */
+  /**
+   * Whether a call without a time limit should give up. Sleeping calls are checked too, because waiting for
+   * their turns would add one time-out each.
+   */
   readonly isHopeless = (call: Call): boolean => this.patienceMs(call) <= 0
 
   /** How much longer a call goes on trying to reach the engine; `Infinity`: until its own end. */

@@ -1,31 +1,35 @@
-/** For so long it is open at first, and then shut without anybody coming back; twice as long after each time in vain. */
+/**
+ * The initial length of the open phase, and of a shut phase in which no overtaker releases. It doubles after
+ * each shut phase that did not help.
+ */
 const FIRST_MS = 1_000
 const LONGEST_MS = 5_000
 
 /**
- * Whether smaller requests may pass by a larger one at the head of the line. Always would let the large one starve;
- * never would let a small one wait for ever whose caller holds what the large one waits for. So in turns, and shut only
- * while it can help: as long as those who have passed by do come back.
+ * Decides whether smaller requests may overtake a larger one at the head of the queue. Always allowing it
+ * would starve the large request. Never allowing it would deadlock a small request whose caller holds permits
+ * that the large one needs. So overtaking alternates between open and shut, and stays shut only while that
+ * can help: as long as overtakers keep releasing their permits ("coming back").
  *
  *     open ──a time is over──▶ shut ──all are back and the large one has looked in vain, or nobody comes──▶ open
  */
 export class Overtaking {
   #open = true
   #stepMs = FIRST_MS
-  /** When it changes if nothing else happens. */
+  /** When the current phase ends, unless something else happens first. */
   #untilMs: number
-  /** How many have passed by and not come back. */
+  /** The number of overtakers that still hold their permits. */
   #out = 0
 
-  /** The first one is about to pass by. */
+  /** Created when the first request is about to overtake. */
   constructor(nowMs: number) {
     this.#untilMs = nowMs + FIRST_MS
   }
 
-  /** Whether one may pass by now. */
+  /** Whether a request may overtake now. */
   isOpen(nowMs: number): boolean {
     if (nowMs < this.#untilMs) return this.#open
-    // Where nobody is out there is nothing to wait for.
+    // Shutting is pointless while no overtaker holds permits.
     if (!this.#open) this.#reopen(nowMs)
     else {
       this.#open = this.#out === 0
@@ -34,17 +38,20 @@ export class Overtaking {
     return this.#open
   }
 
-  /** How long it is until that may change. */
+  /** The time until the current phase ends. */
   restMs(nowMs: number): number {
     return Math.max(0, this.#untilMs - nowMs)
   }
 
-  /** One has passed by. */
+  /** Records a grant to an overtaker. */
   overtook(): void {
     this.#out += 1
   }
 
-  /** One has come back. True: the large one is to look, since it was waited for the last of them. */
+  /**
+   * Records an overtaker's release. Returns true if it was the last one awaited, so the large request should
+   * retry.
+   */
   cameBack(nowMs: number): boolean {
     this.#out -= 1
     if (this.isOpen(nowMs)) return false
@@ -52,7 +59,7 @@ export class Overtaking {
     return this.#out === 0
   }
 
-  /** The large one has looked, and there were still too few. */
+  /** Records that the large request retried and still found too few permits. */
   lookedInVain(nowMs: number): void {
     if (!this.isOpen(nowMs) && this.#out === 0) this.#reopen(nowMs)
   }

@@ -10,38 +10,38 @@ import { Outage, type FailedAttempt, type Turn } from './outage.js'
 import { Overtaking } from './overtaking.js'
 import { LookTimer, type LookCause } from './look-timer.js'
 
-/** So many may try at once while it is not known how many permits are free. */
+/** The maximum number of concurrent attempts while the number of free permits is unknown. */
 const BLIND = 64
 
-/** One caller in the line. */
+/** One caller in the queue. */
 export interface Waiter extends Call<ResolvedWaitOptions> {
   readonly permits: number
 }
 
-/** How many permits are free, by an answer of the engine. */
+/** The free permits, according to a reply of the engine. */
 export interface Free {
   readonly free: number
-  /** How long it is until the next one expires, `Infinity`: none does; undefined: that was not told. */
+  /** The time until the next permit expires; `Infinity` if none will, undefined if not reported. */
   readonly nextMs: number | undefined
   /** What was granted, if anything was. */
   readonly grant?: unknown
-  /** Calls back when what was granted is given back, or lost. */
+  /** Calls back when the grant is released or lost. */
   onceOver?(listener: () => void): void
 }
 
-/** What a line works with. */
+/** What a queue works with. */
 export interface PermitQueueSetting {
   readonly runtime: CallRuntime
   readonly title: string
   readonly topic: Topic
-  /** The last caller has left. */
+  /** Called when the last caller has left. */
   readonly onEmpty: () => void
 }
 
 /**
- * The callers of one process that want permits of one semaphore, in the order of their coming. As long as nobody
- * has to wait, everybody tries at once. Then the first one looks after each hint, and from what the engine
- * answers it is known who else may try: all that fit, together.
+ * The callers of one process that want permits of one semaphore, in arrival order. Until one has to wait,
+ * they all try concurrently. After that the first caller retries on each hint, and the reply shows how many
+ * permits are free. All callers whose requests fit then try together.
  *
  *     comes ──▶ trying ──granted──▶ leaves
  *                 │ ▲
@@ -54,20 +54,23 @@ export class PermitQueue {
   readonly #clock: CallRuntime['clock']
   readonly #listening: Listening
   readonly #looks: LookTimer
-  /** Everybody, in the order of their coming. */
+  /** All callers, in arrival order. */
   readonly #callers = new Set<Waiter>()
   readonly #asleep: Sleepers<Waiter, Turn>
-  /** Those who try, and have no answer yet. */
+  /** The callers with an attempt in flight. */
   readonly #trying = new Set<Waiter>()
-  /** How many permits those want. */
+  /** The total permits requested by attempts in flight. */
   #wanted = 0
-  /** How many permits are free by the last answer, less those that are being tried for. */
+  /** The free permits according to the last reply, minus those requested by attempts in flight. */
   #free = 0
-  /** Those whose last attempt had no answer: they may have permits without knowing it, which others wait for. */
+  /**
+   * Callers whose last attempt went unanswered. They may unknowingly hold permits that others are waiting
+   * for.
+   */
   readonly #unsure = new Set<Waiter>()
-  /** Who looks though no message came, while messages would come. */
+  /** The caller that is polling despite a live subscription. A grant to it suggests a missed message. */
   #untold: Waiter | undefined
-  /** The first one, while others pass it by. */
+  /** The first waiter, while others overtake it. */
   #overtaken: { readonly waiter: Waiter; readonly overtaking: Overtaking } | undefined
 
   constructor(setting: PermitQueueSetting) {
@@ -93,7 +96,7 @@ export class PermitQueue {
     })
   }
 
-  /** Joins the tail. True: the caller may try at once. */
+  /** Appends the caller. Returns true if it may try at once. */
   join(waiter: Waiter): boolean {
     this.#callers.add(waiter)
     const calm = this.#asleep.size === 0 && this.#trying.size < BLIND && this.#outage.error === undefined
@@ -109,12 +112,12 @@ export class PermitQueue {
     return turn
   }
 
-  /** Leaves the line; the last one takes the subscription along. */
+  /** Removes the caller, and unsubscribes if it was the last one. */
   leave(waiter: Waiter): void {
     this.#callers.delete(waiter)
     this.#unsure.delete(waiter)
     if (this.#overtaken?.waiter === waiter) this.#overtaken = undefined
-    // An attempt without an answer leaves its hint to the next one.
+    // The unanswered attempt may have consumed a hint, so the next caller must check.
     if (this.#stop(waiter)) this.#looks.request()
     if (this.#callers.size > 0) {
       this.#dispatch()
@@ -125,7 +128,7 @@ export class PermitQueue {
     this.#setting.onEmpty()
   }
 
-  /** The engine answered; so many permits were free then. */
+  /** Records a reply and the number of free permits that it reported. */
   answered(waiter: Waiter, answer: Free): void {
     const { free, nextMs, grant } = answer
     this.#stop(waiter)
@@ -134,13 +137,13 @@ export class PermitQueue {
     this.#untold = undefined
     this.#outage.served()
     this.#looks.answered(nextMs)
-    // Those who still try were not served yet when this was counted.
+    // The reported count does not yet reflect the attempts still in flight.
     this.#free = free - this.#wanted
-    // Whoever does not fit into what is left has to learn when more is due.
+    // Waiters that need more than is left must find out when the next permit expires.
     if (nextMs === undefined && this.#free > 0 && this.#asleep.size > 0) this.#looks.request()
   }
 
-  /** A grant was over before it arrived: at once, the next one would be too. */
+  /** Backs off after a grant that had expired on arrival, because an immediate retry would too. */
   tooLate(waiter: Waiter): void {
     this.#stop(waiter)
     this.#outage.servedInVain()
@@ -157,7 +160,7 @@ export class PermitQueue {
     })
   }
 
-  /** A call's waiting is over. @throws as {@link Outage.throwLastCause} */
+  /** Called when a call's wait has ended. @throws as {@link Outage.throwLastCause} */
   throwLastCause(waiter: Waiter): void {
     this.#outage.throwLastCause(waiter)
   }
@@ -185,7 +188,7 @@ export class PermitQueue {
     const nowMs = this.#clock.now()
     if (this.#asleep.size > 0 && !this.#looks.isQuiet(nowMs)) {
       if (this.#looks.due !== undefined && !this.#headTries()) this.#look(this.#looks.due)
-      // Whoever looks first after an outage finds out whether there still is one.
+      // During an outage a single caller probes the engine. The unsure callers retry once it has answered.
       if (this.#outage.error === undefined)
         for (const waiter of this.#unsure) if (this.#asleep.has(waiter)) this.#wake(waiter)
       this.#letIn(nowMs)
@@ -193,13 +196,16 @@ export class PermitQueue {
     this.#schedule(nowMs)
   }
 
-  /** The first of all has no answer yet. A look of those behind it could be granted what its attempt came too early for. */
+  /**
+   * Whether the head has an attempt in flight. A caller behind it must not check meanwhile, or it could take
+   * permits that were freed just after the head's attempt.
+   */
   #headTries(): boolean {
     const [head] = this.#callers
     return head !== undefined && this.#trying.has(head)
   }
 
-  /** Lets the first one look how many permits are free. */
+  /** Wakes the first sleeping caller, whose attempt shows how many permits are free. */
   #look(cause: LookCause): void {
     const first = this.#first()
     if (first === undefined) return
@@ -208,7 +214,10 @@ export class PermitQueue {
     this.#wake(first)
   }
 
-  /** Lets all try that fit, in their order, as far as those that do not fit may be passed by. */
+  /**
+   * Wakes the callers whose requests fit, in order. They overtake a larger request only while that is
+   * allowed.
+   */
   #letIn(nowMs: number): void {
     let first: Waiter | undefined
     for (const waiter of this.#callers) {
@@ -227,7 +236,9 @@ export class PermitQueue {
     return this.#overtaken.overtaking
   }
 
-  /** Whoever was passed by is waited for as long as those who passed come back. */
+  /**
+   * Tracks the overtakers' grants and releases, which decide how long permits are saved for the first waiter.
+   */
   #noteOvertaking(waiter: Waiter, answer: Free): void {
     if (this.#overtaken === undefined) return
     const { waiter: first, overtaking } = this.#overtaken
@@ -236,7 +247,7 @@ export class PermitQueue {
     } else if (waiter !== first && answer.onceOver !== undefined) {
       overtaking.overtook()
       answer.onceOver(() => {
-        // Not before the return is on its way, which is sent in this turn.
+        // Deferred until the release has been sent, which happens later in this turn.
         queueMicrotask(() => {
           if (!overtaking.cameBack(this.#clock.now()) || this.#overtaken?.overtaking !== overtaking) return
           this.#looks.request()
@@ -254,7 +265,7 @@ export class PermitQueue {
   /** Sets the timer for what comes next if nothing else happens. */
   #schedule(nowMs: number): void {
     const first = this.#first()
-    // Those who try come back with an answer, or without.
+    // No timer is needed while attempts are in flight: each one ends in another dispatch.
     if (first === undefined || this.#trying.size > 0) this.#looks.stop()
     else this.#looks.start(nowMs, this.#untilOvertakingMs(first, nowMs))
   }

@@ -3,15 +3,17 @@ import type { LockCall } from './lock-call.js'
 import { Sleepers } from '../commands/sleep.js'
 import type { Hold } from '../hold/hold.js'
 
-/** A local writer that has waited for so long holds back new local readers. */
+/** A local writer that has waited this long holds back new local readers. */
 const PATIENCE_MS = 50
-/** While other processes hold the lock, holding back is of no use: then the next time comes later and later. */
+/**
+ * Holding back readers is useless while other processes hold the lock, so the delay grows, up to this limit.
+ */
 const LONGEST_PATIENCE_MS = 5_000
-/** When the last local reader has left, a writer gets the lock within this time, or somebody else has it. */
+/** If a writer does not get the lock this soon after the last local reader left, another process has it. */
 const GRACE_MS = 50
-/** New readers are held back for so long, or for as long as reads take, although none of those inside leaves. */
+/** If no active reader leaves, new readers are held back this long, or as long as the longest recent read. */
 const STALL_MS = 1_000
-/** For so long a local writer lets waiting local readers go first after a local write. */
+/** How long a local writer yields to waiting local readers after a local write. */
 const YIELD_MS = 50
 
 /** What an order works with. */
@@ -21,15 +23,15 @@ export interface ReadWriteOrderSetting {
   readonly longestMs: number
   /** Makes the local waiters of that side try again. */
   poke(side: 'read' | 'write'): void
-  /** Nobody holds the lock or waits for it. */
+  /** Called when no caller of this process holds the lock or waits for it. */
   onIdle(): void
 }
 
 /**
- * Who of one process goes first at one read/write lock, so that neither side starves the other: a writer that has
- * waited for a while holds back new readers, until those inside have left and it had its chance; after a write,
- * the readers that wait go before the next writer. Where those inside do not leave, they may be waiting for one that is
- * held back.
+ * Orders one process's readers and writers of a read/write lock, so that neither side starves. A writer that
+ * has waited for a while holds back new readers until the active readers have left and it has had a chance.
+ * After a write, waiting readers go before the next writer. Holding back also ends if no active reader
+ * leaves, because they may be waiting for a reader that is held back.
  *
  *     open ──a writer has waited 50 ms──▶ holding ──granted, gave up, drained and in vain, or nobody leaves──▶ open
  */
@@ -39,14 +41,14 @@ export class ReadWriteOrder {
   #writers = 0
   readonly #waitingReaders = new Set<LockCall>()
   readonly #waitingWriters = new Set<LockCall>()
-  /** The last that was done here is a write, and no waiting reader has had its chance since. */
+  /** The last local hold was a write, and no waiting reader has had a chance since. */
   #readersTurn = false
   #writes = 0
   /** When new readers are held back next. */
   #holdFromMs = Infinity
   #patienceMs = PATIENCE_MS
   #holding: Timer | undefined
-  /** When holding back ends, whoever leaves. */
+  /** When holding back ends at the latest, even if readers keep leaving. */
   #holdUntilMs = 0
   /** The longest read that ended while a writer waited. */
   #longestReadMs = 0
@@ -64,7 +66,7 @@ export class ReadWriteOrder {
     return this.#writes
   }
 
-  /** Somebody of this process has got the lock. */
+  /** Records that a caller of this process got the lock. */
   entered(side: 'read' | 'write', hold: Hold): void {
     if (side === 'read') this.#readers += 1
     else this.#writers += 1
@@ -85,7 +87,10 @@ export class ReadWriteOrder {
     })
   }
 
-  /** A reader found the lock busy when so many writes had ended: that was no chance if another one has ended since. */
+  /**
+   * Records that a reader found the lock busy. `writes` is the count when its attempt began: if another write
+   * has ended since, the readers keep their turn.
+   */
   readerRefused(writes: number): void {
     if (writes >= this.#writes) this.#readersServed()
   }
@@ -117,7 +122,10 @@ export class ReadWriteOrder {
     while (this.holdsBack() && !call.fired && !call.overdue) await this.#held.sleep(call, call.restMs)
   }
 
-  /** Waits until the readers that stand in line after a write have had their chance, but not for long; undefined: there are none. */
+  /**
+   * After a write, waits briefly for the queued readers to have their chance. Returns undefined if there is
+   * no need to wait.
+   */
   yieldToReaders(call: LockCall): Promise<void> | undefined {
     if (!this.#readersTurn || this.#writers > 0 || this.#waitingReaders.size === 0) return undefined
     return this.#yielding.sleep(call, Math.min(YIELD_MS, call.restMs)).then(() => {
@@ -145,7 +153,7 @@ export class ReadWriteOrder {
     this.#rest()
   }
 
-  /** How long it may take until the next reader leaves, if it does. */
+  /** How long to wait for the next active reader to leave. */
   #stallMs(): number {
     const restMs = Math.max(0, this.#holdUntilMs - this.#now())
     return Math.min(Math.max(STALL_MS, this.#longestReadMs), restMs)
@@ -159,7 +167,7 @@ export class ReadWriteOrder {
     this.#rest()
   }
 
-  // Not before the release is on its way, which is sent in this turn.
+  // Deferred until the release has been sent, which happens later in this turn.
   #pokeSoon(side: 'read' | 'write'): void {
     queueMicrotask(() => {
       this.#setting.poke(side)
@@ -170,7 +178,7 @@ export class ReadWriteOrder {
     this.#holding?.cancel()
     this.#holding = this.#setting.clock.setTimer(
       () => {
-        // In vain: somebody else has the lock, or readers of this process that take their time.
+        // Holding back did not help: another process has the lock, or local readers are slow to leave.
         this.#patienceMs = Math.min(this.#patienceMs * 2, LONGEST_PATIENCE_MS)
         this.#openUp()
         this.#rest()

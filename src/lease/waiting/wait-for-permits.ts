@@ -3,13 +3,13 @@ import { beginWait } from '../commands/call-events.js'
 import type { LockRuntime } from './lock-runtime.js'
 import { PermitQueue, type Free, type Waiter } from './permit-queue.js'
 
-/** What one attempt came to. */
+/** The result of one attempt. */
 export interface Tried<G extends object> extends Free {
-  /** Undefined: there were too few permits; `again`: it came too late, and was given back. */
+  /** Undefined if there were too few permits; `again` if the grant arrived too late and was undone. */
   readonly grant: G | 'again' | undefined
 }
 
-/** One call in the line of its process. */
+/** One call in its process's permit queue. */
 export interface PermitWait<G extends object> {
   readonly runtime: LockRuntime
   readonly queue: PermitQueue
@@ -18,7 +18,7 @@ export interface PermitWait<G extends object> {
   attempt(): Promise<Tried<G>>
 }
 
-/** The line of a process for one semaphore; `kind` keeps apart those that have a channel in common. */
+/** This process's queue for a semaphore. `kind` separates the two semaphore types, which share a channel. */
 export function permitQueue(
   runtime: LockRuntime,
   kind: 'semaphore' | 'permits',
@@ -30,7 +30,7 @@ export function permitQueue(
   })
 }
 
-/** Waits until permits are granted. Undefined: the waiting is over. @throws the last error */
+/** Waits until permits are granted. Returns undefined if the wait times out. @throws the last error */
 export async function waitForPermits<G extends object>(wait: PermitWait<G>): Promise<G | undefined> {
   const { runtime, queue, call } = wait
   let mine = queue.join(call)

@@ -3,43 +3,43 @@ import type { Clock, Timer } from '../../clock.js'
 /** What a {@link Yielding} works with. */
 export interface YieldingSetting {
   readonly clock: Clock
-  /** How many others listen for a release; undefined: that cannot be told. */
+  /** The number of other subscribers to releases; undefined if unknown. */
   readonly others: () => Promise<number | undefined>
-  /** It is this process's turn again. */
+  /** Called when it is this process's turn again. */
   readonly onOver: () => void
 }
 
-/** Of so many pauses in which nobody came one is so many times as long: others may be far from the server. */
+/** One in every `IN_VAIN` unused pauses is `LONGER` times as long, as others may be far from the server. */
 const IN_VAIN = 64
 const LONGER = 32
 
 /**
- * What a process leaves to others after turns of its own. Without it, its next attempt would ride behind the release, and
- * nobody else would ever come in time. Each of the others has a turn first: so many releases are not for us. Where none of
- * them is heard of for about two round trips, we go on: they may have left.
+ * Lets other processes go first after a run of local turns. Otherwise our next attempt would directly follow
+ * our release, and no other process would ever be in time. We skip enough release messages to give each of
+ * them a turn. If no message arrives for about three round trips we resume, since they may have left.
  */
 export class Yielding {
-  /** Nobody else listened when the last turns were over. */
+  /** Whether no other process was subscribed when the last run of local turns ended. */
   alone = false
   readonly #setting: YieldingSetting
-  /** The shortest that was seen: longer ones tell of a busy machine. */
+  /** The shortest round trip seen. Longer ones only reflect a busy machine. */
   #roundTripMs = Infinity
   #timer: Timer | undefined
-  /** Others are to have their turn. */
+  /** Whether this process is currently yielding. */
   #begun = false
   /** The message of our own release is still to come. */
   #echo = false
-  /** So many releases are for others. */
+  /** How many more releases to leave to other processes. */
   #theirs = 0
   #others = 1
-  /** So many pauses have ended since anybody else was heard of. */
+  /** How many pauses have run out since another process last released. */
   #inVain = 0
 
   constructor(setting: YieldingSetting) {
     this.#setting = setting
   }
 
-  /** Turns of this process are over, and others are to have theirs. */
+  /** Starts yielding, at the end of a run of local turns. */
   begin(roundTripMs: number): void {
     this.#roundTripMs = Math.min(this.#roundTripMs, roundTripMs)
     this.#echo = true
@@ -49,12 +49,12 @@ export class Yielding {
     void this.#setting.others().then((count) => {
       this.alone = count === 0
       this.#others = Math.max(1, count ?? 1)
-      // Their time begins with this answer and not before: if we had to pause ourselves, the release left late.
+      // Start the pause only with this reply: if this process was stalled, its release was sent late.
       if (this.#begun && this.#timer === undefined) this.#arm()
     })
   }
 
-  /** A release was heard of. True: it is not for this process. */
+  /** Handles a release message. Returns true if this process should leave the lock to others. */
   leaves(): boolean {
     if (this.#begun && this.#echo) {
       this.#echo = false
@@ -70,7 +70,7 @@ export class Yielding {
     return true
   }
 
-  /** Nothing is left to others any more. */
+  /** Stops yielding. */
   end(): void {
     this.#timer?.cancel()
     this.#timer = undefined
