@@ -21,12 +21,12 @@ import { admit } from '../commands/run-call.js'
 const NOT_REENTRANT =
   "this kind of lock does not re-enter. Pass the lease on; or set nesting: 'within', if a queue or a server has brought the call there"
 
-/** What a call has of the one that it is a part of. */
+/** What a part receives from its parent call. */
 export interface Part {
   readonly parent: Call
   /** The owner of the first attempt: the same for all parts. */
   readonly owner: string
-  /** Takes what the attempt of that owner may have left on the server, which is undone at once otherwise. */
+  /** Receives the function that undoes this owner's attempt. If absent, the attempt is undone at once. */
   readonly leave?: (undo: () => void) => void
 }
 
@@ -35,29 +35,34 @@ export interface Acquisition extends Nestable {
   readonly options: ResolvedAcquireOptions
   /** Re-entering is allowed (a re-entrant lock). */
   readonly reentrant: boolean
-  /** How the object's waiters pace their attempts, where nobody tells them of a release. */
+  /** Paces the retries for lock types that publish no releases. */
   readonly backoff?: BackoffPolicy | undefined
-  /** The owner of the first attempt, where that says how much is taken. */
+  /** The owner of the first attempt, for types whose owner encodes the number of permits. */
   readonly owner?: string | undefined
-  /** How many permits are wanted, where the object has some. */
+  /** The number of permits to acquire, for a semaphore. */
   readonly permits?: number | undefined
-  /** How callers wait for each other, where several can hold the object; also tries once. */
+  /**
+   * Replaces the default waiting for objects with several holders. It also handles calls that try only once.
+   */
   readonly compete?: ((runtime: LockRuntime, call: LockCall) => Promise<HeldLease | Busy>) | undefined
-  /** It is a part of another call. */
+  /** Set if this call is a part of another call. */
   readonly part?: Part | undefined
-  /** Whoever asks for it looks whether the holder awaits it: here that does not show. */
+  /**
+   * The parent checks whether the holder awaits the call, because the part's stack trace does not show that.
+   */
   readonly parentChecksNesting?: true
   /** The path of the calling code before this call. */
   readonly from: Path | undefined
-  /** The note that a read by `acquire()` leaves on that path. */
+  /** The step that a read by `acquire()` adds to that path. */
   readonly read?: Step | undefined
 }
 
 /**
- * Acquires and converts the result: enters a lease that the caller is inside of, or competes as a new owner.
+ * Acquires and converts the result. The call either re-enters an outer lease or competes as a new owner.
  *
- * A free lock is the usual case, and this is its whole way: the first attempt leaves in the caller's turn, and is granted.
- * Throws at once, or rejects with, the caller's abort reason, ClosedError, UnavailableError, WrongTypeError, SelfHeldError, LeaseLostError
+ * This function is the whole fast path for a free lock: the first attempt is sent synchronously and granted.
+ * Throws, or rejects with, the caller's abort reason, ClosedError, UnavailableError, WrongTypeError,
+ * SelfHeldError or LeaseLostError.
  */
 export function acquire<R>(
   runtime: LockRuntime,
@@ -68,7 +73,7 @@ export function acquire<R>(
   const acquiring = isFirst(runtime, call, wanted)
     ? awaitFirst(runtime, call, { attempting: EXCLUSIVE, first: attempt(runtime, call) })
     : (call.nested ? reenter : compete)(runtime, call, wanted)
-  // Still in the caller's turn, but while the server is at work.
+  // Still synchronous, but after the send, so that it overlaps with the server's work.
   runtime.begin(call)
   runtime.callSites.note(call)
   return acquiring.then(
@@ -86,7 +91,7 @@ export function acquire<R>(
   )
 }
 
-/** Makes the call, and publishes its start. @throws what is wrong with it, before anything is sent */
+/** Creates the call and publishes `start`. @throws if the call is not allowed, before anything is sent */
 function begin(runtime: LockRuntime, wanted: Acquisition): LockCall {
   const { target, options, part } = wanted
   try {
@@ -110,7 +115,7 @@ function begin(runtime: LockRuntime, wanted: Acquisition): LockCall {
   }
 }
 
-/** Whether a call may ask at once for a lock that one holder has at a time: nobody of this process is at it. */
+/** Whether the call can take the fast path: an exclusive lock that no other local caller is acquiring. */
 function isFirst(
   runtime: LockRuntime,
   { target, underLease, options }: LockCall,
@@ -140,7 +145,7 @@ function enclosingLease(runtime: LockRuntime, wanted: Acquisition): EnclosingLea
   return step === undefined ? undefined : enterable(runtime, wanted, step)
 }
 
-/** @throws SelfHeldError or UpgradeError if the lease cannot be entered so */
+/** @throws SelfHeldError or UpgradeError if this call cannot re-enter the outer lease */
 function enterable(
   runtime: LockRuntime,
   { target, reentrant }: Acquisition,
@@ -150,7 +155,7 @@ function enterable(
   return entered(runtime, target, outer)
 }
 
-/** The sides of a read/write lock are one lock, but not one lease. */
+/** Picks the lease to re-enter. The two sides of a read/write lock are one lock, but have separate leases. */
 function entered(runtime: LockRuntime, target: Target, outer: EnclosingLease): EnclosingLease {
   const across = SIDES[target.type] !== undefined && outer.lease.hold.target.type !== target.type
   return across ? acrossSides(runtime, target, outer) : outer
@@ -170,7 +175,10 @@ function namedLease(
   return entered(runtime, target, { lease: within, entry: undefined })
 }
 
-/** Enters the lease that the caller is inside of; if it ends meanwhile, the next one outside, and at last competes. */
+/**
+ * Re-enters the innermost outer lease. If that ends meanwhile, tries the next one out, and finally competes
+ * as a new owner.
+ */
 async function reenter(runtime: LockRuntime, call: LockCall, wanted: Acquisition): Promise<HeldLease | Busy> {
   for (;;) {
     const outer = enclosingLease(runtime, wanted)
@@ -197,7 +205,10 @@ function compete(runtime: LockRuntime, call: LockCall, wanted: Acquisition): Pro
   return call.outside === undefined ? contend(runtime, call, wanted) : contendOutside(runtime, call, wanted)
 }
 
-/** Waits, like anybody, for a lease that the caller runs under. @throws what a nested use would, if it is surely one */
+/**
+ * Waits like any other caller for an outer lease that the call may not re-enter.
+ * @throws the error that a nested use would get, if the holder is known to await this call
+ */
 async function contendOutside(
   runtime: LockRuntime,
   call: LockCall,

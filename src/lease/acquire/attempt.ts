@@ -14,10 +14,13 @@ import { typeOf, type AcquireOperation, type PassOperation } from '../targets/ta
 import { Hold } from '../hold/hold.js'
 import { reads } from '../hold/scope.js'
 
-/** So many grants that were over when they arrived are bad luck; one more is a lease time that is too short. */
+/** This many grants that expired before they arrived mean that the lease time is too short, not bad luck. */
 const LATE_GRANTS = 3
 
-/** Sends the acquire once. `again`: nothing came of it, and the next one may do better: the grant had no validity left, or its owner was ended before. */
+/**
+ * Sends the acquire once. `again` means that a retry may do better: the grant had already expired, the owner
+ * had been ended, or a hand-off failed.
+ */
 export function attempt(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'again'> {
   const { clock, commands } = runtime
   const delivery = newDelivery()
@@ -58,7 +61,7 @@ function acquireOperation(runtime: LockRuntime, call: LockCall, leaseMs: number)
   })
 }
 
-/** The command that takes the place of another caller of this process. */
+/** The operation that replaces the previous holder's owner in a local hand-off. */
 function takeover(
   call: LockCall,
   previousHolder: PreviousHolder | undefined,
@@ -69,13 +72,13 @@ function takeover(
   return typeOf(target).pass?.(target, previousHolder.owner, { owner, leaseMs })
 }
 
-/** What a failed attempt to take a place means to the one who had it. */
+/** The outcome to report to the previous holder when the hand-off command fails. */
 function outcomeFor(error: unknown, delivery: Delivery): 'passed' | 'kept' | 'unsure' {
   if (error instanceof EngineError && error.shortfall !== undefined) return 'passed'
   return delivery.sends > 0 && maybeApplied(error) ? 'unsure' : 'kept'
 }
 
-/** The server has granted it, and cannot be sure to keep it: the next attempt is somebody else's. */
+/** Undoes a grant that is unreliable or may have gone unnoticed. The next attempt uses a new owner. */
 function giveBack(runtime: LockRuntime, call: LockCall, leaseMs: number): void {
   undo(runtime, call, { leaseMs, sure: false })
   replaceOwner(runtime, call)
@@ -97,7 +100,7 @@ function readReply(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLe
         const { left, total, ttlMs: nextMs } = reply
         call.counted({ free: left, total, nextMs: left > 0 ? undefined : nextMs })
       }
-      // Attempts that were surely answered leave no copy behind; any other may.
+      // Unless every attempt was sent once and answered, a copy may still be in flight.
       const once = delivery.once && !call.unsure
       const lease = leaseOfGrant(runtime, call, {
         sentAtMs: delivery.firstSentAtMs,
@@ -106,7 +109,7 @@ function readReply(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLe
         givenMs: reply.givenMs,
         once,
         token: tokenOf(reply),
-        // Parts of one call share their owner, so that it cannot become somebody else's.
+        // The parts of one call share their owner, so it cannot be handed to another caller.
         transferable: runtime.settings.handOff && call.parent === undefined,
       })
       if (lease === 'again') refuseTooShort(call, runtime.clock.now() - delivery.firstSentAtMs)
@@ -117,7 +120,7 @@ function readReply(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLe
       if (!delivery.once) call.markUnsure()
       if ('holder' in reply) return new Busy(reply.holder === '' ? undefined : reply)
       call.counted({ free: reply.available, total: reply.total, nextMs: reply.ttlMs })
-      // Nobody would look for what an older copy takes: only the first in line asks again.
+      // Permits taken by an older copy would go unnoticed, because only the head of the queue retries.
       if (call.unsure) giveBack(runtime, call, ttlMs)
       return new Busy(undefined)
     case 'queued':
@@ -127,7 +130,7 @@ function readReply(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLe
       return busyInLine(reply, call, placeMs(runtime, call))
     case 'gone':
     case 'taken':
-      // The place of another caller that was no more: from here on it is a call like any other.
+      // The previous holder had already lost the lock, so this call now competes like any other.
       return 'again'
     case 'foreign':
       throw wrongType(call.target)
@@ -142,7 +145,10 @@ function readReply(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLe
   }
 }
 
-/** A lease time that is over before its grant is heard of, again and again, will never do: most likely seconds were meant. */
+/**
+ * Fails the call if its lease time keeps running out before the grant arrives. Retrying will not help: most
+ * likely the caller meant seconds.
+ */
 export function refuseTooShort(call: LockCall, answeredMs: number, atMost: number = LATE_GRANTS): void {
   const { leaseMs } = call.options
   if (leaseMs === undefined || call.countLateGrant() < atMost) return
@@ -164,7 +170,7 @@ export interface Grant {
   readonly sentAtMs: number
   readonly wallOffsetMs: number
   readonly ttlMs: number
-  /** The TTL that the engine has given instead; undefined: it did as it was asked. */
+  /** The TTL that the engine granted instead; undefined if it granted the requested one. */
   readonly givenMs?: number | undefined
   readonly once: boolean
   readonly token: number
@@ -172,7 +178,7 @@ export interface Grant {
   readonly transferable?: boolean | undefined
 }
 
-/** Makes the lease of a grant, unless it has no validity left: then it is given back. */
+/** Creates the lease for a grant. A grant that has expired or is in doubt is undone instead. */
 export function leaseOfGrant(runtime: LockRuntime, call: LockCall, grant: Grant): HeldLease | 'again' {
   const { clock, settings, watchdog } = runtime
   const { target, owner, options } = call
@@ -206,7 +212,7 @@ export function leaseOfGrant(runtime: LockRuntime, call: LockCall, grant: Grant)
   return makeLease(runtime, { target, hold, watched, maxHoldMs: options.maxHoldMs, atMs: nowMs })
 }
 
-/** The old owner is dead: its release was sent, or will be. */
+/** Gives the call a new owner, because the old one has been or will be released. */
 export function replaceOwner(runtime: LockRuntime, call: LockCall): void {
   call.become(typeOf(call.target).shared?.newOwner(call.owner) ?? runtime.newOwner())
 }

@@ -1,37 +1,41 @@
 import type { Entry } from '../hold/scope.js'
 
-/** Whether a holder awaits the running code; `unseen`: what its callback awaits does not show. */
+/** Whether a holder awaits the running code. `unseen` means that stack traces cannot show it. */
 export type HolderAwaits = 'yes' | 'no' | 'unseen'
 
-/** Nobody nests deeper, and a trace takes time for each function that it lists. */
+/** Deeper than any realistic nesting, but bounded, because each captured frame costs time. */
 const DEEPEST = 1_000
 
 /**
- * Whether a holder stands still until the calling async function has ended. Then this belongs to the holder's own work:
- * what a queue, a timer or a server brings into its async context is awaited by others, or by nobody.
+ * Whether a holder is awaiting the calling async function, which makes that function the holder's own work.
+ * Code that a queue, a timer or a server merely runs in the holder's async context is awaited elsewhere, or
+ * not at all.
  */
 export async function isAwaited({ frame, shows }: Pick<Entry, 'frame' | 'shows'>): Promise<HolderAwaits> {
-  // The caller's caller begins to await in this turn, or, if it returns the promise from an async function, in the next.
+  // The caller's caller starts awaiting in this microtask, or in the next if an async function returns the
+  // promise.
   await Promise.resolve()
   await Promise.resolve()
   const trace = stackTrace()
   const awaiting = trace.filter((site) => site.isAsync())
   if (frame !== undefined && awaiting.some((site) => site.getFunctionName() === frame.name)) return 'yes'
-  // Not even this function's own caller shows where the engine does not note who awaits whom.
+  // Without async stack traces, not even this function's own caller appears.
   if (awaiting.length === 0) return 'unseen'
   return shows || awaiting.some(isForeign(trace)) || isBeyondOurs(awaiting) ? 'no' : 'unseen'
 }
 
-/** What programs call. Bundlers leave the names of methods as they are. */
+/** Our public methods. Bundlers do not rename methods. */
 const OUR_METHODS: ReadonlySet<string | null> = new Set(['using', 'tryUsing'])
 
-/** Whether a function awaits one of our methods. In a bundle its file does not tell that it is the user's. */
+/**
+ * Whether any function awaits one of our public methods. In a bundle, file names cannot identify user code.
+ */
 function isBeyondOurs(awaiting: readonly NodeJS.CallSite[]): boolean {
   const ours = awaiting.findIndex((site) => OUR_METHODS.has(site.getFunctionName()))
   return ours !== -1 && ours < awaiting.length - 1
 }
 
-/** The names of all functions that stand still until the calling async function has ended; empty where that does not show. */
+/** The names of all functions that await the calling async function; empty without async stack traces. */
 export async function awaitingNames(): Promise<ReadonlySet<string | null>> {
   await Promise.resolve()
   await Promise.resolve()
@@ -40,11 +44,11 @@ export async function awaitingNames(): Promise<ReadonlySet<string | null>> {
 }
 
 /**
- * Tells the user's functions from ours. If one of them shows that it awaits, the program is not compiled to something
- * older than async functions, and a holder would show, too.
+ * Distinguishes user frames from library frames. If any user frame appears as awaiting, the program uses
+ * native async functions, so an awaiting holder would appear too.
  */
 function isForeign([nearest]: readonly NodeJS.CallSite[]): (site: NodeJS.CallSite) => boolean {
-  // All of the library lies in one folder, or, as a part of a bundle, in one file with the program.
+  // The library is either one folder or, when bundled, in the same file as the program.
   const ours = nearest?.getFileName()?.replace(/lease[\\/]acquire[\\/]awaiting\.ts$/, '') ?? ''
   return (site) => {
     const file = site.getFileName()
@@ -53,8 +57,8 @@ function isForeign([nearest]: readonly NodeJS.CallSite[]): (site: NodeJS.CallSit
 }
 
 /**
- * The functions that run and those that await them. Programs may have a formatter and a limit of their own in place,
- * which neither see this nor have a say in it.
+ * Captures the running functions and those that await them, bypassing the program's own stack formatter and
+ * limit.
  */
 function stackTrace(): readonly NodeJS.CallSite[] {
   const holder: { readonly stack?: unknown } = {}
@@ -65,11 +69,14 @@ function stackTrace(): readonly NodeJS.CallSite[] {
   Error.captureStackTrace(holder, stackTrace)
   const { stack } = holder
   for (const undo of restore) undo()
-  // Where the formatter cannot be replaced, there is a text.
+  // If the formatter cannot be replaced, the stack is a string.
   return Array.isArray(stack) ? (stack as readonly NodeJS.CallSite[]) : []
 }
 
-/** Sets a property of `Error`, unless it is frozen. Returns how to undo that; to delete it would slow down the object. */
+/**
+ * Sets a property of `Error`, unless it is frozen. The returned function restores the value by assignment,
+ * because `delete` would deoptimize the object.
+ */
 function replace(key: 'prepareStackTrace' | 'stackTraceLimit', value: unknown): () => void {
   const before: unknown = Reflect.get(Error, key)
   Reflect.set(Error, key, value)

@@ -7,15 +7,16 @@ import { UNNOTED } from '../commands/call-sites.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import type { EnclosingLease } from '../hold/scope.js'
 
-/** A call may wait so long for a lease that it runs under without a word. */
+/** How long a call may wait for its own outer lease before a warning. */
 const REMIND_AFTER_MS = 1_000
 
-/** What was told already: once for each place in the user's code. */
+/** The warnings already emitted, so that each appears once per call site. */
 const told = new Set<string>()
 
 /**
- * Tells of a call that has entered a lease which it found in its context, although the holder does not await it:
- * somebody else's, perhaps, that a queue, a timer, a server or a batch has carried there. To be awaited by the call itself.
+ * Warns if a call re-entered a lease from its async context although the holder does not await the call. It
+ * may be unrelated work that a queue, a timer, a server or a batch carried into that context. The call itself
+ * must await this function.
  */
 export async function tellIfCarried(call: LockCall, { lease, entry }: EnclosingLease): Promise<void> {
   if (entry === undefined) return
@@ -29,7 +30,7 @@ export async function tellIfCarried(call: LockCall, { lease, entry }: EnclosingL
   })
 }
 
-/** Told once for the whole program: it may be so in many places where everything is right. */
+/** Reported once per process, because it may apply to many call sites that are all correct. */
 const UNSEEN =
   '. Whether that awaits this call cannot be seen, here and perhaps elsewhere: the program is bundled into one file, its ' +
   'async functions are compiled to something older, or Node runs with --no-async-stack-traces'
@@ -38,7 +39,7 @@ const REMEDY =
   'If it belongs to the holder, wrap it in lease.run(). If a queue or a timer brought it here, bind the job ' +
   "(AsyncResource.bind), or use nesting: 'within'"
 
-/** Tells after a while of a call that waits for a lease that it runs under: if the holder awaits it, that has no end. */
+/** Warns after a delay if a call waits for its own outer lease: a deadlock if the holder awaits the call. */
 export function remind({ clock }: LockRuntime, call: LockCall): void {
   const lease = call.outside?.lease
   if (lease === undefined || call.parent !== undefined) return
@@ -69,7 +70,10 @@ function holderOf({ origin }: HeldLease): string {
   return String(origin ?? UNNOTED)
 }
 
-/** The message, if it was told now. It is only made then, since to find a line in the user's code takes time. */
+/**
+ * Warns once per code and call site, and returns the message if it did. The message is built lazily, because
+ * resolving a call site is slow.
+ */
 function warnOnce(code: string, site: string, message: () => string): string | undefined {
   const key = `${code} ${site}`
   if (told.has(key)) return undefined

@@ -17,13 +17,15 @@ const TOO_LATE = new EngineError('Other commands of the same owner are not answe
   outcome: 'not-applied',
 })
 
-/** Enters a lease once more, in turn with its other nested holders; `closed`: the lease ended meanwhile. */
+/**
+ * Re-enters a lease, taking turns with its other nested holders. `closed` means the lease ended meanwhile.
+ */
 export async function enterNested(
   runtime: LockRuntime,
   call: LockCall,
   outer: HeldLease,
 ): Promise<HeldLease | Busy | 'closed'> {
-  // What many may have at once, siblings may.
+  // A read lock is shared, so siblings need not take turns.
   if (typeOf(call.target).reading === true)
     return outer.live ? enter(runtime, call, outer) : closed(call, outer)
   const { waitTimeMs } = call.options
@@ -52,7 +54,9 @@ export async function enterNested(
   }
 }
 
-/** An explicitly named lease must be there; a scope that ended is left for the next one outside. */
+/**
+ * Throws if the ended lease was passed as `within`. Otherwise the call falls back to the next outer lease.
+ */
 function closed(call: LockCall, outer: HeldLease): 'closed' {
   if (call.options.within !== undefined) outer.assertLive()
   return 'closed'
@@ -63,7 +67,7 @@ async function enter(runtime: LockRuntime, call: LockCall, outer: HeldLease): Pr
   const { options, target } = call
   await raiseInTurn(runtime, call, hold)
   if (outer.released) {
-    // Others of the same owner may go on: what was counted up for nobody is counted down.
+    // Other leases of this owner may continue, so undo the increment that no lease will use.
     if (hold.state === 'held') void leaveHold(runtime, hold)
     return closed(call, outer)
   }
@@ -82,7 +86,7 @@ async function enter(runtime: LockRuntime, call: LockCall, outer: HeldLease): Pr
   })
 }
 
-/** Raises the count after the owner's commands before it; waiting for that ends with the call's patience, too. */
+/** Raises the hold count after the owner's earlier commands, waiting at most until the attempt's deadline. */
 async function raiseInTurn(runtime: LockRuntime, call: LockCall, hold: Hold): Promise<void> {
   const { clock, commands } = runtime
   const turn = { begun: false, late: false, tell: (): void => undefined }
@@ -140,12 +144,15 @@ async function raiseCount(runtime: LockRuntime, call: LockCall, hold: Hold): Pro
   }
 }
 
-/** Only a lease time of its own, or the owner's first token, needs the server's word. */
+/** A nested call needs a reply only if it has its own lease time or needs the owner's first fencing token. */
 function needsAnswer({ options, target }: LockCall, hold: Hold): boolean {
   return options.leaseMs !== undefined || (typeOf(target).tokens === true && hold.token === 0)
 }
 
-/** The lock is ours with or without the count. @throws if the server's word is needed and missing */
+/**
+ * Continues without the engine's count, since we hold the lock either way.
+ * @throws if the call was interrupted, needs the missing reply, or the lock is no longer held
+ */
 function goOn(
   call: LockCall,
   hold: Hold,

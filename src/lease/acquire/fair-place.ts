@@ -6,20 +6,26 @@ import { BEHIND_MS } from '../targets/lock-types.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf } from '../targets/target.js'
 
-/** The head of a queue in the engine looks by itself after this time at the latest. */
+/** The longest poll interval for the head of the engine's queue. */
 const HEAD_MS = 5_000
 const FLOOR_MS = 50
 const SPREAD = { spread: true } as const
-/** A head that lives does not leave a free lock alone for so long. */
+/** A live head would claim a free lock within this time. */
 export const SILENT_HEAD_MS = 5_000
 
-/** How long the engine keeps the call's place in a queue. The same for all its attempts, since leaving takes it back. */
+/**
+ * How long the engine keeps the call's place in its queue. All attempts must use the same value, because
+ * leaving the queue subtracts it again.
+ */
 export function placeMs(runtime: LockRuntime, call: LockCall): number {
   const { waitTimeMs } = call.options
   return waitTimeMs > 0 && waitTimeMs !== Infinity ? waitTimeMs : runtime.settings.fairLockWaitTimeout
 }
 
-/** What a place in the queue means for the waiting: only the head can get the lock, so the others sleep until it may be gone. */
+/**
+ * Plans the wait of a call in the engine's queue. Only the head can get the lock, so the others sleep until
+ * the head's place may have expired.
+ */
 export function busyInLine(
   { ttlMs, holder, head, headMs }: QueuedReply,
   call: LockCall,
@@ -37,14 +43,14 @@ export function busyInLine(
       ...(free ? {} : SPREAD),
     })
   }
-  // Often enough to keep the place, which ends so long after the holder's TTL.
+  // Retry often enough to keep the place, which expires `waitMs` after the holder's TTL.
   const capMs = Math.max(FLOOR_MS, Math.min(HEAD_MS, Math.max(0, ttlMs) + waitMs / 3))
   return new Busy(seen, { untilMs: ttlMs, floorMs: 5, capMs, strict: true })
 }
 
 /**
- * Undoes, in the background, whatever the attempts of a call's owner have left in the engine. `sure`: all of them were
- * answered, so that no late copy has to be refused.
+ * Undoes in the background whatever the attempts of the call's owner left in the engine. `sure` means that
+ * all were answered, so no tombstone is needed against late copies.
  */
 export function undo(
   runtime: LockRuntime,
@@ -55,7 +61,7 @@ export function undo(
   const waitMs = placeMs(runtime, call)
   const entombMs = sure ? 0 : ENTOMB_MS
   const type = typeOf(target)
-  // Where the engine has a queue for every lock, a release takes the place back, too.
+  // On engines that queue waiters for every lock, a release also gives up the place.
   const leave = call.queued ? type.release(target, owner, { keepMs: 0, entombMs }) : undefined
   const operation = type.abandon?.(target, owner, { waitMs, entombMs }) ?? leave
   if (operation === undefined) {

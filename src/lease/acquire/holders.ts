@@ -10,7 +10,9 @@ export interface Holders {
   readonly holders: ReadonlyMap<string, number>
 }
 
-/** Asks who holds the lock; undefined: nobody. @throws UnavailableError, WrongTypeError, ClosedError */
+/**
+ * Fetches the holders; undefined if the lock is free. @throws UnavailableError, WrongTypeError, ClosedError
+ */
 export async function look(runtime: LockRuntime, target: Target): Promise<Holders | undefined> {
   if (runtime.closed) throw new ClosedError(target.title)
   const operation = typeOf(target).inspect(target)
@@ -20,7 +22,7 @@ export async function look(runtime: LockRuntime, target: Target): Promise<Holder
   return reply.outcome === 'held' ? reply : undefined
 }
 
-/** Takes the lock from those who hold it now, and only from them. @throws UnavailableError, WrongTypeError */
+/** Removes the lock's current holders, but no later ones. @throws UnavailableError, WrongTypeError */
 export async function forceRelease(runtime: LockRuntime, target: Target): Promise<boolean> {
   const seen = await look(runtime, target)
   if (seen === undefined) return false
@@ -31,7 +33,10 @@ export async function forceRelease(runtime: LockRuntime, target: Target): Promis
   return outcome !== 'none'
 }
 
-/** Asks for the highest token that a fenced lock has given; 0: none yet. @throws UnavailableError, WrongTypeError, ClosedError */
+/**
+ * Fetches the highest token that a fenced lock has issued, or 0 if there is none yet.
+ * @throws UnavailableError, WrongTypeError, ClosedError
+ */
 export async function highestToken(runtime: LockRuntime, target: Target): Promise<number> {
   if (runtime.closed) throw new ClosedError(target.title)
   const reply = await runtime.commands.ask({ op: 'fenced.token', name: target.name }, target.title)
@@ -39,7 +44,10 @@ export async function highestToken(runtime: LockRuntime, target: Target): Promis
   return reply.token
 }
 
-/** Lets the next token be higher than `floor`; resolves to the highest until then. @throws UnavailableError, WrongTypeError, ClosedError */
+/**
+ * Ensures that the next token is higher than `floor`. Resolves to the value that the next token will exceed.
+ * @throws UnavailableError, WrongTypeError, ClosedError
+ */
 export async function raiseToken(runtime: LockRuntime, target: Target, floor: number): Promise<number> {
   if (runtime.closed) throw new ClosedError(target.title)
   const reply = await runtime.commands.ask({ op: 'fenced.raise', name: target.name, floor }, target.title)
@@ -47,12 +55,12 @@ export async function raiseToken(runtime: LockRuntime, target: Target, floor: nu
   return reply.token
 }
 
-/** What is under the token's name cannot be given out as the next one. */
+/** The error for a token key whose value cannot be incremented. */
 export function wrongToken(target: Target, key: string): WrongTypeError {
   return new WrongTypeError(target.title, key, 'a fencing token that can grow (a whole number below 2^53−1)')
 }
 
-/** Other data is under the lock's name. */
+/** The error for a lock name that holds data of another type. */
 export function wrongType(target: Target): WrongTypeError {
   return new WrongTypeError(target.title, target.name, typeOf(target).what)
 }

@@ -4,27 +4,27 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 import type { LiveStep } from '../hold/scope.js'
 import { typeOf, type Target } from '../targets/target.js'
 
-/** A lock, as far as it matters to those who run under it. */
+/** The properties of a lock that govern nested calls. */
 export interface Nestable {
   readonly target: Target
-  /** Undefined: nobody re-enters it, and nobody waits for oneself. */
+  /** Undefined for objects whose nested calls neither re-enter nor count as waiting for their outer lease. */
   readonly nesting?: Nesting | undefined
 }
 
-/** The lease that the running code is inside of and enters again without naming it. */
+/** The outer lease that the running code re-enters implicitly, without `within`. */
 export function insideOf(runtime: LockRuntime, lock: Nestable): LiveStep | undefined {
   const step = runtime.scope.find(lock.target)
   return step !== undefined && lets(lock, step) ? step : undefined
 }
 
-/** The lease that the running code is inside of, but may not enter without naming it: it waits for it like anybody. */
+/** The outer lease that the running code may not re-enter without `within`, and so has to wait for. */
 export function outsideOf(runtime: LockRuntime, lock: Nestable): LiveStep | undefined {
   if (lock.nesting !== 'within') return undefined
   const step = runtime.scope.find(lock.target)
   return step === undefined || lets(lock, step) || readBeside(lock.target, step.lease) ? undefined : step
 }
 
-/** Readers are nobody's trouble to each other. */
+/** Whether the target and the lease are both reads, which do not block each other. */
 export function readBeside(target: Target, lease: HeldLease): boolean {
   return typeOf(target).reading === true && typeOf(lease.hold.target).reading === true
 }

@@ -11,10 +11,10 @@ import { EXCLUSIVE, waitInQueue, waitTogether, type Attempting } from './wait.js
 import { Outage } from '../waiting/outage.js'
 import { sleep } from '../commands/sleep.js'
 
-/** The next in line is held back as well, and need not be told when to look. */
+/** The next caller in the queue is held back too, so it needs no particular time to retry. */
 const HELD_BACK: RetryPlan = { untilMs: 0, floorMs: 50, capMs: 5_000 }
 
-/** Attempts to read: many may hold the lock at once, so the first that gets it lets the others of this process try. */
+/** Read attempts. The lock is shared, so the first reader to get it lets the other local readers try. */
 export const READING: Attempting<HeldLease> = {
   attempt: attemptToRead,
   granted: (_runtime, _call, queue) => {
@@ -34,15 +34,18 @@ export const SIDES: Readonly<Partial<Record<LockTypeName, Attempting<HeldLease>>
   write: WRITING,
 }
 
-/** Waits for a read lock: at once with all other readers, unless some of them were told that it is busy, or a writer is to go first. */
+/**
+ * Acquires a read lock concurrently with other readers, unless some are already queued or a writer has
+ * precedence.
+ */
 export function waitToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
   const held = orderOf(runtime, call.target)?.holdsBack() === true
   return held ? waitInQueue(runtime, call, READING) : waitTogether(runtime, call, READING)
 }
 
 /**
- * Which lease a call enters that is inside of `outer`, which is one of the same read/write lock but of its other
- * side: a read inside a write is let in beside it, and a write inside a read only enters a write around both.
+ * Picks the lease to enter when `outer` holds the other side of the same read/write lock. A read inside a
+ * write is admitted alongside it. A write inside a read can only re-enter a write that encloses both.
  * @throws UpgradeError
  */
 export function acrossSides(runtime: LockRuntime, target: Target, outer: EnclosingLease): EnclosingLease {
@@ -53,8 +56,8 @@ export function acrossSides(runtime: LockRuntime, target: Target, outer: Enclosi
 }
 
 /**
- * Takes the read lock inside a write lock that the caller holds: an owner's first such read has the name of the
- * writer, as it is with Redisson. It does not wait for anybody. `closed`: the write is over, as the server says.
+ * Takes the read lock inside the caller's write lock, without queueing. As in Redisson, the first such read
+ * uses the writer's owner. `closed` means that the server no longer has the write lock.
  */
 export async function downgrade(
   runtime: LockRuntime,
@@ -90,7 +93,7 @@ async function attemptToRead(runtime: LockRuntime, call: LockCall): Promise<Held
   const { target, options } = call
   const order = orderOf(runtime, target)
   const letIn = call.reader?.takePrecedence() === true
-  // Whoever reads already must not be held back for a writer that waits for that read.
+  // A caller that already reads must not be held back for a writer that is waiting for that read.
   if (!letIn && order?.holdsBack() === true && !reads(call.from, target)) {
     if (options.waitTimeMs === 0) return new Busy(undefined)
     runtime.longWaits.begin()
@@ -117,7 +120,7 @@ function readerIsBusy(runtime: LockRuntime, call: LockCall, writes: number): voi
 async function attemptToWrite(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'again'> {
   const { target, options } = call
   const yielding = orderOf(runtime, target)?.yieldToReaders(call)
-  // To wait for nothing would let those go first that ask later in the same turn.
+  // A needless `await` would let later callers in the same turn go first.
   if (yielding !== undefined) await yielding
   if (call.fired) throw call.reason
   const result = await attempt(runtime, call)

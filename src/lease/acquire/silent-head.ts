@@ -4,12 +4,13 @@ import type { LockCall } from '../waiting/lock-call.js'
 import { SILENT_HEAD_MS } from './fair-place.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 
-/** The head that a call has seen beside a free lock, and since when. */
+/** Per call: the head that it saw while the lock was free, and since when. */
 const seen = new WeakMap<LockCall, { readonly head: string; readonly sinceMs: number }>()
 
 /**
- * Notes that a free lock is kept for the head of its queue. If that does not come for it, its process may have been
- * killed, whose place would be kept for minutes: then the engine is asked to skip it, unless somebody listens in its name.
+ * Tracks how long a free lock has been reserved for the head of the engine's queue. A head that does not
+ * claim it may have been killed, and would keep its place for minutes. The engine is then asked to skip that
+ * head, unless its channel still has a subscriber.
  */
 export function noteSilentHead(runtime: LockRuntime, call: LockCall, { ttlMs, head }: QueuedReply): void {
   const before = seen.get(call)
@@ -22,7 +23,7 @@ export function noteSilentHead(runtime: LockRuntime, call: LockCall, { ttlMs, he
   }
 }
 
-/** Nobody waits for the answer: if there is none, it is asked again after the next look. */
+/** Fire and forget: if the command fails, a later attempt sends it again. */
 function skip({ clock, commands }: LockRuntime, { target }: LockCall, owner: string): void {
   const terms = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: false }
   commands.send({ op: 'fair.skip', name: target.name, owner }, newDelivery(), terms).catch(() => undefined)

@@ -7,19 +7,19 @@ import type { HeldLease } from '../hold/lease.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { throwIfFinal } from '../waiting/outage.js'
 
-/** How a call tries to get what it wants (`G`), and what its success means to those behind it. */
+/** How a call attempts to get its grant (`G`), and how its success affects the queue. */
 export interface Attempting<G extends object> {
-  /** One try. `again`: nothing came of it, and the next one may do better, such as a grant without validity left. */
+  /** One attempt. `again` means that a retry may do better, for example after a grant that had expired. */
   attempt(runtime: LockRuntime, call: LockCall): Promise<G | Busy | 'again'>
-  /** One caller at a time asks the engine, so that the only one needs no queue. */
+  /** Only one caller at a time asks the engine, so a lone caller needs no queue. */
   readonly alone?: true
-  /** The queue to stand in. @defaultValue that of the lock */
+  /** The queue to join. @defaultValue the lock's own queue */
   queue?(runtime: LockRuntime, call: LockCall): LockQueue
-  /** Tells the queue that its head has got what it wanted. */
+  /** Notifies the queue that its head got the grant. */
   granted(runtime: LockRuntime, call: LockCall, queue: LockQueue): void
-  /** Somebody of this process has got what several can have, and the call may try at once. */
+  /** Called when another local caller got a shared lock, so that this call may try at once. */
   letIn?(call: LockCall): void
-  /** What another caller of this process has handed on to the call. */
+  /** The grant that another caller of this process has handed to this call, if any. */
   handedOver?(call: LockCall): G | undefined
 }
 
@@ -51,8 +51,8 @@ export async function attemptOnce<G extends object>(
 }
 
 /**
- * Queues up behind the other callers of this process and waits for the lock. Nearly always there is nobody and the
- * first attempt is granted, so that path goes through as few promises as it can.
+ * Queues behind the other callers of this process and waits for the lock. Nearly always there are none and
+ * the first attempt succeeds, so that path uses as few promises as possible.
  */
 export function waitInQueue<G extends object>(
   runtime: LockRuntime,
@@ -65,19 +65,19 @@ export function waitInQueue<G extends object>(
   return attempted.queue.join(call) ? lead(attempted) : queueUp(attempted)
 }
 
-/** A first attempt of somebody whom nobody stands before. */
+/** The first attempt of a call that has no other local caller ahead of it. */
 export interface First<G extends object> {
   readonly attempting: Attempting<G>
   readonly first: Promise<G | Busy | 'again'>
 }
 
-/** The only caller for a lock has made its first attempt: if that is granted, there is no need for a queue. */
+/** Awaits the first attempt of a lock's only caller. If it succeeds, no queue is needed. */
 export function awaitFirst<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
   { attempting, first }: First<G>,
 ): Promise<G | Busy> {
-  // Still in the caller's turn, but while the server is at work.
+  // Still synchronous, but after the send, so that it overlaps with the server's work.
   runtime.queues.note(call)
   return first.then(
     (result) => {
@@ -92,7 +92,9 @@ export function awaitFirst<G extends object>(
   )
 }
 
-/** The one who went ahead has to wait: now it needs a queue, unless there is one that it leads already. */
+/**
+ * Continues as head of the queue after a lone caller's first attempt failed, creating the queue if needed.
+ */
 function fallBack<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
@@ -127,8 +129,8 @@ function isGrant<G extends object>(result: G | Busy | string): result is G {
 }
 
 /**
- * Waits for what several may have at once: while nobody waits, callers need not wait for each other's answers,
- * and queue up only when they were told to.
+ * Waits for a shared lock. While there is no queue, callers try concurrently, and queue only if their attempt
+ * fails.
  */
 export function waitTogether<G extends object>(
   runtime: LockRuntime,
@@ -140,7 +142,7 @@ export function waitTogether<G extends object>(
     : tryBeside(runtime, call, attempting)
 }
 
-/** Tries beside the queue, and joins it if that was in vain. */
+/** Tries without queueing, and joins the queue if that fails. */
 function tryBeside<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
@@ -163,7 +165,7 @@ function joinLate<G extends object>(
 ): Promise<G | Busy> {
   const attempted = withQueue(runtime, call, attempting)
   const { queue } = attempted
-  // Before the outcome is judged, not after: a hint that arrived meanwhile was for nobody.
+  // Call `ask` before the outcome is judged: a hint that arrived during the attempt had no queue to reach.
   if (queue.join(call)) {
     queue.ask()
     return lead(attempted, outcome)
@@ -179,7 +181,7 @@ async function queueUp<G extends object>(attempted: Attempted<G>): Promise<G | B
     attempted.attempting.letIn?.(call)
     return tryBeside(runtime, call, attempted.attempting)
   }
-  // As in `lead`: whoever offered it a place waits for the answer.
+  // As in `lead`: a holder that offered this call a hand-off is waiting for the outcome.
   call.takePreviousHolder()?.settle('kept')
   queue.leave(call)
   return ended(attempted)
@@ -207,7 +209,10 @@ interface Attempted<G extends object> {
 
 type Outcome = { readonly result: Busy | 'again' } | { readonly error: unknown }
 
-/** The head of the queue: attempt, subscribe, attempt, sleep, and so on. `first` is an attempt that was made already. */
+/**
+ * The loop of the queue's head: attempt, subscribe, attempt, sleep, and so on. `first` is the outcome of an
+ * attempt already made.
+ */
 async function lead<G extends object>(attempted: Attempted<G>, first?: Outcome): Promise<G | Busy> {
   const { call, queue, attempting } = attempted
   try {
@@ -228,7 +233,10 @@ async function lead<G extends object>(attempted: Attempted<G>, first?: Outcome):
   }
 }
 
-/** Attempts, unless that was done before, and draws the conclusions for the queue. @throws if another attempt is of no use, or the time for trying is over */
+/**
+ * Makes an attempt, unless `outcome` is given, and updates the queue with the result.
+ * @throws if a retry is pointless, or the time for retrying is up
+ */
 async function judged<G extends object>(
   attempted: Attempted<G>,
   outcome: Outcome | undefined,
@@ -257,7 +265,10 @@ function noteBusy({ runtime, call, queue }: Attempted<object>, result: Busy): vo
   queue.busy(result)
 }
 
-/** The end of the waiting: what was handed on meanwhile is the caller's all the same; else the last cause decides. */
+/**
+ * Ends the wait. A lease that was handed over meanwhile still goes to the caller. Otherwise the last attempt
+ * decides between `Busy` and an error.
+ */
 function ended<G extends object>({ call, queue, attempting }: Attempted<G>): G | Busy {
   const handedOver = attempting.handedOver?.(call)
   if (handedOver !== undefined) return handedOver
