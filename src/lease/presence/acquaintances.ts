@@ -3,11 +3,11 @@ import { identityInWords } from '../../identity.js'
 import type { Commands } from '../commands/commands.js'
 import { readCard, type Card } from '../targets/card.js'
 
-/** So many processes are remembered. */
+/** The maximum number of entries in each cache. */
 const MOST = 500
-/** What was told so long ago is asked for anew. */
+/** A cached card older than this is fetched again. */
 const FRESH_MS = 1_000
-/** What an owner begins with, if it is one of a process and no permit: so do those of Redisson. */
+/** Matches the client id that prefixes a lock's owner, including Redisson's. Permit ids have none. */
 const CLIENT = /^([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}):/
 
 interface Known {
@@ -15,22 +15,24 @@ interface Known {
   readonly atMs: number
 }
 
-/** The processes behind the owners that this one meets: each is asked for once, and not for every lock. */
+/**
+ * Looks up the processes behind the owners that block this one. Cards are cached per process, not per lock.
+ */
 export class Acquaintances {
   readonly #commands: Commands
   readonly #known = new Map<string, Known>()
-  /** What was told last. */
+  /** The latest card of each client. */
   readonly #cards = new Map<string, { readonly card: Card; readonly heardMs: number }>()
   /** When each owner was first seen with a lock. */
   readonly #metMs = new Map<string, number>()
-  /** The user may not ask. */
+  /** The server refused a lookup, typically because the user lacks permission. */
   #refused = false
 
   constructor(commands: Commands) {
     this.#commands = commands
   }
 
-  /** Somebody of this process waits for this owner: finds out who that is. */
+  /** Looks up the process behind an owner that a local caller is waiting for. */
   meet(owner: string | undefined): void {
     const client = clientOf(owner)
     if (owner === undefined || client === undefined) return
@@ -38,25 +40,28 @@ export class Acquaintances {
       forgetOldest(this.#metMs)
       this.#metMs.set(owner, this.#commands.clock.now())
     }
-    // Since when it holds this lock, it may have told only now.
+    // Fetch the card until it lists this hold: the process may only just have published when the hold began.
     const told = this.#cards.get(client)?.card.holding.some((entry) => entry.owner === owner)
     if (told !== true) void this.#ask(client)
   }
 
-  /** Who has a lock, and for how long, as far as that was found out: `billing@host-3, pid 412, for at least 12 s`. */
+  /** Describes the holder as far as known: `billing@host-3, pid 412, for at least 12 s`. */
   inWords(owner: string): string | undefined {
     const known = this.#cards.get(clientOf(owner) ?? '')
     if (known === undefined) return undefined
     const { card, heardMs } = known
     const held = card.holding.find((entry) => entry.owner === owner)
     const nowMs = this.#commands.clock.now()
-    // By one clock at a time: those of two machines may be minutes apart. How old the card was when it came is not known.
+    // Subtract only times from the same clock, since two machines may be minutes apart. The card's age on
+    // arrival is unknown, so the result is a lower bound.
     const toldMs = held === undefined ? 0 : card.at - held.since + nowMs - heardMs
     const seconds = Math.floor(Math.max(toldMs, nowMs - (this.#metMs.get(owner) ?? nowMs)) / 1_000)
     return `${identityInWords(card.identity)}${seconds > 0 ? `, for at least ${String(seconds)} s` : ''}`
   }
 
-  /** What the process behind an owner tells of itself; undefined: nothing, as those of Java. Never rejects. */
+  /**
+   * The card of the process behind an owner; undefined if it has none, as with Java clients. Never rejects.
+   */
   cardOf(owner: string): Promise<Card | undefined> {
     const client = clientOf(owner)
     return client === undefined ? Promise.resolve(undefined) : this.#ask(client)
@@ -85,7 +90,8 @@ export class Acquaintances {
       this.#cards.set(client, { card, heardMs: clock.now() })
       return card
     } catch (error) {
-      // It is a help for those who read messages, and nothing depends on it. Each refusal stands in the server's log.
+      // Cards only improve messages, so errors are ignored. Stop after a refusal, as the server logs each
+      // one.
       this.#refused ||= error instanceof EngineError && error.kind === 'refused'
       return undefined
     }

@@ -9,17 +9,17 @@ import { typeOf } from '../targets/target.js'
 import { LockCall } from '../waiting/lock-call.js'
 import { MOST_ENTRIES, writeCard, type Card, type CardEntry } from '../targets/card.js'
 
-/** What was held or waited for so long is told of; and so often it is looked for that. */
+/** The minimum age of a hold or wait on the card, and the interval between checks for changes. */
 const LOOK_MS = 1_000
-/** A process that ends waits no longer than that for its word. */
+/** The longest that a closing process waits for its card to be removed. */
 const LAST_MS = 250
 
-/** What is told, and where. */
+/** What to publish, and where. */
 export interface PresenceOptions {
   readonly commands: Commands
-  /** Undefined: nothing is told. */
+  /** If undefined, nothing is published. */
   readonly identity: Identity | undefined
-  /** How long a process is known that does not say any more. */
+  /** How long a card lasts without a refresh. */
   readonly ttlMs: number
   /** All calls that are under way. */
   readonly calls: () => readonly Call[]
@@ -27,20 +27,20 @@ export interface PresenceOptions {
 }
 
 /**
- * Tells others who this process is, for as long as it holds or waits for anything: before its first owner is seen, then every
- * third of the time for which it is known, and at most once a second, when something else has been held or waited for for a second.
- * No lock depends on it: what goes wrong here is nobody's trouble.
+ * Publishes this process's card while it holds or waits for anything: with its first call, then every third
+ * of the card's TTL, and at most once a second when the holds and waits older than a second change. No lock
+ * depends on the card, so failures here are never reported.
  */
 export class Presence {
-  /** Whether others know of this process, or are not to. */
+  /** Whether `begin` can be skipped, because publishing is already running or is turned off. */
   known: boolean
   readonly #options: PresenceOptions
   readonly #lookout: Lookout
-  /** What was told last, and when. */
+  /** The last published content, and when it was sent. */
   #told = ''
   #toldAtMs = -Infinity
   #ended = false
-  /** Since when holds are held and calls wait, by the wall clock. */
+  /** The wall-clock start time of each hold and call. */
   readonly #since = new WeakMap<object, number>()
 
   constructor(options: PresenceOptions) {
@@ -49,26 +49,28 @@ export class Presence {
     this.#lookout = new Lookout(options.commands.clock, LOOK_MS, () => this.#look())
   }
 
-  /** Somebody of this process may hold or wait from now on. To be asked for only while it is not {@link known}. */
+  /**
+   * Starts publishing, because this process may now hold or wait. Call it only while {@link known} is false.
+   */
   begin(): void {
     this.known = true
     this.#lookout.begin()
     const tell = (): void => {
       this.#tellNews()
     }
-    // Behind what the call has to ask first, which a write may hold up where the server takes none now.
+    // Send after the call's first command, which this write could block while the server accepts no writes.
     if (this.#options.commands.engine.linked === true) setImmediate(tell)
     else tell()
   }
 
-  /** The process holds nothing any more, and will not. Never rejects. */
+  /** Stops publishing for good and removes the card. Never rejects. */
   async end(): Promise<void> {
     const { identity } = this.#options
     this.known = true
     this.#ended = true
     this.#lookout.close()
     const { commands, ttlMs } = this.#options
-    // What is not there any more, or cannot be reached, ends by itself: nobody has to wait for that.
+    // Do not wait to remove a card that has expired or cannot be reached: its TTL takes care of it.
     const known = commands.clock.now() - this.#toldAtMs < ttlMs && commands.engine.connected !== false
     if (identity !== undefined && known)
       await this.#send({ op: 'presence.end', client: identity.client }, Math.min(commands.timeoutMs, LAST_MS))
@@ -94,7 +96,7 @@ export class Presence {
     void this.#send({ op: 'presence.tell', client: identity.client, card, ttlMs }, commands.timeoutMs)
   }
 
-  /** One entry for each lock, so that a crowd at one does not hide who waits for others. */
+  /** One entry per lock, so that many waiters for one lock do not crowd out the other locks. */
   #waiting(): readonly CardEntry[] {
     const entries = new Map<string, CardEntry>()
     for (const call of this.#options.calls()) {
@@ -112,13 +114,13 @@ export class Presence {
     return [...entries.values()]
   }
 
-  /** The oldest, and how many more there are: to describe thousands would cost as much as to renew them. */
+  /** The oldest holds and a count of the rest. Describing thousands would cost as much as renewing them. */
   #holding(nowMs: number): Pick<Card, 'holding' | 'more'> {
     const old = this.#options.holds().filter(({ grantedAtMs }) => nowMs - grantedAtMs >= LOOK_MS)
     const holding = oldestOf(old, MOST_ENTRIES).flatMap((hold) => {
       const [type, name] = [typeOf(hold.target).toldAs, hold.target.name]
       const since = this.#wall(hold, hold.grantedAtMs)
-      // Permits are an owner each for those outside.
+      // Other processes see each permit as a separate owner.
       return isOfMany(hold)
         ? hold.owner.split(',').map((owner) => ({ type, name, owner, since }))
         : { type, name, owner: hold.owner, since }
@@ -127,7 +129,9 @@ export class Presence {
     return { holding, more: all - holding.length }
   }
 
-  /** Worked out once: the clocks do not agree to the millisecond, and what seems to change is told anew. */
+  /**
+   * Cached, because the clock offset jitters by a millisecond and any apparent change republishes the card.
+   */
   #wall(what: object, atMs: number): number {
     const { clock } = this.#options.commands
     const since = this.#since.get(what) ?? Math.round(clock.wall() - clock.now() + atMs)
@@ -142,7 +146,7 @@ export class Presence {
       await commands.send(operation, newDelivery(), { deadlineMs, keepAlive: false })
     } catch (error) {
       this.#toldAtMs = -Infinity
-      // Rights do not come back by themselves; anything else is tried again at the next look.
+      // A missing permission will not fix itself. Any other failure is retried at the next check.
       if (error instanceof EngineError && error.kind === 'refused') this.#lookout.close()
     }
   }
@@ -152,7 +156,7 @@ function isOfMany({ target }: Hold): boolean {
   return typeOf(target).shared !== undefined
 }
 
-/** The oldest first. It looks at each once: to sort thousands takes much longer. */
+/** Selects the `most` oldest holds, oldest first. A single pass is much faster than sorting thousands. */
 function oldestOf(holds: readonly Hold[], most: number): readonly Hold[] {
   const found: Hold[] = []
   for (const hold of holds) {
