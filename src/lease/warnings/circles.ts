@@ -5,7 +5,7 @@ import { UNNOTED } from '../commands/call-sites.js'
 import { typeOf, sameLock } from '../targets/target.js'
 import type { Hold } from '../hold/hold.js'
 
-/** Circles of more calls are not looked for. */
+/** The longest cycle of calls to search for. */
 const LONGEST = 50
 
 /** A call, and the hold of this process that it waits for. */
@@ -20,12 +20,13 @@ interface Knot {
   readonly calls: LockCall[]
 }
 
-/** Those that were looked at: a circle is closed by the last one that begins to wait. */
+/** The calls already checked. Once is enough, because the last call to start waiting closes the cycle. */
 const looked = new WeakSet<LockCall>()
 
 /**
- * Tells, once, of calls that wait for each other: each runs under a lock that another one waits for, as when two take two
- * locks in opposite order. Only what `using` and `lease.run` run is known to be under a lock.
+ * Warns once about calls that wait for each other in a cycle: each runs under a lock that another waits for,
+ * as when two callers take two locks in opposite order. Only callbacks of `using` and `lease.run` are known
+ * to run under a lock.
  */
 export function tellCircles(waiting: readonly LockCall[]): void {
   if (!waiting.some((call) => !looked.has(call) && call.from !== undefined)) return
@@ -56,13 +57,13 @@ export function holdersAround({ from }: LockCall): ReadonlySet<Hold> {
   return holders
 }
 
-/** Those that the call waits for, as far as others wait under them. */
+/** The edges from a call, through each hold that blocks it, to the calls that wait under that hold. */
 function linksFrom(
   call: LockCall,
   knots: ReadonlyMap<string, readonly Knot[]>,
 ): readonly (Link & { readonly next: LockCall })[] {
   const { target, parts } = call
-  // Who takes several as one gives back what is in the way of others.
+  // A group call releases its partial grants, so it does not keep blocking others.
   if (parts !== undefined) return []
   return (knots.get(target.name) ?? []).flatMap(({ holder, calls }) => {
     const together = typeOf(target).reading === true && typeOf(holder.target).reading === true
@@ -70,7 +71,7 @@ function linksFrom(
   })
 }
 
-/** The way from a call over those that it waits for back to itself. */
+/** Finds a path in the wait-for graph from a call back to itself. */
 function findCircle(
   start: LockCall,
   linksOf: (call: LockCall) => readonly (Link & { readonly next: LockCall })[],
@@ -87,7 +88,7 @@ function findCircle(
     return undefined
   }
   const circle = walk(start, [])
-  // One that waits for the hold that it runs under is told of by itself.
+  // A call that waits for its own outer hold gets a separate warning.
   return circle !== undefined && circle.length > 1 ? circle : undefined
 }
 
@@ -97,7 +98,7 @@ function tell(circle: readonly Link[]): void {
     call.explain()
   }
   const links = circle.map(({ call, holder }, i) => {
-    // It runs under what the one before it waits for.
+    // Each call runs under the hold that the previous call waits for.
     const outer = circle.at(i - 1)?.holder ?? holder
     return asText(`'${call.title}' at ${String(call.site ?? UNNOTED)} under '${outer.target.title}'`)
   })

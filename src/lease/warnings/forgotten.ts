@@ -4,13 +4,13 @@ import { HeldLease } from '../hold/lease.js'
 import type { CallSite } from '../commands/call-sites.js'
 import type { Hold } from '../hold/hold.js'
 
-/** What was taken by `acquire()` may be held for so long without a look of its holder. */
+/** How long a grant from `acquire()` may go unchecked by its holder before a warning. */
 const LONG_MS = 300_000
 
-/** What was told already: once for each place in the user's code. */
+/** The call sites already reported, so that each gets one warning. */
 const told = new Set<string>()
 
-/** Tells of leases that are renewed on and on, though nobody has released them or looked at them for long. */
+/** Warns about leases that keep being renewed although their holder has not checked them for a long time. */
 export function tellForgotten({ grantedAtMs, leases }: Hold, nowMs: number): void {
   if (nowMs - grantedAtMs < LONG_MS) return
   for (const lease of leases) {
@@ -21,7 +21,7 @@ export function tellForgotten({ grantedAtMs, leases }: Hold, nowMs: number): voi
   }
 }
 
-/** Tells of bare permits that have been out for long: they have no lease, and nobody but their holder gives them back. */
+/** Warns about bare permits held for a long time. They never expire, so only their holder can return them. */
 export function tellForgottenPermits(open: Iterable<BarePermits>, nowMs: number): void {
   for (const { running, grantedMs, title, origin } of open)
     if (!running && nowMs - grantedMs >= LONG_MS) tell({ what: `A permit of '${title}'`, title, origin }, '')
@@ -29,7 +29,7 @@ export function tellForgottenPermits(open: Iterable<BarePermits>, nowMs: number)
 
 const LOOK_AT_IT = '. If it is held on purpose, listen to lease.signal, which tells of a loss'
 
-/** What is held, and since which call. */
+/** What is held, and the call site that acquired it. */
 interface Forgotten {
   readonly what: string
   readonly title: string

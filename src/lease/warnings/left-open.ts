@@ -3,14 +3,14 @@ import { asText } from '../../identity.js'
 import { HeldLease } from '../hold/lease.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 
-/** Closing may wait so long without a word. */
+/** How long `close` may wait before a warning. */
 const AFTER_MS = 1_000
-/** So many are named. */
+/** The maximum number of leases and permit grants that the warning lists. */
 const NAMED = 3
 
 /**
- * Tells, once, what closing waits for although nobody works under it: what was taken by `acquire()` and is not given back.
- * Returns how to call it off.
+ * Warns once if `close` is waiting for leases or permits that were taken by `acquire()`, are not released and
+ * have no running callback. Returns a function that cancels the warning.
  */
 export function tellLeftOpen(runtime: LockRuntime): () => void {
   const timer = runtime.clock.setTimer(

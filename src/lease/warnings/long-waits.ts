@@ -12,25 +12,25 @@ import { suspectSelfWaits } from './self-wait.js'
 import { whomOf } from './whom.js'
 
 const LOOK_MS = 1_000
-/** So many places of calls that wait for the same are named. */
+/** The maximum number of call sites that a warning lists. */
 const NAMED = 3
-/** So many messages come at once, even if a server that hangs keeps everybody waiting. */
+/** The maximum number of warnings per check, even if a hung server keeps every caller waiting. */
 const AT_ONCE = 10
 
 /**
- * Looks after the calls that have to wait: tells of those that wait for each other or for long, and ends those whose client
- * was closed. Whoever is served at the first attempt is not even noted.
+ * Monitors waiting calls: warns about deadlocks and long waits, and ends calls whose client was closed. A
+ * call that succeeds at its first attempt never starts the monitoring.
  */
 export class LongWaits {
   readonly #runtime: LockRuntime
   readonly #calls: () => readonly Call[]
   readonly #lookout: Lookout
-  /** Whose holders are being asked for. */
+  /** The objects whose holders are currently being fetched. */
   readonly #asked = new Set<string>()
-  /** Ends listening for the end of the client, which begins with the first wait. */
+  /** Stops listening for the client to close. Listening starts with the first wait. */
   #leave: (() => void) | undefined
 
-  /** `calls`: all that are under way. */
+  /** `calls` returns all calls in progress. */
   constructor(runtime: LockRuntime, calls: () => readonly Call[]) {
     const { longWait, lockWatchdogTimeout } = runtime.settings
     const everyMs = Math.min(LOOK_MS, lockWatchdogTimeout, longWait === 0 ? LOOK_MS : longWait)
@@ -39,7 +39,7 @@ export class LongWaits {
     this.#lookout = new Lookout(runtime.clock, everyMs, () => this.#look())
   }
 
-  /** A call has to wait. */
+  /** Starts monitoring. Called whenever a call has to wait. */
   begin(): void {
     if (this.#runtime.closed) return
     this.#lookout.begin()
@@ -68,7 +68,9 @@ export class LongWaits {
     return false
   }
 
-  /** Those that have waited for long, each with the others that wait for the same: one message for all is enough. */
+  /**
+   * Groups each long-waiting call with the other calls for the same object, so that one warning covers them.
+   */
   #piles(calls: readonly Call[]): readonly (readonly Call[])[] {
     const { longWait } = this.#runtime.settings
     if (longWait === 0) return []
@@ -91,7 +93,7 @@ export class LongWaits {
     const asking = first instanceof LockCall ? whomOf(this.#runtime, first) : first.whom(this.#runtime)
     const whom = await asking.catch((error: unknown) => `cannot be asked for (${String(error)})`)
     this.#asked.delete(keyOf(first))
-    // Meanwhile it may have got what it wanted; then the next one tells.
+    // The call may have ended meanwhile. A later check then reports the next waiter.
     if (first.over || first.fired) return
     for (const call of pile) call.explain()
     const sites = [...new Set(pile.map(({ site }) => String(site ?? UNNOTED)))]
@@ -105,7 +107,7 @@ export class LongWaits {
     warn('HOLDFAST_LONG_WAIT', message, title)
   }
 
-  /** Their client was closed: what they wait for cannot come. */
+  /** Ends the calls that cannot succeed because their client was closed. */
   #endCutOff(): void {
     const closed = this.#runtime.commands.engine.closed === true
     for (const call of this.#calls()) {
@@ -116,7 +118,9 @@ export class LongWaits {
   }
 }
 
-/** Of two processes that take two locks in opposite order, each sees its own half. */
+/**
+ * A hint about lock order. When two processes take two locks in opposite order, each sees only its own half.
+ */
 function orderHint(call: Call): string {
   const around =
     call instanceof LockCall ? [...holdersAround(call)].map(({ target }) => `'${asText(target.title)}'`) : []

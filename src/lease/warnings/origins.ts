@@ -6,13 +6,13 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 const runtimes = new Map<string, WeakRef<LockRuntime>>()
 const forgotten = new FinalizationRegistry<string>((id) => runtimes.delete(id))
 
-/** Lets the owners of a `Holdfast` be found. */
+/** Registers a `Holdfast`, so that `originOf` can find its owners. */
 export function enrol(runtime: LockRuntime): void {
   runtimes.set(runtime.clientId, new WeakRef(runtime))
   forgotten.register(runtime, runtime.clientId)
 }
 
-/** Where this process took the lock as this owner, if it did. */
+/** The call site at which this process acquired a lock as `owner`, if it did. */
 export function originOf(owner: string): string | undefined {
   const runtime = runtimes.get(owner.slice(0, owner.indexOf(':')))?.deref()
   const hold = runtime?.watchdog.holds().find((held) => held.owner === owner)

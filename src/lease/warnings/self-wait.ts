@@ -14,14 +14,15 @@ const REMEDY = {
 } as const
 
 /**
- * Tells, once, of calls that have waited for one watchdog time-out for what this process itself has: a lock that it took by
- * `acquire()`, or permits around the call. If both belong to one flow of the program, it waits for itself.
+ * Warns once about calls that have waited a watchdog time-out for something this process holds: a lock taken
+ * by `acquire()`, or the permits of an outer lease. If holder and waiter belong to the same flow, that flow
+ * is waiting for itself.
  */
 export function suspectSelfWaits(runtime: LockRuntime, calls: readonly LockCall[]): void {
   const looked = new Set<string>()
   for (const call of calls) {
     if (!call.takeSelfWaitCheck(runtime.settings.lockWatchdogTimeout)) continue
-    // Of a crowd that waits for one lock the first is enough: to go through all that is held takes time.
+    // Check only the first waiter for each lock, because scanning all holds is slow.
     const { what, target } = call
     const key = `${what} ${target.name}`
     if (!looked.has(key)) suspect(runtime, call)
@@ -36,7 +37,7 @@ function suspect(runtime: LockRuntime, call: LockCall): void {
   tellSelfWait(call, holder)
 }
 
-/** Tells that a call waits for what this process has taken there, in a callback that is `running` or by `acquire()`. */
+/** Warns that a call waits for something this process holds, in a running callback or through `acquire()`. */
 export function tellSelfWait(call: Call, holder: Pick<HeldLease, 'running' | 'origin'>): void {
   call.explain()
   const { title, what } = call
@@ -48,7 +49,10 @@ export function tellSelfWait(call: Call, holder: Pick<HeldLease, 'running' | 'or
   warn('HOLDFAST_SELF_WAIT', message, title)
 }
 
-/** A lease of the same lock, or of one of several, that a caller of `acquire()` has in its hands: work in a callback knows its scope. */
+/**
+ * Finds a lease from `acquire()` on any lock that the call wants. Leases with a running callback are skipped,
+ * because the scope already covers them.
+ */
 function bareHolder(runtime: LockRuntime, { target, parts }: LockCall): HeldLease | undefined {
   for (const part of parts?.locks ?? [{ runtime, target }])
     for (const lease of leasesOf(part)) if (isBare(lease)) return lease
@@ -59,7 +63,7 @@ function isBare(lease: HeldLease): boolean {
   return lease.origin !== undefined && !lease.running
 }
 
-/** Leases of this process that are in the way of one who wants this lock. */
+/** The leases of this process that block a call for this lock. */
 function leasesOf({ runtime, target }: Parts['locks'][number]): readonly HeldLease[] {
   return runtime.watchdog
     .holds()
@@ -73,8 +77,8 @@ function readTogether(held: Target, wanted: Target): boolean {
 }
 
 /**
- * A lease of permits that the call runs under. Or one taken by `acquire()`, if there are so many that what others may give
- * back is not enough.
+ * Finds an outer lease of the same semaphore. Failing that, finds a lease from `acquire()`, if such leases
+ * hold so many permits that the rest cannot satisfy the call.
  */
 function permitHolder(
   runtime: LockRuntime,

@@ -5,12 +5,12 @@ import { originOf } from './origins.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf, type Target } from '../targets/target.js'
 
-/** So many holders are named. */
+/** The maximum number of holders or call sites that a message lists. */
 const NAMED = 3
 const ACROSS: Readonly<Partial<Record<Target['type'], Target['type']>>> = { read: 'write', write: 'read' }
 const NOBODY = 'is held by nobody right now'
 
-/** Asks who holds what the call waits for, and says it in words. @throws what `look` throws */
+/** Fetches and describes the holders that block the call. @throws the same errors as `look` */
 export async function whomOf(runtime: LockRuntime, call: LockCall): Promise<string> {
   const { target, parts } = call
   if (typeOf(target).shared !== undefined) return permitsOf(runtime, call)
@@ -29,7 +29,7 @@ export async function whomOf(runtime: LockRuntime, call: LockCall): Promise<stri
 }
 
 async function seenInWords(runtime: LockRuntime, target: Target): Promise<string> {
-  // Of a read/write lock it may be the other side that keeps the caller out.
+  // For a read/write lock, the caller may be blocked by the other side.
   const across = ACROSS[target.type]
   const seen =
     (await look(runtime, target)) ??
@@ -51,7 +51,10 @@ async function shown({ acquaintances }: LockRuntime, owner: string): Promise<str
   return who === undefined ? text : `${who} (owner ${text})`
 }
 
-/** Permits carry no owner's name: to find who has them, everybody must be looked at, which is for people to ask for. */
+/**
+ * Reports counts only. Permit ids do not identify a process, so finding the holders means reading every
+ * process's card, which is done only when a user asks.
+ */
 async function permitsOf(runtime: LockRuntime, { target, permits }: LockCall): Promise<string> {
   const { name, title } = target
   const reply = await runtime.commands.ask({ op: 'permits.count', name }, title)
@@ -65,7 +68,7 @@ export function wantedInWords(permits: number): string {
   return `${String(permits)} ${permits === 1 ? 'is' : 'are'} wanted`
 }
 
-/** Where this process has taken some of them. */
+/** Describes the call sites at which this process acquired permits of the semaphore. */
 function takenHere({ watchdog }: LockRuntime, name: string): string {
   const owners = watchdog
     .holds()
