@@ -6,7 +6,7 @@ import { HeldLease } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 
-/** What giving back may take before the caller goes on without its answer. */
+/** How long a caller waits for partial grants to be released before it continues. */
 const GIVE_BACK_MS = 100
 
 /** Hands the result over, if the caller still wants it. */
@@ -26,7 +26,7 @@ export function settleGroup<L extends GroupLease>(
   return result
 }
 
-/** Gives back what was taken for nothing; resolves when that is done, or in a moment. */
+/** Releases the leases of a failed attempt, waiting at most `GIVE_BACK_MS` for the replies. */
 export async function giveBack({ clock }: LockRuntime, leases: Iterable<MemberLease>): Promise<void> {
   const releases = [...leases].map((lease) => lease.release())
   if (releases.length > 0) await endedWithin(GIVE_BACK_MS, Promise.all(releases), { clock, keepAlive: true })

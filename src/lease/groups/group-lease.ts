@@ -12,32 +12,34 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 /** What a lease of several locks begins with. */
 export interface GroupTerms {
   readonly type: 'multiLock' | 'redLock'
-  /** The name of the whole. */
+  /** The name of the group. */
   readonly title: string
   readonly owner: string
-  /** So many of its members must be held. */
+  /** How many members must be held. */
   readonly quorum: number
   readonly maxHoldMs: number
 }
 
-/** One lease for several: held as long as enough of them are, and lost once, as a whole. */
+/** One lease over several members. It is held while a quorum of them is, and is lost once, as a whole. */
 export abstract class GroupLease implements MemberLease {
   readonly lock: string
   readonly owner: string
-  /** A transaction has confirmed it last, as with a single lease. */
+  /** Whether the last `confirm` succeeded, as for a single lease. */
   confirmed = false
   protected readonly quorum: number
   protected readonly members: MemberLease[]
-  /** Its renewal has ended: so is that of members which join later. */
+  /** Renewal has been stopped, also for members that join later. */
   protected expires = false
-  /** Called when a member is lost without which the lease goes on. */
+  /** Called when a member is lost but a quorum remains. */
   protected onWeaker: ((member: MemberLease) => void) | undefined
   /** Called when the lease is lost. */
   protected onOver: (() => void) | undefined
   readonly #runtime: LockRuntime
   readonly #type: GroupTerms['type']
   readonly #grantedAtMs: number
-  /** No member has the same name, and tells by that what it is about. */
+  /**
+   * Whether the group publishes `lost` and `release` events. It does not if a member with the same name does.
+   */
   readonly #tells: boolean
   readonly #maxHoldAtMs: number
   readonly #maxHold: Timer | undefined
@@ -65,7 +67,8 @@ export abstract class GroupLease implements MemberLease {
     if (terms.maxHoldMs !== Infinity)
       this.#maxHold = clock.setTimer(
         () => {
-          // Not judged by the clock: a timer may be early by a part of a millisecond, and comes only once.
+          // Do not recheck the clock: the timer may fire a fraction of a millisecond early, and fires only
+          // once.
           this.#lose('max-hold')
         },
         terms.maxHoldMs,
@@ -74,11 +77,11 @@ export abstract class GroupLease implements MemberLease {
     for (const member of members) this.#watch(member)
   }
 
-  /** Gives back all members. */
+  /** Releases all members. */
   protected abstract releaseMembers(): Promise<ReleaseOutcome>
   abstract raise(ms: number): Promise<void>
 
-  /** A loss needs no process warning: whoever cares hears of it in another way. */
+  /** Suppresses the process warning, for a loss that is reported in another way. */
   muteLossWarning(): void {
     this.#loss.mute()
   }
@@ -121,7 +124,9 @@ export abstract class GroupLease implements MemberLease {
     return this.held ? this.#enough((member) => member.holdCount) : 0
   }
 
-  /** The hold count for those who tell of the grant: their question is no look by the holder. */
+  /**
+   * The hold count for the `granted` event. Unlike `holdCount`, it does not count as a check by the holder.
+   */
   get grantedCount(): number {
     return this.#enough((member) => member.holdCount)
   }
@@ -144,7 +149,7 @@ export abstract class GroupLease implements MemberLease {
     this.assertLive()
     await this.raise(ttlMs)
     this.assertLive()
-    // No watchdog goes on where the extension did not arrive.
+    // Stop every watchdog, including those of members that the extension did not reach.
     this.letExpire()
   }
 
@@ -166,7 +171,7 @@ export abstract class GroupLease implements MemberLease {
   async work<T>(callback: () => T | PromiseLike<T>, terms: WorkTerms): Promise<T> {
     this.assertLive()
     const inside = this.members
-      // First, since a member that is past its deadline finds out here, and not when it is entered.
+      // Read `held` first, so that a member past its deadline expires here and not while being entered.
       .filter((member) => member.held || member.live)
       .reduceRight<() => T | PromiseLike<T>>((inner, member) => () => member.work(inner, terms), callback)
     this.#running += 1
@@ -208,7 +213,7 @@ export abstract class GroupLease implements MemberLease {
     this.#loss.watch(listener, isHeeded)
   }
 
-  /** Its members, and theirs if they are groups. */
+  /** The members, including those of nested groups. */
   parts(): readonly object[] {
     return this.members.flatMap((member) =>
       member instanceof GroupLease ? [member, ...member.parts()] : [member],
@@ -223,7 +228,9 @@ export abstract class GroupLease implements MemberLease {
     if (loss !== undefined) throw new LeaseLostError(this.lock, loss)
   }
 
-  /** One more member has granted later, perhaps in place of one that was lost; false: the lease is over. */
+  /**
+   * Adds a member that was granted later, possibly replacing a lost one. Returns false if the lease is over.
+   */
   protected join(member: MemberLease, lost?: MemberLease): boolean {
     if (!this.live) return false
     if (lost !== undefined) this.members.splice(this.members.indexOf(lost), 1)
@@ -252,7 +259,7 @@ export abstract class GroupLease implements MemberLease {
     return this.#maxHoldAtMs - this.#runtime.clock.now()
   }
 
-  /** The value that enough members reach. */
+  /** The highest value that a quorum of members reaches. */
   #enough(value: (member: MemberLease) => number): number {
     return this.members.map(value).sort((a, b) => b - a)[this.quorum - 1] ?? 0
   }
@@ -272,14 +279,14 @@ export abstract class GroupLease implements MemberLease {
     this.#maxHold?.cancel()
     if (reason === 'max-hold')
       for (const part of this.parts()) if (part instanceof HeldLease) part.hold.lose(reason)
-    // What is left of it is kept closed under the work, but not for ever.
+    // The remaining members stay locked to protect running work, but only until their TTLs run out.
     this.letExpire()
     this.onOver?.()
     if (this.#tells && events.lost.hasSubscribers) events.lost.publish({ ...this.#about, reason })
     this.#loss.tell(this.#origin)
   }
 
-  /** Where it was asked for: all of its parts know it. */
+  /** The call site that acquired the group. Every part records it. */
   get #origin(): HeldLease['origin'] {
     return this.parts().find((part) => part instanceof HeldLease)?.origin
   }

@@ -10,7 +10,7 @@ export class KeepAlive {
   readonly #taken: ReadonlyMap<unknown, MemberLease>
   #timer: Timer | undefined
 
-  /** `taken`: it may grow meanwhile. */
+  /** `taken` may grow while this runs. */
   constructor(clock: Clock, leaseMs: number, taken: ReadonlyMap<unknown, MemberLease>) {
     this.#clock = clock
     this.#leaseMs = leaseMs
@@ -18,7 +18,7 @@ export class KeepAlive {
     this.#arm()
   }
 
-  /** Ends it. */
+  /** Stops extending the leases. */
   stop(): void {
     this.#timer?.cancel()
     this.#timer = undefined
@@ -27,7 +27,7 @@ export class KeepAlive {
   #arm(): void {
     this.#timer = this.#clock.setTimer(
       () => {
-        // Whether they are still held is looked at in the end.
+        // Failures can be ignored, because the round finally checks that every lease is still held.
         for (const lease of this.#taken.values()) lease.extend(this.#leaseMs).catch(ignore)
         this.#arm()
       },

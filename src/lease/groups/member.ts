@@ -7,41 +7,47 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 import type { LiveStep } from '../hold/scope.js'
 import type { Target } from '../targets/target.js'
 
-/** A lease as a lease of several locks needs it. */
+/** What a group lease needs from each member's lease. */
 export interface MemberLease extends Lease {
   /** Neither released nor lost. */
   readonly live: boolean
-  /** The time that it was given; undefined: the watchdog gives it more. */
+  /** The fixed lease time; undefined if the watchdog renews the lease. */
   readonly ownTimeMs: number | undefined
-  /** A release within this time from now leaves the lock closed for the rest of it. */
+  /** Makes a release leave the lock taken until `ms` from now. */
   keepFor(ms: number): void
-  /** Takes `minHold` back: a release frees the lock at once. */
+  /** Cancels `minHold`: a release frees the lock at once. */
   waiveMinHold(): void
-  /** Lasts for so long at least, as with `extend`, but the renewal goes on. */
+  /** Makes the lease last at least `ms`, like `extend`, but without stopping its renewal. */
   raise(ms: number): Promise<void>
-  /** Ends the renewal: the lock stays closed until the release, or the end of its TTL. */
+  /** Stops the renewal. The lock stays taken until it is released or its TTL runs out. */
   letExpire(): void
-  /** Runs a callback of `using` or `run` in the scope of this lease. @throws LeaseLostError or NotHeldError if it cannot be entered */
+  /**
+   * Runs a callback of `using` or `run` in the scope of this lease.
+   * @throws LeaseLostError or NotHeldError if the lease cannot be entered
+   */
   work<T>(callback: () => T | PromiseLike<T>, terms: WorkTerms): Promise<T>
-  /** Tells a loss, once; one that was before at once. `isHeeded`: whether anybody has looked at the lease that this one is a part of. */
+  /**
+   * Calls `listener` once when the lease is lost, immediately if it already is. `isHeeded` returns whether
+   * the holder has checked the group lease.
+   */
   watchLoss(listener: (reason: LossReason) => void, isHeeded: () => boolean): void
 }
 
-/** A lock as one of several that are taken as one. */
+/** One lock in a group of locks that are acquired together. */
 export interface Member {
   readonly runtime: LockRuntime
   readonly target: Target
   readonly reentrant: boolean
-  /** Tells a lock over several servers from others of its name; undefined: it is a lock on one server. */
+  /** Distinguishes a quorum lock from others with the same name. Undefined for a lock on one server. */
   readonly key: string | undefined
-  /** It stands for one re-entrant lock of one engine, and may share a script with its like. */
+  /** Whether this is a plain re-entrant lock on one engine, which can share a script with similar members. */
   readonly joins: boolean
-  /** Whether the calling code runs inside of it, and enters it again. */
+  /** Whether the calling code runs inside a lease of this lock and would re-enter it. */
   enclosed(): boolean
-  /** The lease of it that the calling code runs under, but waits for like anybody. */
+  /** The outer lease of this lock that the calling code may not re-enter, and so has to wait for. */
   outside(): LiveStep | undefined
-  /** The part of such a lease that is one of this lock, if there is one. */
+  /** The part of a `within` lease that belongs to this lock, if any. */
   within(lease: object): object | undefined
-  /** Never throws at once. @throws what `acquire` of the lock throws */
+  /** Rejects rather than throwing synchronously. @throws the same errors as the lock's `acquire` */
   acquire(options: ResolvedAcquireOptions, part: Part): Promise<MemberLease | Busy>
 }

@@ -3,7 +3,7 @@ import { isOneServer, type Located } from './server-identity.js'
 import { HeldLease } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
 
-/** How the release of one lock of several has ended. */
+/** The outcome of releasing one member of a group. */
 export interface Ended {
   readonly lease: MemberLease
   readonly outcome: ReleaseOutcome
@@ -16,9 +16,9 @@ export interface Freed {
 }
 
 /**
- * How releases have ended where some locks may have one key on one server, as in development: the first release has removed
- * the owner for all of them, and the others have found nothing. Only then the servers are asked who they are. `others`: what
- * was freed and had never become a part. Never rejects.
+ * Corrects the release outcomes of members that share one key on one server, as is common in development. The
+ * first release removes the owner for all of them, and the others find nothing. Servers are asked for their
+ * identity only in that case. `others` lists released owners that never joined the lease. Never rejects.
  */
 export function endedAsOne(all: readonly Ended[], others: readonly Freed[] = []): Promise<readonly Ended[]> {
   const released = all.flatMap(({ outcome, lease }) =>
@@ -37,7 +37,7 @@ export function endedAsOne(all: readonly Ended[], others: readonly Freed[] = [])
 async function haveOneKey(one: MemberLease, other: Freed): Promise<boolean> {
   if (!(one instanceof HeldLease)) return false
   const [here, there] = [one.home, other.home]
-  // Of two on one `Holdfast`, the later one was taken when the earlier one had been lost.
+  // With two leases on the same `Holdfast`, the later one was taken because the earlier one really was lost.
   if (one.owner !== other.owner || here.runtime === there.runtime) return false
   return here.target.name === there.target.name && (await isOneServer(here, there))
 }

@@ -3,7 +3,7 @@ import { HeldLease } from '../hold/lease.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { sameLock, type Target } from '../targets/target.js'
 
-/** The lease of this lock that another lease is, or has as a part. */
+/** Finds the lease of `target`, which is either `lease` itself or one of its parts. */
 export function partOf(lease: object, runtime: LockRuntime, target: Target): HeldLease | undefined {
   const parts = lease instanceof GroupLease ? lease.parts() : [lease]
   return parts.find(

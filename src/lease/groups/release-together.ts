@@ -13,7 +13,10 @@ interface Ending {
   readonly settle: (outcome: ReleaseOutcome | Promise<ReleaseOutcome>) => void
 }
 
-/** Releases several leases; owners of re-entrant locks whose keys share a slot are ended by one script. Never rejects. */
+/**
+ * Releases several leases; owners of re-entrant locks whose keys share a slot are ended by one script. Never
+ * rejects.
+ */
 export function releaseTogether(leases: readonly HeldLease[]): readonly Promise<ReleaseOutcome>[] {
   const groups = new Map<string, Ending[]>()
   const outcomes = leases.map((lease) =>
@@ -31,7 +34,7 @@ export function releaseTogether(leases: readonly HeldLease[]): readonly Promise<
   return outcomes
 }
 
-/** Nothing is special about its end. */
+/** Whether the hold needs no special handling and can be released in a batch. */
 function plain(hold: Hold): boolean {
   return hold.target.type === 'lock' && hold.lossReason === undefined && hold.keepMs === 0 && hold.idle
 }
@@ -57,7 +60,7 @@ function endByScript(runtime: HoldRuntime, owner: string, group: readonly Ending
       })
     },
     (error: unknown) => {
-      // From here on each goes its own way; that something may have been sent stays known.
+      // Retry each hold separately. The copied delivery remembers that the batch may have been sent.
       for (const { hold, settle } of group)
         settle(persist({ runtime, hold, entombMs, delivery: { ...delivery } }, send, error))
     },

@@ -3,10 +3,10 @@ import type { ServerIdentifyReply } from '../../engine/operations.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Target } from '../targets/target.js'
 
-/** A server that did not say who it is is asked again after this time. */
+/** How long the result of asking for a server's identity is cached, whether or not the server answered. */
 const ASK_AGAIN_MS = 60_000
 
-/** A lock, and the `Holdfast` on whose servers it is. */
+/** A lock, and the `Holdfast` whose servers store it. */
 export interface Located {
   readonly runtime: CallRuntime
   readonly target: Target
@@ -23,12 +23,12 @@ const asked = new WeakMap<CallRuntime, Asked>()
 export async function isOneServer(one: Located, other: Located): Promise<boolean> {
   const [mine, theirs] = await Promise.all([identify(one), identify(other)])
   if (mine !== undefined && theirs !== undefined) return mine.runId === theirs.runId
-  // Who may not ask that knows the address at least.
+  // Fall back to the addresses, for example if the user may not ask for a server's identity.
   const [here, there] = [one, other].map(({ runtime }) => runtime.commands.engine.whereabouts?.address ?? '')
   return here !== '' && here === there
 }
 
-/** Asks a server who it is; undefined: it does not say. Never rejects. */
+/** Fetches a server's identity; undefined if that fails. Never rejects. */
 export function identify({ runtime, target }: Located): Promise<ServerIdentifyReply | undefined> {
   const { clock, commands } = runtime
   const before = asked.get(runtime)

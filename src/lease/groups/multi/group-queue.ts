@@ -18,14 +18,18 @@ export interface Trouble {
 /** A caller in the queue. */
 interface Entry {
   readonly call: LockCall
-  /** What the caller knows of its servers, by its own last try or from callers before it. Each may want other servers. */
+  /**
+   * The caller's view of its servers, from its last attempt or from callers ahead of it. Kept per caller,
+   * because each may need different servers.
+   */
   readonly outage: Outage<Trouble>
   readonly keys: ReadonlySet<string>
 }
 
 /**
- * The callers of one process that are taking several locks as one: where these overlap, one is at it at a time, so
- * that they do not take each other's away one by one. Each turn is short, and whoever gets nowhere goes to the tail.
+ * The callers of one process that are acquiring multi-locks. Callers whose locks overlap take turns, so that
+ * they do not keep taking members from each other. Each turn is short, and a caller that fails goes to the
+ * tail.
  */
 export class GroupQueue {
   readonly #runtime: LockRuntime
@@ -39,14 +43,15 @@ export class GroupQueue {
     this.#asleep = new Sleepers(runtime.clock)
   }
 
-  /** The line of a process. */
+  /** Returns the runtime's group queue. */
   static of(runtime: LockRuntime): GroupQueue {
     return runtime.sharedQueue('multi', (onEmpty) => new GroupQueue(runtime, onEmpty))
   }
 
   /**
-   * Gives a turn at once, or waits for one; the function ends it. Undefined: the waiting is over, and `outage` says what
-   * was in the way. Rejects with the reason why the call ended.
+   * Takes a turn, at once or after waiting, and returns the function that ends it. Resolves to undefined if
+   * the wait ends first; `outage` then has any server failure. Rejects with the reason if the call is
+   * interrupted.
    */
   turn(
     call: LockCall,
@@ -74,7 +79,7 @@ export class GroupQueue {
     return undefined
   }
 
-  /** Whether nobody before it wants any of the same locks. */
+  /** Whether no caller ahead of this entry wants any of the same locks. */
   #isFree(entry: Entry): boolean {
     for (const other of this.#entries) {
       if (other === entry) return true
@@ -94,7 +99,10 @@ export class GroupQueue {
     if (this.#entries.length === 0) this.#onEmpty()
   }
 
-  /** For whoever has waited to the end and was told nothing: the one whose turn it is may not have left yet. */
+  /**
+   * Finds the cause for a caller that timed out knowing nothing about its servers. Outage state is passed on
+   * when a caller leaves, and the one ahead may not have left yet.
+   */
   #lookAround(entry: Entry): void {
     const { call, outage } = entry
     for (const other of this.#entries) {
@@ -107,7 +115,7 @@ export class GroupQueue {
   }
 }
 
-/** Whoever waits knows what those before it have met, as far as that is about the same locks. */
+/** Passes an earlier caller's outage state to a waiter, if it concerns locks that the waiter wants. */
 function hearFrom(before: Entry, { call, outage, keys }: Entry): void {
   const { known, error: trouble, sinceMs = 0 } = before.outage
   if (trouble === undefined) {
@@ -116,9 +124,9 @@ function hearFrom(before: Entry, { call, outage, keys }: Entry): void {
     outage.note({ ...trouble, error: retold(trouble.error, call.title) }, sinceMs)
 }
 
-/** The same trouble under the name of another call. */
+/** Copies the error with the lock name of another call. */
 function retold(error: ServerTrouble, title: string): ServerTrouble {
-  // It tells of servers, not of the call.
+  // A `QuorumError` describes the servers, not the call.
   if (error instanceof QuorumError) return error
   if (error instanceof ReplicationError) return new ReplicationError(title, error, error.cause)
   const why = error.message.replace(`Lock '${String(error.lock)}': `, '')

@@ -10,7 +10,7 @@ import { Rounds, type Collected } from './multi-rounds.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { typeOf } from '../../targets/target.js'
 
-/** What is to be taken as one. */
+/** The locks to acquire together. */
 export interface MultiAcquisition {
   readonly title: string
   /** In the order in which the lease names them. */
@@ -27,7 +27,7 @@ export async function acquireAll(
 ): Promise<HeldMultiLease | Busy> {
   const { title, members, options } = wanted
   const entered = admit(runtime, wanted, () => enteredMember(wanted))
-  // A red lock among the members looks after its own servers.
+  // A red lock among the members tracks its own servers.
   const locks = members.filter(({ key }) => key === undefined)
   const call = new LockCall({ type: 'lock', name: title, title }, options, {
     clock: runtime.clock,
@@ -44,12 +44,14 @@ export async function acquireAll(
   })
 }
 
-/** What events call them: the only one tells of its release by itself, as what it is. */
+/**
+ * The group's type in events. A sole member publishes its own release, so the group uses that member's type.
+ */
 function typeOfAll([first, ...others]: readonly Member[]): ObjectType {
   return first === undefined || others.length > 0 ? 'multiLock' : typeOf(first.target).toldAs
 }
 
-/** A member that the caller is inside of. @throws TypeError for a `within` that belongs to none of them */
+/** A member that the call re-enters. @throws TypeError if `within` belongs to none of the members */
 function enteredMember({ title, members, options: { within } }: MultiAcquisition): Member | undefined {
   if (within === undefined) return members.find((member) => member.enclosed())
   const named = members.find((member) => member.within(within) !== undefined)

@@ -9,13 +9,16 @@ import type { Member } from '../member.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { wallOffset } from '../../hold/hold.js'
 
-/** What one script on all members came to. */
+/** The result of one script over all members. */
 export type TogetherResult =
   | { readonly leases: ReadonlyMap<Member, HeldLease> }
   /** Nothing was taken, because of the member at this index. */
   | { readonly busy: Busy; readonly index: number }
 
-/** Whether one script can take all of these locks: re-entrant locks of one engine whose keys share a slot, none of them entered. */
+/**
+ * Whether one script can take all of these locks: re-entrant locks of one engine whose keys share a slot,
+ * none of them entered.
+ */
 export function canGoTogether(members: readonly Member[]): boolean {
   const [first] = members
   if (first === undefined || members.length < 2) return false
@@ -31,7 +34,10 @@ export function canGoTogether(members: readonly Member[]): boolean {
   )
 }
 
-/** Takes all of the locks by one script, or none. @throws EngineError when it was not answered, WrongTypeError */
+/**
+ * Takes all of the locks by one script, or none.
+ * @throws EngineError when it was not answered, WrongTypeError
+ */
 export async function attemptTogether(
   runtime: LockRuntime,
   call: LockCall,
@@ -81,7 +87,7 @@ export async function attemptTogether(
   )
   if ('busy' in result) {
     replaceOwner(runtime, call)
-    // Who does not wait has no other attempt.
+    // A call that does not wait gets no second attempt, so fail on the first late grant.
     refuseTooShort(call, clock.now() - delivery.firstSentAtMs, options.waitTimeMs === 0 ? 1 : undefined)
   }
   return result
@@ -96,7 +102,7 @@ function refused(
   return { busy: new Busy(reply.outcome === 'busy' ? reply : undefined), index: reply.index }
 }
 
-/** All have one deadline, so all are valid, or none is; those that are not were given back. */
+/** The grants share one deadline, so they are accepted all or none. Expired ones have already been undone. */
 function leasesOf(results: readonly (readonly [Member, HeldLease | 'again'])[]): TogetherResult {
   const leases = new Map<Member, HeldLease>()
   for (const [member, result] of results) if (result !== 'again') leases.set(member, result)

@@ -8,7 +8,10 @@ import { releaseTogether } from '../release-together.js'
 
 /** One lease of several locks: held as long as all of them are. */
 export interface MultiLease extends Lease {
-  /** The leases of the locks, in the order in which these were given; of a lock that was given twice there is one. They are released through the whole. */
+  /**
+   * The member leases, in the order in which the locks were given; a lock given twice appears once. Release
+   * them through this lease.
+   */
   readonly leases: readonly Lease[]
 }
 

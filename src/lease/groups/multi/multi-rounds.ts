@@ -16,31 +16,32 @@ import { Outage } from '../../waiting/outage.js'
 /** The leases of all members. */
 export type Collected = ReadonlyMap<Member, MemberLease>
 
-/** How a time grows: doubled by each round up to the longest, and a random part of it is left out. */
+/** A duration that doubles each round up to `longestMs`, less random jitter. */
 interface Growth {
   readonly firstMs: number
   readonly longestMs: number
 }
 
-/** For the first member of a round, while nothing is held. */
+/** How long to wait for the first member of a round, while nothing is held. */
 const PATIENCE: Growth = { firstMs: 250, longestMs: 5_000 }
-/** For another member, while some are held. */
+/** How long to wait for each further member, while others are held. */
 const STEP: Growth = { firstMs: 25, longestMs: 2_000 }
-/** Between two rounds. */
+/** The pause between two rounds. */
 const PAUSE: Growth = { firstMs: 5, longestMs: 100 }
 
 /** What stopped a round. */
 interface InTheWay {
   readonly member: Member | undefined
   readonly seen?: Busy['seen']
-  /** It could not be asked, or did not answer in time. */
+  /** Set if the server could not be reached or did not answer in time. */
   readonly error?: ServerTrouble
 }
 
 /**
- * Takes all members, or none, in rounds. A round tries all at once where one script can do that; then one by one, with
- * patience for the first, which is the one that was in the way, and little for the others. Then it frees what it has
- * taken, and the next round begins. So nobody waits for long for somebody who waits for him, whatever else they hold.
+ * Acquires all members or none, in rounds. A round first tries them all at once, if one script can do that.
+ * It then takes them one by one, starting with the member that was blocked, and waits long for that one but
+ * only briefly for the rest. A failed round releases what it took before the next begins. So two callers
+ * never wait long for each other, whatever else they hold.
  */
 export class Rounds {
   readonly #runtime: LockRuntime
@@ -65,7 +66,7 @@ export class Rounds {
       const turn = this.#alone
         ? undefined
         : GroupQueue.of(this.#runtime).turn(call, this.#members, this.#outage)
-      // To wait for a turn that is there would let those go first that ask later in the same turn of the event loop.
+      // Awaiting a turn that is already ours would let later callers in the same event-loop turn go first.
       const endTurn = turn instanceof Promise ? await turn : turn
       if (endTurn === undefined && !this.#alone) return this.#ended()
       const result = await this.#once(blocked).finally(endTurn)
@@ -78,7 +79,7 @@ export class Rounds {
     }
   }
 
-  /** Between two rounds. @throws the reason why the call ended */
+  /** Pauses between two rounds. @throws the reason, if the call is interrupted */
   async #pause(): Promise<void> {
     const call = this.#call
     const { clock } = this.#runtime
@@ -86,13 +87,16 @@ export class Rounds {
     if (call.fired) throw call.reason
   }
 
-  /** Whoever tries once, wants only one, or is inside of a lease that others may wait for, does not stand in line. */
+  /**
+   * Whether the call skips the queue: it tries only once, wants a single lock, or runs inside a lease that
+   * queued callers may be waiting for.
+   */
   get #alone(): boolean {
     const { options, nested } = this.#call
     return this.#members.length === 1 || options.waitTimeMs === 0 || nested || this.#runtime.scope.inside
   }
 
-  /** Keeps what an attempt has found out, for the end of the waiting and for those who stand behind. */
+  /** Records an attempt's outcome, for the call's final result and for the callers behind it. */
   #note({ error, member, seen }: Partial<InTheWay>): void {
     if (error === undefined) {
       this.#outage.served()
@@ -110,7 +114,7 @@ export class Rounds {
     const short = before instanceof ReplicationError && error instanceof UnavailableError
     return {
       error: short ? before : error,
-      // Those that go together are on one server.
+      // Members that share a script are on one server, so its failure affects them all.
       members: member === undefined || this.#canGoTogether ? this.#members : [member],
     }
   }
@@ -120,7 +124,7 @@ export class Rounds {
     return this.#call.options.waitTimeMs === 0 || this.#call.overdue || this.#outage.isHopeless(this.#call)
   }
 
-  /** The end of the waiting: the last cause decides. @throws what the servers failed with, if that is why */
+  /** Ends the wait as `Busy`. @throws the server error instead, if the last attempt failed with one */
   #ended(): Busy {
     const trouble = this.#outage.error
     if (trouble !== undefined) throw trouble.error
@@ -144,7 +148,7 @@ export class Rounds {
     return this.#call.options.within === undefined && canGoTogether(this.#members)
   }
 
-  /** Undefined: one script cannot take them. */
+  /** Tries all members in one script. Returns undefined if that turns out to be impossible. */
   async #together(): Promise<Map<Member, MemberLease> | InTheWay | undefined> {
     const call = this.#call
     const [first] = this.#members
@@ -156,7 +160,7 @@ export class Rounds {
       return { member: this.#members[result.index], seen: result.busy.seen }
     } catch (error) {
       if (call.fired || !(error instanceof EngineError)) throw error
-      // A single address may stand before a cluster; that is known from now on.
+      // The error may have revealed that a single address is in front of a cluster.
       if (!this.#canGoTogether) return undefined
       if (!worthRetrying(error)) throw error
       return { member: undefined, error: unavailable(error, call.title) }
@@ -179,7 +183,7 @@ export class Rounds {
       await giveBack(this.#runtime, taken.values())
       return inTheWay
     } catch (error) {
-      // Whoever gave up does not wait for that.
+      // A failed or aborted call does not wait for the releases.
       void giveBack(this.#runtime, taken.values())
       throw error
     } finally {
@@ -188,7 +192,7 @@ export class Rounds {
     }
   }
 
-  /** Undefined: all are taken. */
+  /** Takes the members in order. Returns what stopped the round, or undefined if all were taken. */
   async #takeAll(
     taken: Map<Member, MemberLease>,
     blocked: Member | undefined,
@@ -218,9 +222,9 @@ export class Rounds {
   ): Promise<{ readonly lease: MemberLease } | { readonly inTheWay: InTheWay }> {
     const { options, deadlineMs } = this.#call
     this.#askedMs = this.#runtime.clock.now()
-    // A member that is tried when time is up is tried all the same: one try is never too much.
+    // Every member gets one attempt, even if the time is already up.
     const restMs = options.waitTimeMs === 0 ? 0 : Math.max(1, deadlineMs - this.#askedMs)
-    // The only one is waited for to the end: there is nothing that anybody else could wait for.
+    // A sole member gets the full wait, since the call holds nothing that could block others meanwhile.
     const only = this.#members.length === 1
     const waitTimeMs = only
       ? restMs
@@ -231,17 +235,19 @@ export class Rounds {
       if (!this.#outage.known) this.#outage.served()
       return result instanceof Busy ? { inTheWay: { member, seen: result.seen } } : { lease: result }
     } catch (error) {
-      // Perhaps only the step was too short; in the end the last error counts.
+      // The step's time limit may just have been too short. If the call times out, the last error is
+      // reported.
       if (this.#call.fired || only || !isTransient(error)) throw error
       return { inTheWay: { member, error } }
     }
   }
 
-  /** The lease time of all begins when the last one is taken. */
+  /** Restarts every member's lease time once the last member is taken. */
   async #begin(taken: readonly MemberLease[]): Promise<void> {
     const { leaseMs } = this.#call.options
     if (leaseMs === undefined || taken.length === 1) return
-    // Those that cannot be extended are found not to be held, or have to do with the time that they have.
+    // A lease that cannot be extended either fails the `held` check that follows, or keeps its remaining
+    // time.
     await Promise.allSettled(taken.map((lease) => lease.extend(leaseMs)))
   }
 
@@ -250,7 +256,7 @@ export class Rounds {
   }
 }
 
-/** The options for one member: what is about the whole is left out. */
+/** The options for one member, without those that apply to the group as a whole. */
 function optionsFor(member: Member, options: ResolvedAcquireOptions): ResolvedAcquireOptions {
   const { within } = options
   return {

@@ -5,7 +5,9 @@ import type { LockRuntime } from '../../waiting/lock-runtime.js'
 
 const checked = new WeakMap<LockRuntime, WeakSet<LockRuntime>>()
 
-/** Looks, once and in the background, whether the members are what a majority needs: independent servers, and enough of them. */
+/**
+ * Checks once, in the background, that the members are independent servers and that their number makes sense.
+ */
 export function checkMembers(lock: QuorumLock): void {
   const { members } = lock
   members.forEach((one, i) => {
@@ -37,7 +39,7 @@ async function compare(
 ): Promise<void> {
   const [mine, theirs] = await Promise.all([identify(one), identify(other)])
   if (mine === undefined || theirs === undefined) {
-    // Not answered: it is looked at again with one of the next uses.
+    // No answer, so check again on a later use.
     checked.get(one.runtime)?.delete(other.runtime)
     return
   }

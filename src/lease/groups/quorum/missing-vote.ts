@@ -7,35 +7,39 @@ import type { HeldQuorumLease } from './quorum-lease.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { RetryPauses } from '../../commands/retry.js'
 
-/** Whether a lease around this one has the vote costs no command, so it is asked more often than a server. */
+/**
+ * Checking whether the outer lease has the vote costs no command, so it is done more often than asking a
+ * server.
+ */
 const LOOK_AROUND_MS = 1_000
 
-/** What a lease over several servers lacks. */
+/** Describes the vote that a quorum lease is missing. */
 export interface MissingTerms {
   readonly lease: HeldQuorumLease
   readonly lock: QuorumLock
   readonly member: QuorumMember
   readonly index: number
-  /** The lease of the same lock that it was taken inside of. */
+  /** The outer lease of the same lock, if the lease is nested. */
   readonly outer: HeldQuorumLease | undefined
-  /** The vote that it had; undefined: it never had one. */
+  /** The lost vote; undefined if the lease never had one on this member. */
   readonly lost: HeldLease | undefined
-  /** What an attempt may have left there. */
+  /** What an unanswered attempt may have left on the member. */
   readonly unheard: Unheard | undefined
 }
 
 /**
- * A vote that a lease over several servers does not have. As long as the others are a majority, it is asked for at once, then
- * less and less often, but no less than leases are renewed, and taken when it is free: else a long lease would bear only so
- * many failures in all, however far apart they are.
+ * Recovers a vote that a quorum lease is missing. While the other votes form a majority, it retries right
+ * away and then at growing intervals, at least once per renewal period, and takes the vote when it is free.
+ * Otherwise a long lease would survive only a fixed number of failures, however far apart.
  *
  *     missing ──free──▶ taken ──a majority confirms itself──▶ counted
  *        └────────────────┴──the lease is over──▶ given back
  *
- * A server that has lost its data may have forgotten somebody's vote, and is to stay out for the longest lease before it
- * helps anybody to a new majority. This is none: the majority which confirms itself after the vote was taken has been
- * there all the time, so whoever had that vote before had no majority with it. Without that proof a lock that was freed
- * by force, or on several servers at once, would be put together again vote by vote, although others had it meanwhile.
+ * A server that has lost its data may have forgotten another owner's vote, and must stay out for the longest
+ * lease time before it contributes to a new majority. Recovery creates no new majority: one that is proven
+ * after the vote was taken has existed all along, so the vote's previous owner had none. Without that proof,
+ * a lock that was force-released, or freed on several servers at once, could be reassembled vote by vote even
+ * though others held it in between.
  */
 export class MissingVote {
   readonly #runtime: LockRuntime
@@ -44,11 +48,14 @@ export class MissingVote {
   #owner: string
   /** A copy of an acquire of this owner may be on its way. */
   #unheard: Unheard | undefined
-  /** Lets the member's `Holdfast` close. */
+  /** Settles the debt that keeps the member's `Holdfast` from closing. */
   #settle: (() => void) | undefined
   #taken: HeldLease | undefined
   #timer: Timer | undefined
-  /** The first pauses are short: most often an attempt of somebody else is in the way, which is given back within milliseconds. */
+  /**
+   * The first pauses are short, because the vote is usually blocked by another caller's failed attempt, which
+   * is undone within milliseconds.
+   */
   readonly #pauses = new RetryPauses()
 
   constructor(runtime: LockRuntime, terms: MissingTerms) {
@@ -60,7 +67,7 @@ export class MissingVote {
     this.#lookIn(lost === undefined ? this.#pauses.next(this.#periodMs) : 0)
   }
 
-  /** The lease is over: nothing is left of the vote. */
+  /** Stops retrying and releases whatever was taken, because the lease is over. */
   end(): void {
     this.#timer?.cancel()
     if (this.#taken !== undefined) this.#terms.lease.dismiss(this.#taken)
@@ -84,7 +91,7 @@ export class MissingVote {
     const { lease, index } = this.#terms
     if (lease.live && this.#taken?.live !== true) this.#taken = await this.#take()
     const taken = this.#taken
-    // Nobody relies on it yet: its loss is no news.
+    // Nothing relies on this vote yet, so its loss needs no warning.
     taken?.muteLossWarning()
     const counts = taken !== undefined && lease.live && (await lease.proveMajority()) && taken.live
     if (!lease.live) this.end()
@@ -92,17 +99,18 @@ export class MissingVote {
     else this.#lookIn(this.#pauses.next(this.#periodMs))
   }
 
-  /** The vote, if it is free. */
+  /** Takes the vote if it is free, or shares the outer lease's vote. */
   #take(): Promise<HeldLease | undefined> | HeldLease | undefined {
     const { member, outer } = this.#terms
     const around = outer?.live === true ? outer.voteOn(member) : undefined
-    // What the lease around this one has not, is for that one to take.
+    // If the outer lease lacks the vote too, leave the recovery to the outer lease.
     return around === undefined ? this.#ask(member) : around?.beside()
   }
 
   async #ask({ runtime, target }: QuorumMember): Promise<HeldLease | undefined> {
     const leaseMs = this.#terms.lease.restMs
-    // What undoes an earlier attempt of this owner would take the vote away again; a tombstone refuses it for a while after.
+    // A pending compensation for this owner would remove the vote again. Afterwards, its tombstone refuses
+    // the owner for a while.
     if (runtime.closing || runtime.compensations.size > 0 || leaseMs === 0) return undefined
     const setting = { clock: runtime.clock, owner: this.#owner, parent: 'background' } as const
     const call = new LockCall(target, { ...ONCE, leaseMs }, setting)
@@ -113,17 +121,19 @@ export class MissingVote {
       const result = await attempt(runtime, call)
       return result instanceof HeldLease ? result : undefined
     } catch {
-      // The server is away, or refuses: it is asked again.
+      // The server is unreachable or refuses. The next check retries.
       return undefined
     } finally {
-      // An owner that was ended there has got a successor.
+      // The attempt may have replaced an owner that was ended on this member.
       this.#owner = call.owner
       this.#suppose(call.unsure ? this.#leftBy(call) : undefined)
       runtime.finish(call)
     }
   }
 
-  /** What may be left there from now on. */
+  /**
+   * Records what may be left on the member, and keeps its `Holdfast` open while there is something to undo.
+   */
   #suppose(unheard: Unheard | undefined): void {
     this.#unheard = unheard
     if (unheard !== undefined) this.#keepOpen()

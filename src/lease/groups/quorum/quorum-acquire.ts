@@ -29,7 +29,7 @@ export interface QuorumAcquisition {
   readonly parent?: Call | undefined
 }
 
-/** A call for a lock over several servers. It fails with what its members said, which an attempt carries as its cause. */
+/** A call for a quorum lock. It fails with the members' error, unwrapped from the attempt's `cause`. */
 class QuorumCall extends LockCall {
   override failure(error: unknown): unknown {
     const failure = super.failure(error)
@@ -65,7 +65,10 @@ export async function acquireQuorum(
   })
 }
 
-/** The lease on a member that the caller names, or one that is a part of it. @throws TypeError for one that has nothing to do with the lock, and what tells that it is over */
+/**
+ * The member lease that `within` is or contains.
+ * @throws TypeError if `within` is unrelated to the lock; LeaseLostError or NotHeldError if it is over
+ */
 function namedBy({ title, members }: QuorumLock, { within }: ResolvedAcquireOptions): HeldLease | undefined {
   if (within === undefined) return undefined
   if ((within instanceof HeldLease || within instanceof GroupLease) && !within.live) within.assertHeld()
@@ -76,12 +79,12 @@ function namedBy({ title, members }: QuorumLock, { within }: ResolvedAcquireOpti
   throw new TypeError(`within must be a lease of lock '${title}', made by the same Holdfast`)
 }
 
-/** The lease on a member that the calling code is inside of, and enters again. */
+/** The outer lease on a member that the calling code re-enters. */
 export function enclosedQuorum({ members, nesting }: QuorumLock): LiveStep | undefined {
   return first(members, ({ runtime, target }) => insideOf(runtime, { target, nesting }))
 }
 
-/** The lease on a member that the calling code runs under, but waits for like anybody. */
+/** The outer lease on a member that the calling code may not re-enter, and so has to wait for. */
 export function outsideQuorum({ members, nesting }: QuorumLock): LiveStep | undefined {
   return first(members, ({ runtime, target }) => outsideOf(runtime, { target, nesting }))
 }
@@ -94,7 +97,7 @@ function first(
 }
 
 function attemptingOn(lock: QuorumLock, outer: HeldQuorumLease | undefined): Attempting<HeldQuorumLease> {
-  // All members have a lock of that name, and are no rivals.
+  // The prefix keeps the members' own locks, which have the same name, from counting as rivals.
   const name = `red ${lock.title}`
   return {
     attempt: (runtime, call) =>
@@ -111,7 +114,8 @@ function attemptingOn(lock: QuorumLock, outer: HeldQuorumLease | undefined): Att
         topic: typeOf(call.target).topic(call.target, call.owner),
       }
       const make = (onEmpty: () => void): LockQueue => new LockQueue(call.target, { ...setting, onEmpty })
-      // Whoever is inside does not stand behind those who wait for him to come out.
+      // A nested call gets its own queue, or it would wait behind callers that are waiting for its outer
+      // lease.
       return call.nested ? make(() => undefined) : runtime.sharedQueue(lock.key, make)
     },
     granted: (_runtime, { options }, queue) => {

@@ -20,11 +20,11 @@ import {
 import { HeldQuorumLease } from './quorum-lease.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 
-/** A member that did not answer is left out for so long, as long as the others are enough. */
+/** How long a member that did not answer is skipped, provided that the others can form a quorum. */
 const SUSPECT_MS = 1_000
 const suspectUntilMs = new WeakMap<LockRuntime, number>()
 
-/** Who was in the way of a call's former attempts, and where. */
+/** The holders that blocked a call's earlier attempts, by member index. */
 const metBefore = new WeakMap<LockCall, Map<number, string | undefined>>()
 
 interface Met {
@@ -32,31 +32,34 @@ interface Met {
   readonly holder: string | undefined
 }
 
-/** Who asks for the lock. */
+/** The call that makes the attempt. */
 export interface QuorumAttemptTerms {
   readonly call: LockCall
-  /** The lease of the same lock that the call is inside of. */
+  /** The outer lease of the same lock, if the call is nested. */
   readonly outer: HeldQuorumLease | undefined
 }
 
-/** What an attempt comes to. */
+/** The result of an attempt. */
 type Result = HeldQuorumLease | Busy | 'again'
 
 /**
- * One attempt on all members at once, as a new owner, which is the same on all of them. It is decided as soon as a
- * majority has granted, or cannot any more; what comes in later joins the lease, or is given back.
+ * One attempt on all members at once, with the same new owner on each. It is decided as soon as a majority
+ * has granted or no longer can. Later grants join the lease or are released.
  */
 export class QuorumAttempt {
   readonly #runtime: LockRuntime
   readonly #lock: QuorumLock
   readonly #call: LockCall
-  /** The lease of the same lock that the call is inside of. */
+  /** The outer lease of the same lock, if the call is nested. */
   readonly #outer: HeldQuorumLease | undefined
   readonly #owner: string
   readonly #votes: Vote[] = []
-  /** By member. A majority keeps them: to undo one would free the votes of all where the members are one server. */
+  /**
+   * Unanswered attempts, by member index. They are not undone while a majority holds: if the members are
+   * really one server, undoing one would release every vote.
+   */
   readonly #unheard = new Map<number, Unheard>()
-  /** The members whose `Holdfast` waits with closing for a vote that is still on its way, and how to let each go on. */
+  /** For each member whose vote is still in flight, the function that lets its `Holdfast` finish closing. */
   readonly #awaited = new Map<number, () => void>()
   readonly #ended = new AbortController()
   #timer: Timer | undefined
@@ -74,7 +77,10 @@ export class QuorumAttempt {
     this.#ended.abort(reason)
   }
 
-  /** Asks all members. @throws EngineError with the QuorumError as cause, or that itself where asking again is of no use */
+  /**
+   * Asks all members.
+   * @throws EngineError with the QuorumError as its cause, or the QuorumError itself if a retry is pointless
+   */
   run(): Promise<Result> {
     const { clock } = this.#runtime
     const timeoutMs = memberTimeout(this.#lock, this.#call.options.leaseMs)
@@ -100,7 +106,7 @@ export class QuorumAttempt {
     const { runtime, target } = member
     const failed = (error: unknown): Vote => ({ result: { member: index, outcome: 'error', error } })
     const around = this.#outer?.voteOn(member)
-    // A free vote is for the lease around this one to take, which has a majority without it.
+    // Leave a missing vote for the outer lease to recover. That lease has a majority without it.
     if (around === null || this.#canDoWithout(member)) return failed(noAnswer(target.title))
     try {
       const request = {
@@ -111,7 +117,7 @@ export class QuorumAttempt {
           parent: this.#call,
           owner: this.#owner,
           leave: (undo: () => void) => {
-            // Later there would be no connection to undo it with.
+            // A closing member must undo now, while it still has a connection.
             if (runtime.closing && !this.#awaited.has(index)) undo()
             else this.#unheard.set(index, { owner: this.#owner, undo })
           },
@@ -133,7 +139,7 @@ export class QuorumAttempt {
     }
   }
 
-  /** It did not answer a moment ago, and the others are enough. */
+  /** Whether to skip a member: it recently failed to answer, and the others can form a quorum. */
   #canDoWithout({ runtime }: QuorumMember): boolean {
     const nowMs = this.#runtime.clock.now()
     const suspect = (of: LockRuntime): boolean => (suspectUntilMs.get(of) ?? 0) > nowMs
@@ -153,7 +159,10 @@ export class QuorumAttempt {
     }
   }
 
-  /** The lease to enter that the calling code does not find by itself: it was named, or has joined while the code ran. */
+  /**
+   * The lease to re-enter when the scope does not supply one: it was passed as `within`, or joined the outer
+   * lease after the callback started.
+   */
   #within({ runtime, target }: QuorumMember, around: HeldLease | undefined): HeldLease | undefined {
     const { within } = this.#call.options
     if (within !== undefined) return partOf(within, runtime, target)
@@ -164,7 +173,7 @@ export class QuorumAttempt {
   #count(vote: Vote, resolve: (result: Result) => void, reject: (error: unknown) => void): void {
     const { members, quorum, title } = this.#lock
     this.#votes.push(vote)
-    // A server may have lost it meanwhile, and the holder would have a lease that is over.
+    // Discard votes that were lost since their grant, or the caller could get a lease that is already over.
     for (const [i, { lease, result }] of this.#votes.entries())
       if (this.#result === undefined && lease?.live === false) {
         void lease.release()
@@ -209,7 +218,10 @@ export class QuorumAttempt {
     return held
   }
 
-  /** A member that closes now must not undo its vote under the holder's work, before its drain is over. */
+  /**
+   * Keeps a member that starts closing from undoing its pending vote under running work before its drain
+   * ends.
+   */
   #awaitRest(): void {
     for (const [index, { runtime }] of this.#lock.members.entries())
       if (!runtime.closing && !this.#votes.some(({ result }) => result.member === index))
@@ -233,7 +245,7 @@ export class QuorumAttempt {
 
   #decided(): void {
     this.#call.ignore(this.#abort)
-    // Nobody waits for those who have not answered yet.
+    // Members that have not answered yet must not keep the process alive.
     this.#timer?.keepAlive(false)
   }
 
@@ -241,7 +253,7 @@ export class QuorumAttempt {
     return this.#votes.flatMap(({ lease }) => lease ?? [])
   }
 
-  /** Whether others are in the way, or members are missing. */
+  /** Decides whether the attempt failed because of other holders or because of unavailable members. */
   #judge(): Busy | 'again' | Error {
     const { members, quorum, title } = this.#lock
     const errors = this.#votes.flatMap(({ result }) => (result.outcome === 'error' ? [result.error] : []))
@@ -256,7 +268,10 @@ export class QuorumAttempt {
     return new EngineError(trouble.message, { kind: 'unavailable', outcome: 'unknown', cause: trouble })
   }
 
-  /** Who stays is waited for; those that have got in each other's way give back, and so have we, perhaps. */
+  /**
+   * Returns `Busy` to wait for a lasting holder, or `again` after a split vote, since competing attempts
+   * release their votes just as ours does.
+   */
   #busy(): Busy | 'again' {
     const votes = this.#votes.flatMap(({ result, ttlMs = -1 }) =>
       result.outcome === 'busy' ? [{ index: result.member, holder: result.holder, ttlMs }] : [],
@@ -272,8 +287,8 @@ export class QuorumAttempt {
   }
 
   /**
-   * Whether this is one holder, or several that the attempt before has met, too: Redisson has another owner on each
-   * server, while attempts of ours are new owners each time.
+   * Whether the busy votes show a lasting holder: a single owner, or the same owners as in earlier attempts.
+   * Redisson uses a different owner on each server, whereas our attempts use a new owner each time.
    */
   #lasting(votes: readonly Met[]): boolean {
     const met = metBefore.get(this.#call) ?? new Map<number, string | undefined>()

@@ -15,7 +15,7 @@ export interface QuorumLeaseTerms {
   /** Undefined: kept alive by the watchdogs. */
   readonly leaseMs: number | undefined
   readonly maxHoldMs: number
-  /** The lease of the same lock that it was taken inside of. */
+  /** The outer lease of the same lock, if this lease is nested. */
   readonly outer: HeldQuorumLease | undefined
 }
 
@@ -23,12 +23,14 @@ export interface QuorumLeaseTerms {
 export class HeldQuorumLease extends GroupLease implements QuorumHold {
   readonly #runtime: LockRuntime
   readonly #terms: QuorumLeaseTerms
-  /** By the index of the member; one that was lost stays until it is taken again. */
+  /** The votes by member index. A lost vote stays until it is replaced. */
   readonly #votes: Map<number, HeldLease>
-  /** Those that were lost and taken again are still asked about by who runs inside of them. */
+  /**
+   * The member index of each vote, including replaced ones: code running inside those looks up the successor.
+   */
   readonly #indices = new WeakMap<HeldLease, number>()
   readonly #missing = new Map<number, MissingVote>()
-  /** Votes that never counted and were freed, if they were. */
+  /** The releases of votes that never counted. Each resolves to the owners that it freed. */
   readonly #uncounted: Promise<readonly Freed[]>[] = []
 
   constructor(runtime: LockRuntime, terms: QuorumLeaseTerms, votes: ReadonlyMap<number, HeldLease>) {
@@ -48,14 +50,16 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
     for (const [index, vote] of this.#votes) if (!vote.live) this.miss(index)
   }
 
-  /** The time that is left to a majority; undefined: watchdogs keep it alive. */
+  /** How much longer a majority of the votes lasts; undefined while the watchdogs renew them. */
   get restMs(): number | undefined {
     if (this.#terms.leaseMs === undefined && !this.expires) return undefined
     const rests = [...this.#votes.values()].map(({ remaining }) => remaining).sort((a, b) => b - a)
     return Math.floor(rests[this.quorum - 1] ?? 0)
   }
 
-  /** A member granted when the majority was there already: it may make up for one that fails later. */
+  /**
+   * Adds a vote that was granted after the majority was reached. It can make up for one that is lost later.
+   */
   admit(vote: HeldLease, index: number): void {
     this.#missing.delete(index)
     if (!this.join(vote, this.#votes.get(index))) {
@@ -72,13 +76,13 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
     this.#uncounted.push(vote.release().then((outcome) => (outcome === 'released' ? [vote] : [])))
   }
 
-  /** Undoes what may be a vote that nobody has heard of, since the lease is over. */
+  /** Undoes an unanswered attempt that may have won a vote, since the lease is over. */
   undo(member: QuorumMember, { owner, undo }: Unheard): void {
     this.#uncounted.push(Promise.resolve([{ owner, home: member }]))
     undo()
   }
 
-  /** It has no vote of this member, as far as anybody has heard: one that is free is taken. */
+  /** Records that the lease has no known vote on this member, and starts trying to get one. */
   miss(index: number, unheard?: Unheard): void {
     const { lock, outer } = this.#terms
     const member = lock.members[index]
@@ -91,7 +95,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
     this.#missing.set(index, new MissingVote(this.#runtime, terms))
   }
 
-  /** Its vote on a server; null: it has none there now; undefined: that server is no member. */
+  /** The live vote on a server; null if there is none right now, undefined if the server is not a member. */
   voteOn({ runtime, target }: QuorumMember): HeldLease | null | undefined {
     const index = this.#terms.lock.members.findIndex(
       (member) => member.runtime === runtime && sameLock(member.target, target),
@@ -105,12 +109,12 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
     return this.#votes.get(this.#indices.get(vote) ?? -1)
   }
 
-  /** Whether a majority says now that it has been held all the time. Never rejects. */
+  /** Asks for proof that a majority of the votes has been held without a gap. Never rejects. */
   async proveMajority(): Promise<boolean> {
     return (await this.#askMost((vote) => vote.raise(1))) === undefined
   }
 
-  /** As soon as a majority has freed it, it is free; the others are freed behind it. */
+  /** Resolves as soon as a majority has released. The remaining releases finish in the background. */
   protected override releaseMembers(): Promise<ReleaseOutcome> {
     this.#endMissing()
     const releases = this.members.map((lease) => [lease, lease.release()] as const)
@@ -141,7 +145,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
     vote.voteFor(this)
   }
 
-  /** What enough members say. */
+  /** The outcome on which a quorum of members agrees, if any. */
   #outcome(all: readonly Ended[]): ReleaseOutcome | undefined {
     const count = (...which: readonly ReleaseOutcome[]): number =>
       all.filter(({ outcome }) => which.includes(outcome)).length
@@ -158,7 +162,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
     }
   }
 
-  /** Undefined: enough members agreed, in time. */
+  /** Runs `ask` on every vote. Resolves to undefined once a quorum succeeds, otherwise to all the results. */
   #askMost(ask: (vote: HeldLease) => Promise<void>): Promise<readonly MemberResult[] | undefined> {
     return new Promise((resolve) => {
       const results: MemberResult[] = []

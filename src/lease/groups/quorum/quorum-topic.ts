@@ -4,8 +4,8 @@ import type { QuorumLock } from './quorum.js'
 import { typeOf } from '../../targets/target.js'
 
 /**
- * Listens on all members at once. A holder that ends is told of by a majority; what only a minority tells is the
- * giving back of an attempt that failed, and would only set off the next one.
+ * Subscribes on all members, and wakes the listener once a majority has published, as it does when a holder
+ * releases. Messages from a minority come from undoing a failed attempt, and would only trigger another.
  */
 export function quorumTopic(lock: QuorumLock, wanted: Wanted): Pick<Engine, 'subscribe'> {
   return {
@@ -38,7 +38,7 @@ function listenToAll(lock: QuorumLock, listener: (hint: Hint) => void): Subscrip
       }),
     ]
   })
-  // Where enough of them have no messages by nature, that none come is no trouble.
+  // If too many members have no messaging by design to leave a quorum, missing messages are not a fault.
   const silent = subscriptions.filter((subscription) => subscription.silent).length
   return {
     live: majorityLive(lock, subscriptions, up),

@@ -8,7 +8,7 @@ import type { Target } from '../../targets/target.js'
 export interface QuorumLock {
   readonly title: string
   readonly members: readonly QuorumMember[]
-  /** So many of them decide. */
+  /** The number of members that form a majority. */
   readonly quorum: number
   /** How long one attempt waits for a member; undefined: a part of the lease time. */
   readonly memberTimeoutMs: number | undefined
@@ -26,9 +26,9 @@ export interface QuorumMember {
 /** What one member answered. */
 export interface Vote {
   readonly result: MemberResult
-  /** Of a member that granted. */
+  /** Set if the member granted. */
   readonly lease?: HeldLease
-  /** Of a member that is busy: the rest of its holder's time; -1: without an end. */
+  /** Set if the member is busy: its holder's remaining TTL, or -1 if there is none. */
   readonly ttlMs?: number
 }
 
@@ -41,7 +41,7 @@ export interface Unheard {
 const SHORTEST_MS = 50
 const LONGEST_MS = 500
 
-/** How long an attempt waits for a member: short against the lease, so that one that hangs does not use it up. */
+/** How long an attempt waits for a member. Short relative to the lease, so a hung member cannot use it up. */
 export function memberTimeout(lock: QuorumLock, leaseMs: number | undefined): number {
   if (lock.memberTimeoutMs !== undefined) return lock.memberTimeoutMs
   const part = leaseTimeOf(lock, leaseMs) / 10
