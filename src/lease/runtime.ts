@@ -28,7 +28,7 @@ import { Scope } from './hold/scope.js'
 import type { Hold } from './hold/hold.js'
 import { Watchdog } from './hold/watchdog.js'
 
-/** Work that was told that its lease ends with the drain may take so long to end, too. */
+/** The extra time that work gets to finish after the end of the drain has revoked its lease. */
 const LAST_WORDS_MS = 1_000
 
 /** What all locks of one `Holdfast` share. */
@@ -39,7 +39,7 @@ export class Runtime implements LockRuntime {
   readonly watchdog: Watchdog
   readonly compensations: Compensations
   readonly openPermits: OpenPermits
-  /** Of the read/write locks in use, by name: who goes first in this process. */
+  /** The local order of readers and writers for each read/write lock in use, by name. */
   readonly readWriteOrders: Map<string, ReadWriteOrder> = new Map<string, ReadWriteOrder>()
   readonly scope: Scope = new Scope()
   readonly callSites: CallSites = new CallSites()
@@ -48,7 +48,7 @@ export class Runtime implements LockRuntime {
   readonly presence: Presence
   readonly acquaintances: Acquaintances
   readonly clientId: string = randomUUID()
-  /** Nothing is left but to close connections. */
+  /** Whether shutdown is complete except for closing the connections. */
   closed = false
   readonly #calls = new Chain<Call>()
   readonly #sharedQueues = new Map<string, object>()
@@ -84,7 +84,7 @@ export class Runtime implements LockRuntime {
         identity === undefined
           ? undefined
           : { ...identity, client: this.clientId, since: Math.round(clock.wall()) },
-      // It is set anew at looks that are a second apart.
+      // The card is refreshed at most once a second, so its TTL must be well above that.
       ttlMs: Math.max(settings.lockWatchdogTimeout, 5_000),
       calls: () => this.#calls.all(),
       holds: () => this.watchdog.holds(),
@@ -92,7 +92,7 @@ export class Runtime implements LockRuntime {
     this.acquaintances = new Acquaintances(this.commands)
     this.#drain = new Drain(clock)
     enrol(this)
-    // Whatever works may listen, and that is no leak.
+    // Any number of running tasks may listen, which is no leak.
     setMaxListeners(0, this.#begun.signal)
   }
 
@@ -101,48 +101,57 @@ export class Runtime implements LockRuntime {
     return this.#begun.signal.aborted
   }
 
-  /** Aborts when `close` is called, and running work may still go on. */
+  /** Aborts as soon as `close` is called, while running work may still be draining. */
   get closingSignal(): AbortSignal {
     return this.#begun.signal
   }
 
-  /** An owner that nobody else has: the client's id and a random number below 2^53, mixed with the time of drawing. */
+  /** Creates a unique owner: the client id and a random number below 2^53, mixed with the current time. */
   newOwner(): string {
     if (this.#drawn === 0) randomFillSync(this.#entropy)
     const high = this.#entropy[this.#drawn] ?? 0
     const low = this.#entropy[this.#drawn + 1] ?? 0
     this.#drawn = (this.#drawn + 2) % this.#entropy.length
-    // Copies of a process image have the same supply, but not the same time.
+    // Clones of a process snapshot share the buffered entropy, but not the time.
     const ticks = (this.clock.now() * 1e6) >>> 0
-    // In two parts, since small integers become text ten times as fast as large ones.
+    // In two parts, because small integers convert to strings ten times as fast as large ones.
     return `${this.clientId}:${String(1_000_000 + (high % 8_000_000))}${String(100_000_000 + (((low ^ ticks) >>> 0) % 900_000_000))}`
   }
 
-  /** What the callers of this process for one object share; made with the first, and gone when it says that it is empty. */
+  /**
+   * Returns the queue that this process's callers share for one object. The queue is created on first use and
+   * dropped when it calls `onEmpty`.
+   */
   sharedQueue<T extends object>(key: string, make: (onEmpty: () => void) => T): T {
     const existing = this.#sharedQueues.get(key)
-    // A key belongs to one class.
+    // The cast is safe, because each key is used by only one class.
     if (existing !== undefined) return existing as T
     const made = make(() => this.#sharedQueues.delete(key))
     this.#sharedQueues.set(key, made)
     return made
   }
 
-  /** Registers what is to end first when this is closed; its promise is waited for while draining. Returns how to withdraw it. */
+  /**
+   * Registers a callback that runs when closing begins; the drain waits for its promise. Returns a function
+   * that unregisters it.
+   */
   atClose(closer: () => Promise<void>): () => void {
     this.#closers.add(closer)
     return () => this.#closers.delete(closer)
   }
 
   /**
-   * Something may have to be undone here later: closing waits for that, and has it done when draining is over. Returns how to say
-   * that it is done, or need not be.
+   * Registers something that may have to be undone later. Closing waits until the returned function is
+   * called, and runs `undo` itself if the drain ends first.
    */
   owe(undo: () => void): () => void {
     return this.#drain.owe(undo)
   }
 
-  /** Who of this process comes after the last lease of an owner; undefined: nobody waits, or others have their turn. */
+  /**
+   * The local caller to hand the lock to after the hold's last lease. Undefined if none is waiting, or if it
+   * is the turn of other processes.
+   */
   nextCaller(hold: Hold): NextCaller | undefined {
     return nextCallerOf(this, hold)
   }
@@ -150,7 +159,7 @@ export class Runtime implements LockRuntime {
   /** Registers a call, so that closing can end it. */
   begin(call: Call): void {
     this.#calls.add(call)
-    // In one write with the call's first command, which nothing is to hold up.
+    // On a network engine the card is sent after the call's first command, which nothing may delay.
     if (!this.presence.known) this.presence.begin()
   }
 
@@ -166,7 +175,9 @@ export class Runtime implements LockRuntime {
     this.#pending += 1
   }
 
-  /** A release is over. One that came after the end may have opened a connection again. */
+  /**
+   * Marks the end of a release. A release after `close` may have reopened a connection, so close it again.
+   */
   endRelease(): void {
     this.#pending -= 1
     this.#lookAgain?.()
@@ -178,7 +189,7 @@ export class Runtime implements LockRuntime {
     return this.#calls.all()
   }
 
-  /** How much state is there: everything is 0 when idle. */
+  /** Counts the internal state. Every number is 0 when idle. */
   stats(): { held: number; waiting: number; contests: number; pending: number; compensating: number } {
     return {
       held: this.watchdog.size + this.openPermits.size,
@@ -196,7 +207,7 @@ export class Runtime implements LockRuntime {
       this.#begun.abort(new ClosedError())
       this.#closing = this.#close()
     }
-    // Whoever is told by that signal, and closes as well, comes before there is anything to wait for.
+    // An abort listener that calls `close` gets here before `#closing` is assigned.
     await Promise.resolve()
     await this.#closing
   }
@@ -227,10 +238,13 @@ export class Runtime implements LockRuntime {
     await this.commands.engine.close()
   }
 
-  /** Whoever closes the client next would keep the locks closed of work that ends because it was told to. */
+  /**
+   * Waits briefly for aborted work to release its leases. The program may close its client next, which would
+   * leave those locks taken.
+   */
   #lastWords(leases: readonly HeldLease[]): Promise<void> {
     const ended = this.#when(() => leases.every(({ released }) => released))
-    // By the machine's clock, too: one that a unit test moves may stand still.
+    // Also limited by the system clock, because a unit test's fake clock may never advance.
     return this.#within(LAST_WORDS_MS, this.#within(LAST_WORDS_MS, ended), systemClock)
   }
 
@@ -239,7 +253,7 @@ export class Runtime implements LockRuntime {
     return this.#when(() => this.#pending === 0 && this.#calls.first === undefined)
   }
 
-  /** Resolves when it is so; that is looked at whenever a call or a release is over. */
+  /** Resolves once the condition holds. It is checked whenever a call or a release ends. */
   #when(isSo: () => boolean): Promise<void> {
     return new Promise((resolve) => {
       this.#lookAgain = () => {
@@ -249,7 +263,10 @@ export class Runtime implements LockRuntime {
     })
   }
 
-  /** Tells the holders; what runs under a lease keeps the key until it ends, or else its TTL, so that nobody enters while it works. */
+  /**
+   * Marks the hold as lost and releases it. If work is still running under it, the key stays until that work
+   * ends or the TTL runs out, so that nobody else enters meanwhile.
+   */
   async #evict(hold: Hold): Promise<void> {
     const leases = leasesOf(hold)
     const working = leases.some((lease) => lease.running)
