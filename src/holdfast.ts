@@ -211,13 +211,13 @@ export class Holdfast implements AsyncDisposable {
     if (checked.length === 0) throw new RangeError('members must not be empty')
     if (new Set(checked).size < checked.length)
       throw new RangeError('members must be different Holdfasts, each on a server of its own')
-    const places = checked.map((member, i) => {
+    const quorumMembers = checked.map((member, i) => {
       member.#backing.engine.checkObject?.('redLock')
       const target = member.#target('lock', name)
       const title = checked.length === 1 ? name : `${name} (member ${String(i)})`
       return { runtime: member.#runtime, target: { ...target, title } }
     })
-    return new RedLockObject(this.#runtime, quorumLockOf(name, places, options))
+    return new RedLockObject(this.#runtime, quorumLockOf(name, quorumMembers, options))
   }
 
   /** The semaphore of this name: a bare number of permits. @throws TypeError or RangeError for a bad name or option */

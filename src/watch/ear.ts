@@ -2,7 +2,7 @@ import type { Clock } from '../clock.js'
 import type { DataTopic, Engine, News, Subscription } from '../engine/engine.js'
 import { endedWithin } from '../within.js'
 
-interface Listening {
+interface OpenTopic {
   readonly subscription: Subscription
   live: boolean
 }
@@ -21,7 +21,7 @@ export class Ear {
   readonly #engine: Engine
   readonly #clock: Clock
   readonly #events: EarEvents
-  #listening: Listening[] = []
+  #listening: OpenTopic[] = []
 
   constructor(engine: Engine, clock: Clock, events: EarEvents) {
     this.#engine = engine
@@ -55,7 +55,7 @@ export class Ear {
     this.#listening = []
   }
 
-  #listen(topic: DataTopic): Listening {
+  #listen(topic: DataTopic): OpenTopic {
     const entry: { live: boolean; subscription: Subscription | undefined } = {
       live: false,
       subscription: undefined,
@@ -71,6 +71,6 @@ export class Ear {
   }
 }
 
-async function settle(listening: Listening): Promise<void> {
+async function settle(listening: OpenTopic): Promise<void> {
   if (await listening.subscription.live) listening.live = true
 }

@@ -62,7 +62,7 @@ const ignore = (): void => undefined
 const directly = (work: () => Promise<void>): Promise<void> => work()
 
 /** How one observation tells of what it finds. */
-interface Delivery {
+interface Reporting {
   readonly signal: AbortSignal
   run(work: () => Promise<void>): Promise<void>
   /** `atMs`: the wall clock when it was seen. */
@@ -210,24 +210,24 @@ export class DataWatch implements Watch {
     }
   }
 
-  /** Observes until the watch ends, or the delivery's signal aborts. */
-  async #observe(delivery: Delivery, baseline: Baseline | undefined, marks?: Marks): Promise<void> {
-    if (this.#over !== undefined || delivery.signal.aborted) return
-    const observer = this.#makeObserver(delivery, baseline, marks)
+  /** Observes until the watch ends, or the reporting's signal aborts. */
+  async #observe(reporting: Reporting, baseline: Baseline | undefined, marks?: Marks): Promise<void> {
+    if (this.#over !== undefined || reporting.signal.aborted) return
+    const observer = this.#makeObserver(reporting, baseline, marks)
     this.#observer = observer
     const stop = (): void => {
       observer.stop()
     }
-    delivery.signal.addEventListener('abort', stop)
+    reporting.signal.addEventListener('abort', stop)
     try {
       await observer.run()
     } finally {
-      delivery.signal.removeEventListener('abort', stop)
+      reporting.signal.removeEventListener('abort', stop)
       this.#observer = undefined
     }
   }
 
-  #makeObserver(delivery: Delivery, baseline: Baseline | undefined, marks: Marks | undefined): Observer {
+  #makeObserver(reporting: Reporting, baseline: Baseline | undefined, marks: Marks | undefined): Observer {
     const { keys, options } = this.#request
     const prefix = this.#runtime.commands.engine.keyPrefix
     const observer: Observer = new Observer(this.#runtime, {
@@ -240,7 +240,7 @@ export class DataWatch implements Watch {
       intervalMs: () => this.#intervalMs,
       keepAlive: () => this.#keepsAlive(),
       onDifference: (key, difference) => {
-        this.#deliver(key.slice(prefix.length), { difference, delivery, key })
+        this.#deliver(key.slice(prefix.length), { difference, reporting, key })
       },
       onReady: () => {
         if (marks === undefined) this.#markReady()
@@ -276,7 +276,7 @@ export class DataWatch implements Watch {
 
   #deliver(
     name: string,
-    { key, difference, delivery }: { key: string; difference: Difference; delivery: Delivery },
+    { key, difference, reporting }: { key: string; difference: Difference; reporting: Reporting },
   ): void {
     const { event, created, look } = difference
     const gone = event !== 'change'
@@ -288,13 +288,13 @@ export class DataWatch implements Watch {
       ttl: gone ? 0 : look.ttlMs < 0 ? Infinity : look.ttlMs,
       sampled: !look.exact,
       merged: 0,
-      signal: delivery.signal,
+      signal: reporting.signal,
     })
     for (const changes of this.#iterations) changes.push(change)
-    if (this.#callbacks.size === 0 && delivery.handled === undefined) return
+    if (this.#callbacks.size === 0 && reporting.handled === undefined) return
     const atMs = this.#runtime.clock.wall()
-    const handled = (): Promise<void> => delivery.handled?.(key, difference, atMs) ?? Promise.resolve()
-    this.#callbacks.push({ change, handled }, (work) => delivery.run(work))
+    const handled = (): Promise<void> => reporting.handled?.(key, difference, atMs) ?? Promise.resolve()
+    this.#callbacks.push({ change, handled }, (work) => reporting.run(work))
   }
 
   /** Waits for the lock, and observes while it is held. */
@@ -337,7 +337,7 @@ export class DataWatch implements Watch {
       pattern: typeof keys === 'string' ? keys : undefined,
       checkMs: () => this.#intervalMs * CHECK_EVERY,
     })
-    const delivery: Delivery = {
+    const reporting: Reporting = {
       signal: AbortSignal.any([lease.signal, this.#ending.signal]),
       // A lost lease throws here, and the change is left to the next holder.
       run: (work) => lease.run(work),
@@ -349,7 +349,7 @@ export class DataWatch implements Watch {
     }
     const baseline = await this.#baseline(marks, lease)
     if (baseline === undefined) return
-    await this.#observe(delivery, baseline, marks)
+    await this.#observe(reporting, baseline, marks)
     // What was not begun is left to the next holder.
     this.#callbacks.forget()
     if (this.#over === undefined)

@@ -110,7 +110,7 @@ export class LineLocks {
     return before.inTurn(async () => {
       const { place } = before
       const sentAtMs = noteSending(delivery, this.#clock.now())
-      const proof = place && (await session.confirm(place, { owner: to.owner, token: to.tokens }))
+      const proof = place && (await session.provePlace(place, { owner: to.owner, token: to.tokens }))
       // Whoever has waited in a place of its own does not need that any more.
       const waiting = this.#claims.find(to)
       if (proof === undefined || place === undefined) return LOST
@@ -187,7 +187,7 @@ export class LineLocks {
       else if (standing === 'first') {
         const sentAtMs = noteSending(delivery, this.#clock.now())
         const proof =
-          this.#youngProof(claim, wanted) ?? (await session.confirm(place, { token: wanted.tokens }))
+          this.#youngProof(claim, wanted) ?? (await session.provePlace(place, { token: wanted.tokens }))
         if (proof !== undefined) return this.#grant(claim, { ...wanted, ...proof, sentAtMs }, delivery)
       } else {
         const reader = this.#readerFor(claim, wanted, line)
@@ -301,7 +301,7 @@ export class LineLocks {
     // The place may exist already, if only the answer was lost.
     const entered = await (place === undefined
       ? session.enterBeside(claim, beside)
-      : session.confirm(place, { token: false }).then((proof) => proof && { ...proof, place }))
+      : session.provePlace(place, { token: false }).then((proof) => proof && { ...proof, place }))
     if (entered === undefined) return undefined
     claim.stand(entered.place)
     return this.#grant(claim, { ...wanted, ...entered, sentAtMs, token: 0 }, delivery)
@@ -312,7 +312,7 @@ export class LineLocks {
     const { place, session, provenAtMs } = claim
     if (place === undefined || claim.state !== 'held') return LOST
     const sentAtMs = noteSending(delivery, this.#clock.now())
-    const proof = wanted.tokens ? await session.confirm(place, { token: true }) : { provenAtMs, token: 0 }
+    const proof = wanted.tokens ? await session.provePlace(place, { token: true }) : { provenAtMs, token: 0 }
     if (proof !== undefined) return this.#grant(claim, { ...wanted, ...proof, sentAtMs }, delivery)
     this.#claims.forget(claim)
     return LOST

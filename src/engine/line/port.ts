@@ -50,7 +50,7 @@ export interface Proven {
 }
 
 /** What is wanted with a confirmation. */
-export interface Confirming {
+export interface ProofTerms {
   /** Who has the place from now on. @defaultValue the same owner */
   readonly owner?: string | undefined
   /** A token higher than all before it. */
@@ -111,7 +111,10 @@ export interface LineSession {
   /** Who has a place; undefined: it has ended. */
   ownerOf(place: StoredPlace): Promise<string | undefined>
   /** Makes sure by a write that a place is there; undefined: it is not. `token`: 0, unless one was wanted. */
-  confirm(place: StoredPlace, wanted: Confirming): Promise<(Proven & { readonly token: number }) | undefined>
+  provePlace(
+    place: StoredPlace,
+    wanted: ProofTerms,
+  ): Promise<(Proven & { readonly token: number }) | undefined>
   /** Makes sure by a write that these places exist, and names those that are gone. */
   prove(places: readonly StoredPlace[]): Promise<Proven & { readonly gone: ReadonlySet<StoredPlace> }>
   /** Ends a place. False: it had ended. */

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import type {
-  Confirming,
+  ProofTerms,
   Entrant,
   Line,
   LineSession,
@@ -115,9 +115,9 @@ export class ZooKeeperLine implements LineSession {
     return found && ownerIn(found.data, place)
   }
 
-  async confirm(
+  async provePlace(
     { path }: StoredPlace,
-    { owner, token }: Confirming,
+    { owner, token }: ProofTerms,
   ): Promise<(Proven & { readonly token: number }) | undefined> {
     const own: Step =
       owner === undefined

@@ -81,7 +81,7 @@ export function awaitFirst<G extends object>(
   runtime.queues.note(call)
   return first.then(
     (result) => {
-      if (!isGrant(result)) return fallBack(runtime, call, { attempting, outcome: { result } })
+      if (!isAcquired(result)) return fallBack(runtime, call, { attempting, outcome: { result } })
       const queue = runtime.queues.arrived(call)
       if (queue === undefined) return result
       attempting.granted(runtime, call, queue)
@@ -124,7 +124,7 @@ function withQueue<G extends object>(
   return { runtime, call, queue, attempting, sinceMs: call.startedMs }
 }
 
-function isGrant<G extends object>(result: G | Busy | string): result is G {
+function isAcquired<G extends object>(result: G | Busy | string): result is G {
   return typeof result === 'object' && !(result instanceof Busy)
 }
 
@@ -149,7 +149,7 @@ function tryBeside<G extends object>(
   attempting: Attempting<G>,
 ): Promise<G | Busy> {
   return attempting.attempt(runtime, call).then(
-    (result) => (isGrant(result) ? result : joinLate(runtime, call, { attempting, outcome: { result } })),
+    (result) => (isAcquired(result) ? result : joinLate(runtime, call, { attempting, outcome: { result } })),
     (error: unknown) => {
       throwIfFinal(call, error)
       return joinLate(runtime, call, { attempting, outcome: { error } })
@@ -191,7 +191,7 @@ function tryAsHead<G extends object>(attempted: Attempted<G>): Promise<G | Busy 
   const { runtime, call, queue, attempting } = attempted
   queue.ask()
   return attempting.attempt(runtime, call).then((result) => {
-    if (isGrant(result)) {
+    if (isAcquired(result)) {
       queue.found(undefined)
       attempting.granted(runtime, call, queue)
     }
@@ -221,7 +221,7 @@ async function lead<G extends object>(attempted: Attempted<G>, first?: Outcome):
       if (handedOver !== undefined) return handedOver
       if (queue.mustAsk || outcome !== undefined) {
         const result = await judged(attempted, outcome)
-        if (isGrant<G>(result)) return result
+        if (isAcquired<G>(result)) return result
         if (result === 'over' || call.overdue) return ended(attempted)
         if (queue.mustAsk) continue
       }
@@ -246,7 +246,7 @@ async function judged<G extends object>(
   try {
     if (outcome !== undefined && 'error' in outcome) throw outcome.error
     const result = outcome === undefined ? await tryAsHead(attempted) : outcome.result
-    if (isGrant<G>(result)) return result
+    if (isAcquired<G>(result)) return result
     if (result instanceof Busy) {
       noteBusy(attempted, result)
       return 'goOn'

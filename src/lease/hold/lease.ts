@@ -159,8 +159,8 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   /** Makes this lease a vote of a quorum lease. */
-  voteFor(whole: QuorumHold): void {
-    this.voteOf = whole
+  voteFor(quorumHold: QuorumHold): void {
+    this.voteOf = quorumHold
   }
 
   /** Records that the signal of this lease, or of its group lease, has been read. */

@@ -34,7 +34,7 @@ export interface AcquireTerms {
   readonly count: number
   readonly leaseMs: number
   /** How to wait in the engine's queue, if there is one. Undefined means do not join it. */
-  readonly line?: Line | undefined
+  readonly line?: QueueTerms | undefined
   /** The owner of the write lock inside which this read is taken; empty if there is none. */
   readonly writer?: string | undefined
   /** The caller already holds a read lock, so it must not queue behind writers that are waiting for it. */
@@ -42,7 +42,7 @@ export interface AcquireTerms {
 }
 
 /** A place in a queue of the engine. */
-export interface Line {
+export interface QueueTerms {
   /** How long the place is kept. */
   readonly waitMs: number
   /** Whether to join the queue if the object is not available at once. */

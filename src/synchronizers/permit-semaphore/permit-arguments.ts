@@ -1,6 +1,6 @@
 import { describe, refuseUnknown } from '../../options/option-checks.js'
 import { type AcquireOptions } from '../../options/options.js'
-import type { Wanted } from '../permit-count.js'
+import type { Wanted } from '../call-arguments.js'
 import type { PermitOptions } from './permit-semaphore.js'
 
 /** The most permits one call may acquire or release: each is a separate entry in Redis. */

@@ -16,7 +16,7 @@ import { resolveAcquireOptions, waitTimeOf, type AcquireOptions } from '../../op
 import { explainUnbound } from '../../unbound.js'
 import { deleteNumber } from '../delete-number.js'
 import { returning } from '../semaphore/held-permits.js'
-import { wantedOf, workOf } from '../permit-count.js'
+import { wantedOf, workOf } from '../call-arguments.js'
 import { checked, permitId, permitIds, type LeasedPermits } from './permit-arguments.js'
 import { PermitHolders } from './permit-holders.js'
 import { takePermits } from './take-permits.js'

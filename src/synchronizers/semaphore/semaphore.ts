@@ -10,7 +10,7 @@ import { returning, type HeldPermits, type SemaphoreGrant } from './held-permits
 import { acquirePermits, TooFew } from './acquire-permits.js'
 import { deleteNumber } from '../delete-number.js'
 import { ask, change, newRequest, type Noted, type Send, type Subject } from '../../lease/commands/request.js'
-import { wantedOf, workOf, type Wanted } from '../permit-count.js'
+import { wantedOf, workOf, type Wanted } from '../call-arguments.js'
 import { ttlOf, type TrySetOptions } from '../try-set.js'
 
 /** Options of a semaphore. */

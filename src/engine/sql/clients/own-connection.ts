@@ -2,7 +2,7 @@ import { within } from '../../../within.js'
 import type { SqlAnswer, SqlConnection, SqlValue } from '../connections/port.js'
 
 /** What an adapter does with the connection of its library. */
-export interface Line {
+export interface RawConnection {
   send(text: string, values: readonly SqlValue[]): Promise<SqlAnswer>
   /** Says goodbye, when nothing is under way. */
   quit(): Promise<unknown>
@@ -19,14 +19,14 @@ const GOODBYE_MS = 1_000
 
 /** What the connections of all libraries have in common. */
 export class OwnConnection implements SqlConnection {
-  readonly #line: Line
+  readonly #line: RawConnection
   readonly #pending = new Set<(error: unknown) => void>()
   readonly #listeners: (() => void)[] = []
   #closed = false
   /** Answers come in the order of the statements. */
   #last: Promise<unknown> = Promise.resolve()
 
-  constructor(line: Line) {
+  constructor(line: RawConnection) {
     this.#line = line
   }
 

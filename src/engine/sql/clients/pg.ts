@@ -1,4 +1,4 @@
-import { OwnConnection, type Line } from './own-connection.js'
+import { OwnConnection, type RawConnection } from './own-connection.js'
 import { PreparedStatements } from './pg-statements.js'
 import type { SqlAnswer, SqlConnection, SqlDriver, SqlValue } from '../connections/port.js'
 import { hasMethods, isObject, OPENING_MS, type Unknown, word, written } from './shape.js'
@@ -112,7 +112,7 @@ class PgConnection extends OwnConnection {
 }
 
 /** Planning takes the server longer than all the rest of a statement, so it is done once for each connection, where that holds. */
-function senderOf(client: Client, statements: PreparedStatements): Line['send'] {
+function senderOf(client: Client, statements: PreparedStatements): RawConnection['send'] {
   let inTransaction = false
   const send = async (text: string, values: readonly SqlValue[], name?: string): Promise<SqlAnswer> => {
     const { rows, rowCount } = await client.query({

@@ -2,7 +2,7 @@ import { connect as connectPlain, type Socket } from 'node:net'
 import { connect as connectTls, type ConnectionOptions } from 'node:tls'
 import type { Clock, Timer } from '../../../clock.js'
 import type { ZooKeeperServer } from './address.js'
-import { answered, ZooKeeperError } from './errors.js'
+import { errorOfCode, ZooKeeperError } from './errors.js'
 import { FrameSplitter, JuteReader, JuteWriter } from './jute.js'
 import { greeted, heard, pingEveryMs, proofOf, silenceMs, type Heard, type Moment } from './proof.js'
 import { PING, XID, type Request } from './requests.js'
@@ -268,7 +268,7 @@ export class Connection {
     const [asked] = this.#asked
     if (asked?.xid !== xid) throw new Error(`an answer to request ${xid} instead of ${asked?.xid ?? 'none'}`)
     if (error === SESSION_MOVED) throw new Error('another connection has taken the session over')
-    const answer = error === 0 ? resultOf(asked.request, from) : answered(error, asked.request.what)
+    const answer = error === 0 ? resultOf(asked.request, from) : errorOfCode(error, asked.request.what)
     this.#asked.shift()
     if (this.#asked.length === 0) this.#socket.unref()
     if (answer instanceof ZooKeeperError) asked.reject(answer)

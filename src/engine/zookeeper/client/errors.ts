@@ -74,7 +74,7 @@ const CODES: Readonly<Record<number, ZooKeeperErrorCode>> = {
 }
 
 /** The error for a request to which a server has answered with this number. */
-export function answered(number: number, what: string, step?: number): ZooKeeperError {
+export function errorOfCode(number: number, what: string, step?: number): ZooKeeperError {
   const code = CODES[number] ?? 'Other'
   return new ZooKeeperError(code, `ZooKeeper answered ${code} (${number}) to: ${what}`, { step })
 }

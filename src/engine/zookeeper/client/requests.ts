@@ -1,4 +1,4 @@
-import { answered } from './errors.js'
+import { errorOfCode } from './errors.js'
 import type { JuteReader, JuteWriter } from './jute.js'
 import type { Children, Created, CreateMode, NodeData, Stat, Step, StepResult } from './session.js'
 
@@ -181,7 +181,7 @@ export class NodeRequests {
     return steps.map((step, i) => {
       const [op] = [from.int(), from.bool(), from.int()]
       const error = op === OP.error ? from.int() : 0
-      if (error !== 0) throw answered(error, this.#say(step), i)
+      if (error !== 0) throw errorOfCode(error, this.#say(step), i)
       return this.#result(op, from)
     })
   }
