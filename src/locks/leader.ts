@@ -10,6 +10,7 @@ import { explainUnbound } from '../unbound.js'
 import { LeaseLock } from './holder-lock.js'
 import { changesOf, currentLeader, type CurrentLeader, type ObserveOptions } from './leader-changes.js'
 import { argumentsOf } from './run-under.js'
+import { sleepUnlessAborted } from '../lease/commands/sleep.js'
 
 /** The leader's work. It should stop when `term.signal` aborts. */
 export type UnderTerm<T> = (term: Term) => T | PromiseLike<T>
@@ -71,6 +72,7 @@ export class Candidate extends LeaseLock<Term> implements Leader {
   async run<T>(first: WaitOptions | UnderTerm<T>, second?: UnderTerm<T>): Promise<T> {
     const { options, callback } = argumentsOf<UnderTerm<T>>(first, second)
     const wanted = this.#checked(options)
+    const { clock, closingSignal } = this.runtime
     const pauses = new RetryPauses()
     for (let lost = false; ; lost = true) {
       let term: HeldLease | undefined
@@ -79,12 +81,9 @@ export class Candidate extends LeaseLock<Term> implements Leader {
         return await this.work(term, callback, false)
       } catch (error) {
         if (!(term === undefined ? lost && isTransient(error) : await isLost(term))) throw error
-        diagnose(
-          this.name,
-          'term-lost',
-          `The term is lost, and the next one campaigned for: ${String(error)}`,
-        )
-        if (term === undefined) await this.runtime.commands.pause(pauses.next(), true)
+        diagnose(this.name, 'term-lost', `The term was lost; campaigning again: ${String(error)}`)
+        if (term === undefined)
+          await sleepUnlessAborted([wanted.signal, closingSignal], { clock, ms: pauses.next() })
         else pauses.restart()
       }
     }

@@ -13,6 +13,7 @@ import type { Difference } from './compare.js'
 import { Marks } from './marks.js'
 import { Observer, type Baseline } from './observer.js'
 import { checkCallback, checkInterval, type ResolvedWatchOptions } from './watch-options.js'
+import { sleepUnlessAborted } from '../lease/commands/sleep.js'
 
 /**
  * `starting` the first look is under way; `waiting` another process holds the lock that this watch is under;
@@ -369,18 +370,9 @@ export class DataWatch implements Watch {
     return undefined
   }
 
-  async #pause(ms: number): Promise<void> {
-    if (this.#over !== undefined) return
-    const { signal } = this.#ending
-    await new Promise<void>((resolve) => {
-      const over = (): void => {
-        timer.cancel()
-        signal.removeEventListener('abort', over)
-        resolve()
-      }
-      const timer = this.#runtime.clock.setTimer(over, ms, this.#keepsAlive())
-      signal.addEventListener('abort', over)
-    })
+  #pause(ms: number): Promise<void> {
+    const { clock } = this.#runtime
+    return sleepUnlessAborted([this.#ending.signal], { clock, ms, keepAlive: this.#keepsAlive() })
   }
 
   #keepsAlive(): boolean {

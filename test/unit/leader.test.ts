@@ -104,3 +104,22 @@ it('who leaves the changes does not wait for the next one', async () => {
   await clock.advance(60_000)
   expect(engine.asked).toHaveLength(before)
 })
+
+it.each(['its signal', 'closing'])('%s ends the pause between two campaigns at once', async (how) => {
+  const { clock, engine, runtime, pause, operator, leader } = election()
+  const ending = new AbortController()
+  const leading = watched(
+    leader.run({ waitTime: 0, signal: ending.signal }, async ({ signal }) => {
+      while (!signal.aborted) await pause(100)
+    }),
+  )
+  await clock.advance(500)
+  engine.direction = ({ op }, run) => (op.endsWith('.acquire') ? unavailable('not-applied') : run())
+  await operator.forceRelease()
+  await clock.advance(20_000)
+  expect(leading.settled).toBe(false)
+  if (how === 'closing') void runtime.close()
+  else ending.abort()
+  await clock.advance(0)
+  expect(leading).toMatchObject({ error: { name: how === 'closing' ? 'ClosedError' : 'AbortError' } })
+})

@@ -6,6 +6,7 @@ import type { LockQueue } from '../waiting/lock-queue.js'
 import type { HeldLease } from '../hold/lease.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { throwIfFinal } from '../waiting/outage.js'
+import { sleep } from '../commands/sleep.js'
 
 /** How a call attempts to get its grant (`G`), and how its success affects the queue. */
 export interface Attempting<G extends object> {
@@ -46,7 +47,7 @@ export async function attemptOnce<G extends object>(
     if (result !== 'again') return result
     const pauseMs = pauses.next()
     if (clock.now() + pauseMs >= call.startedMs + commands.timeoutMs) return new Busy(undefined)
-    await commands.pause(pauseMs, true)
+    if ((await sleep(call, { clock, ms: pauseMs })) === 'interrupted') throw call.reason
   }
 }
 

@@ -1,11 +1,13 @@
 import type { Clock, Timer } from '../../clock.js'
-import type { Interrupt } from './interrupt.js'
+import { Interrupt } from './interrupt.js'
 
 /** How long to sleep, and how to be woken early. */
 export interface SleepTerms<W> {
   readonly clock: Clock
   /** `Infinity` means sleep until woken. */
   readonly ms: number
+  /** Whether the timer keeps the process alive. @defaultValue true */
+  readonly keepAlive?: boolean
   /**
    * Receives the function that wakes the sleeper. Returns a cleanup function, called as soon as the sleep
    * ends.
@@ -19,7 +21,7 @@ export interface SleepTerms<W> {
  */
 export function sleep<W = never>(
   call: Interrupt,
-  { clock, ms, wakeable }: SleepTerms<W>,
+  { clock, ms, keepAlive = true, wakeable }: SleepTerms<W>,
 ): Promise<W | 'timeout' | 'interrupted'> {
   return new Promise((resolve) => {
     let timer: Timer | undefined = undefined
@@ -36,10 +38,23 @@ export function sleep<W = never>(
     const overslept = (): void => {
       settle('timeout')
     }
-    if (ms !== Infinity) timer = clock.setTimer(overslept, Math.max(0, ms), true)
+    if (ms !== Infinity) timer = clock.setTimer(overslept, Math.max(0, ms), keepAlive)
     forget = wakeable?.(settle)
     call.listen(interrupted)
   })
+}
+
+/** A {@link sleep} for code that has no call: it ends early when any of the signals aborts. */
+export async function sleepUnlessAborted(
+  signals: readonly (AbortSignal | undefined)[],
+  terms: SleepTerms<never>,
+): Promise<void> {
+  if (signals.some((signal) => signal?.aborted === true)) return
+  const interrupt = new Interrupt()
+  const fire = (): void => interrupt.fire(undefined)
+  for (const signal of signals) signal?.addEventListener('abort', fire)
+  await sleep(interrupt, terms)
+  for (const signal of signals) signal?.removeEventListener('abort', fire)
 }
 
 /** The calls that sleep in one queue, in the order in which they fell asleep. */
