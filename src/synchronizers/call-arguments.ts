@@ -17,7 +17,7 @@ export function wantedOf<O extends object>(given: readonly unknown[]): Wanted<O>
   const optionsFirst = typeof first === 'object' && first !== null && !Array.isArray(first)
   if (rest.length > 0 || (optionsFirst && second !== undefined))
     throw new TypeError(
-      `A number of permits and options are taken, in this order, but here are ${listed(given)}`,
+      `Expected a number of permits and options, in this order, but here are ${listed(given)}`,
     )
   return {
     permits: optionsFirst || first === undefined ? 1 : wholeNumber(first, 'permits'),

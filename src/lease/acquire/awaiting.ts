@@ -1,4 +1,5 @@
 import type { Entry } from '../hold/scope.js'
+import { libraryPath } from '../commands/call-sites.js'
 
 /** Whether a holder awaits the running code. `unseen` means that stack traces cannot show it. */
 export type HolderAwaits = 'yes' | 'no' | 'unseen'
@@ -48,8 +49,7 @@ export async function awaitingNames(): Promise<ReadonlySet<string | null>> {
  * native async functions, so an awaiting holder would appear too.
  */
 function isForeign([nearest]: readonly NodeJS.CallSite[]): (site: NodeJS.CallSite) => boolean {
-  // The library is either one folder or, when bundled, in the same file as the program.
-  const ours = nearest?.getFileName()?.replace(/lease[\\/]acquire[\\/]awaiting\.ts$/, '') ?? ''
+  const ours = libraryPath(nearest?.getFileName() ?? '')
   return (site) => {
     const file = site.getFileName()
     return typeof file === 'string' && !file.startsWith(ours) && !file.startsWith('node:')

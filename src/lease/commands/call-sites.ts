@@ -30,15 +30,22 @@ export class CallSite {
 const UNKNOWN = 'an unknown place'
 
 /** Matches our public methods. Bundlers rename functions and classes, but not methods. */
-const OUR_METHOD = /^\s*at (?:async )?([^\s(]+\.(?:acquire|tryAcquire|using|tryUsing|campaign|run)) /
+const OUR_METHOD =
+  /^\s*at (?:async )?([^\s(]+\.(?:acquire|tryAcquire|using|tryUsing|campaign|run|wait|tryWait)) /
+
+/**
+ * What the paths of all our stack frames begin with, given the file of one. The library is one folder in
+ * source form and one file as a package. In a bundle, that file also contains the program.
+ */
+export function libraryPath(file: string): string {
+  return /^.*[\\/]src[\\/](?=.*\.ts$)/.exec(file)?.[0] ?? file
+}
 
 /** The first line of a trace that is not the library's own. */
 function programLine(lines: readonly string[]): string | undefined {
   const file = /([^\s(]+):\d+:\d+\)?$/.exec(lines[0] ?? '')?.[1]
   if (file === undefined) return undefined
-  // The library is one folder in source form and one file as a package. In a bundle, that file also contains
-  // the program.
-  const ours = file.replace(/lease[\\/]commands[\\/]call-sites\.ts$/, '')
+  const ours = libraryPath(file)
   const method = ours === file ? lines.findIndex((line) => OUR_METHOD.test(line)) : -1
   if (method !== -1) {
     const [name, caller] = [method, method + 1].map((at) => OUR_METHOD.exec(lines[at] ?? '')?.[1])
@@ -60,11 +67,8 @@ export function awaitingSite(): CallSite {
 /** Placeholder for a call site that was not captured. */
 export const UNNOTED = 'a place that was not noted'
 
-/**
- * The maximum number of library frames: `note`, `runCall`, the acquiring function, two private methods, the
- * public method and its wrapper.
- */
-const OUR_FRAMES = 7
+/** An upper bound of our frames between a program's call and `note`, with room to spare. */
+const OUR_FRAMES = 10
 /**
  * The frames to skip: `awaitingSite`, its caller, the function that awaited the callback, a Node-internal
  * frame and `tryUsing`.

@@ -166,6 +166,9 @@ function accepted<R extends { readonly outcome: string }>(
 ): Exclude<R, { readonly outcome: 'foreign' | 'dead' }> {
   if (reply.outcome === 'foreign') throw wrongType(subject)
   if (reply.outcome === 'dead')
-    throw new EngineError('The request was ended before', { kind: 'refused', outcome: 'not-applied' })
+    throw new EngineError('The request had already been cancelled', {
+      kind: 'refused',
+      outcome: 'not-applied',
+    })
   return reply as Exclude<R, { readonly outcome: 'foreign' | 'dead' }>
 }

@@ -1,7 +1,7 @@
 import { tellUnannounced } from '../../lease/commands/call-events.js'
 import type { Delivery } from '../../engine/engine.js'
 import type { Operation, PermitsCountReply, ReplyOf } from '../../engine/operations.js'
-import { NotHeldError, WaitTimeoutError } from '../../errors.js'
+import { NotHeldError } from '../../errors.js'
 import { acquire } from '../../lease/acquire/acquire.js'
 import { Busy } from '../../lease/waiting/lock-call.js'
 import { extendTime, type HeldLease } from '../../lease/hold/lease.js'
@@ -10,17 +10,16 @@ import { HeldPermitLease, type PermitLease } from '../../lease/hold/permit-lease
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import { typeOf, type Target } from '../../lease/targets/target.js'
 import type { TryUsingResult, UnderLease } from '../../locks/holder-lock.js'
-import { runUnder } from '../../locks/run-under.js'
 import { wholeNumber } from '../../options/option-checks.js'
-import { resolveAcquireOptions, waitTimeOf, type AcquireOptions } from '../../options/options.js'
+import { resolveAcquireOptions, type AcquireOptions } from '../../options/options.js'
 import { explainUnbound } from '../../unbound.js'
 import { deleteNumber } from '../delete-number.js'
 import { returning } from '../semaphore/held-permits.js'
-import { wantedOf, workOf } from '../call-arguments.js'
 import { checked, permitId, permitIds, type LeasedPermits } from './permit-arguments.js'
 import { PermitHolders } from './permit-holders.js'
 import { takePermits } from './take-permits.js'
 import { ask, change, type Subject } from '../../lease/commands/request.js'
+import { TooFew, UsableSemaphore } from '../usable-semaphore.js'
 
 /** Options of a permit semaphore. */
 export interface PermitSemaphoreOptions {
@@ -164,7 +163,10 @@ export interface PermitSemaphore {
 }
 
 /** Implements `PermitSemaphore`. Cheap: no I/O and no registration until used. */
-export class LeasedSemaphore implements PermitSemaphore {
+export class LeasedSemaphore
+  extends UsableSemaphore<HeldPermitLease, AcquireOptions>
+  implements PermitSemaphore
+{
   readonly #runtime: LockRuntime
   readonly #target: Target
   readonly #subject: Subject
@@ -174,6 +176,7 @@ export class LeasedSemaphore implements PermitSemaphore {
   }
 
   constructor(runtime: LockRuntime, target: Target) {
+    super(runtime.settings)
     const { name, title } = target
     this.#runtime = runtime
     this.#target = target
@@ -183,28 +186,6 @@ export class LeasedSemaphore implements PermitSemaphore {
 
   get name(): string {
     return this.#target.title
-  }
-
-  async acquire(...given: readonly unknown[]): Promise<PermitLease> {
-    return this.#acquire(checked(wantedOf(given)))
-  }
-
-  async tryAcquire(...given: readonly unknown[]): Promise<PermitLease | null> {
-    return this.#take(checked(wantedOf(given)), true)
-  }
-
-  async using<T>(...given: readonly unknown[]): Promise<T> {
-    const work = checked(workOf<UnderPermitLease<T>, AcquireOptions>(given))
-    const lease = await this.#acquire(work)
-    return runUnder(lease, lease, { callback: work.callback, settings: this.#runtime.settings })
-  }
-
-  async tryUsing<T>(...given: readonly unknown[]): Promise<TryUsingResult<T>> {
-    const work = checked(workOf<UnderPermitLease<T>, AcquireOptions>(given))
-    const lease = await this.#take(work, true)
-    if (lease === null) return { acquired: false }
-    const value = await runUnder(lease, lease, { callback: work.callback, settings: this.#runtime.settings })
-    return { acquired: true, value }
   }
 
   async release(id: string): Promise<void> {
@@ -282,16 +263,12 @@ export class LeasedSemaphore implements PermitSemaphore {
     return this.#told(await deleteNumber(this.#runtime, this.#subject)).outcome !== 'missing'
   }
 
-  async #acquire(wanted: LeasedPermits): Promise<HeldPermitLease> {
-    const waitMs = waitTimeOf(wanted.options, this.#runtime.settings)
-    const result = await this.#take(wanted, false)
-    if (result !== null) return result
-    const few = wanted.permits === 1 ? 'no permit' : `fewer than ${String(wanted.permits)} permits`
-    const what = `Semaphore '${this.name}' still has ${few} available`
-    throw new WaitTimeoutError(this.name, waitMs, what)
+  protected override shortage(permits: number): string {
+    return `still has ${permits === 1 ? 'no permit' : `fewer than ${String(permits)} permits`} available`
   }
 
-  #take({ permits, options }: LeasedPermits, trying: boolean): Promise<HeldPermitLease | null> {
+  protected override take(wanted: LeasedPermits, trying: boolean): Promise<HeldPermitLease | TooFew> {
+    const { permits, options } = checked(wanted)
     const request = {
       target: this.#target,
       options: resolveAcquireOptions(options, this.#runtime.settings, trying),
@@ -373,9 +350,9 @@ type Change = Extract<
   { readonly op: 'permits.set' | 'permits.try-set' | 'permits.add' | 'permits.update' }
 >
 
-function presented(result: HeldLease | Busy): HeldPermitLease | null {
+function presented(result: HeldLease | Busy): HeldPermitLease | TooFew {
   if (result instanceof HeldPermitLease) return result
-  if (result instanceof Busy) return null
+  if (result instanceof Busy) return new TooFew()
   throw new TypeError('The lease is not one of permits')
 }
 
@@ -387,6 +364,6 @@ function sentOnce(deliveries: readonly Delivery[]): boolean {
 function notOut(ids: readonly string[], name: string): string {
   const [id = ''] = ids
   return ids.length === 1
-    ? `Permit ${id} of semaphore '${name}' is not out: it was released, has expired, or never was`
-    : `At least one of ${String(ids.length)} permits of semaphore '${name}' is not out; none was released`
+    ? `Permit ${id} of semaphore '${name}' is not held: it was released, has expired, or never existed`
+    : `At least one of ${String(ids.length)} permits of semaphore '${name}' is not held; none was released`
 }

@@ -14,15 +14,7 @@ import { tellMoreFree, tellTooFewFree } from '../permit-number.js'
 import { permitQueue, waitForPermits, type Tried } from '../../lease/waiting/wait-for-permits.js'
 import { REQUEST_MS, RESEND_MS, undo, wrongType, type Subject } from '../../lease/commands/request.js'
 import { HeldPermits, returning } from './held-permits.js'
-
-/** The result when too few permits were free, with the last observed count. */
-export class TooFew {
-  readonly available: number | undefined
-
-  constructor(available: number | undefined) {
-    this.available = available
-  }
-}
+import { TooFew } from '../usable-semaphore.js'
 
 /** A request for permits. */
 export interface PermitAcquisition {
@@ -170,7 +162,10 @@ async function attempt(runtime: LockRuntime, call: PermitCall): Promise<{ readon
       throw wrongType(call.subject)
     case 'dead':
       call.request = runtime.newOwner()
-      throw new EngineError('The request was ended before', { kind: 'unavailable', outcome: 'not-applied' })
+      throw new EngineError('The request had already been cancelled', {
+        kind: 'unavailable',
+        outcome: 'not-applied',
+      })
   }
 }
 

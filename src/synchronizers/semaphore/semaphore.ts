@@ -1,17 +1,16 @@
-import { WaitTimeoutError } from '../../errors.js'
 import { tellUnannounced } from '../../lease/commands/call-events.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import type { TryUsingResult } from '../../locks/holder-lock.js'
-import { runUnder } from '../../locks/run-under.js'
 import { refuseUnknown, wholeNumber } from '../../options/option-checks.js'
-import { resolveWaitOptions, waitTimeOf, type WaitOptions } from '../../options/options.js'
+import { resolveWaitOptions, type WaitOptions } from '../../options/options.js'
 import { explainUnbound } from '../../unbound.js'
 import { returning, type HeldPermits, type SemaphoreGrant } from './held-permits.js'
-import { acquirePermits, TooFew } from './acquire-permits.js'
+import { acquirePermits } from './acquire-permits.js'
 import { deleteNumber } from '../delete-number.js'
 import { ask, change, newRequest, type Noted, type Send, type Subject } from '../../lease/commands/request.js'
-import { wantedOf, workOf, type Wanted } from '../call-arguments.js'
+import type { Wanted } from '../call-arguments.js'
 import { ttlOf, type TrySetOptions } from '../try-set.js'
+import { UsableSemaphore, type TooFew } from '../usable-semaphore.js'
 
 /** Options of a semaphore. */
 export interface SemaphoreOptions {
@@ -115,7 +114,7 @@ export interface Semaphore {
 const SEMAPHORE_KEYS: ReadonlySet<string> = new Set<keyof SemaphoreOptions>(['permits'])
 
 /** Implements `Semaphore`. Cheap: no I/O and no registration until used. */
-export class CountedSemaphore implements Semaphore {
+export class CountedSemaphore extends UsableSemaphore<HeldPermits, WaitOptions> implements Semaphore {
   readonly #runtime: LockRuntime
   readonly #subject: Subject
   readonly #initial: number | undefined
@@ -129,6 +128,7 @@ export class CountedSemaphore implements Semaphore {
     target: { readonly name: string; readonly title: string },
     options: SemaphoreOptions,
   ) {
+    super(runtime.settings)
     refuseUnknown(options, SEMAPHORE_KEYS, 'semaphore options')
     this.#runtime = runtime
     this.#subject = { what: 'Semaphore', ...target }
@@ -138,33 +138,6 @@ export class CountedSemaphore implements Semaphore {
 
   get name(): string {
     return this.#subject.title
-  }
-
-  async acquire(...given: readonly unknown[]): Promise<SemaphoreGrant> {
-    return this.#acquire(wantedOf<WaitOptions>(given))
-  }
-
-  async tryAcquire(...given: readonly unknown[]): Promise<SemaphoreGrant | null> {
-    const result = await this.#take(wantedOf(given), true)
-    return result instanceof TooFew ? null : result
-  }
-
-  async using<T>(...given: readonly unknown[]): Promise<T> {
-    const work = workOf<UnderPermits<T>, WaitOptions>(given)
-    const grant = await this.#acquire(work)
-    // The await keeps the caller in async stack traces taken inside the callback.
-    return await runUnder(grant, grant, { callback: work.callback, settings: this.#runtime.settings })
-  }
-
-  async tryUsing<T>(...given: readonly unknown[]): Promise<TryUsingResult<T>> {
-    const work = workOf<UnderPermits<T>, WaitOptions>(given)
-    const result = await this.#take(work, true)
-    if (result instanceof TooFew) return { acquired: false }
-    const value = await runUnder(result, result, {
-      callback: work.callback,
-      settings: this.#runtime.settings,
-    })
-    return { acquired: true, value }
   }
 
   async release(permits = 1): Promise<void> {
@@ -218,19 +191,16 @@ export class CountedSemaphore implements Semaphore {
     return outcome !== 'missing'
   }
 
-  async #acquire({ permits, options }: Wanted<WaitOptions>): Promise<HeldPermits> {
-    const waitMs = waitTimeOf(options, this.#runtime.settings)
-    const result = await this.#take({ permits, options }, false)
-    if (!(result instanceof TooFew)) return result
-    const { available } = result
+  protected override shortage(permits: number, { available }: TooFew): string {
     const free =
       available === undefined ? '' : `; ${available === 1 ? '1 is' : `${String(available)} are`} free`
-    const wanted = permits === 1 ? 'permit' : `${String(permits)} permits`
-    const why = `Semaphore '${this.name}' has no ${wanted}${free},`
-    throw new WaitTimeoutError(this.name, waitMs, why)
+    return `has ${permits === 1 ? 'no permit' : `fewer than ${String(permits)} permits`}${free},`
   }
 
-  async #take({ permits, options }: Wanted<WaitOptions>, trying: boolean): Promise<HeldPermits | TooFew> {
+  protected override take(
+    { permits, options }: Wanted<WaitOptions>,
+    trying: boolean,
+  ): Promise<HeldPermits | TooFew> {
     const initial = this.#initial
     if (initial !== undefined && permits > initial)
       throw new RangeError(
@@ -253,7 +223,7 @@ export class CountedSemaphore implements Semaphore {
     this.#told(outcome)
     if (outcome === 'overflow')
       throw new RangeError(
-        `Semaphore '${this.name}' cannot hold ${String(permits)} permits more: the number would leave ±(2^53−1)`,
+        `Semaphore '${this.name}' cannot hold ${String(permits)} permits more: the count would exceed ±(2^53−1)`,
       )
     return outcome !== 'missing'
   }
