@@ -234,7 +234,7 @@ export class Runtime implements LockRuntime {
     this.longWaits.close()
     this.openPermits.close()
     this.scope.close()
-    this.commands.deadlines.close()
+    this.commands.close()
     await this.commands.engine.close()
   }
 

@@ -11,7 +11,7 @@ import { HeldLease } from '../hold/lease.js'
 import { undo } from './fair-place.js'
 import { enterNested } from './enter-nested.js'
 import { insideOf, outsideOf, readBeside, type Nestable } from './nesting.js'
-import { acrossSides, downgrade, READING, SIDES, waitToRead } from './read-write.js'
+import { acrossSides, attemptingOf, downgrade, READING, waitToRead } from './read-write.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { settleRead, type EnclosingLease, type Path, type Step } from '../hold/scope.js'
 import { typeOf, sameLock, type Target } from '../targets/target.js'
@@ -122,7 +122,7 @@ function isFirst(
   wanted: Acquisition,
 ): boolean {
   if (underLease || options.waitTimeMs === 0) return false
-  return wanted.compete === undefined && SIDES[target.type] === undefined && !runtime.queues.has(target)
+  return wanted.compete === undefined && attemptingOf(target) === EXCLUSIVE && !runtime.queues.has(target)
 }
 
 function finish(runtime: LockRuntime, call: LockCall, { part }: Acquisition): void {
@@ -157,7 +157,7 @@ function enterable(
 
 /** Picks the lease to re-enter. The two sides of a read/write lock are one lock, but have separate leases. */
 function entered(runtime: LockRuntime, target: Target, outer: EnclosingLease): EnclosingLease {
-  const across = SIDES[target.type] !== undefined && outer.lease.hold.target.type !== target.type
+  const across = typeOf(target).keyspace === 'read-write' && outer.lease.hold.target.type !== target.type
   return across ? acrossSides(runtime, target, outer) : outer
 }
 
@@ -223,7 +223,7 @@ async function contendOutside(
 
 function contend(runtime: LockRuntime, call: LockCall, wanted: Acquisition): Promise<HeldLease | Busy> {
   if (wanted.compete !== undefined) return wanted.compete(runtime, call)
-  const attempting = SIDES[call.target.type] ?? EXCLUSIVE
+  const attempting = attemptingOf(call.target)
   if (call.options.waitTimeMs === 0) return attemptOnce(runtime, call, attempting)
   return attempting === READING ? waitToRead(runtime, call) : waitInQueue(runtime, call, attempting)
 }

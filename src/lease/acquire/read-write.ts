@@ -6,7 +6,7 @@ import type { HeldLease } from '../hold/lease.js'
 import type { RetryPlan } from '../waiting/look-plan.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { reads, type EnclosingLease } from '../hold/scope.js'
-import type { LockTypeName, Target } from '../targets/target.js'
+import { typeOf, type Target } from '../targets/target.js'
 import { EXCLUSIVE, waitInQueue, waitTogether, type Attempting } from './wait.js'
 import { Outage } from '../waiting/outage.js'
 import { sleep } from '../commands/sleep.js'
@@ -26,12 +26,13 @@ export const READING: Attempting<HeldLease> = {
 }
 
 /** Attempts to write. */
-export const WRITING: Attempting<HeldLease> = { ...EXCLUSIVE, attempt: attemptToWrite }
+const WRITING: Attempting<HeldLease> = { ...EXCLUSIVE, attempt: attemptToWrite }
 
-/** How each side of a read/write lock is attempted. */
-export const SIDES: Readonly<Partial<Record<LockTypeName, Attempting<HeldLease>>>> = {
-  read: READING,
-  write: WRITING,
+/** How this lock is attempted, as its entry in the table of lock types decides. */
+export function attemptingOf(target: Target): Attempting<HeldLease> {
+  const { keyspace, reading } = typeOf(target)
+  if (keyspace !== 'read-write') return EXCLUSIVE
+  return reading === true ? READING : WRITING
 }
 
 /**

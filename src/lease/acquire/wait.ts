@@ -82,32 +82,15 @@ export function awaitFirst<G extends object>(
   runtime.queues.note(call)
   return first.then(
     (result) => {
-      if (!isAcquired(result)) return fallBack(runtime, call, { attempting, outcome: { result } })
+      if (!isAcquired(result)) return joinLate(runtime, call, { attempting, outcome: { result } })
       const queue = runtime.queues.arrived(call)
       if (queue === undefined) return result
       attempting.granted(runtime, call, queue)
       queue.leave(call)
       return result
     },
-    (error: unknown) => fallBack(runtime, call, { attempting, outcome: { error } }),
+    (error: unknown) => joinLate(runtime, call, { attempting, outcome: { error } }),
   )
-}
-
-/**
- * Continues as head of the queue after a lone caller's first attempt failed, creating the queue if needed.
- */
-function fallBack<G extends object>(
-  runtime: LockRuntime,
-  call: LockCall,
-  { attempting, outcome }: Tried<G>,
-): Promise<G | Busy> {
-  const attempted = withQueue(runtime, call, attempting)
-  const { queue } = attempted
-  if (!queue.has(call)) {
-    queue.join(call)
-    queue.ask()
-  }
-  return lead(attempted, outcome)
 }
 
 /** An attempt that was made before there was a queue. */
@@ -166,6 +149,8 @@ function joinLate<G extends object>(
 ): Promise<G | Busy> {
   const attempted = withQueue(runtime, call, attempting)
   const { queue } = attempted
+  // A queue that formed behind a lone caller already has it as its head.
+  if (queue.has(call)) return lead(attempted, outcome)
   // Call `ask` before the outcome is judged: a hint that arrived during the attempt had no queue to reach.
   if (queue.join(call)) {
     queue.ask()

@@ -25,15 +25,16 @@ export function beginWait(
   events.wait.publish({ ...event, call: teller })
 }
 
-/** Publishes the `wakeup` event: the call is about to retry. */
+/** Publishes the `wakeup` event: a call is about to retry, or a queue on behalf of all its calls. */
 export function publishWakeup(
   runtime: Pick<CallRuntime, 'commands'>,
-  call: Call,
+  woken: Call | Pick<Call, 'title' | 'type'>,
   cause: WakeupEvent['cause'],
 ): void {
   if (!events.wakeup.hasSubscribers) return
-  const { title: lock, type, parent = call } = call
-  events.wakeup.publish({ lock, cause, type, engine: engineOf(runtime), call: parent })
+  const { title: lock, type } = woken
+  const call = 'parent' in woken ? (woken.parent ?? woken) : undefined
+  events.wakeup.publish({ lock, cause, type, engine: engineOf(runtime), call })
 }
 
 /** Publishes the `granted` event. `token` is 0 or omitted if the object has no fencing tokens. */

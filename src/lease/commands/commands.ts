@@ -40,6 +40,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
   /** The deadlines of commands in flight. A command whose deadline is out of order uses its own timer. */
   readonly deadlines: Deadlines
   readonly #silence = new Silence()
+  #closed = false
 
   constructor(engine: Engine, clock: Clock, timeoutMs: number) {
     this.engine = engine
@@ -84,18 +85,33 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
    * Retries an idempotent operation until it is answered, for at most one command time-out.
    * @throws UnavailableError
    */
-  async ask<O extends Operation>(operation: O, lock: string): Promise<ReplyOf<O>> {
+  ask<O extends Operation>(operation: O, lock: string): Promise<ReplyOf<O>> {
+    return this.untilAnswered((delivery, terms) => this.send(operation, delivery, terms), lock)
+  }
+
+  /** Like {@link ask}, for a caller that sends by itself. `noun` names the kind of object in the error. */
+  async untilAnswered<R>(
+    send: (delivery: Delivery, terms: CommandTerms) => Promise<R>,
+    lock: string,
+    noun?: string,
+  ): Promise<R> {
     const deadlineMs = this.clock.now() + this.timeoutMs
     const terms = { deadlineMs, keepAlive: true }
     try {
       return await retry(this, {
-        attempt: () => this.send(operation, newDelivery(), terms),
-        goesOn: (error, atMs) => worthRetrying(error) && atMs < deadlineMs,
+        attempt: () => send(newDelivery(), terms),
+        goesOn: (error, atMs) => !this.#closed && worthRetrying(error) && atMs < deadlineMs,
         keepAlive: true,
       })
     } catch (error) {
-      throw unavailable(error, lock)
+      throw unavailable(error, lock, noun)
     }
+  }
+
+  /** Stops retrying, and leaves no timer after the last command. */
+  close(): void {
+    this.#closed = true
+    this.deadlines.close()
   }
 
   #executeInTurn<O extends Operation>(name: string, operation: O, delivery: Delivery): Promise<ReplyOf<O>> {

@@ -133,14 +133,8 @@ export async function ask<R extends { readonly outcome: string }>(
   subject: Subject,
   send: Send<R>,
 ): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
-  const { clock, commands } = runtime
   if (runtime.closed) throw new ClosedError(subject.title)
-  try {
-    const repeated = new Repeated(runtime, send, true)
-    return accepted(subject, await repeated.answer(clock.now() + commands.timeoutMs, true))
-  } catch (error) {
-    throw error instanceof EngineError ? unavailable(error, subject.title, subject.what) : error
-  }
+  return accepted(subject, await runtime.commands.untilAnswered(send, subject.title, subject.what))
 }
 
 /** The error that a caller sees. */

@@ -1,8 +1,7 @@
-import { events } from '../../diagnostics.js'
 import { EngineError, newDelivery, type Hint, type Topic } from '../../engine/engine.js'
 import type { CountReply } from '../../engine/operations.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
-import { beginWait } from '../commands/call-events.js'
+import { beginWait, publishWakeup } from '../commands/call-events.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import { Call } from '../commands/call.js'
 import { Interrupt } from '../commands/interrupt.js'
@@ -126,11 +125,8 @@ export class LatchQueue {
   #read(cause: LookCause): void {
     const { clock, commands } = this.#runtime
     this.#looks.looking()
-    if (cause !== 'local' && events.wakeup.hasSubscribers) {
-      const { title: lock } = this.#setting.subject
-      const engine = commands.engine.name
-      events.wakeup.publish({ lock, cause, type: 'countDownLatch', engine, call: undefined })
-    }
+    if (cause !== 'local')
+      publishWakeup(this.#runtime, { title: this.#setting.subject.title, type: 'countDownLatch' }, cause)
     const asked = [...this.#waiting]
     const interrupt = new Interrupt()
     const sinceMs = clock.now()
