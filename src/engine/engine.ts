@@ -119,7 +119,11 @@ export interface Engine {
   readonly whereabouts?: { readonly address: string; readonly trouble: Error | undefined }
   /** Reopens the engine's own connections, never the user's. It is called when commands repeatedly go unanswered. */
   reopen?(): void
-  /** Atomically executes one operation. Rejects with {@link EngineError} only. No time-out of its own. */
+  /**
+   * Atomically executes one operation. Rejects with {@link EngineError} only. No time-out of its own.
+   * Implemented for [Redis](./redis/redis-engine.ts), [databases](./sql/sql-engine.ts),
+   * [ZooKeeper](./line/line-engine.ts) and [memory](./memory/memory-engine.ts).
+   */
   execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>>
   /**
    * Calls back when the client reports a reconnection, after which holds may have changed. Returns a function that

@@ -10,7 +10,11 @@ export function prefixed(prefix: string, name: string): string {
   return name.includes('{') ? `${prefix}:${name}` : `${prefix}:{${name}}`
 }
 
-/** The channel on which a re-entrant lock's release is told; waiters find it by {@link channelOf}. */
+/**
+ * The channel on which a re-entrant lock's release is told; waiters find it by {@link channelOf}.
+ * Its messages reach them through [Subscriptions](../messages/subscriptions.ts), then
+ * [Listening](../../lease/waiting/listening.ts), then [LockQueue](../../lease/waiting/lock-queue.ts).
+ */
 export function lockChannel(name: string): string {
   return prefixed('redisson_lock__channel', name)
 }

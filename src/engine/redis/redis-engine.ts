@@ -75,7 +75,10 @@ const HANDLERS: Handlers<Operation, [ScriptRunner, Delivery], true> = {
   ...surveyCommands,
   ...watchCommands,
 }
-/** The handlers without their types, whose product is too large for the compiler. */
+/**
+ * The handlers without their types, whose product is too large for the compiler.
+ * See {@link HANDLERS}: `lock.acquire` is in {@link lockCommands}, and so on.
+ */
 const BY_NAME: Readonly<Record<string, unknown>> = HANDLERS
 const NOT_LIVE: Subscription = { live: Promise.resolve(false), close: () => undefined }
 

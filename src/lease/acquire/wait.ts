@@ -10,7 +10,10 @@ import { sleep } from '../commands/sleep.js'
 
 /** How a call attempts to get its grant (`G`), and how its success affects the queue. */
 export interface Attempting<G extends object> {
-  /** One attempt. `again` means that a retry may do better, for example after a grant that had expired. */
+  /**
+   * One attempt. `again` means that a retry may do better, for example after a grant that had expired.
+   * For most locks this is the `attempt` of {@link EXCLUSIVE}.
+   */
   attempt(runtime: LockRuntime, call: LockCall): Promise<G | Busy | 'again'>
   /** Only one caller at a time asks the engine, so a lone caller needs no queue. */
   readonly alone?: true

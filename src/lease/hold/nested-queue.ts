@@ -8,6 +8,9 @@ export type Turn = 'entered' | 'closed' | 'timeout' | 'interrupted'
 /**
  * Admits the nested holders of a lease one at a time, in arrival order. Siblings under `Promise.all`
  * therefore take turns although they share an owner.
+ *
+ *     free ──enter──▶ busy ──leave──▶ busy with the next holder, or free
+ *       └──────────────┴──the lease ends──▶ closed
  */
 export class NestedQueue {
   #busy = false

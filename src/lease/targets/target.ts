@@ -120,6 +120,9 @@ export interface LockType {
   readonly reading?: true
   /** The topic on which releases are published; undefined if they are not. */
   topic(target: Target, owner?: string): Topic | undefined
+  /**
+   * Builds the operation that takes the object. The implementations are in {@link LOCK_TYPES}.
+   */
   acquire(target: Target, owner: string, terms: AcquireTerms): AcquireOperation
   /** Replaces a releasing owner with the next one. Absent if the type does not support hand-off. */
   pass?(
@@ -129,6 +132,9 @@ export interface LockType {
   ): PassOperation
   /** Lowers the hold count. Returns undefined if the type has no hold counts. */
   leave(target: Target, owner: string, count: number): LeaveOperation | undefined
+  /**
+   * Builds the operation that ends an owner. The implementations are in {@link LOCK_TYPES}.
+   */
   release(target: Target, owner: string, terms: ReleaseTerms): ReleaseOperation
   /** Ends an owner that got no lease and may still be in the engine's queue. If absent, `release` is used. */
   abandon?(target: Target, owner: string, terms: AbandonTerms): FairAbandon

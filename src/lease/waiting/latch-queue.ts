@@ -53,6 +53,9 @@ export interface LatchQueueSetting {
  * The callers of one process that wait for one latch. They share a subscription and every check of the count.
  * Any message triggers a check, as does a period without one. A count of zero releases the callers that were
  * waiting when the check started.
+ *
+ *     checking ──count above zero, or no answer──▶ asleep ──message, timer, new caller──▶ checking
+ *        └──zero──▶ its callers leave
  */
 export class LatchQueue {
   readonly #outage: Outage

@@ -36,7 +36,7 @@ export interface LockQueueSetting {
  *        ▲                             │
  *        │                            busy
  *        │                             ▼
- *        └──message, end of a TTL,── asleep ──another caller gives it his hold──▶ gone
+ *        └──message, end of a TTL,── asleep ──another caller gives it its hold──▶ gone
  *           nothing for long, or another caller's place to take
  *
  * A hint that arrives while the head is asking takes effect after the reply. The deadline, the signal and
@@ -238,6 +238,7 @@ export class LockQueue {
 
   /**
    * Sleeps until a hint, the holder's expiry or the next poll. Returns false if the call's wait has ended.
+   * The head's loop around it is `lead` in [wait.ts](../acquire/wait.ts).
    */
   async sleep(call: LockCall): Promise<boolean> {
     this.#listening.begin()

@@ -30,6 +30,10 @@ interface Entry {
  * The callers of one process that are acquiring multi-locks. Callers whose locks overlap take turns, so that
  * they do not keep taking members from each other. Each turn is short, and a caller that fails goes to the
  * tail.
+ *
+ *     comes ──no earlier caller overlaps──▶ has its turn ──round over──▶ leaves
+ *       └──▶ asleep ──those have left──────────▲
+ *               └──deadline, signal, outage──▶ leaves
  */
 export class GroupQueue {
   readonly #runtime: LockRuntime
