@@ -28,3 +28,8 @@ const GRANTS: Readonly<Record<Granting, true>> = {
 export function isGrant(operation: Operation): boolean {
   return operation.op in GRANTS && !('count' in operation && operation.count > 1)
 }
+
+/** Whether replicas must confirm an operation: a grant, or a nested use with a new token, which a failover could give again. */
+export function needsReplicas(operation: Operation): boolean {
+  return isGrant(operation) || operation.op === 'fenced.acquire'
+}

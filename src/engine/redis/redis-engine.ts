@@ -10,7 +10,7 @@ import {
   type Topic,
 } from '../engine.js'
 import type { Examination, ExaminationOrder } from '../examination.js'
-import { isGrant } from '../granting.js'
+import { needsReplicas } from '../granting.js'
 import type { Handlers, Operation, ReplyOf } from '../operations.js'
 import { PortError, type ClientPort } from './clients/port.js'
 import type { RawReply, SubscriberEvents, SubscriberPort } from './clients/port.js'
@@ -129,7 +129,7 @@ export class RedisEngine implements Engine {
       return this.#later(operation, delivery)
     // The compiler cannot see that handler and reply belong to this operation; the table pairs them.
     const handler = BY_NAME[operation.op] as Handler<O>
-    return handler(operation, isGrant(operation) ? this.#confirming : this.#runner, delivery)
+    return handler(operation, needsReplicas(operation) ? this.#confirming : this.#runner, delivery)
   }
 
   get connected(): boolean {
