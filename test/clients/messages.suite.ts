@@ -17,8 +17,8 @@ class Diary implements SubscriberEvents {
     this.lines.push(pattern === undefined ? `${channel}: ${payload}` : `${channel} (${pattern}): ${payload}`)
   }
 
-  onResync(): void {
-    this.lines.push('resync')
+  onResync(channels?: readonly string[]): void {
+    this.lines.push(channels === undefined ? 'resync' : `resync of ${channels.join()}`)
   }
 
   onDown(): void {
@@ -406,7 +406,7 @@ export function describeMessages(variant: Variant): void {
       // The server closes links whose user may no longer listen to what they listen to.
       await server.send('ACL', 'SETUSER', 'app', 'resetchannels', '&b')
       await diary.until('down')
-      await eventually(async () => (await channels()).includes('b'), 'the other channel is back')
+      await diary.until('resync of b')
       await publish('b', '0')
       await diary.until('b: 0')
       expect(diary.count('resync')).toBe(0)

@@ -58,6 +58,8 @@ const SILENT = 'The server does not answer the subscriber'
  * idle ──subscribe──▶ opening ──▶ up ──drop──▶ down ──pause──▶ restoring ──▶ up + resync
  *                        └──────failed──────────▲ └───────────failed──────────┘
  * ```
+ *
+ * A channel that the server refuses while restoring stays down alone, and is asked for again after each pause.
  */
 export class Subscriber implements SubscriberPort {
   readonly #openLink: OpenLink
@@ -69,6 +71,8 @@ export class Subscriber implements SubscriberPort {
   #latest: SubscriberLink | undefined
   #opening: Promise<SubscriberLink> | undefined
   #down: { readonly cause: unknown } | undefined
+  /** The channels that are known to be back while others are still refused. */
+  readonly #back = new Set<Wanted>()
   #pause: Timer | undefined
   #failures = 0
   /** The question that is under way, or was answered just now. */
@@ -89,7 +93,7 @@ export class Subscriber implements SubscriberPort {
     // Unless it was given back meanwhile.
     if (!this.#wanted.has(id)) return
     try {
-      await this.#ask(link, [{ channel, kind }])
+      await this.#patiently(link, () => link.subscribe(channel, kind))
     } catch (error) {
       // Refused: forget it. After a failed link it stays wanted, and `onResync` tells when it is back.
       if (this.#errors.refused(error)) this.#wanted.delete(id)
@@ -177,7 +181,8 @@ export class Subscriber implements SubscriberPort {
       this.#isUp()
       return
     }
-    const news = this.#down === undefined
+    const news = this.#down === undefined || this.#back.size > 0
+    this.#back.clear()
     this.#down = { cause }
     if (news) this.#events.onDown(cause)
     this.#restoreLater()
@@ -199,16 +204,41 @@ export class Subscriber implements SubscriberPort {
       this.#isUp()
       return
     }
+    let answers: readonly (Wanted | 'refused')[]
     try {
       const link = await this.#current()
-      await this.#ask(link, Array.from(this.#wanted.values()))
+      answers = await this.#patiently(link, () => this.#subscribeAll(link))
       if (this.#link !== link) return
     } catch (cause) {
       this.#goDown(cause)
       return
     }
+    if (answers.includes('refused')) {
+      this.#isPartlyUp(answers.filter((answer) => answer !== 'refused'))
+      return
+    }
     this.#isUp()
     this.#events.onResync()
+  }
+
+  #subscribeAll(link: SubscriberLink): Promise<readonly (Wanted | 'refused')[]> {
+    const refused = (error: unknown): 'refused' => {
+      if (!this.#errors.refused(error)) throw error
+      return 'refused'
+    }
+    return Promise.all(
+      Array.from(this.#wanted.values(), (wanted) =>
+        link.subscribe(wanted.channel, wanted.kind).then(() => wanted, refused),
+      ),
+    )
+  }
+
+  #isPartlyUp(heard: readonly Wanted[]): void {
+    const news = heard.filter((wanted) => !this.#back.has(wanted))
+    this.#back.clear()
+    for (const wanted of heard) this.#back.add(wanted)
+    this.#restoreLater()
+    if (news.length > 0) this.#events.onResync(news.map(({ channel }) => channel))
   }
 
   async #answers(link: SubscriberLink): Promise<boolean> {
@@ -223,7 +253,8 @@ export class Subscriber implements SubscriberPort {
     }
   }
 
-  async #ask(link: SubscriberLink, channels: readonly Wanted[]): Promise<void> {
+  /** Gives the link up if it does not answer. */
+  async #patiently<T>(link: SubscriberLink, ask: () => Promise<T>): Promise<T> {
     const giveUp = (): void => {
       if (this.#link === link) this.#fail(new Error(SILENT))
     }
@@ -235,7 +266,7 @@ export class Subscriber implements SubscriberPort {
       false,
     )
     try {
-      await Promise.all(channels.map(({ channel, kind }) => link.subscribe(channel, kind)))
+      return await ask()
     } finally {
       silence.cancel()
     }
@@ -247,6 +278,7 @@ export class Subscriber implements SubscriberPort {
 
   #isUp(): void {
     this.#down = undefined
+    this.#back.clear()
     this.#failures = 0
   }
 }

@@ -170,10 +170,11 @@ export class Subscriptions {
     })
   }
 
-  /** The channels of these names; without names all. */
+  /** The channels and patterns of these names; without names all. */
   #of(names: readonly string[] | undefined): readonly Channel[] {
     if (names === undefined) return [...this.#channels.values()]
-    return names.flatMap((name) => this.#channels.get(idOf(name, 'channel')) ?? [])
+    const ids = names.flatMap((name) => [idOf(name, 'channel'), idOf(name, 'pattern')])
+    return ids.flatMap((id) => this.#channels.get(id) ?? [])
   }
 
   #down(channels: readonly Channel[]): void {

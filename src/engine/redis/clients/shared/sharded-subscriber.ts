@@ -102,9 +102,10 @@ export class ShardedSubscriber implements SubscriberPort {
         this.#events.onDown(cause, [...channels])
         this.#lookLater()
       },
-      onResync: () => {
-        node.down = false
-        this.#events.onResync([...channels])
+      onResync: (some) => {
+        // What the node still refuses may have moved with its slot.
+        node.down = some !== undefined
+        this.#events.onResync(some?.filter((channel) => channels.has(channel)) ?? [...channels])
       },
     })
     const node: Node = { address, port, channels, down: false }
