@@ -1,13 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import logUpdate from 'log-update'
-import type { LockInUse } from 'holdfast'
+import { UnavailableError, type LockInUse } from 'holdfast'
 import { connected } from '../connection.js'
 import { CODES, Exit } from '../exit.js'
 import { interruptible } from '../interruptible.js'
+import { Looks } from '../looks.js'
 import { LOCK_HEADS, lockRow } from '../output/locks.js'
-import { print } from '../output/print.js'
+import { print, say } from '../output/print.js'
 import { tableText } from '../output/table.js'
-import { json } from '../output/text.js'
+import { json, visible } from '../output/text.js'
 import { allLocks, type LookOptions } from './look.js'
 
 /** The title, the heads, the line of what is left out, and the prompt after the end. */
@@ -22,12 +23,10 @@ export async function top(
     throw new Exit(CODES.usage, 'top needs a terminal; elsewhere take top --json, or ls')
   await connected(options, {}, (holdfast) =>
     interruptible(async (signal) => {
+      const looks = new Looks(options.json === true ? say : showOutage)
       while (!signal.aborted) {
-        const locks = [...(await allLocks(holdfast, pattern))].sort(
-          (one, other) => other.queue.length - one.queue.length,
-        )
-        if (options.json === true) print(json(locks))
-        else logUpdate(screen(locks))
+        const found = await looks.outcomeOf(allLocks(holdfast, pattern))
+        if (!(found instanceof UnavailableError)) showLocks(found, options)
         await sleep(options.interval * 1_000, undefined, { signal }).catch(() => undefined)
       }
       signal.throwIfAborted()
@@ -35,6 +34,17 @@ export async function top(
   ).finally(() => {
     logUpdate.done()
   })
+}
+
+function showLocks(found: readonly LockInUse[], options: LookOptions): void {
+  const locks = [...found].sort((one, other) => other.queue.length - one.queue.length)
+  if (options.json === true) print(json(locks))
+  else logUpdate(screen(locks))
+}
+
+/** It takes the place of the table, which may no longer be true. */
+function showOutage(message: string): void {
+  logUpdate(visible(message))
 }
 
 function screen(locks: readonly LockInUse[]): string {
