@@ -55,6 +55,18 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
       expect((await next.promise).held).toBe(true)
     })
 
+    test.each(['lock', 'fencedLock', 'fairLock', 'mutex'] as const)(
+      'leaves a %s busy for whoever tries it while the transaction is open',
+      async (type) => {
+        const lease = await holdfastOf()[type](type).acquire()
+        await user.run('BEGIN')
+        await lease.confirm((text) => user.run(text) as Promise<unknown[]>)
+        const trying = holdfastOf()[type](type).tryAcquire()
+        expect(await trying.finally(() => user.run('COMMIT'))).toBeNull()
+        expect(await lease.release()).toBe('released')
+      },
+    )
+
     test('understands libraries that parse every text which looks like JSON', async () => {
       const lease = await holdfastOf().lock('parsed').acquire()
       await user.run('BEGIN')

@@ -66,6 +66,8 @@ const MYSQL: Readonly<Record<string, Meaning>> = {
   9001: 'unavailable', // ProxySQL: no connection in time
 }
 
+const LOCK_WAIT_TIMEOUT = 1205
+
 /** The numbers of servers and proxies; what lies outside is a library's or the system's own. */
 const FIRST_NUMBER = 1_000
 const LAST_NUMBER = 9_999
@@ -98,6 +100,12 @@ export function toEngineError({ error, dialect, harmless }: Failure): EngineErro
   if (meaning === 'quicker' || meaning === 'no-table') return new SqlConflict(meaning, error)
   const isKnown = harmless || (meaning !== undefined && meaning !== 'unknown')
   return engineError(kindOf(meaning, error), isKnown ? 'not-applied' : 'unknown', error)
+}
+
+/** Whether MySQL has given up waiting for a row that a transaction keeps locked. The statement has done nothing. */
+export function isRowLocked(error: unknown): boolean {
+  const cause = error instanceof EngineError ? error.cause : undefined
+  return cause instanceof Error && 'errno' in cause && cause.errno === LOCK_WAIT_TIMEOUT
 }
 
 /** Whether a connection may be used after this. */

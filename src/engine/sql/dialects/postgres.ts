@@ -41,10 +41,12 @@ class PostgresDialect implements Dialect {
 
   // The ends are reckoned once more after SET: those of `excluded` are from before the statement may have had to wait for the row.
   // What a release needs, too, is asked for here: in a table without that column nothing is taken that could not be given back.
+  // A row that is in use is only read: ON CONFLICT would wait for a transaction that has confirmed it.
   readonly take: Dialect['take'] = ({ id, name, version, text }, leaseMs) => ({
     text: `WITH put AS (
         INSERT INTO ${this.#table} AS t (id, name, version, until_ms, gone_ms, doc)
-        VALUES (${ID}, $2::text, $3::bigint, ${NOW} + $4::bigint, ${NOW} + $4::bigint, $5::text)
+        SELECT ${ID}, $2::text, $3::bigint, ${NOW} + $4::bigint, ${NOW} + $4::bigint, $5::text
+          WHERE NOT EXISTS (SELECT 1 FROM ${this.#table} WHERE id = ${ID} AND gone_ms > ${NOW})
         ON CONFLICT (id) DO UPDATE SET version = excluded.version,
           until_ms = ${NOW} + $4::bigint, gone_ms = ${NOW} + $4::bigint, doc = excluded.doc
           WHERE t.gone_ms <= ${NOW}

@@ -5,6 +5,7 @@ import { FREE, type KeyState } from '../../model/state.js'
 import type { HeldName, RenewResult } from '../../operations.js'
 import { decode, encode, FOREVER_MS } from './codec.js'
 import { unlessQuicker } from '../connections/conflict.js'
+import { isRowLocked } from '../connections/errors.js'
 import type { Message, NewRow, Query, Row, RowId } from '../dialects/dialect.js'
 import { KnownRows, worthUntil, type KnownRow } from './known-rows.js'
 import { Moment, type Change, type News } from './moment.js'
@@ -120,7 +121,7 @@ export class Rows {
     const isFit = leaseMs > 0 && tried?.cells.goneMs !== FOREVER_MS && tried?.news === undefined
     if (tried === undefined || !isFit) return { seen: undefined }
     const row = rowFor(name, tried.cells)
-    const answer = await table.run(table.dialect.take(row, leaseMs), sending.acting()).catch(unlessQuicker)
+    const answer = await table.run(table.dialect.take(row, leaseMs), sending.acting()).catch(unlessInUse)
     if (answer === true) {
       this.#remember(name, { version: row.version, state: tried.state, leftMs: leaseMs })
       return { reply: tried.reply }
@@ -241,6 +242,11 @@ export class Rows {
     const nowMs = this.#parts.clock.now()
     this.#known.set(name, { version, state: { ...state, expiresAtMs: 1 }, untilMs: nowMs + leftMs }, nowMs)
   }
+}
+
+/** A row that its holder has confirmed cannot be written, but a look still tells who has it. @throws anything else */
+function unlessInUse(error: unknown): undefined {
+  if (!isRowLocked(error)) unlessQuicker(error)
 }
 
 /** Whether a renewal does nothing but raise the ends of the row. */
