@@ -1,7 +1,7 @@
 import { EngineError } from '../engine.js'
 import { SqlConflict, unlessQuicker } from './connections/conflict.js'
-import type { Connections, Errand } from './connections/connections.js'
-import type { Dialect, Query, RowId } from './dialects/dialect.js'
+import type { Connections, Errand, RunInside } from './connections/connections.js'
+import type { Dialect, Look, Query, RowId } from './dialects/dialect.js'
 import { SharedLooks, type SeenRow } from './shared-looks.js'
 
 /** How a statement is sent. */
@@ -63,16 +63,24 @@ export class Table {
 
   /** Sends several statements in one transaction. Answers whether each of them did what it should; otherwise none has. */
   async together(queries: readonly Query<boolean>[], manner: Manner): Promise<boolean> {
-    try {
-      await this.#connections.transaction(async (run) => {
-        for (const { text, values, read } of queries)
-          if (!read(await run(text, values))) throw new SqlConflict('quicker', undefined)
-      }, manner)
-      return true
-    } catch (error) {
-      if (error instanceof SqlConflict && error.reason === 'quicker') return false
-      throw error
+    const writing = this.#connections.transaction((run) => writeAll(queries, run), manner)
+    return (await writing.then(() => true, unlessQuicker)) === true
+  }
+
+  /** Locks rows, reads them, and writes what `decide` makes of that, in one transaction. Undefined: it met another one, and did nothing. */
+  alone<D extends { readonly queries: readonly Query<boolean>[] }>(
+    ids: readonly RowId[],
+    decide: (look: Look) => D,
+    manner: Manner,
+  ): Promise<D | undefined> {
+    const work = async (run: RunInside): Promise<D> => {
+      await ask(this.dialect.lock(ids), run)
+      // The look is a statement of its own, so that its time is from after the waiting.
+      const decision = decide(await ask(this.dialect.look(ids), run))
+      await writeAll(decision.queries, run)
+      return decision
     }
+    return this.#connections.transaction(work, manner).catch(unlessQuicker)
   }
 
   /** Makes the table, once for all who miss it. @throws what it cannot mend */
@@ -101,6 +109,14 @@ export class Table {
     const message = `the table of locks is not there. It is made by\n${this.dialect.create}\n${why}`.trimEnd()
     return new EngineError(message, { kind: 'refused', outcome: 'not-applied', cause })
   }
+}
+
+async function ask<R>({ text, values, read }: Query<R>, run: RunInside): Promise<R> {
+  return read(await run(text, values))
+}
+
+async function writeAll(queries: readonly Query<boolean>[], run: RunInside): Promise<void> {
+  for (const query of queries) if (!(await ask(query, run))) throw new SqlConflict('quicker', undefined)
 }
 
 function unapplied(error: EngineError): EngineError {

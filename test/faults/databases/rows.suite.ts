@@ -1,6 +1,9 @@
 /** Rows that others lock, change or deadlock over, and renewals of many. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
+import type { Holdfast, Lease } from '../../../src/index.js'
+import { Watched } from '../../contract/together.js'
+import type { Cable } from '../../support/databases/cable.js'
 import { eventually } from '../../support/eventually.js'
 import { type Brand, openScene, type Scene } from './scene.js'
 
@@ -40,6 +43,24 @@ export function rowFaults(brand: Brand): void {
       await eventually(async () => (await scene.number(brand.waiting)) === 0, 'nobody waits there any more')
     })
 
+    test.each([
+      ['a read lock', (holdfast: Holdfast) => holdfast.readWriteLock('far reader').read],
+      ['a permit', (holdfast: Holdfast) => holdfast.permitSemaphore('far permit', { permits: 5 })],
+    ])('S15: %s is taken, renewed and released although others are always quicker', async (_, of) => {
+      const { cable, url } = await scene.cable()
+      const patient = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }
+      const [near, far] = [of(scene.holdfast(patient)), of(scene.holdfast(patient, url))]
+      await near.acquire()
+      await (await far.acquire()).release()
+      const overtaken = overtaking(scene, cable, async () => (await near.acquire()).release())
+      const lease = await overtaken<Lease>(() => far.acquire())
+      await overtaken(() => lease.extend(2 * HOUR_MS))
+      expect((await scene.row(lease.lock))?.doc).toContain(lease.owner)
+      expect(lease.held).toBe(true)
+      expect(await overtaken(() => lease.release())).toBe('released')
+      expect((await scene.row(lease.lock))?.doc).not.toContain(lease.owner)
+    })
+
     test('S21: one odd lock in a batch leaves the renewal of the others to one statement', async () => {
       const { cable, url } = await scene.cable()
       const { holdfast, engine } = scene.engine(url)
@@ -59,6 +80,31 @@ export function rowFaults(brand: Brand): void {
       }
     })
   })
+}
+
+/** Runs calls whose writes each stay on the cable until a rival has written the row, or has to wait for it. */
+function overtaking(scene: Scene, cable: Cable, rival: () => Promise<unknown>) {
+  // A statement that was prepared is sent without its text, but each write has its row in it.
+  const write = /UPDATE \S+ SET|\{"[a-z]+":/
+  let stop = cable.holdRequest(write)
+  return async <T>(call: () => Promise<T>): Promise<T> => {
+    const calling = call()
+    for (let writes = 0; writes < 10; writes++) {
+      if (await Promise.race([calling.then(() => true), stop.reached.then(() => false)])) {
+        expect(writes).toBeGreaterThan(1)
+        return calling
+      }
+      const turn = new Watched(rival())
+      await eventually(
+        async () => turn.state !== 'pending' || (await scene.number(scene.brand.waiting)) > 0,
+        'the rival has written, or waits',
+      )
+      stop.open()
+      stop = cable.holdRequest(write)
+      await turn.promise
+    }
+    throw new Error('It is overtaken again and again')
+  }
 }
 
 /** Has a call meet another transaction at its row, so that the server refuses its first statement. */

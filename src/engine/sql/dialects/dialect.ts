@@ -84,6 +84,8 @@ export interface Dialect {
   ): Query<ReadonlySet<RowId> | undefined>
   /** Reads a row in a transaction of the user's, which keeps it closed from then on. Without placeholders, which differ by library. */
   confirm(id: RowId): string
+  /** Keeps others from writing these rows until our transaction ends. They are locked in the order of their ids. */
+  lock(ids: readonly RowId[]): Query<void>
   /** Answers whether a row is closed by nobody. */
   isOpen(id: RowId): Query<boolean>
   /** Writes a row, whatever is in it. */

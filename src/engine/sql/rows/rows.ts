@@ -6,7 +6,7 @@ import type { HeldName, RenewResult } from '../../operations.js'
 import { decode, encode, FOREVER_MS } from './codec.js'
 import { unlessQuicker } from '../connections/conflict.js'
 import { isRowLocked } from '../connections/errors.js'
-import type { Message, NewRow, Query, Row, RowId } from '../dialects/dialect.js'
+import type { Look, Message, NewRow, Query, Row, RowId } from '../dialects/dialect.js'
 import { KnownRows, worthUntil, type KnownRow } from './known-rows.js'
 import { Moment, type Change, type News } from './moment.js'
 import { channelOf, newStep, newVersion, rowOf, shownName } from '../dialects/names.js'
@@ -46,6 +46,18 @@ interface Seen {
   readonly rows: ReadonlyMap<string, Row>
   readonly states: ReadonlyMap<string, KeyState>
 }
+
+/** What the model has made of a look, and the statements that write it. */
+interface Decision<R> {
+  readonly reply: R
+  readonly seen: Seen
+  readonly changes: readonly Change[]
+  readonly writes: readonly { readonly change: Change; readonly row: NewRow }[]
+  readonly queries: readonly Query<boolean>[]
+}
+
+/** How often others may be quicker before the rows are locked against them. */
+const OPEN_ROUNDS = 3
 
 type Outcome<R> = { readonly reply: R } | { readonly seen: Seen | undefined }
 
@@ -92,16 +104,26 @@ export class Rows {
   }
 
   /** Until nobody else has written in between: each time that somebody has, somebody has got on. */
-  async #step<R>(
-    { names, run, alive }: Application<R>,
-    sending: Sending,
-    first: Seen | undefined,
-  ): Promise<R> {
-    for (let seen = first; ; seen = undefined) {
-      seen ??= await this.#look(names, sending)
-      const moment = new Moment(seen.nowMs, seen.states, alive)
-      const reply = run(moment)
-      if (await this.#write(moment.changes, seen, sending)) return reply
+  async #step<R>(application: Application<R>, sending: Sending, first: Seen | undefined): Promise<R> {
+    for (let round = 1, seen = first; ; round++, seen = undefined) {
+      const decision = this.#decide(application, seen ?? (await this.#look(application.names, sending)))
+      if (await this.#send(decision.queries, sending)) return this.#written(decision, sending)
+      if (round >= OPEN_ROUNDS && decision.changes.some(isShared))
+        return this.#stepAlone(application, sending)
+    }
+  }
+
+  /** Others wait from the look to the write: those who are nearer to the database might be quicker for ever. */
+  async #stepAlone<R>(application: Application<R>, sending: Sending): Promise<R> {
+    const { names } = application
+    const decide = (look: Look): Decision<R> => {
+      const decision = this.#decide(application, seenIn(names, look))
+      if (decision.queries.length > 0) sending.writing().onSend?.()
+      return decision
+    }
+    for (;;) {
+      const decision = await this.#parts.table.alone(names.map(rowOf), decide, sending.looking())
+      if (decision !== undefined) return this.#written(decision, sending)
     }
   }
 
@@ -182,15 +204,26 @@ export class Rows {
     return seenIn(names, await table.look(table.dialect.look(names.map(rowOf)), sending.looking()))
   }
 
-  /** Resolves to false if somebody else has written in between. */
-  async #write(changes: readonly Change[], seen: Seen, sending: Sending): Promise<boolean> {
-    const { table, told, requests } = this.#parts
-    const writes = changes.filter(isChanged).map((change) => {
-      const row = rowFor(change.name, encode(requests.tidied(change.name, change.after)))
-      const query = table.dialect.write(row, seen.rows.get(change.name)?.version, messageOf(change.news))
-      return { change, row, query }
-    })
-    if (!(await this.#send(writes, sending))) return false
+  #decide<R>({ run, alive }: Application<R>, seen: Seen): Decision<R> {
+    const { table, requests } = this.#parts
+    const moment = new Moment(seen.nowMs, seen.states, alive)
+    const reply = run(moment)
+    const { changes } = moment
+    const writes = changes.filter(isChanged).map((change) => ({
+      change,
+      row: rowFor(change.name, encode(requests.tidied(change.name, change.after))),
+    }))
+    // In one order for all, so that no two transactions wait for each other.
+    writes.sort((one, other) => (one.row.id < other.row.id ? -1 : 1))
+    const queries = writes.map(({ change, row }) =>
+      table.dialect.write(row, seen.rows.get(change.name)?.version, messageOf(change.news)),
+    )
+    return { reply, seen, changes, writes, queries }
+  }
+
+  /** Remembers the rows, tells those who wait, and gives the reply. */
+  async #written<R>({ reply, seen, changes, writes }: Decision<R>, sending: Sending): Promise<R> {
+    const { told, requests } = this.#parts
     for (const { change, row } of writes) {
       requests.forget(change.name)
       const leftMs = worthUntil(row) - seen.nowMs
@@ -204,24 +237,16 @@ export class Rows {
       told(change.news)
       if (!written.has(change)) await this.#tell(change.news, sending)
     }
-    return true
+    return reply
   }
 
-  async #send(
-    writes: readonly { readonly row: NewRow; readonly query: Query<boolean> }[],
-    sending: Sending,
-  ): Promise<boolean> {
+  /** Resolves to false if somebody else has written in between. */
+  async #send(queries: readonly Query<boolean>[], sending: Sending): Promise<boolean> {
     const { table } = this.#parts
-    const [first, ...others] = writes
+    const [first, ...others] = queries
     if (first === undefined) return true
-    if (others.length === 0)
-      return (await table.run(first.query, sending.writing()).catch(unlessQuicker)) === true
-    // In one order for all, so that no two transactions wait for each other.
-    const inOrder = [...writes].sort((one, other) => (one.row.id < other.row.id ? -1 : 1))
-    return table.together(
-      inOrder.map(({ query }) => query),
-      sending.writing(),
-    )
+    if (others.length > 0) return table.together(queries, sending.writing())
+    return (await table.run(first, sending.writing()).catch(unlessQuicker)) === true
   }
 
   /** A message about a row that stays as it is. It may get lost: who waits looks by itself, too. */
@@ -253,6 +278,11 @@ function unlessInUse(error: unknown): undefined {
 function onlyRaised({ state }: KnownRow, hold: HeldName, run: Renewals['run']): boolean {
   const tried = rehearse(hold.name, state, (states) => run(hold, states))
   return tried?.reply === 'renewed' && tried.cells.text === encode(state).text
+}
+
+/** Readers and permits share their row with other holders. Only that is worth a transaction, which holds up all if its program stalls. */
+function isShared({ before, after }: Change): boolean {
+  return [before.holds, before.permits, after.holds, after.permits].some((map) => (map?.size ?? 0) > 0)
 }
 
 function isChanged({ before, after }: Change): boolean {
