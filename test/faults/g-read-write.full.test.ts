@@ -192,6 +192,24 @@ test('fault 79: a writer that waits for readers is woken by the last of them', a
   expect(wakeups.map(({ cause }) => cause)).toEqual(['message'])
 })
 
+test.each(['leaseTime', 'minHold'])(
+  'fault 79: a writer does not sleep past the %s of the only reader that remains',
+  async (option) => {
+    await using scene = await openScene()
+    const hourMs = 3_600_000
+    const long = await lockOf(scene).read.acquire({ leaseTime: hourMs })
+    const writing = lockOf(scene).write.acquire({ pollInterval: hourMs })
+    const writer = watch(writing)
+    await untilHeard(scene, CHANNEL)
+    const short = await lockOf(scene).read.acquire({ [option]: 2_000 })
+    if (option === 'minHold') await short.release()
+    await sleep(200)
+    await long.release()
+    await eventually(() => writer.settled, 'the writer has looked again')
+    expect((await writing).held).toBe(true)
+  },
+)
+
 test('fault I18: readers of one process that never leave a gap do not keep its writer out', async () => {
   await using scene = await openScene()
   const { read, write } = lockOf(scene)

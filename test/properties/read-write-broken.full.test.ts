@@ -40,8 +40,8 @@ const BREAKAGES: readonly Breakage[] = [
     `redis.call('hlen', lock) == 1 and redis.call('del', lock) == 1`,
   ],
   ["release cuts the writer's time", 'read/release', `seen[1] == 'read' and`, ``],
-  ['release tells of every reader', 'read/release', `told = free or`, `told = true or`],
-  ['release tells nobody', 'read/release', `told = free or`, `told =`],
+  ['release tells of every reader', 'read/release', `told = ending or`, `told = true or`],
+  ['release tells nobody', 'read/release', `told = ending or`, `told =`],
   ['renew does not look for the hold key', 'read/renew', `return left ~= -2`, `return true`],
   ['renew shortens', 'read/renew', `left < ttlMs and`, ``],
   [

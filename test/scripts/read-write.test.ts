@@ -244,6 +244,14 @@ describe('read/release', () => {
     expect((await endRead(THIRD)).keys[lock]).toEqual(hash({ mode: 'read', [OWNER]: '1' }, restOf(30_000)))
   })
 
+  test('released: one message 0 if that brings the end of the lock within 5 s, and none if the end stays', async () => {
+    await read(OWNER, 60_000)
+    await read(THIRD, 4_000)
+    await read(OTHER, 4_900)
+    expect((await endRead(OWNER)).messages).toEqual([one])
+    expect((await endRead(THIRD)).messages).toEqual([])
+  })
+
   test('released: only readers that ran out remain, so the lock is free', async () => {
     await read(OWNER)
     await read(OTHER)

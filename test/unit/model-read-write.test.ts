@@ -50,6 +50,12 @@ describe('readers', () => {
     expect([free.state.value, free.state.holds?.size, free.wake]).toEqual([undefined, 0, true])
   })
 
+  test('wake one if their leaving brings the end within 5 s, and nobody if the end stays', () => {
+    expect(endRead(bothRead, { owner: B }, 1).wake).toBe(true)
+    expect(model.readForce(bothRead, { op: 'read.force', name, owners: [B] }, 1).wake).toBe(true)
+    expect(endRead(bothRead, { owner: A }, 4_500).wake).toBe(false)
+  })
+
   test('that ran out beside others hold no more, and go with the last', () => {
     expect(read(bothRead, { count: 2 }, 5_000).reply).toEqual({ outcome: 'lost' })
     expect(model.readRenew(bothRead, { owner: A, ttlMs: 5_000 }, 5_000).reply).toBe('taken')

@@ -41,6 +41,8 @@ import {
 
 const FOREIGN: ForeignReply = { outcome: 'foreign' }
 const ALL = { hint: 'all' } as const
+/** Waiters look by themselves after this time, and learn of a later end in time. */
+const SOON_MS = 5_000
 
 /** The field of an owner that writes. */
 function writerOf(owner: string): string {
@@ -112,7 +114,7 @@ export function readRelease(before: KeyState, operation: Release<string>, nowMs:
   const rest = kept ? withRest(gone, restOf(owner), { keepMs, nowMs }) : gone
   const left = valueOf(state)?.mode === 'read' ? settled(rest) : rest
   const reply = found ? ({ outcome: 'released' } as const) : absent(left)
-  return { state: left, reply, wake: kept || left.value === undefined }
+  return { state: left, reply, wake: kept || isEnding(state, left, nowMs) }
 }
 
 /** Raises the TTL of one reader's holds, and of the hash. */
@@ -152,7 +154,7 @@ export function readForce(before: KeyState, operation: Force<string>, nowMs: num
   const seen = operation.owners.filter((owner) => countsOf(state).has(owner))
   if (valueOf(state)?.mode !== 'read' || seen.length === 0) return unchanged(state, { outcome: 'none' })
   const left = settled(seen.reduce(withoutReader, state))
-  return { state: left, reply: { outcome: 'freed' }, wake: left.value === undefined }
+  return { state: left, reply: { outcome: 'freed' }, wake: isEnding(state, left, nowMs) }
 }
 
 /** Takes the lock for writing, enters it once more, or repeats an attempt. */
@@ -349,6 +351,11 @@ function settled(state: KeyState): KeyState {
   for (const [owner, count] of countsOf(state)) endMs = Math.max(endMs, endOf(state, owner, count))
   if (endMs === -Infinity) return freed(state)
   return endMs < state.expiresAtMs ? { ...state, expiresAtMs: endMs } : state
+}
+
+/** Whether waiters must be told that readers have left: the lock is free, or will be soon and earlier than they know. */
+function isEnding(before: KeyState, after: KeyState, nowMs: number): boolean {
+  return after.value === undefined || after.expiresAtMs < Math.min(before.expiresAtMs, nowMs + SOON_MS)
 }
 
 /** The end of the longest of an owner's holds. */

@@ -342,6 +342,7 @@ redis.call('pexpire', round, ms)
 end`,
   settle: `local FEW = 4
 local ENOUGH = 0.6
+local SOON = 5000
 local function sampled(lock, enoughMs)
 local picked = redis.pcall('hrandfield', lock, FEW, 'withvalues')
 for i = 1, #picked, 2 do
@@ -376,6 +377,7 @@ if longest < 1 then
 redis.call('del', lock)
 elseif longest < math.huge and (total < 0 or longest < total) then
 redis.call('pexpire', lock, longest)
+return longest < SOON
 end
 return longest < 1
 end`,
@@ -3200,8 +3202,8 @@ found = own > 0
 if not found or keepMs == 0 or keepReader(lock, leaving, rest, keepMs) then
 dropReader(lock, leaving, held)
 end
-local free = seen[1] == 'read' and settle(lock, own)
-told = free or (found and keepMs > 0)
+local ending = seen[1] == 'read' and settle(lock, own)
+told = ending or (found and keepMs > 0)
 end
 entomb(KEYS[2], ARGV[5])
 local published = told and redis.pcall(ARGV[3], ARGV[2], '0')
@@ -3215,7 +3217,7 @@ return 1`
 
 /**
  * Ends a reader: removes its field and its holds, or leaves what remains of its minimum hold. Tells a waiter when the
- * last reader leaves.
+ * last reader leaves, or those that remain end soon.
  * Source: [lua/read/release.lua](./lua/read/release.lua)
  */
 export const readRelease: ScriptDefinition<ReadReleaseArgs, ReadReleaseReply> = {

@@ -2,6 +2,8 @@
 local FEW = 4
 -- What the watchdog renews every third of its time has two thirds of it left, less what the way takes.
 local ENOUGH = 0.6
+-- Waiters look by themselves after so many milliseconds, and learn of a later end in time.
+local SOON = 5000
 
 -- Whether one of a few readers, picked at random, still needs that long. Servers before 6.2 cannot pick.
 local function sampled(lock, enoughMs)
@@ -15,7 +17,8 @@ local function sampled(lock, enoughMs)
 end
 
 -- After a reader is gone whose longest hold had `own` left: lets the hash last as long as the longest hold of
--- those that remain, or frees the lock if none does. True: it is free. The cost must not grow with every reader:
+-- those that remain, or frees the lock if none does. True: waiters must be told, since it is free, or will be
+-- soon and earlier than they know. The cost must not grow with every reader:
 -- with many of them the TTL is looked at only if it was the leaving one's; one that is kept alive like it ends the look.
 local function settle(lock, own)
   local left = redis.call('hlen', lock) - 1
@@ -43,6 +46,7 @@ local function settle(lock, own)
     redis.call('del', lock)
   elseif longest < math.huge and (total < 0 or longest < total) then
     redis.call('pexpire', lock, longest)
+    return longest < SOON
   end
   return longest < 1
 end

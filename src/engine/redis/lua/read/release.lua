@@ -1,5 +1,5 @@
 -- Ends a reader: removes its field and its holds, or leaves what remains of its minimum hold. Tells a waiter when the
--- last reader leaves.
+-- last reader leaves, or those that remain end soon.
 -- KEYS: lock, tombstone
 -- ARGV: owner:string, channel:string, publish:string, keepMs:integer, entombMs:integer
 -- RETURNS 1: released
@@ -30,8 +30,8 @@ if held then
     dropReader(lock, leaving, held)
   end
   -- The hash of a writer lasts as long as the writer needs it.
-  local free = seen[1] == 'read' and settle(lock, own)
-  told = free or (found and keepMs > 0)
+  local ending = seen[1] == 'read' and settle(lock, own)
+  told = ending or (found and keepMs > 0)
 end
 entomb(KEYS[2], ARGV[5])
 local published = told and redis.pcall(ARGV[3], ARGV[2], '0')
