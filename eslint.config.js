@@ -55,6 +55,28 @@ const layers = {
   },
 }
 
+/** Each piece of state has one owner: a field is written by its own object, or in the file that declares it. */
+const oneOwner = {
+  meta: {
+    type: 'problem',
+    messages: { foreign: '{{field}} belongs to {{owner}}: change it by a function or method of that file.' },
+    schema: [],
+  },
+  create(context) {
+    const check = (node) => {
+      if (node.type !== 'MemberExpression' || node.computed || node.object.type === 'ThisExpression') return
+      const symbol = context.sourceCode.parserServices.getSymbolAtLocation(node.property)
+      const owner = belowSrc(symbol?.declarations?.[0]?.getSourceFile().fileName ?? context.filename)
+      if (owner !== belowSrc(context.filename) && !owner.startsWith('..'))
+        context.report({ node, messageId: 'foreign', data: { field: node.property.name, owner } })
+    }
+    return {
+      AssignmentExpression: ({ left }) => check(left),
+      UpdateExpression: ({ argument }) => check(argument),
+    }
+  },
+}
+
 const src = join(import.meta.dirname, 'src')
 
 function belowSrc(path) {
@@ -103,7 +125,9 @@ export default defineConfig(
   },
   {
     files: ['src/**/*.ts', 'cli/src/**/*.ts'],
-    plugins: { holdfast: { rules: { 'documented-exports': documentedExports, layers } } },
+    plugins: {
+      holdfast: { rules: { 'documented-exports': documentedExports, layers, 'one-owner': oneOwner } },
+    },
     rules: {
       'holdfast/documented-exports': 'error',
       'max-lines': ['error', { max: 400, skipBlankLines: true, skipComments: true }],
@@ -115,7 +139,7 @@ export default defineConfig(
       ],
     },
   },
-  { files: ['src/**/*.ts'], rules: { 'holdfast/layers': 'error' } },
+  { files: ['src/**/*.ts'], rules: { 'holdfast/layers': 'error', 'holdfast/one-owner': 'error' } },
   {
     files: ['src/**/*.ts'],
     ignores: ['src/clock.ts'],

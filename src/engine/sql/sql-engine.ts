@@ -1,14 +1,8 @@
 import type { Clock } from '../../clock.js'
 import { globMatcher } from '../../glob.js'
+import { noteAnswered, type Delivery } from '../delivery.js'
 import { objectHandlers, type ObjectOperation } from '../by-model/handlers.js'
-import {
-  EngineError,
-  type Delivery,
-  type Engine,
-  type Hint,
-  type Subscription,
-  type Topic,
-} from '../engine.js'
+import { EngineError, type Engine, type Hint, type Subscription, type Topic } from '../engine.js'
 import type { DatabaseExamination, ExaminationOrder } from '../examination.js'
 import type { Operation, Renew, RenewReply, ReplyOf, SurveyOperation, SurveyReply } from '../operations.js'
 import { firstRow, fieldOf, type SqlQuery } from '../../sql-query.js'
@@ -134,8 +128,7 @@ export class SqlEngine implements Engine {
     const reply = await this.#execute(operation, delivery)
     if (!delivery.abandoned) answered?.()
     // Neither driver sends a statement twice, and one that failed has surely not been executed.
-    delivery.once = first
-    delivery.sends = Math.max(delivery.sends, 1)
+    noteAnswered(delivery, first)
     return reply as ReplyOf<O>
   }
 

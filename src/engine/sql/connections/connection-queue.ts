@@ -1,5 +1,6 @@
 import type { Clock } from '../../../clock.js'
-import { EngineError, type Delivery } from '../../engine.js'
+import { setAbandonListener, type Delivery } from '../../delivery.js'
+import { EngineError } from '../../engine.js'
 import type { SqlConnection } from './port.js'
 
 /** Who wants a connection. */
@@ -46,7 +47,7 @@ export class ConnectionQueue {
     const leave = (): void => {
       queue.delete(waiting)
       timer.cancel()
-      if (delivery) delivery.onAbandon = undefined
+      if (delivery) setAbandonListener(delivery, undefined)
     }
     const waiting: Waiting = {
       take(connection) {
@@ -61,7 +62,7 @@ export class ConnectionQueue {
     const { clock, patienceMs, late } = this.#patience
     const timer = clock.setTimer(() => waiting.refuse(late()), patienceMs, false)
     queue.add(waiting)
-    if (delivery) delivery.onAbandon = () => waiting.refuse(abandoned())
+    if (delivery) setAbandonListener(delivery, () => waiting.refuse(abandoned()))
     if (delivery?.abandoned) waiting.refuse(abandoned())
   }
 

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../clock.js'
-import type { Delivery } from '../../engine.js'
+import { countSendings, noteSendTimes, type Delivery } from '../../delivery.js'
 import type { Manner } from '../table.js'
 
 /** Notes when the statements of one operation leave. Only those that write count as a sending of it. */
@@ -39,14 +39,14 @@ export class Sending {
   }
 
   readonly #count = (): void => {
-    if (!this.#written) this.#delivery.sends += 1
+    if (!this.#written) countSendings(this.#delivery, 1)
     this.#written = true
   }
 
   readonly #note = (): void => {
     const nowMs = this.#clock.now()
-    if (this.#first && !(this.#renewing && this.#noted)) this.#delivery.firstSentAtMs = nowMs
-    this.#delivery.lastSentAtMs = nowMs
+    const proves = this.#first && !(this.#renewing && this.#noted)
+    noteSendTimes(this.#delivery, proves ? nowMs : this.#delivery.firstSentAtMs, nowMs)
     this.#noted = true
   }
 }
