@@ -1,4 +1,4 @@
-import { hasMethods } from '../shared/shape.js'
+import { hasMethods } from '../../../../has-methods.js'
 
 /** The settings of a client of valkey-glide that connections of our own follow. */
 export interface GlideConfig {

@@ -1,4 +1,4 @@
-import { hasMethods } from '../shared/shape.js'
+import { hasMethods } from '../../../../has-methods.js'
 
 /** The options of an ioredis client that matter here. */
 export interface IoredisOptions {

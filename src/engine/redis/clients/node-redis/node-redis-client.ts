@@ -1,4 +1,4 @@
-import { hasMethods } from '../shared/shape.js'
+import { hasMethods } from '../../../../has-methods.js'
 
 /** The options of a node-redis client that matter here. */
 export interface NodeRedisOptions {

@@ -1,4 +1,4 @@
-import { hasMethods } from '../shared/shape.js'
+import { hasMethods } from '../../../../has-methods.js'
 import { isCluster, isNodeRedis, isPool, isSentinel, type AnyNodeRedis } from './node-redis-client.js'
 
 /**

@@ -36,7 +36,7 @@ import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
 import { ReadyWatch } from '../shared/ready-watch.js'
 import { normalise } from '../replies.js'
 import { runCommand, runScript, type CommandLink } from '../shared/script-run.js'
-import { hasMethods } from '../shared/shape.js'
+import { hasMethods } from '../../../../has-methods.js'
 
 /**
  * The events by which plain and Sentinel clients announce a new link. Cluster nodes are left out, since a dead one
