@@ -165,3 +165,11 @@ export interface Engine {
   /** Closes what the engine itself opened. Never rejects. */
   close(): Promise<void>
 }
+
+/** The error of an operation that was abandoned before it could be sent. */
+export function givenUp(): EngineError {
+  return new EngineError('The call was given up before it was sent', {
+    kind: 'abandoned',
+    outcome: 'not-applied',
+  })
+}

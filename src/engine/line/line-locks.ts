@@ -1,6 +1,6 @@
 import type { Clock } from '../../clock.js'
 import { noteProof, noteSending, type Delivery } from '../delivery.js'
-import { EngineError } from '../engine.js'
+import { EngineError, givenUp } from '../engine.js'
 import { firstOf, standingOf, type PlaceKind } from '../model/line.js'
 import type { HeldName, QueuedReply, RenewReply, RenewResult } from '../operations.js'
 import type { Claim, Claimant } from './claim.js'
@@ -8,7 +8,7 @@ import type { Claims } from './claims.js'
 import type { Hints } from './hints.js'
 import { isForeign, proveAgain, restOf, UNKNOWN_MS, type LineSetting } from './line-setting.js'
 import type { Line, LineSession, Proven, StoredPlace } from './port.js'
-import { givenUp, type Sessions } from './sessions.js'
+import type { Sessions } from './sessions.js'
 
 /** How a lock is wanted. */
 export interface Wanted extends Claimant {

@@ -1,10 +1,10 @@
 import type { Clock } from '../../clock.js'
 import { noteSending, type Delivery } from '../delivery.js'
-import type { Topic } from '../engine.js'
+import { givenUp, type Topic } from '../engine.js'
 import { at, type KeyState, type Step } from '../model/state.js'
 import type { Hints } from './hints.js'
 import type { LineSetting } from './line-setting.js'
-import { givenUp, type Sessions } from './sessions.js'
+import type { Sessions } from './sessions.js'
 import { stateIn, textOf, type TextKind } from './texts.js'
 
 /** What notes of requests are kept beyond their time, so that clocks may differ. */

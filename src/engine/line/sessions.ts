@@ -1,6 +1,6 @@
 import { pause, type Clock } from '../../clock.js'
 import { setAbandonListener, type Delivery } from '../delivery.js'
-import { EngineError } from '../engine.js'
+import { EngineError, givenUp } from '../engine.js'
 import type { LineSession, LineStore } from './port.js'
 
 /** The pause before a store that gave no session is asked again. */
@@ -141,14 +141,6 @@ export class Sessions {
     this.#listen(session)
     if (session.state === 'up') this.#events.onUp()
   }
-}
-
-/** The error for what nobody waits for any more. */
-export function givenUp(): EngineError {
-  return new EngineError('The call was given up before there was a connection', {
-    kind: 'abandoned',
-    outcome: 'not-applied',
-  })
 }
 
 function closed(): EngineError {

@@ -1,6 +1,7 @@
 import { systemClock, type Timer } from '../../clock.js'
 import { within } from '../../within.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from './subscriber-port.js'
+import { growingPause } from '../../growing-pause.js'
 
 /** What a link tells its subscriber. */
 export interface LinkHandlers {
@@ -190,7 +191,7 @@ export class Subscriber implements SubscriberPort {
 
   #restoreLater(): void {
     if (this.#pause !== undefined) return
-    const pauseMs = Math.min(FIRST_PAUSE_MS * 2 ** this.#failures, LONGEST_PAUSE_MS)
+    const pauseMs = growingPause(this.#failures, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
     this.#failures += 1
     const restore = (): void => {
       this.#pause = undefined

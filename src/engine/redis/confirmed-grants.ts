@@ -1,7 +1,7 @@
-import { EngineError, type Delivery } from '../engine.js'
+import { EngineError, givenUp, type Delivery } from '../engine.js'
 import type { ForeignReply } from '../operations.js'
 import type { ClientPort, Demand, ScriptCall, WaitedReply } from './clients/port.js'
-import { failed, givenUp } from './failed.js'
+import { failed } from './failed.js'
 import type { Replication } from './replication.js'
 import type { ScriptDefinition } from './script.js'
 

@@ -26,11 +26,3 @@ export function failed(error: unknown): ForeignReply {
       })
   }
 }
-
-/** The error for a call that was abandoned before it was sent. */
-export function givenUp(): EngineError {
-  return new EngineError('The call was given up before it was sent', {
-    kind: 'abandoned',
-    outcome: 'not-applied',
-  })
-}

@@ -2,6 +2,7 @@ import type { Clock } from '../../clock.js'
 import { setAbandonListener, type Delivery } from '../delivery.js'
 import {
   EngineError,
+  givenUp,
   type DataListener,
   type DataTopic,
   type Engine,
@@ -16,7 +17,6 @@ import { PortError, type ClientPort } from './clients/port.js'
 import type { RawReply, SubscriberEvents, SubscriberPort } from './clients/port.js'
 import { ConfirmedGrants } from './confirmed-grants.js'
 import { examine } from './doctor/examine.js'
-import { givenUp } from './failed.js'
 import { fairCommands } from './handlers/fair.js'
 import { fencedCommands } from './handlers/fenced.js'
 import { latchCommands } from './handlers/latch.js'

@@ -2,10 +2,11 @@ import { pause, type Clock, type Timer } from '../../clock.js'
 import {
   abandon,
   EngineError,
+  givenUp,
   newDelivery,
+  type Delivery,
   type Engine,
   type Hint,
-  type Delivery,
 } from '../../engine/engine.js'
 import type { Subscription, Topic } from '../../engine/engine.js'
 import type { Operation, ReplyOf } from '../../engine/operations.js'
@@ -235,13 +236,6 @@ class Command<R> implements Waiting {
 /** A caller's abort reason may be anything; the call itself rejects with it unchanged. */
 function asError(error: unknown): Error {
   return error instanceof Error ? error : new Error('interrupted', { cause: error })
-}
-
-function givenUp(): EngineError {
-  return new EngineError('The call was given up before its turn', {
-    kind: 'abandoned',
-    outcome: 'not-applied',
-  })
 }
 
 function noAnswer(how: string): EngineError {

@@ -1,22 +1,21 @@
 import type { Commands } from './commands.js'
+import { growingPause } from '../../growing-pause.js'
 
 const FIRST_MS = 50
 const LONGEST_MS = 1_000
 
 /** The pauses between tries: each is twice as long as the one before, up to a limit. */
 export class RetryPauses {
-  #nextMs = FIRST_MS
+  #made = 0
 
   /** How long to wait before the next try, but no longer than `longestMs`. */
   next(longestMs: number = LONGEST_MS): number {
-    const ms = Math.min(this.#nextMs, longestMs)
-    this.#nextMs *= 2
-    return ms
+    return growingPause(this.#made++, FIRST_MS, longestMs)
   }
 
   /** Resets to the shortest pause, after a try was answered. */
   restart(): void {
-    this.#nextMs = FIRST_MS
+    this.#made = 0
   }
 }
 

@@ -1,6 +1,6 @@
 import type { Clock } from '../../../clock.js'
 import { noteProof, noteSending, type Delivery } from '../../delivery.js'
-import { EngineError } from '../../engine.js'
+import { EngineError, givenUp } from '../../engine.js'
 import { isBefore } from '../../model/line.js'
 import type {
   ForeignReply,
@@ -23,7 +23,7 @@ import { proveAgain, restOf, type LineSetting } from '../line-setting.js'
 import type { Numbers } from '../numbers.js'
 import { totalOf } from './permit-totals.js'
 import type { LineSession, StoredPlace } from '../port.js'
-import { givenUp, type Sessions } from '../sessions.js'
+import type { Sessions } from '../sessions.js'
 
 const GONE = { outcome: 'gone' } as const
 

@@ -3,7 +3,8 @@ import type { SqlAddress } from './address.js'
 import { MYSQL_SESSION } from './mysql-session.js'
 import { OwnConnection } from './own-connection.js'
 import type { SqlAnswer, SqlConnection, SqlDriver } from '../connections/port.js'
-import { hasMethods, OPENING_MS, type Unknown, written } from './shape.js'
+import { OPENING_MS, type Unknown, written } from './shape.js'
+import { hasMethods } from '../../../has-methods.js'
 
 /** What is used of a connection of the package mariadb. */
 interface Connection {

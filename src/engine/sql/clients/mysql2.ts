@@ -3,7 +3,8 @@ import { MYSQL_SESSION } from './mysql-session.js'
 import { OwnConnection } from './own-connection.js'
 import { PACKAGES } from './packages.js'
 import type { SqlAnswer, SqlConnection, SqlDriver, SqlValue } from '../connections/port.js'
-import { hasMethods, isObject, OPENING_MS, type Unknown, word, written } from './shape.js'
+import { isObject, OPENING_MS, type Unknown, word, written } from './shape.js'
+import { hasMethods } from '../../../has-methods.js'
 
 /** What is used of a connection of mysql2. */
 interface Connection {

@@ -1,7 +1,8 @@
 import { OwnConnection, type RawConnection } from './own-connection.js'
 import { PreparedStatements } from './pg-statements.js'
 import type { SqlAnswer, SqlConnection, SqlDriver, SqlValue } from '../connections/port.js'
-import { hasMethods, isObject, OPENING_MS, type Unknown, word, written } from './shape.js'
+import { isObject, OPENING_MS, type Unknown, word, written } from './shape.js'
+import { hasMethods } from '../../../has-methods.js'
 
 /** What is used of a client of pg. */
 interface Client {

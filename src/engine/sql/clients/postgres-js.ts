@@ -1,7 +1,8 @@
 import { OwnConnection } from './own-connection.js'
 import { PACKAGES } from './packages.js'
 import type { SqlAnswer, SqlDriver, SqlValue } from '../connections/port.js'
-import { hasMethods, isObject, OPENING_MS, type Unknown, type Whereabouts, word, written } from './shape.js'
+import { isObject, OPENING_MS, type Unknown, type Whereabouts, word, written } from './shape.js'
+import { hasMethods } from '../../../has-methods.js'
 
 type Rows = readonly unknown[][] & { readonly count: number | null }
 

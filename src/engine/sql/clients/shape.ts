@@ -9,11 +9,6 @@ export function isObject(value: unknown): value is Unknown {
   return (typeof value === 'object' && value !== null) || typeof value === 'function'
 }
 
-/** Whether all of these are methods of the object. */
-export function hasMethods(value: Unknown, names: readonly string[]): boolean {
-  return names.every((name) => typeof value[name] === 'function')
-}
-
 /** What a setting says; undefined: nothing. */
 export function word(value: unknown): string | undefined {
   return typeof value === 'number' || (typeof value === 'string' && value !== '') ? String(value) : undefined

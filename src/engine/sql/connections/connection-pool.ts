@@ -4,6 +4,7 @@ import type { SqlConnection, SqlDriver } from './port.js'
 import { ConnectionQueue, type Wish } from './connection-queue.js'
 import type { ConnectionLimits } from './connections.js'
 import { reasonOf, toEngineError } from './errors.js'
+import { growingPause } from '../../../growing-pause.js'
 
 const IDLE_MS = 10_000
 const FIRST_PAUSE_MS = 50
@@ -19,7 +20,7 @@ export class ConnectionPool {
   readonly #queue: ConnectionQueue
   readonly #listeners = new Set<() => void>()
   #opening = 0
-  #pauseMs = 0
+  #pauses = 0
   #pause: Timer | undefined
   #resting = false
   #state: 'new' | 'linked' | 'lost' | 'closed' = 'new'
@@ -113,7 +114,7 @@ export class ConnectionPool {
   /** As many as are waited for; after a failure one attempt at a time, with growing pauses. */
   #grow(): void {
     if (this.#pause !== undefined) return
-    const wanted = this.#pauseMs > 0 ? 1 : this.#queue.size
+    const wanted = this.#pauses > 0 ? 1 : this.#queue.size
     const most = Math.min(wanted, this.#limits.most - this.#open.size)
     // A driver may refuse its settings in the same turn.
     for (let count = this.#opening; count < most; count++) void this.#openOne()
@@ -139,7 +140,7 @@ export class ConnectionPool {
     const isBack = this.#state === 'lost'
     this.#state = 'linked'
     this.#trouble = undefined
-    this.#pauseMs = 0
+    this.#pauses = 0
     this.#open.add(connection)
     connection.onClosed(() => this.#forget(connection))
     this.#giveBack(connection)
@@ -189,12 +190,12 @@ export class ConnectionPool {
       }
     }
     if (this.#pause !== undefined) return
-    this.#pauseMs = Math.min(Math.max(2 * this.#pauseMs, FIRST_PAUSE_MS), LONGEST_PAUSE_MS)
+    const pauseMs = growingPause(this.#pauses++, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
     const again = (): void => {
       this.#pause = undefined
       this.#serve()
     }
-    this.#pause = this.#limits.clock.setTimer(again, this.#pauseMs, false)
+    this.#pause = this.#limits.clock.setTimer(again, pauseMs, false)
   }
 
   #noneFree(): EngineError {

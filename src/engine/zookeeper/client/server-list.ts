@@ -1,4 +1,5 @@
 import type { ZooKeeperServer } from './address.js'
+import { growingPause } from '../../../growing-pause.js'
 
 const FIRST_PAUSE_MS = 50
 const LONGEST_PAUSE_MS = 1_000
@@ -31,7 +32,7 @@ export class ServerList {
   failed(): number {
     this.#failed += 1
     if (this.#failed % this.#servers.length !== 0) return 0
-    const pauseMs = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** (this.failedRounds - 1))
+    const pauseMs = growingPause(this.failedRounds - 1, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
     return pauseMs * (0.5 + Math.random() / 2)
   }
 

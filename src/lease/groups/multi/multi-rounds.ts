@@ -12,6 +12,7 @@ import { attemptTogether, canGoTogether } from './multi-attempt.js'
 import { GroupQueue, type Trouble } from './group-queue.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { Outage } from '../../waiting/outage.js'
+import { growingPause } from '../../../growing-pause.js'
 
 /** The leases of all members. */
 export type Collected = ReadonlyMap<Member, MemberLease>
@@ -252,7 +253,7 @@ export class Rounds {
   }
 
   #grown({ firstMs, longestMs }: Growth): number {
-    return Math.min(firstMs * 2 ** this.#round, longestMs) * (0.5 + Math.random() / 2)
+    return growingPause(this.#round, firstMs, longestMs) * (0.5 + Math.random() / 2)
   }
 }
 

@@ -1,7 +1,7 @@
 import { ONE_LINK, openOwn, type IoredisClient } from './ioredis-client.js'
 import { duplicateTo } from './ioredis-wait-link.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from '../port.js'
-import { ReadyWatch } from '../shared/ready-watch.js'
+import { untilState } from '../shared/ready-watch.js'
 import type { LinkHandlers, SubscriberLink } from '../../../messages/subscriber.js'
 import { redisSubscriber } from '../shared/redis-subscriber.js'
 
@@ -166,14 +166,5 @@ function unsubscribe(client: IoredisClient, name: string, kind: ChannelKind): Pr
 function whenSettled(client: IoredisClient): Promise<void> {
   if (client.status === 'wait') client.connect().catch(() => undefined)
   const events = ['ready', 'end']
-  const watch = new ReadyWatch(
-    () => events.includes(client.status),
-    (changed) => {
-      for (const event of events) client.on(event, changed)
-      return () => {
-        for (const event of events) client.off(event, changed)
-      }
-    },
-  )
-  return new Promise((resolve) => watch.add(resolve))
+  return untilState(client, events, () => events.includes(client.status))
 }

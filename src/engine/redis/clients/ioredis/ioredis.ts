@@ -37,6 +37,7 @@ import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
 import { ReadyWatch } from '../shared/ready-watch.js'
 import { normalise, normaliseTyped } from '../replies.js'
 import { runCommand, runScript, type CommandLink } from '../shared/script-run.js'
+import { growingPause } from '../../../../growing-pause.js'
 
 const LONGEST_PAUSE_MS = 2_000
 const RECONNECT_AT_MOST_EVERY_MS = 10_000
@@ -337,7 +338,7 @@ function withoutPrefix(client: IoredisClient, cluster: boolean): IoredisClient {
 }
 
 function pauseBefore(attempt: number): number {
-  return Math.min(2 ** (attempt - 1) * 50, LONGEST_PAUSE_MS) * (1 + Math.random() / 4)
+  return growingPause(attempt - 1, 50, LONGEST_PAUSE_MS) * (1 + Math.random() / 4)
 }
 
 function textOf(prefix: unknown): string {

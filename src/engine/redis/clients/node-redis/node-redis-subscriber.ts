@@ -3,7 +3,7 @@ import type { AnyNodeRedis, MessageListener, NodeRedisClient } from './node-redi
 import { onMove } from './node-redis-moves.js'
 import { duplicateOf } from './node-redis-original.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from '../port.js'
-import { ReadyWatch } from '../shared/ready-watch.js'
+import { untilState } from '../shared/ready-watch.js'
 import type { LinkHandlers, SubscriberLink } from '../../../messages/subscriber.js'
 import { redisSubscriber } from '../shared/redis-subscriber.js'
 
@@ -202,14 +202,5 @@ const DROP_EVENTS = [errorMonitor, 'reconnecting', 'end']
 /** Resolves when the client is connected, or closed. */
 function whenSettled(client: NodeRedisClient): Promise<void> {
   const events = ['ready', 'end', errorMonitor]
-  const watch = new ReadyWatch(
-    () => !client.isOpen || client.isReady === true,
-    (changed) => {
-      for (const event of events) client.on(event, changed)
-      return () => {
-        for (const event of events) client.off(event, changed)
-      }
-    },
-  )
-  return new Promise((resolve) => watch.add(resolve))
+  return untilState(client, events, () => !client.isOpen || client.isReady === true)
 }

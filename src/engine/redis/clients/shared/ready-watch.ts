@@ -45,3 +45,18 @@ export class ReadyWatch {
     this.#detach = undefined
   }
 }
+
+/** Resolves when `isOver` says so, which is asked after each of these events of a client. */
+export function untilState<E>(
+  client: Record<'on' | 'off', (event: E, listener: () => void) => unknown>,
+  events: readonly E[],
+  isOver: () => boolean,
+): Promise<void> {
+  const watch = new ReadyWatch(isOver, (changed) => {
+    for (const event of events) client.on(event, changed)
+    return () => {
+      for (const event of events) client.off(event, changed)
+    }
+  })
+  return new Promise((resolve) => watch.add(resolve))
+}
