@@ -122,7 +122,7 @@ export class LeaseLostError extends HoldfastError {
   ) {
     const { reason, leaseMs } = typeof loss === 'string' ? { reason: loss, leaseMs: undefined } : loss
     const timed = reason === 'expired' && leaseMs !== undefined
-    const advice = reason === 'unknown' ? '' : '. Stop its work: somebody else may be at it'
+    const advice = reason === 'unknown' ? '' : '. Stop its work: another holder may be running'
     super(`The lease of '${lock}' is ${timed ? ranOut(leaseMs) : LOSS_TEXT[reason]}${advice}`, lock)
     this.reason = reason
     this.value = value
@@ -224,7 +224,7 @@ function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
 
-const REPLICATION_ADVICE = 'Look at the replicas, or ask for fewer by the option replication'
+const REPLICATION_ADVICE = 'Check the replicas, or require fewer with the replication option'
 
 /** Too few replicas acknowledged a grant, so the grant is undone. */
 export class ReplicationError extends HoldfastError {
@@ -300,8 +300,8 @@ export class StaleTokenError extends HoldfastError {
   /** Made by Holdfast only. */
   constructor(resource: string, token: number, floor: number) {
     super(
-      `The token ${String(token)} is stale: '${asText(resource)}' has seen ${String(floor)}. Stop, since somebody newer is at work. ` +
-        `If all who come are refused, the lock's server has lost its data: call raiseToken(${String(floor)}) of the fenced lock`,
+      `The token ${String(token)} is stale: '${asText(resource)}' has seen ${String(floor)}. Stop, since a newer holder has taken over. ` +
+        `If every new token is refused, the lock's server has lost its data: call raiseToken(${String(floor)}) on the fenced lock`,
       undefined,
     )
     this.resource = resource
@@ -317,8 +317,8 @@ export class ClosedError extends HoldfastError {
   /** Made by Holdfast only. `waiting`: the call was under way. */
   constructor(lock?: string, waiting = false) {
     const cutOff =
-      'This Holdfast was closed while the call still waited: if nobody meant that, an await is missing'
-    super(waiting ? cutOff : 'This Holdfast is closed: to go on, make another one', lock)
+      'This Holdfast was closed while the call was still waiting: if that was not intended, an await is missing'
+    super(waiting ? cutOff : 'This Holdfast is closed: create a new instance to continue', lock)
   }
 }
 

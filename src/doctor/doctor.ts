@@ -48,10 +48,10 @@ export async function examineAll(
 
 function addressesOf(examination: AnyExamination | undefined): readonly string[] {
   if (examination === undefined) return []
-  return placesOf(examination).map(({ address }) => titleOf(address))
+  return serversOf(examination).map(({ address }) => titleOf(address))
 }
 
-function placesOf(examination: AnyExamination): readonly { readonly address: string }[] {
+function serversOf(examination: AnyExamination): readonly { readonly address: string }[] {
   if ('ensemble' in examination) return examination.ensemble.servers
   return 'database' in examination ? [examination.database] : examination.primaries
 }
@@ -79,7 +79,7 @@ function judge(
 const IN_MEMORY: Finding = findingsOf('memory')('note', 'memory-engine', {
   what: 'The state of all locks is in the memory of this process.',
   consequence: 'there is no server to be examined, and no other process sees these locks.',
-  remedy: 'nothing, if that is meant; else connect to a Redis, a Valkey, a database or a ZooKeeper.',
+  remedy: 'nothing, if that is intended; otherwise connect to Redis, Valkey, a database or ZooKeeper.',
 })
 
 /** Generates unused names for probes. */

@@ -100,6 +100,11 @@ export function titleOf(address: string): string {
   return address === '' ? 'the server' : address
 }
 
+/** Formats milliseconds as a whole number, rounded up. */
+export function whole(ms: number): string {
+  return String(Math.ceil(ms))
+}
+
 /** The text fields of a finding. */
 export type Words = Pick<Finding, 'what' | 'consequence' | 'remedy'>
 

@@ -4,11 +4,11 @@ import { findingsOf, type Finding, type FindingSeverity } from './finding.js'
 const MEANINGS: Readonly<Record<ClientHurt, readonly [FindingSeverity, consequence: string]>> = {
   'offline-queue': [
     'note',
-    'Holdfast keeps out of this queue. But your own commands wait in it while the server is away, and are executed later, perhaps after the lease under which you sent them is lost.',
+    'Holdfast bypasses this queue. But your own commands wait in it while the server is unreachable, and are executed later, perhaps after the lease under which you sent them is lost.',
   ],
   'no-timeout': [
     'note',
-    'Holdfast bounds its own commands. But your own may hang over a link that is half open, past the end of the lease under which you sent them.',
+    'Holdfast times out its own commands. But yours may hang on a half-open connection, past the end of the lease under which you sent them.',
   ],
   'endless-retries': [
     'note',
@@ -16,19 +16,19 @@ const MEANINGS: Readonly<Record<ClientHurt, readonly [FindingSeverity, consequen
   ],
   'key-prefix': [
     'note',
-    "Holdfast opens another connection without the prefix and puts it before its names itself. Programs with other clients, Java's among them, meet on the same locks only with the same prefix.",
+    "Holdfast opens another connection without the prefix and prefixes its names itself. Programs with other clients, including Java's, share these locks only if they use the same prefix.",
   ],
   'no-reconnect': [
     'warning',
-    'the first link that breaks ends the client: every lease is lost, and nobody in this process can acquire again.',
+    'the client stops for good at the first disconnect: every lease is lost, and nobody in this process can acquire again.',
   ],
   'no-resubscribe': [
     'note',
-    'your own subscriptions over this client end with the first link that breaks. Those of Holdfast do not.',
+    'your own subscriptions on this client end at the first disconnect. Those of Holdfast do not.',
   ],
   untold: [
     'note',
-    'whether your own commands wait in a queue while the server is away, may hang, or are never sent again because the client does not reconnect, is not known.',
+    'it is not known whether your own commands wait in a queue while the server is unreachable, may hang, or are never sent again because the client does not reconnect.',
   ],
 }
 

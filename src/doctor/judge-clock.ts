@@ -1,5 +1,5 @@
 import type { PrimaryFacts } from '../engine/examination.js'
-import type { Find, Finding } from './finding.js'
+import { whole, type Find, type Finding } from './finding.js'
 
 /** Checks the clock offset between server and client, allowing for measurement error. */
 export function judgeClock({ clock }: PrimaryFacts, toleranceMs: number, find: Find): readonly Finding[] {
@@ -11,12 +11,8 @@ export function judgeClock({ clock }: PrimaryFacts, toleranceMs: number, find: F
     find('warning', 'clock-offset', {
       what: `The server's clock is ${whole(Math.abs(offsetMs))} ms ${side} this process's (to within ${whole(uncertaintyMs)} ms); ${whole(toleranceMs)} ms are tolerated.`,
       consequence:
-        'permits of semaphores and places in the queue of a fair lock end at a time that clients write: with clocks that differ they end early, under their holders, or late. Other locks do not use clocks of clients.',
-      remedy: 'let NTP or chrony keep the clocks of servers and clients.',
+        'semaphore permits and entries in the queue of a fair lock expire at a time set by clients: with clock skew they expire early, while still held, or late. Other locks do not use client clocks.',
+      remedy: 'use NTP or chrony to sync the clocks of servers and clients.',
     }),
   ]
-}
-
-function whole(ms: number): string {
-  return String(Math.ceil(ms))
 }

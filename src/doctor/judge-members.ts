@@ -52,8 +52,8 @@ function judgeCount(count: number): readonly Finding[] {
       consequence:
         count === 1
           ? 'a lock over one server is no safer than a plain lock, which costs less.'
-          : `it bears no more failures than one over ${String(count - 1)}.`,
-      remedy: 'take three members, or five.',
+          : `it tolerates no more failures than one with ${String(count - 1)}.`,
+      remedy: 'use three or five members.',
     }),
   ]
 }
@@ -62,15 +62,15 @@ function inCluster(one: Identity): Finding {
   return findingsOf(`member ${title(one)}`)('error', 'member-in-cluster', {
     what: 'It is a node of a cluster.',
     consequence: 'it answers for its own slots only (MOVED): for most names there is never a majority.',
-    remedy: 'give each member a server of its own, which is part of no cluster.',
+    remedy: 'give each member a server of its own, outside any cluster.',
   })
 }
 
 function silent({ member, address }: Identity): Finding {
   return findingsOf(`member ${String(member)} (${address})`)('note', 'member-unknown', {
-    what: 'It did not say who it is (INFO).',
+    what: 'It did not identify itself (INFO).',
     consequence: 'whether it is independent of the other members is not known.',
-    remedy: 'allow the user +info, or see for yourself that it is no other member and no replica of one.',
+    remedy: 'allow the user +info, or check that it is neither another member’s server nor a replica of one.',
   })
 }
 
@@ -80,8 +80,8 @@ function judgePair(one: Identity, other: Identity): readonly Finding[] {
     const value = one.info?.get(field)
     return value !== undefined && value !== '' && value === other.info?.get(field)
   }
-  const consequence = 'a majority of the members proves nothing: one failure takes several votes.'
-  const remedy = 'give each member a server of its own, which is nobody’s replica.'
+  const consequence = 'a majority of the members proves nothing: one failure loses several votes.'
+  const remedy = 'give each member a server of its own that is not a replica.'
   if (same('run_id'))
     return [find('error', 'member-same-server', { what: 'They are the same server.', consequence, remedy })]
   // Before its first sync a replica has a different replication id, so compare addresses too.
@@ -97,7 +97,7 @@ function judgePair(one: Identity, other: Identity): readonly Finding[] {
   return [
     find('warning', 'member-same-host', {
       what: `Both are on ${hostOf(one.address)}.`,
-      consequence: 'one machine that fails takes two votes.',
+      consequence: 'if that machine fails, two votes are lost.',
       remedy: 'put each member on a machine of its own.',
     }),
   ]

@@ -17,15 +17,15 @@ function eviction(find: Find, policy: string, limit: number): Finding {
   return find('error', 'eviction', {
     what: `maxmemory is ${megabytes(limit)} and maxmemory-policy is ${policy}.`,
     consequence:
-      'when memory is full the server removes keys, locks among them: a second holder enters while the first still works. Every key of a lock has a time to live, so the volatile policies take them first.',
-    remedy: 'CONFIG SET maxmemory-policy noeviction, or keep locks on a server that is no cache.',
+      'when memory is full the server removes keys, locks among them: a second holder enters while the first still works. All lock keys have a TTL, so the volatile policies evict them first.',
+    remedy: 'CONFIG SET maxmemory-policy noeviction, or keep locks on a server that is not a cache.',
   })
 }
 
 function latent(find: Find, policy: string): Finding {
   return find('note', 'eviction-latent', {
     what: `maxmemory-policy is ${policy}; maxmemory is 0, so that nothing is removed now.`,
-    consequence: 'from the day that somebody sets maxmemory on, locks can be removed under their holders.',
+    consequence: 'once maxmemory is set, locks can be evicted while they are held.',
     remedy: 'CONFIG SET maxmemory-policy noeviction.',
   })
 }

@@ -9,17 +9,17 @@ export function judgeSubscriber({ subscriber }: Examination, off: boolean): read
     return [
       find('note', 'subscriber-off', {
         what: "The option subscriber is 'off'.",
-        consequence: 'waiters hear of no release: they look again by themselves, up to five seconds late.',
-        remedy: 'leave the option out, unless connections are dear.',
+        consequence: 'waiters are not notified of releases: they poll, and can be up to five seconds late.',
+        remedy: 'leave the option out, unless you need to save connections.',
       }),
     ]
   if (subscriber === undefined || 'value' in subscriber) return []
   return [
     find('warning', 'subscriber-fails', {
-      what: `Channels cannot be listened to: ${subscriber.why}`,
-      consequence: 'waiters hear of no release: they look again by themselves, up to five seconds late.',
+      what: `Cannot subscribe to channels: ${subscriber.why}`,
+      consequence: 'waiters are not notified of releases: they poll, and can be up to five seconds late.',
       remedy:
-        'allow the user +subscribe +unsubscribe (in a cluster also +ssubscribe +sunsubscribe) and the channels, and one connection more.',
+        'allow the user +subscribe +unsubscribe (in a cluster also +ssubscribe +sunsubscribe) and the channels, and one more connection.',
     }),
   ]
 }
@@ -35,18 +35,17 @@ export function judgeSharding(
   if (shardedPubSub === 'off' && sharded.value)
     return [
       find('warning', 'sharded-differs', {
-        what: "The option shardedPubSub is 'off', and the server can tell messages by slot.",
+        what: "The option shardedPubSub is 'off', and the server supports sharded pub/sub.",
         consequence:
-          'Redisson does so by its own choice (AUTO), and so do other Holdfasts: neither side hears of the releases of the other.',
+          'Redisson uses it by default (AUTO), as do other Holdfast instances: neither side is notified of the other’s releases.',
         remedy: "leave the option out, or set OFF in Redisson and 'off' in every Holdfast.",
       }),
     ]
   if (shardedPubSub === 'on' && !sharded.value)
     return [
       find('error', 'sharded-differs', {
-        what: "The option shardedPubSub is 'on', and the server cannot tell messages by slot.",
-        consequence:
-          'no message is sent and none is heard: waiters look again by themselves, and come seconds late.',
+        what: "The option shardedPubSub is 'on', and the server does not support sharded pub/sub.",
+        consequence: 'no notifications are sent or received: waiters poll, and can be seconds late.',
         remedy: "leave the option out, or set 'off'.",
       }),
     ]
@@ -57,7 +56,7 @@ function notSaid(why: string, find: Find): Finding {
   return find('warning', 'sharded-differs', {
     what: `PUBSUB SHARDNUMSUB is refused: ${why}`,
     consequence:
-      'Holdfast tells messages to the whole cluster then. A Redisson whose user may ask tells them by slot, and neither side hears of the releases of the other.',
+      'Holdfast publishes to the whole cluster. Redisson uses sharded pub/sub if its user may run that command, and neither side is notified of the other’s releases.',
     remedy:
       "allow the user +pubsub, or set shardedPubSub to what Redisson does ('on' with Redis 7.0 or later).",
   })
@@ -71,8 +70,7 @@ export function judgeEvents({ settings }: PrimaryFacts, find: Find): readonly Fi
   return [
     find('note', 'keyspace-events', {
       what: `notify-keyspace-events is ${events.value === '' ? 'empty' : events.value}.`,
-      consequence:
-        'a watch hears of few writes or none, and looks at its keys from time to time. Locks do not need it.',
+      consequence: 'a watch is notified of few writes or none, and polls its keys. Locks do not need it.',
       remedy: 'CONFIG SET notify-keyspace-events KA, if watches are in use.',
     }),
   ]

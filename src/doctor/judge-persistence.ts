@@ -39,23 +39,23 @@ function judgeFailures({ info, save }: PersistenceFacts, find: Find): readonly F
 
 function refusingWrites(find: Find, failed: readonly string[]): Finding {
   return find('error', 'persistence-failing', {
-    what: `It failed: ${failed.join(', ')}.`,
+    what: `Persistence failed: ${failed.join(', ')}.`,
     consequence:
-      'a server that cannot write to its disk refuses to acquire, renew and release (MISCONF) unless told otherwise, and starts with old data.',
+      'a server that cannot write to its disk refuses to acquire, renew and release (MISCONF) unless configured otherwise, and restarts with old data.',
     remedy: SEE_LOG,
   })
 }
 
 function growingLog(find: Find): Finding {
   return find('warning', 'persistence-failing', {
-    what: 'It failed: the last rewriting of the append-only file.',
+    what: 'Persistence failed: the last rewrite of the append-only file.',
     consequence:
       'locks work, and nothing is lost; but the file grows, until the disk is full and the server refuses every write (MISCONF).',
     remedy: SEE_LOG,
   })
 }
 
-const SEE_LOG = "see the server's log: mostly the disk is full, or the folder is not writable."
+const SEE_LOG = "see the server's log: usually the disk is full, or the folder is not writable."
 
 function judgeLog(appendfsync: Asked<string> | undefined, find: Find): readonly Finding[] {
   if (appendfsync === undefined || 'why' in appendfsync || appendfsync.value === 'always') return []
@@ -74,13 +74,13 @@ function judgeLog(appendfsync: Asked<string> | undefined, find: Find): readonly 
       what: `appendonly is yes and appendfsync is ${appendfsync.value}.`,
       consequence:
         'when the machine fails, what was granted in the last one or two seconds is forgotten: others get the same locks. A restart of the server alone forgets nothing.',
-      remedy: 'CONFIG SET appendfsync always where that matters; it costs a write to the disk for each step.',
+      remedy: 'CONFIG SET appendfsync always where that matters; it costs a disk write per operation.',
     }),
   ]
 }
 
 const KEEP_LOG =
-  'CONFIG SET appendonly yes, and CONFIG REWRITE. For the members of a red lock also appendfsync always, which costs a write to the disk for each step.'
+  'CONFIG SET appendonly yes, and CONFIG REWRITE. For the members of a red lock also appendfsync always, which costs a disk write per operation.'
 
 function judgeSnapshots(save: Asked<string> | undefined, find: Find): readonly Finding[] {
   // An unreadable setting is already reported as `not-told`.
@@ -98,7 +98,7 @@ function judgeSnapshots(save: Asked<string> | undefined, find: Find): readonly F
     find('warning', 'snapshots-only', {
       what: `appendonly is no, and snapshots are taken now and then (save ${save.value}).`,
       consequence:
-        'after a restart the server knows what it knew minutes ago: locks taken since then are free while their holders work, and semaphores and latches count wrongly.',
+        'after a restart the server’s data is minutes old: locks taken since then are free while their holders work, and semaphores and latches count wrongly.',
       remedy: KEEP_LOG,
     }),
   ]

@@ -54,11 +54,11 @@ export function judgePrimary(
 
 function unreachable(why: string, cluster: boolean, find: Find): Finding {
   return find('error', 'unreachable', {
-    what: `It does not answer, or does not serve: ${why.replace(/\.$/, '')}.`,
+    what: `It is unreachable or not serving requests: ${why.replace(/\.$/, '')}.`,
     consequence: cluster
-      ? 'locks whose names fall to this node cannot be acquired, and those that are held are lost when their time is over. The others go on.'
-      : 'nobody can acquire, and leases that are held are lost when their time is over.',
-    remedy: 'start it, or let a replica take over; and see whether address, password and network are right.',
+      ? 'locks whose names hash to this node cannot be acquired, and those that are held are lost when they expire. Other locks keep working.'
+      : 'nobody can acquire, and leases that are held are lost when they expire.',
+    remedy: 'start it, or let a replica take over; and check the address, password and network.',
   })
 }
 
@@ -72,10 +72,10 @@ function judgeCluster({ cluster }: PrimaryFacts, find: Find): readonly Finding[]
       what: `As this node sees it, the cluster's state is ${state}, and ${String(served)} of ${String(SLOTS)} slots are served.`,
       consequence:
         state === 'ok'
-          ? 'locks whose names fall into the other slots cannot be acquired.'
-          : 'the cluster serves nobody (CLUSTERDOWN): no lock can be acquired.',
+          ? 'locks whose names hash to the other slots cannot be acquired.'
+          : 'the cluster refuses all requests (CLUSTERDOWN): no lock can be acquired.',
       remedy:
-        'bring the missing nodes back or let their replicas take over; redis-cli --cluster check tells more.',
+        'bring the missing nodes back or let their replicas take over; redis-cli --cluster check gives details.',
     }),
   ]
 }
@@ -90,7 +90,7 @@ function judgeAnswers(
   const questions = [
     ['INFO', info, 'eviction, persistence and replicas'],
     ['CONFIG GET', firstRefused(settings), 'what a restart costs (save, appendfsync)'],
-    ['TIME', clock, 'the difference of the clocks'],
+    ['TIME', clock, 'the clock offset'],
     ['COMMAND INFO', missing, 'commands that are missing'],
     ['EVAL', 'why' in scripts ? undefined : lacking, 'what the user may do'],
   ] as const
@@ -103,7 +103,7 @@ function judgeAnswers(
       what: `It did not answer ${open.map(({ name, why }) => `${name} (${why})`).join(', ')}.`,
       consequence: `not known: ${open.map(({ topic }) => topic).join('; ')}.`,
       remedy:
-        'look at these settings where the server is rented or run, or let a user with more rights ask once (+info +config|get +time +command|info).',
+        'check these settings on the server or with your provider, or run the doctor once with more permissions (+info +config|get +time +command|info).',
     }),
   ]
 }

@@ -1,5 +1,5 @@
 import type { ClockReading, PrimaryFacts, ReplicaFacts } from '../engine/examination.js'
-import type { Find, Finding } from './finding.js'
+import { whole, type Find, type Finding } from './finding.js'
 
 /** Checks the replicas' clocks, which apply after a failover. */
 export function judgeReplicaClocks(
@@ -49,13 +49,13 @@ function judgeClock(
   if (Math.abs(offsetMs) - uncertaintyMs <= toleranceMs) return []
   const words =
     offsetMs > 0
-      ? (['ahead of', 'early, under its holder: others get the same locks'] as const)
-      : (['behind', 'late: the locks of dead holders stay closed for longer'] as const)
+      ? (['ahead of', 'early, while still held: others get the same locks'] as const)
+      : (['behind', 'late: the locks of dead holders stay locked for longer'] as const)
   return [
     find('warning', 'replica-clock', {
       what: `The clock of the replica ${address} is ${whole(Math.abs(offsetMs))} ms ${words[0]} its primary's (to within ${whole(uncertaintyMs)} ms); ${whole(toleranceMs)} ms are tolerated.`,
-      consequence: `the ends of leases reach replicas as times of day: if it takes over, each ends by so much too ${words[1]}.`,
-      remedy: 'let NTP or chrony keep the clocks of all servers.',
+      consequence: `expiry times are replicated as timestamps: if this replica takes over, each lease expires that much too ${words[1]}.`,
+      remedy: 'use NTP or chrony to sync the clocks of all servers.',
     }),
   ]
 }
@@ -72,12 +72,8 @@ export function judgePriorities(
     find('warning', 'replica-priority', {
       what: `replica-priority is 0 at ${known.length === 1 ? 'the only replica' : `each of the ${String(known.length)} replicas`}.`,
       consequence:
-        'Sentinels choose none of them: while the primary is away nobody can acquire, and SENTINEL FAILOVER fails (NOGOODSLAVE).',
-      remedy: 'CONFIG SET replica-priority 100 at those that may take over.',
+        'Sentinel promotes no replica: while the primary is down nobody can acquire, and SENTINEL FAILOVER fails (NOGOODSLAVE).',
+      remedy: 'CONFIG SET replica-priority 100 on the replicas that may take over.',
     }),
   ]
-}
-
-function whole(ms: number): string {
-  return String(Math.ceil(ms))
 }

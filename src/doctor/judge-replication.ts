@@ -34,17 +34,17 @@ function notPrimary(find: Find, info: Fields): Finding {
   return find('error', 'not-primary', {
     what: `This is a replica (of ${primary}).`,
     consequence:
-      'it takes no writes: every acquire fails, or waits until there is a primary at this address.',
-    remedy: 'connect to the primary, best by way of its Sentinels or with a cluster client.',
+      'it accepts no writes: every acquire fails, or waits until there is a primary at this address.',
+    remedy: 'connect to the primary, preferably through its Sentinels or with a cluster client.',
   })
 }
 
 function noReplica(find: Find): Finding {
   return find('note', 'no-replica', {
     what: 'There is no replica.',
-    consequence: 'locks are gone with this machine, and nobody can acquire while it is away.',
+    consequence: 'locks are lost if this machine is lost, and nobody can acquire while it is down.',
     remedy:
-      'nothing, if that can be borne; else replicas with Sentinel or a cluster, or a red lock over several servers.',
+      'nothing, if that is acceptable; otherwise use replicas with Sentinel or a cluster, or a red lock over several servers.',
   })
 }
 
@@ -60,7 +60,7 @@ function judgeMinimum(
   if (Number(good) >= wanted) return []
   return [
     find('error', 'min-replicas-unmet', {
-      what: `min-replicas-to-write is ${String(wanted)}, and ${good} replicas are in step.`,
+      what: `min-replicas-to-write is ${String(wanted)}, and ${good} replicas are in sync.`,
       consequence: 'every write is refused (NOREPLICAS): nobody can acquire, renew or release.',
       remedy: 'bring the replicas back, or lower min-replicas-to-write.',
     }),
@@ -71,9 +71,9 @@ function minimumOff(find: Find): Finding {
   return find('warning', 'min-replicas-off', {
     what: 'min-replicas-to-write is 0 (or min-replicas-max-lag is).',
     consequence:
-      'a primary that is cut off from its replicas goes on granting for those who still reach it, while another one takes over and grants the same locks.',
+      'a primary that is cut off from its replicas keeps granting locks to clients that still reach it, while another one takes over and grants the same locks.',
     remedy:
-      'CONFIG SET min-replicas-to-write 1 and min-replicas-max-lag 10: then a lonely primary stops after that time. It also stops when all replicas are away.',
+      'CONFIG SET min-replicas-to-write 1 and min-replicas-max-lag 10: then an isolated primary stops after that time. It also stops when all replicas are down.',
   })
 }
 
@@ -81,9 +81,9 @@ function judgeState({ behind }: ListedReplicas, find: Find): readonly Finding[] 
   if (behind.length === 0) return []
   return [
     find('warning', 'replica-behind', {
-      what: `Not in step: ${behind.join(', ')}.`,
+      what: `Not in sync: ${behind.join(', ')}.`,
       consequence: 'grants do not reach it; if it takes over, they are forgotten.',
-      remedy: 'wait until it has read the data of the primary, or see its log.',
+      remedy: 'wait until it has synced with the primary, or see its log.',
     }),
   ]
 }
@@ -105,10 +105,10 @@ function judgeAcks(
   if (typeof acks === 'number' && acks > replicas)
     return [
       find('error', 'replication-unmet', {
-        what: `The option replication asks for ${String(acks)} replicas, and ${String(replicas)} are in step.`,
+        what: `The option replication asks for ${String(acks)} replicas, and ${String(replicas)} are in sync.`,
         consequence: 'nothing is granted: each acquire ends with a ReplicationError.',
         remedy:
-          "bring the replicas back, or ask for fewer, or for 'majority' or 'all', which count those that are there.",
+          "bring the replicas back, or ask for fewer, or for 'majority' or 'all', which count the available replicas.",
       }),
     ]
   if (replicas === 1 && behind.length === 0)
@@ -116,8 +116,8 @@ function judgeAcks(
       find('note', 'replication-single', {
         what: 'There is one replica, and every grant waits for it.',
         consequence:
-          'while it is frozen or cut off nothing is granted, until the primary gives it up (repl-timeout).',
-        remedy: "a second replica, with 'any' or 'majority'; or a shorter repl-timeout.",
+          'while it is frozen or cut off nothing is granted, until the primary drops it (repl-timeout).',
+        remedy: "add a second replica, with 'any' or 'majority'; or lower repl-timeout.",
       }),
     ]
   // The primary counts towards the majority.

@@ -17,9 +17,9 @@ export function judgeRights(primary: PrimaryFacts, named: boolean, find: Find): 
 
 function wrongDatabase(why: string, find: Find): Finding {
   return find('error', 'acl-database', {
-    what: `The client cannot change to its database: ${why}`,
+    what: `The client cannot select its database: ${why}`,
     consequence:
-      'some clients stay in database 0 without a word: locks are taken there, and others hold the same ones in the right database.',
+      'some clients silently stay in database 0: locks are taken there, and others hold the same ones in the right database.',
     remedy: 'allow the user +select.',
   })
 }
@@ -27,12 +27,12 @@ function wrongDatabase(why: string, find: Find): Finding {
 function noScripts(why: string, find: Find): Finding {
   return find('error', 'acl-scripts', {
     what: `Scripts cannot be run: ${why}`,
-    consequence: 'every step of every object is a script: nothing works.',
+    consequence: 'every operation on every object is a script: nothing works.',
     remedy: 'allow the user +eval and +evalsha.',
   })
 }
 
-const OTHER_NAMES = '; or give the option name, if the rules are for other names than the one that was tried'
+const OTHER_NAMES = '; or give the option name, if your ACL covers names other than the one tested'
 
 function objectShut(
   { object, commands, keys }: Lacking,
@@ -50,18 +50,18 @@ function objectShut(
 
 /** Consequences of missing permissions that do not break locks. */
 const WITHOUT: Readonly<Partial<Record<string, string>>> = {
-  identity: 'others are not told who holds a lock, and see the id of its owner only.',
+  identity: 'others cannot see which process holds a lock, only its owner id.',
   locks: 'holdfast.locks() fails, or shows less.',
 }
 
 function failing(object: string): string {
-  return `a ${object} fails (UnavailableError with NOPERM), perhaps only at its release or renewal.`
+  return `without these permissions a ${object} fails (UnavailableError with NOPERM), perhaps only at its release or renewal.`
 }
 
 function channelShut({ object, channels }: Lacking, user: string, find: Find): Finding {
   return find('warning', 'acl-channel', {
     what: `${user} may not publish, for ${object}: ${channels.join(', ')}.`,
-    consequence: `nobody hears of the release of a ${object}: waiters look again by themselves, and come seconds late.`,
+    consequence: `nobody is notified when a ${object} is released: waiters poll, and can be seconds late.`,
     remedy: `ACL SETUSER … +publish +subscribe +unsubscribe ${channels.map((channel) => `&${channel}`).join(' ')} (in a cluster also +spublish +ssubscribe +sunsubscribe).`,
   })
 }
@@ -79,7 +79,7 @@ export function judgeCommands({ missing }: PrimaryFacts, find: Find): readonly F
       what: `The server does not have: ${[...missing.value.keys()].join(', ')}.`,
       consequence: `these do not work: ${objects.join(', ')}.`,
       remedy:
-        'use a server that has them (Redis 7.0 or Valkey 8.0 or later), or take back what renamed them (rename-command).',
+        'use a server that has them (Redis 7.0 or Valkey 8.0 or later), or undo their renaming (rename-command).',
     }),
   ]
 }

@@ -20,7 +20,11 @@ export interface Expected {
 /** Warns, once per semaphore, if its total differs from the `permits` option. */
 export function tellOtherTotal(runtime: LockRuntime, { title, option }: Expected, total: number): void {
   if (option === undefined || option === total) return
-  tell(runtime, title, () => `${has(title, String(total), option)} set(${String(option)}) changes the number`)
+  tell(
+    runtime,
+    title,
+    () => `${has(title, String(total), option)} call set(${String(option)}) to change the total`,
+  )
 }
 
 /**
@@ -33,7 +37,7 @@ export function tellMoreFree(runtime: LockRuntime, { title, option }: Expected, 
     runtime,
     title,
     () =>
-      `${has(title, `at least ${String(atLeast)}`, option)} add() with a negative number lowers the number`,
+      `${has(title, `at least ${String(atLeast)}`, option)} call add() with a negative number to lower the total`,
   )
 }
 
@@ -50,17 +54,17 @@ export function tellTooFewFree(
     runtime,
     title,
     () =>
-      `A call waits for ${String(permits)} permits of semaphore '${title}', and ${String(free)} are free. If nobody has the ` +
-      `others, there are fewer than the ${String(option)} of the option permits, ${ONLY_FIRST}: add() raises the number`,
+      `A call is waiting for ${String(permits)} permits of semaphore '${title}', and ${String(free)} are free. If nobody holds the ` +
+      `others, there are fewer than the ${String(option)} given in the permits option, ${ONLY_FIRST}: call add() to raise the total`,
   )
 }
 
-const ONLY_FIRST = 'which counts only where nobody has set a number before'
+const ONLY_FIRST = 'which applies only if no total has been set yet'
 
 function has(title: string, total: string, option: number): string {
   return (
-    `Semaphore '${title}' has ${total} permits in all, not the ${String(option)} of the option permits, ${ONLY_FIRST}. ` +
-    'Or another semaphore, a latch or a counter has the same name. Else'
+    `Semaphore '${title}' has ${total} permits in all, not the ${String(option)} given in the permits option, ${ONLY_FIRST}. ` +
+    'Another semaphore, a latch or a counter may have the same name. If not,'
   )
 }
 

@@ -205,7 +205,7 @@ function numbers(stage: Stage, semaphore: Semaphores): void {
       await stage.world.until(() => warnings.length > 0, 'it is told')
       expect(warnings).toMatchObject([{ code: 'HOLDFAST_PERMITS' }])
       expect(warnings[0]?.message).toContain(
-        `'${name}' has 8 permits in all, not the 2 of the option permits`,
+        `'${name}' has 8 permits in all, not the 2 given in the permits option`,
       )
       await late.set(2)
       expect(await late.total()).toBe(2)

@@ -140,7 +140,9 @@ function numbers(stage: Stage): void {
     await late.using(() => undefined)
     await stage.world.until(() => warnings.length > 0, 'it is told')
     expect(warnings).toMatchObject([{ code: 'HOLDFAST_PERMITS' }])
-    expect(warnings[0]?.message).toContain(`'${name}' has at least 8 permits in all, not the 2 of the option`)
+    expect(warnings[0]?.message).toContain(
+      `'${name}' has at least 8 permits in all, not the 2 given in the permits option`,
+    )
   })
 
   test('trySet sets once, with a TTL if one is given', async () => {

@@ -63,7 +63,7 @@ const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])
     { info: { rdb_last_bgsave_status: 'err' }, settings: { save: '3600 1' } },
     /last snapshot/,
   ],
-  ['persistence-failing', 'warning', { info: { aof_last_bgrewrite_status: 'err' } }, /last rewriting/],
+  ['persistence-failing', 'warning', { info: { aof_last_bgrewrite_status: 'err' } }, /last rewrite/],
   ['persistence-failing', 'error', { info: { aof_last_write_status: 'err' } }, /last write/],
   [
     'not-primary',
@@ -170,7 +170,7 @@ test('a replica that takes its first copy confirms nothing yet, and is named onc
     slave2: `${copies}bg_transfer,offset=0,lag=0,type=main-channel`,
   }
   expect(judged({ info, standard: acks(2) })).toMatchObject([
-    { code: 'replica-behind', what: 'Not in step: 10.0.0.3:6379.' },
+    { code: 'replica-behind', what: 'Not in sync: 10.0.0.3:6379.' },
     { code: 'replication-unmet', what: expect.stringMatching(/asks for 2 replicas, and 1 /) as unknown },
   ])
   expect(judged({ info, standard: { replication: any } }).map(({ code }) => code)).toEqual(['replica-behind'])

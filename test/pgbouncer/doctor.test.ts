@@ -10,7 +10,7 @@ test('a pooler that takes the messages is found, and not where the subscriber go
   await using pooler = await startPgbouncer({ server })
   const report = await consult(POOLS.pg, pooler.url)
   expect(found(report)).toEqual([...WELL.slice(0, 1), 'message-lost (warning)', ...WELL.slice(1)])
-  expect(said(report, 'message-lost')).toMatch(/PgBouncer.*as the option subscriber/)
+  expect(said(report, 'message-lost')).toMatch(/PgBouncer.*as the subscriber option/)
   const subscriber = new pg.Pool({ connectionString: server.url })
   expect(found(await consult(POOLS.pg, pooler.url, { subscriber }))).toEqual(WELL)
 })

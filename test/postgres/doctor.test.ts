@@ -68,7 +68,7 @@ describe.each([
     expect(report.ok).toBe(true)
     expect(report.places).toEqual([`postgres://127.0.0.1:${server.port}/postgres`])
     expect(said(report, 'database-table')).toMatch(
-      /^PostgreSQL \d+\.\d+, database postgres, user holdfast: .* public\.never_made, which the first lock makes\./,
+      /^PostgreSQL \d+\.\d+, database postgres, user holdfast: .* public\.never_made, which the first lock will create\./,
     )
     const { rowCount } = await admin.query("SELECT FROM pg_class WHERE relname = 'never_made'")
     expect(rowCount).toBe(0)
@@ -176,7 +176,7 @@ describe('the subscriber', () => {
     await admin.query('CREATE DATABASE other')
     const subscriber = new pg.Pool({ connectionString: server.url.replace(/postgres$/, 'other') })
     expect(await listening(subscriber)).toMatchObject([
-      { code: 'message-lost', what: expect.stringContaining('over the client') as unknown },
+      { code: 'message-lost', what: expect.stringContaining('sent by the client') as unknown },
     ])
   })
 

@@ -53,7 +53,9 @@ export function doctorOn({ start, product, follow }: DoctorTerms): void {
     expect(report.ok).toBe(true)
     expect(report.places).toEqual([`mysql://127.0.0.1:${server.port}/test`])
     expect(said(report, 'database-table')).toMatch(product)
-    expect(said(report, 'database-table')).toContain('the table test.never_made, which the first lock makes.')
+    expect(said(report, 'database-table')).toContain(
+      'the table test.never_made, which the first lock will create.',
+    )
     expect((await admin.query("SHOW TABLES LIKE 'never_made'"))[0]).toEqual([])
   })
 
@@ -133,7 +135,7 @@ export function doctorOn({ start, product, follow }: DoctorTerms): void {
       'the primary has a replica',
     )
     const report = await ask({}, urlOf(replica))
-    expect(said(report, 'not-primary')).toContain(`(of 127.0.0.1:${primary.port}) that takes writes`)
+    expect(said(report, 'not-primary')).toContain(`(of 127.0.0.1:${primary.port}) that accepts writes`)
   })
 }
 

@@ -7,11 +7,11 @@ it('a call that close() cuts off may lack its await', async () => {
   const holder = await holdfast.lock('x').acquire()
   const forgotten = holdfast.lock('x').using(() => undefined)
   const closing = holdfast.close({ drain: 0 })
-  await expect(forgotten).rejects.toThrow(/closed while the call still waited: .* an await is missing/)
+  await expect(forgotten).rejects.toThrow(/closed while the call was still waiting: .* an await is missing/)
   await closing
   await holder.release()
   await expect(holdfast.lock('x').acquire()).rejects.toThrow(
-    'This Holdfast is closed: to go on, make another one',
+    'This Holdfast is closed: create a new instance to continue',
   )
 })
 

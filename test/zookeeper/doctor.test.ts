@@ -43,7 +43,7 @@ test('a server in good order has nothing but notes, and nothing is left there', 
   expect(report.ok).toBe(true)
   expect(report.places).toEqual([`127.0.0.1:${server.port}`])
   expect(said(report, 'ensemble-path')).toMatch(
-    /^ZooKeeper 3\.8\.\d+, nobody logs in, sessions of 30 s: the locks are below \/good\./,
+    /^ZooKeeper 3\.8\.\d+, no login, sessions of 30 s: the locks are below \/good\./,
   )
   expect(new Set((await view.children('/')).names)).toEqual(new Set(before))
 })
@@ -51,7 +51,7 @@ test('a server in good order has nothing but notes, and nothing is left there', 
 test('a session that the server has cut is found, and what that costs', async () => {
   const report = await (await connect(server.url, { lockWatchdogTimeout: 90_000 })).doctor()
   expect(found(report)).toEqual([...ALONE, 'session-cut (warning)'])
-  expect(said(report, 'session-cut')).toMatch(/is 90000 ms, .* only 60000 ms/)
+  expect(said(report, 'session-cut')).toMatch(/is 90000 ms, .* limit the session timeout to 60000 ms/)
 })
 
 test('a session that is too short for the ticks is an error', async () => {
@@ -99,7 +99,7 @@ describe('the path of the locks', () => {
     const report = await (await connect(`${server.url}/crowded`)).doctor()
     expect(found(report)).toEqual([...ALONE, 'path-foreign (warning)'])
     expect(said(report, 'path-foreign')).toMatch(
-      /no locks: ("brokers", "two \\"words\\""|"two \\"words\\"", "brokers")\./,
+      /not locks: ("brokers", "two \\"words\\""|"two \\"words\\"", "brokers")\./,
     )
   })
 })

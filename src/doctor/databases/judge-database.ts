@@ -37,9 +37,9 @@ const READ_ONLY: ReadonlySet<string> = new Set(['not-primary', 'read-only'])
 
 function silent(why: string, find: Find): Finding {
   return find('error', 'unreachable', {
-    what: `It does not answer, or does not serve: ${why.replace(/\.$/, '')}.`,
-    consequence: 'nobody can acquire, and leases that are held are lost when their time is over.',
-    remedy: 'start it, or let a replica take over; and see whether address, password and network are right.',
+    what: `It is unreachable or not serving requests: ${why.replace(/\.$/, '')}.`,
+    consequence: 'nobody can acquire, and leases that are held are lost when they expire.',
+    remedy: 'start it, or let a replica take over; and check the address, password and network.',
   })
 }
 
@@ -51,7 +51,7 @@ function judgeRefusals(facts: DatabaseFacts, find: Find): readonly Finding[] {
     ['its settings', settings],
     ['whether it is a replica', follows],
     ['its replicas', followers],
-    ['how the table is kept', storage],
+    ['how the table is stored', storage],
     ['the oldest open transaction', oldestTransactionMs],
     ['its clock', clock],
   ]
@@ -61,9 +61,9 @@ function judgeRefusals(facts: DatabaseFacts, find: Find): readonly Finding[] {
   if (open.length === 0) return []
   return [
     find('note', 'not-told', {
-      what: `${facts.user} is not told: ${open.map(({ topic, why }) => `${topic} (${why.replace(/\.$/, '')})`).join('; ')}.`,
-      consequence: 'nothing can be said of that; locks do not need it.',
-      remedy: `let a user with more rights ask once (${MONITORING[facts.dialect]}), or look where the server is rented or run.`,
+      what: `The database did not report to user ${facts.user}: ${open.map(({ topic, why }) => `${topic} (${why.replace(/\.$/, '')})`).join('; ')}.`,
+      consequence: 'these checks were skipped; locks do not need this information.',
+      remedy: `run the doctor once with more privileges (${MONITORING[facts.dialect]}), or check on the server or with your provider.`,
     }),
   ]
 }

@@ -22,12 +22,12 @@ export function judgeMysql({ settings, follows, followers }: DatabaseFacts, find
 }
 
 function readOnly(setting: string, source: string, find: Find): Finding {
-  const consequence = 'it takes no writes, or only those of administrators: no lock can be acquired.'
+  const consequence = 'it accepts no writes, or only those of administrators: no lock can be acquired.'
   if (source === '')
     return find('error', 'read-only', {
       what: `${setting} is on.`,
       consequence,
-      remedy: 'connect to the primary, or SET GLOBAL read_only = OFF if this is it.',
+      remedy: 'connect to the primary, or SET GLOBAL read_only = OFF if this is the primary.',
     })
   return find('error', 'not-primary', {
     what: `The client is connected to a replica (of ${source}), and ${setting} is on.`,
@@ -38,7 +38,7 @@ function readOnly(setting: string, source: string, find: Find): Finding {
 
 function writableReplica(source: string, find: Find): Finding {
   return find('warning', 'not-primary', {
-    what: `The client is connected to a replica (of ${source}) that takes writes.`,
+    what: `The client is connected to a replica (of ${source}) that accepts writes.`,
     consequence: `whoever takes locks at ${source} does not see those that are taken here, or sees them late.`,
     remedy: 'connect all programs to the same server, and SET GLOBAL read_only = ON on its replicas.',
   })
@@ -56,9 +56,9 @@ function groupIn(settings: Fields): { readonly what: string; readonly several: b
 
 function severalPrimaries(what: string, find: Find): Finding {
   return find('note', 'multi-primary', {
-    what: `${what}: each node takes writes.`,
+    what: `${what}: each node accepts writes.`,
     consequence:
-      'two nodes that write the same lock refuse one of them at its commit, which costs time, and each judges leases by its own clock: one that is ahead ends them early.',
+      'when two nodes write the same lock, one commit fails, which costs time; and each node times leases by its own clock: one that is ahead ends them early.',
     remedy: 'send the locks of all programs to the same node, and to another one only when it fails.',
   })
 }
@@ -82,7 +82,7 @@ function judgeFollowers(settings: Fields, count: number, find: Find): readonly F
   if (count === 0) return [noReplica(find)]
   const states = ['rpl_semi_sync_source_status', 'rpl_semi_sync_master_status']
   if (states.some((name) => settings.get(name) === 'ON')) return []
-  const what = 'semi-synchronous replication is not at work'
+  const what = 'semi-synchronous replication is not active'
   const remedy = 'turn it on at this server and its replicas (rpl_semi_sync_…_enabled)'
   return [asyncReplication({ count, what, remedy }, find)]
 }

@@ -11,7 +11,7 @@ export function judgePostgres({ settings, followers }: DatabaseFacts, find: Find
     return [
       find('error', 'not-primary', {
         what: 'The client is connected to a replica.',
-        consequence: 'a replica takes no writes: no lock can be acquired.',
+        consequence: 'a replica accepts no writes: no lock can be acquired.',
         remedy:
           'connect to the primary; target_session_attrs=read-write in the address finds it among several.',
       }),
@@ -83,7 +83,7 @@ function judgeStandbys(
   if (inStep >= wanted) return []
   return [
     find('error', 'replication-unmet', {
-      what: `synchronous_standby_names is ${names} and asks for ${String(wanted)}, and ${String(inStep)} of the replicas that are connected can be waited for.`,
+      what: `synchronous_standby_names is ${names} and asks for ${String(wanted)}, and ${String(inStep)} of the connected replicas can confirm commits.`,
       consequence: 'each commit waits for a replica that is not there: no lock can be acquired.',
       remedy: 'bring the replicas back, or take them out of synchronous_standby_names and reload.',
     }),

@@ -6,8 +6,8 @@ export function noReplica(find: Find): Finding {
   return find('note', 'no-replica', {
     what: 'The server has no replica that it knows of.',
     consequence:
-      'while it is away nobody can acquire. A provider may copy its disk instead, which is not seen here.',
-    remedy: 'add a replica, unless that is how it is meant.',
+      'while it is down nobody can acquire. A provider may replicate its disk instead, which the doctor cannot detect.',
+    remedy: 'add a replica, unless this is intended.',
   })
 }
 

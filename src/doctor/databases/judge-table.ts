@@ -27,20 +27,20 @@ function whereabouts(
   find: Find,
 ): Finding {
   const size = storage !== undefined && 'value' in storage ? ` of ${sizeOf(storage.value.bytes)}` : ''
-  const later = state === 'later' ? ', which the first lock makes' : ''
+  const later = state === 'later' ? ', which the first lock will create' : ''
   const where = database === '' ? 'no database' : `database ${database}`
   return find('note', 'database-table', {
     what: `${product}, ${where}, user ${user}: the locks are in the table ${name}${size}${later}.`,
-    consequence: 'programs that use another table, schema or database do not exclude these.',
+    consequence: 'programs that use another table, schema or database do not share these locks.',
     remedy: 'compare this line between programs that share locks.',
   })
 }
 
 function missing({ name, statement }: TableFacts, why: string, find: Find): Finding {
   return find('error', 'table-missing', {
-    what: `There is no table ${name}, and it will not be made: ${why.replace(/\.$/, '')}.`,
+    what: `There is no table ${name}, and it will not be created: ${why.replace(/\.$/, '')}.`,
     consequence: 'no lock can be acquired.',
-    remedy: `let somebody who may do so make it once: ${statement.replace(/\s+/g, ' ')}`,
+    remedy: `create it once, as a user with that privilege: ${statement.replace(/\s+/g, ' ')}`,
   })
 }
 
@@ -51,16 +51,16 @@ function shut({ name, lacking }: TableFacts, user: string, find: Find): Finding 
     what: `${user} lacks rights on ${name}: ${rights}.`,
     consequence: onlyTidying
       ? 'rows of locks that nobody uses any more cannot be removed.'
-      : 'locks cannot be acquired, or not be renewed and released.',
+      : 'locks cannot be acquired, or cannot be renewed and released.',
     remedy: `GRANT ${rights} ON ${name} TO …`,
   })
 }
 
 function unfit({ name, unfit: why, statement }: TableFacts, find: Find): Finding {
   return find('error', 'table-unfit', {
-    what: `${name} is not as locks need it: ${why.replace(/\.$/, '')}.`,
+    what: `${name} is not usable as a lock table: ${why.replace(/\.$/, '')}.`,
     consequence: 'no lock can be acquired.',
-    remedy: `rename it, and make it anew: ${statement.replace(/\s+/g, ' ')}`,
+    remedy: `rename it, and create a new one: ${statement.replace(/\s+/g, ' ')}`,
   })
 }
 
@@ -87,7 +87,7 @@ function wrongEngine(name: string, engine: string, find: Find): Finding {
   return find('error', 'table-engine', {
     what: `The engine of ${name} is ${engine}, and not InnoDB.`,
     consequence:
-      'it may have no transactions: several locks are not taken all or none, lease.confirm() protects nothing, and a crash can empty or damage the table.',
+      'it may have no transactions: multiple locks are not acquired atomically, lease.confirm() protects nothing, and a crash can empty or damage the table.',
     remedy: `ALTER TABLE ${name} ENGINE = InnoDB.`,
   })
 }
@@ -96,7 +96,7 @@ function grown(name: string, { kind, bytes, rows }: TableStorage, find: Find): F
   const packing = kind === 'InnoDB' ? 'OPTIMIZE TABLE' : 'VACUUM FULL'
   return find('note', 'table-grown', {
     what: `${name} has ${sizeOf(bytes)} for some ${String(rows)} rows.`,
-    consequence: 'old versions of rows have piled up, and each step takes longer.',
+    consequence: 'old versions of rows have piled up, and each operation takes longer.',
     remedy: `end transactions that stay open, and then ${packing} ${name} while few locks are taken.`,
   })
 }

@@ -32,42 +32,42 @@ function judgeServer(server: EnsembleServer | SilentServer, others: boolean): re
   const find = findingsOf(server.address)
   const severity = others ? 'warning' : 'error'
   const consequence = others
-    ? 'the others serve. When more of them are away, nobody can acquire, and leases that are held are lost when their time is over.'
-    : 'nobody can acquire, and leases that are held are lost when their time is over.'
+    ? 'the other servers still work. If more go down, nobody can acquire, and leases that are held are lost when they expire.'
+    : 'nobody can acquire, and leases that are held are lost when they expire.'
   if ('down' in server)
     return [
       find(severity, 'unreachable', {
         what: `It does not answer: ${server.down.replace(/\.$/, '')}.`,
         consequence,
-        remedy: 'start it; and see whether address, port, TLS and network are right.',
+        remedy: 'start it; and check the address, port, TLS and network.',
       }),
     ]
   if (server.serves) return []
   return [
     find(severity, 'no-quorum', {
-      what: 'It runs, and does not serve: it knows of no majority of its ensemble, or has just been started.',
+      what: 'It is running but not serving requests: it sees no quorum in its ensemble, or has just been started.',
       consequence,
       remedy:
-        'start the others, and see whether the servers reach each other: by their server.N lines, on both ports.',
+        'start the others, and check that the servers can reach each other at their server.N addresses, on both ports.',
     }),
   ]
 }
 
 function refused(why: string, find: Find): Finding {
   return find('error', 'unreachable', {
-    what: `The servers run, and give no session: ${why.replace(/\.$/, '')}.`,
-    consequence: 'nobody can acquire, and leases that are held are lost when their time is over.',
-    remedy: 'see whether user and password are right, and whether maxClientCnxns is reached.',
+    what: `The servers are running, but no session could be opened: ${why.replace(/\.$/, '')}.`,
+    consequence: 'nobody can acquire, and leases that are held are lost when they expire.',
+    remedy: 'check the user and password, and whether maxClientCnxns is reached.',
   })
 }
 
 function whereabouts({ servers, path, user }: Ensemble, { givenMs }: EnsembleSession, find: Find): Finding {
   const version = servers.flatMap((server) => ('version' in server ? (server.version ?? []) : [])).at(0)
   const product = version === undefined ? 'ZooKeeper' : `ZooKeeper ${version}`
-  const who = user === undefined ? 'nobody logs in' : `user ${user}`
+  const who = user === undefined ? 'no login' : `user ${user}`
   return find('note', 'ensemble-path', {
     what: `${product}, ${who}, sessions of ${secondsOf(givenMs)}: the locks are below ${path}.`,
-    consequence: 'programs that use another path or other servers do not exclude these.',
+    consequence: 'programs that use another path or other servers do not share these locks.',
     remedy: 'compare this line between programs that share locks.',
   })
 }
@@ -79,18 +79,18 @@ function judgeMembers(named: number, { members }: EnsembleSession, find: Find): 
   if (count === 1)
     return [
       find('note', 'no-replica', {
-        what: 'It is one server, and no ensemble.',
+        what: 'It is a single server, not an ensemble.',
         consequence:
-          'while it is away nobody can acquire, and leases are lost when that lasts for two thirds of a session.',
-        remedy: 'run three servers, unless that is how it is meant.',
+          'while it is down nobody can acquire, and leases are lost when that lasts for two thirds of the session timeout.',
+        remedy: 'run three servers, unless this is intended.',
       }),
     ]
   if (named >= count) return []
   return [
     find('note', 'ensemble-partial', {
       what: `The ensemble has ${String(count)} servers that vote, and the address names ${String(named)}.`,
-      consequence: `when ${named === 1 ? 'that one is' : 'those are'} away, this process loses its locks, though the others serve.`,
-      remedy: 'name all of them in the address, unless a name in it leads to all.',
+      consequence: `when ${named === 1 ? 'that one is' : 'those are'} down, this process loses its locks, even if the others are up.`,
+      remedy: 'list all of them in the address, unless a host name in it resolves to all.',
     }),
   ]
 }

@@ -14,9 +14,9 @@ export function judgePath(
   if ('why' in found)
     return [
       find('note', 'not-told', {
-        what: `What is below ${path} could not be seen: ${found.why.replace(/\.$/, '')}.`,
-        consequence: 'nothing can be said of that.',
-        remedy: 'ask again.',
+        what: `The nodes below ${path} could not be read: ${found.why.replace(/\.$/, '')}.`,
+        consequence: 'the path was not checked.',
+        remedy: 'run the doctor again.',
       }),
     ]
   if (found.value === 'missing') return [missing(path, find)]
@@ -31,8 +31,8 @@ export function judgePath(
 function missing(path: string, find: Find): Finding {
   return find('error', 'path-missing', {
     what: `${path} is not there: somebody has removed it since this process connected.`,
-    consequence: 'no lock can be acquired that has no node yet.',
-    remedy: `create ${path} with zkCli.sh, or start this process anew, which makes it.`,
+    consequence: 'locks that have no node yet cannot be acquired.',
+    remedy: `create ${path} with zkCli.sh, or restart this process, which creates it.`,
   })
 }
 
@@ -40,9 +40,9 @@ function lacks(path: string, lacking: readonly string[], find: Find): Finding {
   return find('error', 'path-rights', {
     what: `The user lacks rights on ${path}: ${lacking.join(', ')}.`,
     consequence: lacking.includes('CREATE')
-      ? 'no lock can be acquired that has no node yet.'
+      ? 'locks that have no node yet cannot be acquired.'
       : 'holdfast.locks() finds nothing.',
-    remedy: `setAcl ${path} with crdwa for the user of the address, or log in as the one to whom it belongs.`,
+    remedy: `setAcl ${path} with crdwa for the user in the address, or log in as the owner of the path.`,
   })
 }
 
@@ -50,15 +50,15 @@ function closed(path: string, names: readonly string[], find: Find): Finding {
   return find('error', 'path-rights', {
     what: `Nodes below ${path} belong to another user, who shares them with nobody: ${listed(names)}.`,
     consequence: 'these locks cannot be acquired.',
-    remedy: "let all programs that share locks log in as one user, or none use acl: 'creator'.",
+    remedy: "use one login for all programs that share locks, or remove acl: 'creator' from all of them.",
   })
 }
 
 function strange(path: string, names: readonly string[], find: Find): Finding {
   return find('warning', 'path-foreign', {
-    what: `Below ${path} are nodes that are no locks: ${listed(names)}.`,
+    what: `Below ${path} are nodes that are not locks: ${listed(names)}.`,
     consequence:
-      'locks of these names cannot be had, and the other program may take those of locks for its own.',
+      'locks with these names cannot be acquired, and the other program may mistake lock nodes for its own.',
     remedy: 'give the locks a path of their own in the address, such as /locks.',
   })
 }

@@ -22,10 +22,10 @@ export function judgeSession(
 
 function cut(wantedMs: number, givenMs: number, find: Find): Finding {
   return find('warning', 'session-cut', {
-    what: `lockWatchdogTimeout is ${String(wantedMs)} ms, and the servers give a session only ${String(givenMs)} ms.`,
-    consequence: `a process that stands still, or is cut off, for ${String(Math.floor((givenMs * 2) / 3))} ms loses all its locks.`,
+    what: `lockWatchdogTimeout is ${String(wantedMs)} ms, but the servers limit the session timeout to ${String(givenMs)} ms.`,
+    consequence: `a process that is paused or disconnected for ${String(Math.floor((givenMs * 2) / 3))} ms loses all its locks.`,
     remedy:
-      'raise maxSessionTimeout at the servers (20 ticks, if it is not set), or lower lockWatchdogTimeout to what they give.',
+      'raise maxSessionTimeout on the servers (20 ticks, if it is not set), or lower lockWatchdogTimeout to their limit.',
   })
 }
 
@@ -34,6 +34,6 @@ function short(givenMs: number, tickMs: number, find: Find): Finding {
     what: `A session lasts ${String(givenMs)} ms, which is less than two ticks of ${String(tickMs)} ms.`,
     consequence:
       'the leader may end a session that a server still answers: a second holder enters while the first still works.',
-    remedy: 'leave out minSessionTimeout at the servers, and raise lockWatchdogTimeout.',
+    remedy: 'leave out minSessionTimeout on the servers, and raise lockWatchdogTimeout.',
   })
 }
