@@ -1,4 +1,4 @@
-import { ClosedError, SelfHeldError } from '../../errors.js'
+import { ClosedError, SelfHeldError, UpgradeError } from '../../errors.js'
 import type { ResolvedAcquireOptions } from '../../options/options.js'
 import { publishFailure, publishGranted, publishStart, publishTimeout } from '../commands/call-events.js'
 import { attempt, leaseMsOf } from './attempt.js'
@@ -111,6 +111,9 @@ function begin(runtime: LockRuntime, wanted: Acquisition): LockCall {
     return call
   } catch (error) {
     settleRead(wanted.read, null)
+    // These are thrown so deep that our own frames would fill the ten that Node keeps.
+    if (error instanceof SelfHeldError || error instanceof UpgradeError)
+      Error.captureStackTrace(error, acquire)
     throw error
   }
 }
