@@ -35,7 +35,8 @@ function subscriberOf(
     throw new TypeError(
       'subscriber must be a client of its own: in subscriber mode the other one would take no commands',
     )
-  // Made once for nothing: a wrong one is refused here, and not where the first waiter needs it.
+  // A trial, so that a wrong client is refused now and not at the first wait. It also reads that client's part of
+  // the package while the files are surely there.
   subscriberFrom(subscriber, DEAF)
   return (events) => subscriberFrom(subscriber, events)
 }
