@@ -48,17 +48,17 @@ const bare = {
 
 const include = {
   endOwner: `local function endOwner(lock, owner, keepMs)
-local rest = owner .. ':0'
+local suffix = ':0'
 if keepMs > 0 and redis.call('hexists', lock, owner) == 1 then
 redis.call('hdel', lock, '')
-redis.call('hset', lock, rest, 1)
+redis.call('hset', lock, owner .. suffix, 1)
 end
 local found = redis.call('hdel', lock, owner)
 if keepMs == 0 then
-found = found == 1 and 1 or redis.call('hdel', lock, rest)
+found = found == 1 and 1 or redis.call('hdel', lock, owner .. suffix)
 return found, found
 elseif found == 0 then
-return redis.call('hexists', lock, rest), 0
+return redis.call('hexists', lock, owner .. suffix), 0
 end
 redis.call('pexpire', lock, keepMs)
 return 1, 1
@@ -1457,12 +1457,12 @@ export type LockAcquireReply =
 
 const lockAcquireSource = `${include.owners}
 local lock, owner = KEYS[1], ARGV[1]
-local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
-if count == 1 and redis.call('exists', lock, KEYS[2]) == 0 then
-redis.call('hset', lock, owner, 1)
+if ARGV[2] == '1' and redis.call('exists', lock, KEYS[2]) == 0 then
+redis.call('hset', lock, owner, '1')
 redis.call('pexpire', lock, ARGV[3])
 return 1
 end
+local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
 local held = redis.call('hget', lock, owner)
 if held then
 if redis.call('pttl', lock) < leaseMs then
@@ -2169,13 +2169,13 @@ export type MutexReleaseReply =
 
 const mutexReleaseSource = `${include.entomb}
 local mutex, keepMs = KEYS[1], tonumber(ARGV[4])
-local rest = ARGV[1] .. ':0'
+local suffix = ':0'
 local holder = redis.call('get', mutex)
-local ours = holder == ARGV[1] or holder == rest
+local ours = holder == ARGV[1] or holder == ARGV[1] .. suffix
 local told = false
 if holder == ARGV[1] and keepMs > 0 then
 redis.call('pexpire', mutex, ARGV[4])
-redis.call('set', mutex, rest, 'px', ARGV[4])
+redis.call('set', mutex, ARGV[1] .. suffix, 'px', ARGV[4])
 told = true
 elseif ours and keepMs == 0 then
 redis.call('del', mutex)

@@ -9,14 +9,15 @@
 -- INCLUDE: owners
 -- BATCH: 32
 local lock, owner = KEYS[1], ARGV[1]
-local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
 
-if count == 1 and redis.call('exists', lock, KEYS[2]) == 0 then
-  redis.call('hset', lock, owner, 1)
+-- A free lock is taken with strings alone, since converting numbers costs the server time.
+if ARGV[2] == '1' and redis.call('exists', lock, KEYS[2]) == 0 then
+  redis.call('hset', lock, owner, '1')
   redis.call('pexpire', lock, ARGV[3])
   return 1
 end
 
+local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
 -- The count is absolute, so a repeated or late copy of this call changes nothing.
 local held = redis.call('hget', lock, owner)
 if held then

@@ -9,14 +9,14 @@
 -- BATCH: 32
 local mutex, keepMs = KEYS[1], tonumber(ARGV[4])
 -- What is left of a minimum hold stands under a name that no late renewal raises and no late copy of this call finds again.
-local rest = ARGV[1] .. ':0'
+local suffix = ':0'
 local holder = redis.call('get', mutex)
-local ours = holder == ARGV[1] or holder == rest
+local ours = holder == ARGV[1] or holder == ARGV[1] .. suffix
 local told = false
 if holder == ARGV[1] and keepMs > 0 then
   -- A write that a full server allows; after it the script may go on to SET.
   redis.call('pexpire', mutex, ARGV[4])
-  redis.call('set', mutex, rest, 'px', ARGV[4])
+  redis.call('set', mutex, ARGV[1] .. suffix, 'px', ARGV[4])
   told = true
 elseif ours and keepMs == 0 then
   redis.call('del', mutex)
