@@ -17,8 +17,8 @@ const SHOWN = 80
 
 const REMEDIES = {
   'an Observable': 'return lastValueFrom(observable)',
-  'a generator': 'run through it with for … of',
-  'an async iterator': 'run through it with for await',
+  'a generator': 'iterate over it with for … of',
+  'an async iterator': 'iterate over it with for await',
   'a stream': 'return what resolves at its end, as pipeline() of node:stream/promises does',
 } as const
 

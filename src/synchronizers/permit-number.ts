@@ -54,7 +54,7 @@ export function tellTooFewFree(
     runtime,
     title,
     () =>
-      `A call is waiting for ${String(permits)} permits of semaphore '${title}', and ${String(free)} are free. If nobody holds the ` +
+      `A call waits for ${String(permits)} permits of semaphore '${title}', and ${String(free)} are free. If nobody holds the ` +
       `others, there are fewer than the ${String(option)} given in the permits option, ${ONLY_FIRST}: call add() to raise the total`,
   )
 }

@@ -102,7 +102,7 @@ export class LongWaits {
     const message =
       `Waiting for ${what} '${title}' for ${seconds} s at ${sites.slice(0, NAMED).join(', ')}${others}: it ${whom}. ` +
       orderHint(first) +
-      'If such waits are usual, set the option longWait (0: never tell)'
+      'If such waits are usual, set the option longWait (0 turns this warning off)'
     diagnose(title, 'long-wait', message)
     warn('HOLDFAST_LONG_WAIT', message, title)
   }
