@@ -34,13 +34,13 @@ const LOCKS: readonly Breakage[] = [
     'a repeated acquire shortens the TTL',
     { script: 'lock/acquire', from: `redis.call('pttl', lock) < leaseMs`, to: `true` },
   ],
-  ['a nested acquire creates the key', { script: 'lock/acquire', from: `count == 1 and`, to: '' }],
+  ['a nested acquire creates the key', { script: 'lock/acquire', from: `ARGV[2] == '1' and`, to: '' }],
   [
     'acquire sets no TTL',
     {
       script: 'lock/acquire',
-      from: `redis.call('hset', lock, owner, 1)\nredis.call('pexpire', lock, ARGV[3])`,
-      to: `redis.call('hset', lock, owner, 1)`,
+      from: `redis.call('hset', lock, owner, '1')\nredis.call('pexpire', lock, ARGV[3])`,
+      to: `redis.call('hset', lock, owner, '1')`,
     },
   ],
   [
@@ -84,8 +84,8 @@ const LOCKS: readonly Breakage[] = [
     'a repeated release tells once more that the lock stays shut',
     {
       script: 'lock/release',
-      from: `return redis.call('hexists', lock, rest), 0`,
-      to: `found = redis.call('hexists', lock, rest) return found, found`,
+      from: `return redis.call('hexists', lock, owner .. suffix), 0`,
+      to: `found = redis.call('hexists', lock, owner .. suffix) return found, found`,
     },
   ],
   [
@@ -96,13 +96,13 @@ const LOCKS: readonly Breakage[] = [
     'a late copy of a release sets the rest again',
     {
       script: 'lock/release',
-      from: `return redis.call('hexists', lock, rest), 0`,
-      to: `found = redis.call('hexists', lock, rest) if found == 1 then redis.call('pexpire', lock, keepMs) end return found, 0`,
+      from: `return redis.call('hexists', lock, owner .. suffix), 0`,
+      to: `found = redis.call('hexists', lock, owner .. suffix) if found == 1 then redis.call('pexpire', lock, keepMs) end return found, 0`,
     },
   ],
   [
     'the rest of a minimum hold can be renewed',
-    { script: 'lock/release', from: `local rest = owner .. ':0'`, to: `local rest = owner` },
+    { script: 'lock/release', from: `local suffix = ':0'`, to: `local suffix = ''` },
   ],
   [
     'release leaves a tombstone only for an owner that was there',
@@ -183,7 +183,7 @@ const MUTEXES: readonly Breakage[] = [
     'release does not look for its token',
     {
       script: 'mutex/release',
-      from: `local ours = holder == ARGV[1] or holder == rest`,
+      from: `local ours = holder == ARGV[1] or holder == ARGV[1] .. suffix`,
       to: `local ours = holder`,
     },
   ],
@@ -191,7 +191,7 @@ const MUTEXES: readonly Breakage[] = [
   ['release tells nobody', { script: 'mutex/release', from: `if told then`, to: `if false then` }],
   [
     'the rest of a minimum hold can be renewed',
-    { script: 'mutex/release', from: `local rest = ARGV[1] .. ':0'`, to: `local rest = ARGV[1]` },
+    { script: 'mutex/release', from: `local suffix = ':0'`, to: `local suffix = ''` },
   ],
   [
     'renew does not look for its token',

@@ -133,7 +133,7 @@ const SPIN: readonly Breakage[] = [
   ['release leaves no tombstone', { script: 'spin/release', from: `entomb(KEYS[2], ARGV[3])`, to: '' }],
   [
     'release frees a lock that has to stay shut',
-    { script: 'spin/release', from: `redis.call('hset', lock, rest, 1)`, to: `` },
+    { script: 'spin/release', from: `redis.call('hset', lock, owner .. suffix, 1)`, to: `` },
   ],
   [
     'force takes the lock from whoever has it',
