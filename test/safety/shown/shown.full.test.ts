@@ -13,9 +13,14 @@ describe.each(SHOWN)('$title', ({ without, remedies }) => {
   })
 })
 
-it('is told in a table', () => {
+it('is told in a list, which marks a hole that was not reproduced', () => {
   const [shown] = SHOWN
   if (shown === undefined) throw new Error('nothing is shown')
-  const page = shownPage([{ shown, without: 'two holders', with: ['refused'] }])
-  expect(page.split('\n')[2]).toMatch(/^\| A primary dies .* \| \*\*two holders\*\* \| .* \| refused \|$/)
+  const page = shownPage([
+    { shown, without: 'two holders', with: ['refused'] },
+    { shown, without: 'one holder', with: ['refused'] },
+  ])
+  const [seen, unseen] = page.split('\n').slice(2)
+  expect(seen).toContain(`- **${shown.title}.** ${shown.remedies[0]?.what}: refused.`)
+  expect(unseen).toContain(`- **${shown.title} (not reproduced: one holder).**`)
 })
