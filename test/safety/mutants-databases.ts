@@ -1,10 +1,22 @@
 /** Locks on databases that are broken on purpose. */
-import { BYTE_FAULTS } from './faults.js'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { DATABASE_FAULTS } from './faults-databases.js'
 import type { Manners } from './messages.js'
 import type { Mutant } from './mutants.js'
+import type { Fault } from './scene.js'
 
 const USUAL: Manners = { greed: 0.15, haste: 0.2, leased: 0.4, restMs: 60 }
+
+/** Lasts until a slow worker has been granted the lock. The usual fault slows the holder, and mostly ends before its next turn. */
+const slowGrants: Fault = {
+  name: 'slow replies to all workers',
+  on: 'all',
+  make: async ({ seats }) => {
+    for (const { links } of seats) links.delayReplies(200)
+    await sleep(5_000)
+    await Promise.all(seats.map(({ links }) => links.pass()))
+  },
+}
 
 export const DATABASE_MUTANTS: readonly Mutant[] = [
   {
@@ -47,7 +59,7 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
     this.#note()`,
       },
     ],
-    faults: [BYTE_FAULTS.slowReplies],
+    faults: [slowGrants],
     manners: { greed: 0.8, haste: 0, leased: 1, restMs: 60 },
     caughtBy: ['overlap', 'server'],
   },
