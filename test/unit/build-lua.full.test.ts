@@ -97,6 +97,13 @@ return {0, redis.call('pttl', lock), '-- \`\${no}\` comment'}`
     expect(build().errors).toContain('lua/lock/take.lua:7: the global x is not allowed')
   })
 
+  test('an include from a folder', () => {
+    write('include/fair/some-words', 'local function word()\n  return 1\nend\n')
+    write('lock/take', GOOD.replace('local lock', '-- INCLUDE: fair/some-words\nlocal lock'))
+    expect(build()).toEqual({ status: 0, errors: '' })
+    expect(readFileSync(output(), 'utf8')).toContain('`${include.fairSomeWords}\nlocal lock')
+  })
+
   test('what prettier would write, also where lines get long', async () => {
     const names = (count: number): string =>
       Array.from({ length: count }, (_, i) => `argument${i}:integer`).join(', ')

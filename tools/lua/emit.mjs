@@ -42,7 +42,7 @@ function emitIncludes(scripts) {
 }
 
 function keyOf(include) {
-  return include.replace(/-([a-z])/g, (_, letter) => letter.toUpperCase())
+  return include.replace(/[-/]([a-z])/g, (_, letter) => letter.toUpperCase())
 }
 
 /** The whole text of a script, as a template literal. */
