@@ -308,7 +308,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'fair',
     edits: [
       {
-        file: `${LUA}/include/enqueue.lua`,
+        file: `${LUA}/include/fair/enqueue.lua`,
         from: `redis.call('rpush', queue, owner)`,
         to: `redis.call('lpush', queue, owner)`,
       },
@@ -439,7 +439,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'permits',
     edits: [
       {
-        file: `${LUA}/include/permit-expiry.lua`,
+        file: `${LUA}/include/permits/expiry.lua`,
         from: `return redis.call('zrangebyscore', leases, '-inf', atMs, 'limit', 0, most)`,
         to: `return {}`,
       },

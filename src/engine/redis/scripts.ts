@@ -63,7 +63,13 @@ end
 redis.call('pexpire', lock, keepMs)
 return 1, 1
 end`,
-  enqueue: `local function rally(head, channel, publish)
+  entomb: `local function entomb(tombstone, ms)
+if ms ~= '0' then
+redis.call('del', tombstone)
+redis.call('set', tombstone, '1', 'px', ms)
+end
+end`,
+  fairEnqueue: `local function rally(head, channel, publish)
 if ARGV[9] == '1' and not head then
 tell(nil, channel, publish)
 end
@@ -84,11 +90,80 @@ shift(deadlines, terms.spare, redis.call('lrange', queue, 0, -1), 1, lateMs)
 end
 return untilMs
 end`,
-  entomb: `local function entomb(tombstone, ms)
-if ms ~= '0' then
-redis.call('del', tombstone)
-redis.call('set', tombstone, '1', 'px', ms)
+  fairPlaces: `local MOST = 5000
+local SLACK_MS = 100
+local function shift(deadlines, spare, owners, first, byMs)
+if not owners[first] then
+return
 end
+for i = first, #owners, MOST do
+redis.call('sadd', spare, unpack(owners, i, math.min(i + MOST - 1, #owners)))
+end
+redis.call('zunionstore', deadlines, 2, deadlines, spare, 'weights', 1, byMs)
+redis.call('del', spare)
+end
+local function lateness(deadlines, head, waitMs, endMs)
+local deadline = redis.call('zscore', deadlines, head)
+local lateMs = deadline and endMs + waitMs - deadline or 0
+return lateMs > SLACK_MS and lateMs or 0
+end
+local function dequeue(queue, deadlines, spare, owner, waitMs, endMs)
+local owners = redis.call('lrange', queue, 0, -1)
+local place = 1
+while owners[place] and owners[place] ~= owner do
+place = place + 1
+end
+local lateMs = place == 1 and lateness(deadlines, owner, waitMs, endMs) or 0
+shift(deadlines, spare, owners, place + 1, lateMs - waitMs)
+local found = redis.call('zrem', deadlines, owner)
+return found + redis.call('lrem', queue, 0, owner) > 0
+end`,
+  fairQueue: `local function mend(queue, deadlines)
+if redis.call('llen', queue) == redis.call('zcard', deadlines) then
+return
+end
+local placed = {}
+local owners = redis.call('lrange', queue, 0, -1)
+redis.call('del', queue)
+for _, owner in ipairs(owners) do
+if not placed[owner] and redis.call('zscore', deadlines, owner) then
+placed[owner] = true
+redis.call('rpush', queue, owner)
+end
+end
+for _, owner in ipairs(redis.call('zrange', deadlines, 0, -1)) do
+if not placed[owner] then
+redis.call('zrem', deadlines, owner)
+end
+end
+end
+local function leftOf(deadlines, owner, nowMs)
+local deadline = redis.call('zscore', deadlines, owner) or 0
+if deadline - nowMs > 0 then
+return deadline - nowMs
+end
+local time = redis.call('time')
+return deadline - math.min(nowMs, time[1] * 1000 + math.floor(time[2] / 1000))
+end
+local function purge(queue, deadlines, nowMs, caller)
+local changed = false
+while true do
+local head = redis.call('lindex', queue, 0)
+local leftMs = head and head ~= caller and leftOf(deadlines, head, nowMs)
+if not leftMs or leftMs > 0 then
+return head, leftMs or 0, changed
+end
+redis.call('lpop', queue)
+redis.call('zrem', deadlines, head)
+changed = true
+end
+end`,
+  fairTell: `local function cannotWait(ttlMs, leftMs, lookMs)
+return ttlMs ~= -1 and ttlMs <= lookMs or leftMs <= lookMs
+end
+local function tell(owner, channel, publish)
+local published = redis.pcall(publish, owner and channel .. ':' .. owner or channel, '0')
+return type(published) == 'table'
 end`,
   fingerprint: `local COUNT = {list = 'llen', set = 'scard', zset = 'zcard', hash = 'hlen', stream = 'xlen'}
 local function countOf(key, kind)
@@ -157,7 +232,7 @@ found, strange = ownerAmong(page[2])
 until found or strange or cursor == '0'
 return found
 end`,
-  permitCount: `local MOST = 9007199254740991
+  permitsCount: `local MOST = 9007199254740991
 local function read(count)
 local text = redis.call('get', count)
 return text and whole(text)
@@ -171,7 +246,7 @@ end
 local function announce(publish, channel, permits)
 return type(redis.pcall(publish, channel, math.max(permits, 0))) ~= 'table'
 end`,
-  permitExpiry: `local function takeBack(count, leases, ids, available)
+  permitsExpiry: `local function takeBack(count, leases, ids, available)
 local back = #ids == 0 and 0 or redis.call('zrem', leases, unpack(ids))
 return back > 0 and giveBack(count, available, back)
 end
@@ -197,14 +272,14 @@ elseif countMs == -1 and leasesMs >= 0 then
 redis.call('persist', leases)
 end
 end`,
-  permitIds: `local function rawIds(first)
+  permitsIds: `local function rawIds(first)
 local ids = {}
 for i = first, #ARGV do
 ids[i - first + 1] = raw(ARGV[i])
 end
 return ids
 end`,
-  permits: `local ENDLESS_MS = 922337203685477
+  permitsValues: `local ENDLESS_MS = 922337203685477
 local function raw(hex)
 return (string.gsub(hex, '%x%x', function(byte)
 return string.char(tonumber(byte, 16))
@@ -215,75 +290,7 @@ local time = redis.call('time')
 local serverMs = time[1] * 1000 + math.floor(time[2] / 1000)
 return math.min(clientMs, serverMs), math.max(clientMs, serverMs)
 end`,
-  places: `local MOST = 5000
-local SLACK_MS = 100
-local function shift(deadlines, spare, owners, first, byMs)
-if not owners[first] then
-return
-end
-for i = first, #owners, MOST do
-redis.call('sadd', spare, unpack(owners, i, math.min(i + MOST - 1, #owners)))
-end
-redis.call('zunionstore', deadlines, 2, deadlines, spare, 'weights', 1, byMs)
-redis.call('del', spare)
-end
-local function lateness(deadlines, head, waitMs, endMs)
-local deadline = redis.call('zscore', deadlines, head)
-local lateMs = deadline and endMs + waitMs - deadline or 0
-return lateMs > SLACK_MS and lateMs or 0
-end
-local function dequeue(queue, deadlines, spare, owner, waitMs, endMs)
-local owners = redis.call('lrange', queue, 0, -1)
-local place = 1
-while owners[place] and owners[place] ~= owner do
-place = place + 1
-end
-local lateMs = place == 1 and lateness(deadlines, owner, waitMs, endMs) or 0
-shift(deadlines, spare, owners, place + 1, lateMs - waitMs)
-local found = redis.call('zrem', deadlines, owner)
-return found + redis.call('lrem', queue, 0, owner) > 0
-end`,
-  queue: `local function mend(queue, deadlines)
-if redis.call('llen', queue) == redis.call('zcard', deadlines) then
-return
-end
-local placed = {}
-local owners = redis.call('lrange', queue, 0, -1)
-redis.call('del', queue)
-for _, owner in ipairs(owners) do
-if not placed[owner] and redis.call('zscore', deadlines, owner) then
-placed[owner] = true
-redis.call('rpush', queue, owner)
-end
-end
-for _, owner in ipairs(redis.call('zrange', deadlines, 0, -1)) do
-if not placed[owner] then
-redis.call('zrem', deadlines, owner)
-end
-end
-end
-local function leftOf(deadlines, owner, nowMs)
-local deadline = redis.call('zscore', deadlines, owner) or 0
-if deadline - nowMs > 0 then
-return deadline - nowMs
-end
-local time = redis.call('time')
-return deadline - math.min(nowMs, time[1] * 1000 + math.floor(time[2] / 1000))
-end
-local function purge(queue, deadlines, nowMs, caller)
-local changed = false
-while true do
-local head = redis.call('lindex', queue, 0)
-local leftMs = head and head ~= caller and leftOf(deadlines, head, nowMs)
-if not leftMs or leftMs > 0 then
-return head, leftMs or 0, changed
-end
-redis.call('lpop', queue)
-redis.call('zrem', deadlines, head)
-changed = true
-end
-end`,
-  readers: `local function holdKey(lock, owner, i)
+  readWriteReaders: `local function holdKey(lock, owner, i)
 local base = string.find(lock, '{', 1, true) and lock or '{' .. lock .. '}'
 return base .. ':' .. owner .. ':rwlock_timeout:' .. i
 end
@@ -306,23 +313,7 @@ for i = tonumber(count) or 0, 1, -1 do
 redis.pcall('del', holdKey(lock, owner, i))
 end
 end`,
-  removeNumber: `local function removeNumber(key, request, requestMs)
-local note = redis.call('get', request)
-if note == 'deleted' then
-return 1
-end
-if note then
-return note == 'missing' and 0 or -2
-end
-local value = redis.call('get', key)
-if value and not whole(value) then
-return -3
-end
-redis.call('del', key)
-redis.call('set', request, value and 'deleted' or 'missing', 'px', requestMs)
-return not value and 0 or nil
-end`,
-  restOfReader: `local function keepReader(lock, owner, rest, keepMs)
+  readWriteRestOfReader: `local function keepReader(lock, owner, rest, keepMs)
 redis.call('hdel', lock, owner)
 local kept = rest
 if redis.pcall('set', holdKey(lock, rest, 1), '1', 'px', keepMs).err then
@@ -335,12 +326,7 @@ redis.call('pexpire', lock, keepMs)
 end
 return kept == rest
 end`,
-  round: `local function turn(round, request, ms)
-redis.call('del', round)
-redis.call('hset', round, 'id', string.match(request, '[^:]*$'))
-redis.call('pexpire', round, ms)
-end`,
-  settle: `local FEW = 4
+  readWriteSettle: `local FEW = 4
 local ENOUGH = 0.6
 local SOON = 5000
 local function sampled(lock, enoughMs)
@@ -381,12 +367,42 @@ return longest < SOON
 end
 return longest < 1
 end`,
-  tell: `local function cannotWait(ttlMs, leftMs, lookMs)
-return ttlMs ~= -1 and ttlMs <= lookMs or leftMs <= lookMs
+  readWriteWriterFields: `local function isWriter(field)
+return string.find(field, ':write$') or string.find(field, ':write:%x+$')
+end`,
+  readWriteWriters: `local function endWriting(lock)
+if redis.call('hlen', lock) == 1 then
+redis.call('del', lock)
+return
 end
-local function tell(owner, channel, publish)
-local published = redis.pcall(publish, owner and channel .. ':' .. owner or channel, '0')
-return type(published) == 'table'
+redis.call('hset', lock, 'mode', 'read')
+settle(lock, math.huge)
+end
+local function tellAll(publish, channel)
+local told = redis.pcall(publish, channel, '1')
+redis.pcall(publish, channel, '0')
+return type(told) ~= 'table'
+end`,
+  removeNumber: `local function removeNumber(key, request, requestMs)
+local note = redis.call('get', request)
+if note == 'deleted' then
+return 1
+end
+if note then
+return note == 'missing' and 0 or -2
+end
+local value = redis.call('get', key)
+if value and not whole(value) then
+return -3
+end
+redis.call('del', key)
+redis.call('set', request, value and 'deleted' or 'missing', 'px', requestMs)
+return not value and 0 or nil
+end`,
+  round: `local function turn(round, request, ms)
+redis.call('del', round)
+redis.call('hset', round, 'id', string.match(request, '[^:]*$'))
+redis.call('pexpire', round, ms)
 end`,
   tokenText: `local function tokenIn(text)
 local canonical = text == '0' or string.find(text, '^[1-9]%d*$')
@@ -408,22 +424,6 @@ return nil
 end
 local number = tonumber(value)
 return number >= -9007199254740991 and number <= 9007199254740991 and number or nil
-end`,
-  writerFields: `local function isWriter(field)
-return string.find(field, ':write$') or string.find(field, ':write:%x+$')
-end`,
-  writers: `local function endWriting(lock)
-if redis.call('hlen', lock) == 1 then
-redis.call('del', lock)
-return
-end
-redis.call('hset', lock, 'mode', 'read')
-settle(lock, math.huge)
-end
-local function tellAll(publish, channel)
-local told = redis.pcall(publish, channel, '1')
-redis.pcall(publish, channel, '0')
-return type(told) ~= 'table'
 end`,
 }
 
@@ -492,9 +492,9 @@ export const fairAbandon: ScriptDefinition<FairAbandonArgs, FairAbandonReply> = 
   script: new LuaScript(
     'fair/abandon',
     `${include.entomb}
-${include.queue}
-${include.places}
-${include.tell}
+${include.fairQueue}
+${include.fairPlaces}
+${include.fairTell}
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
 local freed = redis.pcall('hdel', lock, owner) == 1
 entomb(KEYS[2], ARGV[3])
@@ -568,10 +568,10 @@ export const fairAcquire: ScriptDefinition<FairAcquireArgs, FairAcquireReply> = 
   script: new LuaScript(
     'fair/acquire',
     `${include.owners}
-${include.queue}
-${include.places}
-${include.tell}
-${include.enqueue}
+${include.fairQueue}
+${include.fairPlaces}
+${include.fairTell}
+${include.fairEnqueue}
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
 local leaseMs, waitMs, nowMs, lookMs = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[6])
 if redis.call('exists', lock, KEYS[2], queue, deadlines) == 0 then
@@ -678,8 +678,8 @@ export type FairForceReply =
 export const fairForce: ScriptDefinition<FairForceArgs, FairForceReply> = {
   script: new LuaScript(
     'fair/force',
-    `${include.queue}
-${include.tell}
+    `${include.fairQueue}
+${include.fairTell}
 local removed = 0
 for i = 4, #ARGV do
 removed = removed + redis.call('hdel', KEYS[1], ARGV[i])
@@ -735,8 +735,8 @@ export const fairRelease: ScriptDefinition<FairReleaseArgs, FairReleaseReply> = 
     'fair/release',
     `${include.endOwner}
 ${include.entomb}
-${include.queue}
-${include.tell}
+${include.fairQueue}
+${include.fairTell}
 local lock = KEYS[1]
 local found, news = endOwner(lock, ARGV[1], tonumber(ARGV[4]))
 entomb(KEYS[2], ARGV[5])
@@ -786,8 +786,8 @@ export type FairSkipReply = { readonly outcome: 'skipped' } | { readonly outcome
 export const fairSkip: ScriptDefinition<FairSkipArgs, FairSkipReply> = {
   script: new LuaScript(
     'fair/skip',
-    `${include.queue}
-${include.tell}
+    `${include.fairQueue}
+${include.fairTell}
 local queue, deadlines, head = KEYS[2], KEYS[3], ARGV[1]
 if redis.call('exists', KEYS[1]) == 1 or redis.call('lindex', queue, 0) ~= head then
 return 0
@@ -2296,11 +2296,11 @@ export type PermitsAcquireReply =
 export const permitsAcquire: ScriptDefinition<PermitsAcquireArgs, PermitsAcquireReply> = {
   script: new LuaScript(
     'permits/acquire',
-    `${include.permits}
+    `${include.permitsValues}
 ${include.whole}
-${include.permitCount}
-${include.permitIds}
-${include.permitExpiry}
+${include.permitsCount}
+${include.permitsIds}
+${include.permitsExpiry}
 local count, leases = KEYS[1], KEYS[2]
 local pastMs, aheadMs = times(tonumber(ARGV[3]))
 local untilMs = math.min(aheadMs + tonumber(ARGV[4]), ENDLESS_MS)
@@ -2402,7 +2402,7 @@ export const permitsAdd: ScriptDefinition<PermitsAddArgs, PermitsAddReply> = {
   script: new LuaScript(
     'permits/add',
     `${include.whole}
-${include.permitCount}
+${include.permitsCount}
 local count, request = KEYS[1], KEYS[3]
 local permits = tonumber(ARGV[3])
 local available = read(count)
@@ -2459,10 +2459,10 @@ export type PermitsCountReply =
 export const permitsCount: ScriptDefinition<PermitsCountArgs, PermitsCountReply> = {
   script: new LuaScript(
     'permits/count',
-    `${include.permits}
+    `${include.permitsValues}
 ${include.whole}
-${include.permitCount}
-${include.permitExpiry}
+${include.permitsCount}
+${include.permitsExpiry}
 local count, leases = KEYS[1], KEYS[2]
 local pastMs = times(tonumber(ARGV[3]))
 local available = read(count)
@@ -2528,10 +2528,10 @@ export type PermitsGiveReply =
 export const permitsGive: ScriptDefinition<PermitsGiveArgs, PermitsGiveReply> = {
   script: new LuaScript(
     'permits/give',
-    `${include.permits}
+    `${include.permitsValues}
 ${include.whole}
-${include.permitCount}
-${include.permitIds}
+${include.permitsCount}
+${include.permitsIds}
 local count, leases = KEYS[1], KEYS[2]
 local pastMs = times(tonumber(ARGV[3]))
 local available = read(count)
@@ -2604,10 +2604,10 @@ export type PermitsReleaseReply =
 export const permitsRelease: ScriptDefinition<PermitsReleaseArgs, PermitsReleaseReply> = {
   script: new LuaScript(
     'permits/release',
-    `${include.permits}
+    `${include.permitsValues}
 ${include.whole}
-${include.permitCount}
-${include.permitIds}
+${include.permitsCount}
+${include.permitsIds}
 local count, leases = KEYS[1], KEYS[2]
 local available = read(count)
 if available == nil then
@@ -2660,7 +2660,7 @@ export interface PermitsRenewReply {
 export const permitsRenew: ScriptDefinition<PermitsRenewArgs, PermitsRenewReply> = {
   script: new LuaScript(
     'permits/renew',
-    `${include.permits}
+    `${include.permitsValues}
 local pastMs, aheadMs = times(tonumber(ARGV[1]))
 local untilMs = math.min(aheadMs + tonumber(ARGV[2]), ENDLESS_MS)
 local results = {}
@@ -2711,7 +2711,7 @@ export type PermitsRestReply =
 export const permitsRest: ScriptDefinition<PermitsRestArgs, PermitsRestReply> = {
   script: new LuaScript(
     'permits/rest',
-    `${include.permits}
+    `${include.permitsValues}
 local pastMs = times(tonumber(ARGV[1]))
 local score = tonumber(redis.call('zscore', KEYS[1], raw(ARGV[2])) or 0)
 if score <= pastMs then
@@ -2758,7 +2758,7 @@ export const permitsSet: ScriptDefinition<PermitsSetArgs, PermitsSetReply> = {
   script: new LuaScript(
     'permits/set',
     `${include.whole}
-${include.permitCount}
+${include.permitsCount}
 local count, request = KEYS[1], KEYS[3]
 local available = read(count)
 if available == nil then
@@ -2816,7 +2816,7 @@ export const permitsTrySet: ScriptDefinition<PermitsTrySetArgs, PermitsTrySetRep
   script: new LuaScript(
     'permits/try-set',
     `${include.whole}
-${include.permitCount}
+${include.permitsCount}
 local count, request = KEYS[1], KEYS[3]
 local available = read(count)
 if available == nil then
@@ -2867,7 +2867,7 @@ export type PermitsUpdateReply = { readonly outcome: 'updated' } | { readonly ou
 export const permitsUpdate: ScriptDefinition<PermitsUpdateArgs, PermitsUpdateReply> = {
   script: new LuaScript(
     'permits/update',
-    `${include.permits}
+    `${include.permitsValues}
 local leases, request = KEYS[1], KEYS[2]
 if redis.call('exists', request) == 1 then
 return 1
@@ -2913,7 +2913,7 @@ export type ReadAcquireReply =
   | { readonly outcome: 'foreign' }
 
 const readAcquireSource = `${include.owners}
-${include.readers}
+${include.readWriteReaders}
 local lock, owner, count, leaseMs = KEYS[1], ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[4])
 local seen = redis.call('hmget', lock, 'mode', owner)
 local mode = seen[1]
@@ -3019,8 +3019,8 @@ export type ReadForceReply =
 export const readForce: ScriptDefinition<ReadForceArgs, ReadForceReply> = {
   script: new LuaScript(
     'read/force',
-    `${include.readers}
-${include.settle}
+    `${include.readWriteReaders}
+${include.readWriteSettle}
 local lock = KEYS[1]
 if redis.call('hget', lock, 'mode') ~= 'read' then
 return 0
@@ -3074,8 +3074,8 @@ export const readInspect: ScriptDefinition<ReadInspectArgs, ReadInspectReply> = 
   script: new LuaScript(
     'read/inspect',
     `${include.owners}
-${include.writerFields}
-${include.readers}
+${include.readWriteWriterFields}
+${include.readWriteReaders}
 local lock = KEYS[1]
 if redis.call('exists', lock) == 0 then
 return 0
@@ -3134,7 +3134,7 @@ export type ReadLeaveReply =
 export const readLeave: ScriptDefinition<ReadLeaveArgs, ReadLeaveReply> = {
   script: new LuaScript(
     'read/leave',
-    `${include.readers}
+    `${include.readWriteReaders}
 local lock, owner = KEYS[1], ARGV[1]
 local count = tonumber(ARGV[2])
 local held = redis.call('hget', lock, owner)
@@ -3181,9 +3181,9 @@ export type ReadReleaseReply =
   | { readonly outcome: 'taken' }
 
 const readReleaseSource = `${include.entomb}
-${include.readers}
-${include.restOfReader}
-${include.settle}
+${include.readWriteReaders}
+${include.readWriteRestOfReader}
+${include.readWriteSettle}
 local lock, leaving = KEYS[1], ARGV[1]
 local keepMs = tonumber(ARGV[4])
 local rest = leaving .. ':0'
@@ -3270,7 +3270,7 @@ export interface ReadRenewReply {
 export const readRenew: ScriptDefinition<ReadRenewArgs, ReadRenewReply> = {
   script: new LuaScript(
     'read/renew',
-    `${include.readers}
+    `${include.readWriteReaders}
 local ttlMs = tonumber(ARGV[1])
 local function raise(key, try)
 local left = try('pttl', key)
@@ -4288,10 +4288,10 @@ export type WriteForceReply =
 export const writeForce: ScriptDefinition<WriteForceArgs, WriteForceReply> = {
   script: new LuaScript(
     'write/force',
-    `${include.readers}
-${include.settle}
-${include.writers}
-${include.writerFields}
+    `${include.readWriteReaders}
+${include.readWriteSettle}
+${include.readWriteWriters}
+${include.readWriteWriterFields}
 local lock = KEYS[1]
 if redis.call('hget', lock, 'mode') ~= 'write' then
 return 0
@@ -4339,7 +4339,7 @@ export const writeInspect: ScriptDefinition<WriteInspectArgs, WriteInspectReply>
   script: new LuaScript(
     'write/inspect',
     `${include.owners}
-${include.writerFields}
+${include.readWriteWriterFields}
 local lock = KEYS[1]
 if redis.call('exists', lock) == 0 then
 return 0
@@ -4399,9 +4399,9 @@ export type WriteReleaseReply =
   | { readonly outcome: 'taken' }
 
 const writeReleaseSource = `${include.entomb}
-${include.readers}
-${include.settle}
-${include.writers}
+${include.readWriteReaders}
+${include.readWriteSettle}
+${include.readWriteWriters}
 local lock, keepMs = KEYS[1], tonumber(ARGV[4])
 local rest = ARGV[1] .. ':00'
 local found = redis.call('hdel', lock, ARGV[1] .. ':write')

@@ -5,9 +5,9 @@
 -- RETURNS 2: unannounced
 -- RETURNS 0: none
 -- INCLUDE: entomb
--- INCLUDE: queue
--- INCLUDE: places
--- INCLUDE: tell
+-- INCLUDE: fair/queue
+-- INCLUDE: fair/places
+-- INCLUDE: fair/tell
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
 -- Whatever is under the lock's name now, the owner leaves the queue.
 local freed = redis.pcall('hdel', lock, owner) == 1

@@ -7,10 +7,10 @@
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
 -- INCLUDE: owners
--- INCLUDE: queue
--- INCLUDE: places
--- INCLUDE: tell
--- INCLUDE: enqueue
+-- INCLUDE: fair/queue
+-- INCLUDE: fair/places
+-- INCLUDE: fair/tell
+-- INCLUDE: fair/enqueue
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
 local leaseMs, waitMs, nowMs, lookMs = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[6])
 

@@ -4,8 +4,8 @@
 -- RETURNS 1: freed
 -- RETURNS 2: unannounced
 -- RETURNS 0: none
--- INCLUDE: queue
--- INCLUDE: tell
+-- INCLUDE: fair/queue
+-- INCLUDE: fair/tell
 local removed = 0
 for i = 4, #ARGV do
   removed = removed + redis.call('hdel', KEYS[1], ARGV[i])

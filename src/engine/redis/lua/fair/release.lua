@@ -7,8 +7,8 @@
 -- RETURNS -1: taken
 -- INCLUDE: end-owner
 -- INCLUDE: entomb
--- INCLUDE: queue
--- INCLUDE: tell
+-- INCLUDE: fair/queue
+-- INCLUDE: fair/tell
 local lock = KEYS[1]
 local found, news = endOwner(lock, ARGV[1], tonumber(ARGV[4]))
 entomb(KEYS[2], ARGV[5])

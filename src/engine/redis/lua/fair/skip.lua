@@ -4,8 +4,8 @@
 -- ARGV: owner:string, nowMs:integer, channel:string, publish:string
 -- RETURNS 1: skipped
 -- RETURNS 0: kept
--- INCLUDE: queue
--- INCLUDE: tell
+-- INCLUDE: fair/queue
+-- INCLUDE: fair/tell
 local queue, deadlines, head = KEYS[2], KEYS[3], ARGV[1]
 if redis.call('exists', KEYS[1]) == 1 or redis.call('lindex', queue, 0) ~= head then
   return 0

@@ -6,11 +6,11 @@
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
 -- RETURNS -4: uninitialised
--- INCLUDE: permits
+-- INCLUDE: permits/values
 -- INCLUDE: whole
--- INCLUDE: permit-count
--- INCLUDE: permit-ids
--- INCLUDE: permit-expiry
+-- INCLUDE: permits/count
+-- INCLUDE: permits/ids
+-- INCLUDE: permits/expiry
 local count, leases = KEYS[1], KEYS[2]
 local pastMs, aheadMs = times(tonumber(ARGV[3]))
 local untilMs = math.min(aheadMs + tonumber(ARGV[4]), ENDLESS_MS)

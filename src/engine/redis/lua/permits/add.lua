@@ -6,7 +6,7 @@
 -- RETURNS -1: overflow
 -- RETURNS -3: foreign
 -- INCLUDE: whole
--- INCLUDE: permit-count
+-- INCLUDE: permits/count
 local count, request = KEYS[1], KEYS[3]
 local permits = tonumber(ARGV[3])
 local available = read(count)

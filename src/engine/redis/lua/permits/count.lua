@@ -4,10 +4,10 @@
 -- RETURNS 1: counted available:string acquired:integer
 -- RETURNS 0: uninitialised acquired:integer
 -- RETURNS -3: foreign
--- INCLUDE: permits
+-- INCLUDE: permits/values
 -- INCLUDE: whole
--- INCLUDE: permit-count
--- INCLUDE: permit-expiry
+-- INCLUDE: permits/count
+-- INCLUDE: permits/expiry
 local count, leases = KEYS[1], KEYS[2]
 local pastMs = times(tonumber(ARGV[3]))
 local available = read(count)

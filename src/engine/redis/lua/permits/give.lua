@@ -5,10 +5,10 @@
 -- RETURNS 2: unannounced number:integer
 -- RETURNS 0: none
 -- RETURNS -3: foreign
--- INCLUDE: permits
+-- INCLUDE: permits/values
 -- INCLUDE: whole
--- INCLUDE: permit-count
--- INCLUDE: permit-ids
+-- INCLUDE: permits/count
+-- INCLUDE: permits/ids
 local count, leases = KEYS[1], KEYS[2]
 local pastMs = times(tonumber(ARGV[3]))
 local available = read(count)

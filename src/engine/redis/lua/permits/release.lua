@@ -5,10 +5,10 @@
 -- RETURNS 2: unannounced
 -- RETURNS 0: gone
 -- RETURNS -3: foreign
--- INCLUDE: permits
+-- INCLUDE: permits/values
 -- INCLUDE: whole
--- INCLUDE: permit-count
--- INCLUDE: permit-ids
+-- INCLUDE: permits/count
+-- INCLUDE: permits/ids
 local count, leases = KEYS[1], KEYS[2]
 local available = read(count)
 if available == nil then

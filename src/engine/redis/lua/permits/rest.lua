@@ -3,7 +3,7 @@
 -- ARGV: nowMs:integer, id:string
 -- RETURNS 1: held ttlMs:integer
 -- RETURNS 0: gone
--- INCLUDE: permits
+-- INCLUDE: permits/values
 local pastMs = times(tonumber(ARGV[1]))
 local score = tonumber(redis.call('zscore', KEYS[1], raw(ARGV[2])) or 0)
 if score <= pastMs then

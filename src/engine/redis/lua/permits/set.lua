@@ -5,7 +5,7 @@
 -- RETURNS 2: unannounced
 -- RETURNS -3: foreign
 -- INCLUDE: whole
--- INCLUDE: permit-count
+-- INCLUDE: permits/count
 local count, request = KEYS[1], KEYS[3]
 local available = read(count)
 if available == nil then

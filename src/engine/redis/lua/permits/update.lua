@@ -3,7 +3,7 @@
 -- ARGV: nowMs:integer, leaseMs:integer, markMs:integer, id:string
 -- RETURNS 1: updated
 -- RETURNS 0: gone
--- INCLUDE: permits
+-- INCLUDE: permits/values
 local leases, request = KEYS[1], KEYS[2]
 -- A late copy must not undo what came after it.
 if redis.call('exists', request) == 1 then

@@ -8,7 +8,7 @@
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
 -- INCLUDE: owners
--- INCLUDE: readers
+-- INCLUDE: read-write/readers
 -- BATCH: 32
 local lock, owner, count, leaseMs = KEYS[1], ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[4])
 

@@ -4,8 +4,8 @@
 -- RETURNS 1: freed
 -- RETURNS 2: unannounced
 -- RETURNS 0: none
--- INCLUDE: readers
--- INCLUDE: settle
+-- INCLUDE: read-write/readers
+-- INCLUDE: read-write/settle
 local lock = KEYS[1]
 if redis.call('hget', lock, 'mode') ~= 'read' then
   return 0

@@ -5,8 +5,8 @@
 -- RETURNS 0: free
 -- RETURNS -3: foreign
 -- INCLUDE: owners
--- INCLUDE: writer-fields
--- INCLUDE: readers
+-- INCLUDE: read-write/writer-fields
+-- INCLUDE: read-write/readers
 local lock = KEYS[1]
 if redis.call('exists', lock) == 0 then
   return 0

@@ -7,9 +7,9 @@
 -- RETURNS 0: gone
 -- RETURNS -1: taken
 -- INCLUDE: entomb
--- INCLUDE: readers
--- INCLUDE: rest-of-reader
--- INCLUDE: settle
+-- INCLUDE: read-write/readers
+-- INCLUDE: read-write/rest-of-reader
+-- INCLUDE: read-write/settle
 -- BATCH: 32
 local lock, leaving = KEYS[1], ARGV[1]
 local keepMs = tonumber(ARGV[4])

@@ -4,10 +4,10 @@
 -- RETURNS 1: freed
 -- RETURNS 2: unannounced
 -- RETURNS 0: none
--- INCLUDE: readers
--- INCLUDE: settle
--- INCLUDE: writers
--- INCLUDE: writer-fields
+-- INCLUDE: read-write/readers
+-- INCLUDE: read-write/settle
+-- INCLUDE: read-write/writers
+-- INCLUDE: read-write/writer-fields
 local lock = KEYS[1]
 if redis.call('hget', lock, 'mode') ~= 'write' then
   return 0

@@ -7,9 +7,9 @@
 -- RETURNS 0: gone
 -- RETURNS -1: taken
 -- INCLUDE: entomb
--- INCLUDE: readers
--- INCLUDE: settle
--- INCLUDE: writers
+-- INCLUDE: read-write/readers
+-- INCLUDE: read-write/settle
+-- INCLUDE: read-write/writers
 -- BATCH: 32
 local lock, keepMs = KEYS[1], tonumber(ARGV[4])
 -- What is left of a minimum hold stands under a name that no late renewal raises and no late copy of this call finds again.
