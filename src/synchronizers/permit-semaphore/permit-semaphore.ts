@@ -156,6 +156,7 @@ export interface PermitSemaphore {
    * Deletes the counter, so that an idle limit (e.g. per user) leaves no key; resolves to whether it existed.
    * Held permits stay held and are counted when the next `acquire` recreates it, so this is always safe if
    * all callers pass the `permits` option. Without it, and in Java, acquiring fails until a total is set.
+   * On Redis it also removes up to 1,000 expired permits; any others stay until the semaphore is used again.
    * After `outcome: 'unknown'` it may be deleted: retry.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
