@@ -20,7 +20,7 @@ const ADDITIONS = [
 
 /**
  * Loads ioredis, which loads what both need of Node, imports the package, and makes a lock. Taking the lock reads no more files
- * (test/package/parts.test.ts). It counts time on the processor, to which waiting for other programs adds nothing.
+ * (test/package/parts.test.ts). It counts time on the processor. A busy machine gives lower shares, so set the limits on a quiet one.
  */
 const PROGRAM = `
   function step(work) {
@@ -87,8 +87,8 @@ const figures = {
     { what: LOCK, is: await bundledKb(runs[0].made.files), most: 107, aim: 80 },
   ],
   'time to load, as a share of that of ioredis': [
-    { what: IMPORT, is: medianShare(runs, (run) => run.imported.time), most: 0.23, aim: 0.2 },
-    { what: LOCK, is: medianShare(runs, (run) => run.imported.time + run.made.time), most: 0.42 },
+    { what: IMPORT, is: medianShare(runs, (run) => run.imported.time), most: 0.31, aim: 0.2 },
+    { what: LOCK, is: medianShare(runs, (run) => run.imported.time + run.made.time), most: 0.49 },
   ],
 }
 for (const [title, rows] of Object.entries(figures)) {
