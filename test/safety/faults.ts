@@ -77,17 +77,19 @@ const partition: Fault = {
   },
 }
 
-/** What was sent over links that are dead since arrives after what was sent over their successors. */
-const lateBytes: Fault = {
-  name: 'links cut, their last bytes late',
-  on: 'all',
-  make: async (scene) => {
-    for (const { links } of scene.seats) links.holdRequestsOfNow()
-    await sleep(scene.random.between(30, 200))
-    for (const { links } of scene.seats) links.cutClients()
-    await sleep(longSpan(scene))
-    await Promise.all(scene.seats.map(({ links }) => links.pass()))
-  },
+/** What was sent over links in their last milliseconds arrives after what was sent over their successors. */
+export function lateBytes(leastMs: number, mostMs: number): Fault {
+  return {
+    name: 'links cut, their last bytes late',
+    on: 'all',
+    make: async (scene) => {
+      for (const { links } of scene.seats) links.holdRequestsOfNow()
+      await sleep(scene.random.between(leastMs, mostMs))
+      for (const { links } of scene.seats) links.cutClients()
+      await sleep(longSpan(scene))
+      await Promise.all(scene.seats.map(({ links }) => links.pass()))
+    },
+  }
 }
 
 const heldReplies: Fault = {
@@ -230,7 +232,7 @@ export const BYTE_FAULTS = {
   refuseLinks,
   blackHole,
   partition,
-  lateBytes,
+  lateBytes: lateBytes(30, 200),
   heldReplies,
   heldRepliesToAll,
   slowReplies,

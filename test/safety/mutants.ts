@@ -4,7 +4,7 @@ import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import type { Acks } from './acks.js'
-import { COMMAND_FAULTS, LINK_FAULTS, WORKER_FAULTS } from './faults.js'
+import { COMMAND_FAULTS, lateBytes, LINK_FAULTS, WORKER_FAULTS } from './faults.js'
 import type { Check } from './findings.js'
 import { Folder } from './folder.js'
 import type { Manners } from './messages.js'
@@ -258,8 +258,9 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     // What is left is judged by its time, which begins anew with each fault.
-    faults: [FAULTS.lateBytes, undefined],
-    manners: HASTY,
+    faults: [lateBytes(500, 700), undefined],
+    // The late acquire has to find the lock free, so nobody waits for it or holds it long.
+    manners: { ...HASTY, haste: 1, restMs: 800 },
     caughtBy: ['ghost'],
   },
   {
