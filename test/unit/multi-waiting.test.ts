@@ -19,6 +19,15 @@ function both(scene: Stage, names: readonly string[] = ['x', 'y']): MultiLock {
   )
 }
 
+/** Another process on the same server. */
+function processOf(scene: Stage): Runtime {
+  return new Runtime(new MemoryEngine(scene.store), resolveHoldfastOptions({ clock: scene.clock }))
+}
+
+function lockOf(runtime: Runtime, name: string): HolderLock {
+  return new HolderLock(runtime, { type: 'lock', name, title: name }, true)
+}
+
 it('tells every caller without a time limit when the server was away long enough', async () => {
   const scene = stage(LIMITS)
   scene.engine.direction = silence
@@ -121,8 +130,8 @@ it('keeps what it has taken for a lease time while it waits for the rest', async
     scene.runtime,
     ['a', 'b', 'c'].map((name) => scene.lock(name)),
   )
-  const theirs = new Runtime(new MemoryEngine(scene.store), resolveHoldfastOptions({ clock: scene.clock }))
-  const other = (name: string) => new HolderLock(theirs, { type: 'lock', name, title: name }, true)
+  const theirs = processOf(scene)
+  const other = (name: string) => lockOf(theirs, name)
   const last = await other('c').acquire()
   const call = watched(locks.acquire({ leaseTime: 1_000 }))
   // The time that each round gives to a lock has grown.
@@ -138,6 +147,42 @@ it('keeps what it has taken for a lease time while it waits for the rest', async
   await scene.clock.advance(100)
   expect(call.value).toMatchObject({ held: true })
   random.mockRestore()
+})
+
+describe('while one lock is held for long, those who want both leave the other free', () => {
+  it('though each has found it taken by another of them', async () => {
+    const scene = stage()
+    const first = await scene.lock('x').acquire()
+    const second = await scene.lock('y').acquire()
+    const calls = Array.from({ length: 3 }, () => {
+      const runtime = processOf(scene)
+      return watched(
+        new MultiLockObject(runtime, [lockOf(runtime, 'x'), lockOf(runtime, 'y')]).using(() => 'done'),
+      )
+    })
+    await scene.clock.advance(20_000)
+    await first.release()
+    // Each takes it once, and so learns of the second.
+    await scene.clock.advance(10_000)
+    for (let i = 0; i < 40; i++) {
+      await scene.clock.advance(500)
+      expect(await scene.lock('x').isLocked()).toBe(false)
+    }
+    await second.release()
+    await scene.clock.advance(10_000)
+    expect(calls.map(({ value }) => value)).toEqual(['done', 'done', 'done'])
+  })
+
+  it('though somebody takes it now and then', async () => {
+    const scene = stage()
+    await lockOf(processOf(scene), 'y').acquire()
+    const call = watched(both(scene).acquire())
+    const first = await lockOf(processOf(scene), 'x').acquire()
+    await scene.clock.advance(20_000)
+    await first.release()
+    await scene.clock.advance(200)
+    expect([await scene.lock('x').isLocked(), call.settled]).toEqual([false, false])
+  })
 })
 
 it('an extension that one lock refuses leaves all of them alive', async () => {

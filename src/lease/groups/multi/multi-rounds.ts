@@ -137,9 +137,11 @@ export class Rounds {
     const together = this.#canGoTogether ? await this.#together() : undefined
     if (together !== undefined) this.#note(together instanceof Map ? {} : together)
     if (together instanceof Map) return together
-    const first = together?.member ?? blocked
     if (together !== undefined && (this.#call.options.waitTimeMs === 0 || this.#call.overdue)) return together
     if (together?.seen !== undefined) beginWait(this.#runtime, this.#call, together.seen)
+    // The script stops at the first busy member, so a later one that blocked the last round may still be busy.
+    // Callers that forgot it would pass the earlier member between them and keep it from everybody else.
+    const first = this.#members.filter((member) => member === blocked || member === together?.member).at(-1)
     const result = await this.#oneByOne(first)
     this.#note(result instanceof Map ? {} : result)
     return result
