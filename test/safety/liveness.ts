@@ -18,6 +18,8 @@ const PATIENCE_MS = 40_000
  * one the writers with the slowest client come last again and again, as is documented.
  */
 const FREE_MS = 10_000
+/** A multi-lock may keep a member for so long while it waits for the next, so a shorter wait for it proves nothing. */
+const STEP_MS = 2_000
 
 /** How long nobody had a lock after a fault was over. */
 export interface Regrant {
@@ -40,13 +42,14 @@ export function regrants(story: Story): Regrant[] {
   })
 }
 
-/** Those who want a whole multi-lock may wait for another member, and nobody asks for this one by itself meanwhile. */
+/** Those who want a whole multi-lock may wait for another member, and nobody waits for this one by itself meanwhile. */
 function waitedElsewhere(story: Story, lock: string, since: Span): Span[] {
   const wholes = story.terms.locks.filter(({ members = [] }) => members.some(({ name }) => name === lock))
   if (wholes.length === 0) return []
   const asked = [...story.attempts.values()]
     .filter((attempt) => attempt.lock === lock && attempt.whole === undefined)
     .map(({ invokedAt, endedAt = story.end }) => ({ from: invokedAt, to: endedAt }))
+    .filter((own) => lengthInside(own, [since]) > STEP_MS)
   const others = wholes.flatMap(({ members = [] }) => members.filter(({ name }) => name !== lock))
   const held = others.flatMap(({ name }) => story.of(name).map((hold) => common(belief(hold), since)))
   return held.filter((span) => !asked.some((own) => meets(own, span)))

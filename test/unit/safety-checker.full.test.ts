@@ -325,19 +325,23 @@ describe('liveness', () => {
     expect(late(2_000)).toHaveLength(1)
   })
 
-  test('does not miss grants of a member that nobody asks for while another one is held', () => {
-    const history = (asks: boolean) => {
+  test('does not miss grants of a member that nobody waits for while another one is held', () => {
+    const history = (waitMs?: number) => {
       const members = ['left', 'right'].map((name) => ({ kind: 'lock', name }) as const)
       const begun = new Chronicle([{ kind: 'multi', name: LOCK, members }])
         .fault(0, 100)
         .take(110, '1.1#1', { lock: 'left', owner: A, until: 8_000 })
-      if (asks) begun.call(120, '2.1#1', { is: 'invoke', lock: 'right', waitMs: null })
+      if (waitMs !== undefined)
+        begun
+          .call(120, '2.1#1', { is: 'invoke', lock: 'right', waitMs })
+          .call(120 + waitMs, '2.1#1', { is: 'refused', why: 'busy' })
       return begun.release(8_000, '1.1#1').take(8_100, '3.1#1', { lock: 'right', owner: B })
     }
-    const late = (asks: boolean) =>
-      judge(history(asks).story).filter(({ check, lock }) => check === 'regrant' && lock === 'right')
-    expect(late(false)).toEqual([])
-    expect(late(true)).toHaveLength(1)
+    const late = (waitMs?: number) =>
+      judge(history(waitMs).story).filter(({ check, lock }) => check === 'regrant' && lock === 'right')
+    expect(late()).toEqual([])
+    expect(late(60)).toEqual([])
+    expect(late(2_500)).toHaveLength(1)
   })
 
   const asked = (waitMs: number | null, abortMs?: number) =>
