@@ -385,6 +385,16 @@ describe('permits/count', () => {
     })
   })
 
+  test('takes back at most 1,000 at a time, and counts the rest as available', async () => {
+    const ids = Array.from({ length: 1_000 }, (_, i) => i.toString(16).padStart(32, '0'))
+    await seed(0, { ...Object.fromEntries(ids.map((id) => [id, 1_000])), [A]: 1_001 })
+    expect(await count(1_500)).toEqual({
+      reply: { outcome: 'counted', available: '1001', acquired: 0 },
+      keys: { [N]: text(1_000, 'none'), [Z]: zset({ [A]: 1_001 }) },
+      messages: told(1_000),
+    })
+  })
+
   test('a number that is missing', async () => {
     expect((await count()).reply).toEqual({ outcome: 'uninitialised', acquired: 0 })
     await add(A, T)
