@@ -7,7 +7,7 @@ import type { Fault } from './scene.js'
 
 const USUAL: Manners = { greed: 0.15, haste: 0.2, leased: 0.4, restMs: 60 }
 
-/** Lasts until a slow worker has been granted the lock. The usual fault slows the holder, and mostly ends before its next turn. */
+/** Slows all workers for several turns. The usual fault slows only the holder, and mostly ends before its next turn. */
 const slowGrants: Fault = {
   name: 'slow replies to all workers',
   on: 'all',
