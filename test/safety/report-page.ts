@@ -4,6 +4,7 @@ import { expectations, type Expectation } from './expected.js'
 import { CHECKS, type Check, type Finding } from './findings.js'
 import { crossed, totals, type Measures } from './measures.js'
 import { EXPECTED } from './reasons.js'
+import { LONGEST_TTL_MS } from './plan.js'
 import type { ShapeName } from './shape.js'
 import type { Story } from './story.js'
 
@@ -35,9 +36,13 @@ export interface Ran extends Setting {
 const INTRODUCTION = `Worker processes take turns on every object while faults are injected.
 [The safety run](../test/safety/README.md) explains the method and how to get detailed figures.`
 
-const MATRIX = `Each cell shows the longest time, in milliseconds, that a wanted object stayed unheld after the fault ended.
-"two" gives the total time with two holders or too many permits, in bold if unexplained. An overlap is explained if the
+const MATRIX = `Each cell shows the longest time, in milliseconds, that an object stayed unheld after the fault ended, including
+time under later faults. No TTL in the run exceeds ${String(LONGEST_TTL_MS / 1_000)} s. An empty cell means that the fault was not injected there.
+
+"two" gives the total time with two holders, too many permits or a latch that opened early, in bold if unexplained.
+It counts under the latest fault, even if an earlier one caused it. An overlap is explained if the
 key was removed (\`FLUSHALL\`, eviction, data loss, force) or [a failover lost a write](#writes-lost-as-expected).
+That list counts overlaps of leases only, not latches or bare permits.
 A column combines all \`acks\` settings, or all databases.`
 
 /** The page, in Markdown. */
