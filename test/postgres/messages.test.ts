@@ -79,6 +79,23 @@ test('S7: messages arrive again after a restart of the server', async () => {
   expect(causes().at(-1)).toBe('message')
 })
 
+test('S7: who began to listen while the server was away is told of a release', async () => {
+  const hints: Hint[] = []
+  await scene.server.kill()
+  const subscription = scene
+    .engine(scene.server.url)
+    .engine.subscribe({ family: 'lock', name: 'away' }, (hint) => hints.push(hint))
+  await eventually(() => hints.includes('down'), 'it has failed')
+  expect(await subscription.live).toBe(false)
+  await scene.server.start()
+  await scene.reconnect()
+  await eventually(() => hints.includes('resync'), 'it listens')
+  const lease = await scene.holdfast().lock('away').acquire()
+  expect(await lease.release()).toBe('released')
+  await eventually(() => hints.includes('one'), 'it is told')
+  subscription.close()
+})
+
 test('S8: a server in recovery, which refuses to listen, is not asked again and again', async () => {
   const { cable, url } = await scene.cable()
   writeFileSync(join(scene.server.dir, 'data', 'standby.signal'), '')

@@ -42,9 +42,19 @@ export class PostgresListeners implements Listeners {
 
   add(topic: Topic, listener: (hint: Hint) => void): Subscription {
     const { family, name, owner } = topic
+    let open = true
+    let up = true
+    // The row may not say that we wait: the link was down from the start, or for longer than the mark lasts.
+    const resync = async (): Promise<void> => {
+      const marked = await this.#await(name)
+      if (open && up) listener('resync')
+      if (open && !marked) listener('down')
+    }
     const heard = (hint: Hint, message?: object): void => {
       if (message !== undefined) this.#parts.onNews(name)
-      listener(hint)
+      up = hint !== 'down'
+      if (hint === 'resync') void resync()
+      else listener(hint)
     }
     const shared = channelOf({ family, name })
     const subscription =
@@ -54,7 +64,6 @@ export class PostgresListeners implements Listeners {
     this.#awaited.set(name, (this.#awaited.get(name) ?? 0) + 1)
     this.#awaitAgainLater()
     const live = subscription.live.then((listens) => listens && this.#await(name))
-    let open = true
     const close = (): void => {
       if (open) this.#leave(name)
       open = false
