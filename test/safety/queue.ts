@@ -1,5 +1,6 @@
 /** The order of service of fair locks, against the queue as the server showed it. */
 import type { Finding } from './findings.js'
+import { MESSAGES_LOST } from './hand-overs.js'
 import { joined, meets } from './intervals.js'
 import type { Hold, Look, Story } from './story.js'
 
@@ -9,6 +10,8 @@ const AFTERMATH_MS = 3_000
 const SILENT_MS = 1_000
 /** Until whoever comes next has sent it to the end. */
 const SOON_MS = 1_000
+/** A waiter whose message was lost sleeps until its next poll, which is longer than a place is kept in this run. */
+const POLL_MS = 5_000
 
 /** The last look that showed one waiter before another. */
 interface Place {
@@ -83,7 +86,10 @@ function overtaking(story: Story, { first, second, look }: Pair): Finding[] {
     from,
     to: to - from < SILENT_MS ? to : to + SOON_MS,
   }))
-  const troubles = [...own, ...aftermaths]
+  const untold = story.faults
+    .filter(({ fault, to }) => fault === MESSAGES_LOST && first.attempt.invokedAt <= to)
+    .map(({ to }) => ({ from: to, to: to + POLL_MS }))
+  const troubles = [...own, ...aftermaths, ...untold]
   if (troubles.some(({ from, to }) => from <= first.grantedAt && to >= look.from)) return []
   const what = `call ${second.call} was granted before ${first.call}, which was in front of it in the queue`
   return [{ check: 'order', lock: first.lock, at: second.grantedAt, what, calls: [first.call, second.call] }]

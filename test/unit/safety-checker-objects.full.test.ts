@@ -261,6 +261,21 @@ describe('a fair lock', () => {
     expect(history.found).toEqual(['order'])
   })
 
+  test('may pass over a waiter that lost its message, until its next poll', () => {
+    const late = (t: number, fault: string) =>
+      waiting()
+        .fault(25, 35, null, fault)
+        .release(30, '1.1#1')
+        .shows(t, [], [B, C])
+        .take(t + 10, '3.1#2', { owner: C })
+        .release(t + 20, '3.1#2')
+        .call(t + 30, '2.1#1', { ...granted(B), until: t + 900 })
+        .release(t + 40, '2.1#1').found
+    expect(late(2_000, 'links cut')).toContain('order')
+    expect(late(6_000, 'messages lost')).toContain('order')
+    expect(late(2_000, 'messages lost')).not.toContain('order')
+  })
+
   test('that lets a newcomer in past the queue is found', () => {
     const history = fair()
       .grant(10, '1.1#1', A)
