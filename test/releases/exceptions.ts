@@ -1,4 +1,7 @@
 /** Tests of the release that are no part of the promise, by file, each with the reason. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { beforeEach, expect, test, vi, type RunnerTask } from 'vitest'
+import { Holdfast, type HoldfastEvents } from '../../src/index.js'
 
 interface Exceptions {
   /**
@@ -73,4 +76,78 @@ export const HASTY_EXAMPLES: Readonly<Record<string, string>> = {
     'its readers, in two clients, leave the writer of a third no gap where each read takes long',
   'graceful-shutdown.ts': 'it ends itself 100 ms after its start, by when it must have its lock',
   'long-job.ts': 'it frees its own lock by force 300 ms after its start, by when it must have it',
+}
+
+/**
+ * Tests that compare a whole `stats()` result or event, by name. They fail only because fields were added, which is
+ * not a break. They run with exactly those fields hidden, so all their other assertions still count.
+ */
+const COMPARE_WHOLE: Readonly<Record<'stats' | 'events', readonly string[]>> = {
+  stats: [],
+  events: [],
+}
+
+/** The event fields that the release did not have. */
+const ADDED_TO_EVENTS: { readonly [Name in keyof HoldfastEvents]?: readonly (keyof HoldfastEvents[Name])[] } =
+  {
+    'holdfast:acquire:start': ['type', 'engine', 'call'],
+    'holdfast:acquire:wait': ['type', 'engine', 'call'],
+    'holdfast:acquire:granted': ['type', 'engine', 'call', 'token'],
+    'holdfast:acquire:timeout': ['type', 'engine', 'call'],
+    'holdfast:acquire:aborted': ['type', 'engine', 'call'],
+    'holdfast:acquire:failed': ['type', 'engine', 'call'],
+    'holdfast:renew:ok': ['type', 'engine'],
+    'holdfast:lost': ['type', 'engine', 'held'],
+    'holdfast:release': ['type', 'engine'],
+    'holdfast:wakeup': ['type', 'engine', 'call'],
+  }
+
+/** Applies `COMPARE_WHOLE` to one file of the release. Call it inside that file's `describe`. */
+export function hideAddedFields(file: string): void {
+  if (!file.startsWith('contract/')) return
+  // This file has every contract test.
+  if (file === 'contract/memory')
+    test('has all tests that compare whole objects', ({ task }) => {
+      const names = task.suite?.tasks.flatMap(testNames)
+      expect(names).toEqual(expect.arrayContaining(Object.values(COMPARE_WHOLE).flat()))
+    })
+  beforeEach(({ task, onTestFinished }) => {
+    if (COMPARE_WHOLE.stats.includes(task.name)) onTestFinished(hideInStats())
+    if (COMPARE_WHOLE.events.includes(task.name)) onTestFinished(hideInEvents())
+  })
+}
+
+function testNames(task: RunnerTask): readonly string[] {
+  return task.type === 'suite' ? task.tasks.flatMap(testNames) : [task.name]
+}
+
+function hide<T>(value: T, fields: readonly string[]): T {
+  for (const field of fields) Object.defineProperty(value, field, { enumerable: false })
+  return value
+}
+
+/** Counted, because some tests run concurrently. */
+let hidingInStats = 0
+
+function hideInStats(): () => void {
+  const stats = Reflect.get<Holdfast, 'stats'>(Holdfast.prototype, 'stats')
+  const spy = vi.spyOn(Holdfast.prototype, 'stats')
+  if (hidingInStats++ === 0)
+    spy.mockImplementation(function (this: Holdfast) {
+      return hide(stats.call(this), ['queues'])
+    })
+  return () => {
+    if (--hidingInStats === 0) spy.mockRestore()
+  }
+}
+
+/** These listeners subscribe before the test's own, which receive the same event object. */
+function hideInEvents(): () => void {
+  const listeners = Object.entries(ADDED_TO_EVENTS).map(
+    ([channel, fields]) => [channel, (event: unknown) => hide(event, fields)] as const,
+  )
+  for (const [channel, listener] of listeners) subscribe(channel, listener)
+  return () => {
+    for (const [channel, listener] of listeners) unsubscribe(channel, listener)
+  }
 }
