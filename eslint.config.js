@@ -151,6 +151,11 @@ export default defineConfig(
       ],
     },
   },
+  // Optional client libraries are required where there is no import(): see src/client-library.ts.
+  {
+    files: ['src/engine/redis/clients/connect.ts', 'src/engine/sql/clients/packages.ts'],
+    rules: { '@typescript-eslint/no-require-imports': 'off' },
+  },
   // Generated.
   { files: ['src/engine/redis/scripts.ts'], rules: { 'max-lines': 'off' } },
   clientLibraries(['src/**/*.ts'], []),

@@ -1,7 +1,15 @@
+// Client libraries are optional, and are loaded by `require` first and `import()` second: Jest has no `import()`,
+// and a bundle written as ESM may have no `require`. Each call names its package by a literal and stands in a
+// `try`, so that bundlers include the installed packages and accept the absence of the others.
+
+/** Whether loading a package failed because it is not installed. Under Jest the error is not an `instanceof Error`. */
+export function isMissing(error: unknown): boolean {
+  return /MODULE_NOT_FOUND/.test(String(Reflect.get(Object(error), 'code')))
+}
+
 /** For the `catch` around the import of a package: undefined if it is not installed. @throws what else went wrong */
 export function unlessMissing(error: unknown): unknown {
-  if (error instanceof Error && /MODULE_NOT_FOUND/.test(String((error as { code?: unknown }).code)))
-    return undefined
+  if (isMissing(error)) return undefined
   throw error
 }
 

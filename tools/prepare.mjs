@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 function hasCompiler() {
   try {
     const { resolve } = createRequire(import.meta.url)
-    return ['typescript/bin/tsc', 'esbuild', '@microsoft/api-extractor'].map(resolve).every(existsSync)
+    return ['typescript/bin/tsc', 'rolldown', '@microsoft/api-extractor'].map(resolve).every(existsSync)
   } catch {
     return false
   }

@@ -35,8 +35,7 @@ function subscriberOf(
     throw new TypeError(
       'subscriber must be a client of its own: in subscriber mode the other one would take no commands',
     )
-  // A trial, so that a wrong client is refused now and not at the first wait. It also reads that client's part of
-  // the package while the files are surely there.
+  // A trial, so that a wrong client is refused now and not at the first wait.
   subscriberFrom(subscriber, DEAF)
   return (events) => subscriberFrom(subscriber, events)
 }

@@ -15,7 +15,8 @@ test('the package holds its two programs, and needs what they import', () => {
   const { stdout } = spawnSync('npm', args, { cwd: folder, encoding: 'utf8' })
   const [{ files }] = JSON.parse(stdout) as [{ files: readonly { readonly path: string }[] }]
   const programs = ['dist/guardian.js', 'dist/holdfast.js']
-  expect(files.map(({ path }) => path).sort()).toEqual(['LICENSE', 'README.md', ...programs, 'package.json'])
+  const built = programs.flatMap((file) => [file, `${file}.map`])
+  expect(files.map(({ path }) => path).sort()).toEqual(['LICENSE', 'README.md', ...built, 'package.json'])
   const code = programs.map((file) => readFileSync(`${folder}${file}`, 'utf8')).join('\n')
   const imported = [...code.matchAll(/^import .* from "([^"]+)";$/gm)].map(([, name]) => String(name))
   const packages = new Set(imported.filter((name) => !name.startsWith('node:')))

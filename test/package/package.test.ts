@@ -43,7 +43,7 @@ function linksOf(page: string): readonly string[] {
 describe('the packed package', () => {
   it('holds the build and the documents for users, and nothing else', () => {
     const expected =
-      /^(dist\/([a-z-]+\.cjs|(index|otel)\.d\.cts)|observability\/[\w-]+\.(json|yaml)|docs\/[\w-]+\.md|examples\/[\w-]+\.m?[jt]s|[A-Z]+(\.md)?|package\.json)$/
+      /^(dist\/((index|holdfast|otel)\.cjs(\.map)?|(index|otel)\.d\.cts)|observability\/[\w-]+\.(json|yaml)|docs\/[\w-]+\.md|examples\/[\w-]+\.m?[jt]s|[A-Z]+(\.md)?|package\.json)$/
     expect(packed.files.filter((file) => !expected.test(file))).toEqual([])
     expect(packed.files).toEqual(expect.arrayContaining(['package.json', 'LICENSE', 'dist/index.cjs']))
   })
@@ -117,7 +117,8 @@ describe('the packed package', () => {
       expect(project.node('bundle.mjs')).toEqual({ status: 0, stdout: '"UnavailableError"\n', stderr: '' })
     })
 
-    it('where a test runner loads CommonJS by itself, and there is no import()', () => {
+    it.for(['ioredis', 'redis'])('%s where a test runner loads CommonJS and has no import()', (client) => {
+      const runner = packed.project(`test runner with ${client}`, { [client]: client })
       const text = `const { compileFunction } = require('node:vm')
         function load(name) {
           if (!name.startsWith('./')) return require(name)
@@ -127,8 +128,8 @@ describe('the packed package', () => {
           return loaded.exports
         }
         ${connecting("load('./index.cjs').Holdfast")}`
-      project.write('runner.cjs', text)
-      expect(project.node('runner.cjs')).toEqual({ status: 0, stdout: '"UnavailableError"\n', stderr: '' })
+      runner.write('runner.cjs', text)
+      expect(runner.node('runner.cjs')).toEqual({ status: 0, stdout: '"UnavailableError"\n', stderr: '' })
     })
   })
 
@@ -160,6 +161,19 @@ describe('the packed package', () => {
     it('tells it of locks', () => {
       project.write('app.mjs', observing)
       expect(project.node('app.mjs')).toEqual({ status: 0, stdout: '2\n', stderr: '' })
+    })
+
+    it('shares one copy of the library between both entries, imported or required', () => {
+      const text = `import { createRequire } from 'node:module'
+        import { observeLocks } from 'holdfast/otel'
+        const require = createRequire(import.meta.url)
+        const files = () => Object.keys(require.cache).filter((file) => file.includes('holdfast/dist/'))
+        const before = files()
+        const same = require('holdfast/otel').observeLocks === observeLocks
+        require('holdfast')
+        ${print("[same, files().filter((file) => !before.includes(file)).map((file) => file.split('/').at(-1))]")}`
+      project.write('both.mjs', text)
+      expect(project.node('both.mjs')).toEqual({ status: 0, stdout: '[true,["index.cjs"]]\n', stderr: '' })
     })
 
     it('can be required, and is typed', () => {

@@ -1,4 +1,4 @@
-import { unlessMissing, unloadable } from '../../../client-library.js'
+import { isMissing, unlessMissing, unloadable } from '../../../client-library.js'
 import { pause, systemClock } from '../../../clock.js'
 import { advised } from './shared/advice.js'
 import { parseAddress, type Address } from './shared/address.js'
@@ -41,9 +41,14 @@ const LIBRARIES: readonly {
   { name: '@valkey/valkey-glide', open: (library: GlideModule, to) => openGlide(library, to) },
 ]
 
-/** The names are literals, and each stands in a `try`: so bundlers take along what is installed, and do not miss the others. */
+/** Loads each client library, or resolves to undefined. `client-library.ts` says why each is written out like this. */
 const PACKAGES = {
   ioredis: async (): Promise<unknown> => {
+    try {
+      return require('ioredis')
+    } catch (error) {
+      if (isMissing(error)) return undefined
+    }
     try {
       return await import('ioredis')
     } catch (error) {
@@ -52,12 +57,22 @@ const PACKAGES = {
   },
   redis: async (): Promise<unknown> => {
     try {
+      return require('redis')
+    } catch (error) {
+      if (isMissing(error)) return undefined
+    }
+    try {
       return await import('redis')
     } catch (error) {
       return unlessMissing(error)
     }
   },
   '@valkey/valkey-glide': async (): Promise<unknown> => {
+    try {
+      return require('@valkey/valkey-glide')
+    } catch (error) {
+      if (isMissing(error)) return undefined
+    }
     try {
       return await import('@valkey/valkey-glide')
     } catch (error) {

@@ -1,8 +1,13 @@
-import { unlessMissing } from '../../../client-library.js'
+import { isMissing, unlessMissing } from '../../../client-library.js'
 
-/** The names are literals, and each stands in a `try`: so bundlers take along what is installed, and do not miss the others. */
+/** Loads each client library, or resolves to undefined. `client-library.ts` says why each is written out like this. */
 export const PACKAGES = {
   pg: async (): Promise<unknown> => {
+    try {
+      return require('pg')
+    } catch (error) {
+      if (isMissing(error)) return undefined
+    }
     try {
       return await import('pg')
     } catch (error) {
@@ -11,6 +16,11 @@ export const PACKAGES = {
   },
   mysql2: async (): Promise<unknown> => {
     try {
+      return require('mysql2')
+    } catch (error) {
+      if (isMissing(error)) return undefined
+    }
+    try {
       return await import('mysql2')
     } catch (error) {
       return unlessMissing(error)
@@ -18,12 +28,22 @@ export const PACKAGES = {
   },
   postgres: async (): Promise<unknown> => {
     try {
+      return require('postgres')
+    } catch (error) {
+      if (isMissing(error)) return undefined
+    }
+    try {
       return await import('postgres')
     } catch (error) {
       return unlessMissing(error)
     }
   },
   mariadb: async (): Promise<unknown> => {
+    try {
+      return require('mariadb')
+    } catch (error) {
+      if (isMissing(error)) return undefined
+    }
     try {
       return await import('mariadb')
     } catch (error) {

@@ -1,0 +1,99 @@
+/** What the build must preserve: names, positions in the sources, and the library's reading of stack traces. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { Packed, root } from './consumer.js'
+
+let packed: Packed
+let projects = 0
+
+beforeAll(() => {
+  packed = new Packed()
+}, 180_000)
+afterAll(() => {
+  packed[Symbol.dispose]()
+})
+
+/** Runs `body` as an async function in a project of its own, and returns its result. */
+function resultOf(body: string, flags: readonly string[] = []): unknown {
+  projects += 1
+  const project = packed.project(`built-${projects}`, { '@opentelemetry/api': '@opentelemetry/api' })
+  const text = `const library = require('holdfast')
+    async function main(holdfast) { ${body} }
+    library.Holdfast.connect('memory:').then(async (holdfast) => {
+      console.log(JSON.stringify(await main(holdfast)))
+      await holdfast.close()
+    })`
+  project.write('app.cjs', text)
+  const { status, stdout, stderr } = project.node(...flags, 'app.cjs')
+  expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
+  return JSON.parse(stdout)
+}
+
+const stackOf = (call: string): string => `try { ${call} } catch (error) { return error.stack }`
+
+describe('a stack trace', () => {
+  it('has the names of the functions', () => {
+    expect(resultOf(stackOf("holdfast.lock('')"))).toMatch(/at checkName .*#nameOf .*Holdfast\.lock /s)
+  })
+
+  it.for([
+    { entry: 'holdfast', call: "holdfast.lock('')" },
+    { entry: 'holdfast/otel', call: "require('holdfast/otel').observeLocks(7)" },
+  ])('from $entry names the TypeScript file and line under --enable-source-maps', ({ call }) => {
+    const stack = String(resultOf(stackOf(call), ['--enable-source-maps']))
+    const frame = /at .*node_modules\/holdfast\/(\S+):(\d+):\d+/.exec(stack)
+    const [, file = '', line] = frame ?? []
+    expect(file).toMatch(/^src\/.*\.ts$/)
+    expect(readFileSync(join(root, file), 'utf8').split('\n')[Number(line) - 1]).toMatch(/throw new \w*Error/)
+  })
+})
+
+describe.for([
+  { maps: 'without', flags: [] },
+  { maps: 'with', flags: ['--enable-source-maps'] },
+])('$maps source maps', ({ flags }) => {
+  it("a hold records the caller's line", () => {
+    const body = `const lease = await holdfast.lock('acquired').acquire()
+      const held = await holdfast.lock('used').using(() => holdfast.held())
+      await lease.release()
+      return held.map((hold) => JSON.stringify(hold))`
+    expect(resultOf(body, flags)).toEqual([
+      expect.stringMatching(/main \(.*app\.cjs:2:/),
+      expect.stringMatching(/main \(.*app\.cjs:3:/),
+    ])
+  })
+
+  it('a nested call is reported only if the holder does not await it', () => {
+    const body = `const warnings = []
+      process.emitWarning = (message, { code }) => warnings.push(code + ' ' + / at (\\S+)/.exec(message)[1])
+      const turn = () => new Promise((resolve) => setImmediate(resolve))
+      async function awaited(lock) { await (await lock.acquire()).release() }
+      async function detached(lock) { await (await lock.acquire()).release() }
+      const lock = holdfast.lock('nested')
+      await lock.using(async () => { await awaited(lock) })
+      let job
+      await lock.using(() => {
+        setImmediate(() => { job = detached(lock) })
+        return turn().then(turn).then(turn)
+      })
+      await job
+      return warnings`
+    expect(resultOf(body, flags)).toEqual(['HOLDFAST_NOT_AWAITED detached'])
+  })
+})
+
+it('exported classes and functions keep their names', () => {
+  const body = `return Object.entries(library).filter(([, value]) => typeof value === 'function')
+    .map(([name, value]) => [name, value.name])`
+  const names = resultOf(body) as [string, string][]
+  expect(names).toContainEqual(['Holdfast', 'Holdfast'])
+  expect(names.filter(([exported, own]) => exported !== own)).toEqual([])
+})
+
+it('a running program reads no more files, so a deployment may replace them', () => {
+  const body = `require('node:fs').rmSync('node_modules/holdfast', { recursive: true })
+    await holdfast.doctor()
+    return holdfast.lock('job').using((lease) => lease.held)`
+  expect(resultOf(body)).toBe(true)
+})
