@@ -1,1 +1,1 @@
-export function apiReport(folder: string): string
+export function apiReport(declarations: string): string

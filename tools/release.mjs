@@ -1,4 +1,4 @@
-// Brings the sources of a release out of the repository's own history, to hold today's build against them.
+// Unpacks the sources of the releases from the repository's history, to test today's version against them.
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,43 +6,63 @@ import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
-/** The commit of the release whose users were promised that their programs go on working. */
-export const RELEASE = 'c336cac'
+/** The released commits, oldest first. Programs written for any of them must keep working. */
+export const RELEASES = ['c336cac', 'c80bc81']
 
-/** Where its files lie. Inside the project, so that they find the same packages. */
-export const RELEASE_FOLDER = join(root, '.cache', `release-${RELEASE}`)
+/** The first release, whose own test suites and examples run against today's sources. */
+export const RELEASE = RELEASES[0]
 
-/** Unpacks them unless they are there. Throws where the history does not go back so far. */
-export function ensureRelease() {
-  if (existsSync(RELEASE_FOLDER)) return RELEASE_FOLDER
-  const known = git(['cat-file', '-e', `${RELEASE}^{commit}`])
+/** The folder of the first release. */
+export const RELEASE_FOLDER = folderOf(RELEASE)
+
+/**
+ * Unpacks every release that is not unpacked yet, and returns the folder of one. Throws in a shallow clone.
+ * @param {string} [commit] defaults to the first release
+ * @returns {string}
+ */
+export function ensureRelease(commit = RELEASE) {
+  if (!RELEASES.includes(commit)) throw new RangeError(`commit ${commit} is not a release`)
+  for (const release of RELEASES) if (!existsSync(folderOf(release))) unpack(release)
+  return folderOf(commit)
+}
+
+/**
+ * Inside the project, so that a release finds the installed packages.
+ * @param {string} commit
+ */
+function folderOf(commit) {
+  return join(root, '.cache', `release-${commit}`)
+}
+
+/** @param {string} commit */
+function unpack(commit) {
+  const known = git(['cat-file', '-e', `${commit}^{commit}`])
   if (known.error !== undefined) throw new Error(`there is no git: ${known.error.message}`)
   if (known.status !== 0)
-    throw new Error(`commit ${RELEASE} is not in the history here; git fetch --unshallow brings it`)
+    throw new Error(`commit ${commit} is not in the history here; git fetch --unshallow brings it`)
   mkdirSync(join(root, '.cache'), { recursive: true })
   const work = mkdtempSync(join(root, '.cache', 'unpack-'))
   try {
-    unpack(work)
-    publish(work)
+    const archive = join(work, 'release.tar')
+    must(commit, git(['archive', '--output', archive, commit]))
+    must(commit, spawnSync('tar', ['-xf', archive, '-C', work], { encoding: 'utf8' }))
+    rmSync(archive)
+    publish(work, folderOf(commit))
   } finally {
     rmSync(work, { recursive: true, force: true })
   }
-  return RELEASE_FOLDER
 }
 
-function unpack(folder) {
-  const archive = join(folder, 'release.tar')
-  must(git(['archive', '--output', archive, RELEASE]))
-  must(spawnSync('tar', ['-xf', archive, '-C', folder], { encoding: 'utf8' }))
-  rmSync(archive)
-}
-
-function publish(work) {
+/**
+ * @param {string} work
+ * @param {string} folder
+ */
+function publish(work, folder) {
   try {
-    renameSync(work, RELEASE_FOLDER)
+    renameSync(work, folder)
   } catch (error) {
-    // Somebody else was faster, and theirs is the same.
-    if (!existsSync(RELEASE_FOLDER)) throw error
+    // Another process unpacked the same commit first.
+    if (!existsSync(folder)) throw error
   }
 }
 
@@ -50,6 +70,6 @@ function git(args) {
   return spawnSync('git', args, { cwd: root, encoding: 'utf8' })
 }
 
-function must({ status, stderr, error }) {
-  if (status !== 0) throw new Error(`the release of commit ${RELEASE}: ${error?.message ?? stderr.trim()}`)
+function must(commit, { status, stderr, error }) {
+  if (status !== 0) throw new Error(`the release of commit ${commit}: ${error?.message ?? stderr.trim()}`)
 }

@@ -23,20 +23,32 @@ const ONLY_OURS: ReadonlySet<string> = new Set(['ExclusiveLock'])
 
 /** The program, for the report's text and the module that is to be tried. */
 export function usesOf(report: string, module: string): string {
-  const declarations = read(report)
+  const statements = parse(report)
+  const declarations = declarationsIn(statements)
   const sides = sidesOf(declarations)
   const uses = [...declarations].flatMap(([name, all]) =>
     all.flatMap((declaration) => usesOfOne(declarations, declaration, sides.get(name) ?? new Set(['given']))),
   )
   const functions = uses.map((use, i) => `export function use${i}${use}`)
-  const imports = [...declarations.keys()].map((name) => `import { ${name} } from '${module}'`)
-  return [...imports, ...functions].join('\n')
+  const imports = [...declarations].map(([name, [first]]) =>
+    first === undefined || isExported(first) ? `import { ${name} } from '${module}'` : first.getText(),
+  )
+  const otherPackages = statements.filter(ts.isImportDeclaration).map((statement) => statement.getText())
+  return [...otherPackages, ...imports, ...functions].join('\n')
 }
 
-function read(report: string): Declarations {
+/** A type that is not exported cannot be imported, so the program declares its own copy. */
+function isExported(declaration: Declaration): boolean {
+  return (ts.getCombinedModifierFlags(declaration) & ts.ModifierFlags.Export) !== 0
+}
+
+function parse(report: string): readonly ts.Statement[] {
   const text = /```ts\n(.*)```/s.exec(report)?.[1]
   if (text === undefined) throw new Error('the report has no declarations')
-  const { statements } = ts.createSourceFile('report.d.ts', text, ts.ScriptTarget.ES2022, true)
+  return ts.createSourceFile('report.d.ts', text, ts.ScriptTarget.ES2022, true).statements
+}
+
+function declarationsIn(statements: readonly ts.Statement[]): Declarations {
   const declarations = new Map<string, Declaration[]>()
   for (const declaration of statements.flatMap(declared)) {
     const name = declaration.name?.getText() ?? ''
@@ -46,6 +58,7 @@ function read(report: string): Declarations {
 }
 
 function declared(statement: ts.Statement): readonly Declaration[] {
+  if (ts.isImportDeclaration(statement)) return []
   if (ts.isVariableStatement(statement)) return [...statement.declarationList.declarations]
   if (
     ts.isClassDeclaration(statement) ||

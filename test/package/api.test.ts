@@ -1,7 +1,8 @@
 /** What programs written for a release use of the API is there today, and takes and gives what it did. */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, test } from 'vitest'
+import { API_REPORTS } from '../releases/api-reports.js'
 import { usesOf } from './api-uses.js'
 import { complaintsAbout } from './compiler.js'
 import { root } from './consumer.js'
@@ -12,7 +13,7 @@ const OPTIONS = { module: 'nodenext', moduleResolution: 'nodenext' }
 let folder: string
 
 beforeAll(() => {
-  // Within the project, so that Node's types are found.
+  // Within the project, so that Node's types are found, and `holdfast` resolves through its own `exports`.
   mkdirSync(join(root, '.cache'), { recursive: true })
   folder = mkdtempSync(join(root, '.cache', 'api-'))
 })
@@ -33,16 +34,14 @@ function complaints(programs: Readonly<Record<string, string>>): Readonly<Record
   return Object.fromEntries(Object.keys(programs).map((name) => [name, about(name)]))
 }
 
-const reports = readdirSync(REPORTS).filter((file) => file.endsWith('.api.md'))
-
-test('there are reports', () => {
-  expect(reports).not.toEqual([])
+test.each(API_REPORTS)('$module still has the API of $file', ({ file, module }) => {
+  const program = usesOf(readFileSync(join(REPORTS, file), 'utf8'), module)
+  expect(complaints({ program })['program']).toEqual([])
 })
 
-test.each(reports)('all that %s tells', (file) => {
-  const declarations = relative(folder, join(root, 'dist/index.cjs'))
-  const program = usesOf(readFileSync(join(REPORTS, file), 'utf8'), declarations)
-  expect(complaints({ program })['program']).toEqual([])
+test('every report is checked', () => {
+  const files = readdirSync(REPORTS).filter((file) => file.endsWith('.api.md'))
+  expect(API_REPORTS.map(({ file }) => file).sort()).toEqual(files.sort())
 })
 
 interface Change {
