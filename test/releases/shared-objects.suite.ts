@@ -33,7 +33,9 @@ const MISSING: Readonly<Record<Store['kind'], readonly string[]>> = {
 }
 
 /** Objects that a release does not have yet. */
-const ADDED_AFTER: Readonly<Record<string, readonly string[]>> = { c336cac: ['leader', 'inspection', 'latch with a TTL'] }
+const ADDED_AFTER: Readonly<Record<string, readonly string[]>> = {
+  c336cac: ['leader', 'inspection', 'latch with a TTL'],
+}
 
 let names = 0
 

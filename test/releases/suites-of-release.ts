@@ -2,12 +2,13 @@
 import { join } from 'node:path'
 import { beforeEach, describe, expect, test, type RunnerTask } from 'vitest'
 import { ensureRelease } from '../../tools/release.mjs'
-import { EXCEPTIONS } from './exceptions.js'
+import { EXCEPTIONS, hideAddedFields } from './exceptions.js'
 
 /** Declares the tests of one of its files, named by its path in `test` without the ending. */
 export function suiteOfRelease(file: string): void {
   describe(file, async () => {
     heedExceptions(file)
+    hideAddedFields(file)
     await import(join(ensureRelease(), 'test', `${file}.test.ts`))
   })
 }
