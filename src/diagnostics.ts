@@ -1,4 +1,5 @@
 import { channel, type Channel } from 'node:diagnostics_channel'
+import { toJsonValue } from './error-json.js'
 import type { LossReason } from './errors.js'
 import { aboutName } from './identity.js'
 
@@ -26,18 +27,15 @@ export type ObjectType =
 
 /** Fields of events about an object. */
 export interface ObjectEvent extends NamedEvent {
-  /** The object's type. Not listed (non-enumerable): `console.log(event)` and `{ ...event }` omit it. */
+  /** The object's type. */
   readonly type: ObjectType
-  /** The store, e.g. `memory`, `redis (ioredis)`. Not listed (non-enumerable). */
+  /** The store, e.g. `memory`, `redis (ioredis)`. */
   readonly engine: string
 }
 
 /** Fields of events about one call. */
 export interface CallEvent extends ObjectEvent {
-  /**
-   * An opaque object unique to the call: compare by identity to correlate events. Not listed
-   * (non-enumerable).
-   */
+  /** An object unique to the call: compare by identity to correlate events. Logs show it as `{ id }`. */
   readonly call: object
 }
 
@@ -71,7 +69,7 @@ export interface AcquireWaitEvent extends CallEvent {
 export interface AcquireGrantedEvent extends LockEvent, WaitedEvent {
   /** The owner's hold count. For a semaphore, the permits taken; for a latch, 0. */
   readonly holdCount: number
-  /** The fencing token, if the object has one. Not listed (non-enumerable). */
+  /** The fencing token, if the object has one. */
   readonly token: number | undefined
 }
 
@@ -108,7 +106,7 @@ export interface RenewFailedEvent extends LockEvent {
 export interface LostEvent extends LockEvent {
   /** Why the lease was lost. */
   readonly reason: LossReason
-  /** From the grant to the loss, in milliseconds. Not listed (non-enumerable). */
+  /** From the grant to the loss, in milliseconds. */
   readonly held: number
 }
 
@@ -149,10 +147,7 @@ export interface WakeupEvent extends ObjectEvent {
    * messages may have been missed. `hand-off`: a caller in this process passed the lock on.
    */
   readonly cause: 'message' | 'poll' | 'expiry' | 'resync' | 'hand-off'
-  /**
-   * The retrying call, as in its other events; undefined if one poll serves all waiters. Not listed
-   * (non-enumerable).
-   */
+  /** The retrying call, as in its other events; undefined if one poll serves all waiters. */
   readonly call: object | undefined
 }
 
@@ -229,39 +224,41 @@ export interface HoldfastEvents {
   'holdfast:diagnosis': DiagnosisEvent
 }
 
-/** Event fields added after the first version. */
-const LATER: readonly string[] = ['type', 'engine', 'call', 'token']
-
-/**
- * Publishes an event on two channels. On the documented one, fields added after the first version are
- * non-enumerable, so deep comparisons of events keep working. Hiding a field costs more than the rest of the
- * event, so high-volume subscribers such as metrics use the `:listed` channel, where all are enumerable.
- */
+/** Publishes one type of event. */
 class EventChannel<E extends object> {
-  readonly #documented: Channel
-  readonly #listed: Channel
-  readonly #unlisted: readonly string[]
+  readonly #channel: Channel
+  /**
+   * An earlier release of `holdfast/otel` subscribes only to this alias, and promises to observe every
+   * `Holdfast` in the process. That includes instances of this copy of the package.
+   */
+  readonly #alias: Channel
 
   constructor(name: keyof HoldfastEvents) {
-    this.#documented = channel(name)
-    this.#listed = channel(`${name}:listed`)
-    this.#unlisted = name === 'holdfast:lost' ? [...LATER, 'held'] : LATER
+    this.#channel = channel(name)
+    this.#alias = channel(`${name}:listed`)
   }
 
   /** Check this before building an event, so that unobserved events cost nothing. */
   get hasSubscribers(): boolean {
-    return this.#documented.hasSubscribers || this.#listed.hasSubscribers
+    return this.#channel.hasSubscribers || this.#alias.hasSubscribers
   }
 
   publish(event: E): void {
-    if (this.#documented.hasSubscribers) {
-      const told = { ...event }
-      for (const field of this.#unlisted)
-        if (field in told) Object.defineProperty(told, field, { enumerable: false })
-      this.#documented.publish(told)
-    }
-    if (this.#listed.hasSubscribers) this.#listed.publish(event)
+    this.#channel.publish(event)
+    this.#alias.publish(event)
   }
+}
+
+/**
+ * Adds `toJSON` to an event that carries an error or an abort reason. That can be any value, including one
+ * that `JSON.stringify` rejects or reduces to `{}`.
+ */
+export function serialisable<E extends object>(event: E): E {
+  return Object.defineProperty(event, 'toJSON', { value: eventToJson, configurable: true, writable: true })
+}
+
+function eventToJson(this: object): unknown {
+  return Object.fromEntries(Object.entries(this).map(([field, value]) => [field, toJsonValue(value)]))
 }
 
 const CHANNELS = {

@@ -1,7 +1,8 @@
+import { errorToJson, isFromHoldfast } from './error-json.js'
 import { aboutName, asText } from './identity.js'
 
 /**
- * The codes of all errors that Holdfast itself raises. Test `code` rather than the class: two copies of a
+ * The codes of all errors that Holdfast itself raises. Test them with {@link isHoldfastError}: two copies of a
  * package break `instanceof`.
  */
 export type HoldfastErrorCode =
@@ -18,7 +19,11 @@ export type HoldfastErrorCode =
   | 'HOLDFAST_REPLICATION'
   | 'HOLDFAST_CLOSED'
 
-/** Base of all errors that Holdfast raises. Bad arguments are plain `TypeError` or `RangeError` instead. */
+/**
+ * Base of all errors that Holdfast raises. Bad arguments are plain `TypeError` or `RangeError` instead.
+ *
+ * `JSON.stringify(error)` gives `name`, `code`, `message`, the error's own fields and its causes, but no stack.
+ */
 export abstract class HoldfastError extends Error {
   /** Says which kind of error this is. */
   abstract readonly code: HoldfastErrorCode
@@ -36,6 +41,16 @@ export abstract class HoldfastError extends Error {
     return 'HoldfastError'
   }
 }
+
+// Not declared in the class: that would break the compilation of a subclass with its own `toJSON`, and of an
+// object that implements an error's type.
+Object.defineProperty(HoldfastError.prototype, 'toJSON', {
+  value(this: HoldfastError): unknown {
+    return errorToJson(this)
+  },
+  configurable: true,
+  writable: true,
+})
 
 /** `waitTime` elapsed before the lock or permits became available, or the latch opened. */
 export class WaitTimeoutError extends HoldfastError {
@@ -320,6 +335,43 @@ export class ClosedError extends HoldfastError {
       'This Holdfast was closed while the call was still waiting: if that was not intended, an await is missing'
     super(waiting ? cutOff : 'This Holdfast is closed: create a new instance to continue', lock)
   }
+}
+
+/** The union of all error classes, discriminated by `code`. Later versions may add members. */
+export type AnyHoldfastError =
+  | WaitTimeoutError
+  | UnavailableError
+  | LeaseLostError
+  | NotHeldError
+  | NotInitialisedError
+  | SelfHeldError
+  | QuorumError
+  | ReplicationError
+  | UpgradeError
+  | WrongTypeError
+  | StaleTokenError
+  | ClosedError
+
+/**
+ * Checks whether a value is a Holdfast error, and narrows it to the class that has `code`. Without `code`, it
+ * narrows to {@link AnyHoldfastError}. Unlike `instanceof`, it also recognises errors from another copy of the
+ * package.
+ *
+ * @example
+ * ```ts
+ * try {
+ *   await holdfast.lock('report').using({ waitTime: 5_000 }, buildReport)
+ * } catch (error) {
+ *   if (!isHoldfastError(error, 'HOLDFAST_WAIT_TIMEOUT')) throw error
+ *   console.log('Still held by', error.holder)
+ * }
+ * ```
+ */
+export function isHoldfastError<Code extends HoldfastErrorCode = HoldfastErrorCode>(
+  error: unknown,
+  code?: Code,
+): error is Extract<AnyHoldfastError, { readonly code: Code }> {
+  return isFromHoldfast(error) && (code === undefined || error.code === code)
 }
 
 /** Error names come from these keys, because bundlers minify class names. */

@@ -82,7 +82,7 @@ export interface HoldfastStats {
   readonly waiting: number
   /** Locks, semaphores and latches with at least one waiting call. */
   readonly queues: number
-  /** The number of `queues`, by its first name. */
+  /** Alias of `queues`, kept for compatibility. */
   readonly contests: number
   /** Releases under way. */
   readonly pending: number
@@ -288,8 +288,7 @@ export class Holdfast implements AsyncDisposable {
   /** What there is to do right now; everything is 0 when idle. */
   stats(): HoldfastStats {
     const stats = this.#runtime.stats()
-    // Not listed with the others: a program that compares all that it knows finds no more than it did.
-    return Object.defineProperty({ ...stats, queues: stats.contests }, 'queues', { enumerable: false })
+    return { ...stats, queues: stats.contests }
   }
 
   /**

@@ -29,6 +29,7 @@ export type { ObjectKind } from './engine/examination.js'
 export {
   ClosedError,
   HoldfastError,
+  isHoldfastError,
   LeaseLostError,
   NotHeldError,
   NotInitialisedError,
@@ -40,6 +41,7 @@ export {
   UnavailableError,
   WaitTimeoutError,
   WrongTypeError,
+  type AnyHoldfastError,
   type HoldfastErrorCode,
   type LossReason,
   type MemberResult,

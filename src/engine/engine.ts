@@ -2,6 +2,7 @@ import type { Delivery } from './delivery.js'
 import type { AnyExamination, ExaminationOrder } from './examination.js'
 import type { Operation, Renew, ReplyOf } from './operations.js'
 import type { ObjectType } from '../diagnostics.js'
+import { errorToJson } from '../error-json.js'
 import type { SqlQuery } from '../sql-query.js'
 
 export { abandon, newDelivery, type Delivery } from './delivery.js'
@@ -47,6 +48,11 @@ export class EngineError extends Error {
     this.kind = kind
     this.outcome = outcome
     this.shortfall = shortfall
+  }
+
+  /** Users see this error in `holdfast:renew:failed` events. */
+  toJSON(): unknown {
+    return errorToJson(this)
   }
 }
 

@@ -31,14 +31,12 @@ type Listener = (event: object) => void
 function hear(channel: string, listener: Listener): () => void {
   const onMessage = (message: unknown): void => {
     shielded(() => {
-      listener(message as object)
+      // A copy of Holdfast's first release publishes here too, but without the fields that observers need.
+      if ('engine' in (message as object)) listener(message as object)
     })
   }
-  // Events are cheaper on this channel. A copy of Holdfast's first version in the same process does not
-  // publish on it, but its events lack the required fields anyway.
-  const listed = `${channel}:listed`
-  subscribe(listed, onMessage)
+  subscribe(channel, onMessage)
   return () => {
-    unsubscribe(listed, onMessage)
+    unsubscribe(channel, onMessage)
   }
 }

@@ -162,7 +162,14 @@ export function acquiring({ stage, kind, lock }: KindStage): void {
       expect(leases.every(({ held }) => held)).toBe(true)
       expect(holdfast.stats()).toMatchObject({ held: 20, waiting: 0, contests: 0 })
       await Promise.all(leases.map((lease) => lease.release()))
-      expect(holdfast.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+      expect(holdfast.stats()).toEqual({
+        held: 0,
+        waiting: 0,
+        contests: 0,
+        pending: 0,
+        compensating: 0,
+        queues: 0,
+      })
     })
   })
 

@@ -132,7 +132,14 @@ export function closing({ stage, kind }: KindStage): void {
       expect(signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'closed' })
       expect(lease.held).toBe(false)
       expect(await stage.world.read(name)).toBeUndefined()
-      expect(holdfast.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+      expect(holdfast.stats()).toEqual({
+        held: 0,
+        waiting: 0,
+        contests: 0,
+        pending: 0,
+        compensating: 0,
+        queues: 0,
+      })
     })
 
     test('resolves without delay when nothing is held', async () => {

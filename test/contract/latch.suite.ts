@@ -4,7 +4,7 @@ import { hear, sleeps } from './hear.js'
 import { Watched } from './together.js'
 import type { Stage } from './world.js'
 
-const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
+const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0, queues: 0 }
 
 /** All that the latch promises. */
 export function latchSuite(stage: Stage): void {

@@ -3,6 +3,7 @@ import { LeaseLostError, type Lease } from '../../src/index.js'
 import { hear, hearWarnings } from './hear.js'
 import { turns } from './together.js'
 import { BRIEF_MS, STRANGER, takenAs, type KindStage } from './world.js'
+import { stolen } from './event-fields.js'
 
 /** What a lease tells and does from its grant to its end. */
 export function leases({ stage, kind, lock }: KindStage): void {
@@ -121,7 +122,7 @@ export function leases({ stage, kind, lock }: KindStage): void {
       expect(lease.held).toBe(false)
       expect(await lease.release()).toBe('stolen')
       await stage.world.pass(150)
-      expect(lost).toEqual([{ lock: name, owner: lease.owner, reason: 'stolen' }])
+      expect(lost).toEqual([stolen(name, lease.owner)])
     })
   }
 

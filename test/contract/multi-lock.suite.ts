@@ -99,7 +99,14 @@ export function multiLockSuite(stage: Stage): void {
       await other.lock(those[1]).acquire()
       expect(await settled(multi.tryAcquire({ waitTime: 1_000 }))).toBeNull()
       expect((await stored(those)).map((one) => one !== undefined)).toEqual([false, true, false])
-      expect(holdfast.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+      expect(holdfast.stats()).toEqual({
+        held: 0,
+        waiting: 0,
+        contests: 0,
+        pending: 0,
+        compensating: 0,
+        queues: 0,
+      })
     })
 
     test('a list of somebody else under one of the names stops it, and stays as it is', async () => {

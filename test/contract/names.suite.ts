@@ -95,6 +95,13 @@ export function names({ stage, kind, lock }: KindStage): void {
     const before = await stage.world.operations()
     for (let i = 0; i < 1_000; i++) lockOf(kind, holdfast, stage.name())
     expect(await stage.world.operations()).toBe(before)
-    expect(holdfast.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+    expect(holdfast.stats()).toEqual({
+      held: 0,
+      waiting: 0,
+      contests: 0,
+      pending: 0,
+      compensating: 0,
+      queues: 0,
+    })
   })
 }

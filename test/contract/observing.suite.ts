@@ -3,6 +3,7 @@ import type { HoldfastEvents } from '../../src/index.js'
 import { hear } from './hear.js'
 import { Watched } from './together.js'
 import { STRANGER, type KindStage } from './world.js'
+import { about, ofCall } from './event-fields.js'
 
 const aTime = expect.toSatisfy((ms: unknown) => typeof ms === 'number' && ms >= 0) as number
 
@@ -32,11 +33,12 @@ export function observing({ stage, kind, lock }: KindStage): void {
       const heard = hearAll(name)
       const mine = await lock(name)
       const lease = await mine.acquire({ waitTime: 5_000 })
+      const token = 'token' in lease ? lease.token : undefined
       await lease.release()
       expect(only(heard)).toEqual({
-        'acquire:start': [{ lock: name, waitTime: 5_000 }],
-        'acquire:granted': [{ lock: name, owner: lease.owner, waited: aTime, holdCount: 1 }],
-        release: [{ lock: name, owner: lease.owner, outcome: 'released', held: aTime }],
+        'acquire:start': [{ ...ofCall(name), waitTime: 5_000 }],
+        'acquire:granted': [{ ...ofCall(name), owner: lease.owner, waited: aTime, holdCount: 1, token }],
+        release: [{ ...about(name), owner: lease.owner, outcome: 'released', held: aTime }],
       })
     })
 
@@ -47,9 +49,9 @@ export function observing({ stage, kind, lock }: KindStage): void {
       const heard = hearAll(name)
       expect(await stage.world.settled(mine.tryAcquire({ waitTime: 2_000 }))).toBeNull()
       expect(only(heard)).toEqual({
-        'acquire:start': [{ lock: name, waitTime: 2_000 }],
-        'acquire:wait': [{ lock: name, holder: lease.owner, holderTtl: stage.sessions ? -1 : aTime }],
-        'acquire:timeout': [{ lock: name, waited: aTime }],
+        'acquire:start': [{ ...ofCall(name), waitTime: 2_000 }],
+        'acquire:wait': [{ ...ofCall(name), holder: lease.owner, holderTtl: stage.sessions ? -1 : aTime }],
+        'acquire:timeout': [{ ...ofCall(name), waited: aTime }],
       })
     })
 
@@ -63,9 +65,9 @@ export function observing({ stage, kind, lock }: KindStage): void {
       expect(heard).toHaveLength(2)
       // Only a fair lock's callers all ask for themselves.
       if (kind !== 'fair')
-        expect(heard).toContainEqual({ lock: name, holder: undefined, holderTtl: undefined })
+        expect(heard).toContainEqual({ ...ofCall(name), holder: undefined, holderTtl: undefined })
       expect(heard).toContainEqual({
-        lock: name,
+        ...ofCall(name),
         holder: lease.owner,
         holderTtl: stage.sessions ? -1 : aTime,
       })
@@ -83,7 +85,7 @@ export function observing({ stage, kind, lock }: KindStage): void {
       await stage.world.pass(20)
       controller.abort('gone')
       await expect(attempt.promise).rejects.toBe('gone')
-      expect(heard['acquire:aborted']).toEqual([{ lock: name, waited: aTime, reason: 'gone' }])
+      expect(heard['acquire:aborted']).toEqual([{ ...ofCall(name), waited: aTime, reason: 'gone' }])
       expect(heard['acquire:failed']).toEqual([])
     })
 
@@ -92,7 +94,7 @@ export function observing({ stage, kind, lock }: KindStage): void {
       await stage.world.storeData(name, 'list')
       const heard = hearAll(name)
       const error: unknown = await (await lock(name)).acquire().catch((reason: unknown) => reason)
-      expect(heard['acquire:failed']).toEqual([{ lock: name, waited: aTime, error }])
+      expect(heard['acquire:failed']).toEqual([{ ...ofCall(name), waited: aTime, error }])
     })
 
     stage.slow('events tell of renewals, with the slack that was left', async () => {
@@ -102,7 +104,7 @@ export function observing({ stage, kind, lock }: KindStage): void {
       const lease = await mine.acquire()
       await stage.world.until(() => heard.length >= 2, 'it is renewed')
       for (const event of heard) {
-        expect(event).toEqual({ lock: name, owner: lease.owner, slack: aTime })
+        expect(event).toEqual({ ...about(name), owner: lease.owner, slack: aTime })
         expect(event.slack).toBeLessThanOrEqual(1_500)
       }
     })
@@ -115,8 +117,8 @@ export function observing({ stage, kind, lock }: KindStage): void {
       await stage.world.until(() => !lease.held, 'the loss is found')
       await lease.release()
       expect(only(heard)).toEqual({
-        lost: [{ lock: name, owner: lease.owner, reason: 'stolen' }],
-        release: [{ lock: name, owner: lease.owner, outcome: 'stolen', held: aTime }],
+        lost: [{ ...about(name), owner: lease.owner, reason: 'stolen', held: aTime }],
+        release: [{ ...about(name), owner: lease.owner, outcome: 'stolen', held: aTime }],
       })
     })
   })

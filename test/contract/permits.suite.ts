@@ -423,7 +423,14 @@ function ending(stage: Stage, semaphore: Semaphores): void {
       expect(holdfast.stats()).toMatchObject({ held: 1, waiting: 1, contests: 1 })
       await lease.release()
       await (await stage.world.settled(waiter)).release()
-      expect(holdfast.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+      expect(holdfast.stats()).toEqual({
+        held: 0,
+        waiting: 0,
+        contests: 0,
+        pending: 0,
+        compensating: 0,
+        queues: 0,
+      })
     })
   })
 }

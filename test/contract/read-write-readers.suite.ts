@@ -133,7 +133,14 @@ export function readersTogether(stage: Stage): void {
       await stage.world.settled(holdfast.close())
       for (const call of await calls)
         expect(call).toMatchObject({ status: 'rejected', reason: { code: 'HOLDFAST_CLOSED' } })
-      expect(holdfast.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+      expect(holdfast.stats()).toEqual({
+        held: 0,
+        waiting: 0,
+        contests: 0,
+        pending: 0,
+        compensating: 0,
+        queues: 0,
+      })
     })
   })
 

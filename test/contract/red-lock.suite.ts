@@ -150,7 +150,7 @@ export function redLockSuite(openWorld: () => Promise<RedWorld>): void {
         holder: held.owner,
       })
       expect(await world().settled(red.tryAcquire({ waitTime: 700 }))).toBeNull()
-      const idle = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
+      const idle = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0, queues: 0 }
       await world().until(
         () => members.every((member) => JSON.stringify(member.stats()) === JSON.stringify(idle)),
         'all members are idle',

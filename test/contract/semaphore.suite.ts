@@ -5,7 +5,7 @@ import { badPermits } from './semaphore-bad.suite.js'
 import { Door, Gauge, turns, Watched } from './together.js'
 import type { Stage } from './world.js'
 
-const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
+const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0, queues: 0 }
 const MOST = Number.MAX_SAFE_INTEGER
 
 /** All that the semaphore promises. */

@@ -3,6 +3,7 @@ import type { ExclusiveLock, Lease, WakeupEvent } from '../../src/index.js'
 import { hear, sleeps } from './hear.js'
 import { turns, Watched } from './together.js'
 import { lockOf, TRAITS, type KindStage } from './world.js'
+import { wakeup } from './event-fields.js'
 
 /** A mutex polls beside its messages. After so many looks its pauses are longer than a release takes to be heard of. */
 const LOOKS = 8
@@ -146,7 +147,14 @@ export function waiting(its: KindStage): void {
       await lease.release()
       // What those who gave up leave behind may be taken back over other connections.
       await stage.world.until(() => holdfast.stats().compensating === 0, 'nothing is left to be done')
-      expect(holdfast.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+      expect(holdfast.stats()).toEqual({
+        held: 0,
+        waiting: 0,
+        contests: 0,
+        pending: 0,
+        compensating: 0,
+        queues: 0,
+      })
     })
   })
 
@@ -160,7 +168,7 @@ export function waiting(its: KindStage): void {
       await asleep(its, wakeups, mine)
       await lease.release()
       await stage.world.settled(waiter)
-      if (tells(its)) expect(wakeups.at(-1)).toEqual({ lock: name, cause: 'message' })
+      if (tells(its)) expect(wakeups.at(-1)).toEqual(wakeup(name, 'message'))
       else expect(['message', 'poll']).toContain(wakeups.at(-1)?.cause)
     })
 

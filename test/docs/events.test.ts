@@ -5,24 +5,15 @@ import { expect, test } from 'vitest'
 const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8')
 const source = read('src/diagnostics.ts')
 
-interface Field {
-  readonly name: string
-  /** Whoever lists all fields of an event finds it. */
-  readonly listed: boolean
-}
-
 /** The fields of an exported type, those that it inherits first. */
-function fieldsOf(type: string): readonly Field[] {
+function fieldsOf(type: string): readonly string[] {
   const alias = new RegExp(`^export type ${type} = (\\w+)$`, 'm').exec(source)?.[1]
   if (alias !== undefined) return fieldsOf(alias)
   const found = new RegExp(`^export interface ${type}(?: extends ([\\w, ]+))? {\\n(.*?)^}`, 'ms').exec(source)
   if (found === null) throw new Error(`src/diagnostics.ts has no ${type}`)
   const [, parents = '', body = ''] = found
-  const own = [...body.matchAll(/^ {2}\/\*\*(.*?)\*\/\n {2}readonly (\w+)/gms)].map(
-    ([, comment = '', name = '']) => ({ name, listed: !comment.includes('Not listed') }),
-  )
-  const all = [...parents.split(', ').filter(Boolean).flatMap(fieldsOf), ...own]
-  return all.filter(({ name }, i) => all.findIndex((other) => other.name === name) === i)
+  const own = [...body.matchAll(/^ {2}readonly (\w+)/gm)].map(([, name = '']) => name)
+  return [...new Set([...parents.split(', ').filter(Boolean).flatMap(fieldsOf), ...own])]
 }
 
 const events = [...source.matchAll(/^ {2}'(holdfast:[\w:]+)': (\w+)$/gm)].map(
@@ -31,21 +22,11 @@ const events = [...source.matchAll(/^ {2}'(holdfast:[\w:]+)': (\w+)$/gm)].map(
 
 test('all events are there with their types and fields', () => {
   expect(events.length).toBeGreaterThan(10)
-  const wanted = events.map(({ fields, ...event }) => ({
-    ...event,
-    fields: fields.flatMap(({ name, listed }) => (listed ? [name] : [])),
-  }))
   const rows = [...read('docs/events.md').matchAll(/^\| `(holdfast:[^`]+)`.*\| `(\w+)` +\| (.*?) +\|$/gm)]
   const listed = rows.map(([, channel = '', type = '', fields = '']) => ({
     channel,
     type,
     fields: fields.split(', ').map((field) => field.replaceAll('`', '')),
   }))
-  expect(listed).toEqual(wanted)
-})
-
-test('so are the fields that are not listed', () => {
-  const wanted = events.flatMap(({ fields }) => fields.filter(({ listed }) => !listed))
-  const rows = [...read('docs/events.md').matchAll(/^\| `(\w+)` +\|/gm)].map(([, name = '']) => name)
-  expect(rows).toEqual([...new Set(wanted.map(({ name }) => name))])
+  expect(listed).toEqual(events)
 })

@@ -47,7 +47,14 @@ describe.each(VARIANTS)('with $name', (variant) => {
     expect(report.places).toHaveLength(1)
     expect(report.places[0]).toMatch(new RegExp(`^(127\\.0\\.0\\.1|localhost):${String(good.port)}$`))
     expect(await good.send('DBSIZE')).toBe(0)
-    expect(one.holdfast.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+    expect(one.holdfast.stats()).toEqual({
+      held: 0,
+      waiting: 0,
+      contests: 0,
+      pending: 0,
+      compensating: 0,
+      queues: 0,
+    })
   })
 
   test('replies of any form are understood', async () => {

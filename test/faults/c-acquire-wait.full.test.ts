@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { Holdfast, ManualClock, UnavailableError, WaitTimeoutError } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import { openScene, watch } from './scene.js'
+import { wakeup } from '../contract/event-fields.js'
 
 const NAME = 'orders:42'
 /** Commands never time out by themselves: only what the caller asked for can end a call. */
@@ -119,7 +120,14 @@ test('fault 35: a wait that is aborted rejects with the reason and leaves nothin
   }
   // An attempt that was under way is undone in the background.
   await eventually(() => holdfast.stats().compensating === 0, 'nothing is left to be undone')
-  expect(holdfast.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+  expect(holdfast.stats()).toEqual({
+    held: 0,
+    waiting: 0,
+    contests: 0,
+    pending: 0,
+    compensating: 0,
+    queues: 0,
+  })
   await eventually(async () => String(await scene.command('PUBSUB', 'CHANNELS')) === '', 'nobody listens')
   expect(await held.release()).toBe('released')
   expect(await scene.command('EXISTS', NAME)).toBe(0)
@@ -171,5 +179,5 @@ test('fault 42: by default a waiter outwaits a dead holder', async () => {
   expect(lease.held).toBe(true)
   expect(await scene.command('HKEYS', NAME)).toEqual([lease.owner])
   // At its expiry, not at the next look.
-  expect(woken.at(-1)).toEqual({ lock: NAME, cause: 'expiry' })
+  expect(woken.at(-1)).toEqual(wakeup(NAME, 'expiry'))
 })

@@ -56,7 +56,7 @@ test('fault 50: a hundred thousand names leave nothing behind', async () => {
   // Some waited with a subscription; 90,000 names of anything would take more than this.
   expect(said.channels).toBeGreaterThan(0)
   expect(said.grown).toBeLessThan(3_000_000)
-  expect(said.stats).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+  expect(said.stats).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0, queues: 0 })
   expect(await channels(scene)).toBe(0)
   // What is left in the server are tombstones, which go by themselves.
   const keys = (await scene.command('KEYS', '*')) as string[]

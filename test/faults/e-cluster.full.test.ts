@@ -272,7 +272,14 @@ test(
       await own.inStep(slot)
     }
     for (const holdfast of members)
-      expect(holdfast.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+      expect(holdfast.stats()).toEqual({
+        held: 0,
+        waiting: 0,
+        contests: 0,
+        pending: 0,
+        compensating: 0,
+        queues: 0,
+      })
   },
   LONG,
 )

@@ -26,7 +26,14 @@ async function expectUndone(scene: Scene, holdfast: Holdfast, client?: Redis): P
     'it is undone',
   )
   expect(await scene.command('EXISTS', NAME)).toBe(0)
-  expect(holdfast.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+  expect(holdfast.stats()).toEqual({
+    held: 0,
+    waiting: 0,
+    contests: 0,
+    pending: 0,
+    compensating: 0,
+    queues: 0,
+  })
 }
 
 test('fault I3: a renewal that is stuck behind the traffic of its link is no longer believed in', async () => {

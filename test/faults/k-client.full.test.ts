@@ -205,7 +205,14 @@ test('fault 115: closing ends waiters, frees what is held, and is told to nobody
   await eventually(async () => (await links()) === linksBefore, 'the link for messages is closed')
   expect(await client.ping()).toBe('PONG')
   expect(failed).toEqual([])
-  expect(holdfast.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+  expect(holdfast.stats()).toEqual({
+    held: 0,
+    waiting: 0,
+    contests: 0,
+    pending: 0,
+    compensating: 0,
+    queues: 0,
+  })
 })
 
 test('fault 115: closing after the client was closed ends as quietly', async () => {

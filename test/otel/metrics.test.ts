@@ -267,7 +267,7 @@ test('what was held before is not missed', async () => {
   expect(await collected.total('held')).toBe(0)
 })
 
-test('who listens to events beside the metrics is told as before', async () => {
+test('another subscriber receives the same events as the metrics', async () => {
   const collected = new Collected()
   const heard: object[] = []
   const listener = (event: unknown): void => {
@@ -279,7 +279,9 @@ test('who listens to events beside the metrics is told as before', async () => {
   })
   const holdfast = await inMemory()
   await holdfast.lock('n').using(nothing)
-  expect(heard.map((event) => Object.keys(event))).toEqual([['lock', 'owner', 'outcome', 'held']])
+  expect(heard.map((event) => Object.keys(event))).toEqual([
+    ['lock', 'owner', 'outcome', 'held', 'type', 'engine'],
+  ])
   expect(heard[0]).toHaveProperty('type', 'lock')
   expect(await collected.total('hold_time')).toBe(1)
 })

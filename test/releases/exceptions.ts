@@ -83,11 +83,34 @@ export const HASTY_EXAMPLES: Readonly<Record<string, string>> = {
  * not a break. They run with exactly those fields hidden, so all their other assertions still count.
  */
 const COMPARE_WHOLE: Readonly<Record<'stats' | 'events', readonly string[]>> = {
-  stats: [],
-  events: [],
+  stats: [
+    'locks of different names do not wait for each other',
+    'after drain aborts the leases of acquire() and releases them',
+    'closing ends the waiting',
+    'MultiLock: nothing is left of an attempt whose time is over',
+    'a lock object costs nothing until it is used',
+    'everything is 0 when idle',
+    'and writers that wait are turned away by closing, and nothing is left of them',
+    'leaves nothing behind in the process',
+    'nothing is left of them afterwards',
+    'waits no longer than waitTime, and leaves nothing behind',
+  ],
+  events: [
+    'a grant and a release',
+    'events tell of waiting, and its end in vain',
+    'waiting in line behind another call of the process',
+    'an abort',
+    'by the message of the release',
+    'a loss is told at the next renewal when somebody else has the lock',
+    'a loss is told at the next renewal when the key was removed',
+    'a loss is told at the next renewal when other data is under the name',
+    'a failure',
+    'events tell of renewals, with the slack that was left',
+    'events tell of a loss and the outcome of the release after it',
+  ],
 }
 
-/** The event fields that the release did not have. */
+/** The fields that were added to the events which those tests compare. */
 const ADDED_TO_EVENTS: { readonly [Name in keyof HoldfastEvents]?: readonly (keyof HoldfastEvents[Name])[] } =
   {
     'holdfast:acquire:start': ['type', 'engine', 'call'],
@@ -141,7 +164,7 @@ function hideInStats(): () => void {
   }
 }
 
-/** These listeners subscribe before the test's own, which receive the same event object. */
+/** The test's own listeners receive the same event objects. */
 function hideInEvents(): () => void {
   const listeners = Object.entries(ADDED_TO_EVENTS).map(
     ([channel, fields]) => [channel, (event: unknown) => hide(event, fields)] as const,

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
 import * as errors from '../../src/errors.js'
 
-const classes = Object.keys(errors).filter((name) => name !== 'HoldfastError')
+const classes = Object.keys(errors).filter((name) => !name.endsWith('HoldfastError'))
 
 it('every error is named after its class', () => {
   expect(classes.length).toBeGreaterThan(10)

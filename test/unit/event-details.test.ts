@@ -65,19 +65,16 @@ function done(): void {
   // There is nothing to do.
 }
 
-test.each(TYPES)(
-  'events about a %s tell its type and its engine, and are as long as they were',
-  async (type) => {
-    const heard = hear(BEGIN, 'holdfast:acquire:granted')
-    await USES[type](await inMemory())
-    expect(heard.map(({ event }) => [event.type, event.engine])).toEqual([
-      [type, 'memory'],
-      [type, 'memory'],
-    ])
-    expect(heard[0]?.event.call).toBe(heard[1]?.event.call)
-    expect(Object.keys(heard[0]?.event ?? {})).toEqual(['lock', 'waitTime'])
-  },
-)
+test.each(TYPES)('events about a %s name its type and engine', async (type) => {
+  const heard = hear(BEGIN, 'holdfast:acquire:granted')
+  await USES[type](await inMemory())
+  expect(heard.map(({ event }) => [event.type, event.engine])).toEqual([
+    [type, 'memory'],
+    [type, 'memory'],
+  ])
+  expect(heard[0]?.event.call).toBe(heard[1]?.event.call)
+  expect(Object.keys(heard[0]?.event ?? {})).toEqual(['lock', 'waitTime', 'type', 'engine', 'call'])
+})
 
 test('so do events about its release', async () => {
   const heard = hear('holdfast:release')

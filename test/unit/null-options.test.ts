@@ -219,7 +219,14 @@ test('null is refused wherever an option or an argument can be given', async () 
   }
   expect(wrong).toEqual([])
   expect(client.status).toBe('wait')
-  expect(holdfast.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+  expect(holdfast.stats()).toEqual({
+    held: 0,
+    waiting: 0,
+    contests: 0,
+    pending: 0,
+    compensating: 0,
+    queues: 0,
+  })
 })
 
 /** What a call throws or rejects with, or undefined. One that goes on has taken what it was given. */

@@ -47,7 +47,14 @@ it.each([
     const error: unknown = await attempt.catch((reason: unknown) => reason)
     expect(error instanceof TypeError || error instanceof RangeError, String(error)).toBe(true)
   }
-  expect(holdfast.stats()).toEqual({ held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 })
+  expect(holdfast.stats()).toEqual({
+    held: 0,
+    waiting: 0,
+    contests: 0,
+    pending: 0,
+    compensating: 0,
+    queues: 0,
+  })
 })
 
 it.each([

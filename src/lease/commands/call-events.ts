@@ -1,5 +1,5 @@
 /** The events that a call publishes on the diagnostics channels. A part is reported through its parent. */
-import { diagnose, events, type WakeupEvent } from '../../diagnostics.js'
+import { diagnose, events, serialisable, type WakeupEvent } from '../../diagnostics.js'
 import type { CallRuntime } from './call-runtime.js'
 import type { Call } from './call.js'
 
@@ -7,7 +7,13 @@ import type { Call } from './call.js'
 export function publishStart(runtime: CallRuntime, call: Call): void {
   if (call.parent !== undefined || !events.start.hasSubscribers) return
   const { title: lock, type, options } = call
-  events.start.publish({ lock, waitTime: options.waitTimeMs, type, engine: engineOf(runtime), call })
+  events.start.publish({
+    lock,
+    waitTime: options.waitTimeMs,
+    type,
+    engine: engineOf(runtime),
+    call: call.handle,
+  })
 }
 
 /** Starts monitoring for long waits and publishes `wait`, once per call. `seen` is the current holder. */
@@ -22,7 +28,7 @@ export function beginWait(
   if (!events.wait.hasSubscribers || !teller.takeAnnouncement()) return
   const { title: lock, type } = teller
   const event = { lock, holder: seen?.holder, holderTtl: seen?.ttlMs, type, engine: engineOf(runtime) }
-  events.wait.publish({ ...event, call: teller })
+  events.wait.publish({ ...event, call: teller.handle })
 }
 
 /** Publishes the `wakeup` event: a call is about to retry, or a queue on behalf of all its calls. */
@@ -33,7 +39,7 @@ export function publishWakeup(
 ): void {
   if (!events.wakeup.hasSubscribers) return
   const { title: lock, type } = woken
-  const call = 'parent' in woken ? (woken.parent ?? woken) : undefined
+  const call = 'parent' in woken ? (woken.parent ?? woken).handle : undefined
   events.wakeup.publish({ lock, cause, type, engine: engineOf(runtime), call })
 }
 
@@ -53,7 +59,7 @@ export function publishGranted(
     holdCount,
     type: call.type,
     engine: engineOf(runtime),
-    call,
+    call: call.handle,
     token: token === 0 ? undefined : token,
   })
 }
@@ -62,16 +68,16 @@ export function publishGranted(
 export function publishTimeout(runtime: CallRuntime, call: Call): void {
   if (call.parent !== undefined || !events.timeout.hasSubscribers) return
   const { title: lock, type, waitedMs: waited } = call
-  events.timeout.publish({ lock, waited, type, engine: engineOf(runtime), call })
+  events.timeout.publish({ lock, waited, type, engine: engineOf(runtime), call: call.handle })
 }
 
 /** Publishes `aborted` if the call was interrupted, otherwise `failed`. Returns the error. */
 export function publishFailure(runtime: CallRuntime, call: Call, error: unknown): unknown {
   const { parent, fired, title: lock, type } = call
   if (parent !== undefined || !(fired ? events.aborted : events.failed).hasSubscribers) return error
-  const event = { lock, waited: call.waitedMs, type, engine: engineOf(runtime), call }
-  if (fired) events.aborted.publish({ ...event, reason: error })
-  else events.failed.publish({ ...event, error })
+  const event = { lock, waited: call.waitedMs, type, engine: engineOf(runtime), call: call.handle }
+  if (fired) events.aborted.publish(serialisable({ ...event, reason: error }))
+  else events.failed.publish(serialisable({ ...event, error }))
   return error
 }
 

@@ -14,6 +14,8 @@ import { unavailable } from './trouble.js'
  */
 const FIRST_ATTEMPT_MS = 100
 
+let lastCallId = 0
+
 /** How long a call may wait, and the signal that ends it early. */
 export interface CallTerms {
   readonly waitTimeMs: number
@@ -55,6 +57,7 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
   readonly #clock: Clock
   readonly #signal: AbortSignal | undefined
   readonly #onAbort: (() => void) | undefined
+  #handle: { readonly id: number } | undefined = undefined
   #explained = false
   #suspected = false
   #announced = false
@@ -93,6 +96,11 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
 
   /** Whether an attempt may have been applied without our knowing, or may still be on its way. */
   abstract get unsure(): boolean
+
+  /** Identifies the call in events. The call itself has cycles and internal state, so it cannot be logged. */
+  get handle(): object {
+    return (this.#handle ??= { id: ++lastCallId })
+  }
 
   /** Whether the caller runs under a lease of the same lock. Warnings about such a call need its site. */
   get underLease(): boolean {

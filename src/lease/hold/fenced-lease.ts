@@ -21,6 +21,10 @@ export class HeldFencedLease extends HeldLease implements FencedLease {
   get token(): number {
     return this.hold.token
   }
+
+  override toJSON(): { readonly lock: string; readonly owner: string; readonly token: number } {
+    return { ...super.toJSON(), token: this.token }
+  }
 }
 
 /** The time for which a process leads: the lease of a fenced lock. */

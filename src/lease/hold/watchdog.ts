@@ -1,6 +1,6 @@
 import { AsyncResource } from 'node:async_hooks'
 import type { Clock, Timer } from '../../clock.js'
-import { diagnose, events, type LockEvent } from '../../diagnostics.js'
+import { diagnose, events, serialisable, type LockEvent } from '../../diagnostics.js'
 import { newDelivery, type Delivery } from '../../engine/engine.js'
 import type { RenewReply, RenewResult } from '../../engine/operations.js'
 import type { Commands } from '../commands/commands.js'
@@ -360,7 +360,7 @@ export class Watchdog {
     const nowMs = this.#clock.now()
     if (events.renewFailed.hasSubscribers) {
       const slack = hold.deadlineMs - nowMs
-      events.renewFailed.publish({ ...this.#about(hold), slack, error })
+      events.renewFailed.publish(serialisable({ ...this.#about(hold), slack, error }))
     }
     hold.renewal.atMs = nowMs + Math.min(FAST_RETRY_MS, this.#periodMs / 10)
     this.#plan(hold)

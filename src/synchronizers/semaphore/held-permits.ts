@@ -92,6 +92,11 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
     return this.#release !== undefined
   }
 
+  /** What `JSON.stringify` and loggers show. */
+  toJSON(): Pick<SemaphoreGrant, 'semaphore' | 'permits' | 'released'> {
+    return { semaphore: this.semaphore, permits: this.permits, released: this.released }
+  }
+
   /** Bound, so that it can be passed on: `promise.finally(grant.release)`. */
   readonly release = (): Promise<GiveBackOutcome> => {
     if (this.#release !== undefined) return this.#release

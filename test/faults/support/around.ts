@@ -4,9 +4,10 @@ import { eventually } from '../../support/eventually.js'
 import { watch, type Heard, type Scene } from '../scene.js'
 
 /** A `Holdfast` with nothing to do. */
-export const IDLE: Omit<HoldfastStats, 'queues'> = {
+export const IDLE: HoldfastStats = {
   held: 0,
   waiting: 0,
+  queues: 0,
   contests: 0,
   pending: 0,
   compensating: 0,

@@ -24,6 +24,10 @@ export class HeldMultiLease extends GroupLease implements MultiLease {
     return this.members
   }
 
+  override toJSON(): { readonly lock: string; readonly owner: string; readonly leases: readonly Lease[] } {
+    return { ...super.toJSON(), leases: this.leases }
+  }
+
   protected override async releaseMembers(): Promise<ReleaseOutcome> {
     const single = this.members.filter((member) => member instanceof HeldLease)
     const others = this.members.filter((member) => !(member instanceof HeldLease))
