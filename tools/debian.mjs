@@ -5,11 +5,8 @@ import { accessSync, constants, existsSync, lstatSync, mkdirSync, mkdtempSync, r
 import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { basename, delimiter, dirname, join, relative, resolve } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { mirrorOf, sourceFor, TARGETS } from './debian-mirror.mjs'
 
-const APT_TRIES = 24
-const APT_PAUSE_MS = 5_000
 const KEYRING = '/usr/share/keyrings/debian-archive-keyring.gpg'
 
 /** A folder of the cache. Its name carries the architecture: a cache may be shared by machines of different kinds. */
@@ -36,19 +33,18 @@ export function isExecutable(path) {
  * Unpacks `packages`, and those that they need and this system lacks, into `target`/root. `finish` completes the folder
  * before anybody sees it; `isWhole` tells whether somebody else's is. `what` and `advice` are for messages.
  * With `suites` they come from these suites of Debian, whatever this system's own are, and with all that they need,
- * down to the C library; nothing of this system's lists of packages is changed, and nobody has to be root.
+ * down to the C library. Either way the system's package lists stay unchanged, and root is not needed.
  */
 export async function bring({ what, advice, packages, suites, target, finish, isWhole }) {
   if (process.platform !== 'linux' || !existsSync('/usr/bin/apt-get')) {
     throw new Error(`no ${what} found, and no apt-get to bring it: ${advice}`)
   }
-  if (suites === undefined && process.getuid() !== 0)
-    throw new Error(`no ${what} found, and not root to bring it: ${advice}`)
-  mkdirSync(dirname(target), { recursive: true })
-  const work = mkdtempSync(join(dirname(target), '.unpack-'))
+  const messages = { what, advice }
+  const work = workFolder(dirname(target), messages)
   try {
-    const messages = { what, advice }
-    const settings = suites === undefined ? [] : await elsewhere(join(work, 'apt'), suites, messages)
+    const apt = join(work, 'apt')
+    const settings =
+      suites === undefined ? options(privateState(apt)) : await elsewhere(apt, suites, messages)
     await download(join(work, 'archives'), { ...messages, packages, settings })
     unpack(join(work, 'archives'), join(work, 'ready', 'root'), advice)
     finish(join(work, 'ready'))
@@ -58,20 +54,39 @@ export async function bring({ what, advice, packages, suites, target, finish, is
   }
 }
 
+function workFolder(cache, { what, advice }) {
+  try {
+    mkdirSync(cache, { recursive: true })
+    return mkdtempSync(join(cache, '.unpack-'))
+  } catch (cause) {
+    const problem = `the cache folder is not writable (${cause.message})`
+    throw new Error(`no ${what} found, and ${problem}: set HOLDFAST_CACHE=folder, or ${advice}`, { cause })
+  }
+}
+
+/** Makes apt keep its lists and cache in `folder`, where any user can write. */
+function privateState(folder) {
+  for (const part of ['lists/partial', 'cache']) mkdirSync(join(folder, part), { recursive: true })
+  return {
+    'Dir::State::lists': join(folder, 'lists'),
+    'Dir::Cache': join(folder, 'cache'),
+    // Only root may take dpkg's lock, and a download does not need it.
+    'Debug::NoLocking': 'true',
+    'Acquire::Languages': 'none',
+  }
+}
+
 /**
  * Settings under which apt works in a folder of its own, on a system that has no package yet. All others stay as they
  * are, so that this system's proxy and passwords go on to be used.
  */
 async function elsewhere(folder, suites, messages) {
-  for (const part of ['state/lists/partial', 'cache']) mkdirSync(join(folder, part), { recursive: true })
-  writeFileSync(join(folder, 'state', 'status'), '')
   const state = {
-    'Dir::State': join(folder, 'state'),
-    'Dir::State::lists': join(folder, 'state', 'lists'),
-    'Dir::State::status': join(folder, 'state', 'status'),
-    'Dir::Cache': join(folder, 'cache'),
-    'Acquire::Languages': 'none',
+    ...privateState(folder),
+    'Dir::State': folder,
+    'Dir::State::status': join(folder, 'status'),
   }
+  writeFileSync(join(folder, 'status'), '')
   const source = join(folder, 'debian.sources')
   writeFileSync(source, await sourceOf(suites, { ...messages, settings: options(state) }))
   return options({
@@ -113,26 +128,30 @@ async function targets(settings) {
 async function download(archives, { what, advice, packages, settings }) {
   const apt = aptFor({ what, advice, settings })
   mkdirSync(join(archives, 'partial'), { recursive: true })
-  await apt(['update'])
+  // One broken source, or a hook that needs root, fails the update although the other lists have arrived.
+  const updateError = await apt(['update']).then(
+    () => undefined,
+    (error) => error,
+  )
   // Gets the packages (also where one is installed already) and those of their libraries that this system lacks.
   const how = ['--yes', '--download-only', '--reinstall', '--no-install-recommends']
-  await apt(['install', ...how, '-o', `Dir::Cache::archives=${archives}`, ...packages])
+  await apt(['install', ...how, '-o', `Dir::Cache::archives=${archives}`, ...packages]).catch((error) => {
+    throw updateError ?? error
+  })
 }
 
 function aptFor({ what, advice, settings }) {
-  const usual = ['-qq', '-o', 'DPkg::Lock::Timeout=120', '-o', 'APT::Sandbox::User=root', ...settings]
   return async (args) => {
-    const options = [...usual, ...args]
-    for (let tries = 1; ; tries++) {
-      const { error, output } = await run('apt-get', options)
-      if (error === null) return
-      // The time-out above does not cover the locks of the package lists and of the archives.
-      if (tries === APT_TRIES || !/could not get lock|unable to lock/i.test(output)) {
-        const cause = output.split('\n').find((line) => line.startsWith('E:')) ?? error.message.split('\n')[0]
-        throw new Error(`no ${what} found, and apt-get ${args[0]} failed (${cause.trim()}): ${advice}`)
-      }
-      await sleep(APT_PAUSE_MS)
-    }
+    const { error, output } = await run('apt-get', [
+      '-qq',
+      '-o',
+      'APT::Sandbox::User=root',
+      ...settings,
+      ...args,
+    ])
+    if (error === null) return
+    const cause = output.split('\n').find((line) => line.startsWith('E:')) ?? error.message.split('\n')[0]
+    throw new Error(`no ${what} found, and apt-get ${args[0]} failed (${cause.trim()}): ${advice}`)
   }
 }
 
@@ -210,8 +229,11 @@ function libraryFolders(root) {
 export function checkRuns(program, { what, advice, pattern }) {
   const { status, stdout, stderr } = spawnSync(program, ['--version'], { encoding: 'utf8' })
   if (status === 0 && pattern.test(stdout)) return
-  const cause = String(stderr).trim().split('\n')[0]
-  throw new Error(`the ${what} that was brought does not start (${cause}): ${advice}`)
+  const cause = String(status === 0 ? stdout : stderr)
+    .trim()
+    .split('\n')[0]
+  const problem = status === 0 ? 'has the wrong version' : 'does not start'
+  throw new Error(`the downloaded ${what} ${problem} (${cause}): ${advice}`)
 }
 
 function publish(ready, target, isWhole) {

@@ -1,5 +1,6 @@
 // Finds a redis-server, or brings one into the cache folder without installing anything.
 // Needs nothing but Node's built-ins and, to bring one, apt on a Debian-like system.
+import { spawnSync } from 'node:child_process'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { bring, cached, checkRuns, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
@@ -7,34 +8,45 @@ import { bring, cached, checkRuns, isExecutable, pathFolders, writeWrapper } fro
 // The server's program is in the second one, the first has a link to it.
 const PACKAGES = ['redis-server', 'redis-tools']
 const USUAL_FOLDERS = ['/usr/local/bin', '/usr/bin']
-const MESSAGES = {
-  what: 'redis-server',
-  advice: 'install redis-server 7.0 or newer, or set HOLDFAST_REDIS_SERVER=path',
-}
+/** What `--version` prints from Redis 7.0 on, and on every Valkey. */
+const SUPPORTED = /v=([7-9]|\d\d+)\./
+
+export const HOW_TO_INSTALL =
+  'install Redis 7.0 or newer (sudo apt install redis-server, brew install redis), or set HOLDFAST_REDIS_SERVER=path'
+const MESSAGES = { what: 'redis-server', advice: HOW_TO_INSTALL }
 
 export function findRedisServer(env = process.env) {
-  if (env.HOLDFAST_REDIS_SERVER) return resolve(env.HOLDFAST_REDIS_SERVER)
-  const folders = [...pathFolders(env), ...USUAL_FOLDERS]
-  return [...folders.map((folder) => join(folder, 'redis-server')), cachedServer(env)].find(isExecutable)
+  return env.HOLDFAST_REDIS_SERVER ? resolve(env.HOLDFAST_REDIS_SERVER) : installedServers(env)[0]
 }
 
 export async function ensureRedisServer(env = process.env) {
-  const found = findRedisServer(env)
-  if (found === undefined) return bringServer(cachedServer(env))
-  if (isExecutable(found)) return found
-  throw new Error(`HOLDFAST_REDIS_SERVER=${found} is not an executable file; ${MESSAGES.advice}`)
+  if (env.HOLDFAST_MISSING === 'redis-server') throw new Error(`no redis-server here: ${HOW_TO_INSTALL}`)
+  if (!env.HOLDFAST_REDIS_SERVER)
+    return installedServers(env).find(isSupported) ?? download(cachedServer(env))
+  const named = resolve(env.HOLDFAST_REDIS_SERVER)
+  if (isExecutable(named)) return named
+  throw new Error(`HOLDFAST_REDIS_SERVER=${named} is not an executable file; ${HOW_TO_INSTALL}`)
+}
+
+function installedServers(env) {
+  const folders = [...pathFolders(env), ...USUAL_FOLDERS]
+  return [...folders.map((folder) => join(folder, 'redis-server')), cachedServer(env)].filter(isExecutable)
+}
+
+function isSupported(server) {
+  return SUPPORTED.test(spawnSync(server, ['--version'], { encoding: 'utf8' }).stdout ?? '')
 }
 
 function cachedServer(env) {
   return join(cached('redis-server', env), 'redis-server')
 }
 
-async function bringServer(server) {
+async function download(server) {
   const finish = (folder) => {
     writeWrapper(folder, 'usr/bin/redis-server')
-    checkRuns(join(folder, 'redis-server'), { ...MESSAGES, pattern: /v=\d/ })
+    checkRuns(join(folder, 'redis-server'), { ...MESSAGES, pattern: SUPPORTED })
   }
-  const isWhole = () => isExecutable(server)
+  const isWhole = () => isSupported(server)
   await bring({ ...MESSAGES, packages: PACKAGES, target: dirname(server), finish, isWhole })
   return server
 }

@@ -7,7 +7,7 @@ import { ensureRedisServer } from './redis-server.mjs'
 const root = fileURLToPath(new URL('..', import.meta.url))
 
 const commands = {
-  demo: { run: ['demo/main.ts'], needsServer: (args) => !bringsOwnServer(args) },
+  demo: { run: ['demo/main.ts'], needsServer: (args) => !bringsOwnServer(args), withoutServer: demoInMemory },
   bench: { run: ['bench/run.ts'], needsServer: (args) => !asksForHelp(args), needsBuild: true },
   sizing: { run: ['bench/sizing.ts'], needsServer: () => true },
   safety: { run: ['test/safety/run.ts'], needsServer: (args) => !asksForHelp(args) },
@@ -15,7 +15,7 @@ const commands = {
   interop: { run: ['tools/test.mjs', '--interop'], needsServer: () => true },
   matrix: { run: ['tools/test.mjs', '--matrix'], needsServer: () => false },
   clients: { run: ['tools/clients.mjs'], needsServer: () => true },
-  test: { run: ['tools/test.mjs'], needsServer: () => true },
+  test: { run: ['tools/test.mjs'], needsServer: () => true, withoutServer: testsWithoutRedis },
 }
 
 function asksForHelp(args) {
@@ -25,6 +25,33 @@ function asksForHelp(args) {
 function bringsOwnServer(args) {
   if (process.env.REDIS_URL) return true
   return asksForHelp(args) || args.some((arg) => /^--(memory|url)(=|$)/.test(arg))
+}
+
+// Each of these prepares a run without Redis and returns its additional arguments, or undefined if it needs Redis.
+
+function demoInMemory(args) {
+  if (args.includes('story') || args.includes('--monitor')) return undefined
+  console.error('holdfast: running the demo on memory: instead')
+  return ['--memory']
+}
+
+function testsWithoutRedis(args) {
+  if (args.includes('--full')) return undefined
+  console.error('holdfast: running only the tests that need no server')
+  process.env.HOLDFAST_MISSING = 'redis-server'
+  return []
+}
+
+/** Finds or downloads Redis. Returns additional arguments for the command, or undefined if it cannot run. */
+async function provideServer({ withoutServer }, args) {
+  try {
+    process.env.HOLDFAST_REDIS_SERVER = await ensureRedisServer()
+    return []
+  } catch (error) {
+    console.error(`holdfast: ${error.message}`)
+    // A server that the user named is never replaced.
+    return process.env.HOLDFAST_REDIS_SERVER ? undefined : withoutServer?.(args)
+  }
 }
 
 /** Runs a program of ours, TypeScript or not, and resolves with its exit code. */
@@ -45,10 +72,11 @@ async function main([name = '', ...args]) {
     return 2
   }
   if (!ensureDependencies()) return 1
-  if (command.needsServer(args)) process.env.HOLDFAST_REDIS_SERVER = await ensureRedisServer()
+  const more = command.needsServer(args) ? await provideServer(command, args) : []
+  if (more === undefined) return 1
   if (command.needsBuild && !asksForHelp(args) && (await start(['tools/build.mjs', '--if-stale'])) !== 0)
     return 1
-  return start([...command.run, ...args])
+  return start([...command.run, ...args, ...more])
 }
 
 try {

@@ -1,4 +1,5 @@
 import { beforeAll, describe, expect, it } from 'vitest'
+import { ensureRedisServer } from '../../tools/redis-server.mjs'
 import { Link } from '../support/link.js'
 import { isAlive, rowsOf, runDemo, type Ended, type Row } from './run-demo.js'
 import { expectCounts, expectTurns, SHORT } from './shown.js'
@@ -7,6 +8,7 @@ describe('the demo on a server of its own', { timeout: 60_000 }, () => {
   let run: Ended
   let rows: readonly Row[]
   beforeAll(async () => {
+    await ensureRedisServer()
     run = await runDemo(SHORT, { NODE_ENV: 'production' })
     rows = rowsOf(run.stdout)
   }, 60_000)

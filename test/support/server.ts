@@ -14,7 +14,7 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { findRedisServer } from '../../tools/redis-server.mjs'
+import { findRedisServer, HOW_TO_INSTALL } from '../../tools/redis-server.mjs'
 import { findServer, type ServerName } from '../../tools/servers.mjs'
 import { accessArgs, type Access } from './access.js'
 import { Link } from './link.js'
@@ -49,6 +49,9 @@ process.on('exit', () => {
 
 /** Starts a server and resolves when it answers PING. */
 export async function startRedis(options: RedisOptions = {}): Promise<RedisServer> {
+  // The runner sets this also if the installed server is too old, and recognises the message: tools/test-record.mjs.
+  if (process.env['HOLDFAST_MISSING'] === 'redis-server')
+    throw new Error(`no redis-server here: ${HOW_TO_INSTALL}`)
   for (let tries = 1; ; tries++) {
     const server = new RedisServer(options.port ?? (await freePort()), options)
     try {

@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { expect, it } from 'vitest'
+import { ensureRedisServer } from '../../tools/redis-server.mjs'
 import { eventually } from '../support/eventually.js'
 
 const PROGRAM = fileURLToPath(new URL('ends.program.ts', import.meta.url))
@@ -18,6 +19,7 @@ function isAlive(pid: number): boolean {
 it.each(['SIGKILL', 'SIGTERM'] as const)(
   'every server ends with the process that started it (%s), also one that is paused',
   async (signal) => {
+    await ensureRedisServer()
     const child = spawn(process.execPath, ['--import', 'tsx', PROGRAM], {
       stdio: ['ignore', 'pipe', 'inherit'],
     })

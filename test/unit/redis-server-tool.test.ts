@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { appendFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { ensureRedisServer, findRedisServer } from '../../tools/redis-server.mjs'
@@ -36,6 +36,13 @@ describe('the search for a redis-server', () => {
     place('cache', `redis-server-${process.arch}`)
     const path = [join(folder, 'none'), join(folder, 'first'), join(folder, 'second')].join(':')
     expect(findRedisServer({ PATH: path, HOLDFAST_CACHE: join(folder, 'cache') })).toBe(first)
+  })
+
+  it('passes over a server that is older than 7.0', async () => {
+    const [old, recent] = [place('old'), place('recent')]
+    appendFileSync(old, 'echo Redis server v=6.0.16 sha=0\n')
+    appendFileSync(recent, 'echo Redis server v=7.0.15 sha=0\n')
+    expect(await ensureRedisServer({ PATH: [old, recent].map(dirname).join(':') })).toBe(recent)
   })
 
   it('does not bring another one when the one that is named is missing', async () => {
