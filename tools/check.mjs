@@ -5,6 +5,8 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { ensureDependencies } from './dependencies.mjs'
+import { printSummary } from './summary.mjs'
+import { Tally } from './tally.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const require = createRequire(import.meta.url)
@@ -24,18 +26,21 @@ function packageFolder(name) {
 }
 
 const checks = {
-  types: () => [bin('typescript', 'tsc'), '-p', 'tsconfig.json', '--noEmit'],
+  build: () => ['tools/build.mjs', '--if-stale'],
+  weight: () => ['tools/weight.mjs'],
   lint: () => [bin('eslint'), '--max-warnings', '0'],
+  types: () => [bin('typescript', 'tsc'), '-p', 'tsconfig.json', '--noEmit'],
   format: () => [bin('prettier'), '--check', '--log-level', 'warn', '.'],
   generated: () => ['tools/build-lua.mjs', '--check'],
   docs: () => [bin('typedoc'), '--emit', 'none'],
   manual: () => ['tools/manual.mjs'],
   unused: () => [bin('knip')],
-  build: () => ['tools/build.mjs', '--if-stale'],
-  weight: () => ['tools/weight.mjs'],
   package: () => [bin('publint'), '--strict'],
   'package types': () => [bin('@arethetypeswrong/cli', 'attw'), '--pack', '.'],
 }
+
+/** These run first and alone: other checks read the build, and `weight` measures time. */
+const SERIAL = ['build', 'weight']
 
 function run(args) {
   const env = { ...process.env, NO_COLOR: '1', FORCE_COLOR: '0' }
@@ -50,16 +55,26 @@ async function check(name) {
   const { ok, output } = await run(checks[name]())
   const seconds = ((performance.now() - begun) / 1_000).toFixed(1)
   console.log(`${ok ? 'ok    ' : 'FAILED'}  ${name} (${seconds} s)`)
-  if (!ok) console.log(output.trimEnd().replace(/^/gm, '        '))
-  return ok
+  if (!ok || name === 'weight') console.log(output.trimEnd().replace(/^/gm, '        '))
+  tally.addStep(`npm run check -- ${/\s/.test(name) ? `'${name}'` : name}`, ok)
+}
+
+/** Runs checks from a queue that other workers may share. */
+async function drain(queue) {
+  while (queue.length > 0) await check(queue.shift())
 }
 
 const wanted = process.argv.slice(2)
-const names = Object.keys(checks).filter((name) => wanted.length === 0 || wanted.includes(name))
-const failed = []
-if (!ensureDependencies()) process.exit(1)
-for (const name of names) {
-  if (!(await check(name))) failed.push(name)
+const unknown = wanted.find((name) => !Object.hasOwn(checks, name))
+if (unknown !== undefined) {
+  console.error(`There is no check '${unknown}'. Choose from: ${Object.keys(checks).join(', ')}`)
+  process.exit(2)
 }
-if (failed.length > 0) console.log(`\nnpm run check failed: ${failed.join(', ')}`)
-process.exitCode = failed.length === 0 ? 0 : 1
+if (!ensureDependencies()) process.exit(1)
+const tally = new Tally()
+const names = Object.keys(checks).filter((name) => wanted.length === 0 || wanted.includes(name))
+await drain(names.filter((name) => SERIAL.includes(name)))
+const queue = names.filter((name) => !SERIAL.includes(name))
+await Promise.all([drain(queue), drain(queue)])
+printSummary(tally.summary())
+process.exitCode = tally.isGreen ? 0 : 1

@@ -85,7 +85,7 @@ function clientsAt(end) {
  */
 function withoutSecureGlide(folder) {
   if (createRequire(import.meta.url)(folder).NodeDiscoveryMode !== undefined) return []
-  tally.leaveOut('valkey-glide with TLS and a user of few rights: its oldest release cannot do that')
+  tally.leaveOut('valkey-glide with TLS and a user of few rights', 'its oldest release cannot do that')
   return ['-t', '^(?!secure, over valkey-glide)']
 }
 
@@ -101,5 +101,5 @@ for (const end of only === undefined ? ENDS : [only]) {
   const args = ['--project', 'holdfast', ...FILES[end], ...withoutSecureGlide(folders[GLIDE])]
   tally.add(await runVitest(args, { HOLDFAST_CLIENTS: JSON.stringify(folders) }))
 }
-console.log(`\n${tally.told().join('\n')}`)
+console.log(`\n${tally.summary().join('\n')}`)
 if (!tally.isGreen) process.exitCode = 1

@@ -13,7 +13,7 @@ const logs = mkdtempSync(join(tmpdir(), 'holdfast-steady-'))
 
 /** Resolves with whether it was green. All that it prints goes to the file. */
 function runOnce(log) {
-  const env = { ...process.env, HOLDFAST_SECOND_LOOK: '' }
+  const env = { ...process.env, HOLDFAST_CI: '' }
   const file = openSync(log, 'w')
   const child = spawn('npm', ['cit'], { cwd: root, env, stdio: ['ignore', file, file] })
   closeSync(file)

@@ -1,61 +1,100 @@
-/** What a run of many parts has shown: how much passed, what failed, what was not steady, and what was left out. */
+// Sums up the parts of a test run: passed, failed, unsteady, skipped and left out.
+import { isAllowedAbsence, isAllowedSkip } from './absences.mjs'
+
+/** @typedef {import('./test-record.mjs').Failure} Failure */
+/** @typedef {import('./test-record.mjs').TestRecord} TestRecord */
 
 export class Tally {
+  #strict
   #passed = 0
   #skipped = 0
+  /** @type {string[]} */
   #failures = []
+  /** @type {Failure[]} */
   #unsteady = []
+  /** @type {string[]} */
   #leftOut = []
 
-  /** Adds what a run of vitest has recorded. Those of its failed tests that are in `unsteady` do not fail the run. */
-  add({ passed, skipped, failed, outside }, unsteady = []) {
-    this.#passed += passed + unsteady.length
-    this.#skipped += skipped
-    this.#unsteady.push(...unsteady)
-    // What fails outside of tests is never let pass: a file that cannot be loaded, a hook, a forgotten promise.
-    this.#failures.push(...outside, ...failed.filter((test) => !unsteady.includes(test)).map(toldOf))
+  /** @param {{ strict?: boolean }} [options] with `strict`, whatever is left out fails unless absences.mjs allows it */
+  constructor({ strict = false } = {}) {
+    this.#strict = strict
   }
 
-  /** Adds a step that passes or fails as a whole. */
+  /**
+   * Adds the record of a vitest run. Failed tests that are in `unsteady` count as neither passed nor failed.
+   * @param {Omit<TestRecord, 'withoutServer'>} record
+   * @param {readonly Failure[]} [unsteady]
+   */
+  add({ passed, skipped, failed, outside }, unsteady = []) {
+    this.#passed += passed
+    this.#unsteady.push(...unsteady)
+    this.#failures.push(...outside, ...failed.filter((test) => !unsteady.includes(test)).map(describe))
+    // A failed hook skips the tests after it, and is reported already.
+    const refused = this.#strict && outside.length === 0 ? skipped.filter((test) => !isAllowedSkip(test)) : []
+    this.#skipped += skipped.length - refused.length
+    this.#failures.push(...refused.map((test) => describe({ ...test, why: 'was skipped' })))
+  }
+
+  /**
+   * Adds a step that passes or fails as a whole.
+   * @param {string} title
+   * @param {boolean} passed
+   */
   addStep(title, passed) {
     if (passed) this.#passed += 1
     else this.#failures.push(title)
   }
 
-  /** Notes what this run could not show, and why; it is counted as skipped. */
-  leaveOut(part) {
-    this.#leftOut.push(part)
+  /**
+   * Records a suite that did not run.
+   * @param {string} suite
+   * @param {string} reason
+   * @param {number} [tests] how many tests it has, if that is known
+   */
+  leaveOut(suite, reason, tests = 0) {
+    if (this.#strict && !isAllowedAbsence(suite)) {
+      this.#failures.push(`${suite} could not run\n    ${reason}`)
+      return
+    }
+    this.#leftOut.push(`${suite}: ${reason}`)
+    this.#skipped += tests
   }
 
+  /** @returns {readonly Failure[]} */
   get unsteady() {
     return this.#unsteady
   }
 
-  get hasLeftOut() {
-    return this.#leftOut.length > 0
-  }
-
+  /** @returns {boolean} */
   get isGreen() {
     return this.#failures.length === 0
   }
 
-  /** Everything that somebody has to know at the end, the sum last: a long run's log is often kept by its tail. */
-  told() {
-    const skipped = this.#skipped + this.#leftOut.length
+  /**
+   * The closing lines. The sum comes last, because often only the tail of a long log is kept.
+   * @returns {string[]}
+   */
+  summary() {
     const sum = `${this.#passed} passed, ${this.#failures.length} failed`
     return [
-      ...listed('left out: ', this.#leftOut),
-      ...listed('UNSTEADY, failed among the others and passed alone: ', this.#unsteady.map(toldOf)),
-      ...listed('FAILED: ', this.#failures),
-      skipped === 0 ? sum : `${sum}, ${skipped} skipped`,
+      ...paragraph('left out: ', this.#leftOut),
+      ...paragraph('UNSTEADY: ', this.#unsteady.map(describe)),
+      ...paragraph('FAILED: ', this.#failures),
+      ...(this.#unsteady.length === 0 ? [] : [`${this.#unsteady.length} unsteady`]),
+      this.#skipped === 0 ? sum : `${sum}, ${this.#skipped} skipped`,
     ]
   }
 }
 
-function toldOf({ file, name, why }) {
+/** @param {{ file: string, name: string, why: string }} test */
+function describe({ file, name, why }) {
   return `${file}: ${name}\n    ${why}`
 }
 
-function listed(word, parts) {
-  return parts.length === 0 ? [] : ['', ...parts.map((part) => `${word}${part}`), '']
+/**
+ * @param {string} label
+ * @param {readonly string[]} items
+ */
+function paragraph(label, items) {
+  return items.length === 0 ? [] : ['', ...items.map((item) => `${label}${item}`), '']
 }

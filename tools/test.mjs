@@ -4,17 +4,20 @@
 //   --interop            Redisson itself, in all versions and at length
 //   --matrix [server …]  every object over every client on every topology, on servers of every version
 // Other arguments go to vitest, to select some tests of the first two.
-import { spawnSync } from 'node:child_process'
+import { relative } from 'node:path'
+import { RUN_SEPARATELY } from './absences.mjs'
 import { ensureDatabase } from './databases.mjs'
 import { PartTimes } from './part-times.mjs'
+import { HOW_TO_INSTALL } from './redis-server.mjs'
 import { ensureRedissonPeer, PeerMissing, REDISSON_VERSIONS } from './redisson-peer.mjs'
-import { ensureRelease, RELEASE } from './release.mjs'
-import { unsteadyOf } from './second-look.mjs'
+import { ensureRelease } from './release.mjs'
+import { findUnsteady } from './retry.mjs'
 import { ensureServer, SERVER_NAMES, versionOf } from './servers.mjs'
 import { Stalls } from './stalls.mjs'
+import { printSummary } from './summary.mjs'
 import { Tally } from './tally.mjs'
 import { node, runAgain, runVitest } from './vitest.mjs'
-import { ensureZookeeper, ZOOKEEPER_VERSIONS } from './zookeeper.mjs'
+import { ensureZookeeper } from './zookeeper.mjs'
 
 /** What stands in the names of files that only the full run has. */
 const FULL = '.full.test.'
@@ -29,7 +32,8 @@ const DATABASES = [
   {
     title: 'ZooKeeper',
     project: 'zookeeper',
-    needs: ZOOKEEPER_VERSIONS,
+    needs: ['3.8'],
+    optional: '3.9',
     ensure: ensureZookeeper,
     safety: true,
   },
@@ -50,11 +54,12 @@ const INTEROP_FILES = ['redisson-4', 'redisson-3', 'redisson-3-18'].map(
   (name) => `test/interop/${name}.test.ts`,
 )
 
-const tally = new Tally()
+const [kind, ...rest] = process.argv.slice(2)
+const isCi = process.env.HOLDFAST_CI === '1'
+// A run that asks for particular servers fails without them, too.
+const tally = new Tally({ strict: isCi || kind === '--interop' || kind === '--matrix' })
 const times = new PartTimes()
 const stalls = new Stalls()
-/** Whoever runs tests by hand wants to see them fail; a run that decides about a day's work looks twice. */
-const looksTwice = process.env.HOLDFAST_SECOND_LOOK === '1'
 
 /** A step that passes or fails as a whole. */
 async function step(title, args) {
@@ -70,21 +75,31 @@ async function vitest(title, args, env = {}) {
   console.log(`\n== ${title}`)
   const record = await times.time(title, () => runVitest(args, env))
   const again = (tests) => runAgain(tests, env)
-  tally.add(record, looksTwice ? await unsteadyOf(record.failed, again, tally.unsteady) : [])
+  tally.add(record, isCi ? await findUnsteady(record.failed, again, tally.unsteady) : [])
+  if (record.withoutServer.length > 0) leaveOutFiles(record.withoutServer, { ...process.env, ...env })
 }
 
-/** A part that needs something which cannot be had everywhere; without it, the part is left out and said to be. */
+/** Names the tests that could not start the server that `HOLDFAST_MISSING` names. */
+function leaveOutFiles(files, { HOLDFAST_MISSING: server }) {
+  const tests = files.reduce((sum, file) => sum + file.tests, 0)
+  const folders = new Set(files.map(({ file }) => relative('.', file).split(/[\\/]/, 2).join('/')))
+  const where = `${tests} tests in ${files.length} files under ${[...folders].sort().join(', ')}`
+  const advice = server === 'redis-server' ? `\n    To run them, ${HOW_TO_INSTALL}` : ''
+  tally.leaveOut(`tests that need ${server}`, `${where}${advice}`, tests)
+}
+
+/** Runs a part that needs a download or a tool, and returns its result. Without that, the part is left out. */
 async function ifThere(part, bring, run) {
   let found
   try {
     found = await bring()
   } catch (error) {
     // A mistake in our own tools is a failure.
-    if (error.name === 'Error') tally.leaveOut(`${part} (${error.message})`)
+    if (error.name === 'Error') tally.leaveOut(part, error.message)
     else tally.addStep(`${part}: ${error.stack}`, false)
-    return
+    return undefined
   }
-  await run(found)
+  return run(found)
 }
 
 /** The tests with Redisson itself. */
@@ -108,28 +123,29 @@ function interop(versions) {
 }
 
 /** All that needs a database, one after the other. */
-async function databases() {
-  for (const { title, project, needs, ensure = ensureDatabase, safety = false } of DATABASES) {
+async function databases(args) {
+  for (const { title, project, needs, optional, ensure = ensureDatabase, safety = false } of DATABASES) {
     const bring = async () => {
       for (const name of needs) await ensure(name)
     }
     await ifThere(`the tests on a real ${title}`, bring, async () => {
-      await vitest(title, ['--project', project])
+      const env = {}
+      if (optional !== undefined) {
+        await ensure(optional).catch((error) => {
+          console.log(error.message)
+          env.HOLDFAST_MISSING = `${title} ${optional}`
+        })
+      }
+      await vitest(title, ['--project', project, ...args], env)
       if (safety) await safetyRun(`safety run on ${title}, short form`, ['--shape', project])
     })
   }
 }
 
-/** Programs, tests and examples of an earlier release, with today's build. */
-function release() {
-  const title = `what the release of commit ${RELEASE} promised`
-  return ifThere(title, ensureRelease, () => vitest(title, ['--project', 'releases']))
-}
-
 /** Commands of a server's own in place of scripts. */
 function native(name) {
   return ifThere(
-    `compare-and-delete by the command of ${name}`,
+    `native commands of ${name}`,
     () => ensureServer(name),
     (server) => vitest(`commands of ${name}`, ['--project', 'native'], { HOLDFAST_REDIS_SERVER: server }),
   )
@@ -155,24 +171,20 @@ async function matrix(names) {
 
 async function quick() {
   await vitest('quick run', MAIN_PROJECTS, { HOLDFAST_TESTS: 'quick' })
-  tally.leaveOut('what takes longer: npm run test:full')
+  if (!isCi) tally.leaveOut('the slower tests', 'npm run test:full')
 }
 
 async function full() {
   await vitest('full run', [...MAIN_PROJECTS, FULL])
-  // First, since they bring the server that the release's own tests take, too.
-  await databases()
-  await release()
+  const hasReleases = await ifThere('compatibility with the released commits', ensureRelease, () => true)
+  await databases(hasReleases ? [] : ['--exclude', '**/releases.test.ts'])
+  if (hasReleases) await vitest('compatibility with the released commits', ['--project', 'releases'])
   for (const name of NATIVE_SERVERS) await native(name)
   await interop(REDISSON_VERSIONS.slice(0, 1))
   await safetyRun('safety run, short form')
-  const { stdout } = spawnSync(process.env.HOLDFAST_REDIS_SERVER, ['--version'], { encoding: 'utf8' })
-  const server = /v=(\S+)/.exec(stdout)?.[1] ?? 'of unknown version'
-  tally.leaveOut(`other servers than redis-server ${server}: npm run test:matrix`)
-  tally.leaveOut(`other Redisson versions than ${REDISSON_VERSIONS[0]}: npm run test:interop`)
+  for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
 }
 
-const [kind, ...rest] = process.argv.slice(2)
 if ((kind === '--full' || kind === '--interop') && rest.length > 0) {
   console.error(`This runs everything. For ${rest.join(' ')} only: npm test -- ${rest.join(' ')}`)
   process.exit(2)
@@ -194,7 +206,5 @@ switch (kind) {
   default:
     await vitest('some tests', [kind, ...rest])
 }
-console.log(`\n${[...times.told(), ...stalls.told(), ...tally.told()].join('\n')}`)
-// Whoever asks for servers by name wants nothing else.
-const isMissed = (kind === '--interop' || kind === '--matrix') && tally.hasLeftOut
-if (!tally.isGreen || isMissed) process.exitCode = 1
+printSummary([...times.told(), ...stalls.told(), ...tally.summary()])
+if (!tally.isGreen) process.exitCode = 1

@@ -5,7 +5,7 @@ import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { patternOf } from './second-look.mjs'
+import { patternOf } from './retry.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
@@ -27,7 +27,12 @@ export function node(args, env = {}) {
   })
 }
 
-/** What the tests that `args` select have shown: see `recordOf` in reporter.mjs. */
+/**
+ * Runs the tests that `args` select.
+ * @param {readonly string[]} args
+ * @param {NodeJS.ProcessEnv} [env]
+ * @returns {Promise<import('./test-record.mjs').TestRecord>}
+ */
 export async function runVitest(args, env = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-test-'))
   const file = join(folder, 'record.json')
@@ -36,9 +41,10 @@ export async function runVitest(args, env = {}) {
     const reporter = `--reporter=${join(root, 'tools/reporter.mjs')}`
     const code = await node([cli, 'run', reporter, ...args], { ...env, HOLDFAST_TEST_RECORD: file })
     const record = existsSync(file) ? JSON.parse(readFileSync(file, 'utf8')) : nothing()
-    const { failed, outside } = record
-    if (code !== 0 && failed.length + outside.length === 0)
-      outside.push('an error outside of every test; see above')
+    const { passed, failed, outside, withoutServer } = record
+    if (failed.length + outside.length + withoutServer.length > 0) return record
+    if (code !== 0) outside.push('an error outside of every test; see above')
+    else if (passed === 0) outside.push(`no test ran: vitest ${args.join(' ')}`)
     return record
   } finally {
     rmSync(folder, { recursive: true, force: true })
@@ -59,5 +65,5 @@ export async function runAgain(tests, env) {
 }
 
 function nothing() {
-  return { passed: 0, skipped: 0, failed: [], outside: [], files: [] }
+  return { passed: 0, skipped: [], failed: [], outside: [], withoutServer: [] }
 }

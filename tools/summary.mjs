@@ -1,0 +1,17 @@
+// Prints the closing lines of a command that `.ci/run` calls.
+import { writeFileSync } from 'node:fs'
+
+// Commands that tests start must not write to the same file.
+const file = process.env['HOLDFAST_SUMMARY']
+delete process.env['HOLDFAST_SUMMARY']
+
+/**
+ * Prints the lines, and saves them for `.ci/run`. It reads the file, not the log, where a nested run's sum could
+ * be mistaken for that of a command that died.
+ * @param {readonly string[]} lines the last one is `N passed, N failed`
+ */
+export function printSummary(lines) {
+  const text = `${lines.join('\n')}\n`
+  console.log(`\n${text.trimEnd()}`)
+  if (file) writeFileSync(file, text)
+}

@@ -1,0 +1,107 @@
+// Converts vitest's results into the record that the test runner evaluates.
+
+/** @typedef {import('vitest/node').TestModule} TestModule */
+/** @typedef {import('vitest/node').TestSuite} TestSuite */
+/** @typedef {import('vitest/node').TestCase} TestCase */
+/** @typedef {{ name?: string, message?: string }} TestError */
+/** @typedef {{ project: string, file: string, name: string }} TestId */
+/** @typedef {TestId & { why: string, timedOut: boolean }} Failure */
+/** @typedef {TestId & { note?: string | undefined }} Skip */
+/**
+ * @typedef {object} TestRecord
+ * @property {number} passed
+ * @property {Failure[]} failed
+ * @property {Skip[]} skipped
+ * @property {string[]} outside errors outside of any test: a file that does not load, a hook, an unhandled rejection
+ * @property {{ file: string, tests: number }[]} withoutServer tests that need the server that HOLDFAST_MISSING names
+ */
+
+const TIMEOUT = /^(Test|Hook) timed out in \d+ms\./
+
+/**
+ * @param {readonly TestModule[]} modules
+ * @param {readonly TestError[]} unhandledErrors
+ * @returns {TestRecord}
+ */
+export function recordOf(modules, unhandledErrors) {
+  const tests = modules.flatMap(testsOf).filter((test) => !lacksServer(test))
+  const inState = (/** @type {string} */ state) => tests.filter((test) => test.result().state === state)
+  return {
+    passed: inState('passed').length,
+    failed: inState('failed').map(failureOf),
+    skipped: inState('skipped').map((test) => ({ ...idOf(test), note: test.result().note })),
+    outside: [
+      ...modules.flatMap((module) => errorsOutsideTests(module).map((why) => `${module.moduleId}: ${why}`)),
+      ...unhandledErrors.map((error) => `outside of every test: ${messageOf(error)}`),
+    ],
+    withoutServer: modules
+      .filter((module) => [module, ...module.children.allSuites(), ...testsOf(module)].some(lacksServer))
+      .map((module) => ({ file: module.moduleId, tests: testsOf(module).filter(lacksServer).length })),
+  }
+}
+
+/** @param {TestModule} module */
+function testsOf(module) {
+  return [...module.children.allTests()]
+}
+
+/**
+ * Whether a test, or a suite around it, could not start the missing server. Only the first error counts: the
+ * teardown after a failed setup usually fails too.
+ * @param {TestModule | TestSuite | TestCase} task
+ * @returns {boolean}
+ */
+function lacksServer(task) {
+  const missing = process.env['HOLDFAST_MISSING']
+  if (!missing) return false
+  if (task.type === 'test' && task.result().state === 'passed') return false
+  const [first] = (task.type === 'test' ? task.result().errors : task.errors()) ?? []
+  if (first?.message.includes(`no ${missing} here:`)) return true
+  return task.type !== 'module' && lacksServer(task.parent)
+}
+
+/**
+ * @param {TestCase} test
+ * @returns {Failure}
+ */
+function failureOf(test) {
+  const errors = test.result().errors ?? []
+  const other = errors.find(({ name, message }) => name !== 'Error' || !TIMEOUT.test(message))
+  const timedOut = errors.length > 0 && other === undefined
+  return { ...idOf(test), why: messageOf(other ?? errors[0]), timedOut }
+}
+
+/**
+ * @param {TestCase} test
+ * @returns {TestId}
+ */
+function idOf(test) {
+  return { project: test.project.name, file: test.module.moduleId, name: nameOf(test) }
+}
+
+/**
+ * The name that `vitest -t` matches.
+ * @param {TestCase | TestSuite} task
+ * @returns {string}
+ */
+function nameOf({ parent, name }) {
+  return parent.type === 'module' ? name : `${nameOf(parent)} ${name}`
+}
+
+/**
+ * A load error belongs to the module and a hook's error to its suite; the tests after either never run.
+ * @param {TestModule} module
+ * @returns {string[]}
+ */
+function errorsOutsideTests(module) {
+  const suites = [module, ...module.children.allSuites()]
+  const hasCause =
+    suites.some((suite) => suite.errors().length > 0) || [...module.children.allTests('failed')].length > 0
+  if (module.state() === 'failed' && !hasCause) return ['failed']
+  return suites.filter((suite) => !lacksServer(suite)).flatMap((suite) => suite.errors().map(messageOf))
+}
+
+/** @param {TestError | undefined} error */
+function messageOf(error) {
+  return (error?.message ?? 'failed').replace(/\n.*/s, '')
+}
