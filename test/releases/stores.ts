@@ -3,6 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterAll, beforeAll, onTestFinished } from 'vitest'
 import type { AcquireWaitEvent, Holdfast, HoldfastOptions } from '../../src/index.js'
 import { IOREDIS_6, open } from '../clients/variants.js'
+import { POSTGRES_CLIENTS } from '../support/databases/clients.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { eventually } from '../support/eventually.js'
 import { startRedis, type RedisServer } from '../support/server.js'
@@ -102,5 +103,15 @@ export class ServerStore implements Store {
   async waitedFor(name: string, count = 1): Promise<void> {
     const waiting = () => this.#waits.filter((lock) => lock.includes(name)).length >= count
     await eventually(waiting, `${count} wait for ${name}`, GIVE_UP_MS)
+    if (this.kind === 'postgres') await this.#listening(name)
+  }
+
+  /** A waiter marks the row once it listens, and then retries. A release before that retry would need no message. */
+  async #listening(name: string): Promise<void> {
+    const query = `SELECT 1 FROM holdfast_locks WHERE name LIKE '%${name}%' AND wait_ms > 0`
+    const marked = async () => (await POSTGRES_CLIENTS.pg(this.url, query)).length > 0
+    await eventually(marked, `the row of ${name} is marked as awaited`, GIVE_UP_MS)
+    // A new connection usually takes longer than the retry. If not, the test checks less but still passes.
+    await marked()
   }
 }
