@@ -1,6 +1,6 @@
 /**
  * A release and today's version share every object of a store, as in a rolling deployment. No lock expires during a
- * test, and waiters do not poll where the store has notifications, so only the other version's message can wake them.
+ * test, and waiters depend on the other version's message. Only those of spin locks, of mutexes and on MariaDB poll.
  */
 import { createConnection } from 'mysql2/promise'
 import pg from 'pg'
