@@ -52,6 +52,8 @@ const library = defineConfig({
     ...output,
     dir: 'dist',
     format: 'cjs',
+    // Only escapes characters. A single one outside Latin-1 makes V8 keep the whole file at two bytes a character.
+    minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },
     strict: true,
     esModule: true,
     generatedCode: { symbols: false },

@@ -1,10 +1,21 @@
 // Client libraries are optional, and are loaded by `require` first and `import()` second: Jest has no `import()`,
 // and a bundle written as ESM may have no `require`. Each call names its package by a literal and stands in a
 // `try`, so that bundlers include the installed packages and accept the absence of the others.
+import { isDeepStrictEqual } from 'node:util'
+
+/** Vite 8 replaces an optional peer dependency that is not installed by a module that throws this. */
+const VITE_STUB = /^Could not resolve "[^"]+" imported by "holdfast"/
 
 /** Whether loading a package failed because it is not installed. Under Jest the error is not an `instanceof Error`. */
 export function isMissing(error: unknown): boolean {
-  return /MODULE_NOT_FOUND/.test(String(Reflect.get(Object(error), 'code')))
+  const { code, message } = Object(error) as { code?: unknown; message?: unknown }
+  return /MODULE_NOT_FOUND/.test(String(code)) || VITE_STUB.test(String(message))
+}
+
+/** A required package, or undefined for the `{ default: {} }` that Vite 7 puts in the place of a missing one. */
+export function unlessStub(library: unknown): unknown {
+  const exported = library as { default?: unknown }
+  return Object.keys(exported).length === 1 && isDeepStrictEqual(exported.default, {}) ? undefined : library
 }
 
 /** For the `catch` around the import of a package: undefined if it is not installed. @throws what else went wrong */

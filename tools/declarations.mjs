@@ -1,4 +1,4 @@
-// What API Extractor makes of the compiler's declarations: all of them in one file, and the report of the public API.
+// Rolls the compiler's declarations up into one file, with API Extractor.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { Extractor, ExtractorConfig } from '@microsoft/api-extractor'
@@ -10,18 +10,12 @@ const LIBRARY = '/// <reference lib="esnext.disposable" />\n'
 
 /** Writes all that `entry` declares into one file. */
 export function rollUp(entry, file) {
-  extract(entry, { dtsRollup: { enabled: true, untrimmedFilePath: file } })
+  extract(entry, file)
   const text = readFileSync(file, 'utf8')
   if (/\bAsyncDisposable\b/.test(text)) writeFileSync(file, LIBRARY + text)
 }
 
-/** Writes the report `<name>.api.md` into a folder. */
-export function report(entry, { name, folder }) {
-  const places = { reportFileName: name, reportFolder: folder, reportTempFolder: folder }
-  extract(entry, { apiReport: { enabled: true, ...places, includeForgottenExports: true } })
-}
-
-function extract(mainEntryPointFilePath, wanted) {
+function extract(mainEntryPointFilePath, untrimmedFilePath) {
   const config = ExtractorConfig.prepare({
     configObjectFullPath: undefined,
     packageJsonFullPath: `${root}package.json`,
@@ -30,11 +24,10 @@ function extract(mainEntryPointFilePath, wanted) {
       mainEntryPointFilePath,
       compiler: { tsconfigFilePath: '<projectFolder>/tsconfig.build.json' },
       apiReport: { enabled: false },
-      dtsRollup: { enabled: false },
+      dtsRollup: { enabled: true, untrimmedFilePath },
       docModel: { enabled: false },
       tsdocMetadata: { enabled: false },
       newlineKind: 'lf',
-      ...wanted,
     },
   })
   // What it has to say of doc comments is the business of `npm run check -- docs`.

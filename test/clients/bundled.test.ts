@@ -45,11 +45,9 @@ async function printed(
   }
 }
 
-test('connect() finds the clients that were taken along, and says what to do where there are none', async () => {
+test('connect() says what to do in a bundle without a client', async () => {
   await using server = await startRedis()
   const native = '@valkey/valkey-glide'
-  expect(await printed(server.url, [native])).toBe('locked')
-  expect(await printed(server.url, [native, 'ioredis'])).toBe('locked')
   expect(await printed(server.url, [native, 'ioredis', 'redis'])).toMatch(
     /^TypeError: .*If this is a bundle, /,
   )

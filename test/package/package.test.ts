@@ -1,4 +1,6 @@
+import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
+import { createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { build } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -7,12 +9,18 @@ import { Packed, root, type Project } from './consumer.js'
 
 let packed: Packed
 let bare: Project
+/** A server that never answers, and its address. */
+const silent = createServer((socket) => socket.destroy())
+let silentUrl: string
 
-beforeAll(() => {
+beforeAll(async () => {
+  await once(silent.listen(0, '127.0.0.1'), 'listening')
+  silentUrl = `redis://127.0.0.1:${(silent.address() as AddressInfo).port}`
   packed = new Packed()
   bare = packed.project('bare')
 }, 180_000)
 afterAll(() => {
+  silent.close()
   packed[Symbol.dispose]()
 })
 
@@ -95,9 +103,9 @@ describe('the packed package', () => {
   })
 
   describe('finds the client', () => {
-    /** What comes of an address where nobody listens. */
+    /** What comes of an address that does not answer. */
     const connecting = (holdfast: string): string =>
-      `${holdfast}.connect('redis://127.0.0.1:1', { unavailableAfter: 0, commandTimeout: 200 })
+      `${holdfast}.connect('${silentUrl}', { unavailableAfter: 0, commandTimeout: 200 })
         .catch((error) => ${print('error.name')})`
     let project: Project
     beforeAll(() => {
@@ -135,7 +143,7 @@ describe('the packed package', () => {
 
   it('names the missing package when there is no client library', () => {
     const text = `import { Holdfast } from 'holdfast'
-      const error = await Holdfast.connect('redis://127.0.0.1:1').catch((error) => error)
+      const error = await Holdfast.connect('${silentUrl}').catch((error) => error)
       ${print('String(error)')}`
     expect(evaluate('f.mjs', text)).toMatch(/ioredis|redis/)
   })

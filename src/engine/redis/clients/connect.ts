@@ -1,4 +1,4 @@
-import { isMissing, unlessMissing, unloadable } from '../../../client-library.js'
+import { isMissing, unlessMissing, unlessStub, unloadable } from '../../../client-library.js'
 import { pause, systemClock } from '../../../clock.js'
 import { advised } from './shared/advice.js'
 import { parseAddress, type Address } from './shared/address.js'
@@ -45,7 +45,7 @@ const LIBRARIES: readonly {
 const PACKAGES = {
   ioredis: async (): Promise<unknown> => {
     try {
-      return require('ioredis')
+      return unlessStub(require('ioredis'))
     } catch (error) {
       if (isMissing(error)) return undefined
     }
@@ -57,7 +57,7 @@ const PACKAGES = {
   },
   redis: async (): Promise<unknown> => {
     try {
-      return require('redis')
+      return unlessStub(require('redis'))
     } catch (error) {
       if (isMissing(error)) return undefined
     }
@@ -69,7 +69,7 @@ const PACKAGES = {
   },
   '@valkey/valkey-glide': async (): Promise<unknown> => {
     try {
-      return require('@valkey/valkey-glide')
+      return unlessStub(require('@valkey/valkey-glide'))
     } catch (error) {
       if (isMissing(error)) return undefined
     }

@@ -1,10 +1,10 @@
-import { isMissing, unlessMissing } from '../../../client-library.js'
+import { isMissing, unlessMissing, unlessStub } from '../../../client-library.js'
 
 /** Loads each client library, or resolves to undefined. `client-library.ts` says why each is written out like this. */
 export const PACKAGES = {
   pg: async (): Promise<unknown> => {
     try {
-      return require('pg')
+      return unlessStub(require('pg'))
     } catch (error) {
       if (isMissing(error)) return undefined
     }
@@ -16,7 +16,7 @@ export const PACKAGES = {
   },
   mysql2: async (): Promise<unknown> => {
     try {
-      return require('mysql2')
+      return unlessStub(require('mysql2'))
     } catch (error) {
       if (isMissing(error)) return undefined
     }
@@ -28,7 +28,7 @@ export const PACKAGES = {
   },
   postgres: async (): Promise<unknown> => {
     try {
-      return require('postgres')
+      return unlessStub(require('postgres'))
     } catch (error) {
       if (isMissing(error)) return undefined
     }
@@ -40,7 +40,7 @@ export const PACKAGES = {
   },
   mariadb: async (): Promise<unknown> => {
     try {
-      return require('mariadb')
+      return unlessStub(require('mariadb'))
     } catch (error) {
       if (isMissing(error)) return undefined
     }
