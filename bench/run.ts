@@ -12,6 +12,7 @@ import { held } from './cases/held.js'
 import { memory } from './cases/memory.js'
 import { metrics } from './cases/metrics.js'
 import { objects } from './cases/objects.js'
+import { permits } from './cases/permits.js'
 import { sql } from './cases/sql.js'
 import { startUp } from './cases/start.js'
 import { waiters } from './cases/waiters.js'
@@ -19,7 +20,7 @@ import { zookeeper } from './cases/zookeeper.js'
 import type { Contender } from './contenders/index.mjs'
 import { title, type Case } from './support/case.js'
 import { printFindings } from './support/print.js'
-import { keep, report } from './support/report.js'
+import { discard, keep, report } from './support/report.js'
 
 const CASES: readonly Case[] = [
   sequential,
@@ -27,6 +28,7 @@ const CASES: readonly Case[] = [
   metrics,
   contention,
   handOver,
+  permits,
   held,
   waiters,
   objects,
@@ -48,10 +50,11 @@ ${CASES.map(({ name, title }) => `  ${name.padEnd(14)}${title}`).join('\n')}
   --rounds N      how often each contender has its turn (${FULL.rounds})
   --slice MS      how long a turn is (${FULL.sliceMs})
   --only TEXT     only contenders whose name has this in it; may be given again
-  --quick         a rough look: less, for shorter, and in the better settings only
-  --report        writes docs/benchmarks.md and bench/figures.md from the newest result of each case
+  --quick         a rough run: fewer and shorter rounds, smaller counts, no pipelining
+  --report        measures nothing; writes docs/benchmarks.md and bench/figures.md from bench/results/
 
-Raw figures are kept in bench/results/. The exit code is 1 if an aim was missed.`
+Raw figures are kept in bench/results/. The exit code is 1 if an aim was missed, and 2 if a case
+could not be measured or a contender failed the proof of its setting.`
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -86,6 +89,7 @@ function tell(what: string): void {
 async function main(): Promise<void> {
   const cases = chosen()
   const hasPeers = ensureDependencies(fileURLToPath(new URL('.', import.meta.url)))
+  if (values.report) return report(CASES)
   if (!hasPeers) console.error('holdfast: the peers cannot be had here, so there is nobody to be faster than')
   const { rounds, sliceMs } = values.quick ? QUICK : FULL
   const bench = {
@@ -98,22 +102,22 @@ async function main(): Promise<void> {
   const command = ['npm run bench --', ...process.argv.slice(2)].join(' ').replace(/ --$/, '')
   let missed = 0
   for (const { name, title, run } of cases) {
+    discard(name)
     try {
       const findings = await run({ ...bench, server, tell: (what) => tell(`${name}: ${what}`) })
       tell('')
       printFindings(title, findings)
       keep(name, findings, command)
-      missed += findings.claims.filter(({ met }) => !met).length
+      missed += findings.claims.filter(({ verdict }) => verdict === 'missed').length
     } catch (error) {
       // The others have something to say all the same.
       console.error(`\n${title}: could not be measured\n`, error)
-      process.exitCode = 1
+      process.exitCode = 2
     }
   }
-  if (values.report) await report(CASES)
   if (missed === 0) return
   console.log(`\n${missed} aims were missed; on a busy machine run it again alone.`)
-  process.exitCode = 1
+  process.exitCode ??= 1
 }
 
 if (values.help) console.log(USAGE)

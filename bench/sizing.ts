@@ -4,6 +4,7 @@ import { Holdfast, type HoldfastOptions } from '../src/index.js'
 import { makeCertificates } from '../test/support/access.js'
 import { startReplicas } from '../test/support/replicas.js'
 import { startRedis, type RedisServer } from '../test/support/server.js'
+import { prove, proveTtl } from './support/proofs.mjs'
 import { commandsExecuted, processorMicros } from './support/server.js'
 import { median } from './support/statistics.js'
 
@@ -19,6 +20,8 @@ interface Site extends AsyncDisposable {
   readonly name: string
   readonly server: RedisServer
   readonly holdfast: Holdfast
+  /** Patterns that the server's INFO matches once the setting has been used. */
+  readonly shows: readonly RegExp[]
 }
 
 interface Rate {
@@ -35,7 +38,7 @@ function sleep(ms: number): Promise<void> {
 }
 
 function site(name: string, server: RedisServer, rest: Rest = {}): Site {
-  const { tls, options, owns = server } = rest
+  const { tls, options, owns = server, shows = [] } = rest
   const client = new Redis({ port: server.port, host: '127.0.0.1', ...(tls && { tls }) })
   const holdfast = new Holdfast(client, options)
   const dispose = async (): Promise<void> => {
@@ -43,41 +46,64 @@ function site(name: string, server: RedisServer, rest: Rest = {}): Site {
     client.disconnect()
     await owns[Symbol.asyncDispose]()
   }
-  return { name, server, holdfast, [Symbol.asyncDispose]: dispose }
+  return { name, server, holdfast, shows, [Symbol.asyncDispose]: dispose }
 }
 
 interface Rest {
   readonly tls?: { readonly ca: string }
   readonly options?: HoldfastOptions
+  readonly shows?: readonly RegExp[]
   /** What ends with it. */
   readonly owns?: AsyncDisposable
 }
 
 async function sites(): Promise<readonly Site[]> {
-  const aof = (fsync: string): Promise<RedisServer> =>
-    startRedis({ args: ['--appendonly', 'yes', '--appendfsync', fsync] })
+  const aof = async (fsync: string): Promise<Site> => {
+    const server = await startRedis({ args: ['--appendonly', 'yes', '--appendfsync', fsync] })
+    const found = String(await server.send('CONFIG', 'GET', 'appendfsync'))
+    prove(found.endsWith(fsync), `appendfsync should be ${fsync}, but is ${found}`)
+    return site(`\`appendonly yes\`, \`appendfsync ${fsync}\``, server, { shows: [/^aof_enabled:1/m] })
+  }
   const access = { tls: await makeCertificates() }
   const [one, two] = [await startReplicas({ replicas: 1 }), await startReplicas({ replicas: 2 })]
-  const waiting = (acks: 'any' | 'all'): HoldfastOptions => ({ replication: { acks } })
+  const replicated = (acks: 'any' | 'all', replicas: number): Rest => ({
+    options: { replication: { acks } },
+    shows: [new RegExp(`^connected_slaves:${replicas}`, 'm'), /^cmdstat_wait:/m],
+  })
   return [
-    site('one server, nothing kept', await startRedis()),
-    site('`appendonly yes`, `appendfsync everysec`', await aof('everysec')),
-    site('`appendonly yes`, `appendfsync always`', await aof('always')),
+    site('one server, nothing kept', await startRedis(), { shows: [/^aof_enabled:0/m] }),
+    await aof('everysec'),
+    await aof('always'),
+    // The server has no port without TLS.
     site('TLS', await startRedis({ access }), { tls: access.tls }),
-    site("one replica, `acks: 'any'`", one.primary, { options: waiting('any'), owns: one }),
-    site("two replicas, `acks: 'all'`", two.primary, { options: waiting('all'), owns: two }),
+    site("one replica, `acks: 'any'`", one.primary, { ...replicated('any', 1), owns: one }),
+    site("two replicas, `acks: 'all'`", two.primary, { ...replicated('all', 2), owns: two }),
   ]
 }
 
+type Use = (holdfast: Holdfast, name: string) => Promise<unknown>
+
+const useLock: Use = async (holdfast, name) => (await holdfast.lock(name).acquire()).release()
+
+const OBJECTS: Readonly<Record<string, Use>> = {
+  lock: useLock,
+  semaphore: async (holdfast, name) => (await holdfast.semaphore(name, { permits: 4 }).acquire()).release(),
+  permitSemaphore: async (holdfast, name) =>
+    (await holdfast.permitSemaphore(name, { permits: 4 }).acquire()).release(),
+  countDownLatch: async (holdfast, name) => {
+    await holdfast.countDownLatch(name).trySetCount(1)
+    await holdfast.countDownLatch(name).countDown()
+  },
+}
+
 /** Acquire and release, each lane on a name of its own. */
-async function pairs({ server, holdfast }: Site, lanes: number): Promise<Rate> {
+async function pairs({ server, holdfast }: Site, lanes: number, use: Use = useLock): Promise<Rate> {
   let count = 0
   const before = await processorMicros(server)
   const endAt = performance.now() + SLICE_MS
   const lane = async (place: number): Promise<void> => {
-    const lock = holdfast.lock(`lane:${String(place)}`)
     while (performance.now() < endAt) {
-      await (await lock.acquire()).release()
+      await use(holdfast, `${use.name}:${String(place)}`)
       count += 1
     }
   }
@@ -100,17 +126,34 @@ async function printSettings(): Promise<void> {
       rates.get(one.name)?.alone.push(alone)
       rates.get(one.name)?.together.push(together)
     }
-  for (const one of all) await one[Symbol.asyncDispose]()
+  for (const one of all) {
+    const info = String(await one.server.send('INFO', 'all'))
+    for (const pattern of one.shows)
+      prove(pattern.test(info), `${one.name}: INFO should match ${pattern.source}`)
+    await one[Symbol.asyncDispose]()
+  }
   const of = (list: readonly Rate[], what: keyof Rate): number => median(list.map((rate) => rate[what]))
   const [base] = rates.values()
   if (base === undefined) return
-  console.log('| setting | alone | 64 at once | server, µs a pair |\n| --- | --: | --: | --: |')
+  console.log('| setting | alone | 64 at once | server, µs a pair, alone | 64 at once |')
+  console.log('| --- | --: | --: | --: | --: |')
   for (const [name, { alone, together }] of rates) {
     const ratio = (mine: readonly Rate[], plain: readonly Rate[]): string =>
       (of(mine, 'perSecond') / of(plain, 'perSecond')).toFixed(2)
     const cells = [name, ratio(alone, base.alone), ratio(together, base.together)]
-    console.log(`| ${[...cells, of(together, 'serverMicros').toFixed(1)].join(' | ')} |`)
+    const costs = [alone, together].map((list) => of(list, 'serverMicros').toFixed(1))
+    console.log(`| ${[...cells, ...costs].join(' | ')} |`)
   }
+}
+
+/** One caller, so that no command is shared. */
+async function printObjects(): Promise<void> {
+  await using one = site('objects', await startRedis())
+  const all = Object.entries(OBJECTS).map(([name, use]) => ({ name, use, micros: [] as number[] }))
+  for (let round = 0; round < ROUNDS; round++)
+    for (const { use, micros } of all) micros.push((await pairs(one, 1, use)).serverMicros)
+  console.log('| one caller | server, µs a use |\n| --- | --: |')
+  for (const { name, micros } of all) console.log(`| ${name} | ${median(micros).toFixed(1)} |`)
 }
 
 async function printHeld(): Promise<void> {
@@ -119,6 +162,7 @@ async function printHeld(): Promise<void> {
   const before = await memory(server)
   const names = Array.from({ length: HELD }, (_, i) => `held:${String(i)}`)
   await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
+  await proveTtl((...command) => server.send(...command), 'held:0', WATCHDOG_MS)
   const bytes = ((await memory(server)) - before) / HELD
   const [startMicros, startCommands, startCpu] = [
     await processorMicros(server),
@@ -155,6 +199,8 @@ async function printWaiters(): Promise<void> {
   const startMicros = await processorMicros(one.server)
   await sleep(HOLD_MS)
   const micros = ((await processorMicros(one.server)) - startMicros) / (WAITERS * (HOLD_MS / SECOND))
+  const waiters = other.stats().waiting
+  prove(waiters === WAITERS, `${WAITERS} callers should wait, but ${waiters} do`)
   ended.abort()
   await Promise.all(waiting)
   await other.close()
@@ -164,6 +210,8 @@ async function printWaiters(): Promise<void> {
 }
 
 await printSettings()
+console.log('')
+await printObjects()
 console.log('')
 await printHeld()
 console.log('')

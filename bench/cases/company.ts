@@ -1,8 +1,9 @@
 /** Whether an object becomes slower when many others hold it, too. */
-import { type Case, type Claim, interval } from '../support/case.js'
+import { type Case, type Claim } from '../support/case.js'
 import type { Findings } from '../support/case.js'
+import { atLeast } from '../support/claims.js'
 import { Worker } from '../support/processes.js'
-import { estimate, ratios, reaches } from '../support/statistics.js'
+import { estimate, ratios } from '../support/statistics.js'
 
 /** Rates per round: the second ones are measured by the first ones. */
 type Comparisons = Readonly<
@@ -28,7 +29,7 @@ export const company: Case = {
     const claims = Object.entries(found).map(([what, { base, compared }]): Claim => {
       const ratio = estimate(ratios(compared, base))
       const least = AIMS[what] ?? 0
-      return { aim: `${what}: ≥ ${least} of its rate`, figure: interval(ratio), met: reaches(ratio, least) }
+      return atLeast(`${what}: ≥ ${least} of its rate`, ratio, least)
     })
     return { claims, tables: [], charts: [], raw: found }
   },

@@ -1,22 +1,14 @@
-/** Cases 3 and 4: many callers of several processes want one lock, and hold it for no time. */
-import type { Contender } from '../contenders/index.mjs'
-import {
-  ableToWait,
-  type Bench,
-  type Case,
-  type Claim,
-  digits,
-  interleave,
-  interval,
-  points,
-  title,
-} from '../support/case.js'
+/** Many callers of several processes want one lock, and hold it for no time. */
+import { LOCK, type Contender } from '../contenders/index.mjs'
+import { type Bench, type Case, type Claim, digits, points, ratio, title, together } from '../support/case.js'
 import type { Chart, Findings, Measured, Table } from '../support/case.js'
+import { atLeast, atMost } from '../support/claims.js'
 import { contest } from '../support/contest.js'
 import type { Contest } from '../support/judge.js'
 import { Workers } from '../support/processes.js'
 import { participantsOf, REDISSON, startRedisson } from '../support/redisson.js'
-import { estimate, median, ratios } from '../support/statistics.js'
+import { ableToWait, best, measureBest, withPipelining, type Metric } from '../support/settings.js'
+import { median } from '../support/statistics.js'
 
 const PROCESSES = [2, 4]
 const CALLERS = 16
@@ -24,23 +16,20 @@ const TIMES_BEST_PEER = 10
 const COMMANDS_PER_GRANT = 1
 const MOST_BY_LEAST = 1.5
 const LONGEST_BY_MEDIAN = 10
-const LEASED: Contender = {
-  name: 'Lock, with a leaseTime',
-  kind: 'ours',
-  file: 'holdfast',
-  client: 'ioredis',
-  setting: 'leased',
-}
+/** Shorter than the watchdog's 30 s, so that the TTL on the server shows which of the two is in use. */
+const LEASE_MS = 20_000
+const LEASED: Contender = { ...LOCK, name: 'Lock, with a leaseTime', setting: 'leased', leaseMs: LEASE_MS }
 const LEASED_BY_RENEWED = 0.8
 
 type Series = Measured<Contest>
 
-function entrants(bench: Bench): readonly Contender[] {
-  const all = ableToWait(bench)
-  const piped = all
-    .filter(({ kind, client }) => kind === 'ours' && client === 'ioredis' && !bench.quick)
-    .map((contender) => ({ ...contender, pipelining: true }))
-  return [...all, ...[LEASED, ...piped].filter(bench.wanted)]
+const RATE: Metric<Contest> = { name: 'to another caller/s', of: ({ changed }) => changed }
+const P99: Metric<Contest> = { name: 'p99 ms', of: ({ waits }) => waits.p99, lowIsGood: true }
+
+function entrants({ quick, wanted }: Bench): readonly Contender[] {
+  return [LEASED, ...ableToWait()]
+    .flatMap((contender) => (contender.kind === 'peer' && !quick ? withPipelining(contender) : contender))
+    .filter(wanted)
 }
 
 function middle(series: Series, of: (contest: Contest) => number): number {
@@ -63,112 +52,114 @@ function longest(series: Series): number {
   return Math.max(...series.rounds.map(({ waits }) => waits.max))
 }
 
+/** The percentage of grants that went to another process. */
+function crossing(series: Series): number {
+  return (100 * total(series, ({ crossed }) => crossed)) / total(series, ({ granted }) => granted)
+}
+
 function table(processes: number, all: readonly Series[]): Table {
-  const rows = all.map((series): Table['rows'][number] => {
-    const faults = [
-      ...(total(series, ({ broken }) => broken) > 0 ? ['TWO AT ONCE'] : []),
-      ...(total(series, ({ stuck }) => stuck) > 0 ? ['callers stuck'] : []),
-    ]
-    return [
-      [title(series.contender), ...faults].join(', '),
-      digits(middle(series, ({ changed }) => changed)),
-      digits(middle(series, ({ granted }) => granted)),
+  const columns: Record<string, (series: Series) => string> = {
+    [RATE.name]: (series) => digits(middle(series, RATE.of)),
+    'to another process/s': (series) => digits(middle(series, ({ crossed }) => crossed)),
+    'grants/s': (series) => digits(middle(series, ({ granted }) => granted)),
+    'to another process, %': (series) => digits(crossing(series), 1),
+    'commands a grant': (series) =>
       digits(
         middle(series, ({ sent }) => sent),
         2,
       ),
+    'p50 ms': (series) =>
       digits(
         middle(series, ({ waits }) => waits.p50),
         1,
       ),
-      digits(
-        middle(series, ({ waits }) => waits.p99),
-        1,
-      ),
-      digits(longest(series), 1),
+    [P99.name]: (series) => digits(middle(series, P99.of), 1),
+    'longest ms': (series) => digits(longest(series), 1),
+    'callers, most/least': (series) =>
       digits(
         spread(series, ({ perCaller }) => perCaller),
         1,
       ),
+    'processes, most/least': (series) =>
       digits(
         spread(series, ({ perProcess }) => perProcess),
         1,
       ),
-    ]
-  })
-  const columns = ['to another caller/s', 'grants/s', 'commands a grant', 'p50 ms', 'p99 ms', 'longest ms']
+  }
+  const rows = all.map((series): Table['rows'][number] => [
+    title(series.contender) + (total(series, ({ stuck }) => stuck) > 0 ? ', callers stuck' : ''),
+    ...Object.values(columns).map((cell) => cell(series)),
+  ])
   return {
     title: `${processes} processes × ${CALLERS} callers, one lock, holds of 0 ms`,
-    columns: [...columns, 'callers, most/least', 'processes, most/least'],
+    columns: Object.keys(columns),
     rows,
   }
 }
 
-/** The one of them with the highest median. */
-function best(all: readonly Series[], of: (contest: Contest) => number): Series | undefined {
-  return [...all].sort((a, b) => middle(b, of) - middle(a, of))[0]
-}
-
-function against(ours: Series, other: Series | undefined, times: number): Claim | undefined {
-  if (other === undefined) return undefined
-  const rates = ({ rounds }: Series): number[] => rounds.map(({ changed }) => changed)
-  const found = estimate(ratios(rates(ours), rates(other)))
-  const subject = ours.contender.setting === LEASED.setting ? 'with a leaseTime ' : ''
+/** The series that the aims compare. */
+function roles(all: readonly Series[]) {
+  const find = (wanted: Contender): Series | undefined =>
+    all.find(({ contender }) => title(contender) === title(wanted))
+  const peers = all.filter(({ contender }) => contender.kind === 'peer')
   return {
-    aim: `${subject}≥ ${times} × ${title(other.contender)}`,
-    figure: interval(found),
-    met: found.value >= times,
+    lock: find(LOCK),
+    leased: find(LEASED),
+    queue: all.find(({ contender }) => contender.file === 'blpop-queue'),
+    fastest: best(peers, RATE),
+    steadiest: best(peers, P99),
   }
 }
 
-function atMost(what: string, value: number, limit: number): Claim {
-  return { aim: `${what} ≤ ${digits(limit, 1)}`, figure: digits(value, 2), met: value <= limit }
+function against(one: Series | undefined, other: Series | undefined, times: number): Claim | undefined {
+  if (one === undefined || other === undefined) return undefined
+  const aim = `${one.contender.name} ≥ ${times} × ${title(other.contender)}`
+  return atLeast(aim, ratio(one, other, RATE.of), times)
 }
 
 function claims(processes: number, all: readonly Series[]): readonly Claim[] {
-  const ofKind = (wanted: Contender['kind']): readonly Series[] =>
-    all.filter(({ contender }) => contender.kind === wanted)
-  const ours = ofKind('ours').find(({ contender }) => contender.setting === 'lock')
-  if (ours === undefined) return []
-  const leased = ofKind('ours').find(({ contender }) => contender.setting === LEASED.setting)
-  const peers = ofKind('peer')
-  const queue = ofKind('floor').find(({ contender }) => contender.file === 'blpop-queue')
-  const quickest = best(peers, ({ waits }) => -waits.p99)
-  const p99 = middle(ours, ({ waits }) => waits.p99)
+  const { lock, leased, queue, fastest, steadiest } = roles(all)
+  if (lock === undefined) return []
+  const below = (what: string, value: number, limit: number): Claim =>
+    atMost(`${what} ≤ ${limit}`, value, limit)
   const found = [
-    against(
-      ours,
-      best(peers, ({ changed }) => changed),
-      TIMES_BEST_PEER,
-    ),
-    against(ours, queue, 1),
-    leased && against(leased, ours, LEASED_BY_RENEWED),
-    atMost(
+    against(lock, fastest, TIMES_BEST_PEER),
+    against(lock, queue, 1),
+    against(leased, fastest, TIMES_BEST_PEER),
+    against(leased, queue, 1),
+    against(leased, lock, LEASED_BY_RENEWED),
+    below(
       'commands a grant',
-      middle(ours, ({ sent }) => sent),
+      middle(lock, ({ sent }) => sent),
       COMMANDS_PER_GRANT,
     ),
-    atMost(
+    below(
       'most served caller by the least served one',
-      spread(ours, ({ perCaller }) => perCaller),
+      spread(lock, ({ perCaller }) => perCaller),
       MOST_BY_LEAST,
     ),
-    atMost(
+    below(
       'longest wait by the median one',
-      longest(ours) / middle(ours, ({ waits }) => waits.p50),
+      longest(lock) / middle(lock, ({ waits }) => waits.p50),
       LONGEST_BY_MEDIAN,
     ),
-    quickest === undefined
-      ? undefined
-      : atMost(
-          `p99 of waiting, of that of ${title(quickest.contender)},`,
-          p99 / middle(quickest, ({ waits }) => waits.p99),
-          1,
-        ),
+    steadiest &&
+      atMost(`p99 of waiting ≤ 1 × ${title(steadiest.contender)}`, ratio(lock, steadiest, P99.of), 1),
   ]
   return found
     .filter((claim) => claim !== undefined)
     .map((claim) => ({ ...claim, aim: `${processes}: ${claim.aim}` }))
+}
+
+function remark(processes: number, all: readonly Series[]): string {
+  const { lock, leased, queue, fastest } = roles(all)
+  const shares = [lock, leased, fastest, queue]
+    .filter((series) => series !== undefined)
+    .map((series) => {
+      const rate = digits(middle(series, ({ crossed }) => crossed))
+      return `${series.contender.name}: ${digits(crossing(series))} % (${rate} a second)`
+    })
+  return `Grants that go to another of the ${processes} processes. ${shares.join('; ')}.`
 }
 
 function chart(processes: number, all: readonly Series[]): Chart {
@@ -185,27 +176,30 @@ export const contention: Case = {
   name: 'contention',
   title: 'One lock that many want',
   about:
-    '16 callers in each of 2 and of 4 processes acquire and release one lock as fast as they can. Only grants that go to another caller than the last one count, since a caller that snatches its own lock back keeps everybody else waiting. Everybody runs for some seconds before the first round, so that compiled code is compared.',
+    '16 callers in each of 2 and of 4 processes acquire and release one lock as fast as they can. Only grants that go to another caller than the last one count, since a caller that snatches its own lock back keeps everybody else waiting. `Lock` passes most grants between callers of one process without a command. With a `leaseTime`, the kind of lease that most peers hold, each grant needs a command.',
   async run(bench): Promise<Findings> {
     const { server, sliceMs, wanted } = bench
     const most = Math.max(...PROCESSES)
     await using workers = new Workers(most)
     await using redisson = wanted(REDISSON) ? await startRedisson(server, most) : undefined
-    const all = [...entrants(bench), ...(redisson === undefined ? [] : [REDISSON])]
-    const results: { readonly processes: number; readonly all: readonly Series[] }[] = []
-    for (const processes of PROCESSES) {
+    const contenders = [...entrants(bench), ...(redisson === undefined ? [] : [REDISSON])]
+    const parts: Findings[] = []
+    // The most processes first, so that one warm-up serves all.
+    for (const processes of [...PROCESSES].reverse()) {
       const options = { processes, callers: CALLERS, locks: 1, sliceMs, holdMs: 0, restMs: 0 }
       const run = (contender: Contender): Promise<Contest> => {
         const participants = participantsOf(contender, { workers, redisson })
         return contest({ server, participants }, contender, options)
       }
-      results.push({ processes, all: await interleave(all, bench, run) })
+      const { all, trials } = await measureBest(bench, { contenders, metrics: [RATE, P99], run })
+      parts.unshift({
+        claims: claims(processes, all),
+        remarks: [remark(processes, all)],
+        tables: [table(processes, all), trials],
+        charts: [chart(processes, all)],
+        raw: all,
+      })
     }
-    return {
-      claims: results.flatMap(({ processes, all }) => claims(processes, all)),
-      tables: results.map(({ processes, all }) => table(processes, all)),
-      charts: results.map(({ processes, all }) => chart(processes, all)),
-      raw: results,
-    }
+    return together(parts)
   },
 }

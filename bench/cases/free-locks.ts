@@ -1,5 +1,5 @@
-/** Cases 1, 2 and 10: acquire and release of locks that nobody else wants, one after the other and many at once. */
-import { contenders, type Contender } from '../contenders/index.mjs'
+/** Acquire and release of locks that nobody else wants, one after the other and many at once. */
+import { onRedis, type Contender } from '../contenders/index.mjs'
 import {
   type Bench,
   type Case,
@@ -8,13 +8,16 @@ import {
   interleave,
   interval,
   points,
+  ratio,
   title,
 } from '../support/case.js'
 import type { Chart, Findings, Measured, Table } from '../support/case.js'
+import { atLeast, atMost } from '../support/claims.js'
 import { limit } from '../support/limit.js'
 import { Worker } from '../support/processes.js'
 import { REDISSON, startRedisson } from '../support/redisson.js'
-import { estimate, median, ratios, reaches, type Estimate } from '../support/statistics.js'
+import { best, withPipelining, type Metric } from '../support/settings.js'
+import { median } from '../support/statistics.js'
 
 interface Slice {
   readonly perSecond: number
@@ -36,29 +39,30 @@ interface Turn {
 const WARM_UP: Turn = { callers: 64, sliceMs: 700 }
 
 /** Contenders that share a client share a process, and with it the luck of that process. */
-interface Group {
-  readonly client: Contender['client']
-  readonly pipelining: boolean
+const CLIENTS = ['ioredis', 'node-redis'] as const
+
+const RATE: Metric<Slice> = { name: 'pairs/s', of: ({ perSecond }) => perSecond }
+const CPU: Metric<Slice> = {
+  name: 'client CPU, µs a pair',
+  of: ({ cpuMicros }) => cpuMicros,
+  lowIsGood: true,
 }
 
-const GROUPS: readonly Group[] = [
-  { client: 'ioredis', pipelining: false },
-  { client: 'ioredis', pipelining: true },
-  { client: 'node-redis', pipelining: false },
-]
-
-function members({ client, pipelining }: Group, wanted: Bench['wanted']): readonly Contender[] {
-  return contenders
-    .filter((contender) => contender.client === client && contender.file !== 'blpop-queue')
-    .filter(({ file, setting }) => setting !== 'best' || file === 'redlock-universal')
-    .map((contender) => (pipelining ? { ...contender, pipelining } : contender))
+function members(client: Contender['client'], { quick, wanted }: Bench): readonly Contender[] {
+  return onRedis
+    .filter((contender) => contender.client === client && contender.only !== 'waiting')
+    .flatMap((contender) => (quick ? contender : withPipelining(contender)))
     .filter(wanted)
 }
 
-async function measure(bench: Bench, group: Group, callers: number): Promise<readonly Series[]> {
-  const withRedisson = group === GROUPS[0] && callers === 1 && bench.wanted(REDISSON)
+async function measure(
+  bench: Bench,
+  client: Contender['client'],
+  callers: number,
+): Promise<readonly Series[]> {
+  const withRedisson = client === 'ioredis' && callers === 1 && bench.wanted(REDISSON)
   await using redisson = withRedisson ? await startRedisson(bench.server, 1) : undefined
-  const ofNode = members(group, bench.wanted).filter(({ setting }) => callers === 1 || setting !== 'silent')
+  const ofNode = members(client, bench).filter(({ setting }) => callers === 1 || setting !== 'silent')
   const list = [...ofNode, ...(redisson === undefined ? [] : [REDISSON])]
   await using worker = new Worker()
   await worker.call('pairs', 'prepare', { contenders: ofNode, url: bench.server.url })
@@ -73,89 +77,56 @@ async function measure(bench: Bench, group: Group, callers: number): Promise<rea
   return await interleave(list, { ...bench, rounds }, (contender) => run(contender, { callers, sliceMs }))
 }
 
-function compare(one: Series, other: Series, of: keyof Slice = 'perSecond'): Estimate {
-  const values = (series: Series): number[] => series.rounds.map((slice) => slice[of])
-  return estimate(ratios(values(one), values(other)))
+function ours(all: readonly Series[], setting: string): Series | undefined {
+  return all.find(({ contender }) => contender.kind === 'ours' && contender.setting === setting)
 }
 
-function find(all: readonly Series[], file: string, setting = 'default'): Series | undefined {
-  return all.find(({ contender }) => contender.file === file && contender.setting === setting)
-}
-
-/** Whether they ran in the same process. */
-function isBeside(one: Contender, other: Contender): boolean {
-  return one.client === other.client && one.pipelining === other.pipelining
+/** The best setting of the contender in this file. */
+function bestOf(all: readonly Series[], file: string, metric = RATE): Series | undefined {
+  return best(
+    all.filter(({ contender }) => contender.file === file),
+    metric,
+  )
 }
 
 function table({ callers, all, most }: Found): Table {
   const rows = all.map((series): Table['rows'][number] => {
-    const floor = find(
-      all.filter(({ contender }) => isBeside(contender, series.contender)),
+    const floor = bestOf(
+      all.filter(({ contender }) => contender.client === series.contender.client),
       'set-nx',
     )
     return [
       title(series.contender),
-      digits(median(series.rounds.map(({ perSecond }) => perSecond))),
-      floor === undefined ? '' : interval(compare(series, floor), 3),
-      digits(median(series.rounds.map(({ cpuMicros }) => cpuMicros)), 1),
+      digits(median(series.rounds.map(RATE.of))),
+      floor === undefined ? '' : interval(ratio(series, floor, RATE.of), 3),
+      digits(median(series.rounds.map(CPU.of)), 1),
     ]
   })
   if (most !== undefined) rows.push(['redis-benchmark, two scripts a pair', digits(most), '', ''])
   const who = callers === 1 ? 'one caller' : `${digits(callers)} callers at once, each on a lock of its own`
-  return { title: who, columns: ['pairs/s', 'of SET NX (95 %)', 'client CPU, µs a pair'], rows }
+  return { title: who, columns: [RATE.name, 'of the best SET NX (95 %)', CPU.name], rows }
 }
 
-interface Aim {
-  readonly ours: string
-  readonly other: string
-  readonly least: number
-}
-
-/** At least so much of what the other one does. */
-function atLeast(all: readonly Series[], { ours, other, least }: Aim): Claim | undefined {
-  const [one, base] = [find(all, 'holdfast', ours), find(all, other)]
-  if (one === undefined || base === undefined) return undefined
-  const found = compare(one, base)
-  const aim = `${title(one.contender)} ≥ ${least} × ${other === 'set-nx' ? 'the floor' : base.contender.name}`
-  return { aim, figure: interval(found, 3), met: reaches(found, least) }
-}
-
-/** What others are told of this process costs its locks nothing that can be measured. */
-function toldForNothing(all: readonly Series[]): Claim | undefined {
-  const [one, silent] = [find(all, 'holdfast', 'lock'), find(all, 'holdfast', 'silent')]
-  if (one === undefined || silent === undefined) return undefined
-  const found = compare(one, silent)
-  const aim = `${title(one.contender)} ≥ 0.98 × ${silent.contender.name}`
-  return { aim, figure: interval(found, 3), met: reaches(found, 0.98) }
+/** At least so many times the rate of the other one. */
+function reaches(one: Series | undefined, other: Series | undefined, times: number): Claim | undefined {
+  if (one === undefined || other === undefined) return undefined
+  const name = other.contender.file === 'set-nx' ? 'the floor' : other.contender.name
+  const setting = other.contender.pipelining ? ', with pipelining' : ''
+  const aim = `${title(one.contender)} ${times === 1 ? 'ahead of' : `≥ ${times} ×`} ${name}${setting}`
+  return atLeast(aim, ratio(one, other, RATE.of), times, 3)
 }
 
 function aheadOfPeers(all: readonly Series[]): Claim | undefined {
-  const mutex = find(all, 'holdfast', 'mutex')
-  if (mutex === undefined) return undefined
-  const found = all
-    .filter(({ contender }) => contender.kind === 'peer' && contender !== REDISSON)
-    .map((peer) => ({ peer, ratio: compare(mutex, peer) }))
-    .sort((a, b) => a.ratio.value - b.ratio.value)[0]
-  if (found === undefined) return undefined
-  const aim = `${title(mutex.contender)} ahead of ${title(found.peer.contender)}, the best peer`
-  return { aim, figure: interval(found.ratio, 3), met: found.ratio.value > 1 }
+  const peers = all.filter(({ contender }) => contender.kind === 'peer' && contender !== REDISSON)
+  const claim = reaches(ours(all, 'mutex'), best(peers, RATE), 1)
+  return claim && { ...claim, aim: `${claim.aim}, the best peer` }
 }
 
-function aheadOfRedisson(all: readonly Series[]): Claim | undefined {
-  const redisson = all.find(({ contender }) => contender === REDISSON)
-  const lock = find(all, 'holdfast', 'lock')
-  if (lock === undefined || redisson === undefined) return undefined
-  const found = compare(lock, redisson)
-  const aim = `${title(lock.contender)} ahead of ${redisson.contender.name}`
-  return { aim, figure: interval(found, 3), met: found.value > 1 }
-}
-
-function cpu(all: readonly Series[], most: number): Claim | undefined {
-  const [ours, floor] = [find(all, 'holdfast', 'lock'), find(all, 'set-nx')]
-  if (ours === undefined || floor === undefined) return undefined
-  const found = compare(ours, floor, 'cpuMicros')
-  const aim = `CPU of the client: ${title(ours.contender)} ≤ ${most} × the floor`
-  return { aim, figure: interval(found, 3), met: found.value <= most }
+function cpu(all: readonly Series[], times: number): Claim | undefined {
+  const [lock, floor] = [ours(all, 'lock'), bestOf(all, 'set-nx', CPU)]
+  if (lock === undefined || floor === undefined) return undefined
+  const aim = `CPU of the client: ${title(lock.contender)} ≤ ${times} × the floor`
+  return atMost(aim, ratio(lock, floor, CPU.of), times, 3)
 }
 
 function chart(callers: number, all: readonly Series[]): Chart {
@@ -180,7 +151,7 @@ interface Plan {
   readonly title: string
   readonly about: string
   readonly callers: readonly number[]
-  readonly judge: (all: readonly Series[], group: Group) => readonly (Claim | undefined)[]
+  readonly judge: (all: readonly Series[], client: Contender['client']) => readonly (Claim | undefined)[]
 }
 
 function freeLocks({ callers, judge, ...rest }: Plan): Case {
@@ -189,10 +160,10 @@ function freeLocks({ callers, judge, ...rest }: Plan): Case {
     for (const count of callers) {
       const series: Series[] = []
       const claims: Claim[] = []
-      for (const group of GROUPS.filter(({ pipelining }) => !(pipelining && bench.quick))) {
-        const all = await measure(bench, group, count)
+      for (const client of CLIENTS) {
+        const all = await measure(bench, client, count)
         series.push(...all)
-        const made = judge(all, group).filter((claim) => claim !== undefined)
+        const made = judge(all, client).filter((claim) => claim !== undefined)
         claims.push(
           ...made.map((claim) => (count === 1 ? claim : { ...claim, aim: `${digits(count)}: ${claim.aim}` })),
         )
@@ -216,10 +187,10 @@ export const sequential = freeLocks({
     'One caller acquires and releases a lock that nobody else wants, kept alive by the watchdog. The floor is the bare client with `SET NX PX` and a compare-and-delete script.',
   callers: [1],
   judge: (all) => [
-    atLeast(all, { ours: 'lock', other: 'same-scripts', least: 0.95 }),
-    toldForNothing(all),
+    reaches(ours(all, 'lock'), bestOf(all, 'same-scripts'), 0.95),
+    reaches(ours(all, 'lock'), ours(all, 'silent'), 0.98),
     aheadOfPeers(all),
-    aheadOfRedisson(all),
+    reaches(ours(all, 'lock'), bestOf(all, REDISSON.file), 1),
     cpu(all, 1.5),
   ],
 })
@@ -230,7 +201,7 @@ export const concurrent = freeLocks({
   about:
     'The same is done by 64 and by 1,000 callers of one process, each on a lock of its own. Holdfast sends what is asked for in one turn of the event loop in shared commands.',
   callers: [64, 1_000],
-  judge: (all, { client }) => [
-    atLeast(all, { ours: 'lock', other: 'set-nx', least: client === 'ioredis' ? 0.9 : 0.75 }),
+  judge: (all, client) => [
+    reaches(ours(all, 'lock'), bestOf(all, 'set-nx'), client === 'ioredis' ? 0.9 : 0.75),
   ],
 })

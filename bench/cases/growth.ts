@@ -1,23 +1,17 @@
 /** How the cost of locks grows with locks, processes, waiters and nodes. */
-import {
-  type Case,
-  type Chart,
-  type Claim,
-  digits,
-  type Findings,
-  interval,
-  type Table,
-} from '../support/case.js'
+import { type Case, type Chart, type Claim, digits, type Findings, type Table } from '../support/case.js'
+import { atMost, check } from '../support/claims.js'
 import {
   CALLERS,
   CALLERS_OF_NODE,
   HELD_IN_CLUSTER,
+  KEPT_MS,
   measureGrowth,
   type ClusterSeries,
   type Growth,
   type Pairs,
 } from '../support/growth.js'
-import type { PairCost } from '../support/loads.js'
+import type { PairCost, Upkeep } from '../support/loads.js'
 import { estimate, median, ratios } from '../support/statistics.js'
 
 const TIMES_FLAT = 1.25
@@ -43,8 +37,7 @@ function middle(costs: readonly PairCost[], of: keyof PairCost = 'micros'): numb
 
 function flat(aim: string, many: readonly number[], few: readonly number[]): Claim {
   const found = estimate(ratios(many, few))
-  const figure = many.length > 1 ? interval(found) : digits(found.value, 2)
-  return { aim, figure, met: found.value <= TIMES_FLAT }
+  return atMost(aim, many.length > 1 ? found : found.value, TIMES_FLAT)
 }
 
 /** The fewest and the most of what was measured. */
@@ -74,18 +67,16 @@ function claimsOfKept({ kept, nodes, waiters }: Growth): readonly Claim[] {
   const before = waiters.at(-2) ?? last
   const [upkeep] = many.rounds
   const costs = ({ rounds }: typeof few): readonly number[] => rounds.map((round) => round.micros)
+  const label = ({ count, rounds }: typeof few): string =>
+    `${digits(count)} locks (TTL ${(rounds[0]?.ttlMs ?? NaN) / 1_000} s)`
   const most = `≤ ${TIMES_FLAT} ×`
   return [
-    flat(
-      `a renewal among ${digits(many.count)} locks costs ${most} one among ${digits(few.count)}`,
-      costs(many),
-      costs(few),
+    flat(`a renewal among ${label(many)} costs ${most} one among ${label(few)}`, costs(many), costs(few)),
+    check(
+      `of ${digits(many.count)} locks none is lost, and each has ≥ ${LEAST_LEFT} of its TTL left, sampled for ${(2 * KEPT_MS) / 1_000} s`,
+      `${digits(upkeep?.lost ?? NaN)} lost, ${digits(upkeep?.left ?? NaN, 2)}`,
+      upkeep !== undefined && upkeep.lost === 0 && upkeep.left >= LEAST_LEFT,
     ),
-    {
-      aim: `of ${digits(many.count)} locks none is lost, and each has at least ${LEAST_LEFT} of its time left, always`,
-      figure: `${digits(upkeep?.lost ?? NaN)} lost, ${digits(upkeep?.left ?? NaN, 2)}`,
-      met: upkeep !== undefined && upkeep.lost === 0 && upkeep.left >= LEAST_LEFT,
-    },
     flat(
       `a renewal in a cluster of ${all.count} costs ${most} one in a cluster of ${one.count}`,
       [all.kept.micros],
@@ -99,19 +90,21 @@ function claimsOfKept({ kept, nodes, waiters }: Growth): readonly Claim[] {
   ]
 }
 
-function tables({ beside, processes, kept, waiters, nodes }: Growth): readonly Table[] {
+function tables({ beside, processes, unshared, kept, waiters, nodes }: Growth): readonly Table[] {
   const pair = (name: string, { rounds }: Pairs): Table['rows'][number] => [
     name,
     digits(middle(rounds), 1),
     digits(middle(rounds, 'perSecond')),
+    digits(middle(rounds, 'sent'), 2),
   ]
   return [
     {
-      title: `Taken and released, ${CALLERS} callers a process`,
-      columns: ['server, µs a pair', 'pairs/s'],
+      title: `Taken and released, ${CALLERS} callers a process unless noted`,
+      columns: ['server, µs a pair', 'pairs/s', 'commands a pair'],
       rows: [
         ...beside.map((one) => pair(`beside ${digits(one.count)} held locks`, one)),
         ...processes.map((one) => pair(`processes: ${one.count}`, one)),
+        ...unshared.map((one) => pair(`processes: ${one.count}, one caller each`, one)),
       ],
     },
     {
@@ -144,15 +137,17 @@ function tableOfNodes(nodes: readonly ClusterSeries[]): Table {
       'µs a pair',
       "busiest node's share",
       'commands a pair, inner ones included',
-      'µs a pair, commands one by one',
+      'µs a pair, pipelining',
+      'µs a pair, one caller',
       'µs a renewal',
     ],
-    rows: nodes.map(({ count, rounds, apart, kept }) => [
+    rows: nodes.map(({ count, rounds, pipelined, unshared, kept }) => [
       `nodes: ${count}`,
       digits(middle(rounds), 1),
       `${digits(middle(rounds, 'busiest') * 100)} %`,
       digits(middle(rounds, 'commands'), 1),
-      digits(middle(apart), 1),
+      digits(middle(pipelined), 1),
+      digits(middle(unshared), 1),
       digits(kept.micros, 1),
     ]),
   }
@@ -167,26 +162,27 @@ function chart({ nodes }: Growth): Chart {
   return { file: 'growth', title, value: 'µs', across: 'nodes', points }
 }
 
-/** The dearest of what was measured, so that a forecast is not too good. */
-function costs({ processes, kept, waiters, nodes }: Growth): {
+/** The highest costs that were measured with default settings, shared or not, so that a forecast is not too good. */
+function costs({ processes, unshared, kept, waiters, nodes }: Growth): {
   readonly alone: Costs
   readonly cluster: Costs
 } {
-  const [, many] = ends(kept)
-  const [, all] = ends(nodes)
-  const waiter = Math.max(...ends(waiters)[1].rounds)
-  const [upkeep] = many.rounds
+  const pair = (all: readonly (readonly PairCost[])[]): number => Math.max(...all.map((one) => middle(one)))
+  const renewal = (all: readonly Upkeep[]): Pick<Costs, 'renewal' | 'batch'> => {
+    const [highest] = [...all].sort((a, b) => b.micros - a.micros)
+    return { renewal: highest?.micros ?? NaN, batch: highest?.batch ?? NaN }
+  }
+  // The cost of the fewest waiters is lost in that of the idle server.
+  const waiter = Math.max(...waiters.slice(1).flatMap(({ rounds }) => rounds))
   return {
     alone: {
-      pair: Math.max(...processes.map(({ rounds }) => middle(rounds))),
-      renewal: upkeep?.micros ?? NaN,
-      batch: upkeep?.batch ?? NaN,
+      pair: pair([...processes, ...unshared].map(({ rounds }) => rounds)),
+      ...renewal(kept.flatMap(({ rounds }) => rounds)),
       waiter,
     },
     cluster: {
-      pair: Math.max(...nodes.map(({ rounds }) => middle(rounds))),
-      renewal: all.kept.micros,
-      batch: all.kept.batch,
+      pair: pair(nodes.flatMap((one) => [one.rounds, one.unshared])),
+      ...renewal(nodes.map((one) => one.kept)),
       waiter,
     },
   }
@@ -196,7 +192,7 @@ export const growth: Case = {
   name: 'growth',
   title: 'From few to many',
   about:
-    'The figures tell what a lock costs the servers in processor time, beside few and many held locks, processes and waiters, and in clusters without replicas. The nodes of a cluster share the cores of this machine, so no rate can show that more nodes do more. But if all of them together spend no more on a lock, each node more carries as much more. In clusters the clients pipeline automatically, since a command that comes alone costs a server more.',
+    'The figures tell what a lock costs the servers in processor time, beside few and many held locks, processes and waiters, and in clusters without replicas. The nodes of a cluster share the cores of this machine, so no rate can show that more nodes do more. But if all of them together spend no more on a lock, each node more carries as much more. The clients have their default settings, so they do not pipeline.',
   async run(bench): Promise<Findings> {
     const found = await measureGrowth(bench)
     return {

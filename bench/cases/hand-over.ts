@@ -1,35 +1,28 @@
-/** Case 5: how long a lock lies idle between the release of one process and the next holder in another one. */
-import type { Contender } from '../contenders/index.mjs'
-import {
-  ableToWait,
-  type Bench,
-  type Case,
-  type Claim,
-  digits,
-  interleave,
-  interval,
-  points,
-  title,
-} from '../support/case.js'
-import type { Findings, Measured } from '../support/case.js'
+/** How long a lock lies idle between the release of one process and the next holder in another one. */
+import { LOCK, type Contender } from '../contenders/index.mjs'
+import { type Bench, type Case, type Claim, digits, points, ratio, title, together } from '../support/case.js'
+import type { Findings, Measured, Table } from '../support/case.js'
+import { atMost } from '../support/claims.js'
 import { contest, type Participants } from '../support/contest.js'
+import { proveWaiting } from '../support/judge.js'
 import { Workers } from '../support/processes.js'
 import { participantsOf, REDISSON, startRedisson } from '../support/redisson.js'
-import { estimate, median, quantile, ratios } from '../support/statistics.js'
+import { ableToWait, measureBest, type Metric } from '../support/settings.js'
+import { bootstrap, median, quantile } from '../support/statistics.js'
 
-/** How many processes want each of how many locks, and how much longer a turn is, since a hold is long. */
+/** How many processes want each of how many locks. Several locks give more hand-overs in the same time. */
 interface Crowd {
   readonly processes: number
   readonly locks: number
-  readonly longer: number
   readonly file: string
 }
 
 const HOLD_MS = 50
+/** A hold is long, so a round lasts this many slices. */
+const SLICES = 2
 const CROWDS: readonly Crowd[] = [
-  { processes: 2, locks: 1, longer: 3, file: 'hand-over' },
-  // Several locks beside each other give as many hand-overs more in the same time.
-  { processes: 4, locks: 8, longer: 2, file: 'hand-over-4' },
+  { processes: 2, locks: 4, file: 'hand-over' },
+  { processes: 4, locks: 8, file: 'hand-over-4' },
 ]
 const TIMES_MESSAGE = 1.2
 
@@ -41,101 +34,94 @@ const MESSAGE: Contender = {
   setting: 'default',
 }
 
-interface Latencies {
-  readonly all: readonly number[]
-  readonly broken: number
-}
-
+/** Milliseconds, one for each hand-over of a round. */
+type Latencies = readonly number[]
 type Series = Measured<Latencies>
+
+const P99: Metric<Latencies> = { name: 'p99 ms', of: (all) => quantile(all, 0.99), lowIsGood: true }
 
 async function messages(
   { server, sliceMs }: Bench,
   workers: Workers,
-  { processes, longer }: Crowd,
+  { processes }: Crowd,
 ): Promise<Latencies> {
   const pids = await workers.call(processes, 'message', 'open', { url: server.url })
-  const endAt = Number(process.hrtime.bigint()) / 1e6 + sliceMs * longer
+  const endAt = Number(process.hrtime.bigint()) / 1e6 + sliceMs * SLICES
   const all = (await workers.call(processes, 'message', 'run', { pids, endAt })) as number[][]
   await workers.call(processes, 'message', 'close')
-  return { all: all.flat(), broken: 0 }
+  return all.flat()
 }
 
 async function handOvers(
-  { server, sliceMs }: Bench,
+  bench: Bench,
   participants: Participants,
   { contender, crowd }: { readonly contender: Contender; readonly crowd: Crowd },
 ): Promise<Latencies> {
-  const { processes, locks, longer } = crowd
-  const options = {
-    ...{ processes, callers: 1, locks },
-    ...{ sliceMs: sliceMs * longer, holdMs: HOLD_MS, restMs: HOLD_MS },
-  }
-  const { handOvers, broken } = await contest({ server, participants }, contender, options)
-  return { all: handOvers, broken }
+  const { processes, locks } = crowd
+  const sliceMs = bench.sliceMs * SLICES
+  const options = { processes, callers: 1, locks, sliceMs, holdMs: HOLD_MS, restMs: HOLD_MS / 2 }
+  const found = await contest({ server: bench.server, participants }, contender, options)
+  proveWaiting(found, sliceMs)
+  return found.handOvers
 }
 
-function part(series: Series, part: number): number {
-  return quantile(
-    series.rounds.flatMap(({ all }) => all),
-    part,
-  )
+function part({ rounds }: Series, part: number): number {
+  return quantile(rounds.flat(), part)
 }
 
 function row(series: Series): readonly [string, ...string[]] {
-  const broken = series.rounds.some(({ broken }) => broken > 0)
-  const name = title(series.contender) + (broken ? ', TWO AT ONCE' : '')
-  const count = series.rounds.reduce((sum, { all }) => sum + all.length, 0)
-  return [name, ...[0.5, 0.99, 1].map((at) => digits(part(series, at), 2)), digits(count)]
+  const parts = [0.5, 0.99, 1].map((at) => digits(part(series, at), 2))
+  return [title(series.contender), ...parts, digits(series.rounds.flat().length)]
 }
 
 function claims(all: readonly Series[], { processes }: Crowd): readonly Claim[] {
-  const where = String(processes)
-  const ours = all.find(({ contender }) => contender.kind === 'ours' && contender.setting === 'lock')
-  const message = all.find(({ contender }) => contender === MESSAGE)
+  const [ours, message] = [LOCK, MESSAGE].map((one) =>
+    all.find(({ contender }) => title(contender) === title(one)),
+  )
   if (ours === undefined || message === undefined) return []
-  const medians = ({ rounds }: Series): number[] => rounds.map(({ all }) => median(all))
-  const found = estimate(ratios(medians(ours), medians(message)))
+  const aim = `${processes}: p50 ≤ ${TIMES_MESSAGE} × ${MESSAGE.name}`
+  const p50 = atMost(aim, ratio(ours, message, median), TIMES_MESSAGE)
   const peers = all.filter(({ contender }) => contender.kind === 'peer')
-  const [quickest] = peers.sort((a, b) => part(a, 0.99) - part(b, 0.99))
-  const first = {
-    aim: `${where}: p50 ≤ ${TIMES_MESSAGE} × ${MESSAGE.name}`,
-    figure: interval(found),
-    met: found.value <= TIMES_MESSAGE,
-  }
-  if (quickest === undefined) return [first]
-  const p99 = part(ours, 0.99) / part(quickest, 0.99)
-  const aim = `${where}: p99 below that of ${title(quickest.contender)}, the best peer`
-  return [first, { aim, figure: `${digits(p99, 2)} of it`, met: p99 < 1 }]
+  const [peer] = peers.sort((a, b) => part(a, 0.99) - part(b, 0.99))
+  if (peer === undefined) return [p50]
+  // One round has too few hand-overs for a p99, so the rounds are pooled.
+  const pooled = ({ rounds }: Series, picked: readonly number[]): number =>
+    P99.of(picked.flatMap((round) => rounds[round] ?? []))
+  const p99 = bootstrap([...ours.rounds.keys()], (picked) => pooled(ours, picked) / pooled(peer, picked))
+  return [p50, atMost(`${processes}: p99 ≤ 1 × ${title(peer.contender)}, the best peer`, p99, 1)]
 }
 
 export const handOver: Case = {
   name: 'hand-over',
   title: 'From one process to another',
   about:
-    'Holds last 50 ms, and somebody always waits. The figures tell how long the lock lies idle between the release in one process and the next holder in another one. No lock can be faster than a message and the script that takes it, which is measured in the same rounds. With two processes one waits, as on machines of their own; with four, and eight locks, each release wakes three, which compete for the cores.',
+    'Holds last 50 ms. A caller asks again about 25 ms after its release, so it is waiting when the next hold ends. The figures are the time from the release in one process until the next holder is inside in another. The floor is a message and the script that takes a lock, measured in the same rounds. Two processes share four locks, and each release wakes one waiter. Four processes share eight locks, and each release wakes three, which compete for the cores.',
   async run(bench): Promise<Findings> {
+    const { server, wanted } = bench
+    const processes = Math.max(...CROWDS.map((crowd) => crowd.processes))
+    await using workers = new Workers(processes)
+    await using redisson = wanted(REDISSON) ? await startRedisson(server, processes) : undefined
+    const contenders = [
+      MESSAGE,
+      ...ableToWait().filter(wanted),
+      ...(redisson === undefined ? [] : [REDISSON]),
+    ]
     const parts: Findings[] = []
-    for (const crowd of CROWDS) parts.push(await among(bench, crowd))
-    return {
-      claims: parts.flatMap((part) => part.claims),
-      tables: parts.flatMap((part) => part.tables),
-      charts: parts.flatMap((part) => part.charts),
-      raw: parts.map((part) => part.raw),
+    // The most processes first, so that one warm-up serves all.
+    for (const crowd of [...CROWDS].reverse()) {
+      const run = (contender: Contender): Promise<Latencies> =>
+        contender === MESSAGE
+          ? messages(bench, workers, crowd)
+          : handOvers(bench, participantsOf(contender, { workers, redisson }), { contender, crowd })
+      const { all, trials } = await measureBest(bench, { contenders, metrics: [P99], run })
+      parts.unshift(findings(all, trials, crowd))
     }
+    return together(parts)
   },
 }
 
-async function among(bench: Bench, crowd: Crowd): Promise<Findings> {
+function findings(all: readonly Series[], trials: Table, crowd: Crowd): Findings {
   const { processes, file } = crowd
-  await using workers = new Workers(processes)
-  const { server, wanted } = bench
-  await using redisson = wanted(REDISSON) ? await startRedisson(server, processes) : undefined
-  const everybody = [MESSAGE, ...ableToWait(bench), ...(redisson === undefined ? [] : [REDISSON])]
-  const all = await interleave(everybody, bench, (contender) =>
-    contender === MESSAGE
-      ? messages(bench, workers, crowd)
-      : handOvers(bench, participantsOf(contender, { workers, redisson }), { contender, crowd }),
-  )
   return {
     claims: claims(all, crowd),
     tables: [
@@ -144,6 +130,7 @@ async function among(bench: Bench, crowd: Crowd): Promise<Findings> {
         columns: ['p50 ms', 'p99 ms', 'longest ms', 'hand-overs'],
         rows: all.map(row),
       },
+      trials,
     ],
     charts: [
       {

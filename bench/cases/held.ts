@@ -1,9 +1,11 @@
 /** Case 6: many locks held for long, and kept alive. */
-import { contenders, type Contender } from '../contenders/index.mjs'
-import { digits, interleave, title, type Bench, type Case, type Claim } from '../support/case.js'
+import { LOCK, onRedis, type Contender } from '../contenders/index.mjs'
+import { digits, interleave, ratio, title, type Bench, type Case, type Claim } from '../support/case.js'
 import type { Findings, Measured } from '../support/case.js'
+import { atLeast } from '../support/claims.js'
 import { Worker } from '../support/processes.js'
-import { estimate, median, ratios } from '../support/statistics.js'
+import { best, withPipelining } from '../support/settings.js'
+import { median } from '../support/statistics.js'
 
 const LOCKS = 10_000
 const TTL_MS = 3_000
@@ -56,41 +58,34 @@ async function upkeep(bench: Bench, contender: Contender): Promise<Upkeep> {
   return { ...found, left: Math.min(...looks), lost }
 }
 
-function claims([ours, peer]: readonly Series[]): readonly Claim[] {
+function claims(all: readonly Series[]): readonly Claim[] {
+  const ours = all.find(({ contender }) => contender === LOCK)
   if (ours === undefined) return []
-  const left = Math.min(...ours.rounds.map((one) => one.left))
-  const late = {
-    aim: `every lease has at least ${LEAST_LEFT} of its time left, always`,
-    figure: digits(left, 2),
-    met: left >= LEAST_LEFT,
-  }
-  if (peer === undefined) return [late]
-  const less = (['commands', 'cpu'] as const).map((of) => {
-    const values = (series: Series): number[] => series.rounds.map((one) => one[of])
-    const { value, low, high } = estimate(ratios(values(peer), values(ours)))
-    const what = of === 'cpu' ? 'processor time of the client' : 'commands'
-    return {
-      aim: `${what}: ≤ 1/${TIMES_LESS} of ${title(peer.contender)}`,
-      figure: `1/${digits(value, 1)} (1/${digits(low, 1)}–1/${digits(high, 1)})`,
-      met: value >= TIMES_LESS,
-    }
+  const peers = all.filter((series) => series !== ours)
+  const less = (['commands', 'cpu'] as const).flatMap((field) => {
+    const name = field === 'cpu' ? 'processor time' : 'commands'
+    const of = (upkeep: Upkeep): number => upkeep[field]
+    const peer = best(peers, { name, of, lowIsGood: true })
+    if (peer === undefined) return []
+    const aim = `${title(peer.contender)} needs ≥ ${TIMES_LESS} × the ${name} of Lock`
+    return atLeast(aim, ratio(peer, ours, of), TIMES_LESS, 1)
   })
-  return [...less, late]
+  const left = Math.min(...ours.rounds.map((one) => one.left))
+  return [
+    ...less,
+    atLeast(`every lease has ≥ ${LEAST_LEFT} of its TTL left in every sample`, left, LEAST_LEFT),
+  ]
 }
 
 export const held: Case = {
   name: 'held',
   title: 'Many held locks',
-  about: `One process holds ${digits(LOCKS)} locks with a TTL of ${TTL_MS / 1_000} s, and renews each of them every third of that. The peer renews each lock by a command of its own.`,
+  about: `One process holds ${digits(LOCKS)} locks with a TTL of ${TTL_MS / 1_000} s, and renews each of them every third of that. The peer renews each lock by a command of its own. The TTLs are sampled on the server every ${LOOK_EVERY_MS} ms for ${(3 * WATCHED_MS) / 1_000} s a round.`,
   async run(bench): Promise<Findings> {
-    const ours = contenders.filter(({ file, setting }) => file === 'holdfast' && setting === 'lock')
-    const peers = contenders.filter(
-      ({ file, setting }) => file === 'redis-semaphore' && setting === 'default',
-    )
-    const [first] = ours
-    const both = [...(first === undefined ? [] : [first]), ...peers].filter(bench.wanted)
+    const peers = onRedis.filter(({ file }) => file === 'redis-semaphore').flatMap(withPipelining)
+    const contenders = [LOCK, ...peers].filter(bench.wanted)
     const rounds = Math.min(bench.rounds, MOST_ROUNDS)
-    const all = await interleave(both, { ...bench, rounds }, (contender) => upkeep(bench, contender))
+    const all = await interleave(contenders, { ...bench, rounds }, (contender) => upkeep(bench, contender))
     const middle = ({ rounds }: Series, of: keyof Upkeep): number => median(rounds.map((one) => one[of]))
     const rows = all.map((series): readonly [string, ...string[]] => [
       title(series.contender),

@@ -1,6 +1,7 @@
 /** What stays in the heap: a lock while it is held, and nothing of its name afterwards. */
 import { digits, type Case } from '../support/case.js'
 import type { Findings } from '../support/case.js'
+import { check } from '../support/claims.js'
 import { Worker } from '../support/processes.js'
 
 const HELD = 10_000
@@ -20,11 +21,8 @@ export const memory: Case = {
       ['a held lock', digits(found.perHeldLock)],
       ['a name that was used', digits(found.perName, 1)],
     ]
-    const claim = {
-      aim: `nothing stays of a name that was used (≤ ${BYTES_PER_NAME} bytes of noise)`,
-      figure: `${digits(found.perName, 1)} bytes`,
-      met: found.perName <= BYTES_PER_NAME,
-    }
+    const aim = `nothing stays of a name that was used (≤ ${BYTES_PER_NAME} bytes of noise)`
+    const claim = check(aim, `${digits(found.perName, 1)} bytes`, found.perName <= BYTES_PER_NAME)
     return { claims: [claim], tables: [{ title: 'Heap', columns: ['bytes'], rows }], charts: [], raw: found }
   },
 }

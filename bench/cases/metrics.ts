@@ -1,15 +1,15 @@
 /** What metrics cost a lock. */
-import type { Contender } from '../contenders/index.mjs'
-import { type Bench, type Case, digits, type Findings, interleave, interval, title } from '../support/case.js'
+import { LOCK as OFF, type Contender } from '../contenders/index.mjs'
+import { type Bench, type Case, digits, type Findings, interleave, title } from '../support/case.js'
+import { atLeast } from '../support/claims.js'
 import { Worker } from '../support/processes.js'
-import { estimate, median, ratios, reaches } from '../support/statistics.js'
+import { estimate, median, ratios } from '../support/statistics.js'
 
 interface Slice {
   readonly perSecond: number
   readonly cpuMicros: number
 }
 
-const OFF: Contender = { name: 'Lock', kind: 'ours', file: 'holdfast', client: 'ioredis', setting: 'lock' }
 const ON: Contender = { ...OFF, name: 'Lock, with metrics', setting: 'metered' }
 const LEAST = 0.98
 /** One process is luckier than another: so each has several. */
@@ -44,7 +44,6 @@ async function run(bench: Bench): Promise<Findings> {
   }
   const rates = (slices: readonly Slice[]): number[] => slices.map(({ perSecond }) => perSecond)
   const found = estimate(ratios(rates(on), rates(off)))
-  const figure = interval(found, 3)
   const rowOf = (contender: Contender, slices: readonly Slice[]) =>
     [
       title(contender),
@@ -52,7 +51,7 @@ async function run(bench: Bench): Promise<Findings> {
       digits(median(slices.map(({ cpuMicros }) => cpuMicros)), 1),
     ] as const
   return {
-    claims: [{ aim: `${title(ON)} ≥ ${LEAST} × ${OFF.name}`, figure, met: reaches(found, LEAST) }],
+    claims: [atLeast(`${title(ON)} ≥ ${LEAST} × ${OFF.name}`, found, LEAST, 3)],
     tables: [
       {
         title: 'one caller',

@@ -1,26 +1,40 @@
-/** Case 8: what a grant of each object costs with few and with many who want it. */
-import type { Contender } from '../contenders/index.mjs'
-import { type Bench, type Case, digits, interval, type Point } from '../support/case.js'
+/** What a grant of each object costs the server with few and with many who want it. */
+import { LOCK, PERMITS, type Contender } from '../contenders/index.mjs'
+import { type Bench, type Case, digits, type Point } from '../support/case.js'
 import type { Claim, Findings } from '../support/case.js'
+import { atMost } from '../support/claims.js'
 import { contest } from '../support/contest.js'
-import { Worker, Workers } from '../support/processes.js'
+import { Workers } from '../support/processes.js'
+import { becomesTrue, prove } from '../support/proofs.mjs'
 import { processorMicros } from '../support/server.js'
-import { estimate, median, ratios, type Estimate } from '../support/statistics.js'
+import { estimate, median, ratios } from '../support/statistics.js'
 
-const PROCESSES = 2
-const COUNTS = [10, 100, 1_000]
 const TIMES_FLAT = 1.5
 const MOST_ROUNDS = 3
+const LATCHES = 200
 
-const OBJECTS: Readonly<Record<string, string>> = {
-  lock: 'lock',
-  fair: 'fair lock',
-  write: 'read/write lock, writers',
-  read: 'read/write lock, readers',
-  semaphore: 'semaphore',
-  permits: 'permit semaphore',
-  latch: 'latch',
+/** What grows. Callers are those of two processes; processes have one caller each. */
+const COUNTS = { callers: [10, 100, 1_000], processes: [2, 8] }
+
+interface Sweep {
+  readonly contender: Contender
+  readonly by: keyof typeof COUNTS
 }
+
+function sweep(name: string, by: Sweep['by'], rest: Partial<Contender>): Sweep {
+  return { contender: { ...LOCK, name, ...rest }, by }
+}
+
+// The callers of one process share the commands of a lock or a latch, so only more processes can make those dearer.
+const SWEEPS: readonly Sweep[] = [
+  sweep('lock', 'processes', { setting: 'lock' }),
+  sweep('latch', 'processes', { setting: 'latch' }),
+  sweep('fair lock', 'callers', { setting: 'fair' }),
+  sweep('read/write lock, writers', 'callers', { setting: 'write' }),
+  sweep('read/write lock, readers', 'callers', { setting: 'read', holders: Infinity }),
+  sweep('semaphore', 'callers', { setting: 'semaphore', holders: PERMITS }),
+  sweep('permit semaphore', 'callers', { setting: 'permits', holders: PERMITS }),
+]
 
 interface Cost {
   /** Of the server's processor, for a grant. */
@@ -28,62 +42,65 @@ interface Cost {
   readonly grants: number
 }
 
-interface Series {
-  readonly object: string
+interface Series extends Sweep {
   readonly count: number
-  readonly rounds: readonly Cost[]
+  readonly rounds: Cost[]
 }
 
-function entrant(setting: string): Contender {
-  return { name: OBJECTS[setting] ?? setting, kind: 'ours', file: 'holdfast', client: 'ioredis', setting }
-}
-
-async function cost(bench: Bench, workers: Workers, { setting, count }: Wanted): Promise<Cost> {
-  const times = { sliceMs: bench.sliceMs, holdMs: 0, restMs: 0, warmUpMs: count }
-  const options = { processes: PROCESSES, callers: count / PROCESSES, locks: 1, ...times }
-  const found = await contest({ server: bench.server, participants: workers }, entrant(setting), options)
+async function cost(
+  { server, sliceMs }: Bench,
+  workers: Workers,
+  { contender, by, count }: Series,
+): Promise<Cost> {
+  const crowd = by === 'callers' ? { processes: 2, callers: count / 2 } : { processes: count, callers: 1 }
+  const times = { sliceMs, holdMs: 0, restMs: 0, warmUpMs: Math.max(count, 100) }
+  const found = await contest({ server, participants: workers }, contender, { ...crowd, ...times, locks: 1 })
   return { micros: found.serverMicros, grants: found.granted }
 }
 
-interface Wanted {
-  readonly setting: string
-  readonly count: number
+let latchRounds = 0
+
+/** Each process waits for the same latches, which are then opened one by one. A grant is a wait that ends. */
+async function latchCost({ server }: Bench, workers: Workers, { count }: Series): Promise<Cost> {
+  const prefix = `bench:latch:${++latchRounds}`
+  const names = Array.from({ length: LATCHES }, (_, i) => `${prefix}:${i}`)
+  await workers.call(count, 'latch', 'open', { url: server.url })
+  await workers.call(1, 'latch', 'set', { names })
+  const [before, begun] = [await processorMicros(server), performance.now()]
+  await workers.call(count, 'latch', 'wait', { names })
+  const channel = `redisson_countdownlatch__channel__{${prefix}:${LATCHES - 1}}`
+  const subscribed = await becomesTrue(async () => {
+    const [, subscribers] = (await server.send('PUBSUB', 'NUMSUB', channel)) as [string, number]
+    return subscribers === count
+  })
+  prove(subscribed, `${count} processes should subscribe to ${channel}`)
+  await workers.call(count, 'latch', 'proveWaiting')
+  await workers.call(1, 'latch', 'countDown', { names })
+  await workers.call(count, 'latch', 'finish')
+  const grants = count * LATCHES
+  const seconds = (performance.now() - begun) / 1_000
+  return { micros: ((await processorMicros(server)) - before) / grants, grants: grants / seconds }
 }
 
-/** So many wait for a latch, again and again; a grant is one of them that goes on. */
-async function latchCost(bench: Bench, count: number): Promise<Cost> {
-  await using worker = new Worker()
-  const before = await processorMicros(bench.server)
-  const input = { url: bench.server.url, count, ms: bench.sliceMs }
-  const { grants, ms } = (await worker.call('latch', 'run', input)) as { grants: number; ms: number }
-  return { micros: ((await processorMicros(bench.server)) - before) / grants, grants: (grants * 1_000) / ms }
+function claim(all: readonly Series[], { contender, by }: Sweep): Claim {
+  const ofObject = all.filter((one) => one.contender === contender)
+  const [few = [], many = []] = [ofObject[0], ofObject.at(-1)].map((one) =>
+    one?.rounds.map(({ micros }) => micros),
+  )
+  const counts = `${digits(COUNTS[by].at(-1) ?? 0)} ${by} ≤ ${TIMES_FLAT} × ${digits(COUNTS[by][0] ?? 0)}`
+  return atMost(`${contender.name}: ${counts}`, estimate(ratios(many, few)), TIMES_FLAT)
 }
 
-function growth(all: readonly Series[], object: string): Estimate {
-  const ofObject = all.filter((one) => one.object === object)
-  const micros = (series: Series | undefined): number[] => series?.rounds.map((cost) => cost.micros) ?? []
-  return estimate(ratios(micros(ofObject.at(-1)), micros(ofObject[0])))
-}
-
-function claim(all: readonly Series[], object: string): Claim {
-  const found = growth(all, object)
-  return {
-    aim: `${OBJECTS[object] ?? object} ≤ ${TIMES_FLAT} ×`,
-    figure: interval(found),
-    met: found.value <= TIMES_FLAT,
-  }
-}
-
-async function measure(bench: Bench): Promise<readonly Series[]> {
-  await using workers = new Workers(PROCESSES)
-  const wanted = Object.keys(OBJECTS).filter((setting) => bench.wanted(entrant(setting)))
-  const all = wanted.flatMap((object) => COUNTS.map((count) => ({ object, count, rounds: [] as Cost[] })))
+async function measure(bench: Bench, sweeps: readonly Sweep[]): Promise<readonly Series[]> {
+  await using workers = new Workers(Math.max(...COUNTS.processes))
+  const all = sweeps.flatMap((one) => COUNTS[one.by].map((count): Series => ({ ...one, count, rounds: [] })))
+  // `contest` warms the other objects up.
+  for (const series of all) if (series.contender.setting === 'latch') await latchCost(bench, workers, series)
   for (let round = 0; round < Math.min(bench.rounds, MOST_ROUNDS); round++)
-    for (const { object, count, rounds } of all) {
-      bench.tell(`round ${round + 1}, ${object}, ${count}`)
-      const one =
-        object === 'latch' ? latchCost(bench, count) : cost(bench, workers, { setting: object, count })
-      rounds.push(await one)
+    for (const series of all) {
+      bench.tell(`round ${round + 1}, ${series.contender.name}, ${series.count}`)
+      const run = series.contender.setting === 'latch' ? latchCost : cost
+      series.rounds.push(await run(bench, workers, series))
     }
   return all
 }
@@ -91,24 +108,26 @@ async function measure(bench: Bench): Promise<readonly Series[]> {
 export const objects: Case = {
   name: 'objects',
   title: 'Every object, with few and with many callers',
-  about: `${COUNTS.map((count) => digits(count)).join(', ')} callers of ${PROCESSES} processes want the same object all the time. The figures tell how many times as much a grant among ${digits(COUNTS.at(-1) ?? 0)} costs the server as one among ${digits(COUNTS[0] ?? 0)}.`,
+  about:
+    "Callers of two processes want the same object all the time. The figures compare the server's processor time for a grant among many callers and among few. The callers of one process share the commands of a lock or a latch, so for these the number of processes grows instead, with one caller each.",
   async run(bench): Promise<Findings> {
-    const all = await measure(bench)
+    const sweeps = SWEEPS.filter(({ contender }) => bench.wanted(contender))
+    const all = await measure(bench, sweeps)
     const middle = ({ rounds }: Series, of: keyof Cost): number => median(rounds.map((cost) => cost[of]))
     const rows = all.map((series): readonly [string, ...string[]] => [
-      `${OBJECTS[series.object] ?? series.object}, ${digits(series.count)}`,
+      `${series.contender.name}, ${digits(series.count)} ${series.by}`,
       digits(middle(series, 'micros'), 1),
       digits(middle(series, 'grants')),
     ])
     const points = all.map((series): Point => {
-      const name = OBJECTS[series.object] ?? series.object
+      const name = series.contender.name + (series.by === 'processes' ? ', a process each' : '')
       return { name, kind: 'ours', x: series.count, value: middle(series, 'micros') }
     })
     const title = 'What a grant costs the server'
     const chart = { file: 'objects', title, value: 'µs', across: 'callers', logarithmic: true, points }
     return {
-      claims: [...new Set(all.map(({ object }) => object))].map((object) => claim(all, object)),
-      tables: [{ title: 'Callers of two processes', columns: ['server, µs a grant', 'grants/s'], rows }],
+      claims: sweeps.map((one) => claim(all, one)),
+      tables: [{ title, columns: ['server, µs a grant', 'grants/s'], rows }],
       charts: [chart],
       raw: all,
     }

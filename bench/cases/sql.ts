@@ -1,13 +1,28 @@
 /** Locks on a database: free ones beside the database's own, and how one goes from process to process. */
+import mysql, { type RowDataPacket } from 'mysql2/promise'
+import pg from 'pg'
 import { startMariadb } from '../../test/support/databases/mysql.js'
 import { startPostgres } from '../../test/support/databases/postgres.js'
 import type { DatabaseServer } from '../../test/support/databases/server.js'
 import { ensureDatabase } from '../../tools/databases.mjs'
 import { onDatabases, type Contender } from '../contenders/index.mjs'
-import { type Bench, type Case, type Claim, digits, interleave, interval, title } from '../support/case.js'
+import {
+  type Bench,
+  type Case,
+  type Claim,
+  digits,
+  interleave,
+  interval,
+  ratio,
+  title,
+  together,
+} from '../support/case.js'
 import type { Findings, Measured, Table } from '../support/case.js'
+import { atLeast, atMost, check } from '../support/claims.js'
 import { Worker, Workers } from '../support/processes.js'
-import { estimate, median, quantile, ratios, type Estimate } from '../support/statistics.js'
+import { becomesTrue, prove } from '../support/proofs.mjs'
+import { best } from '../support/settings.js'
+import { median, quantile } from '../support/statistics.js'
 import { takeTurns } from '../support/turns.js'
 
 interface Database {
@@ -38,6 +53,24 @@ const NOTICE: Contender = {
 }
 
 /** Each commit waits for the disk, as it does by default. */
+async function proveDurability({ name, client }: Database, url: string): Promise<void> {
+  let found: unknown
+  if (client === 'pg') {
+    const connection = new pg.Client(url)
+    await connection.connect()
+    const sql =
+      "SELECT current_setting('fsync') = 'on' AND current_setting('synchronous_commit') = 'on' AS durable"
+    found = (await connection.query<{ durable: boolean }>(sql)).rows[0]?.durable
+    await connection.end()
+  } else {
+    const connection = await mysql.createConnection(url.replace(/^mariadb/, 'mysql'))
+    const [rows] = await connection.query<RowDataPacket[]>('SELECT @@innodb_flush_log_at_trx_commit AS flush')
+    found = rows[0]?.['flush'] === 1
+    await connection.end()
+  }
+  prove(found === true, `${name} should wait for the disk at each commit`)
+}
+
 async function started(program: string, start: () => Promise<DatabaseServer>): Promise<DatabaseServer> {
   await ensureDatabase(program)
   return start()
@@ -47,7 +80,11 @@ interface Slice {
   readonly perSecond: number
   /** Statements for a pair. */
   readonly sent: number
+  /** How many connections sent them. */
+  readonly connections: number
 }
+
+const RATE = { name: 'pairs/s', of: ({ perSecond }: Slice): number => perSecond }
 
 type Series = Measured<Slice>
 
@@ -63,19 +100,19 @@ async function pairs(bench: Bench, { database, url }: Place, callers: number): P
   await worker.call('pairs', 'prepare', { contenders: list, url })
   const run = async (contender: Contender, sliceMs: number): Promise<Slice> =>
     (await worker.call('pairs', 'slice', { index: list.indexOf(contender), callers, sliceMs })) as Slice
-  for (const contender of list) await run(contender, WARM_UP_MS)
+  for (const contender of list) {
+    // A pool opens its connections one by one, which can take more than one warm-up.
+    const needed = contender.setting === 'wide' || contender.kind === 'peer' ? callers : 1
+    const isWarm = await becomesTrue(async () => (await run(contender, WARM_UP_MS)).connections >= needed)
+    prove(isWarm, `${title(contender)} should use ${needed} connections`)
+  }
   const rounds = bench.rounds * MORE_ROUNDS
   const tell = (what: string): void => bench.tell(`${database.name}, callers: ${callers}, ${what}`)
   return await interleave(list, { rounds, tell }, (contender) => run(contender, bench.sliceMs))
 }
 
-function ours(all: readonly Series[], wanted = 'default'): Series | undefined {
-  return all.find(({ contender: { kind, setting } }) => kind === 'ours' && setting === wanted)
-}
-
-function compare(one: Series, other: Series): Estimate {
-  const values = ({ rounds }: Series): number[] => rounds.map(({ perSecond }) => perSecond)
-  return estimate(ratios(values(one), values(other)))
+function ours(all: readonly Series[]): Series | undefined {
+  return all.find(({ contender: { kind, setting } }) => kind === 'ours' && setting === 'default')
 }
 
 function table(name: string, callers: number, all: readonly Series[]): Table {
@@ -83,7 +120,7 @@ function table(name: string, callers: number, all: readonly Series[]): Table {
   const rows = all.map((series): Table['rows'][number] => [
     title(series.contender),
     digits(median(series.rounds.map(({ perSecond }) => perSecond))),
-    lock === undefined ? '' : interval(compare(series, lock)),
+    lock === undefined ? '' : interval(ratio(series, lock, RATE.of)),
     digits(median(series.rounds.map(({ sent }) => sent)), 2),
   ])
   const who = callers === 1 ? 'one caller' : `${callers} callers at once, each on a lock of its own`
@@ -91,8 +128,8 @@ function table(name: string, callers: number, all: readonly Series[]): Table {
 }
 
 function claims(name: string, callers: number, all: readonly Series[]): readonly Claim[] {
-  if (callers === 1) return [...fewStatements(name, all), ...aheadOfPeer(`${name}, 1 caller`, all, 'default')]
-  return aheadOfPeer(`${name}, ${callers} callers`, all, 'wide')
+  if (callers === 1) return [...fewStatements(name, all), ...aheadOfPeer(`${name}, 1 caller`, all)]
+  return aheadOfPeer(`${name}, ${callers} callers`, all)
 }
 
 function fewStatements(name: string, all: readonly Series[]): readonly Claim[] {
@@ -100,16 +137,19 @@ function fewStatements(name: string, all: readonly Series[]): readonly Claim[] {
   if (lock === undefined) return []
   const sent = median(lock.rounds.map((slice) => slice.sent))
   const met = Math.round(sent * 10) <= STATEMENTS * 10
-  return [{ aim: `${name}: a free pair takes ${STATEMENTS} statements`, figure: digits(sent, 2), met }]
+  return [check(`${name}: a free pair takes ${STATEMENTS} statements`, digits(sent, 2), met)]
 }
 
-/** With as many connections as the peer has. */
-function aheadOfPeer(where: string, all: readonly Series[], setting: string): readonly Claim[] {
-  const [lock, peer] = [ours(all, setting), all.find(({ contender }) => contender.kind === 'peer')]
+function aheadOfPeer(where: string, all: readonly Series[]): readonly Claim[] {
+  const [lock, peer] = ['ours', 'peer'].map((kind) =>
+    best(
+      all.filter(({ contender }) => contender.kind === kind),
+      RATE,
+    ),
+  )
   if (lock === undefined || peer === undefined) return []
-  const found = compare(lock, peer)
   const aim = `${where}: ${title(lock.contender)} ahead of ${peer.contender.name}`
-  return [{ aim, figure: interval(found), met: found.value > 1 }]
+  return [atLeast(aim, ratio(lock, peer, RATE.of), 1)]
 }
 
 /** Milliseconds from the release in one process until the other one is inside. */
@@ -156,13 +196,13 @@ function nearTo(all: readonly Measured<Latencies>[]): readonly Claim[] {
     all.find(({ contender }) => contender.kind === kind),
   )
   if (notice === undefined || lock === undefined) return []
-  const found = estimate(ratios(lock.rounds.map(median), notice.rounds.map(median)))
   const aim = `PostgreSQL, 2 processes: a hand-over ≤ ${TIMES_NOTICE} × ${NOTICE.name}`
-  return [{ aim, figure: interval(found), met: found.value <= TIMES_NOTICE }]
+  return [atMost(aim, ratio(lock, notice, median), TIMES_NOTICE)]
 }
 
 async function on(database: Database, bench: Bench): Promise<Findings> {
   await using server = await database.start()
+  await proveDurability(database, server.url)
   const place = { database, url: server.url.replace(/^mariadb/, 'mysql') }
   const parts: Findings[] = []
   for (const callers of CALLERS) {
@@ -173,20 +213,11 @@ async function on(database: Database, bench: Bench): Promise<Findings> {
   return together([...parts, await handOvers(bench, place)])
 }
 
-function together(parts: readonly Findings[]): Findings {
-  return {
-    claims: parts.flatMap((part) => part.claims),
-    tables: parts.flatMap((part) => part.tables),
-    charts: [],
-    raw: parts.map((part) => part.raw),
-  }
-}
-
 export const sql: Case = {
   name: 'sql',
   title: 'On a database',
   about:
-    'Locks on PostgreSQL and MariaDB with their default durability, beside the locks that a database has itself. Those keep a connection and end with it; a `Lock` is a row, and each grant waits for the disk.',
+    'Locks on PostgreSQL and MariaDB with their default durability, beside the locks that a database has itself. Those keep a connection and end with it; a `Lock` is a row, and each grant waits for the disk. On PostgreSQL its release does not (`synchronous_commit = off`), while that of `@verrou/core` does. On MariaDB both libraries wait for both commits. Hand-overs are measured as on Redis, with one lock.',
   async run(bench): Promise<Findings> {
     const found: Findings[] = []
     for (const database of DATABASES) found.push(await on(database, bench))

@@ -4,11 +4,11 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { type Bench, type Case, digits, interval } from '../support/case.js'
 import type { Findings } from '../support/case.js'
+import { atMost } from '../support/claims.js'
 import { Worker } from '../support/processes.js'
 import { estimate } from '../support/statistics.js'
 
 const MORE_ROUNDS = 4
-const MOST_MS = 30
 const KIB = 1_024
 
 interface Start {
@@ -42,7 +42,8 @@ async function pack(): Promise<Pack> {
 export const startUp: Case = {
   name: 'start',
   title: 'Before the first lock',
-  about: 'A fresh process imports ioredis, then Holdfast, and takes its first lock.',
+  about:
+    'A fresh process imports ioredis and connects. Then it imports Holdfast, calls `new Holdfast(client)`, and takes its first lock.',
   async run(bench): Promise<Findings> {
     const starts: Start[] = []
     for (let round = 0; round < bench.rounds * MORE_ROUNDS; round++) starts.push(await start(bench))
@@ -52,17 +53,16 @@ export const startUp: Case = {
     const { size, unpackedSize } = await pack()
     const rows: readonly (readonly [string, string])[] = [
       ['import of ioredis, ms', of('clientMs')],
-      ['import of Holdfast after it, ms', of('oursMs')],
+      ['import of Holdfast and `new Holdfast(client)`, ms', of('oursMs')],
       ['the first lock, ms', of('lockMs')],
       ['heap of ioredis, KiB', of('clientHeap', KIB, 0)],
       ['heap of Holdfast, KiB', of('oursHeap', KIB, 0)],
       ['package, KiB', digits(size / KIB)],
       ['package when unpacked, KiB', digits(unpackedSize / KIB)],
     ]
-    const { value } = estimate(starts.map(({ oursMs }) => oursMs))
-    const claim = { aim: `import ≤ ${MOST_MS} ms more than the client`, figure: `${of('oursMs')} ms` }
+    const found = estimate(starts.map(({ oursMs, clientMs }) => oursMs / clientMs))
     return {
-      claims: [{ ...claim, met: value <= MOST_MS }],
+      claims: [atMost('`import` plus `new Holdfast(client)` ≤ 1 × importing ioredis', found, 1)],
       tables: [{ title: 'A fresh process', columns: ['median (95 %)'], rows }],
       charts: [],
       raw: { starts, size, unpackedSize },

@@ -1,9 +1,10 @@
 /** Case 7: many callers of one process that wait, for one lock or each for its own. */
-import { contenders, type Contender } from '../contenders/index.mjs'
+import { LOCK, type Contender } from '../contenders/index.mjs'
 import { digits, type Bench, type Case, type Claim, type Point } from '../support/case.js'
 import type { Findings } from '../support/case.js'
+import { atMost } from '../support/claims.js'
 import { Worker } from '../support/processes.js'
-import { median } from '../support/statistics.js'
+import { estimate, median, ratios } from '../support/statistics.js'
 
 const COUNTS = [1_000, 5_000, 10_000]
 const MOST_ROUNDS = 3
@@ -48,14 +49,10 @@ function middle({ rounds }: Series, of: keyof Drain): number {
 /** Ten times as many may take ten times as long, and somewhat more. */
 function claim(what: string, all: readonly Series[]): Claim {
   const [first, last] = [all[0], all.at(-1)]
-  const each = (series: Series | undefined): number =>
-    series === undefined ? NaN : middle(series, 'ms') / series.count
-  const growth = each(last) / each(first)
-  return {
-    aim: `${what}: a turn among ${digits(COUNTS.at(-1) ?? 0)} takes ≤ ${TIMES_LINEAR} × one among ${digits(COUNTS[0] ?? 0)}`,
-    figure: digits(growth, 2),
-    met: growth <= TIMES_LINEAR,
-  }
+  const each = (series: Series | undefined): number[] =>
+    series?.rounds.map(({ ms }) => ms / series.count) ?? []
+  const aim = `${what}: a turn among ${digits(COUNTS.at(-1) ?? 0)} takes ≤ ${TIMES_LINEAR} × one among ${digits(COUNTS[0] ?? 0)}`
+  return atMost(aim, estimate(ratios(each(last), each(first))), TIMES_LINEAR)
 }
 
 export const waiters: Case = {
@@ -64,15 +61,14 @@ export const waiters: Case = {
   about:
     'Callers of one process wait for locks that another process holds: all for one lock, or each for a lock of its own. Then the locks are released, and everybody has a turn.',
   async run(bench): Promise<Findings> {
-    const lock = contenders.find(({ file, setting }) => file === 'holdfast' && setting === 'lock')
-    if (lock === undefined || !bench.wanted(lock)) return { claims: [], tables: [], charts: [], raw: [] }
+    if (!bench.wanted(LOCK)) return { claims: [], tables: [], charts: [], raw: [] }
     const series: Series[] = []
     for (const what of ['one lock', 'a lock each'])
       for (const count of COUNTS) {
         const rounds: Drain[] = []
         for (let round = 0; round < Math.min(bench.rounds, MOST_ROUNDS); round++) {
           bench.tell(`${what}, ${count}, round ${round + 1}`)
-          rounds.push(await drain(bench, lock, { count, locks: what === 'one lock' ? 1 : count }))
+          rounds.push(await drain(bench, LOCK, { count, locks: what === 'one lock' ? 1 : count }))
         }
         series.push({ what, count, rounds })
       }

@@ -2,13 +2,23 @@
 import { startZookeeper } from '../../test/support/zookeeper/server.js'
 import { ensureZookeeper } from '../../tools/zookeeper.mjs'
 import { onZooKeeper, type Contender } from '../contenders/index.mjs'
-import { type Bench, type Case, type Claim, digits, interleave, interval, title } from '../support/case.js'
+import {
+  type Bench,
+  type Case,
+  type Claim,
+  digits,
+  interleave,
+  ratio,
+  title,
+  together,
+} from '../support/case.js'
 import type { Findings, Measured, Table } from '../support/case.js'
+import { atMost, check } from '../support/claims.js'
 import type { Participants } from '../support/contest.js'
 import { CURATOR, startCurator } from '../support/curator.js'
 import type { Contest } from '../support/judge.js'
 import { Worker, Workers } from '../support/processes.js'
-import { estimate, median, quantile, ratios } from '../support/statistics.js'
+import { median, quantile } from '../support/statistics.js'
 import { takeTurns } from '../support/turns.js'
 import { WorkCounter } from '../support/zookeeper-work.js'
 
@@ -16,8 +26,6 @@ const HOLD_MS = 50
 const SLICES = 4
 const WAITERS = 1_000
 const NAME = 'waited'
-/** Several can have these at once. */
-const SHARED = ['read', 'permits']
 
 type Series = Measured<Contest>
 
@@ -34,11 +42,11 @@ function measure(bench: Bench, { url, port, workers, curator }: Place, processes
   const counter = new WorkCounter(port)
   const alone = processes === 1
   const options = {
-    ...{ url, processes, holdMs: alone ? 0 : HOLD_MS, sliceMs: bench.sliceMs * SLICES },
+    ...{ url, processes, holdMs: alone ? 0 : HOLD_MS, sliceMs: bench.sliceMs * (alone ? 1 : SLICES) },
     commands: async () => (await counter.read()).requests,
   }
   const everybody = [...onZooKeeper, CURATOR]
-    .filter(({ setting }) => alone || !SHARED.includes(setting))
+    .filter(({ holders }) => alone || holders === undefined)
     .filter(bench.wanted)
   const tell = (what: string): void => bench.tell(`${processes} processes, ${what}`)
   return interleave(everybody, { rounds: bench.rounds, tell }, (contender) =>
@@ -78,9 +86,8 @@ function besideCurator(all: readonly Series[]): readonly Claim[] {
     all.find(({ contender }) => contender.name === name),
   )
   if (lock === undefined || curator === undefined) return []
-  const medians = ({ rounds }: Series): number[] => rounds.map(({ handOvers }) => median(handOvers))
-  const found = estimate(ratios(medians(lock), medians(curator)))
-  return [{ aim: `2 processes: a hand-over ≤ 1 × Curator's`, figure: interval(found), met: found.value <= 1 }]
+  const found = ratio(lock, curator, ({ handOvers }) => median(handOvers))
+  return [atMost(`2 processes: a hand-over of \`lock\` ≤ 1 × Curator's`, found, 1)]
 }
 
 /** Callers of a fair lock have a place each, as processes have. */
@@ -104,11 +111,11 @@ async function queue(contender: Contender): Promise<Findings> {
   const cells = [digits(woken), digits(after.mostWoken), digits(asked, 1), digits(ms)]
   return {
     claims: [
-      {
-        aim: `${digits(WAITERS)} waiters: each release wakes one`,
-        figure: `${digits(woken)} wake-ups, at most ${digits(after.mostWoken)} at once`,
-        met: woken === WAITERS && after.mostWoken === 1,
-      },
+      check(
+        `${digits(WAITERS)} waiters of a \`fairLock\`: each release wakes one`,
+        `${digits(woken)} wake-ups, at most ${digits(after.mostWoken)} at once`,
+        woken === WAITERS && after.mostWoken === 1,
+      ),
     ],
     tables: [{ title: heading, columns, rows: [[title(contender), ...cells]] }],
     charts: [],
@@ -130,17 +137,12 @@ export const zookeeper: Case = {
   name: 'zookeeper',
   title: 'On ZooKeeper',
   about:
-    'Locks on one ZooKeeper with its default durability, beside those of Apache Curator on the same server. It counts what it is asked, and whom it tells of a release.',
+    'Locks on one ZooKeeper with its default durability, beside those of Apache Curator on the same server. The server counts requests and notifications. Hand-overs are measured as on Redis, with one lock.',
   async run(bench): Promise<Findings> {
     await ensureZookeeper()
     const found = [await locks(bench)]
     const fair = onZooKeeper.find(({ setting }) => setting === 'fair')
     if (fair !== undefined && bench.wanted(fair)) found.push(await queue(fair))
-    return {
-      claims: found.flatMap(({ claims }) => claims),
-      tables: found.flatMap(({ tables }) => tables),
-      charts: [],
-      raw: found.map(({ raw }) => raw),
-    }
+    return together(found)
   },
 }

@@ -1,42 +1,72 @@
 import { Holdfast } from '../holdfast.mjs'
+import { becomesTrue, prove, proveHolders, proveIdentity } from '../support/proofs.mjs'
 import { meterLocks } from './meter-locks.mjs'
-
-const PERMITS = 4
 
 /** The object of each setting. */
 export const settings = {
   lock: (holdfast, name) => holdfast.lock(name),
-  /** One that tells others nothing of its process. */
+  /** With `identity: false`. */
   silent: (holdfast, name) => holdfast.lock(name),
-  /** One of a process that makes metrics of all its locks. */
+  /** In a process that records metrics of all its locks. */
   metered: (holdfast, name) => holdfast.lock(name),
-  /** One that is not renewed, as people write it who come from redlock. */
+  /** With a `leaseTime`, as people write it who come from redlock. */
   leased: (holdfast, name) => holdfast.lock(name),
   mutex: (holdfast, name) => holdfast.mutex(name),
   fair: (holdfast, name) => holdfast.fairLock(name),
   fenced: (holdfast, name) => holdfast.fencedLock(name),
   read: (holdfast, name) => holdfast.readWriteLock(name).read,
   write: (holdfast, name) => holdfast.readWriteLock(name).write,
-  semaphore: (holdfast, name) => holdfast.semaphore(name, { permits: PERMITS }),
-  permits: (holdfast, name) => holdfast.permitSemaphore(name, { permits: PERMITS }),
+  semaphore: (holdfast, name, permits) => holdfast.semaphore(name, { permits }),
+  permits: (holdfast, name, permits) => holdfast.permitSemaphore(name, { permits }),
 }
 
-/** `redis`: undefined for a store that is only reached by its address. */
-export async function make({ redis, url, setting, ttlMs }) {
+/** Checks on the server that the held key belongs to the object of this setting. */
+async function proveKey(send, name, { setting }, object) {
+  const expected = ['mutex', 'semaphore', 'permits'].includes(setting) ? 'string' : 'hash'
+  const type = await send('TYPE', name)
+  prove(type === expected, `the key of ${setting} should be a ${expected}, but is a ${type}`)
+  if (setting === 'lock' || setting === 'silent') await proveIdentity(send, name, setting === 'lock')
+  if (setting === 'read' || setting === 'write')
+    prove((await send('HGET', name, 'mode')) === setting, `${name} should be in ${setting} mode`)
+  if (setting === 'fair') {
+    const waiter = new globalThis.AbortController()
+    const ended = object.acquire({ signal: waiter.signal }).catch(() => undefined)
+    const queued = await becomesTrue(async () => (await send('LLEN', `redisson_lock_queue:{${name}}`)) === 1)
+    waiter.abort()
+    await ended
+    prove(queued, 'the waiter of a fair lock should be queued on the server')
+  }
+}
+
+/**
+ * @param {import('./open.mjs').Context} context
+ * @returns {Promise<import('./open.mjs').Locks>}
+ */
+export async function make({ redis, send, url, label, setting, ttlMs }) {
   const options = {
     lockWatchdogTimeout: ttlMs,
     identity: setting === settings.silent ? false : undefined,
   }
   const holdfast = redis === undefined ? await Holdfast.connect(url, options) : new Holdfast(redis, options)
   const stopMetering = setting === settings.metered ? meterLocks() : undefined
-  const terms = setting === settings.leased ? { leaseTime: ttlMs } : undefined
+  const { leaseMs, holders = 1 } = label
+  const terms = leaseMs === undefined ? undefined : { leaseTime: leaseMs }
   return {
     async acquire(name) {
-      const lease = await setting(holdfast, name).acquire(terms)
+      const lease = await setting(holdfast, name, holders).acquire(terms)
       return async () => {
         const outcome = await lease.release()
         if (outcome !== 'released' && outcome !== undefined) throw new Error(`${name}: ${outcome}`)
       }
+    },
+    async prove(name) {
+      const object = setting(holdfast, name, holders)
+      const lease = await object.acquire(terms)
+      if (send !== undefined) await proveKey(send, name, label, object)
+      if (label.setting === 'fenced') prove(lease.token !== undefined, 'a fenced lock should have a token')
+      await lease.release()
+      const attempts = holders === Infinity ? 2 : holders + 1
+      await proveHolders(() => object.tryAcquire(), { attempts, holders: Math.min(holders, attempts) })
     },
     async close() {
       await holdfast.close({ drain: 0 })

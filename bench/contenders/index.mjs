@@ -1,60 +1,58 @@
 /**
- * Everybody who is measured: a file of this folder, the client it runs on, and its settings (`settings` in the file).
- * `kind` says what a figure of it means: ours, a floor that nobody can beat by much, or a peer.
- * @typedef {{ name: string, kind: 'ours' | 'floor' | 'peer', file: string, client: 'ioredis' | 'node-redis' | 'Java' | 'pg' | 'mysql2' | 'ZooKeeper', setting: string, pipelining?: boolean }} Contender
+ * What is measured. The fields are also its label, and `openContender` proves that they are true.
+ * @typedef {object} Contender
+ * @property {string} name
+ * @property {'ours' | 'floor' | 'peer'} kind A floor does the least that such a lock can do.
+ * @property {string} file A file of this folder.
+ * @property {'ioredis' | 'node-redis' | 'Java' | 'pg' | 'mysql2' | 'ZooKeeper'} client
+ * @property {string} setting A key of `settings` in the file.
+ * @property {boolean} [pipelining] Whether commands go through the automatic pipelining of ioredis.
+ * @property {boolean} [polls] Whether its waiters retry after a delay.
+ * @property {number} [retryMs] That delay, if not the library's default.
+ * @property {number} [leaseMs] A fixed lease instead of renewals.
+ * @property {number} [holders] How many can hold it at once, if more than one.
+ * @property {'free' | 'waiting'} [only] The only kind of case that it takes part in.
  */
 
+export const PERMITS = 4
+
+/** @type {Contender} */
+export const LOCK = { name: 'Lock', kind: 'ours', file: 'holdfast', client: 'ioredis', setting: 'lock' }
+
+/**
+ * @param {string} name
+ * @param {string} file
+ * @param {Partial<Contender>} [rest]
+ * @returns {Contender}
+ */
+function other(name, file, rest) {
+  return { name, kind: 'peer', file, client: 'ioredis', setting: 'default', ...rest }
+}
+
 /** @type {readonly Contender[]} */
-export const contenders = [
-  { name: 'Lock', kind: 'ours', file: 'holdfast', client: 'ioredis', setting: 'lock' },
-  { name: 'Lock, identity: false', kind: 'ours', file: 'holdfast', client: 'ioredis', setting: 'silent' },
-  { name: 'Mutex', kind: 'ours', file: 'holdfast', client: 'ioredis', setting: 'mutex' },
-  { name: 'Lock', kind: 'ours', file: 'holdfast', client: 'node-redis', setting: 'lock' },
-  { name: 'Mutex', kind: 'ours', file: 'holdfast', client: 'node-redis', setting: 'mutex' },
-  {
-    name: 'SET NX + compare-and-delete',
-    kind: 'floor',
-    file: 'set-nx',
-    client: 'ioredis',
-    setting: 'default',
-  },
-  {
-    name: 'SET NX + compare-and-delete',
-    kind: 'floor',
-    file: 'set-nx',
-    client: 'node-redis',
-    setting: 'default',
-  },
-  {
-    name: 'our first scripts, bare',
-    kind: 'floor',
-    file: 'same-scripts',
-    client: 'ioredis',
-    setting: 'default',
-  },
-  {
-    name: 'our first scripts, bare',
-    kind: 'floor',
-    file: 'same-scripts',
-    client: 'node-redis',
-    setting: 'default',
-  },
-  { name: 'BLPOP queue', kind: 'floor', file: 'blpop-queue', client: 'ioredis', setting: 'default' },
-  ...['default', 'best'].flatMap((setting) => [
-    { name: 'redlock 5', kind: 'peer', file: 'redlock5', client: 'ioredis', setting },
-    { name: 'redlock 4', kind: 'peer', file: 'redlock4', client: 'ioredis', setting },
-    { name: '@sesamecare-oss/redlock', kind: 'peer', file: 'sesamecare', client: 'ioredis', setting },
-    { name: 'redis-semaphore', kind: 'peer', file: 'redis-semaphore', client: 'ioredis', setting },
-    { name: 'redlock-universal', kind: 'peer', file: 'redlock-universal', client: 'ioredis', setting },
-    { name: 'redlock-universal', kind: 'peer', file: 'redlock-universal', client: 'node-redis', setting },
+export const onRedis = [
+  { ...LOCK, name: 'Lock, identity: false', setting: 'silent', only: 'free' },
+  .../** @type {const} */ (['ioredis', 'node-redis']).flatMap((client) => [
+    { ...LOCK, client },
+    { ...LOCK, client, name: 'Mutex', setting: 'mutex' },
+    other('SET NX + compare-and-delete', 'set-nx', { client, kind: 'floor', only: 'free' }),
+    other('our first scripts, bare', 'same-scripts', { client, kind: 'floor', only: 'free' }),
+    other('redlock-universal', 'redlock-universal', { client, setting: 'lean', polls: true }),
   ]),
-  {
-    name: 'simple-redis-mutex',
-    kind: 'peer',
-    file: 'simple-redis-mutex',
-    client: 'node-redis',
-    setting: 'default',
-  },
+  other('BLPOP queue', 'blpop-queue', { kind: 'floor', only: 'waiting' }),
+  other('redlock 5', 'redlock5', { polls: true }),
+  other('redlock 4', 'redlock4', { polls: true }),
+  other('@sesamecare-oss/redlock', 'sesamecare', { polls: true }),
+  other('redis-semaphore', 'redis-semaphore', { polls: true }),
+  other('node-redisson', 'node-redisson'),
+  other('node-redisson', 'node-redisson', { setting: 'streams', only: 'waiting' }),
+  other('simple-redis-mutex', 'simple-redis-mutex', { client: 'node-redis' }),
+]
+
+/** @type {readonly Contender[]} */
+export const semaphores = [
+  { ...LOCK, name: 'permitSemaphore', setting: 'permits', holders: PERMITS },
+  other("redis-semaphore's Semaphore", 'redis-semaphore', { polls: true, holders: PERMITS }),
 ]
 
 /**
@@ -76,14 +74,14 @@ export const onDatabases = /** @type {const} */ (['pg', 'mysql2']).flatMap((clie
 ])
 
 /**
- * Those on ZooKeeper, with which Holdfast speaks by itself.
+ * Those on ZooKeeper, for which Holdfast has its own client.
  * @type {readonly Contender[]}
  */
 export const onZooKeeper = [
-  ['lock', 'lock'],
-  ['fairLock', 'fair'],
-  ['fencedLock', 'fenced'],
-  ['readWriteLock, reading', 'read'],
-  ['readWriteLock, writing', 'write'],
-  ['permitSemaphore', 'permits'],
-].map(([name, setting]) => ({ name, kind: 'ours', file: 'holdfast', client: 'ZooKeeper', setting }))
+  { name: 'lock', setting: 'lock' },
+  { name: 'fairLock', setting: 'fair' },
+  { name: 'fencedLock', setting: 'fenced' },
+  { name: 'readWriteLock, reading', setting: 'read', holders: Infinity },
+  { name: 'readWriteLock, writing', setting: 'write' },
+  { name: 'permitSemaphore', setting: 'permits', holders: PERMITS },
+].map((object) => ({ ...LOCK, client: 'ZooKeeper', ...object }))

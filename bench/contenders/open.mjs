@@ -1,26 +1,59 @@
-// Opens a contender in this process, on a connection of its own whose commands or statements are counted.
+// Opens a contender in this process, on a connection of its own, and proves that its label is true.
 import { Cluster, Redis } from 'ioredis'
 import { createClient } from 'redis'
+import { prove, proveRetryDelay, proveTtl } from '../support/proofs.mjs'
+
+/**
+ * What `make` of a contender's file receives.
+ * @typedef {object} Context
+ * @property {import('./index.mjs').Contender} label
+ * @property {string} client
+ * @property {string} url
+ * @property {unknown} setting The value in the file's `settings`.
+ * @property {object} [redis] The connected client, on Redis.
+ * @property {import('../support/proofs.mjs').Send} [send]
+ * @property {number} [ttlMs] The TTL of locks that are renewed, if not the default.
+ */
+
+/**
+ * What it returns.
+ * @typedef {object} Locks
+ * @property {(name: string) => Promise<() => unknown>} acquire Resolves with the function that releases.
+ * @property {(name: string) => string} [key] The key of a lock, if it is not the name.
+ * @property {(name: string) => Promise<void>} [prove] Proves the settings that only this file knows.
+ * @property {() => unknown} [close]
+ */
 
 const CLUSTER = /^redis\+cluster:/
 
-let sent = 0
+const sent = { ioredis: 0, 'node-redis': 0, pg: 0, mysql2: 0 }
+const connections = new Set()
+let pipelines = 0
+let proofs = 0
 
 /** How many commands this process has sent, whatever sent them. */
 export function commandsSent() {
-  return sent
+  return sent.ioredis + sent['node-redis'] + sent.pg + sent.mysql2
 }
 
-count(Redis.prototype, 'sendCommand')
-count(createClient(), 'sendCommand')
+/** How many connections have sent a statement to a database since the last call. */
+export function connectionsUsed() {
+  const { size } = connections
+  connections.clear()
+  return size
+}
 
-function count(client, method) {
+onCall(Redis.prototype, 'sendCommand', () => (sent.ioredis += 1))
+onCall(createClient(), 'sendCommand', () => (sent['node-redis'] += 1))
+for (const { prototype } of [Redis, Cluster]) onCall(prototype, 'pipeline', () => (pipelines += 1))
+
+function onCall(client, method, listener) {
   let prototype = client
   while (!Object.hasOwn(prototype, method)) prototype = Object.getPrototypeOf(prototype)
-  const send = prototype[method]
+  const original = prototype[method]
   prototype[method] = function (...args) {
-    sent += 1
-    return send.apply(this, args)
+    listener(this)
+    return original.apply(this, args)
   }
 }
 
@@ -33,7 +66,12 @@ const counted = {}
 
 async function connect(client, { url, pipelining }) {
   if (Object.hasOwn(DATABASES, client)) {
-    counted[client] ??= DATABASES[client]().then((prototype) => count(prototype, 'query'))
+    counted[client] ??= DATABASES[client]().then((prototype) =>
+      onCall(prototype, 'query', (connection) => {
+        sent[client] += 1
+        connections.add(connection)
+      }),
+    )
     await counted[client]
     return { end: () => undefined }
   }
@@ -45,26 +83,52 @@ async function connect(client, { url, pipelining }) {
       ? new Cluster([url.replace(CLUSTER, 'redis:')], options)
       : new Redis(url, options)
     await redis.ping()
-    return { redis, end: () => redis.disconnect() }
+    return { redis, send: (...command) => redis.call(...command), end: () => redis.disconnect() }
   }
   const redis = createClient({ url })
   redis.on('error', (error) => console.error(error))
   await redis.connect()
-  return { redis, end: () => redis.close() }
+  return { redis, send: (...command) => redis.sendCommand(command), end: () => redis.close() }
 }
 
 /**
- * Resolves with `acquire(name)`, which resolves with `release()`, and with `close()`. `ttlMs`: of locks kept alive.
- * With ioredis `redis+cluster://host:port` is a cluster.
+ * Uses the same `acquire` as the measurement.
+ * @param {Locks} locks
+ * @param {Context} context
  */
-export async function openContender({ file, client, setting, pipelining = false }, url, ttlMs) {
+async function proveLabel(locks, { label, send, ttlMs }) {
+  const { client, pipelining = false, retryMs, leaseMs = ttlMs } = label
+  const name = `bench:proof:${process.pid}:${++proofs}`
+  const [sentBefore, pipelinesBefore] = [sent[client], pipelines]
+  const release = await locks.acquire(name)
+  const [commands, pipelined] = [sent[client] - sentBefore, pipelines > pipelinesBefore]
+  if (client !== 'ZooKeeper') prove(commands > 0, `${label.name} should send its commands through ${client}`)
+  prove(pipelined === pipelining, `${label.name} should ${pipelining ? '' : 'not '}use pipelines`)
+  if (send !== undefined && leaseMs !== undefined) await proveTtl(send, locks.key?.(name) ?? name, leaseMs)
+  await release()
+  if (retryMs !== undefined) await proveRetryDelay(() => locks.acquire(name), label)
+  await locks.prove?.(name)
+}
+
+/**
+ * Open one at a time, since the proofs count what the whole process sends. With ioredis
+ * `redis+cluster://host:port` is a cluster.
+ * @param {import('./index.mjs').Contender} label
+ * @param {string} url
+ * @param {number} [ttlMs] The TTL of locks that are renewed.
+ */
+export async function openContender(label, url, ttlMs) {
+  const { file, client, setting, pipelining = false } = label
   const { make, settings } = await import(`./${file}.mjs`)
-  const { redis, end } = await connect(client, { url, pipelining })
-  const made = await make({ redis, url, client, setting: settings[setting], ttlMs })
+  prove(Object.hasOwn(settings, setting), `${file} should have the setting ${setting}`)
+  const { redis, send, end } = await connect(client, { url, pipelining })
+  const context = { redis, send, url, client, label, setting: settings[setting], ttlMs }
+  const locks = await make(context)
+  await proveLabel(locks, context)
   return {
-    acquire: made.acquire,
+    acquire: locks.acquire,
     async close() {
-      await made.close?.()
+      await locks.close?.()
       await end()
     },
   }

@@ -1,20 +1,21 @@
-import { Mutex } from 'redis-semaphore'
+import { Mutex, Semaphore } from 'redis-semaphore'
 
-// Its own acquireTimeout of 10 s would fail callers, not make them faster. Attempts are 10 ms apart by default.
-export const settings = {
-  default: { acquireTimeout: Infinity },
-  best: { acquireTimeout: Infinity, retryInterval: 5 },
-}
+export const settings = { default: {} }
 
-export function make({ redis, setting, ttlMs }) {
-  // Renewed as often as ours where a case sets the TTL.
-  const times =
-    ttlMs === undefined ? {} : { lockTimeout: ttlMs, refreshInterval: ttlMs / 3, onLockLost: () => undefined }
+export function make({ redis, label: { retryMs, holders }, ttlMs }) {
+  const options = {
+    // Its default of 10 s would fail callers, not make them faster.
+    acquireTimeout: Infinity,
+    ...(retryMs && { retryInterval: retryMs }),
+    // Renewed as often as ours where a case sets the TTL.
+    ...(ttlMs && { lockTimeout: ttlMs, refreshInterval: ttlMs / 3, onLockLost: () => undefined }),
+  }
   return {
+    key: (name) => `${holders ? 'semaphore' : 'mutex'}:${name}`,
     async acquire(name) {
-      const mutex = new Mutex(redis, name, { ...setting, ...times })
-      await mutex.acquire()
-      return () => mutex.release()
+      const lock = holders ? new Semaphore(redis, name, holders, options) : new Mutex(redis, name, options)
+      await lock.acquire()
+      return () => lock.release()
     },
   }
 }

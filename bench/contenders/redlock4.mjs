@@ -1,12 +1,10 @@
 import Redlock from 'redlock4'
 
-export const settings = {
-  default: { retryCount: -1 },
-  best: { retryCount: -1, retryDelay: 10, retryJitter: 5 },
-}
+export const settings = { default: { retryCount: -1 } }
 
-export function make({ redis, setting }) {
-  const redlock = new Redlock([redis], setting)
+export function make({ redis, setting, label: { retryMs } }) {
+  const delay = retryMs && { retryDelay: retryMs, retryJitter: Math.floor(retryMs / 2) }
+  const redlock = new Redlock([redis], { ...setting, ...delay })
   // It tells of every trouble there, and would throw if nobody listened.
   redlock.on('clientError', () => undefined)
   return {

@@ -1,8 +1,7 @@
 // The floor: the bare client sending SET NX PX and a compare-and-delete script, the least that a lock can send.
 import { createHash, randomUUID } from 'node:crypto'
-import { setTimeout as sleep } from 'node:timers/promises'
 
-export const settings = { default: { retryMs: 10 } }
+export const settings = { default: {} }
 
 const RELEASE = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0"
 const SHA = createHash('sha1').update(RELEASE).digest('hex')
@@ -21,13 +20,13 @@ const commands = {
   }),
 }
 
-export async function make({ redis, client, setting }) {
+export async function make({ redis, client }) {
   const { load, take, free } = commands[client](redis)
   await load()
   return {
     async acquire(name) {
       const token = randomUUID()
-      while ((await take(name, token)) !== 'OK') await sleep(setting.retryMs)
+      if ((await take(name, token)) !== 'OK') throw new Error(`${name} is not free`)
       return async () => {
         if ((await free(name, token)) !== 1) throw new Error(`${name} was lost`)
       }

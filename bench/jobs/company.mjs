@@ -1,6 +1,7 @@
 // An object with few and with many other holders beside it, in interleaved rounds: rates per round.
 import { Redis } from 'ioredis'
 import { Holdfast } from '../holdfast.mjs'
+import { prove } from '../support/proofs.mjs'
 
 async function pair(taking) {
   const lease = await taking
@@ -49,7 +50,7 @@ async function readersTogether(holdfast, times) {
   return compare(both, times)
 }
 
-async function oneMoreReader(holdfast, times) {
+async function oneMoreReader(holdfast, redis, times) {
   const [few, many] = ['bench:few', 'bench:many'].map((name) => holdfast.readWriteLock(name).read)
   await keep(1, () => few.acquire())
   await keep(500, () => many.acquire())
@@ -57,10 +58,14 @@ async function oneMoreReader(holdfast, times) {
     { callers: 1, run: () => pair(few.acquire()) },
     { callers: 1, run: () => pair(many.acquire()) },
   ]
-  return compare(both, times)
+  const rates = await compare(both, times)
+  // The hash also has the field `mode`.
+  const readers = (await redis.hlen('bench:many')) - 1
+  prove(readers === 500, `500 readers should hold the lock, but ${readers} do`)
+  return rates
 }
 
-async function onePermitMore(holdfast, times) {
+async function onePermitMore(holdfast, redis, times) {
   const [few, many] = [10, 10_000].map((live) => ({
     live,
     permits: holdfast.permitSemaphore(`bench:permits:${String(live)}`, { permits: live + 10 }),
@@ -71,7 +76,10 @@ async function onePermitMore(holdfast, times) {
     { callers: 1, run: () => pair(few.permits.acquire()) },
     { callers: 1, run: () => pair(many.permits.acquire()) },
   ]
-  return compare(both, times)
+  const rates = await compare(both, times)
+  const free = Number(await redis.get('bench:permits:10000'))
+  prove(free === 10, `10 of 10,010 permits should be free, but ${free} are`)
+  return rates
 }
 
 export async function run({ url, ...times }) {
@@ -79,8 +87,8 @@ export async function run({ url, ...times }) {
   const holdfast = new Holdfast(redis)
   const found = {
     '64 readers of one lock, of 64 plain locks': await readersTogether(holdfast, times),
-    'a reader beside 500 readers, of one beside 1': await oneMoreReader(holdfast, times),
-    'a permit beside 10,000 live ones, of one beside 10': await onePermitMore(holdfast, times),
+    'a reader beside 500 readers, of one beside 1': await oneMoreReader(holdfast, redis, times),
+    'a permit beside 10,000 live ones, of one beside 10': await onePermitMore(holdfast, redis, times),
   }
   await holdfast.close({ drain: 0 })
   redis.disconnect()

@@ -2,6 +2,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { commandsSent, openContender } from '../contenders/open.mjs'
 
+/** A rest varies by this part of it, so that a poller's attempts do not keep step with the releases. */
+const JITTER = 0.3
+
 let contender
 let opened = 0
 
@@ -28,13 +31,15 @@ export async function close() {
 /**
  * Runs until `endAt`, and then until everybody has had the lock once more or `patienceMs` is over.
  * After a hold each caller rests, so that with a rest it is not among the next ones.
+ * The locks start spread over one hold, so that their releases do not coincide.
  */
 export async function run({ names, callers, beginAt, endAt, holdMs, restMs, patienceMs }) {
   const grants = { caller: [], asked: [], entered: [], left: [] }
   const waitingSince = new Map()
   const [sentBefore, cpuBefore] = [commandsSent(), process.cpuUsage()]
 
-  async function caller(name, place) {
+  async function caller(name, place, delayMs) {
+    if (delayMs > 0) await sleep(delayMs)
     while (now() < endAt) {
       const asked = now()
       waitingSince.set(place, asked)
@@ -47,13 +52,13 @@ export async function run({ names, callers, beginAt, endAt, holdMs, restMs, pati
       grants.entered.push(entered)
       grants.left.push(now())
       await release()
-      if (restMs > 0) await sleep(restMs)
+      if (restMs > 0) await sleep(restMs * (1 + JITTER * (2 * Math.random() - 1)))
     }
   }
 
   await sleep(Math.max(0, beginAt - now()))
   const running = names.flatMap((name, i) =>
-    Array.from({ length: callers }, (_, j) => caller(name, i * callers + j)),
+    Array.from({ length: callers }, (_, j) => caller(name, i * callers + j, (i * holdMs) / names.length)),
   )
   const all = Promise.all(running)
   all.catch(() => undefined)

@@ -1,22 +1,40 @@
-// Callers of one process that wait for a latch, which another connection opens.
+// A process that waits for many latches. One of the processes also sets and opens them.
 import { Redis } from 'ioredis'
 import { Holdfast } from '../holdfast.mjs'
+import { prove } from '../support/proofs.mjs'
 
-export async function run({ url, count, ms }) {
-  const clients = [new Redis(url), new Redis(url)]
-  const [waiting, opening] = clients.map((redis) => new Holdfast(redis))
-  const [gate, handle] = [waiting, opening].map((holdfast) => holdfast.countDownLatch('bench:latch'))
-  let grants = 0
-  const begun = performance.now()
-  while (performance.now() - begun < ms) {
-    await handle.trySetCount(1)
-    const all = Array.from({ length: count }, () => gate.wait())
-    await handle.countDown()
-    await Promise.all(all)
-    grants += count
-  }
-  const found = { grants, ms: performance.now() - begun }
-  for (const holdfast of [waiting, opening]) await holdfast.close()
-  for (const redis of clients) redis.disconnect()
-  return found
+let holdfast
+let waits = []
+let opened = 0
+
+/** @param {{ url: string }} input */
+export function open({ url }) {
+  holdfast ??= new Holdfast(new Redis(url))
+}
+
+/** @param {{ names: string[] }} input */
+export async function set({ names }) {
+  await Promise.all(names.map((name) => holdfast.countDownLatch(name).trySetCount(1)))
+}
+
+/** @param {{ names: string[] }} input */
+export function wait({ names }) {
+  opened = 0
+  waits = names.map(async (name) => {
+    await holdfast.countDownLatch(name).wait()
+    opened += 1
+  })
+}
+
+export function proveWaiting() {
+  prove(opened === 0, `all callers should wait for their latches, but ${opened} went on`)
+}
+
+/** @param {{ names: string[] }} input */
+export async function countDown({ names }) {
+  for (const name of names) await holdfast.countDownLatch(name).countDown()
+}
+
+export async function finish() {
+  await Promise.all(waits)
 }

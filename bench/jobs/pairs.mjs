@@ -1,16 +1,17 @@
 // Contenders side by side in one process: each acquires and releases free locks for a slice of time.
-import { commandsSent, openContender } from '../contenders/open.mjs'
+import { commandsSent, connectionsUsed, openContender } from '../contenders/open.mjs'
 
-let open = []
+const open = []
 
 export async function prepare({ contenders, url }) {
-  open = await Promise.all(contenders.map((contender) => openContender(contender, url)))
+  for (const contender of contenders) open.push(await openContender(contender, url))
 }
 
 /** Pairs per second of so many callers, each on a lock of its own, and what a pair took here: processor time, and commands. */
 export async function slice({ index, callers, sliceMs }) {
   const { acquire } = open[index]
   let pairs = 0
+  connectionsUsed()
   const [cpu, sentBefore] = [process.cpuUsage(), commandsSent()]
   const begun = performance.now()
   const caller = async (_, i) => {
@@ -28,6 +29,7 @@ export async function slice({ index, callers, sliceMs }) {
     perSecond: pairs / seconds,
     cpuMicros: (user + system) / pairs,
     sent: (commandsSent() - sentBefore) / pairs,
+    connections: connectionsUsed(),
   }
 }
 

@@ -10,10 +10,12 @@ async function timed(work) {
 export async function start({ url }) {
   const before = await timed(() => undefined)
   const client = await timed(() => import('ioredis'))
-  const ours = await timed(() => import('../holdfast.mjs'))
   const redis = new client.result.Redis(url)
   await redis.ping()
-  const holdfast = new ours.result.Holdfast(redis)
+  const connected = await timed(() => undefined)
+  // Construction counts, so that code which is loaded only then is timed, too.
+  const ours = await timed(async () => new (await import('../holdfast.mjs')).Holdfast(redis))
+  const holdfast = ours.result
   const first = await timed(() => holdfast.lock('bench:start').acquire())
   await first.result.release()
   await holdfast.close()
@@ -23,6 +25,6 @@ export async function start({ url }) {
     oursMs: ours.ms,
     lockMs: first.ms,
     clientHeap: client.heap - before.heap,
-    oursHeap: ours.heap - client.heap,
+    oursHeap: ours.heap - connected.heap,
   }
 }

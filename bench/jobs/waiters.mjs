@@ -1,6 +1,7 @@
 // Many callers of one process that wait, and then are served.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { commandsSent, openContender } from '../contenders/open.mjs'
+import { prove } from '../support/proofs.mjs'
 
 const QUIET_MS = 250
 const SETTLED_WITHIN_MS = 5_000
@@ -8,6 +9,7 @@ const WATCHED_MS = 1_000
 
 let contender
 let served
+let entered = 0
 
 async function heap() {
   for (let i = 0; i < 4; i++) {
@@ -35,12 +37,14 @@ export async function wait({ contender: which, url, names, count }) {
   const before = await heap()
   served = Array.from({ length: count }, async (_, i) => {
     const release = await contender.acquire(names[i % names.length])
+    entered += 1
     await release()
   })
   await settle()
   const bytes = ((await heap()) - before) / count
   const sent = commandsSent()
   await sleep(WATCHED_MS)
+  prove(entered === 0, `all ${count} callers should wait, but ${entered} entered`)
   return { bytes, commands: ((commandsSent() - sent) * 1_000) / WATCHED_MS }
 }
 

@@ -1,14 +1,14 @@
 /** What a case is, and what it tells. */
 import type { RedisServer } from '../../test/support/server.js'
-import { contenders, type Contender } from '../contenders/index.mjs'
-import type { Estimate } from './statistics.js'
+import type { Contender } from '../contenders/index.mjs'
+import { estimate, ratios, type Estimate } from './statistics.js'
 
 export interface Bench {
   readonly server: RedisServer
   readonly rounds: number
   /** How long each contender runs in each round. */
   readonly sliceMs: number
-  /** Only a rough look: no peer in a setting that is known to be the worse one, and no pipelining. */
+  /** A rough run: smaller counts, and no pipelining. */
   readonly quick: boolean
   /** Whether a contender was asked for. */
   readonly wanted: (contender: Contender) => boolean
@@ -28,7 +28,7 @@ export interface Case {
 export interface Claim {
   readonly aim: string
   readonly figure: string
-  readonly met: boolean
+  readonly verdict: 'met' | 'tie' | 'missed'
 }
 
 export interface Table {
@@ -59,18 +59,22 @@ export interface Point {
 
 export interface Findings {
   readonly claims: readonly Claim[]
+  /** Figures without an aim that readers need beside the claims, as sentences. */
+  readonly remarks?: readonly string[]
   readonly tables: readonly Table[]
   readonly charts: readonly Chart[]
   readonly raw: unknown
 }
 
-/** Everybody who can wait for a lock; the bare scripts cannot. */
-export function ableToWait({ quick, wanted }: Pick<Bench, 'quick' | 'wanted'>): readonly Contender[] {
-  const hasBetter = ({ file, setting }: Contender): boolean =>
-    setting === 'default' && contenders.some((other) => other.file === file && other.setting === 'best')
-  return contenders
-    .filter((contender) => contender.file !== 'same-scripts' && !(quick && hasBetter(contender)))
-    .filter(wanted)
+/** The findings of several parts of a case as one. */
+export function together(parts: readonly Findings[]): Findings {
+  return {
+    claims: parts.flatMap((part) => part.claims),
+    remarks: parts.flatMap((part) => part.remarks ?? []),
+    tables: parts.flatMap((part) => part.tables),
+    charts: parts.flatMap((part) => part.charts),
+    raw: parts.map((part) => part.raw),
+  }
 }
 
 /** Runs everybody once a round, each round begun by another one, so that nobody always follows the same one. */
@@ -95,10 +99,24 @@ export interface Measured<Result> {
   readonly rounds: readonly Result[]
 }
 
+/** The ratio of a figure of two contenders, round by round. */
+export function ratio<Result>(
+  one: Measured<Result>,
+  other: Measured<Result>,
+  of: (result: Result) => number,
+): Estimate {
+  return estimate(ratios(one.rounds.map(of), other.rounds.map(of)))
+}
+
 /** What a contender is called in tables. */
-export function title({ name, kind, client, setting, pipelining = false }: Contender): string {
-  const details = [client, ...(kind === 'peer' ? [setting] : []), ...(pipelining ? ['pipelining'] : [])]
-  return `${name} (${details.join(', ')})`
+export function title({ name, kind, client, setting, retryMs, pipelining = false }: Contender): string {
+  const details = [
+    client,
+    kind === 'peer' && setting !== 'default' && setting,
+    retryMs !== undefined && `retry ${retryMs} ms`,
+    pipelining && 'pipelining',
+  ]
+  return `${name} (${details.filter(Boolean).join(', ')})`
 }
 
 export function digits(value: number, count = 0): string {
@@ -111,7 +129,7 @@ export function interval({ value, low, high }: Estimate, places = 2): string {
   return `${digits(value, places)} (${digits(low, places)}–${digits(high, places)})`
 }
 
-/** A point for each contender, for peers only that of their better setting, and none for pipelining. */
+/** A point for each library and client, with its best setting. */
 export function points<Result>(
   all: readonly Measured<Result>[],
   {
@@ -121,12 +139,12 @@ export function points<Result>(
 ): readonly Point[] {
   const best = new Map<string, Point>()
   for (const one of all) {
-    const { name, kind, client, pipelining = false } = one.contender
+    const { name, kind, client } = one.contender
     const point = { name: `${name} (${client})`, kind, value: value(one) }
     const known = best.get(point.name)
     const isBetter =
       known === undefined || (lowIsGood ? point.value < known.value : point.value > known.value)
-    if (!pipelining && isBetter && point.value > 0) best.set(point.name, point)
+    if (isBetter && point.value > 0) best.set(point.name, point)
   }
   return [...best.values()]
 }

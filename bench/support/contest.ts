@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { RedisServer } from '../../test/support/server.js'
 import type { Contender } from '../contenders/index.mjs'
-import { judge, type Contest, type ContestOptions, type Notes } from './judge.js'
+import { judge, proveExclusion, type Contest, type ContestOptions, type Notes } from './judge.js'
 import { commandsExecuted, processorMicros } from './server.js'
 
 /** What each process is to do. Moments are milliseconds of the clock that all processes share. */
@@ -45,22 +45,23 @@ interface Place {
   readonly participants: Participants
 }
 
-const compiled = new WeakMap<Participants, Set<string>>()
+/** For each library and setting, how many of the processes have run it. */
+const compiled = new WeakMap<Participants, Map<string, number>>()
 
 /**
- * The first time that a contender meets these processes, its callers run without a pause: code gets several times
- * faster in its first seconds, and who uses it in earnest has them behind him.
+ * The first time that a library runs in these processes, its callers run without a pause, because code gets several
+ * times faster in its first seconds.
  */
 async function compile(
   { server, participants }: Place,
   contender: Contender,
   { processes, callers }: ContestOptions,
 ): Promise<void> {
-  const done = compiled.get(participants) ?? new Set()
+  const done = compiled.get(participants) ?? new Map<string, number>()
   compiled.set(participants, done)
-  const key = JSON.stringify({ contender, processes })
-  if (done.has(key)) return
-  done.add(key)
+  const key = [contender.file, contender.client, contender.setting].join()
+  if ((done.get(key) ?? 0) >= processes) return
+  done.set(key, processes)
   await participants.open(processes, { contender, url: server.url })
   const beginAt = now() + START_MS
   const times = { beginAt, endAt: beginAt + COMPILE_MS, holdMs: 0, restMs: 0, patienceMs: PATIENCE_MS }
@@ -89,5 +90,7 @@ export async function contest(place: Place, contender: Contender, options: Conte
   const commands = (await commandsExecuted(server)) - before
   await participants.close(processes)
   await server.send('FLUSHALL')
-  return judge(notes, { ...options, from, to: endAt, commands, micros })
+  const found = judge(notes, { ...options, from, to: endAt, commands, micros })
+  proveExclusion(found, contender.holders)
+  return found
 }

@@ -1,6 +1,7 @@
 /** What locks cost the servers, for few and for many locks, processes, waiters and nodes. */
 import type { Bench } from './case.js'
 import { fill, Lanes, upkeep, waiting, type PairCost, type Upkeep } from './loads.js'
+import { prove } from './proofs.mjs'
 import { Group, Site } from './site.js'
 
 /** Of each process. */
@@ -9,7 +10,7 @@ export const CALLERS = 64
 export const CALLERS_OF_NODE = 256
 const MOST_ROUNDS = 3
 const REST_MS = 1_000
-const KEPT_MS = 3_000
+export const KEPT_MS = 3_000
 /** Who waits looks every 5 s. */
 const WAITED_MS = 10_000
 /** In each cluster. */
@@ -19,6 +20,7 @@ export const HELD_IN_CLUSTER = 10_000
 interface Scale {
   readonly beside: readonly number[]
   readonly processes: readonly number[]
+  readonly unshared: readonly number[]
   readonly kept: readonly number[]
   readonly waiters: readonly number[]
   readonly nodes: readonly number[]
@@ -27,6 +29,7 @@ interface Scale {
 const FULL: Scale = {
   beside: [0, 10_000, 100_000],
   processes: [1, 2, 4, 8],
+  unshared: [1, 8],
   kept: [1_000, 10_000, 100_000],
   waiters: [100, 1_000, 10_000],
   nodes: [1, 3, 6],
@@ -34,6 +37,7 @@ const FULL: Scale = {
 const QUICK: Scale = {
   beside: [0, 10_000],
   processes: [1, 2],
+  unshared: [1, 2],
   kept: [1_000, 10_000],
   waiters: [100, 1_000],
   nodes: [1, 3],
@@ -52,6 +56,8 @@ export type Pairs = Series<PairCost>
 export interface Growth {
   readonly beside: readonly Pairs[]
   readonly processes: readonly Pairs[]
+  /** The same with one caller in each process, so that no command is shared. */
+  readonly unshared: readonly Pairs[]
   readonly kept: readonly Series<Upkeep>[]
   readonly waiters: readonly Series<number>[]
   readonly nodes: readonly ClusterSeries[]
@@ -59,8 +65,10 @@ export interface Growth {
 
 /** What was measured of a cluster. */
 export interface ClusterSeries extends Pairs {
-  /** The same with commands that come one by one. */
-  readonly apart: readonly PairCost[]
+  /** The same with the automatic pipelining of ioredis, which is off by default. */
+  readonly pipelined: readonly PairCost[]
+  /** The same with a single caller. */
+  readonly unshared: readonly PairCost[]
   readonly kept: Upkeep
 }
 
@@ -91,11 +99,15 @@ async function besideHeld(bench: Bench, counts: readonly number[]): Promise<read
   return counts.map((count, i) => ({ count, rounds: costs[i] ?? [] }))
 }
 
-async function byProcesses(bench: Bench, counts: readonly number[]): Promise<readonly Pairs[]> {
+async function byProcesses(
+  bench: Bench,
+  counts: readonly number[],
+  callers: number,
+): Promise<readonly Pairs[]> {
   await using site = await Site.alone()
   await site.rest(REST_MS)
   await using lanes = await Lanes.open(site, { processes: Math.max(...counts) })
-  const runs = counts.map((processes) => () => lanes.run({ processes, callers: CALLERS, ms: bench.sliceMs }))
+  const runs = counts.map((processes) => () => lanes.run({ processes, callers, ms: bench.sliceMs }))
   const costs = await interleaved(bench, 'processes', runs)
   return counts.map((count, i) => ({ count, rounds: costs[i] ?? [] }))
 }
@@ -127,17 +139,24 @@ async function byNodes(bench: Bench, counts: readonly number[]): Promise<readonl
   await Promise.all(sites.members.map((site) => site.rest(REST_MS)))
   const open = (pipelining: boolean): Promise<Lanes[]> =>
     Promise.all(sites.members.map((site) => Lanes.open(site, { pipelining })))
-  await using lanes = new Group([...(await open(true)), ...(await open(false))])
+  await using lanes = new Group([...(await open(false)), ...(await open(true))])
   // As many for each node, however many there are.
   const runs = lanes.members.map((one, i) => () => {
     return one.run({ callers: CALLERS_OF_NODE * (counts[i % counts.length] ?? 0), ms: bench.sliceMs })
   })
-  const costs = await interleaved(bench, 'clusters', runs)
+  const single = lanes.members
+    .slice(0, counts.length)
+    .map((one) => () => one.run({ callers: 1, ms: bench.sliceMs }))
+  const costs = await interleaved(bench, 'clusters', [...runs, ...single])
   const all: ClusterSeries[] = []
   for (const [i, site] of sites.members.entries()) {
     const kept = await upkeep(site, { count: HELD_IN_CLUSTER, ms: KEPT_MS })
-    const [rounds = [], apart = []] = [costs[i], costs[i + counts.length]]
-    all.push({ count: counts[i] ?? 0, rounds, apart, kept })
+    // Lost locks are not renewed, which would make renewals look cheap.
+    prove(kept.lost === 0, `a cluster should keep all its locks, but lost ${kept.lost}`)
+    const [rounds = [], pipelined = [], unshared = []] = [0, 1, 2].map(
+      (run) => costs[run * counts.length + i],
+    )
+    all.push({ count: counts[i] ?? 0, rounds, pipelined, unshared, kept })
   }
   return all
 }
@@ -147,7 +166,8 @@ export async function measureGrowth(bench: Bench): Promise<Growth> {
   const scale = bench.quick ? QUICK : FULL
   return {
     beside: await besideHeld(bench, scale.beside),
-    processes: await byProcesses(bench, scale.processes),
+    processes: await byProcesses(bench, scale.processes, CALLERS),
+    unshared: await byProcesses(bench, scale.unshared, 1),
     kept: await keptAlive(bench, scale.kept),
     waiters: await waitedFor(bench, scale.waiters),
     nodes: await byNodes(bench, scale.nodes),

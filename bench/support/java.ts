@@ -77,10 +77,12 @@ export class JavaProcesses implements Participants, AsyncDisposable {
 
 async function turnsIn(one: JavaProcess, input: RunInput): Promise<Notes> {
   const { names, callers, beginAt, endAt, holdMs, restMs } = input
-  const times = { beginAt: nanoseconds(beginAt), endAt: nanoseconds(endAt), holdMs, restMs }
-  const ofLocks = await Promise.all(
-    names.map((name, i) => one.takeTurns(name, { threads: callers, ...times }, `turns-${i}`)),
-  )
+  const plan = (i: number): TurnsPlan => ({
+    ...{ threads: callers, holdMs, restMs },
+    beginAt: nanoseconds(beginAt + (i * holdMs) / names.length),
+    endAt: nanoseconds(endAt),
+  })
+  const ofLocks = await Promise.all(names.map((name, i) => one.takeTurns(name, plan(i), `turns-${i}`)))
   const turns = ofLocks.flatMap((list, lock) =>
     list.map(([thread, ...rest]): Turn => [lock * callers + thread, ...rest]),
   )

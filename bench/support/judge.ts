@@ -1,4 +1,5 @@
 /** Judges the notes of callers that took turns on locks, all of them on one clock. */
+import { prove } from './proofs.mjs'
 import { quantile } from './statistics.js'
 
 export interface ContestOptions {
@@ -37,6 +38,8 @@ export interface Contest {
   /** Grants per second, and those of them that went to another caller than the last one. */
   readonly granted: number
   readonly changed: number
+  /** Grants per second that went to another process than the last one. */
+  readonly crossed: number
   readonly waits: { readonly p50: number; readonly p99: number; readonly max: number }
   /** Grants of each caller and of each process. */
   readonly perCaller: readonly number[]
@@ -46,8 +49,8 @@ export interface Contest {
   readonly executed: number
   /** From the beginning of a release until a caller of another process that waited is inside, each. */
   readonly handOvers: readonly number[]
-  /** How often two were inside at once. */
-  readonly broken: number
+  /** The most callers that were inside one lock at once. */
+  readonly maxInside: number
   /** Callers that did not come in again, long after everybody else had ended. */
   readonly stuck: number
   /** Processor time of clients and server for each grant. */
@@ -62,6 +65,25 @@ export interface Circumstances extends ContestOptions {
   readonly micros: number
 }
 
+/** A caller counts as waiting if it asked at least this part of a hold before the release: it is asleep by then. */
+const MIN_WAIT = 0.2
+/** A stalled process can come late now and then. */
+const MIN_WAITING_SHARE = 0.8
+
+/** Throws if more callers were inside than the object allows. */
+export function proveExclusion({ maxInside }: Contest, holders = 1): void {
+  prove(maxInside <= holders, `at most ${holders} should be inside at once, but ${maxInside} were`)
+}
+
+/** Throws unless the lock went to other processes, and their callers had waited for it. */
+export function proveWaiting({ crossed, handOvers }: Contest, sliceMs: number): void {
+  const grants = Math.round((crossed * sliceMs) / 1_000)
+  prove(
+    grants > 0 && handOvers.length >= grants * MIN_WAITING_SHARE,
+    `callers should wait for the release, but only ${handOvers.length} of ${grants} from another process did`,
+  )
+}
+
 /** What came of a contest. */
 export function judge(notes: readonly Notes[], circumstances: Circumstances): Contest {
   const { from, to, commands, micros, callers, locks, sliceMs } = circumstances
@@ -70,7 +92,7 @@ export function judge(notes: readonly Notes[], circumstances: Circumstances): Co
     const ofLock = all.filter(({ caller }) => lockOf(caller, callers) === lock)
     return follow(
       ofLock.sort((a, b) => a.entered - b.entered),
-      { from, to },
+      circumstances,
     )
   })
   const counted = all.filter(({ entered }) => entered >= from && entered < to)
@@ -85,12 +107,13 @@ export function judge(notes: readonly Notes[], circumstances: Circumstances): Co
   return {
     granted: counted.length * perSecond,
     changed: sum(({ changed }) => changed) * perSecond,
+    crossed: sum(({ crossed }) => crossed) * perSecond,
     waits: { p50: quantile(waits, 0.5), p99: quantile(waits, 0.99), max: quantile(waits, 1) },
     ...shares(counted, circumstances),
     sent: notes.reduce((total, { sent }) => total + sent, 0) / all.length,
     executed: commands / all.length,
     handOvers: turns.flatMap(({ handOvers }) => handOvers),
-    broken: sum(({ broken }) => broken),
+    maxInside: Math.max(...turns.map(({ maxInside }) => maxInside)),
     stuck: notes.reduce((total, { waitingSince }) => total + waitingSince.length, 0),
     cpuMs: notes.reduce((total, { cpuMs }) => total + cpuMs, 0) / all.length,
     serverMicros: micros / counted.length,
@@ -113,27 +136,27 @@ function lockOf(caller: string, callers: number): number {
 
 interface Turns {
   readonly changed: number
-  readonly broken: number
+  readonly crossed: number
+  readonly maxInside: number
   readonly handOvers: readonly number[]
 }
 
 /** Goes through the grants of one lock in their order. */
-function follow(
-  grants: readonly Grant[],
-  { from, to }: { readonly from: number; readonly to: number },
-): Turns {
-  let [changed, broken] = [0, 0]
+function follow(grants: readonly Grant[], { from, to, holdMs }: Circumstances): Turns {
+  let [changed, crossed, maxInside] = [0, 0, 0]
   const handOvers: number[] = []
-  let last: Grant | undefined
+  let inside: readonly Grant[] = []
   for (const grant of grants) {
-    if (last !== undefined && grant.entered < last.left) broken += 1
-    if (last !== undefined && grant.entered >= from && grant.entered < to) {
-      if (grant.caller !== last.caller) changed += 1
-      if (grant.process !== last.process && grant.asked < last.left) handOvers.push(grant.entered - last.left)
-    }
-    if (last === undefined || grant.left >= last.left) last = grant
+    const last = inside.at(-1)
+    inside = [...inside.filter(({ left }) => left > grant.entered), grant]
+    maxInside = Math.max(maxInside, inside.length)
+    if (last === undefined || grant.entered < from || grant.entered >= to) continue
+    if (grant.caller !== last.caller) changed += 1
+    if (grant.process === last.process) continue
+    crossed += 1
+    if (grant.asked < last.left - holdMs * MIN_WAIT) handOvers.push(grant.entered - last.left)
   }
-  return { changed, broken, handOvers }
+  return { changed, crossed, maxInside, handOvers }
 }
 
 function shares(

@@ -1,7 +1,8 @@
 /** What locks cost the servers: taken and released, kept alive, waited for. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Contender } from '../contenders/index.mjs'
+import { LOCK } from '../contenders/index.mjs'
 import { Worker, Workers } from './processes.js'
+import { prove } from './proofs.mjs'
 import type { Site } from './site.js'
 
 const HOUR_MS = 3_600_000
@@ -20,10 +21,6 @@ for i = ARGV[1], ARGV[2] - 1 do
 end
 return shortest`
 
-function lock(pipelining = false): Contender {
-  return { name: 'Lock', kind: 'ours', file: 'holdfast', client: 'ioredis', setting: 'lock', pipelining }
-}
-
 function names(count: number): readonly string[] {
   return Array.from({ length: count }, (_, i) => `loads:${i}`)
 }
@@ -36,6 +33,8 @@ export interface PairCost {
   readonly busiest: number
   /** Executed by all nodes together, those inside scripts included. */
   readonly commands: number
+  /** Commands that the clients sent. Fewer than 2 means that pairs shared commands. */
+  readonly sent: number
   readonly perSecond: number
 }
 
@@ -51,19 +50,23 @@ export class Lanes implements AsyncDisposable {
 
   static async open(site: Site, { processes = 1, pipelining = false } = {}): Promise<Lanes> {
     const workers = new Workers(processes)
-    await workers.call(processes, 'lanes', 'open', { contender: lock(pipelining), url: site.url })
+    await workers.call(processes, 'lanes', 'open', { contender: { ...LOCK, pipelining }, url: site.url })
     return new Lanes(site, workers)
   }
 
   async run({ processes = 1, callers, ms }: Traffic): Promise<PairCost> {
     const run = (): Promise<unknown[]> => this.#workers.call(processes, 'lanes', 'run', { callers, ms })
     const { result, micros, commands, seconds } = await this.#site.observe(run)
-    const pairs = result.reduce<number>((total, taken) => total + Number(taken), 0)
+    const counts = result as readonly { readonly pairs: number; readonly sent: number }[]
+    const pairs = sum(counts.map((one) => one.pairs))
+    const sent = sum(counts.map((one) => one.sent)) / pairs
+    if (callers === 1) prove(sent >= 2, `a lone caller should send 2 commands a pair, but sent ${sent}`)
     const all = sum(micros)
     return {
       micros: all / pairs,
       busiest: Math.max(...micros) / all,
       commands: commands / pairs,
+      sent,
       perSecond: pairs / seconds,
     }
   }
@@ -83,8 +86,10 @@ interface Traffic {
 /** Locks that stay held although nobody renews them. */
 export async function fill(site: Site, count: number): Promise<void> {
   await using holder = new Worker()
-  const input = { contender: lock(), url: site.url, ttlMs: HOUR_MS, names: names(count) }
+  const input = { contender: LOCK, url: site.url, ttlMs: HOUR_MS, names: names(count) }
   await holder.call('held', 'hold', input)
+  const keys = sum(await Promise.all(site.nodes.map(async (node) => Number(await node.send('DBSIZE')))))
+  prove(keys >= count, `${count} locks should be held, but the server has ${keys} keys`)
 }
 
 /** What it takes to keep locks alive. */
@@ -106,12 +111,12 @@ export async function upkeep(site: Site, { count, ms }: Watch): Promise<Upkeep> 
   // Of lost leases there would be a warning each.
   await using holder = new Worker(['--no-warnings'])
   const ttlMs = count > VERY_MANY ? LONG_TTL_MS : USUAL_TTL_MS
-  const input = { contender: lock(), url: site.url, ttlMs, names: names(count) }
+  const input = { contender: LOCK, url: site.url, ttlMs, names: names(count) }
   await holder.call('held', 'hold', input)
   const kept = holder.call('held', 'keep', { ms }) as Promise<Pick<Upkeep, 'commands'>>
   const { micros, seconds } = await site.observe(() => sleep(ms))
   // Looking costs the server something, too.
-  const left = site.isCluster ? NaN : (await leastLeft(site, { count, ms })) / ttlMs
+  const left = site.isCluster ? NaN : (await leastLeft(site, { count, ms: 2 * ms })) / ttlMs
   const { commands } = await kept
   const lost = Number(await holder.call('held', 'free'))
   const renewals = (count * 1_000) / (ttlMs / 3)
@@ -142,7 +147,7 @@ export async function waiting(site: Site, { count, ms }: Watch): Promise<number>
   await fill(site, count)
   await site.rest(ms / 2)
   await using waiter = new Worker(['--expose-gc'])
-  await waiter.call('waiters', 'wait', { contender: lock(), url: site.url, names: names(count), count })
+  await waiter.call('waiters', 'wait', { contender: LOCK, url: site.url, names: names(count), count })
   const { micros, seconds } = await site.observe(() => sleep(ms))
   return sum(micros) / seconds / count
 }

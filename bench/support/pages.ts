@@ -15,7 +15,8 @@ export interface Result {
 }
 
 const BETWEEN = /(?<=<!-- figures -->\n)[^]*(?=<!-- end of figures -->)/
-const MET = /^\d+ of \d+ aims are met/m
+const SUMMARY = /^Of \d+ aims, \d+ are met, \d+ tied and \d+ missed/m
+const CELLS = { met: 'yes', tie: 'tie', missed: '**no**' }
 
 /** The page with a new section for each case that was measured here; each other case keeps the section that it has. */
 export function renewed(
@@ -28,20 +29,21 @@ export function renewed(
     (one) => sectionOf(one) ?? old.find((text) => text.startsWith(`## ${one.title}\n`))?.trim() ?? [],
   )
   const next = page.replace(BETWEEN, () => `\n${sections.join('\n\n')}\n\n`)
-  const verdicts = next.match(/ \| (?:yes|\*\*no\*\*) *\|$/gm) ?? []
-  const met = verdicts.filter((verdict) => verdict.includes('yes')).length
-  return next.replace(MET, `${met} of ${verdicts.length} aims are met`)
+  const cells = next.match(/(?<= \| )(?:yes|tie|\*\*no\*\*)(?= *\|$)/gm) ?? []
+  const count = (verdict: Claim['verdict']): number => cells.filter((cell) => cell === CELLS[verdict]).length
+  const counts = `${count('met')} are met, ${count('tie')} tied and ${count('missed')} missed`
+  return next.replace(SUMMARY, `Of ${cells.length} aims, ${counts}`)
 }
 
 /** What was aimed at, and what came of it. */
-export function aims({ title, about }: Case, { claims, charts }: Findings): string {
-  const table = ['| aim | found | met |', '| --- | --- | --- |', ...claims.map(verdict)].join('\n')
+export function aims({ title, about }: Case, { claims, remarks = [], charts }: Findings): string {
+  const table = ['| aim | found | met |', '| --- | --- | --- |', ...claims.map(row)].join('\n')
   const pictures = charts.map((chart) => `![${chart.title}](benchmarks/${chart.file}.svg)`)
-  return [`## ${title}`, about, ...(claims.length > 0 ? [table] : []), ...pictures].join('\n\n')
+  return [`## ${title}`, about, ...(claims.length > 0 ? [table] : []), ...remarks, ...pictures].join('\n\n')
 }
 
-function verdict({ aim, figure, met }: Claim): string {
-  return `| ${aim} | ${figure} | ${met ? 'yes' : '**no**'} |`
+function row({ aim, figure, verdict }: Claim): string {
+  return `| ${aim} | ${figure} | ${CELLS[verdict]} |`
 }
 
 /** All that was measured, with what it was measured by. */

@@ -1,15 +1,16 @@
 /** Findings as text. */
 import type { Claim, Findings, Table } from './case.js'
 
-export function printFindings(title: string, { tables, claims }: Findings): void {
+export function printFindings(title: string, { tables, claims, remarks = [] }: Findings): void {
   console.log(`\n${title}`)
   for (const table of tables) printTable(table)
   if (claims.length > 0) console.log('')
   for (const claim of claims) console.log(line(claim))
+  for (const remark of remarks) console.log(`  ${remark}`)
 }
 
-function line({ aim, figure, met }: Claim): string {
-  return `  ${met ? 'met   ' : 'MISSED'}  ${aim}: ${figure}`
+function line({ aim, figure, verdict }: Claim): string {
+  return `  ${verdict === 'missed' ? 'MISSED' : verdict.padEnd(6)}  ${aim}: ${figure}`
 }
 
 function printTable({ title, columns, rows }: Table): void {

@@ -1,6 +1,6 @@
 /** What was measured, as files: raw figures, pictures, the page in docs/, and all figures as tables. */
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { format, resolveConfig } from 'prettier'
 import { findRedisServer } from '../../tools/redis-server.mjs'
@@ -50,6 +50,11 @@ export function keep(name: string, findings: Findings, command: string): void {
   mkdirSync(RESULTS, { recursive: true })
   const result: Result = { circumstances: circumstances(command), findings }
   writeFileSync(new URL(`${name}.json`, RESULTS), JSON.stringify(result, null, 1))
+}
+
+/** Removes the result of a case, so that no report takes it for a newer one. */
+export function discard(name: string): void {
+  rmSync(new URL(`${name}.json`, RESULTS), { force: true })
 }
 
 function read(name: string): Result | undefined {

@@ -11,7 +11,7 @@ export function quantile(values: readonly number[], part: number): number {
   return low === high ? low : low + (high - low) * (at - Math.floor(at))
 }
 
-/** A median with the interval in which it lies with 95 % confidence. */
+/** A figure with the interval in which it lies with 95 % confidence. */
 export interface Estimate {
   readonly value: number
   readonly low: number
@@ -19,20 +19,21 @@ export interface Estimate {
 }
 
 const RESAMPLES = 2_000
-const TOO_NEAR = 0.02
 
-/** By bootstrap: the middle 95 % of the medians of samples that are drawn from the sample. */
+/** The median. */
 export function estimate(values: readonly number[]): Estimate {
-  const random = randomNumbers(values.length)
-  const medians = Array.from({ length: RESAMPLES }, () =>
-    median(values.map(() => values[Math.floor(random() * values.length)] ?? NaN)),
-  )
-  return { value: median(values), low: quantile(medians, 0.025), high: quantile(medians, 0.975) }
+  return bootstrap(values, median)
 }
 
-/** Whether it is at least so much, or so near to it that the rounds cannot tell. */
-export function reaches({ value, high }: Estimate, least: number): boolean {
-  return value >= least || (high >= least && value >= least * (1 - TOO_NEAR))
+/** A statistic of the rounds. Its interval is the middle 95 % of the statistic over resampled rounds. */
+export function bootstrap<Round>(
+  rounds: readonly Round[],
+  statistic: (rounds: readonly Round[]) => number,
+): Estimate {
+  const random = randomNumbers(rounds.length)
+  const draw = (round: Round): Round => rounds[Math.floor(random() * rounds.length)] ?? round
+  const values = Array.from({ length: RESAMPLES }, () => statistic(rounds.map(draw)))
+  return { value: statistic(rounds), low: quantile(values, 0.025), high: quantile(values, 0.975) }
 }
 
 /** Round by round what the one is of the other. */

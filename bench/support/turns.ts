@@ -1,7 +1,7 @@
 /** Processes that take turns on one lock, with a caller each, on any store. */
 import type { Contender } from '../contenders/index.mjs'
 import type { Participants } from './contest.js'
-import { judge, type Contest } from './judge.js'
+import { judge, proveExclusion, proveWaiting, type Contest } from './judge.js'
 
 const START_MS = 30
 const PATIENCE_MS = 1_500
@@ -9,7 +9,7 @@ const PATIENCE_MS = 1_500
 export interface TurnsOptions {
   readonly url: string
   readonly processes: number
-  /** How long each hold lasts, and how long its caller stays away afterwards: so two always leave one waiting. */
+  /** How long each hold lasts. Its caller asks again after half as long, and waits for the rest of the next hold. */
   readonly holdMs: number
   readonly sliceMs: number
   /** How many commands the server has had. @defaultValue they are not counted */
@@ -18,7 +18,7 @@ export interface TurnsOptions {
 
 let locks = 0
 
-/** What came of it. Rejects if two were inside at once. */
+/** What came of it. Rejects if two were inside at once, or if several processes did not wait for each other. */
 export async function takeTurns(
   participants: Participants,
   contender: Contender,
@@ -28,12 +28,13 @@ export async function takeTurns(
   const before = await commands()
   const beginAt = Number(process.hrtime.bigint()) / 1e6 + START_MS
   const [from, to] = [beginAt + holdMs, beginAt + holdMs + sliceMs]
-  const common = { callers: 1, holdMs, restMs: holdMs }
+  const common = { callers: 1, holdMs, restMs: holdMs / 2 }
   const times = { beginAt, endAt: to, patienceMs: PATIENCE_MS }
   const notes = await participants.run(processes, { ...common, ...times, names: [`bench:turns:${++locks}`] })
   const sent = { commands: (await commands()) - before, micros: 0 }
   await participants.close(processes)
   const found = judge(notes, { ...common, ...sent, processes, locks: 1, sliceMs, from, to })
-  if (found.broken > 0) throw new Error('two were inside at once')
+  proveExclusion(found)
+  if (processes > 1) proveWaiting(found, sliceMs)
   return found
 }

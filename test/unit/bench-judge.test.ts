@@ -1,6 +1,12 @@
 /** The judge of `npm run bench` is worth something only if it sees a lock that is none. */
 import { describe, expect, test } from 'vitest'
-import { judge, type Circumstances, type Notes } from '../../bench/support/judge.js'
+import {
+  judge,
+  proveExclusion,
+  proveWaiting,
+  type Circumstances,
+  type Notes,
+} from '../../bench/support/judge.js'
 
 type Turn = readonly [caller: number, asked: number, entered: number, left: number]
 
@@ -26,8 +32,10 @@ function notes(turns: readonly Turn[], waitingSince: readonly number[] = []): No
 describe('the judge of contests', () => {
   test('sees two who are inside at once', () => {
     const one = notes([[0, 0, 10, 30]])
-    expect(judge([one, notes([[0, 0, 20, 40]])], SECOND).broken).toBe(1)
-    expect(judge([one, notes([[0, 0, 31, 40]])], SECOND).broken).toBe(0)
+    const overlap = judge([one, notes([[0, 0, 20, 40]])], SECOND)
+    expect(() => proveExclusion(overlap)).toThrow('at most 1 should be inside at once, but 2 were')
+    proveExclusion(overlap, 2)
+    proveExclusion(judge([one, notes([[0, 0, 31, 40]])], SECOND))
   })
 
   test('sees somebody who enters beside a long hold that others entered before', () => {
@@ -36,7 +44,7 @@ describe('the judge of contests', () => {
       [0, 0, 20, 30],
       [0, 30, 40, 50],
     ])
-    expect(judge([long, short], SECOND).broken).toBe(2)
+    expect(judge([long, short, notes([[0, 0, 45, 46]])], SECOND).maxInside).toBe(3)
   })
 
   test('does not count a lock that its last holder snatches back', () => {
@@ -55,6 +63,23 @@ describe('the judge of contests', () => {
     const cameLater = notes([[0, 22, 23, 24]])
     expect(judge([first, waited], SECOND).handOvers).toEqual([3])
     expect(judge([first, cameLater], SECOND).handOvers).toEqual([])
+  })
+
+  test('counts the grants that go to another process apart from those to another caller', () => {
+    const local = notes([
+      [0, 0, 10, 11],
+      [1, 0, 12, 13],
+    ])
+    const { changed, crossed } = judge([local, notes([[0, 0, 20, 21]])], SECOND)
+    expect([changed, crossed]).toEqual([2, 1])
+  })
+
+  test('rejects a round whose caller asked just before the release, or never got the lock', () => {
+    const round = (turns: readonly Turn[]) =>
+      judge([notes([[0, 0, 10, 60]]), notes(turns)], { ...SECOND, holdMs: 50 })
+    proveWaiting(round([[0, 35, 61, 111]]), 1_000)
+    expect(() => proveWaiting(round([[0, 59, 61, 111]]), 1_000)).toThrow('only 0 of 1')
+    expect(() => proveWaiting(round([]), 1_000)).toThrow('only 0 of 0')
   })
 
   test('counts a wait that had no end', () => {

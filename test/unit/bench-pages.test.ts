@@ -11,9 +11,11 @@ const caseOf = (title: string): Case => ({
 })
 const findings: Findings = {
   claims: [
-    { aim: 'quick', figure: '2', met: true },
-    { aim: 'small', figure: '9', met: false },
+    { aim: 'quick', figure: '2', verdict: 'met' },
+    { aim: 'ahead', figure: '1', verdict: 'tie' },
+    { aim: 'small', figure: '9', verdict: 'missed' },
   ],
+  remarks: ['A remark.'],
   tables: [{ title: 'all', columns: ['ms'], rows: [['a lock', '1']] }],
   charts: [{ file: 'picture', title: 'A picture', value: 'ms', points: [] }],
   raw: undefined,
@@ -22,7 +24,7 @@ const [one, other] = [caseOf('One'), caseOf('Other')]
 
 test('a case that was measured has a new section, another one keeps its own, and all aims are counted', () => {
   const page = renewed(PAGE, [one, other], (each) => (each === one ? aims(one, findings) : undefined))
-  expect(page).toBe(`2 of 3 aims are met.
+  expect(page).toBe(`Of 4 aims, 2 are met, 1 tied and 1 missed.
 
 <!-- figures -->
 
@@ -33,7 +35,10 @@ What One is.
 | aim | found | met |
 | --- | --- | --- |
 | quick | 2 | yes |
+| ahead | 1 | tie |
 | small | 9 | **no** |
+
+A remark.
 
 ![A picture](benchmarks/picture.svg)
 
@@ -73,7 +78,7 @@ test('figures stand with the command, the day, the machine and the versions', ()
 | a lock | 1 |`)
 })
 
-const PAGE = `1 of 2 aims are met.
+const PAGE = `Of 2 aims, 1 are met, 0 tied and 1 missed.
 
 <!-- figures -->
 

@@ -1,0 +1,71 @@
+/** A semaphore with leased permits, beside that of redis-semaphore. */
+import { PERMITS, semaphores, type Contender } from '../contenders/index.mjs'
+import { type Bench, type Case, digits, ratio, title, together } from '../support/case.js'
+import type { Findings, Table } from '../support/case.js'
+import { atLeast, atMost } from '../support/claims.js'
+import { contest } from '../support/contest.js'
+import type { Contest } from '../support/judge.js'
+import { Workers } from '../support/processes.js'
+import { prove } from '../support/proofs.mjs'
+import { best, measureBest, withPipelining, withRetryDelays, type Metric } from '../support/settings.js'
+import { median } from '../support/statistics.js'
+
+const RATE: Metric<Contest> = { name: 'grants/s', of: ({ granted }) => granted }
+const P99: Metric<Contest> = { name: 'p99 of waiting, ms', of: ({ waits }) => waits.p99, lowIsGood: true }
+
+interface Load {
+  readonly name: string
+  readonly processes: number
+  readonly callers: number
+  readonly holdMs: number
+}
+
+const CONTENDED: Load = { name: '2 processes × 16 callers', processes: 2, callers: 16, holdMs: 5 }
+const FREE: Load = { name: 'one caller', processes: 1, callers: 1, holdMs: 0 }
+
+async function measure(bench: Bench, workers: Workers, load: Load): Promise<Findings> {
+  const { server, sliceMs, wanted } = bench
+  const isFree = load === FREE
+  const settings = isFree ? semaphores : semaphores.flatMap(withRetryDelays)
+  const contenders = settings.flatMap(withPipelining).filter(wanted)
+  const metrics = isFree ? [RATE] : [RATE, P99]
+  const run = async (contender: Contender): Promise<Contest> => {
+    const options = { ...load, locks: 1, sliceMs, restMs: 0 }
+    const found = await contest({ server, participants: workers }, contender, options)
+    const inside = isFree ? 1 : PERMITS
+    prove(
+      found.maxInside === inside,
+      `${inside} should be inside at once, but at most ${found.maxInside} were`,
+    )
+    return found
+  }
+  const { all, trials } = await measureBest(bench, { contenders, metrics, run })
+  const ours = all.find(({ contender }) => contender.kind === 'ours')
+  const peers = all.filter((series) => series !== ours)
+  const claims = metrics.flatMap((metric) => {
+    const peer = best(peers, metric)
+    if (ours === undefined || peer === undefined) return []
+    const [compare, words] = metric === RATE ? [atLeast, 'grants ≥'] : [atMost, 'p99 of waiting ≤']
+    return compare(`${load.name}: ${words} 1 × ${title(peer.contender)}`, ratio(ours, peer, metric.of), 1)
+  })
+  const rows = all.map(({ contender, rounds }): Table['rows'][number] => [
+    title(contender),
+    digits(median(rounds.map(RATE.of))),
+    digits(median(rounds.map(P99.of)), 1),
+    digits(median(rounds.map(({ sent }) => sent)), 2),
+  ])
+  const columns = [RATE.name, P99.name, 'commands a grant']
+  const table = { title: `${load.name}, holds of ${load.holdMs} ms`, columns, rows }
+  return { claims, tables: [table, trials], charts: [], raw: all }
+}
+
+export const permits: Case = {
+  name: 'permits',
+  title: 'Permits',
+  about: `\`permitSemaphore\` and the \`Semaphore\` of redis-semaphore, with ${PERMITS} permits. One caller takes a free permit and releases it at once; then ${CONTENDED.name} hold permits for ${CONTENDED.holdMs} ms. Every grant counts, also one that a caller takes straight back.`,
+  async run(bench): Promise<Findings> {
+    await using workers = new Workers(CONTENDED.processes)
+    const contended = await measure(bench, workers, CONTENDED)
+    return together([await measure(bench, workers, FREE), contended])
+  },
+}

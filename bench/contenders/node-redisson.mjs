@@ -1,0 +1,43 @@
+import { Redisson } from 'node-redisson'
+import { prove } from '../support/proofs.mjs'
+
+export const settings = { default: 'pubsub', streams: 'streams' }
+
+/**
+ * It opens its own connections, so it gets the options of the given one.
+ * @param {import('./open.mjs').Context} context
+ * @returns {import('./open.mjs').Locks}
+ */
+export function make({ redis, send, label, setting }) {
+  const { host, port, enableAutoPipelining } = redis.options
+  const options = { host, port, enableAutoPipelining }
+  const redisson = new Redisson({ redis: { options }, eventAdapter: setting })
+  const executor = redisson.commandExecutor
+  executor.eventEmitter.setMaxListeners(0)
+  // Each wait sets a timer for the lock's TTL of 30 s and never clears it. No round lasts that long, so the timers
+  // would only fire on a closed connection, in another contender's round.
+  const wait = executor.waitSubscribeOnce.bind(executor)
+  executor.waitSubscribeOnce = (channel) => wait(channel)
+
+  async function acquire(name) {
+    const lock = redisson.getLock(name)
+    await lock.lock()
+    return () => lock.unlock()
+  }
+
+  return {
+    acquire,
+    async prove(name) {
+      if (label.setting !== 'streams') return
+      const release = await acquire(name)
+      await release()
+      prove((await send('EXISTS', 'redisson:events')) === 1, 'a release should be written to a stream')
+    },
+    async close() {
+      // Its blocking XREAD has no other way to end without an unhandled rejection.
+      executor.listenForMessage = () => undefined
+      await executor.publish('bench:close', '0')
+      await redisson.quit()
+    },
+  }
+}

@@ -1,0 +1,36 @@
+/** Compares what was measured with an aim. */
+import { digits, interval, type Claim } from './case.js'
+import type { Estimate } from './statistics.js'
+
+/** Aims at `limit` or more. */
+export function atLeast(aim: string, found: Estimate | number, limit: number, places = 2): Claim {
+  return compare(aim, found, { limit, places, passes: (value) => value >= limit })
+}
+
+/** Aims at `limit` or less. */
+export function atMost(aim: string, found: Estimate | number, limit: number, places = 2): Claim {
+  return compare(aim, found, { limit, places, passes: (value) => value <= limit })
+}
+
+/** An aim that is true or false. */
+export function check(aim: string, figure: string, met: boolean): Claim {
+  return { aim, figure, verdict: met ? 'met' : 'missed' }
+}
+
+interface Limit {
+  readonly limit: number
+  readonly places: number
+  readonly passes: (value: number) => boolean
+}
+
+/**
+ * An aim is met only if the whole interval meets it. An interval that includes the limit is a tie if the median
+ * meets the aim, or if the limit is 1, where neither side is ahead. Everything else is a miss.
+ */
+function compare(aim: string, found: Estimate | number, { limit, places, passes }: Limit): Claim {
+  if (typeof found === 'number') return check(aim, digits(found, places), passes(found))
+  const { value, low, high } = found
+  const figure = interval(found, places)
+  const isTie = low <= limit && limit <= high && (limit === 1 || passes(value))
+  return isTie ? { aim, figure, verdict: 'tie' } : check(aim, figure, passes(low) && passes(high))
+}

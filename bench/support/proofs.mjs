@@ -1,0 +1,109 @@
+// Checks that a contender runs with the setting its label names. Each throws if not, which fails the run.
+import { setTimeout as sleep } from 'node:timers/promises'
+
+/** @typedef {(...command: string[]) => Promise<unknown>} Send Sends one command to Redis. */
+
+const POLL_MS = 2
+const TIMEOUT_MS = 5_000
+const RETRIES = 3
+
+/**
+ * @param {boolean} condition
+ * @param {string} problem What was expected, and what was found.
+ * @returns {void}
+ */
+export function prove(condition, problem) {
+  if (!condition) throw new Error(`proof failed: ${problem}`)
+}
+
+/**
+ * Polls until the condition is true. Resolves with false after the timeout.
+ * @param {() => boolean | Promise<boolean>} condition
+ * @returns {Promise<boolean>}
+ */
+export async function becomesTrue(condition, timeoutMs = TIMEOUT_MS) {
+  const endAt = performance.now() + timeoutMs
+  while (!(await condition())) {
+    if (performance.now() > endAt) return false
+    await sleep(POLL_MS)
+  }
+  return true
+}
+
+/**
+ * The key of a lock that was just acquired has this TTL on the server.
+ * @param {Send} send
+ * @param {string} key
+ * @param {number} ttlMs
+ * @returns {Promise<void>}
+ */
+export async function proveTtl(send, key, ttlMs) {
+  const found = Number(await send('PTTL', key))
+  prove(found > ttlMs / 2 && found <= ttlMs, `${key} should have a TTL of ${ttlMs} ms, but has ${found}`)
+}
+
+/**
+ * A poller sleeps for this delay between attempts, with at most half of it as jitter. The check reads the
+ * timers that the poller sets, because the time between its commands depends on the machine's load.
+ * @param {() => Promise<() => unknown>} acquire Acquires one lock, or one of `holders` permits.
+ * @param {{ retryMs: number, holders?: number }} label
+ * @returns {Promise<void>}
+ */
+export async function proveRetryDelay(acquire, { retryMs, holders = 1 }) {
+  const releases = await Promise.all(Array.from({ length: holders }, acquire))
+  /** @type {number[]} */
+  const delays = []
+  const original = globalThis.setTimeout
+  globalThis.setTimeout = new Proxy(original, {
+    apply(target, self, args) {
+      delays.push(args[1])
+      return Reflect.apply(target, self, args)
+    },
+  })
+  const waiter = acquire()
+  const retries = () => delays.filter((ms) => Math.abs(ms - retryMs) <= retryMs / 2).length
+  await becomesTrue(() => retries() >= RETRIES || delays.length >= RETRIES * 3)
+  globalThis.setTimeout = original
+  for (const release of releases) await release()
+  const release = await waiter
+  await release()
+  prove(
+    retries() >= RETRIES,
+    `a waiter should retry every ${retryMs} ms, but slept for [${delays.join(', ')}]`,
+  )
+}
+
+/**
+ * So many callers can hold an object at once.
+ * @param {() => Promise<{ release: () => Promise<unknown> } | null>} tryAcquire
+ * @param {{ attempts: number, holders: number }} expected
+ * @returns {Promise<void>}
+ */
+export async function proveHolders(tryAcquire, { attempts, holders }) {
+  const leases = []
+  for (let i = 0; i < attempts; i++) leases.push(await tryAcquire())
+  const granted = leases.filter((lease) => lease !== null)
+  for (const lease of granted) await lease.release()
+  prove(
+    granted.length === holders,
+    `${holders} of ${attempts} callers should enter, but ${granted.length} did`,
+  )
+}
+
+/**
+ * The process that holds this re-entrant lock publishes its identity, or does not.
+ * @param {Send} send
+ * @param {string} key
+ * @param {boolean} expected
+ * @returns {Promise<void>}
+ */
+export async function proveIdentity(send, key, expected) {
+  const [owner = ''] = /** @type {string[]} */ (await send('HKEYS', key))
+  const record = `holdfast_process:${owner.split(':')[0]}`
+  // The record follows the first command within a tick.
+  const found = await becomesTrue(
+    async () => (await send('EXISTS', record)) === 1,
+    expected ? TIMEOUT_MS : 100,
+  )
+  prove(found === expected, `${record} should ${expected ? '' : 'not '}exist`)
+}
