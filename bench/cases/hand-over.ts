@@ -24,6 +24,8 @@ const CROWDS: readonly Crowd[] = [
   { processes: 2, locks: 4, file: 'hand-over' },
   { processes: 4, locks: 8, file: 'hand-over-4' },
 ]
+/** A longer delay between attempts only leaves the lock idle for longer. */
+const MAX_RETRY_MS = 5
 const TIMES_MESSAGE = 1.2
 
 const MESSAGE: Contender = {
@@ -103,7 +105,7 @@ export const handOver: Case = {
     await using redisson = wanted(REDISSON) ? await startRedisson(server, processes) : undefined
     const contenders = [
       MESSAGE,
-      ...ableToWait().filter(wanted),
+      ...ableToWait().filter((one) => (one.retryMs ?? 0) <= MAX_RETRY_MS && wanted(one)),
       ...(redisson === undefined ? [] : [REDISSON]),
     ]
     const parts: Findings[] = []

@@ -58,7 +58,7 @@ export const startUp: Case = {
       ['heap of ioredis, KiB', of('clientHeap', KIB, 0)],
       ['heap of Holdfast, KiB', of('oursHeap', KIB, 0)],
       ['package, KiB', digits(size / KIB)],
-      ['package when unpacked, KiB', digits(unpackedSize / KIB)],
+      ['package when unpacked, with source maps, KiB', digits(unpackedSize / KIB)],
     ]
     const found = estimate(starts.map(({ oursMs, clientMs }) => oursMs / clientMs))
     return {

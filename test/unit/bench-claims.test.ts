@@ -6,15 +6,16 @@ import { atLeast, atMost } from '../../bench/support/claims.js'
 import { shortlist, withPipelining } from '../../bench/support/settings.js'
 
 test.each([
-  [atLeast, 1, [1.01, 1.03, 1.11], 'met'],
-  [atLeast, 1, [0.98, 1.03, 1.11], 'tie'],
-  [atLeast, 1, [0.9, 0.97, 1.02], 'tie'],
-  [atLeast, 1, [0.9, 0.97, 0.99], 'missed'],
-  [atLeast, 0.98, [0.947, 0.973, 0.988], 'missed'],
-  [atMost, 1.2, [0.77, 1.08, 2.33], 'tie'],
-  [atMost, 1.2, [0.77, 1.08, 1.19], 'met'],
-  [atMost, 1.2, [NaN, NaN, NaN], 'missed'],
-] as const)('%o %d with the interval %j: %s', (compare, limit, [low, value, high], verdict) => {
+  ['atLeast', 1, [1.01, 1.03, 1.11], 'met'],
+  ['atLeast', 1, [0.98, 1.03, 1.11], 'tie'],
+  ['atLeast', 1, [0.9, 0.97, 1.02], 'tie'],
+  ['atLeast', 1, [0.9, 0.97, 0.99], 'missed'],
+  ['atLeast', 0.98, [0.947, 0.973, 0.988], 'missed'],
+  ['atMost', 1.2, [0.77, 1.08, 2.33], 'tie'],
+  ['atMost', 1.2, [0.77, 1.08, 1.19], 'met'],
+  ['atMost', 1.2, [NaN, NaN, NaN], 'missed'],
+] as const)('%s %d with the interval %j: %s', (name, limit, [low, value, high], verdict) => {
+  const compare = { atLeast, atMost }[name]
   expect(compare('aim', { low, value, high }, limit).verdict).toBe(verdict)
 })
 
