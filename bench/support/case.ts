@@ -88,7 +88,12 @@ export async function interleave<Result>(
     tell(`round ${round + 1} of ${rounds}`)
     for (const i of measured.keys()) {
       const one = measured[(i + round) % measured.length]
-      if (one !== undefined) one.rounds.push(await run(one.contender))
+      if (one === undefined) continue
+      try {
+        one.rounds.push(await run(one.contender))
+      } catch (cause) {
+        throw new Error(`${title(one.contender)} failed in round ${round + 1}`, { cause })
+      }
     }
   }
   return measured
