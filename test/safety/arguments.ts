@@ -28,6 +28,8 @@ export interface RunOptions {
   readonly report: string | undefined
   /** Where to write the figures of each object. */
   readonly figures: string | undefined
+  /** A folder in which to keep the history of each deployment. */
+  readonly histories: string | undefined
 }
 
 const USUAL_SECONDS = 300
@@ -43,7 +45,7 @@ export const HELP = `usage: npm run test:safety -- [options]
                        with --shape postgres, mariadb or zookeeper that store alone, in a minute or two
   --shape NAME         only this one of ${SHAPES.join(', ')}; may be given more than once
   --seconds N          how long faults are made in each shape, with each of --acks (${String(USUAL_SECONDS)})
-  --at-once N          so many of these side by side, which takes as much less time, and a larger machine (1)
+  --at-once N          so many of these, or broken locks, side by side, which takes as much less time, and a larger machine (1)
   --seed S             what chance begins with; the same seed draws the same faults and plans (drawn, and printed)
   --workers N          worker processes (5, and 3 on databases and ZooKeeper)
   --object NAME        only this one of ${KINDS.join(', ')}
@@ -57,7 +59,8 @@ export const HELP = `usage: npm run test:safety -- [options]
                        ${MUTANTS.map(({ name }) => name).join(', ')};
                        none: only the locks as they are
   --report FILE        writes the results as a page in Markdown
-  --figures FILE       the same with the figures of every object under every fault: some 3,000 lines`
+  --figures FILE       the same with every overlap, and the figures of every object under every fault: some 3,000 lines
+  --histories FOLDER   keeps what every process recorded, in a subfolder for each deployment`
 
 /** Undefined: the help is asked for. @throws TypeError with one line that says what is wrong */
 export function parseArguments(args: readonly string[]): RunOptions | undefined {
@@ -78,6 +81,7 @@ export function parseArguments(args: readonly string[]): RunOptions | undefined 
       mutant: { type: 'string' },
       report: { type: 'string' },
       figures: { type: 'string' },
+      histories: { type: 'string' },
     },
   })
   if (values.help === true) return undefined
@@ -97,6 +101,7 @@ export function parseArguments(args: readonly string[]): RunOptions | undefined 
     faults: values.fault ?? [],
     report: values.report,
     figures: values.figures,
+    histories: values.histories,
     mutant: oneOf('mutant', values.mutant, [...MUTANTS.map(({ name }) => name), 'none']),
   }
 }

@@ -1,11 +1,12 @@
 /** Semaphores without owners: each is used by callers of one worker, and has all of its permits in the end. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Holdfast, Semaphore } from '../../src/index.js'
+import { causeOfExcess, lossesOf } from './data-loss.js'
 import type { Finding } from './findings.js'
 import type { SemaphoreEvent } from './history.js'
 import { now } from './journal.js'
+import type { Overlap } from './overlaps.js'
 import type { Random } from './random.js'
-import { unlessLost } from './rounds.js'
 import type { Story } from './story.js'
 
 /** With this the name of each of them begins. */
@@ -33,6 +34,7 @@ export async function semaphoreRound(
   if (!begun) return undefined
   let out = 0
   let most = 0
+  let overAt: number | undefined
   let overMs = 0
   let changedAt = from
   const change = (permits: number): void => {
@@ -41,6 +43,7 @@ export async function semaphoreRound(
     changedAt = t
     out += permits
     most = Math.max(most, out)
+    if (out > TOTAL) overAt ??= t
   }
   const turn = async (): Promise<void> => {
     const permits = random.between(1, 2)
@@ -56,7 +59,9 @@ export async function semaphoreRound(
   }
   await Promise.all(Array.from({ length: CALLERS }, caller))
   const left = await leftIn(semaphore)
-  return left === undefined ? undefined : { is: 'semaphore', semaphore: name, from, most, overMs, left }
+  return left === undefined
+    ? undefined
+    : { is: 'semaphore', semaphore: name, from, most, overAt, overMs, left }
 }
 
 /** All of them, or how many there were when the time was over. */
@@ -69,11 +74,31 @@ async function leftIn(semaphore: Semaphore): Promise<number | undefined> {
   }
 }
 
-/** Whatever happens to the links; unless a server has lost data meanwhile. */
-export function checkBarePermits(story: Story): Finding[] {
-  return story.semaphores.flatMap(({ semaphore, from, most, left, t }) => {
-    const what = `of ${String(TOTAL)} ${semaphore} ${String(most)} were out at once, and ${String(left)} came back`
-    if (most <= TOTAL && left === TOTAL) return []
-    return unlessLost(story, { from, to: t }, { check: 'bare', lock: undefined, at: t, what, calls: [] })
+/** The rounds in which too many permits were out. */
+export function bareExcesses(story: Story): Overlap[] {
+  return story.semaphores.flatMap(({ semaphore: key, from, most, overAt = from, overMs }) => {
+    if (most <= TOTAL) return []
+    const cause = causeOfExcess(lossesOf(story, key, { from, to: overAt }), most, TOTAL)
+    return [{ key, from: overAt, to: overAt + overMs, calls: [], cause }]
   })
+}
+
+/** The limit holds and all permits come back, whatever happens to the connections, unless their server lost data. */
+export function checkBarePermits(story: Story): Finding[] {
+  const exceeded = bareExcesses(story)
+    .filter(({ cause }) => cause === undefined)
+    .map(({ key, from }) => ({ at: from, what: `more than ${String(TOTAL)} ${key} were out at once` }))
+  const miscounted = story.semaphores
+    .filter(({ left }) => left !== TOTAL)
+    .filter(({ semaphore, from, t }) => lossesOf(story, semaphore, { from, to: t }).length === 0)
+    .map(({ semaphore, left, t }) => ({
+      at: t,
+      what: `of ${String(TOTAL)} ${semaphore} ${String(left)} came back`,
+    }))
+  return [...exceeded, ...miscounted].map((found) => ({
+    ...found,
+    check: 'bare',
+    lock: undefined,
+    calls: [],
+  }))
 }

@@ -6,8 +6,8 @@
  * writes late. Such writes are counted, and are no fault of the lock as long as beliefs do not overlap; to refuse
  * them is what fencing tokens are for.
  */
+import { isExcused } from './excuses.js'
 import type { Finding } from './findings.js'
-import { excusesOf } from './ownership.js'
 import { belief, type Hold, type Story } from './story.js'
 
 /** Somebody else sat there for the whole time of a look, and believed in the lock meanwhile. */
@@ -19,20 +19,21 @@ function intruded(story: Story, hold: Hold): Finding[] {
   const { entered } = hold
   if (entered?.found == null || entered.found === hold.call) return []
   // One that was stopped between its grant and its entering comes late, like a late write.
-  if (belief(hold).to <= entered.to || robbed(story, hold)) return []
+  if (belief(hold).to <= entered.to || isExcused(story, hold, entered)) return []
   const other = story.of(hold.lock).find((candidate) => {
     const { from, to } = belief(candidate)
     return candidate.call === entered.found && from < entered.from && to > entered.to
   })
   // A canary of a holder that was killed, or that lost the lease, may still sit there.
-  if (other === undefined || robbed(story, other)) return []
+  if (other === undefined || isExcused(story, other, entered)) return []
   const what = `call ${hold.call} entered while ${other.call} was inside and believed in it`
   return [{ check: 'canary', lock: hold.lock, at: entered.from, what, calls: [hold.call, other.call] }]
 }
 
 function disturbed(story: Story, hold: Hold): Finding[] {
   const { left } = hold
-  if (left === undefined || left.intact || belief(hold).to <= left.to || robbed(story, hold)) return []
+  if (left === undefined || left.intact || belief(hold).to <= left.to) return []
+  if (isExcused(story, hold, { from: hold.grantedAt, to: left.to })) return []
   if (story.of(hold.lock).some((other) => other !== hold && isStray(story, other, hold))) return []
   const what = `call ${hold.call} believed in it to the end, but its canary was gone`
   return [{ check: 'canary', lock: hold.lock, at: left.from, what, calls: [hold.call] }]
@@ -43,7 +44,7 @@ function isStray(story: Story, other: Hold, { entered: since, left: until }: Hol
   const { entered } = other
   if (entered === undefined || since === undefined || until === undefined) return false
   if (entered.from >= until.to || entered.to <= since.from) return false
-  return belief(other).to <= entered.to || robbed(story, other)
+  return belief(other).to <= entered.to || isExcused(story, other, entered)
 }
 
 /** Writes, and what became of them. */
@@ -94,11 +95,8 @@ export function checkUpdates(story: Story): Finding[] {
 }
 
 function isInTime(story: Story, hold: Hold): boolean {
-  return hold.wroteAt !== undefined && hold.wroteAt <= belief(hold).to && !robbed(story, hold)
-}
-
-function robbed(story: Story, hold: Hold): boolean {
-  return excusesOf(story, hold).length > 0
+  const { grantedAt: from, wroteAt: to } = hold
+  return to !== undefined && to <= belief(hold).to && !isExcused(story, hold, { from, to })
 }
 
 /** By what they were written on top of. */

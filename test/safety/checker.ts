@@ -6,13 +6,14 @@ import type { Check, Finding } from './findings.js'
 import { checkFence, checkTokens } from './fencing.js'
 import { checkGates, checkShared } from './gatherings.js'
 import { checkHandOvers } from './hand-overs.js'
-import type { Entry, Holder } from './history.js'
+import type { Entry, Holder, Terms } from './history.js'
 import { checkLatches } from './latches.js'
 import { checkKept, checkLateness } from './lateness.js'
 import { checkFinal, checkRegrant, checkWaiting } from './liveness.js'
 import { checkOverlap, checkRevival, checkServer, checkTheft } from './ownership.js'
 import { checkOrder } from './queue.js'
 import type { Story } from './story.js'
+import { seenOf, type Kind } from './things.js'
 import { checkCounts, checkExits, checkGhosts, checkRemains } from './tidiness.js'
 
 /** A run in which hardly anything happened proves nothing. */
@@ -79,6 +80,23 @@ export function judge(story: Story): Finding[] {
   return Object.values(AT_THE_END).flatMap((check) => check(story))
 }
 
+/** The checks that have nothing to judge in a run with these terms. */
+export function inapplicable({ locks, acks, bare = true, counts = true }: Terms): Check[] {
+  const has = (kind: Kind): boolean => locks.some((lock) => lock.kind === kind)
+  const polled = seenOf(locks).length > 0
+  const applies: Partial<Record<Check, boolean>> = {
+    server: polled,
+    confirmed: acks !== undefined,
+    token: has('fenced'),
+    fence: has('fenced'),
+    order: has('fair'),
+    bare,
+    ghost: polled,
+    count: polled && counts,
+  }
+  return (Object.keys(applies) as Check[]).filter((check) => applies[check] === false)
+}
+
 /** Whether there is enough to judge. */
 export function checkCoverage(story: Story): Finding[] {
   const tooFew = (count: number, what: string, lock?: string): Finding[] =>
@@ -101,7 +119,7 @@ function sizeOf(lists: ReadonlyMap<string, readonly unknown[]>): number {
 }
 
 /** What happened to everybody, and to the lock by the hand of others. */
-const EVENTS: ReadonlySet<Entry['is']> = new Set(['fault', 'heal', 'gone', 'forced', 'rolled-back'])
+const EVENTS: ReadonlySet<Entry['is']> = new Set(['fault', 'heal', 'gone', 'forced', 'wiped', 'rolled-back'])
 const MOVES: ReadonlySet<Entry['is']> = new Set(['granted', 'lost', 'release', 'released', 'seen'])
 
 /** All that the calls of a finding did, and what happened meanwhile; what is told again without news is left out. */

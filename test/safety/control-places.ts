@@ -39,8 +39,12 @@ export class PlacesControl implements Overseer {
 
   async version(): Promise<string> {
     const [server] = this.#servers
-    const told = await insist(() => ask(server?.port ?? 0, 'srvr'))
-    return `ZooKeeper ${/version: ([\d.]+)/.exec(told)?.[1] ?? ''}`
+    return insist(async () => {
+      const reply = await ask(server?.port ?? 0, 'envi')
+      const version = /^zookeeper\.version=([\d.]+)/m.exec(reply)?.[1]
+      if (version === undefined) throw new Error(`ZooKeeper reports no version: ${reply}`)
+      return `ZooKeeper ${version}`
+    })
   }
 
   /** It opens a session whenever it needs one. */

@@ -18,8 +18,9 @@ const killPrimary = inShape('cluster', 'primary killed, restarted later', async 
   const slot = someSlot(scene)
   const dead = await servers.primaryOf(slot)
   await sleep((shape.tookOverAt.get(dead) ?? -Infinity) + ELECTION_MS - now())
+  const slots = await shape.slotsOf(dead)
   await dead.kill()
-  lastMoment(scene)
+  lastMoment(scene, slots)
   await servers.replaced(slot, dead)
   await dead.start()
   await servers.inStep(slot)
@@ -34,8 +35,8 @@ const cutReplica = inShape(
     const dead = await servers.primaryOf(slot)
     await sleep((shape.tookOverAt.get(dead) ?? -Infinity) + ELECTION_MS - now())
     await servers.inStep(slot)
-    const from = now()
-    await servers.loseLatest(slot, () => standAlone(scene, dead, { from, replication: shape.replication }))
+    const isolation = { slots: await shape.slotsOf(dead), from: now(), replication: shape.replication }
+    await servers.loseLatest(slot, () => standAlone(scene, dead, isolation))
     await dead.start()
     await servers.inStep(slot)
   },
@@ -51,8 +52,9 @@ const stopPrimary = inShape(
     const silent = await servers.primaryOf(slot)
     await sleep((shape.tookOverAt.get(silent) ?? -Infinity) + ELECTION_MS - now())
     await servers.inStep(slot)
+    const slots = await shape.slotsOf(silent)
     silent.pause()
-    lastMoment(scene)
+    lastMoment(scene, slots)
     try {
       await servers.replaced(slot, silent)
     } finally {
@@ -60,7 +62,7 @@ const stopPrimary = inShape(
     }
     const from = now()
     await servers.replaced(slot, silent)
-    scene.tell({ is: 'rolled-back', from, why: 'split' })
+    scene.tell({ is: 'rolled-back', from, why: 'split', slots })
     await servers.inStep(slot)
   },
 )

@@ -1,11 +1,12 @@
 /** Data that servers lose while they go on. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { controlsIn } from './control.js'
-import { evictSome, flushAll } from './losses.js'
+import { evictSome, flushAll, memberOf, type Losing } from './losses.js'
+import { REMOVALS } from './reasons.js'
 import type { Fault, Scene } from './scene.js'
 
 const flush: Fault = {
-  name: 'FLUSHALL',
+  name: REMOVALS.flush,
   on: 'all',
   make: async (scene) => {
     for (const { port, losing } of await homes(scene)) await flushAll(port, losing)
@@ -13,7 +14,7 @@ const flush: Fault = {
 }
 
 const evict: Fault = {
-  name: 'keys evicted (allkeys-random)',
+  name: REMOVALS.evict,
   on: 'all',
   make: async (scene) => {
     for (let times = 0; times < 3; times++) {
@@ -25,21 +26,25 @@ const evict: Fault = {
 
 interface Home {
   readonly port: number
-  readonly losing: Pick<Scene, 'things' | 'tell'>
+  readonly losing: Losing
 }
 
 /** The servers that lose something, with what lives there. Of the members of red locks it is one. */
-async function homes({ shape, things, tell, random }: Scene): Promise<readonly Home[]> {
+async function homes(scene: Scene): Promise<readonly Home[]> {
+  const { shape, things, random } = scene
   const primaries = controlsIn(await shape.primaries())
   if (shape.name === 'masters') {
     const { port } = random.pick(primaries)
-    return [{ port, losing: { things, tell } }]
+    return [{ port, losing: memberOf(scene, port) }]
   }
   const sight = await shape.sight()
-  return primaries.flatMap((control) => {
+  const found: Home[] = []
+  for (const control of primaries) {
     const own = things.filter(({ name }) => sight?.controlOf(name) === control)
-    return own.length === 0 ? [] : [{ port: control.port, losing: { things: own, tell } }]
-  })
+    const slots = shape.name === 'cluster' ? await shape.slotsOf(control) : undefined
+    if (own.length > 0) found.push({ port: control.port, losing: { ...scene, things: own, slots } })
+  }
+  return found
 }
 
 /** All of them. */

@@ -1,7 +1,7 @@
 /** What is done to the members of red locks. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { RedisServer } from '../support/server.js'
-import { endEmpty } from './losses.js'
+import { endEmpty, memberOf } from './losses.js'
 import { pauseClients } from './pause.js'
 import type { Links } from './links.js'
 import { restartWithData } from './restarts.js'
@@ -40,7 +40,7 @@ const restartEmpty = inShape(
   'one of five servers restarted without its data',
   async ({ servers }, scene) => {
     const server = scene.random.pick(servers)
-    await endEmpty(server, scene)
+    await endEmpty(server, memberOf(scene, server.port))
     await sleep(scene.random.between(0, 800))
     await server.start()
   },

@@ -4,6 +4,7 @@ import type { Request } from '../support/proxy.js'
 import { BARE } from './bare-permits.js'
 import { controlsIn } from './control.js'
 import { LATCH } from './latches.js'
+import { REMOVALS } from './reasons.js'
 import { longSpan, span, type Fault, type Scene } from './scene.js'
 
 const stopWorker: Fault = {
@@ -209,7 +210,7 @@ const flushScripts: Fault = {
 }
 
 const force: Fault = {
-  name: 'locks taken away by force',
+  name: REMOVALS.force,
   on: 'all',
   make: async (scene) => {
     for (let times = 0; times < 3; times++) {

@@ -1,20 +1,36 @@
 /** Tokens of fenced locks, and the store that refuses those who come too late. */
 import { byBase } from './canary.js'
+import { excusesOf, hasLostGrant } from './excuses.js'
 import type { Finding } from './findings.js'
-import { excusesOf, isLostGrant } from './ownership.js'
 import type { Hold, Story } from './story.js'
 
-/** Each token is above those of all who were granted before; one owner may keep its own. */
+/**
+ * Each token is above those of all earlier grants; one owner may keep its own. Only a lost grant is exempt: neither
+ * force nor a lost renewal changes the counter.
+ */
 export function checkTokens(story: Story): Finding[] {
   return locksOf(story).flatMap((lock) => {
-    const found: Finding[] = []
+    const holds = story.of(lock).filter((hold) => !hasLostGrant(story, hold, hold.grantedAt))
     let highest: Hold | undefined
-    for (const hold of story.of(lock).filter((candidate) => excusesOf(story, candidate).length === 0)) {
-      if (highest !== undefined && !grows(highest, hold)) found.push(lower(highest, hold))
+    return holds.flatMap((hold) => {
+      const before = highest
       if (tokenOf(hold) > tokenOf(highest)) highest = hold
-    }
-    return found
+      if (before === undefined || grows(before, hold)) return []
+      const rival = rivalOf(story, hold, holds)
+      return rival === undefined ? [] : [lower(rival, hold)]
+    })
   })
+}
+
+/**
+ * An earlier hold that this one's token contradicts. The reply to a grant that was already removed may arrive after
+ * its successor's, so such a token need only be unique and above all from before the removal.
+ */
+function rivalOf(story: Story, hold: Hold, holds: readonly Hold[]): Hold | undefined {
+  const orderedUntil = Math.min(hold.grantedAt, ...excusesOf(story, hold).map(({ from }) => from))
+  return holds
+    .slice(0, holds.indexOf(hold))
+    .find((other) => !grows(other, hold) && (other.grantedAt <= orderedUntil || other.token === hold.token))
 }
 
 function grows(before: Hold, after: Hold): boolean {
@@ -42,7 +58,7 @@ function lower(before: Hold, after: Hold): Finding {
 export function checkFence(story: Story): Finding[] {
   return locksOf(story).flatMap((lock) => {
     const written = story.of(lock).filter(({ fenced, wroteAt }) => fenced && wroteAt !== undefined)
-    return byBase(written.filter((hold) => !isLostGrant(story, hold)))
+    return byBase(written.filter((hold) => !hasLostGrant(story, hold)))
       .filter((group) => group.length > 1)
       .map((group) => ({
         check: 'fence',

@@ -1,12 +1,13 @@
 /** The figures of a run object by object, as a file for whoever looks into one of them: too many for the docs. */
 import { titleOf } from './acks.js'
 import { handOverTimes } from './hand-overs.js'
-import { crossed, signals, totals, type Measures } from './measures.js'
+import { crossed, faultOf, signals, totals, type Measures } from './measures.js'
+import { overlapsOf } from './overlaps.js'
 import { figure, ms, table, type Ran } from './report-page.js'
 
 const COLUMNS = `- **sections**: how often it was held, beginning in the time from this fault to the next.
 - **overlap**: for how long two holders believed in it together (for permits: in more than there are) that nothing in the next two columns explains.
-- **by force**: the same after the key was removed under the holder, \`FLUSHALL\` and eviction included: it is told at its next renewal.
+- **by force**: the same after the key was removed under the holder, \`FLUSHALL\` and eviction included: it finds out at its next renewal or its deadline.
 - **expected**: the same for one of the reasons that the safety report lists.
 - **late writes**: sent while the lease was held, answered later.
 - **lost updates**: written by one holder and covered by another that had not seen them.
@@ -14,11 +15,16 @@ const COLUMNS = `- **sections**: how often it was held, beginning in the time fr
 - **idle**: the longest time in which nobody had it after the fault was over (the time to the next grant).
 - **left-overs**: holds, and places in queues, that stayed on the server too long after their calls had ended.
 
-The last three rows of a table are used by one worker alone, and have no lease that could be lost or written under: **sections** are rounds there, **overlap** is the time for which a latch was open too early or too many permits were out, **idle** the longest time from the last count-down or the release until the one who waited went on (with what was broken meanwhile), and **left-overs** are latches that did not open and permits that did not come back.`
+An explained overlap counts under the fault that caused it. The last five rows of a table have no lease that could be lost or written under, and all workers share the objects of the last two: **sections** are rounds there, **overlap** is the time for which a latch was open too early or too many permits were out, **idle** the longest time from the last count-down or the release until the one who waited went on (with what was broken meanwhile), and **left-overs** are latches that did not open and permits that did not come back.`
 
 /** The page, in Markdown. */
 export function figuresOf(ran: readonly Ran[]): string {
-  const sections = ran.flatMap((one) => [`## ${titleOf(one)}`, '', ...tables(crossed(one.story))])
+  const sections = ran.flatMap((one) => [
+    `## ${titleOf(one)}`,
+    '',
+    ...overlapList(one),
+    ...tables(crossed(one.story)),
+  ])
   return `${['# Figures of a safety run', '', amounts(ran), '', COLUMNS, '', ...sections].join('\n').trimEnd()}\n`
 }
 
@@ -42,6 +48,17 @@ function amountOf(ran: Ran): readonly string[] {
       times === undefined ? '' : [times.p50, times.p99, times.max].map(figure).join(', '),
     ),
   ]
+}
+
+/** Every overlap, with what is needed to find it in the history. */
+function overlapList({ story }: Ran): string[] {
+  const lines = overlapsOf(story).map((overlap) => {
+    const { key, from, to, calls, cause } = overlap
+    const holders = calls.length === 0 ? '' : ` (${calls.join(', ')})`
+    const why = cause === undefined ? '**unexplained**' : `${cause.why} at ${cause.lostAt.toFixed(0)}`
+    return `- At ${from.toFixed(0)}, ${ms(to - from)} on ${key}${holders}: ${why}; ${faultOf(story, overlap)}`
+  })
+  return lines.length === 0 ? [] : ['### Overlaps', '', ...lines, '']
 }
 
 function tables(rows: readonly Measures[]): string[] {

@@ -16,7 +16,7 @@ export const CHECKS = {
   overlap: 'no two owners believe in one lock at the same time, nor in more permits than there are',
   server: 'who believes in a lock has it on the server',
   confirmed: 'nobody has a lock before as many replicas have it as the option asks for',
-  theft: 'no lease is taken away without force',
+  theft: 'no lease is reported as stolen unless a fault has removed it',
   revival: 'a lease that was lost stays lost',
   canary: 'nobody is inside when a holder enters or leaves',
   update: 'no update of a holder is lost',

@@ -5,12 +5,13 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { CountDownLatch, Holdfast, Semaphore } from '../../src/index.js'
 import { BARE, TOTAL } from './bare-permits.js'
+import { causeOfExcess, lossesOf } from './data-loss.js'
 import type { Finding } from './findings.js'
 import type { GatheringEvent } from './history.js'
 import { now } from './journal.js'
 import { LATCH } from './latches.js'
+import type { Overlap } from './overlaps.js'
 import type { Random } from './random.js'
-import { unlessLost } from './rounds.js'
 import type { Story } from './story.js'
 
 /** So often a latch is counted down before it opens, by whomever. */
@@ -108,9 +109,10 @@ async function countDown({ random, tell }: Gathering, gate: CountDownLatch, latc
   if (openedAt !== undefined) tell({ is: 'opened', latch, from, at: openedAt })
 }
 
-/** Never more permits are out than there are, whoever has them. */
-export function checkShared(story: Story): Finding[] {
-  return [...story.uses].flatMap(([semaphore, uses]) => {
+/** The spans in which more permits of a shared semaphore were out than it has. */
+export function sharedExcesses(story: Story): (Overlap & { readonly out: number })[] {
+  return [...story.uses].flatMap(([key, uses]) => {
+    const firstUse = Math.min(...uses.map(({ invokedAt }) => invokedAt))
     const changes = uses
       .flatMap(({ permits, from, to }) => [
         { t: from, by: permits },
@@ -118,30 +120,45 @@ export function checkShared(story: Story): Finding[] {
       ])
       .sort((a, b) => a.t - b.t || a.by - b.by)
     let out = 0
-    for (const { t, by } of changes) {
+    return changes.flatMap(({ t, by }, i) => {
       out += by
-      if (out <= TOTAL) continue
-      const what = `of ${String(TOTAL)} ${semaphore} ${String(out)} were out at once`
-      return unlessLost(story, spanOf(uses), { check: 'bare', lock: undefined, at: t, what, calls: [] })
-    }
-    return []
+      if (out <= TOTAL) return []
+      const cause = causeOfExcess(lossesOf(story, key, { from: firstUse, to: t }), out, TOTAL)
+      return [{ key, from: t, to: changes[i + 1]?.t ?? t, calls: [], cause, out }]
+    })
   })
 }
 
-/** Nobody is let through before enough count-downs were sent, whether they were answered or not. */
+/** Never more permits are out than there are, whoever has them. */
+export function checkShared(story: Story): Finding[] {
+  return sharedExcesses(story)
+    .filter(({ cause }) => cause === undefined)
+    .map(({ key, from: at, out }) => {
+      const what = `of ${String(TOTAL)} ${key} ${String(out)} were out at once`
+      return { check: 'bare', lock: undefined, at, what, calls: [] }
+    })
+}
+
+/**
+ * The waiters that passed a shared latch before enough count-downs were sent, answered or not. Each span ends with
+ * the count-down that should have opened the latch, or with the last one if there were too few.
+ */
+export function earlySharedLatches(story: Story): (Overlap & { readonly counted: number })[] {
+  return story.opened.flatMap(({ latch: key, from, at }) => {
+    const times = story.counted.get(key) ?? []
+    const counted = times.filter((t) => t <= at).length
+    if (counted >= STEPS) return []
+    const cause = lossesOf(story, key, { from, to: at }).at(-1)
+    return [{ key, from: at, to: Math.max(at, ...times.slice(0, STEPS)), calls: [], cause, counted }]
+  })
+}
+
+/** No waiter passes a shared latch early. */
 export function checkGates(story: Story): Finding[] {
-  return story.opened.flatMap(({ latch, from, at }) => {
-    const counted = story.counted.get(latch) ?? []
-    const before = counted.filter((t) => t <= at).length
-    if (before >= STEPS) return []
-    const what = `${latch} opened after ${String(before)} of ${String(STEPS)} count-downs`
-    return unlessLost(story, { from, to: at }, { check: 'latch', lock: undefined, at, what, calls: [] })
-  })
-}
-
-function spanOf(uses: readonly Use[]): { readonly from: number; readonly to: number } {
-  return {
-    from: Math.min(...uses.map(({ invokedAt }) => invokedAt)),
-    to: Math.max(...uses.map(({ to }) => to)),
-  }
+  return earlySharedLatches(story)
+    .filter(({ cause }) => cause === undefined)
+    .map(({ key, from: at, counted }) => {
+      const what = `${key} opened after ${String(counted)} of ${String(STEPS)} count-downs`
+      return { check: 'latch', lock: undefined, at, what, calls: [] }
+    })
 }

@@ -4,12 +4,12 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Holdfast } from '../../src/index.js'
+import { lossesOf } from './data-loss.js'
 import type { Finding } from './findings.js'
 import type { HandOverEvent } from './history.js'
 import { lengthOutside, meets, percentile, type Span } from './intervals.js'
 import { now } from './journal.js'
 import type { Random } from './random.js'
-import { unlessLost } from './rounds.js'
 import type { Story } from './story.js'
 import type { Kind } from './things.js'
 import { waysOf, type Way } from './ways.js'
@@ -106,10 +106,14 @@ export function checkHandOvers(story: Story): Finding[] {
   return story.handOvers.flatMap((handed) => {
     const ms = unexplainedMs(story, handed)
     const { lock, from, t: at } = handed
-    const isBack = story.returns.some((back) => meets(back, { from, to: at }))
-    if (ms <= BOUND_MS || isBack) return []
+    if (ms <= BOUND_MS) return []
+    const span = { from, to: at }
+    const losses = [...lossesOf(story, lock, span), ...story.returns.filter((back) => meets(back, span))]
+    // A loss explains nothing if the waiter was overdue before it.
+    if (losses.some((loss) => unexplainedMs(story, { ...handed, grantedAt: loss.from }) <= BOUND_MS))
+      return []
     const what = `'${lock}' was released, and who waited for it was not let in for ${ms.toFixed(0)} ms`
-    return unlessLost(story, { from, to: at }, { check: 'wakeup', lock: undefined, at, what, calls: [], ms })
+    return [{ check: 'wakeup', lock: undefined, at, what, calls: [], ms }]
   })
 }
 

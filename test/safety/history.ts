@@ -49,6 +49,8 @@ export type CallEvent =
   | { readonly is: 'until'; readonly until: number }
   /** `extend` is about to be called. */
   | { readonly is: 'extend'; readonly ttlMs: number }
+  /** A renewal failed, or got no reply in time. */
+  | { readonly is: 'renewal-failed' }
   /** The loss signal. */
   | { readonly is: 'lost'; readonly reason: string }
   /** The release is about to be made: from here on the worker does not believe in the lease. */
@@ -84,6 +86,8 @@ export interface SemaphoreEvent {
   readonly from: number
   /** How many permits were out at once. */
   readonly most: number
+  /** When there were first too many of them; undefined: never. */
+  readonly overAt?: number | undefined
   /** For how long there were too many of them. */
   readonly overMs: number
   /** How many were there at the end. */
@@ -149,12 +153,21 @@ export type WorldEvent =
       readonly from: number
       readonly lock: string
       readonly fields: readonly string[]
+      /** Of a red lock, which has lost the key on one member only. */
+      readonly votes?: Votes | undefined
     }
+  /** A server lost all keys, or a random part of them, between `from` and the time of the event. */
+  | { readonly is: 'wiped'; readonly from: number; readonly slots?: Slots | undefined }
   /**
    * What a server took between `from` and the time of the event is lost with it, or thrown away by those who go on;
    * `why`: one of the expected violations.
    */
-  | { readonly is: 'rolled-back'; readonly from: number; readonly why: Why }
+  | {
+      readonly is: 'rolled-back'
+      readonly from: number
+      readonly why: Why
+      readonly slots?: Slots | undefined
+    }
   /** WAIT was answered behind scripts with these owners, or ids of permits. `acks` null: with an error. */
   | {
       readonly is: 'waited'
@@ -177,6 +190,17 @@ export type WorldEvent =
   | { readonly is: 'drain'; readonly who: readonly string[] }
   /** What was left on the server at the end. */
   | { readonly is: 'remains'; readonly keys: readonly RemainingKey[]; readonly channels: readonly string[] }
+
+/** The hash slots of the server that a loss hit. Where an event has none, the server has every key. */
+export type Slots = readonly { readonly from: number; readonly to: number }[]
+
+/** The votes that a red lock's other members had just before one member lost its key. */
+export interface Votes {
+  /** How many members the lock has in all. */
+  readonly members: number
+  /** `until`: when the vote expires unless it is renewed. */
+  readonly others: readonly { readonly field: string; readonly until: number }[]
+}
 
 /** Who has a lock, as the server sees it. */
 export interface Holder {
@@ -217,9 +241,13 @@ export interface Terms {
   readonly redirects?: boolean | undefined
   /** Whether there are semaphores without owners. @defaultValue true */
   readonly bare?: boolean | undefined
+  /** Whether the server counts nested holds. @defaultValue true */
+  readonly counts?: boolean | undefined
   /** Everything that can be held, the members of multi-locks included. */
   readonly locks: readonly Thing[]
   /** The longest TTL that any lease may have. */
   readonly longestTtlMs: number
   readonly commandTimeoutMs: number
+  /** How long the reply to a renewal may take while no process stalls and no fault delays it. */
+  readonly renewalReplyMs: number
 }

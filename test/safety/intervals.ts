@@ -43,6 +43,16 @@ export function joined(spans: readonly Span[]): Span[] {
   return found
 }
 
+/** The time at which `ms` have passed since `start`, not counting the pauses. */
+export function afterRunning(start: number, ms: number, pauses: readonly Span[]): number {
+  let end = start + ms
+  for (const { from, to } of joined(pauses.filter((pause) => pause.to > start))) {
+    if (from >= end) break
+    end += to - Math.max(from, start)
+  }
+  return end
+}
+
 /** A process that did not run for so long may have missed replies, as in a fault. */
 const LONG_STALL_MS = 100
 

@@ -1,6 +1,7 @@
 /** Losses by time: whether they had to be, and how long before, or after, somebody else could be granted the lock a holder was told of its loss. */
+import { theftsOf } from './excuses.js'
 import type { Finding } from './findings.js'
-import { lengthInside } from './intervals.js'
+import { isLong, lengthInside } from './intervals.js'
 import type { Hold, Story } from './story.js'
 
 /** One loss by time. Negative is good. */
@@ -54,8 +55,9 @@ export function checkKept(story: Story): Finding[] {
     const { lost, tenure, process, lock, call } = hold
     if (lost?.reason !== 'expired' || !tenure.watched) return []
     const from = lost.at - Math.max(...tenure.ttls) - AFTERMATH_MS
-    const broken = story.troubles(process).some((span) => span.to >= from && span.from <= lost.at)
-    if (broken) return []
+    const stalls = [...story.stalls(process), ...story.stalls('world')].filter(isLong)
+    const troubles = [...story.outages(process), ...stalls, ...theftsOf(story, hold)]
+    if (troubles.some((span) => span.to >= from && span.from <= lost.at)) return []
     const what = `call ${call} lost its lease by time although nothing was broken`
     return [{ check: 'kept' as const, lock, at: lost.at, what, calls: [call] }]
   })

@@ -9,12 +9,21 @@ import { Link } from '../support/link.js'
 import { encode, type Value } from '../support/resp.js'
 import type { RedisServer } from '../support/server.js'
 import { LOOK, texts, viewOf, wordsOf } from './control.js'
+import type { Slots, Votes } from './history.js'
 import { now } from './journal.js'
 import type { Scene } from './scene.js'
 import type { Thing } from './things.js'
 
 /** What is needed of a scene. `things`: those that have keys on the server. */
-type Losing = Pick<Scene, 'things' | 'tell'>
+export interface Losing extends Pick<Scene, 'things' | 'members' | 'tell'> {
+  /** Those of the server; undefined: all. */
+  readonly slots?: Slots | undefined
+}
+
+/** For one of several independent servers. Only the first has objects besides red locks. */
+export function memberOf(scene: Scene, port: number): Losing {
+  return { ...scene, slots: port === scene.members[0] ? undefined : [] }
+}
 
 type Command = readonly (string | number)[]
 
@@ -44,23 +53,25 @@ const REPAIR_PERMITS = `
 if redis.call('exists', KEYS[1]) == 0 then redis.call('del', KEYS[2])
 elseif redis.call('exists', KEYS[2]) == 0 then redis.call('set', KEYS[1], ARGV[1]) end`
 
+/** KEYS: a lock. Returns its remaining TTL, then its owners. */
+const VOTES = `return {redis.call('pttl', KEYS[1]), unpack(redis.call('hkeys', KEYS[1]))}`
+
 /** Everything is gone. `then`: what the server is told in the same breath. */
-export async function flushAll(
-  port: number,
-  { things, tell }: Losing,
-  then: readonly Command[] = [],
-): Promise<void> {
+export async function flushAll(port: number, losing: Losing, then: readonly Command[] = []): Promise<void> {
+  const { things, tell, slots } = losing
   await using link = await Link.open(port)
   const sha = String(await link.send('SCRIPT', 'LOAD', LOOK))
   const counters = countersOf(things)
+  const votes = await votesBeside(port, losing)
   const from = now()
   const looks = await sendAll(link, [
     ...things.map((thing) => ['EVALSHA', sha, ...wordsOf(thing)]),
     ['EVAL', FLUSH, counters.length, ...counters],
     ...then,
   ])
+  tell({ is: 'wiped', from, slots })
   for (const [i, { name: lock }] of things.entries())
-    tell({ is: 'forced', from, lock, fields: fieldsIn(looks[i] ?? null) })
+    tell({ is: 'forced', from, lock, fields: fieldsIn(looks[i] ?? null), votes: votes.get(lock) })
 }
 
 /** It ends, and will come back without its data. */
@@ -71,7 +82,8 @@ export async function endEmpty(server: RedisServer, losing: Losing): Promise<voi
 }
 
 /** About half of all keys are gone, whichever. */
-export async function evictSome(port: number, { things, tell }: Losing): Promise<void> {
+export async function evictSome(port: number, losing: Losing): Promise<void> {
+  const { things, tell, slots } = losing
   await using link = await Link.open(port)
   const sha = String(await link.send('SCRIPT', 'LOAD', LOOK))
   const looks = [
@@ -85,6 +97,7 @@ export async function evictSome(port: number, { things, tell }: Losing): Promise
   await link.send('EVAL', FILL, 1, fillers, FILLERS, FILLER_BYTES)
   const used = /^used_memory:(\d+)/m.exec(String(await link.send('INFO', 'memory')))?.[1]
   const limit = Number(used) - (FILLERS * FILLER_BYTES) / 2
+  const votes = await votesBeside(port, losing)
   const from = now()
   // What comes in one piece is executed in one go; keys are evicted before a command, not inside of one.
   const replies = await sendAll(link, [
@@ -95,13 +108,32 @@ export async function evictSome(port: number, { things, tell }: Losing): Promise
     ...repairs,
     ...looks,
   ])
+  tell({ is: 'wiped', from, slots })
   const [before, after] = [replies.slice(0, looks.length), replies.slice(-looks.length)]
   for (const [i, thing] of things.entries()) {
     const gone = missing(fieldsIn(before[i] ?? null), fieldsIn(after[i] ?? null))
     const keys = missing(texts(before.at(-1) ?? null), texts(after.at(-1) ?? null))
-    tell({ is: 'forced', from, lock: thing.name, fields: [...gone, ...readersOf(thing, keys)] })
+    const fields = [...gone, ...readersOf(thing, keys)]
+    tell({ is: 'forced', from, lock: thing.name, fields, votes: votes.get(thing.name) })
   }
   await link.send('EVAL', CLEAR, 1, fillers, FILLERS)
+}
+
+/** For each red lock, the votes on all its members but the one at `port`. */
+async function votesBeside(port: number, { things, members }: Losing): Promise<ReadonlyMap<string, Votes>> {
+  const votes = new Map<string, Votes>()
+  for (const { name } of things.filter(({ kind }) => kind === 'red')) {
+    const others = await Promise.all(members.filter((one) => one !== port).map((one) => votesAt(one, name)))
+    votes.set(name, { members: members.length, others: others.flat() })
+  }
+  return votes
+}
+
+async function votesAt(port: number, lock: string): Promise<Votes['others']> {
+  await using link = await Link.open(port)
+  const sentAt = now()
+  const [ttlMs, ...fields] = texts(await link.send('EVAL', VOTES, 1, lock))
+  return fields.map((field) => ({ field, until: sentAt + Number(ttlMs) }))
 }
 
 /** All at once, in one piece, so that nobody else comes in between. */

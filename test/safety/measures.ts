@@ -1,11 +1,10 @@
 /** Figures of a run, fault by fault: the time from a fault's beginning to that of the next one belongs to it. */
-import { TOTAL } from './bare-permits.js'
 import { lostUpdates, writesOf } from './canary.js'
 import type { Finding } from './findings.js'
 import { percentile, type Span } from './intervals.js'
 import { latenesses, type Lateness } from './lateness.js'
 import { regrants } from './liveness.js'
-import { overlaps, type Overlap } from './ownership.js'
+import { listedAt, overlapsOf, totalMs, type Listed } from './overlaps.js'
 import { roundsOf, type Round } from './rounds.js'
 import type { Hold, Story } from './story.js'
 import { checkGhosts } from './tidiness.js'
@@ -44,13 +43,14 @@ export function measures(story: Story): Measures[] {
   const gathered = gather(story)
   const faults = [...new Set(periods.map(({ fault }) => fault))]
   const all = story.terms.locks.map(({ name }) => name)
+  const rows = [...all, ...gathered.rounds.keys()]
   return [
     ...faults.map((fault) => {
       const own = periods.filter((period) => period.fault === fault)
-      return row(story, gathered, { fault, lock: 'all', locks: all, periods: own })
+      return row(story, gathered, { fault, lock: 'all', locks: rows, periods: own })
     }),
     ...all.map((lock) => row(story, gathered, { fault: 'all', lock, locks: [lock], periods })),
-    ...[...gathered.rounds].map(([what, rounds]) => rowOf(rounds, { fault: 'all', lock: what, periods })),
+    ...[...gathered.rounds.keys()].map((lock) => rowOf(gathered, { fault: 'all', lock, periods })),
   ]
 }
 
@@ -64,13 +64,13 @@ export function crossed(story: Story): Measures[] {
       ...story.terms.locks.map(({ name }) =>
         row(story, gathered, { fault, lock: name, locks: [name], periods: own }),
       ),
-      ...[...gathered.rounds].map(([what, rounds]) => rowOf(rounds, { fault, lock: what, periods: own })),
+      ...[...gathered.rounds.keys()].map((lock) => rowOf(gathered, { fault, lock, periods: own })),
     ]
   })
 }
 
 interface Gathered {
-  readonly overlaps: readonly Overlap[]
+  readonly overlaps: readonly Listed[]
   readonly latenesses: readonly Lateness[]
   readonly regrants: ReturnType<typeof regrants>
   readonly lost: readonly Hold[]
@@ -80,12 +80,12 @@ interface Gathered {
 
 function gather(story: Story): Gathered {
   return {
-    overlaps: overlaps(story),
+    overlaps: overlapsOf(story),
     latenesses: latenesses(story),
     regrants: regrants(story),
     lost: lostUpdates(story.holds),
     ghosts: checkGhosts(story),
-    rounds: roundsOf(story, TOTAL),
+    rounds: roundsOf(story),
   }
 }
 
@@ -101,15 +101,14 @@ function isInside(periods: readonly Period[], at: number): boolean {
 }
 
 /** Of what has no lease there is no signal, and no write. */
-function rowOf(rounds: readonly Round[], { fault, lock, periods }: Omit<Cell, 'locks'>): Measures {
-  const own = rounds.filter(({ from }) => isInside(periods, from))
+function rowOf(gathered: Gathered, { fault, lock, periods }: Omit<Cell, 'locks'>): Measures {
+  const own = (gathered.rounds.get(lock) ?? []).filter(({ from }) => isInside(periods, from))
   return {
     ...{ fault, lock, times: periods.length, sections: own.length },
-    ...{ expectedMs: 0, lateWrites: 0, lostUpdates: 0, losses: 0, latestSignalMs: undefined },
-    overlapMs: sum(own.map(({ overlapMs }) => overlapMs)),
-    forcedMs: sum(own.map(({ forcedMs }) => forcedMs)),
+    ...{ lateWrites: 0, lostUpdates: 0, losses: 0, latestSignalMs: undefined },
+    ...overlapTimes(gathered, [lock], periods),
     idleMs: largest(own.flatMap(({ idleMs }) => idleMs ?? [])),
-    leftOvers: sum(own.map(({ leftOvers }) => leftOvers)),
+    leftOvers: sum(own.map(({ leftOvers = 0 }) => leftOvers)),
   }
 }
 
@@ -117,9 +116,6 @@ function row(story: Story, gathered: Gathered, { fault, lock, locks, periods }: 
   const named = new Set(periods.map((period) => period.fault))
   const inside = (at: number): boolean => isInside(periods, at)
   const holds = locks.flatMap((name) => story.of(name)).filter(({ grantedAt }) => inside(grantedAt))
-  const met = gathered.overlaps.filter(
-    ({ holds: [first], from }) => locks.includes(first?.lock ?? '') && inside(from),
-  )
   const late = gathered.latenesses.filter(({ hold, at }) => locks.includes(hold.lock) && inside(at))
   const again = gathered.regrants.filter(
     (regrant) => locks.includes(regrant.lock) && named.has(regrant.fault.fault),
@@ -129,9 +125,7 @@ function row(story: Story, gathered: Gathered, { fault, lock, locks, periods }: 
     lock,
     times: periods.length,
     sections: holds.filter(({ attempt }) => attempt.parent === undefined).length,
-    overlapMs: sum(met.map(({ ms }) => ms)),
-    forcedMs: sum(met.map(({ forcedMs }) => forcedMs)),
-    expectedMs: sum(met.map(({ expectedMs }) => expectedMs)),
+    ...overlapTimes(gathered, locks, periods),
     lateWrites: writesOf(story, holds).late,
     lostUpdates: gathered.lost.filter((hold) => holds.includes(hold)).length,
     losses: late.length,
@@ -139,6 +133,24 @@ function row(story: Story, gathered: Gathered, { fault, lock, locks, periods }: 
     idleMs: largest(again.map(({ idleMs }) => idleMs)),
     leftOvers: gathered.ghosts.filter(({ lock: on = '', at }) => locks.includes(on) && inside(at)).length,
   }
+}
+
+function overlapTimes(
+  { overlaps }: Gathered,
+  rows: readonly string[],
+  periods: readonly Period[],
+): Pick<Measures, 'overlapMs' | 'forcedMs' | 'expectedMs'> {
+  const own = overlaps.filter((overlap) => rows.includes(overlap.row) && isInside(periods, listedAt(overlap)))
+  return {
+    overlapMs: totalMs(own.filter(({ cause }) => cause === undefined)),
+    forcedMs: totalMs(own.filter(({ cause }) => cause?.why === 'removed')),
+    expectedMs: totalMs(own.filter(({ cause }) => cause !== undefined && cause.why !== 'removed')),
+  }
+}
+
+/** The fault that caused an overlap; for an unexplained one, the last fault before it. */
+export function faultOf({ faults }: Story, overlap: Listed): string {
+  return faults.filter(({ from }) => from <= listedAt(overlap)).at(-1)?.fault ?? 'before the first fault'
 }
 
 function periodsOf({ faults, end }: Story): Period[] {

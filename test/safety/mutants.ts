@@ -8,13 +8,12 @@ import { COMMAND_FAULTS, lateBytes, LINK_FAULTS, WORKER_FAULTS } from './faults.
 import type { Check } from './findings.js'
 import { Folder } from './folder.js'
 import type { Manners } from './messages.js'
-import { MASTERS_FAULTS } from './faults-masters.js'
-import { REPLICAS_FAULTS } from './faults-replicas.js'
-import { SENTINEL_FAULTS } from './faults-sentinel.js'
+import { BRISK, GREEDY, HASTY, RENEWING, USUAL } from './manners.js'
 import { DATABASE_MUTANTS } from './mutants-databases.js'
+import { DEPLOYMENT_MUTANTS } from './mutants-deployments.js'
 import { ZOOKEEPER_MUTANTS } from './mutants-zookeeper.js'
 import type { Fault } from './scene.js'
-import { REPLICAS, type ShapeName } from './shape.js'
+import type { ShapeName } from './shape.js'
 import type { Kind } from './things.js'
 
 export interface Mutant {
@@ -25,6 +24,8 @@ export interface Mutant {
   readonly shape?: ShapeName | undefined
   /** What grants wait for where there are replicas; undefined: all that are connected. */
   readonly acks?: Acks | undefined
+  /** The watchdog's TTL; undefined: that of the shape. */
+  readonly watchdogMs?: number | undefined
   readonly edits: readonly Edit[]
   /** Those that bring it out; none: it comes out while nothing is broken. */
   readonly faults: readonly (Fault | undefined)[]
@@ -43,10 +44,6 @@ interface Edit {
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const FAULTS = { ...WORKER_FAULTS, ...LINK_FAULTS, ...COMMAND_FAULTS }
 const LUA = 'engine/redis/lua'
-const USUAL: Manners = { greed: 0.15, haste: 0.2, leased: 0.4, restMs: 60 }
-const GREEDY: Manners = { greed: 0.5, haste: 0, leased: 0.4, restMs: 60 }
-const BRISK: Manners = { greed: 0, haste: 0, leased: 0.4, restMs: 20 }
-const HASTY: Manners = { greed: 0, haste: 0.8, leased: 0, restMs: 250 }
 
 /**
  * Among them are the classic ones: a release that does not look whose lock it is (`release-blind`), nor a renewal
@@ -168,6 +165,23 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [{ file: `${LUA}/lock/renew.lua`, from: `if held == 1 then`, to: `if held then` }],
     faults: [FAULTS.force],
     manners: GREEDY,
+    caughtBy: ['overlap', 'server'],
+  },
+  {
+    name: 'theft-ignored',
+    what: 'a holder whose renewal finds the key gone keeps its lease until the deadline',
+    kind: 'lock',
+    // On a busy machine, stalls would use up the rest of a shorter lease.
+    watchdogMs: 4_000,
+    edits: [
+      {
+        file: 'lease/hold/watchdog.ts',
+        from: `else hold.vanished()`,
+        to: `else if (result === undefined) hold.vanished()`,
+      },
+    ],
+    faults: [FAULTS.force],
+    manners: RENEWING,
     caughtBy: ['overlap', 'server'],
   },
   {
@@ -482,107 +496,7 @@ export const MUTANTS: readonly Mutant[] = [
     manners: USUAL,
     caughtBy: ['bare'],
   },
-  {
-    name: 'no-wait',
-    what: 'grants wait for no replica',
-    kind: 'lock',
-    shape: 'replicas',
-    acks: REPLICAS,
-    edits: [
-      {
-        file: 'engine/redis/replication.ts',
-        from: `return acks === 0 ? undefined :`,
-        to: `return acks >= 0 ? undefined :`,
-      },
-    ],
-    faults: [REPLICAS_FAULTS.cutReplicas],
-    manners: { ...GREEDY, leased: 1 },
-    caughtBy: ['overlap', 'server'],
-  },
-  {
-    name: 'wait-for-one',
-    what: 'grants wait for one replica, whatever they are to wait for',
-    kind: 'lock',
-    shape: 'sentinel',
-    acks: REPLICAS,
-    edits: [
-      {
-        file: 'engine/redis/replication.ts',
-        from: `undefined : { acks, timeoutMs,`,
-        to: `undefined : { acks: Math.min(acks, 1), timeoutMs,`,
-      },
-    ],
-    faults: [SENTINEL_FAULTS.switchOver],
-    manners: { ...GREEDY, leased: 1 },
-    caughtBy: ['overlap', 'server'],
-  },
-  {
-    name: 'demotion-confirms',
-    what: 'a WAIT that the demotion of the primary breaks off counts as if nobody had to be waited for',
-    kind: 'lock',
-    shape: 'replicas',
-    acks: 'any',
-    edits: [
-      {
-        file: 'engine/redis/clients/errors.ts',
-        from: `if (kind !== 'refused' || isForbidden(message) || isUnknown(message) || UNSUPPORTED.test(message))`,
-        to: `if (kind.length > 0)`,
-      },
-    ],
-    faults: [REPLICAS_FAULTS.demotePrimary],
-    manners: { ...GREEDY, leased: 1 },
-    caughtBy: ['overlap', 'confirmed'],
-  },
-  {
-    name: 'copies-counted',
-    what: 'grants wait for replicas that still take their copy of the data, and cannot confirm',
-    kind: 'lock',
-    shape: 'replicas',
-    edits: [
-      {
-        file: 'engine/replicas.ts',
-        from: `const online = lines.filter(([, line]) => /\\bstate=online\\b/.test(line))`,
-        to: `const online = lines`,
-      },
-    ],
-    faults: [REPLICAS_FAULTS.copyData],
-    manners: USUAL,
-    caughtBy: ['regrant'],
-  },
-  {
-    name: 'slots-mixed',
-    what: 'renewals of several slots go out in one script',
-    kind: 'multi',
-    shape: 'cluster',
-    edits: [
-      {
-        file: 'lease/hold/watchdog.ts',
-        from: `this.#commands.engine.batchKey(name)`,
-        to: `''`,
-      },
-      // So that it does not depend on when each of them was taken.
-      { file: 'lease/hold/watchdog.ts', from: `const AHEAD = 0.1`, to: `const AHEAD = 1` },
-    ],
-    faults: [],
-    manners: { greed: 1, haste: 0, leased: 0, restMs: 10 },
-    caughtBy: ['kept'],
-  },
-  {
-    name: 'red-minority',
-    what: 'two of five servers are enough for a red lock',
-    kind: 'red',
-    shape: 'masters',
-    edits: [
-      {
-        file: 'locks/red-lock.ts',
-        from: `quorum: Math.floor(members.length / 2) + 1,`,
-        to: `quorum: Math.floor(members.length / 2),`,
-      },
-    ],
-    faults: [MASTERS_FAULTS.stopTwo],
-    manners: USUAL,
-    caughtBy: ['overlap'],
-  },
+  ...DEPLOYMENT_MUTANTS,
   ...DATABASE_MUTANTS,
   ...ZOOKEEPER_MUTANTS,
 ]

@@ -48,7 +48,7 @@ function queuesAfter(story: Story, lock: string): readonly Queue[] {
 function findQueues(story: Story, lock: string): readonly Queue[] {
   if (story.thing(lock)?.kind !== 'fair') return []
   const own = story.looks.filter((look) => look.lock === lock)
-  return story.rollbacks.map((rollback) => {
+  return story.rollbacksOf(lock).map((rollback) => {
     const looks = own.filter(({ from }) => from >= rollback.to)
     return { rollback, owners: looks[0]?.queue ?? [], looks }
   })

@@ -79,7 +79,8 @@ interface Pair {
 
 function overtaking(story: Story, { first, second, look }: Pair): Finding[] {
   if (first === undefined || second === undefined || first.grantedAt <= second.grantedAt) return []
-  const moves = story.faults.filter((fault) => story.rollbacks.some((rollback) => meets(fault, rollback)))
+  const rollbacks = story.rollbacksOf(first.lock)
+  const moves = story.faults.filter((fault) => rollbacks.some((rollback) => meets(fault, rollback)))
   const aftermaths = moves.map(({ to }) => ({ from: to, to: to + AFTERMATH_MS }))
   // A busy machine stalls again and again: only the whole tells how long somebody was silent.
   const own = joined(story.troubles(first.process)).map(({ from, to }) => ({

@@ -1,9 +1,4 @@
-/**
- * What a shape cannot keep, whatever the locks do: each with the narrow condition under which it counts as that, and
- * what closes it. The condition is a span in the history (`rolled-back`): only holds that were granted or confirmed
- * in it are judged by it, and only until they are told. What it says of grants holds for those that were confirmed as
- * the option asks, but not by all replicas, or that had none to wait for.
- */
+/** A loss that no lock can prevent, and the setting that closes it. `excuses.ts` has the exact conditions. */
 interface Reason {
   readonly what: string
   readonly why: string
@@ -19,6 +14,12 @@ export const LAG_MS = 100
 
 /** By the word that stands in the history. */
 export const EXPECTED = {
+  removed: {
+    what: 'keys removed by force, `FLUSHALL`, eviction or a restart without data',
+    why: 'the holder finds out at its next renewal or its deadline',
+    closedBy: '`noeviction`, `appendonly yes` and not using force',
+    ofGrants: true,
+  },
   alone: {
     what: 'writes to a primary that had lost its replicas',
     why: 'unless `acks` is a number, only connected replicas count',
@@ -26,8 +27,8 @@ export const EXPECTED = {
     ofGrants: true,
   },
   split: {
-    what: 'writes to the old primary during a switch',
-    why: 'it keeps granting while one replica remains',
+    what: 'writes to an old primary that still runs after a switch, planned or not',
+    why: 'it accepts writes until it learns of the switch',
     closedBy:
       '`acks` as a number for grants, and `min-replicas-to-write` as the number of replicas for renewals',
     ofGrants: true,
@@ -59,4 +60,15 @@ export const EXPECTED = {
   },
 } as const satisfies Readonly<Record<string, Reason>>
 
-export type Why = keyof typeof EXPECTED
+/** What can explain an overlap. */
+export type Cause = keyof typeof EXPECTED
+
+/** Why a server's last writes were rolled back. */
+export type Why = Exclude<Cause, 'removed'>
+
+/** The faults that only remove keys. They delay no renewal. */
+export const REMOVALS = {
+  force: 'locks taken away by force',
+  flush: 'FLUSHALL',
+  evict: 'keys evicted (allkeys-random)',
+} as const

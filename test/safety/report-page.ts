@@ -1,8 +1,10 @@
 /** The result of a full run as a page for users. */
 import { titleOf, type Setting } from './acks.js'
-import { expectations, type Expectation } from './expected.js'
+import { inapplicable } from './checker.js'
+import { expectations } from './expected.js'
 import { CHECKS, type Check, type Finding } from './findings.js'
-import { crossed, totals, type Measures } from './measures.js'
+import { crossed, faultOf, totals } from './measures.js'
+import { overlapsOf, totalMs, type Overlap } from './overlaps.js'
 import { EXPECTED } from './reasons.js'
 import { LONGEST_TTL_MS } from './plan.js'
 import type { ShapeName } from './shape.js'
@@ -21,8 +23,16 @@ export interface Facts {
     readonly shape?: ShapeName | undefined
     readonly caught: boolean
   }[]
+  /** The deployments that crashed, were cut short or had not finished when the page was written. */
+  readonly unfinished?: readonly Unfinished[] | undefined
   /** The page as it was. */
   readonly before?: string | undefined
+}
+
+/** A deployment without a complete run. */
+export interface Unfinished extends Setting {
+  /** What happened, in a few words. */
+  readonly reason: string
 }
 
 /** What came of one shape with one setting. */
@@ -39,11 +49,13 @@ const INTRODUCTION = `Worker processes take turns on every object while faults a
 const MATRIX = `Each cell shows the longest time, in milliseconds, that an object stayed unheld after the fault ended, including
 time under later faults. No TTL in the run exceeds ${String(LONGEST_TTL_MS / 1_000)} s. An empty cell means that the fault was not injected there.
 
-"two" gives the total time with two holders, too many permits or a latch that opened early, in bold if unexplained.
-It counts under the latest fault, even if an earlier one caused it. An overlap is explained if the
-key was removed (\`FLUSHALL\`, eviction, data loss, force) or [a failover lost a write](#writes-lost-as-expected).
-That list counts overlaps of leases only, not latches or bare permits.
+"two" gives the total time of the overlaps that the fault caused, and [their cause](#causes-of-overlaps).
+Unexplained overlaps are bold, and count under the last fault before them.
 A column combines all \`acks\` settings, or all databases.`
+
+const OVERLAP = `An overlap is a span with two holders, too many permits or a
+latch that opened early. It is explained if an injected fault had removed that key or lost a write to it, within
+[the documented limits](guarantees.md#what-happens-when-something-goes-wrong).`
 
 /** The page, in Markdown. */
 export function pageOf(ran: readonly Ran[], facts: Facts): string {
@@ -51,13 +63,15 @@ export function pageOf(ran: readonly Ran[], facts: Facts): string {
   const blocks = [
     '# Safety report',
     INTRODUCTION,
-    `\`${facts.command}\` wrote this page on ${facts.date}, with ${servers.join(', ')} and Node ${process.versions.node}.`,
-    checks(ran),
+    `\`${facts.command}\` wrote this page on ${facts.date}, with ${new Intl.ListFormat('en-GB').format([...servers, `Node ${process.versions.node}`])}.`,
+    `**Overlaps: ${overlapCounts(ran.flatMap(({ story }) => overlapsOf(story)))}.** ${OVERLAP}`,
+    unfinished(facts),
+    checks(ran, facts),
     '## Fault by fault',
     deployments(ran),
     MATRIX,
     matrix(ran),
-    '## Writes lost as expected',
+    '## Causes of overlaps',
     expected(ran),
     mutantsSection(facts),
     AFTER_MUTANTS,
@@ -96,37 +110,51 @@ function deployments(ran: readonly Ran[]): string {
   const lines = [...byDeployment(ran)].map(([name, settings]) => {
     const counts = settings.map(({ story }) => totals(story))
     const holds = counts.reduce((sum, { sections, nested }) => sum + sections + nested, 0)
-    return `- **${name}** (${holds.toLocaleString('en')} holds): ${settings[0]?.what ?? ''}`
+    return `- **${name}** (${holds.toLocaleString('en')} holds): ${settings[0]?.what ?? ''}${notChecked(settings)}`
   })
   return lines.join('\n')
+}
+
+function notChecked([first]: readonly Ran[]): string {
+  const empty = first === undefined ? [] : inapplicable(first.story.terms)
+  return empty.length === 0
+    ? ''
+    : `. Checks that do not apply: ${empty.map((name) => `\`${name}\``).join(', ')}`
 }
 
 /** What became of the objects after each fault, a column a deployment: the worst of its settings. */
 function matrix(ran: readonly Ran[]): string {
   if (ran.length === 0) return ''
   const shapes = byDeployment(ran)
-  const columns = [...shapes.values()].map((settings) => settings.flatMap(({ story }) => crossed(story)))
-  const faults = [...new Set(columns.flatMap((rows) => rows.map(({ fault }) => fault)))].sort()
-  const rows = faults.map((fault) => [
-    fault,
-    ...columns.map((rows) => worst(rows.filter((row) => row.fault === fault))),
-  ])
+  const columns = [...shapes.values()].map(cellsOf)
+  const faults = [...new Set(columns.flatMap((cells) => [...cells.keys()]))].sort()
+  const rows = faults.map((fault) => [fault, ...columns.map((cells) => cells.get(fault) ?? '')])
   return table(['fault', ...shapes.keys()], rows)
 }
 
-function worst(rows: readonly Measures[]): string {
-  const sum = (of: (row: Measures) => number): number => rows.reduce((all, row) => all + of(row), 0)
-  const idle = rows.flatMap(({ idleMs }) => idleMs ?? [])
-  const explained = sum(({ forcedMs, expectedMs }) => forcedMs + expectedMs)
-  const unexplained = sum(({ overlapMs }) => overlapMs)
-  return [
-    ...(idle.length === 0 ? [] : [figure(Math.max(...idle))]),
-    ...(explained === 0 ? [] : [`two ${figure(explained)}`]),
-    ...(unexplained === 0 ? [] : [`**two ${figure(unexplained)}**`]),
-  ].join('; ')
+/** The cells of one column, by fault. */
+function cellsOf(settings: readonly Ran[]): ReadonlyMap<string, string> {
+  const rows = settings.flatMap(({ story }) => crossed(story))
+  const overlaps = settings.flatMap(({ story }) =>
+    overlapsOf(story).map((overlap) => ({ ...overlap, fault: faultOf(story, overlap) })),
+  )
+  const cellOf = (fault: string): string => {
+    const idle = rows.filter((row) => row.fault === fault).flatMap(({ idleMs }) => idleMs ?? [])
+    const longest = idle.length === 0 ? [] : [figure(Math.max(...idle))]
+    return [...longest, ...byCause(overlaps.filter((overlap) => overlap.fault === fault))].join('; ')
+  }
+  const faults = new Set([...rows, ...overlaps].map(({ fault }) => fault))
+  return new Map([...faults].map((fault) => [fault, cellOf(fault)]))
 }
 
-/** Reason by reason, with where it was met. */
+function byCause(overlaps: readonly Overlap[]): string[] {
+  return [...new Set(overlaps.map(({ cause }) => cause?.why))].map((why) => {
+    const two = `two ${figure(totalMs(overlaps.filter(({ cause }) => cause?.why === why)))}`
+    return why === undefined ? `**${two} (unexplained)**` : `${two} (${why})`
+  })
+}
+
+/** Cause by cause, with the overlaps that it explains in each setting. */
 function expected(ran: readonly Ran[]): string {
   const met = ran.flatMap((one) =>
     expectations(one.story).map((expectation) => ({ title: titleOf(one), ...expectation })),
@@ -135,27 +163,32 @@ function expected(ran: readonly Ran[]): string {
   return [...new Set(met.map(({ why }) => why))]
     .map((why) => {
       const { what, why: reason, closedBy } = EXPECTED[why]
-      return `- **${what}**: ${reason}. Closed by ${closedBy}. (${metWhere(met.filter((one) => one.why === why))})`
+      const where = met
+        .filter((one) => one.why === why && one.overlaps > 0)
+        .map(({ title, overlaps, ms: length }) => `${title}: ${counted(overlaps, 'overlap')}, ${ms(length)}`)
+      return `- **${why}**: ${what}; ${reason}. Closed by ${closedBy}. (${where.join('; ') || 'No overlap'})`
     })
     .join('\n')
 }
 
-/** Where nothing came of it one sum is enough. */
-function metWhere(met: readonly (Expectation & { readonly title: string })[]): string {
-  const harmful = met
-    .filter(({ overlaps }) => overlaps > 0)
-    .map(
-      ({ title, times, overlaps, ms: length }) =>
-        `${title}: ${counted(times, 'time')}, ${counted(overlaps, 'overlap')}, ${ms(length)} in all`,
-    )
-  const harmless = met.reduce((sum, { overlaps, times }) => sum + (overlaps > 0 ? 0 : times), 0)
-  return [...harmful, ...(harmless === 0 ? [] : [`${counted(harmless, 'time')} without an overlap`])].join(
-    '; ',
-  )
+/** How many overlaps were unexplained and how many explained, each with their total time. */
+export function overlapCounts(overlaps: readonly Overlap[]): string {
+  const count = (some: readonly Overlap[], word: string): string =>
+    `${String(some.length)} ${word}${some.length === 0 ? '' : ` (${ms(totalMs(some))} in all)`}`
+  const unexplained = overlaps.filter(({ cause }) => cause === undefined)
+  const explained = overlaps.filter(({ cause }) => cause !== undefined)
+  return `${count(unexplained, 'unexplained')}, ${count(explained, 'explained')}`
+}
+
+function unfinished({ unfinished: settings = [] }: Facts): string {
+  if (settings.length === 0) return 'Every deployment finished.'
+  const lines = settings.map((setting) => `- ${titleOf(setting)}: ${setting.reason}`)
+  return `**These deployments did not finish:**\n\n${lines.join('\n')}`
 }
 
 /** Names only the checks that failed. */
-function checks(ran: readonly Ran[]): string {
+function checks(ran: readonly Ran[], { unfinished: others = [] }: Facts): string {
+  if (ran.length === 0) return ''
   const all = Object.keys(CHECKS) as Check[]
   const failed = all.flatMap((check) => {
     const where = ran.flatMap((one) => {
@@ -165,7 +198,8 @@ function checks(ran: readonly Ran[]): string {
     return where.length === 0 ? [] : `- ${CHECKS[check]} (${where.join('; ')})`
   })
   const link = `[${String(all.length)} checks](../test/safety/findings.ts)`
-  if (failed.length === 0) return `**All ${link} passed on every deployment.**`
+  const where = others.length === 0 ? 'on every deployment' : 'as far as the run got'
+  if (failed.length === 0) return `Of ${link}, all that apply passed ${where}.`
   return `**Of ${link}, these failed:**\n\n${failed.join('\n')}`
 }
 

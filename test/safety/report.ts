@@ -1,5 +1,5 @@
 /** What the safety run prints. */
-import { excerpt } from './checker.js'
+import { excerpt, inapplicable } from './checker.js'
 import { expectations } from './expected.js'
 import { EXPECTED } from './reasons.js'
 import { CHECKS, type Check, type Finding } from './findings.js'
@@ -7,6 +7,8 @@ import { handOverTimes } from './hand-overs.js'
 import type { Entry } from './history.js'
 import { regrants } from './liveness.js'
 import { measures, signals, totals, type Measures } from './measures.js'
+import { overlapsOf } from './overlaps.js'
+import { overlapCounts } from './report-page.js'
 import type { Story } from './story.js'
 
 const SHOWN_FINDINGS = 3
@@ -14,8 +16,13 @@ const SHOWN_FINDINGS = 3
 /** A line a check, and what there is to see where one failed. Gives how many passed and failed. */
 export function printChecks(story: Story, findings: readonly Finding[]): { passed: number; failed: number } {
   const counts = { passed: 0, failed: 0 }
+  const empty = inapplicable(story.terms)
   for (const check of Object.keys(CHECKS) as Check[]) {
     const found = findings.filter((finding) => finding.check === check)
+    if (found.length === 0 && empty.includes(check)) {
+      console.log(`  n/a   ${CHECKS[check]}`)
+      continue
+    }
     counts[found.length === 0 ? 'passed' : 'failed'] += 1
     console.log(`${found.length === 0 ? '  ok  ' : 'FAILED'}  ${CHECKS[check]}`)
     for (const finding of found.slice(0, SHOWN_FINDINGS)) printFinding(story, finding)
@@ -78,11 +85,10 @@ export function printTotals(story: Story): void {
 
 /** What the shape cannot keep, as far as it was seen. */
 export function printExpected(story: Story): void {
-  for (const { why, times, overlaps, ms: length } of expectations(story)) {
+  console.log(`overlaps: ${overlapCounts(overlapsOf(story))}`)
+  for (const { why, overlaps, ms: length } of expectations(story)) {
     const { what, closedBy } = EXPECTED[why]
-    console.log(
-      `expected  ${what}: ${String(times)} times, ${String(overlaps)} overlaps, ${ms(length)} in all`,
-    )
+    console.log(`expected  ${what}: ${String(overlaps)} overlaps, ${ms(length)} in all`)
     console.log(`          closed by ${closedBy}`)
   }
 }

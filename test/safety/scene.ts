@@ -1,6 +1,7 @@
 /** What faults are made on, and what they look like. Each fault is healed when its promise resolves. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { RedisServer } from '../support/server.js'
+import type { Slots } from './history.js'
 import { now } from './journal.js'
 import type { Replication } from './messages.js'
 import type { Random } from './random.js'
@@ -13,6 +14,8 @@ export interface Scene {
   readonly shape: AnyShape
   /** Those that have keys on the servers. */
   readonly things: readonly Thing[]
+  /** The ports of a red lock's servers, where the run has red locks. */
+  readonly members: readonly number[]
   readonly seats: readonly Seat[]
   readonly random: Random
   readonly watchdogMs: number
@@ -41,20 +44,28 @@ export function longSpan({ random, watchdogMs }: Scene): number {
 }
 
 /** A primary has gone: what it said a moment ago without waiting for a replica may be gone with it. */
-export function lastMoment({ tell }: Scene): void {
+export function lastMoment({ tell }: Scene, slots?: Slots): void {
   const at = now()
-  tell({ is: 'rolled-back', from: at, why: 'renewals' }, at)
+  tell({ is: 'rolled-back', from: at, why: 'renewals', slots }, at)
+}
+
+interface Isolation {
+  /** When the replicas were cut off. */
+  readonly from: number
+  readonly replication: Replication | undefined
+  /** Those of the primary, in a cluster. */
+  readonly slots?: Slots
 }
 
 /** A primary that has lost its replicas goes on for a moment and dies: what it said meanwhile is gone. */
 export async function standAlone(
   { random, tell }: Scene,
   primary: RedisServer,
-  { from, replication }: { readonly from: number; readonly replication: Replication | undefined },
+  { from, replication, slots }: Isolation,
 ): Promise<void> {
   await sleep(random.between(300, 900))
   await primary.kill()
-  tell({ is: 'rolled-back', from, why: isCounted(replication) ? 'renewals' : 'alone' })
+  tell({ is: 'rolled-back', from, why: isCounted(replication) ? 'renewals' : 'alone', slots })
 }
 
 type InShape<N extends ShapeName> = (

@@ -3,6 +3,7 @@ import { slotOf } from '../../src/engine/redis/clients/slot.js'
 import { startCluster, type SlotRange, type TestCluster } from '../support/cluster.js'
 import type { RedisServer } from '../support/server.js'
 import { Control } from './control.js'
+import type { Slots } from './history.js'
 import type { Entry, Replication } from './messages.js'
 import { mapped, type Shape, type Sight } from './shape.js'
 
@@ -52,6 +53,12 @@ export class ClusterShape implements Shape {
     const ranges = await this.servers.ranges()
     const primaries = new Set(ranges.map(({ primary }) => primary))
     return [...primaries].flatMap((primary) => this.#controls.get(primary) ?? [])
+  }
+
+  /** The slots of the primary at this port. */
+  async slotsOf({ port }: { readonly port: number }): Promise<Slots> {
+    const ranges = await this.servers.ranges()
+    return ranges.filter(({ primary }) => primary.port === port).map(({ from, to }) => ({ from, to }))
   }
 
   everybody(): readonly Control[] {

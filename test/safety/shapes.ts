@@ -31,13 +31,29 @@ export interface Pace {
   /** How long the coordinator waits before it looks at all locks again. */
   readonly lookEveryMs: number
   readonly commandTimeoutMs: number
+  /** See `Terms.renewalReplyMs`. */
+  readonly renewalReplyMs: number
   /** The lease of a holder that has asked for none. */
   readonly watchdogMs: number
 }
 
-const QUICK: Pace = { workers: 5, restMs: 60, lookEveryMs: 20, commandTimeoutMs: 800, watchdogMs: 1_000 }
+const QUICK: Pace = {
+  workers: 5,
+  restMs: 60,
+  lookEveryMs: 20,
+  commandTimeoutMs: 800,
+  renewalReplyMs: 150,
+  watchdogMs: 1_000,
+}
 /** Each turn waits for the disk several times. */
-const SLOW: Pace = { ...QUICK, workers: 3, restMs: 3_000, lookEveryMs: 100, commandTimeoutMs: 2_000 }
+const SLOW: Pace = {
+  ...QUICK,
+  workers: 3,
+  restMs: 3_000,
+  lookEveryMs: 100,
+  commandTimeoutMs: 2_000,
+  renewalReplyMs: 300,
+}
 /** A server that is silent for a sixth of that is left, and the machine is busy. */
 const MAJORITY: Pace = { ...SLOW, restMs: 500, watchdogMs: 3_000 }
 

@@ -1,5 +1,6 @@
 /** A history put in order: calls with what came of them, faults, and looks at the server. */
-import { EXPECTED, type Why } from './reasons.js'
+import { slotOf } from '../../src/engine/redis/clients/slot.js'
+import { EXPECTED, REMOVALS, type Why } from './reasons.js'
 import type {
   Entry,
   GatheringEvent,
@@ -7,7 +8,9 @@ import type {
   Holder,
   LatchEvent,
   SemaphoreEvent,
+  Slots,
   Terms,
+  Votes,
 } from './history.js'
 import { isLong, type Span } from './intervals.js'
 import type { Thing } from './things.js'
@@ -36,16 +39,25 @@ export interface Attempt {
   hold: Hold | undefined
 }
 
+/** A grant. The server executed it at some time in the span. */
+export interface Grant extends Span {
+  readonly attempt: Attempt
+  /** The key lasts at least until then without any renewal. */
+  readonly until: number
+}
+
 /** What the leases of one owner have in common: nested ones, and those that callers of a process hand on. */
 export interface Tenure {
   /** The TTLs that the server was asked for. */
   readonly ttls: number[]
   /** The latest local deadline that the worker told. */
   until: number
-  /** When it told of grants. */
-  readonly granted: Span[]
-  /** When it told of a later deadline than before. */
-  readonly confirmed: number[]
+  /** The grant that created the owner on the server, then those of nested calls. */
+  readonly grants: [Grant, ...Grant[]]
+  /** When the worker recorded a nested entry or a later deadline than before, and that deadline. */
+  readonly renewals: { readonly at: number; readonly until: number }[]
+  /** When renewals failed. */
+  readonly failedRenewals: number[]
   /** Only the watchdog decides how long it lasts. */
   watched: boolean
 }
@@ -94,10 +106,16 @@ export interface Look extends Span {
 export interface Theft extends Span {
   readonly lock: string
   readonly fields: readonly string[]
+  readonly votes: Votes | undefined
 }
 
-/** What servers took in this span is lost. */
-export interface Rollback extends Span {
+/** A loss that can hit any key of one server. */
+export interface ServerLoss extends Span {
+  readonly slots: Slots | undefined
+}
+
+/** What a server took in this span is lost. */
+export interface Rollback extends ServerLoss {
   readonly why: Why
 }
 
@@ -127,6 +145,9 @@ type Told<I extends GatheringEvent['is']> = Extract<GatheringEvent, { readonly i
 
 type Remains = Extract<Entry, { readonly is: 'remains' }>
 
+/** A poll that takes longer shows that the server, or the coordinator, was not running. */
+const SLOW_LOOK_MS = 20
+
 /** See the file's head. */
 export class Story {
   readonly terms: Terms
@@ -135,7 +156,9 @@ export class Story {
   readonly holds: Hold[] = []
   readonly faults: FaultSpan[] = []
   readonly looks: Look[] = []
+  readonly slowLooks: Span[] = []
   readonly thefts: Theft[] = []
+  readonly #wipes: ServerLoss[] = []
   readonly rollbacks: Rollback[] = []
   /** What was released in these spans may be held again: nobody else loses anything. */
   readonly returns: Rollback[] = []
@@ -194,6 +217,22 @@ export class Story {
     return this.faults.filter(({ on }) => on === null || on === process)
   }
 
+  /** The faults that may delay the commands of a process: all but those that only remove keys. */
+  outages(process: string): readonly FaultSpan[] {
+    const removals: readonly string[] = Object.values(REMOVALS)
+    return this.faultsOn(process).filter(({ fault }) => !removals.includes(fault))
+  }
+
+  /** The rollbacks on the server that has this key. */
+  rollbacksOf(key: string): readonly Rollback[] {
+    return this.rollbacks.filter((rollback) => hits(rollback, key))
+  }
+
+  /** The flushes and evictions on the server that has this key. */
+  wipesOf(key: string): readonly ServerLoss[] {
+    return this.#wipes.filter((wipe) => hits(wipe, key))
+  }
+
   /** The outermost call that a call is made in. */
   root(attempt: Attempt): Attempt {
     const around = attempt.parent === undefined ? undefined : this.attempts.get(attempt.parent)
@@ -247,13 +286,23 @@ export class Story {
   #tenure(attempt: Attempt, { t, owner, until, ttlMs }: Extract<Entry, { readonly is: 'granted' }>): Tenure {
     const key = `${attempt.lock} ${owner} ${attempt.side ?? ''}`
     const before = this.#tenures.get(key)
-    const tenure = before ?? { ttls: [], until, granted: [], confirmed: [], watched: true }
+    // A multi-lock renews its members while it waits for the rest, so their first deadline may stem from a renewal.
+    const whole = this.attempts.get(attempt.whole ?? '')
+    const own = whole === undefined ? until : until - (t - whole.invokedAt)
+    const grant = { attempt, from: Math.min(t, until - ttlMs), to: t, until: own }
+    const tenure: Tenure = before ?? {
+      ttls: [],
+      until,
+      grants: [grant],
+      renewals: [],
+      failedRenewals: [],
+      watched: true,
+    }
     this.#tenures.set(key, tenure)
-    const enters = this.#isInside(attempt, attempt.lock, owner)
-    // Who enters once more renews; what another caller hands on is as old as it was.
-    if (enters) tenure.confirmed.push(t)
-    // The server said so at some time between the request and our hearing of it.
-    if (enters || before === undefined) tenure.granted.push({ from: Math.min(t, until - ttlMs), to: t })
+    // A nested entry renews the key. A local hand-over sends no command.
+    const enters = before !== undefined && this.#isInside(attempt, attempt.lock, owner)
+    if (enters) tenure.grants.push({ ...grant, from: attempt.invokedAt })
+    if (enters || until > tenure.until + 1) tenure.renewals.push({ at: t, until })
     tenure.until = Math.max(tenure.until, until)
     tenure.ttls.push(ttlMs)
     if (attempt.leased) tenure.watched = false
@@ -273,8 +322,11 @@ export class Story {
       case 'until':
         if (hold.lost !== undefined) this.revived.push({ hold, at: t })
         // The same deadline is told again and again, not to the microsecond.
-        if (entry.until > hold.tenure.until + 1) hold.tenure.confirmed.push(t)
+        if (entry.until > hold.tenure.until + 1) hold.tenure.renewals.push({ at: t, until: entry.until })
         hold.tenure.until = Math.max(hold.tenure.until, entry.until)
+        break
+      case 'renewal-failed':
+        hold.tenure.failedRenewals.push(t)
         break
       case 'extend':
         hold.tenure.ttls.push(entry.ttlMs)
@@ -357,12 +409,22 @@ export class Story {
           ...{ from: entry.from, to: t, lock: entry.lock },
           ...{ holders: entry.holders, queue: entry.queue ?? [] },
         })
+        if (t - entry.from > SLOW_LOOK_MS) this.slowLooks.push({ from: entry.from, to: t })
         break
       case 'forced':
-        this.thefts.push({ from: entry.from, to: t, lock: entry.lock, fields: entry.fields })
+        this.thefts.push({
+          from: entry.from,
+          to: t,
+          lock: entry.lock,
+          fields: entry.fields,
+          votes: entry.votes,
+        })
+        break
+      case 'wiped':
+        this.#wipes.push({ from: entry.from, to: t, slots: entry.slots })
         break
       case 'rolled-back':
-        this.#rolledBack({ from: entry.from, to: t, why: entry.why })
+        this.#rolledBack({ from: entry.from, to: t, why: entry.why, slots: entry.slots })
         break
       case 'waited':
         for (const owner of entry.owners)
@@ -390,6 +452,12 @@ export class Story {
   #fault({ id, fault, on, t }: Extract<Entry, { readonly is: 'fault' }>, to: number): void {
     this.faults.push({ id, fault, on, from: t, to, healed: to !== Infinity })
   }
+}
+
+function hits({ slots }: ServerLoss, key: string): boolean {
+  if (slots === undefined) return true
+  const slot = slotOf(key)
+  return slots.some(({ from, to }) => from <= slot && slot <= to)
 }
 
 function append<T>(lists: Map<string, T[]>, key: string, item: T): void {

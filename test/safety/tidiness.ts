@@ -169,7 +169,7 @@ function afterRelease(
   const endedAt = Math.max(...ends)
   const last = calls[ends.indexOf(endedAt)]
   if (endedAt === Infinity || calls.some(({ keeps }) => keeps)) return Infinity
-  const rolledBack = [...story.rollbacks, ...story.returns].some(
+  const rolledBack = [...story.rollbacksOf(sighting.lock), ...story.returns].some(
     ({ from, to }) => from - LAG_MS <= endedAt && endedAt <= to + AFTERMATH_MS,
   )
   const hold = last?.hold
@@ -199,7 +199,7 @@ function givenBack(
     .map(({ to }) => to + AFTERMATH_MS)
   // What gave it back was rolled back, and so the TTL decides. Nobody may have looked until long after that.
   const sinceMs = Math.min(sighting.from, endedAt)
-  const rollbacks = [...story.rollbacks, ...story.returns]
+  const rollbacks = [...story.rollbacksOf(sighting.lock), ...story.returns]
     .filter(({ from, to }) => from <= sighting.to && to >= sinceMs)
     .map(({ to }) => to + story.terms.longestTtlMs)
   return Math.max(Math.max(endedAt, ...troubles) + GIVE_BACK_MS, ...rollbacks)

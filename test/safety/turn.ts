@@ -1,6 +1,6 @@
 /** One turn of a caller: acquire, work on the resource, release; and everything told as it happens. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { AcquireOptions, GuardedValue, Lease, RenewOkEvent } from '../../src/index.js'
+import type { AcquireOptions, GuardedValue, Lease } from '../../src/index.js'
 import type { CallEvent } from './history.js'
 import { now } from './journal.js'
 import { briefPlan, type Plan } from './plan.js'
@@ -47,7 +47,7 @@ export class Leases {
     if (calls?.size === 0) this.#held.delete(owner)
   }
 
-  of({ owner }: RenewOkEvent): readonly [string, Lease][] {
+  of({ owner }: { readonly owner: string }): readonly [string, Lease][] {
     return [...(this.#held.get(owner) ?? [])]
   }
 }

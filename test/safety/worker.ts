@@ -3,7 +3,7 @@ import type * as Library from '../../src/index.js'
 import { subscribe } from 'node:diagnostics_channel'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
-import type { Holdfast, RenewOkEvent } from '../../src/index.js'
+import type { Holdfast, RenewFailedEvent, RenewOkEvent } from '../../src/index.js'
 import { BARE, semaphoreRound } from './bare-permits.js'
 import { countTogether, sharePermits, type Gathering } from './gatherings.js'
 import { handOverRound } from './hand-overs.js'
@@ -112,6 +112,9 @@ async function lastRound(kit: Kit, holdfast: Holdfast, others: readonly Holdfast
 function listen(): void {
   subscribe('holdfast:renew:ok', (message) => {
     for (const [call, lease] of leases.of(message as RenewOkEvent)) tellUntil(kit, call, lease)
+  })
+  subscribe('holdfast:renew:failed', (message) => {
+    for (const [call] of leases.of(message as RenewFailedEvent)) tellCall(call, { is: 'renewal-failed' })
   })
   process.on('message', (message) => {
     const order = message as Order

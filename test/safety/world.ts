@@ -29,6 +29,8 @@ export interface WorldOptions {
   /** The workers have them in turn. */
   readonly clients: readonly ClientName[]
   readonly manners: Manners
+  /** The watchdog's TTL; undefined: that of the shape. */
+  readonly watchdogMs?: number | undefined
   /** The file to load Holdfast from. */
   readonly source: string
 }
@@ -111,7 +113,9 @@ export class World implements AsyncDisposable {
       locks: judgedOf(this.#options.things),
       longestTtlMs: LONGEST_TTL_MS,
       commandTimeoutMs: pace.commandTimeoutMs,
+      renewalReplyMs: pace.renewalReplyMs,
       bare,
+      counts: this.#options.shape !== 'zookeeper',
       acks: this.#options.acks,
       replicas: this.#plan.replicas,
       redirects: this.#options.shape === 'cluster',
@@ -193,7 +197,7 @@ export class World implements AsyncDisposable {
       ...{
         lanes: LANES,
         bare: this.#plan.bare ?? true,
-        watchdogMs: this.#plan.pace.watchdogMs,
+        watchdogMs: this.#options.watchdogMs ?? this.#plan.pace.watchdogMs,
         commandTimeoutMs: this.terms.commandTimeoutMs,
         placeMs: PLACE_MS,
       },
@@ -283,9 +287,11 @@ export class World implements AsyncDisposable {
   }
 
   #scene(): Scene {
+    const { targets } = this.#shape
     return {
       shape: this.#shape,
       things: keptOf(this.#options.things),
+      members: [...new Set([...targets, ...this.#shape.others(targets)])],
       seats: this.#seats,
       random: this.#random,
       watchdogMs: this.#plan.pace.watchdogMs,

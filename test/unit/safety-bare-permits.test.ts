@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { BARE, TOTAL } from '../safety/bare-permits.js'
 import { mayRemain } from '../safety/tidiness.js'
-import { A, Chronicle, LOCK } from './safety-chronicle.js'
+import { Chronicle } from './safety-chronicle.js'
 
 const semaphore = `${BARE}1.1#1`
 
@@ -24,7 +24,7 @@ test.each([
 
 test('unless a server has lost data meanwhile, and not before', () => {
   const lost = (from: number, to: number): Chronicle =>
-    used(TOTAL, TOTAL - 1).world(to, { is: 'forced', from, lock: LOCK, fields: [A] })
+    used(TOTAL, TOTAL - 1).world(to, { is: 'wiped', from })
   expect(lost(20, 30).found).toEqual([])
   expect(lost(1, 9).found).toEqual(['bare'])
 })

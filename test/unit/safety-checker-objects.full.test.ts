@@ -1,6 +1,5 @@
 /** The checks of the safety run that are about one kind of object, on histories that are good and bad on purpose. */
 import { describe, expect, test } from 'vitest'
-import { overlaps } from '../safety/ownership.js'
 import type { Thing } from '../safety/things.js'
 import { A, B, Chronicle, LOCK } from './safety-chronicle.js'
 
@@ -36,7 +35,7 @@ describe('readers and writers', () => {
       .release(50, '1.1#1')
       .release(60, '2.1#1')
     expect(history.found).toEqual(['overlap'])
-    expect(overlaps(history.story)).toMatchObject([{ from: 40, ms: 10 }])
+    expect(history.overlaps).toEqual([{ from: 40, to: 50 }])
   })
 
   test('a read inside the own write is none', () => {
@@ -97,7 +96,7 @@ describe('permits', () => {
       .release(70, '2.1#1')
       .release(80, '3.1#1')
     expect(history.found).toEqual(['overlap'])
-    expect(overlaps(history.story)).toMatchObject([{ from: 40, ms: 15 }])
+    expect(history.overlaps).toEqual([{ from: 40, to: 55 }])
   })
 
   test('of a call without a lease may be whoever’s was calling, the dead included', () => {

@@ -3,7 +3,6 @@ import { describe, expect, test } from 'vitest'
 import { parseArguments } from '../safety/arguments.js'
 import { expectations } from '../safety/expected.js'
 import { regrants } from '../safety/liveness.js'
-import { overlaps } from '../safety/ownership.js'
 import type { Why } from '../safety/reasons.js'
 import { pageOf } from '../safety/report-page.js'
 import { SHAPES } from '../safety/shape.js'
@@ -19,19 +18,14 @@ describe('what servers have lost', () => {
   test('explains an overlap with a grant that was among it, and says why', () => {
     const history = met(5, 200, 'alone').release(400, '1.1#1', 'stolen').release(500, '2.1#1')
     expect(history.found).toEqual([])
-    expect(overlaps(history.story)).toMatchObject([{ ms: 0, forcedMs: 0, expectedMs: 100, whys: ['alone'] }])
-    expect(expectations(history.story)).toEqual([{ why: 'alone', times: 1, overlaps: 1, ms: 100 }])
+    expect(history.overlaps).toEqual([{ from: 300, to: 400, why: 'alone' }])
+    expect(expectations(history.story)).toEqual([{ why: 'alone', overlaps: 1, ms: 100 }])
   })
 
   test('explains none with a grant from before, be it a moment, which replicas had', () => {
     const history = met(60, 200, 'alone').release(400, '1.1#1').release(500, '2.1#1')
     expect(history.found).toEqual(['overlap'])
-    expect(expectations(history.story)).toEqual([{ why: 'alone', times: 1, overlaps: 0, ms: 0 }])
-  })
-
-  test('explains one with a renewal that was among it', () => {
-    const history = met(150, 200, 'alone').call(160, '1.1#1', { is: 'until', until: 1_148 })
-    expect(history.release(400, '1.1#1', 'stolen').release(500, '2.1#1').found).toEqual([])
+    expect(expectations(history.story)).toEqual([{ why: 'alone', overlaps: 0, ms: 0 }])
   })
 
   test('explains grants only where they do not wait for all replicas, connected or not', () => {
@@ -41,13 +35,13 @@ describe('what servers have lost', () => {
 
   test.each([
     ['a renewal', (history: Chronicle) => history.call(160, '1.1#1', { is: 'until', until: 1_148 })],
-    [
-      'who entered once more',
-      (history: Chronicle) => history.take(160, '1.1#2', { owner: A, parent: '1.1#1' }),
-    ],
-  ])('explains %s in any case, since they wait for no replica', (_what, confirm) => {
-    const history = confirm(met(150, 200, 'renewals'))
-    expect(history.release(400, '1.1#1', 'stolen').release(500, '2.1#1').found).toEqual([])
+    ['a nested entry', (history: Chronicle) => history.take(160, '1.1#2', { owner: A, parent: '1.1#1' })],
+  ])('explains an overlap after the old deadline if %s was lost', (_what, renew) => {
+    const history = renew(chronicle().grant(10, '1.1#1', A))
+      .world(200, { is: 'rolled-back', from: 150, why: 'renewals' })
+      .grant(1_020, '2.1#1', B)
+    expect(history.found).toEqual([])
+    expect(history.overlaps).toEqual([{ from: 1_020, to: 1_148, why: 'renewals' }])
   })
 
   test('explains nothing after one TTL', () => {
@@ -56,7 +50,10 @@ describe('what servers have lost', () => {
       .call(1_190, '2.1#1', { is: 'until', until: 2_100 })
       .release(1_900, '1.1#1')
     expect(history.release(1_950, '2.1#1').found).toEqual(['overlap'])
-    expect(overlaps(history.story)).toMatchObject([{ ms: 700, expectedMs: 900 }])
+    expect(history.overlaps).toEqual([
+      { from: 300, to: 1_200, why: 'alone' },
+      { from: 1_200, to: 1_900 },
+    ])
   })
 
   test('is told to its holders as stolen, and to nobody else', () => {
@@ -216,7 +213,7 @@ test('the page has a column for each shape, and says what was expected there and
     { command: 'npm run test:safety', date: '2026-01-31', mutants: [], shown: '' },
   )
   expect(page).toContain('| fault | single | replicas |')
-  expect(page).toContain('single: 1 time, 1 overlap, 100 ms in all; replicas: 1 time')
+  expect(page).toContain('(single: 1 overlap, 100 ms; replicas: 1 overlap, 100 ms)')
   expect(page).toContain('`min-replicas-to-write`')
-  expect(page).toContain('two 100 |')
+  expect(page).toContain('two 100 (alone) |')
 })

@@ -11,7 +11,6 @@ import { Journal, readJournals } from '../safety/journal.js'
 import { latenesses } from '../safety/lateness.js'
 import { measures, signals } from '../safety/measures.js'
 import { BrokenCopy, MUTANTS } from '../safety/mutants.js'
-import { overlaps } from '../safety/ownership.js'
 import { Random } from '../safety/random.js'
 import { A, B, Chronicle, LOCK, TTL } from './safety-chronicle.js'
 
@@ -37,7 +36,7 @@ describe('beliefs', () => {
       .release(52.5, '1.1#1')
       .release(60, '2.1#1')
     expect(history.found).toEqual(['overlap'])
-    expect(overlaps(history.story)).toMatchObject([{ from: 40, ms: 12.5, forcedMs: 0 }])
+    expect(history.overlaps).toEqual([{ from: 40, to: 52.5 }])
   })
 
   test('end at the local deadline, even if the stopped holder hears of it much later', () => {
@@ -100,7 +99,7 @@ describe('beliefs', () => {
     expect(history.found).toEqual([])
   })
 
-  test('after theft may meet for one TTL, and no longer', () => {
+  test('after theft may meet until the next renewal, and no longer', () => {
     const robbed = chronicle()
       .grant(10, '1.1#1', A)
       .world(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
@@ -109,13 +108,16 @@ describe('beliefs', () => {
     told.entries.push(...robbed.entries)
     told.call(400, '1.1#1', { is: 'lost', reason: 'stolen' }).release(410, '1.1#1', 'stolen')
     expect(told.release(500, '2.1#1').found).toEqual([])
-    expect(overlaps(told.story)).toMatchObject([{ ms: 0, forcedMs: 290 }])
+    expect(told.overlaps).toEqual([{ from: 110, to: 400, why: 'removed' }])
 
     robbed
       .call(900, '1.1#1', { is: 'until', until: 1_888 })
       .call(1_000, '2.1#1', { is: 'until', until: 1_900 })
     expect(robbed.found).toEqual(['overlap'])
-    expect(overlaps(robbed.story)).toMatchObject([{ ms: 788, forcedMs: 990 }])
+    expect(robbed.overlaps).toMatchObject([
+      { from: 110, why: 'removed' },
+      { from: expect.closeTo(100 + TTL / 3 + 150) as number, to: 1_888, why: undefined },
+    ])
   })
 
   test('without the server are found, though nobody else was granted', () => {

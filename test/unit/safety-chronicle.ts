@@ -2,6 +2,7 @@
 import { judge, judgeSoFar } from '../safety/checker.js'
 import type { Check } from '../safety/findings.js'
 import type { CallEvent, Entry, Holder, ProcessEvent, Terms, WorldEvent } from '../safety/history.js'
+import { overlapsOf } from '../safety/overlaps.js'
 import { Story } from '../safety/story.js'
 import { judgedOf, type Thing } from '../safety/things.js'
 
@@ -48,9 +49,13 @@ export class Chronicle {
   }
 
   /** The same with more details. */
-  take(t: number, call: string, { owner, until = t + TTL - 12, token, ids, ...asked }: Taking): this {
+  take(
+    t: number,
+    call: string,
+    { owner, until = t + TTL - 12, ttlMs = TTL, token, ids, ...asked }: Taking,
+  ): this {
     this.call(t - 1, call, { is: 'invoke', lock: LOCK, waitMs: null, ...asked })
-    return this.call(t, call, { is: 'granted', owner, until, ttlMs: TTL, token, ids })
+    return this.call(t, call, { is: 'granted', owner, until, ttlMs, token, ids })
   }
 
   release(t: number, call: string, outcome = 'released'): this {
@@ -89,11 +94,22 @@ export class Chronicle {
 
   get story(): Story {
     const locks = judgedOf(this.#things)
-    const terms = { locks, longestTtlMs: 5_000, commandTimeoutMs: 800, ...this.#replicated }
+    const terms = {
+      locks,
+      longestTtlMs: 5_000,
+      commandTimeoutMs: 800,
+      renewalReplyMs: 150,
+      ...this.#replicated,
+    }
     return new Story(
       [...this.entries].sort((a, b) => a.t - b.t),
       terms,
     )
+  }
+
+  /** `why` undefined: unexplained. */
+  get overlaps(): { from: number; to: number; why: string | undefined }[] {
+    return overlapsOf(this.story).map(({ from, to, cause }) => ({ from, to, why: cause?.why }))
   }
 
   /** The checks that found something, each once. */
@@ -110,4 +126,4 @@ export class Chronicle {
 
 type Taking = Partial<Omit<Invoked, 'is'>> &
   Pick<Granted, 'owner'> &
-  Partial<Pick<Granted, 'until' | 'token' | 'ids'>>
+  Partial<Pick<Granted, 'until' | 'ttlMs' | 'token' | 'ids'>>

@@ -3,7 +3,6 @@ import { describe, expect, test } from 'vitest'
 import { settingsOf, titleOf, type Acks } from '../safety/acks.js'
 import type { Reply } from '../support/proxy.js'
 import type { WorldEvent } from '../safety/history.js'
-import { overlaps } from '../safety/ownership.js'
 import { Witness } from '../safety/witness.js'
 import { A, B, Chronicle } from './safety-chronicle.js'
 
@@ -74,7 +73,7 @@ describe('two holders after a change of the primary', () => {
   test('are explained if another replica had confirmed the first grant', () => {
     const history = met(replicated('any').waited(9, A, [1, 1]))
     expect(history.found).toEqual([])
-    expect(overlaps(history.story)).toMatchObject([{ ms: 0, expectedMs: 100, whys: ['other'] }])
+    expect(history.overlaps).toEqual([{ from: 300, to: 400, why: 'other' }])
   })
 
   test('are explained if there was no replica', () => {
@@ -89,7 +88,7 @@ describe('two holders after a change of the primary', () => {
       .grant(300, '1.2#1', B)
       .release(400, '1.1#1', 'stolen')
     expect(history.release(500, '1.2#1').found).toEqual([])
-    expect(overlaps(history.story)).toMatchObject([{ ms: 0, expectedMs: 100, whys: ['uncounted'] }])
+    expect(history.overlaps).toEqual([{ from: 300, to: 400, why: 'uncounted' }])
   })
 
   test('are not if all replicas had confirmed it: then so had the one that took over', () => {

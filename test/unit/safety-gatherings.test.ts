@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { TOTAL } from '../safety/bare-permits.js'
 import { STEPS } from '../safety/gatherings.js'
-import { A, Chronicle, LOCK } from './safety-chronicle.js'
+import { Chronicle } from './safety-chronicle.js'
 
 const latch = 'latch of all#1'
 const semaphore = 'bare permits of all#1'
@@ -35,7 +35,7 @@ test('permits of two workers add up', () => {
 })
 
 test('unless a server has lost data meanwhile', () => {
-  const lost = { is: 'forced', from: 20, lock: LOCK, fields: [A] } as const
+  const lost = { is: 'wiped', from: 20 } as const
   expect(used(20, 2).world(25, lost).found).toEqual([])
   expect(counted(1).world(70, { ...lost, from: 60 }).found).toEqual([])
   // Be it before the first answer: the question was executed before that.

@@ -1,7 +1,7 @@
 /** What the safety run says of releases that somebody waits for, on histories that are good and bad on purpose. */
 import { expect, test } from 'vitest'
 import { handOverTimes, MESSAGES_LOST } from '../safety/hand-overs.js'
-import { A, Chronicle, LOCK } from './safety-chronicle.js'
+import { Chronicle } from './safety-chronicle.js'
 
 const lock = 'handed on by 1.1: lock'
 
@@ -37,6 +37,6 @@ test('or its message was lost for good', () => {
 })
 
 test('or a server has lost data', () => {
-  const lost = handed(4_000).world(950, { is: 'forced', from: 940, lock: LOCK, fields: [A] })
+  const lost = handed(4_000).world(950, { is: 'wiped', from: 940 })
   expect(lost.found).toEqual([])
 })

@@ -1,7 +1,7 @@
 /** What the safety run says of latches, on histories that are good and bad on purpose. */
 import { expect, test } from 'vitest'
 import { mayRemain } from '../safety/tidiness.js'
-import { A, Chronicle, LOCK } from './safety-chronicle.js'
+import { Chronicle } from './safety-chronicle.js'
 
 const latch = 'latch of 1.1#1'
 
@@ -21,8 +21,7 @@ test.each([
 })
 
 test('unless a server has lost data meanwhile, and not before or after', () => {
-  const lost = (from: number, to: number): Chronicle =>
-    opened(49).world(to, { is: 'forced', from, lock: LOCK, fields: [A] })
+  const lost = (from: number, to: number): Chronicle => opened(49).world(to, { is: 'wiped', from })
   expect(lost(20, 30).found).toEqual([])
   expect(lost(1, 9).found).toEqual(['latch'])
   expect(lost(81, 90).found).toEqual(['latch'])

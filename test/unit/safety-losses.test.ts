@@ -1,6 +1,7 @@
 /** The faults of the safety run that take data away must tell whose it was, and of nobody else. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import type { WorldEvent } from '../safety/history.js'
+import { now } from '../safety/journal.js'
 import { evictSome, flushAll } from '../safety/losses.js'
 import type { Thing } from '../safety/things.js'
 import { startRedis, type RedisServer } from '../support/server.js'
@@ -21,7 +22,7 @@ let told: Map<string, readonly string[]>
 const tell = (event: WorldEvent): void => {
   if (event.is === 'forced') told.set(event.lock, event.fields)
 }
-const scene = { things: THINGS, tell }
+const scene = { things: THINGS, members: [], tell }
 
 beforeAll(async () => {
   server = await startRedis()
@@ -47,6 +48,29 @@ test('a flush takes everything but counters', async () => {
   expect(await server.send('GET', COUNTER)).toBe('7')
   for (const { name } of LOCKS) expect(told.get(name)).toEqual([`owner of ${name}`])
   expect(told.get('permits')).toEqual(['6964'])
+})
+
+test('a flush of one member of a red lock records the votes on the others', async () => {
+  const other = await startRedis()
+  const events: WorldEvent[] = []
+  try {
+    for (const member of [server, other]) await member.send('HSET', 'red', 'owner', 1)
+    await other.send('PEXPIRE', 'red', 60_000)
+    const before = now()
+    const things: Thing[] = [{ kind: 'red', name: 'red' }]
+    await flushAll(server.port, {
+      things,
+      members: [server.port, other.port],
+      tell: (one) => events.push(one),
+    })
+    const until = expect.toSatisfy((at: number) => at > before && at <= now() + 60_000) as number
+    expect(events).toMatchObject([
+      { is: 'wiped' },
+      { is: 'forced', fields: ['owner'], votes: { members: 2, others: [{ field: 'owner', until }] } },
+    ])
+  } finally {
+    await other.stop()
+  }
 })
 
 test('an eviction takes some, and tells of those', async () => {

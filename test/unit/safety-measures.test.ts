@@ -35,12 +35,40 @@ test('what has no lease stands there, too', () => {
     .fault(1, 5)
     .process(40, '1.1', { is: 'latch', latch: 'a latch', from: 10, lastAt: 30, openedAt: 27 })
     .process(50, '1.1', { is: 'latch', latch: 'another', from: 41, lastAt: 45, openedAt: null })
-    .process(60, '1.1', { is: 'semaphore', semaphore: 's', from: 20, most: 4, overMs: 6, left: 1 })
+    .process(60, '1.1', {
+      is: 'semaphore',
+      semaphore: 's',
+      from: 20,
+      most: 4,
+      overAt: 25,
+      overMs: 6,
+      left: 1,
+    })
     .process(70, '1.1', { is: 'handed', lock: 'l', from: 20, releasedAt: 30, grantedAt: 70 }).story
   expect(crossed(rounds).slice(1)).toMatchObject([
     { lock: 'count-down latches', sections: 2, overlapMs: 3, leftOvers: 1 },
     { lock: 'permits without owners', sections: 1, overlapMs: 6, leftOvers: 2 },
     { lock: 'locks handed on', sections: 1, idleMs: 40, leftOvers: 0 },
+    { lock: 'shared latches', sections: 0 },
+    { lock: 'shared permits', sections: 0 },
+  ])
+})
+
+/** Ten of three shared permits are out for 15 ms, and a shared latch opens 5 ms before its second count-down. */
+function sharedOverlaps(): Chronicle {
+  const history = new Chronicle().fault(1, 5)
+  const use = { is: 'used', semaphore: 's', permits: 2, invokedAt: 8, from: 10, to: 25 } as const
+  for (let worker = 1; worker <= 5; worker++) history.process(26, `${worker}.1`, use)
+  return history
+    .process(30, '1.1', { is: 'counted', latch: 'l' })
+    .process(41, '2.1', { is: 'opened', latch: 'l', from: 28, at: 40 })
+    .process(45, '1.1', { is: 'counted', latch: 'l' })
+}
+
+test('shared latches and semaphores are in the table', () => {
+  expect(crossed(sharedOverlaps().story).slice(-2)).toMatchObject([
+    { lock: 'shared latches', sections: 1, overlapMs: 5 },
+    { lock: 'shared permits', sections: 5, overlapMs: 15 },
   ])
 })
 
@@ -89,8 +117,42 @@ test('the page has one table: a line for each fault, with what became of two hol
   expect(cellsOf(page)).toEqual([
     ['', 'fault', 'single', 'replicas', 'databases', ''],
     ['', '---', '--:', '--:', '--:', ''],
-    ['', 'links cut', '3005', '3005; **two 30.0**', '3005', ''],
+    ['', 'links cut', '3005', '3005; **two 30.0 (unexplained)**', '3005', ''],
   ])
+})
+
+test('the headline counts overlaps, and each is listed with its cause under the fault that caused it', () => {
+  const story = sharedOverlaps()
+    .fault(100, 120, null, 'locks taken away by force')
+    .grant(105, '1.1#1', A)
+    .world(110, { is: 'forced', from: 109, lock: LOCK, fields: [A] })
+    .fault(130, 140, null, 'SCRIPT FLUSH')
+    .grant(150, '2.1#1', B)
+    .release(250, '1.1#1', 'stolen').story
+  const page = pageOf([{ ...ran, story }], facts)
+  expect(page).toContain('**Overlaps: 2 unexplained (20.0 ms in all), 1 explained (100 ms in all).**')
+  expect(page).toMatch(/^\| links cut \| .*\*\*two 20.0 \(unexplained\)\*\* \|$/m)
+  expect(page).toMatch(/^\| locks taken away by force \| .*two 100 \(removed\) \|$/m)
+  expect(page).toMatch(/^\| SCRIPT FLUSH \| [\d.]+ \|$/m)
+  expect(page).toMatch(/^- \*\*removed\*\*: .*\(single: 1 overlap, 100 ms\)$/m)
+  expect(figuresOf([{ ...ran, story }])).toContain(
+    '- At 150, 100 ms on stock (1.1#1, 2.1#1): removed at 109; locks taken away by force',
+  )
+})
+
+test('the page names the deployments that did not finish', () => {
+  const unfinished = [{ shape: 'sentinel', acks: 'any', reason: 'crashed (no primary)' }] as const
+  const page = pageOf([ran], { ...facts, unfinished })
+  expect(page).toContain('- sentinel, by default: crashed (no primary)')
+  expect(page).not.toMatch(/every deployment/i)
+  expect(pageOf([], { ...facts, unfinished })).not.toContain('passed')
+})
+
+test('the page names the checks that do not apply to a deployment', () => {
+  const story = new Chronicle([{ kind: 'red', name: LOCK }]).story
+  expect(pageOf([{ ...ran, shape: 'masters', story }], facts)).toContain(
+    'Checks that do not apply: `server`, `confirmed`, `token`, `fence`, `order`, `ghost`, `count`',
+  )
 })
 
 test('a run that tries no broken locks leaves on the page what the last one found', () => {

@@ -1,0 +1,44 @@
+/**
+ * Runs one deployment or mutant. Jobs that run side by side each get a process: a coordinator's event loop carries its
+ * proxies, and judging one history would block those of the other jobs for seconds.
+ */
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import type { Setting } from './acks.js'
+import type { RunOptions } from './arguments.js'
+import { MUTANTS } from './mutants.js'
+import { Story } from './story.js'
+import { broken, honest, type Outcome } from './trials.js'
+
+export type Job = { readonly options: RunOptions } & (
+  { readonly setting: Setting } | { readonly mutant: string }
+)
+
+/** What a job's process sends back. A story arrives without its methods. */
+export type JobReply = { readonly outcome: Outcome | undefined } | { readonly error: unknown }
+
+/** Undefined: there was nothing to run. */
+export function runJob(job: Job): Promise<Outcome | undefined> {
+  return job.options.atOnce === 1 ? runHere(job) : runInChild(job)
+}
+
+export async function runHere(job: Job): Promise<Outcome | undefined> {
+  if ('setting' in job) return honest(job.setting, job.options)
+  const mutant = MUTANTS.find(({ name }) => name === job.mutant)
+  return mutant === undefined ? undefined : broken(mutant, job.options)
+}
+
+async function runInChild(job: Job): Promise<Outcome | undefined> {
+  const child = fork(new URL('job-process.ts', import.meta.url), { serialization: 'advanced' })
+  const replies: JobReply[] = []
+  child.on('message', (reply) => replies.push(reply as JobReply))
+  child.send(job)
+  const [code, signal] = (await once(child, 'close')) as [number | null, string | null]
+  const [reply] = replies
+  if (reply === undefined) throw new Error(`its coordinator ended with ${String(signal ?? code)}`)
+  if ('error' in reply) throw reply.error
+  const { outcome } = reply
+  if (outcome?.ran === undefined) return outcome
+  const { entries, terms } = outcome.ran.story
+  return { ...outcome, ran: { ...outcome.ran, story: new Story(entries, terms) } }
+}

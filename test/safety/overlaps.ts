@@ -1,0 +1,70 @@
+/** Every overlap of a run, on all kinds of objects, with its cause. The report's figures all come from this list. */
+import { bareExcesses } from './bare-permits.js'
+import { earlySharedLatches, sharedExcesses } from './gatherings.js'
+import type { Span } from './intervals.js'
+import { earlyLatches } from './latches.js'
+import { leaseOverlaps } from './ownership.js'
+import type { Cause } from './reasons.js'
+import type { Story } from './story.js'
+
+/** A span with two holders, with too many permits out, or with a latch open too early. */
+export interface Overlap extends Span {
+  /** The name of the lock, semaphore or latch. */
+  readonly key: string
+  /** The calls that held it; none for objects without leases. */
+  readonly calls: readonly string[]
+  /** Undefined: no injected fault explains it. */
+  readonly cause: { readonly why: Cause; readonly lostAt: number } | undefined
+}
+
+/** The rows of the tables for objects whose names change from round to round. */
+export const ROWS = {
+  latches: 'count-down latches',
+  semaphores: 'permits without owners',
+  handOvers: 'locks handed on',
+  sharedLatches: 'shared latches',
+  sharedSemaphores: 'shared permits',
+} as const
+
+/** An overlap with its row in the tables. */
+export interface Listed extends Overlap {
+  readonly row: string
+}
+
+/** In order of time. Overlaps of one key that touch each other and have the same cause count as one. */
+export function overlapsOf(story: Story): Listed[] {
+  const inRow = (row: string, found: readonly Overlap[]): Listed[] => found.map((one) => ({ ...one, row }))
+  return merged([
+    ...leaseOverlaps(story).map((overlap) => ({ ...overlap, row: overlap.key })),
+    ...inRow(ROWS.latches, earlyLatches(story)),
+    ...inRow(ROWS.semaphores, bareExcesses(story)),
+    ...inRow(ROWS.sharedLatches, earlySharedLatches(story)),
+    ...inRow(ROWS.sharedSemaphores, sharedExcesses(story)),
+  ])
+}
+
+/** The time that decides under which fault an overlap is listed: that of its cause, if it has one. */
+export function listedAt({ cause, from }: Overlap): number {
+  return cause?.lostAt ?? from
+}
+
+/** The sum of their lengths. */
+export function totalMs(overlaps: readonly Span[]): number {
+  return overlaps.reduce((sum, { from, to }) => sum + to - from, 0)
+}
+
+function merged(overlaps: readonly Listed[]): Listed[] {
+  const result: Listed[] = []
+  const latest = new Map<string, number>()
+  for (const next of [...overlaps].sort((a, b) => a.from - b.from)) {
+    const id = `${next.key} ${next.cause?.why ?? ''}`
+    const index = latest.get(id) ?? -1
+    const last = result[index]
+    if (last === undefined || last.to < next.from) latest.set(id, result.push(next) - 1)
+    else {
+      const calls = [...new Set([...last.calls, ...next.calls])]
+      result[index] = { ...last, to: Math.max(last.to, next.to), calls }
+    }
+  }
+  return result
+}
