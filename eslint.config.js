@@ -123,6 +123,8 @@ export default defineConfig(
       ],
     },
   },
+  // Declarations of the tools, which belong to no TypeScript project.
+  { files: ['**/*.mts'], extends: [tseslint.configs.strict] },
   {
     files: ['src/**/*.ts', 'cli/src/**/*.ts'],
     plugins: {
