@@ -1,4 +1,5 @@
 /** Converts errors to plain data for logs, without cycles, BigInt or the internals of a client. */
+import { EventEmitter } from 'node:events'
 import { types } from 'node:util'
 import { withoutSecrets } from './without-secrets.js'
 
@@ -78,9 +79,11 @@ class JsonCopy {
     if (isFromHoldfast(value)) return this.#error(value, Object.keys(value))
     if (isError(value)) return this.#foreignError(value)
     if (Array.isArray(value)) return value.map((item) => this.of(item))
-    if (types.isDate(value)) return value.toJSON()
-    // A class instance may be a client or a socket.
-    return isPlain(value) ? this.#fields(value, Object.keys(value)) : `[${value.constructor.name}]`
+    // What remains is the user's data, such as a callback's result. Its `toJSON` may be there to omit secrets.
+    const json: unknown = hasToJson(value) ? value.toJSON() : value
+    if (json !== value) return this.of(json)
+    // Sockets and most clients are event emitters.
+    return value instanceof EventEmitter ? placeholderFor(value) : this.#fields(value, Object.keys(value))
   }
 
   #error(error: object, fields: readonly string[]): object {
@@ -106,14 +109,22 @@ class JsonCopy {
   #cause(cause: unknown): unknown {
     if (typeof cause === 'string') return redact(cause)
     if (Array.isArray(cause)) return this.#inside(cause, () => cause.map((item) => this.#cause(item)))
-    if (typeof cause !== 'object' || cause === null || !isPlain(cause)) return this.of(cause)
+    if (typeof cause !== 'object' || cause === null || isError(cause)) return this.of(cause)
     this.#values += 1
-    return this.#inside(cause, () => this.#foreignError(cause))
+    return this.#inside(cause, () => (isPlain(cause) ? this.#foreignError(cause) : placeholderFor(cause)))
   }
 
   #fields(value: object, fields: readonly string[]): object {
     return Object.fromEntries(fields.map((field) => [field, this.of(Reflect.get(value, field))]))
   }
+}
+
+function hasToJson(value: object): value is { toJSON(): unknown } {
+  return 'toJSON' in value && typeof value.toJSON === 'function'
+}
+
+function placeholderFor(instance: object): string {
+  return `[${instance.constructor.name}]`
 }
 
 /** Compares no prototypes by identity, so that it also works across realms. */
@@ -125,6 +136,6 @@ function isPlain(value: object): boolean {
 /** Removes passwords in URLs, and the arguments that Redis quotes when it rejects a command such as `HELLO`. */
 function redact(message: string): string {
   return message
-    .replace(/\S+/g, (word) => (/:\/\/[^/]*:.*@|password=/i.test(word) ? withoutSecrets(word) : word))
+    .replace(/\S+/g, (word) => (/:\/\/[^/:]*:.*@|password=/i.test(word) ? withoutSecrets(word) : word))
     .replace(/(with args beginning with:).*/g, '$1 …')
 }

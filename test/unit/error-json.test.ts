@@ -91,6 +91,15 @@ describe('an error in JSON', () => {
     })
   })
 
+  test('writes a callback result as JSON.stringify does, with its own toJSON', () => {
+    class Order {
+      readonly id = 7
+    }
+    const user = { password: 'hunter2', toJSON: () => ({ name: 'ann' }) }
+    const value = { order: new Order(), user, bytes: Buffer.from('a'), page: new URL('https://example.com/') }
+    expect(loggedValue(value)).toEqual(logged(value))
+  })
+
   test('truncates very deep and very wide values', () => {
     let deep = new Error('root')
     for (let i = 0; i < 100; i++) deep = new Error('wrapped', { cause: deep })
