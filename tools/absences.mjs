@@ -20,7 +20,8 @@ export function isAllowedAbsence(suite) {
 }
 
 /**
- * Allows the entries of test/releases/exceptions.ts, and the subscriber test on clients that cannot subscribe.
+ * Allows skips in the files that run a release's own tests, where test/releases/exceptions.ts lists each one, and
+ * the subscriber test on clients that cannot subscribe.
  * @param {import('./test-record.mjs').Skip} test
  * @returns {boolean}
  */
