@@ -5,11 +5,15 @@ import { isDeepStrictEqual } from 'node:util'
 
 /** Vite 8 replaces an optional peer dependency that is not installed by a module that throws this. */
 const VITE_STUB = /^Could not resolve "[^"]+" imported by "holdfast"/
+/** ncc replaces it by `eval('require')(name)`, which throws this in an ESM bundle. */
+const NCC_STUB = /ReferenceError: require is not defined.*\n\s+at eval /
 
 /** Whether loading a package failed because it is not installed. Under Jest the error is not an `instanceof Error`. */
 export function isMissing(error: unknown): boolean {
-  const { code, message } = Object(error) as { code?: unknown; message?: unknown }
-  return /MODULE_NOT_FOUND/.test(String(code)) || VITE_STUB.test(String(message))
+  const { code, message, stack } = Object(error) as { code?: unknown; message?: unknown; stack?: unknown }
+  return (
+    /MODULE_NOT_FOUND/.test(String(code)) || VITE_STUB.test(String(message)) || NCC_STUB.test(String(stack))
+  )
 }
 
 /** A required package, or undefined for the `{ default: {} }` that Vite 7 puts in the place of a missing one. */

@@ -12,6 +12,18 @@ it("does not take a client's own unresolved dependency for a missing client", ()
   expect(isMissing(new Error('Could not resolve "pg-native" imported by "pg".'))).toBe(false)
 })
 
+it("recognises ncc's substitute for a missing package in an ESM bundle, but not a client's own require", () => {
+  const missingAfter = (code: string) => {
+    try {
+      return runInNewContext(code) as unknown
+    } catch (error) {
+      return isMissing(error)
+    }
+  }
+  expect(missingAfter('eval("require")("ioredis")')).toBe(true)
+  expect(missingAfter('require("node:events")')).toBe(false)
+})
+
 it('takes the empty module that Vite 7 substitutes for a missing package', () => {
   expect(unlessStub({ default: {} })).toBeUndefined()
 })
