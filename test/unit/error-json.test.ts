@@ -20,6 +20,17 @@ describe('an error in JSON', () => {
     })
   })
 
+  test('has the stacks if toJSON is called directly, as Sentry and serialize-error do', () => {
+    const error = causedBy(new Error('cannot reach redis://:hunter2@127.0.0.1:1'))
+    const json = (error as unknown as { toJSON(): unknown }).toJSON()
+    expect(json).toMatchObject({
+      stack: error.stack,
+      cause: { stack: expect.stringContaining('\n    at ') as string },
+    })
+    expect(JSON.stringify(json)).not.toContain('hunter2')
+    expect(JSON.stringify([error, { error }])).not.toContain('stack')
+  })
+
   test('has the cause chain, including the errors of an AggregateError', () => {
     const details = { code: 'ECONNREFUSED', syscall: 'connect', address: '127.0.0.1', port: 1 }
     const all = new AggregateError([Object.assign(new Error('refused'), details), 'late'], 'all failed')
