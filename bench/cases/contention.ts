@@ -28,7 +28,7 @@ const P99: Metric<Contest> = { name: 'p99 ms', of: ({ waits }) => waits.p99, low
 
 function entrants({ quick, wanted }: Bench): readonly Contender[] {
   return [LEASED, ...ableToWait()]
-    .flatMap((contender) => (contender.kind === 'peer' && !quick ? withPipelining(contender) : contender))
+    .flatMap((contender) => (quick ? contender : withPipelining(contender)))
     .filter(wanted)
 }
 
@@ -105,7 +105,10 @@ function roles(all: readonly Series[]) {
   return {
     lock: find(LOCK),
     leased: find(LEASED),
-    queue: all.find(({ contender }) => contender.file === 'blpop-queue'),
+    queue: best(
+      all.filter(({ contender }) => contender.file === 'blpop-queue'),
+      RATE,
+    ),
     fastest: best(peers, RATE),
     steadiest: best(peers, P99),
   }

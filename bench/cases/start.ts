@@ -1,4 +1,4 @@
-/** Case 9: what a program pays before it has done anything. */
+/** What a program pays before it has done anything. */
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -19,9 +19,13 @@ interface Start {
   readonly oursHeap: number
 }
 
-async function start({ server }: Bench): Promise<Start> {
+async function inFreshProcess({ server }: Bench, name: 'client' | 'ours'): Promise<Partial<Start>> {
   await using worker = new Worker(['--expose-gc'])
-  return (await worker.call('start', 'start', { url: server.url })) as Start
+  return (await worker.call('start', name, { url: server.url })) as Partial<Start>
+}
+
+async function start(bench: Bench): Promise<Start> {
+  return { ...(await inFreshProcess(bench, 'client')), ...(await inFreshProcess(bench, 'ours')) } as Start
 }
 
 interface Pack {
@@ -43,7 +47,7 @@ export const startUp: Case = {
   name: 'start',
   title: 'Before the first lock',
   about:
-    'A fresh process imports ioredis and connects. Then it imports Holdfast, calls `new Holdfast(client)`, and takes its first lock.',
+    'One fresh process imports ioredis. Another imports Holdfast first, and later calls `new Holdfast(client)`. The figure compares elapsed times.',
   async run(bench): Promise<Findings> {
     const starts: Start[] = []
     for (let round = 0; round < bench.rounds * MORE_ROUNDS; round++) starts.push(await start(bench))

@@ -63,6 +63,10 @@ export async function make({ redis, send, url, label, setting, ttlMs }) {
       const object = setting(holdfast, name, holders)
       const lease = await object.acquire(terms)
       if (send !== undefined) await proveKey(send, name, label, object)
+      if (label.setting === 'fair') {
+        const type = holdfast.held().find((one) => one.name === name)?.type
+        prove(type === 'fairLock', `${name} should be held as a fairLock, but is a ${type}`)
+      }
       if (label.setting === 'fenced') prove(lease.token !== undefined, 'a fenced lock should have a token')
       await lease.release()
       const attempts = holders === Infinity ? 2 : holders + 1

@@ -1,30 +1,30 @@
-// What a fresh process needs until it has its first lock. To be asked once.
+// What a fresh process needs until it has its first lock. Each function needs a process of its own, because
+// the first import also pays for Node's built-in modules.
 async function timed(work) {
+  globalThis.gc()
+  const heap = process.memoryUsage().heapUsed
   const begun = performance.now()
   const result = await work()
   const ms = performance.now() - begun
   globalThis.gc()
-  return { result, ms, heap: process.memoryUsage().heapUsed }
+  return { result, ms, heap: process.memoryUsage().heapUsed - heap }
 }
 
-export async function start({ url }) {
-  const before = await timed(() => undefined)
-  const client = await timed(() => import('ioredis'))
-  const redis = new client.result.Redis(url)
+export async function client() {
+  const { ms, heap } = await timed(() => import('ioredis'))
+  return { clientMs: ms, clientHeap: heap }
+}
+
+export async function ours({ url }) {
+  const imported = await timed(() => import('../holdfast.mjs'))
+  const { Redis } = await import('ioredis')
+  const redis = new Redis(url)
   await redis.ping()
-  const connected = await timed(() => undefined)
   // Construction counts, so that code which is loaded only then is timed, too.
-  const ours = await timed(async () => new (await import('../holdfast.mjs')).Holdfast(redis))
-  const holdfast = ours.result
-  const first = await timed(() => holdfast.lock('bench:start').acquire())
+  const made = await timed(() => new imported.result.Holdfast(redis))
+  const first = await timed(() => made.result.lock('bench:start').acquire())
   await first.result.release()
-  await holdfast.close()
+  await made.result.close()
   redis.disconnect()
-  return {
-    clientMs: client.ms,
-    oursMs: ours.ms,
-    lockMs: first.ms,
-    clientHeap: client.heap - before.heap,
-    oursHeap: ours.heap - connected.heap,
-  }
+  return { oursMs: imported.ms + made.ms, lockMs: first.ms, oursHeap: imported.heap + made.heap }
 }

@@ -1,7 +1,7 @@
 /** What a case is, and what it tells. */
 import type { RedisServer } from '../../test/support/server.js'
 import type { Contender } from '../contenders/index.mjs'
-import { estimate, ratios, type Estimate } from './statistics.js'
+import { estimate, ratios, shuffled, type Estimate } from './statistics.js'
 
 export interface Bench {
   readonly server: RedisServer
@@ -77,7 +77,7 @@ export function together(parts: readonly Findings[]): Findings {
   }
 }
 
-/** Runs everybody once a round, each round begun by another one, so that nobody always follows the same one. */
+/** Runs each contender once a round, in a new order each time, because a turn can slow the next one down. */
 export async function interleave<Result>(
   contenders: readonly Contender[],
   { rounds, tell }: Pick<Bench, 'rounds' | 'tell'>,
@@ -86,9 +86,7 @@ export async function interleave<Result>(
   const measured = contenders.map((contender) => ({ contender, rounds: [] as Result[] }))
   for (let round = 0; round < rounds; round++) {
     tell(`round ${round + 1} of ${rounds}`)
-    for (const i of measured.keys()) {
-      const one = measured[(i + round) % measured.length]
-      if (one === undefined) continue
+    for (const one of shuffled(measured, round)) {
       try {
         one.rounds.push(await run(one.contender))
       } catch (cause) {

@@ -43,7 +43,7 @@ export async function proveTtl(send, key, ttlMs) {
 }
 
 /**
- * A poller sleeps for this delay between attempts, with at most half of it as jitter. The check reads the
+ * A poller sleeps for this delay between attempts, give or take less than half of it. The check reads the
  * timers that the poller sets, because the time between its commands depends on the machine's load.
  * @param {() => Promise<() => unknown>} acquire Acquires one lock, or one of `holders` permits.
  * @param {{ retryMs: number, holders?: number }} label
@@ -61,7 +61,7 @@ export async function proveRetryDelay(acquire, { retryMs, holders = 1 }) {
     },
   })
   const waiter = acquire()
-  const retries = () => delays.filter((ms) => Math.abs(ms - retryMs) <= retryMs / 2).length
+  const retries = () => delays.filter((ms) => Math.abs(ms - retryMs) < retryMs / 2).length
   await becomesTrue(() => retries() >= RETRIES || delays.length >= RETRIES * 3)
   globalThis.setTimeout = original
   for (const release of releases) await release()

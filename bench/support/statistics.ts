@@ -41,6 +41,13 @@ export function ratios(values: readonly number[], base: readonly number[]): read
   return values.map((value, round) => value / (base[round] ?? NaN))
 }
 
+/** The items in a random order that depends only on the seed. */
+export function shuffled<Item>(items: readonly Item[], seed: number): readonly Item[] {
+  const random = randomNumbers(seed)
+  const keyed = items.map((item) => ({ item, key: random() }))
+  return keyed.sort((a, b) => a.key - b.key).map(({ item }) => item)
+}
+
 /** Always the same ones (a linear congruential generator), so that the same figures give the same interval. */
 function randomNumbers(seed: number): () => number {
   let state = seed + 1

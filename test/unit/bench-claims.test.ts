@@ -1,7 +1,7 @@
 /** How the benchmarks choose settings and decide whether an aim is met. */
 import { expect, test } from 'vitest'
 import { LOCK } from '../../bench/contenders/index.mjs'
-import { title } from '../../bench/support/case.js'
+import { interleave, title } from '../../bench/support/case.js'
 import { atLeast, atMost } from '../../bench/support/claims.js'
 import { shortlist, withPipelining } from '../../bench/support/settings.js'
 
@@ -39,6 +39,18 @@ test('shortlists the best setting of each library, and the three best of all', (
     'slow (ioredis, retry 5 ms)',
     'slow (ioredis, retry 20 ms)',
   ])
+})
+
+test('no contender always runs after the same one', async () => {
+  const names = ['a', 'b', 'c', 'd', 'e']
+  const order: string[] = []
+  const contenders = names.map((name) => ({ ...LOCK, name }))
+  await interleave(contenders, { rounds: 5, tell: () => undefined }, async ({ name }) => order.push(name))
+  for (const name of names) {
+    const before = order.flatMap((one, i) => (one === name ? [order[i - 1]] : []))
+    expect(before).toHaveLength(5)
+    for (const other of names) expect(before.filter((one) => one === other).length).toBeLessThan(4)
+  }
 })
 
 test('tries the others with and without pipelining, and Holdfast only without', () => {

@@ -67,7 +67,7 @@ test('a poller fails the proof of any retry delay but its own', async () => {
   }
   await proveRetryDelay(acquire, { retryMs: 5 })
   await expect(proveRetryDelay(acquire, { retryMs: 1 })).rejects.toThrow('should retry every 1 ms')
-  await expect(proveRetryDelay(acquire, { retryMs: 20 })).rejects.toThrow('should retry every 20 ms')
+  await expect(proveRetryDelay(acquire, { retryMs: 10 })).rejects.toThrow('should retry every 10 ms')
 })
 
 test('a semaphore fails the proof of any number of permits but its own', async () => {
