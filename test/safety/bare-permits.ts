@@ -1,7 +1,7 @@
 /** Semaphores without owners: each is used by callers of one worker, and has all of its permits in the end. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Holdfast, Semaphore } from '../../src/index.js'
-import { causeOfExcess, lossesOf } from './data-loss.js'
+import { lossesOf } from './data-loss.js'
 import type { Finding } from './findings.js'
 import type { SemaphoreEvent } from './history.js'
 import { now } from './journal.js'
@@ -78,7 +78,8 @@ async function leftIn(semaphore: Semaphore): Promise<number | undefined> {
 export function bareExcesses(story: Story): Overlap[] {
   return story.semaphores.flatMap(({ semaphore: key, from, most, overAt = from, overMs }) => {
     if (most <= TOTAL) return []
-    const cause = causeOfExcess(lossesOf(story, key, { from, to: overAt }), most, TOTAL)
+    // A round uses its permits without a pause, so all of them may have been out during a loss.
+    const cause = most <= 2 * TOTAL ? lossesOf(story, key, { from, to: overAt }).at(-1) : undefined
     return [{ key, from: overAt, to: overAt + overMs, calls: [], cause }]
   })
 }

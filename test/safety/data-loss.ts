@@ -3,7 +3,7 @@ import { meets, type Span } from './intervals.js'
 import { LAG_MS, type Cause } from './reasons.js'
 import type { Story } from './story.js'
 
-/** A flush, eviction or rollback on the server that has a key. */
+/** A flush, eviction or rollback on the server that has a key. Writes in the span may be affected. */
 export interface DataLoss extends Span {
   readonly why: Cause
   readonly lostAt: number
@@ -16,19 +16,12 @@ export interface DataLoss extends Span {
 export function lossesOf(story: Story, key: string, span: Span): DataLoss[] {
   const wipes = story
     .wipesOf(key)
+    .filter((wipe) => meets(wipe, span))
     .map(({ from, to }): DataLoss => ({ from, to, why: 'removed', lostAt: from }))
+  // The lag decides which writes may be lost. Nothing is missing before the takeover.
   const rollbacks = story
     .rollbacksOf(key)
-    .map(({ from, to, why }) => ({ from, to: to + LAG_MS, why, lostAt: to }))
-  return [...wipes, ...rollbacks]
-    .filter((loss) => meets({ from: loss.from - (loss.why === 'removed' ? 0 : LAG_MS), to: loss.to }, span))
-    .sort((a, b) => a.from - b.from)
-}
-
-/**
- * The loss that explains `out` permits of a semaphore with `total`. Permits that were out during a loss are returned
- * to a number that does not count them as taken, so each loss adds at most `total`.
- */
-export function causeOfExcess(losses: readonly DataLoss[], out: number, total: number): DataLoss | undefined {
-  return out <= total * (1 + losses.length) ? losses.at(-1) : undefined
+    .filter(({ takeoverAt, to }) => meets({ from: takeoverAt, to: to + LAG_MS }, span))
+    .map(({ from, to, why }) => ({ from: from - LAG_MS, to: to + LAG_MS, why, lostAt: to }))
+  return [...wipes, ...rollbacks].sort((a, b) => a.from - b.from)
 }

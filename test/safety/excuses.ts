@@ -84,10 +84,9 @@ function noticedBy(story: Story, hold: Hold, theft: Span): number {
 function afterRollback(story: Story, hold: Hold, rollback: Rollback): Excuse[] {
   const rest = { to: rollback.to + longestTtlOf(hold), lostAt: rollback.to, permits: hold.fields.length }
   const why = whyGrantLost(story, hold.tenure.grants[0], rollback)
-  if (why !== undefined) return [{ ...rest, from: rollback.from, why }]
-  const from = expiryWithoutRenewals(story, hold, rollback)
+  const from = why === undefined ? expiryWithoutRenewals(story, hold, rollback) : rollback.takeoverAt
   if (from >= rest.to || isRenewedAfter(story, hold, rollback)) return []
-  return [{ ...rest, from, why: rollback.why === 'other' ? 'renewals' : rollback.why }]
+  return [{ ...rest, from, why: why ?? (rollback.why === 'other' ? 'renewals' : rollback.why) }]
 }
 
 /**
@@ -100,10 +99,10 @@ function expiryWithoutRenewals(story: Story, hold: Hold, rollback: Rollback): nu
   const first = renewals.find(({ at }) => at >= since)
   if (first === undefined || first.at > recordingTime(story, hold, rollback)) return Infinity
   const kept = renewals.filter(({ at }) => at < since).map(({ until }) => until)
-  return Math.max(rollback.from, grants[0].until, ...kept)
+  return Math.max(rollback.takeoverAt, grants[0].until, ...kept)
 }
 
-/** Whether the new primary renewed the hold, which proves that the key had not expired there. */
+/** Whether the new primary renewed the hold, which proves that it had the key. */
 function isRenewedAfter(story: Story, hold: Hold, rollback: Rollback): boolean {
   const ttlMs = longestTtlOf(hold)
   const later = story.rollbacksOf(hold.lock).filter(({ to }) => to >= rollback.to)
@@ -123,14 +122,18 @@ function recordingTime(story: Story, { process }: Hold, { to }: Rollback): numbe
 }
 
 /**
- * Whether a failover may have lost a grant that the hold's owner got until `at`, and with it the increment of the
- * token counter. Nothing else can repeat a token: the run restores counters that it removes.
+ * From when a new primary may repeat a token that the hold's owner got until `at`, because it lacks that grant;
+ * `Infinity`: never. Nothing else can repeat a token: the run restores counters that it removes.
  */
-export function hasLostGrant(story: Story, hold: Hold, at: number = Infinity): boolean {
-  const rollbacks = story.rollbacksOf(hold.lock)
-  return hold.tenure.grants.some(
-    (grant) => grant.to <= at && rollbacks.some((one) => whyGrantLost(story, grant, one) !== undefined),
-  )
+export function tokenLostAt(story: Story, hold: Hold, at: number = Infinity): number {
+  const [first, ...nested] = hold.tenure.grants
+  const losses = story.rollbacksOf(hold.lock).filter((rollback) => {
+    const isLost = (grant: Grant): boolean =>
+      grant.to <= at && whyGrantLost(story, grant, rollback) !== undefined
+    // A renewal proves that the first grant survived, but not that a nested one did.
+    return nested.some(isLost) || (isLost(first) && !isRenewedAfter(story, hold, rollback))
+  })
+  return Math.min(...losses.map(({ takeoverAt }) => takeoverAt))
 }
 
 /** Undefined: the new primary has the grant, or should have it. */

@@ -79,9 +79,10 @@ const demotePrimary = inShape(
     using deaf = await deafen(servers, servers.replicas)
     await sleep(random.between(100, 700))
     const chosen = (await furthest(servers.replicas)) ?? old
+    const takeoverAt = now()
     const leave = async (): Promise<void> => {
       await eventually(async () => (await infoOf(old)).includes('role:slave'), 'a primary that is demoted')
-      tell({ is: 'rolled-back', from: deaf.from, why: 'renewals' })
+      tell({ is: 'rolled-back', from: deaf.from, why: 'renewals', takeoverAt })
       await sleep(random.between(0, 200))
       leadWorkers(seats, chosen)
     }
@@ -109,7 +110,7 @@ const restartAll = inShape(
     const old = servers.primary
     const from = now()
     const chosen = await switchTo(servers, random.pick(servers.replicas))
-    tell({ is: 'rolled-back', from, why: 'renewals' })
+    tell({ is: 'rolled-back', from, why: 'renewals', takeoverAt: from })
     leadWorkers(seats, chosen)
     await restartWithData(old)
     await follow(servers, old, servers.portOf(chosen))

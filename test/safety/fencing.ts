@@ -1,16 +1,16 @@
 /** Tokens of fenced locks, and the store that refuses those who come too late. */
 import { byBase } from './canary.js'
-import { excusesOf, hasLostGrant } from './excuses.js'
+import { excusesOf, tokenLostAt } from './excuses.js'
 import type { Finding } from './findings.js'
 import type { Hold, Story } from './story.js'
 
 /**
- * Each token is above those of all earlier grants; one owner may keep its own. Only a lost grant is exempt: neither
- * force nor a lost renewal changes the counter.
+ * Each token is above those of all earlier grants; one owner may keep its own. Only a lost grant is exempt, once
+ * another primary exists: neither force nor a lost renewal changes the counter.
  */
 export function checkTokens(story: Story): Finding[] {
   return locksOf(story).flatMap((lock) => {
-    const holds = story.of(lock).filter((hold) => !hasLostGrant(story, hold, hold.grantedAt))
+    const holds = story.of(lock)
     let highest: Hold | undefined
     return holds.flatMap((hold) => {
       const before = highest
@@ -27,10 +27,17 @@ export function checkTokens(story: Story): Finding[] {
  * its successor's, so such a token need only be unique and above all from before the removal.
  */
 function rivalOf(story: Story, hold: Hold, holds: readonly Hold[]): Hold | undefined {
+  const isKept = (one: Hold): boolean => tokenLostAt(story, one, one.grantedAt) > hold.grantedAt
+  if (!isKept(hold)) return undefined
   const orderedUntil = Math.min(hold.grantedAt, ...excusesOf(story, hold).map(({ from }) => from))
   return holds
     .slice(0, holds.indexOf(hold))
-    .find((other) => !grows(other, hold) && (other.grantedAt <= orderedUntil || other.token === hold.token))
+    .find(
+      (other) =>
+        !grows(other, hold) &&
+        (other.grantedAt <= orderedUntil || other.token === hold.token) &&
+        isKept(other),
+    )
 }
 
 function grows(before: Hold, after: Hold): boolean {
@@ -58,7 +65,11 @@ function lower(before: Hold, after: Hold): Finding {
 export function checkFence(story: Story): Finding[] {
   return locksOf(story).flatMap((lock) => {
     const written = story.of(lock).filter(({ fenced, wroteAt }) => fenced && wroteAt !== undefined)
-    return byBase(written.filter((hold) => !hasLostGrant(story, hold)))
+    return byBase(written)
+      .map((group) => {
+        const lastWriteAt = Math.max(...group.map(({ wroteAt = 0 }) => wroteAt))
+        return group.filter((hold) => tokenLostAt(story, hold) > lastWriteAt)
+      })
       .filter((group) => group.length > 1)
       .map((group) => ({
         check: 'fence',

@@ -3,11 +3,12 @@
  * worker had of them, so there are new ones every few seconds.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { CountDownLatch, Holdfast, Semaphore } from '../../src/index.js'
+import type { CountDownLatch, Holdfast } from '../../src/index.js'
 import { BARE, TOTAL } from './bare-permits.js'
-import { causeOfExcess, lossesOf } from './data-loss.js'
+import { lossesOf } from './data-loss.js'
 import type { Finding } from './findings.js'
 import type { GatheringEvent } from './history.js'
+import { meets, type Span } from './intervals.js'
 import { now } from './journal.js'
 import { LATCH } from './latches.js'
 import type { Overlap } from './overlaps.js'
@@ -39,40 +40,36 @@ function currentEra(): { readonly name: string; readonly ageMs: number } {
 }
 
 /** Takes and gives back permits that callers of other workers want, too. */
-export async function sharePermits({ holdfast, random, restMs, tell, isOver }: Gathering): Promise<void> {
+export async function sharePermits(gathering: Gathering): Promise<void> {
+  const { random, restMs, tell, isOver } = gathering
   while (!isOver()) {
-    const name = BARE + currentEra().name
-    await usePermits(holdfast.semaphore(name), random).then(
-      (use) => {
-        if (use !== undefined) tell({ is: 'used', semaphore: name, ...use })
-      },
-      // What it may have taken comes back without it.
-      () => undefined,
-    )
+    const request = { semaphore: BARE + currentEra().name, permits: random.between(1, 2), invokedAt: now() }
+    const settled = await usePermits(gathering, request).catch(() => false)
+    if (!settled) tell({ is: 'unsettled', ...request })
     await sleep(random.between(0, restMs))
   }
 }
 
-/** From the answer to the acquire until right before the release: no longer than the server thinks. */
-interface Use {
+interface Request {
+  readonly semaphore: string
   readonly permits: number
   /** Before the first command. */
   readonly invokedAt: number
-  readonly from: number
-  readonly to: number
 }
 
-async function usePermits(semaphore: Semaphore, random: Random): Promise<Use | undefined> {
-  const invokedAt = now()
+/** Resolves to false if the release goes on in the background. */
+async function usePermits({ holdfast, random, tell }: Gathering, request: Request): Promise<boolean> {
+  const semaphore = holdfast.semaphore(request.semaphore)
   await semaphore.trySet(TOTAL, { ttl: TTL_MS })
-  const permits = random.between(1, 2)
-  const grant = await semaphore.tryAcquire(permits, { waitTime: WAIT_MS })
-  if (grant === null) return undefined
+  const grant = await semaphore.tryAcquire(request.permits, { waitTime: WAIT_MS })
+  if (grant === null) return true
+  // From the reply to the acquire until just before the release: no longer than the server counts them.
   const from = now()
   await sleep(random.between(0, 15))
   const to = now()
-  await grant.release()
-  return { permits, invokedAt, from, to }
+  const outcome = await grant.release()
+  tell({ is: 'used', ...request, from, to })
+  return outcome !== 'unknown'
 }
 
 /** Counts down latches that open when enough workers have done so, and waits there. `first`: begins them. */
@@ -123,10 +120,27 @@ export function sharedExcesses(story: Story): (Overlap & { readonly out: number 
     return changes.flatMap(({ t, by }, i) => {
       out += by
       if (out <= TOTAL) return []
-      const cause = causeOfExcess(lossesOf(story, key, { from: firstUse, to: t }), out, TOTAL)
+      const losses = lossesOf(story, key, { from: firstUse, to: t })
+      const added = losses.reduce((sum, loss) => sum + permitsInUse(story, key, loss), 0)
+      const cause = out <= TOTAL + added ? losses.at(-1) : undefined
       return [{ key, from: t, to: changes[i + 1]?.t ?? t, calls: [], cause, out }]
     })
   })
+}
+
+/** Permits in use during a loss return to a number that does not count them as taken, and so raise the limit. */
+function permitsInUse(story: Story, semaphore: string, loss: Span): number {
+  const inUse = [
+    ...(story.uses.get(semaphore) ?? []).filter(({ invokedAt, t }) =>
+      meets({ from: invokedAt, to: t }, loss),
+    ),
+    ...story.unsettled.filter((use) => use.semaphore === semaphore && use.invokedAt <= loss.to),
+  ]
+  // Callers that were only waiting are among these.
+  return Math.min(
+    TOTAL,
+    inUse.reduce((sum, { permits }) => sum + permits, 0),
+  )
 }
 
 /** Never more permits are out than there are, whoever has them. */

@@ -116,6 +116,13 @@ export type GatheringEvent =
       readonly from: number
       readonly to: number
     }
+  /** An acquire or release had an unknown outcome, so these permits may be returned at any later time. */
+  | {
+      readonly is: 'unsettled'
+      readonly semaphore: string
+      readonly permits: number
+      readonly invokedAt: number
+    }
   /** A latch is about to be counted down. */
   | { readonly is: 'counted'; readonly latch: string }
   /** A waiter was let through. `from`: when it asked whether the latch is there. */
@@ -166,6 +173,8 @@ export type WorldEvent =
       readonly is: 'rolled-back'
       readonly from: number
       readonly why: Why
+      /** From when another primary can exist. Undefined: from `from` for a split, otherwise from the event on. */
+      readonly takeoverAt?: number | undefined
       readonly slots?: Slots | undefined
     }
   /** WAIT was answered behind scripts with these owners, or ids of permits. `acks` null: with an error. */

@@ -1,4 +1,5 @@
 /** Figures of a run, fault by fault: the time from a fault's beginning to that of the next one belongs to it. */
+import { cached } from './cached.js'
 import { lostUpdates, writesOf } from './canary.js'
 import type { Finding } from './findings.js'
 import { percentile, type Span } from './intervals.js'
@@ -55,7 +56,7 @@ export function measures(story: Story): Measures[] {
 }
 
 /** Fault by fault, each for every lock by itself. */
-export function crossed(story: Story): Measures[] {
+export const crossed = cached((story): readonly Measures[] => {
   const periods = periodsOf(story)
   const gathered = gather(story)
   return [...new Set(periods.map(({ fault }) => fault))].sort().flatMap((fault) => {
@@ -67,7 +68,7 @@ export function crossed(story: Story): Measures[] {
       ...[...gathered.rounds.keys()].map((lock) => rowOf(gathered, { fault, lock, periods: own })),
     ]
   })
-}
+})
 
 interface Gathered {
   readonly overlaps: readonly Listed[]

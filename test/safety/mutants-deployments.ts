@@ -30,7 +30,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
     kind: 'lock',
     shape: 'replicas',
     acks: REPLICAS,
-    // The deadline lies far behind the failover, and every holder renews during it.
+    // The deadline is long after the failover, and every holder renews during it.
     watchdogMs: 4_000,
     edits: [
       { file: 'lease/hold/watchdog.ts', from: `this.#periodMs = timeoutMs / 3`, to: `this.#periodMs = 250` },
@@ -40,7 +40,8 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
         to: `redis.call('pexpire', lock, 500)`,
       },
     ],
-    faults: [REPLICAS_FAULTS.cutReplicas],
+    // Without a pause, each fault would begin right after a grant, before its first renewal.
+    faults: [undefined, REPLICAS_FAULTS.cutReplicas],
     manners: RENEWING,
     caughtBy: ['overlap', 'server', 'theft'],
   },

@@ -1,11 +1,11 @@
 /** Every overlap of a run, on all kinds of objects, with its cause. The report's figures all come from this list. */
 import { bareExcesses } from './bare-permits.js'
+import { cached } from './cached.js'
 import { earlySharedLatches, sharedExcesses } from './gatherings.js'
 import type { Span } from './intervals.js'
 import { earlyLatches } from './latches.js'
 import { leaseOverlaps } from './ownership.js'
 import type { Cause } from './reasons.js'
-import type { Story } from './story.js'
 
 /** A span with two holders, with too many permits out, or with a latch open too early. */
 export interface Overlap extends Span {
@@ -32,7 +32,7 @@ export interface Listed extends Overlap {
 }
 
 /** In order of time. Overlaps of one key that touch each other and have the same cause count as one. */
-export function overlapsOf(story: Story): Listed[] {
+export const overlapsOf = cached((story): readonly Listed[] => {
   const inRow = (row: string, found: readonly Overlap[]): Listed[] => found.map((one) => ({ ...one, row }))
   return merged([
     ...leaseOverlaps(story).map((overlap) => ({ ...overlap, row: overlap.key })),
@@ -41,7 +41,7 @@ export function overlapsOf(story: Story): Listed[] {
     ...inRow(ROWS.sharedLatches, earlySharedLatches(story)),
     ...inRow(ROWS.sharedSemaphores, sharedExcesses(story)),
   ])
-}
+})
 
 /** The time that decides under which fault an overlap is listed: that of its cause, if it has one. */
 export function listedAt({ cause, from }: Overlap): number {

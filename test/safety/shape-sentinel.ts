@@ -26,6 +26,8 @@ export class SentinelShape implements Shape {
   readonly #lookers: ReadonlyMap<RedisServer, Control>
   readonly #succession = new Succession<RedisServer>(now())
   readonly #streams = new Streams()
+  /** When each server was last seen as a replica. */
+  readonly #replicaAt = new Map<RedisServer, number>()
   #open = true
   readonly #watching: Promise<void>
 
@@ -98,16 +100,21 @@ export class SentinelShape implements Shape {
     const askedAt = now()
     const running = [...this.#askers].filter(([{ running: isRunning }]) => isRunning)
     const answers = await Promise.all(running.map(([server, control]) => answerOf(server, control)))
-    for (const { says, place } of answers) if (says === 'primary') this.#follow(place, askedAt)
+    for (const answer of answers) {
+      if (answer.says === 'primary') this.#follow(answer, askedAt)
+      if (answer.says === 'replica') this.#replicaAt.set(answer.server, askedAt)
+    }
     const from = this.#succession.hear(answers, askedAt)
-    if (from !== undefined)
-      this.#tell({ is: 'rolled-back', from, why: isCounted(this.replication) ? 'renewals' : 'split' })
+    const why = isCounted(this.replication) ? 'renewals' : 'split'
+    if (from !== undefined) this.#tell({ is: 'rolled-back', from, why, takeoverAt: from })
   }
 
   /** Sentinels choose the replica that is furthest, by what they heard of them last. */
-  #follow(place: Place, askedAt: number): void {
+  #follow({ server, place }: Told, askedAt: number): void {
     const from = this.#streams.hear(place, askedAt)
-    if (from !== undefined) this.#tell({ is: 'rolled-back', from, why: 'other' })
+    if (from === undefined) return
+    const takeoverAt = Math.max(from, this.#replicaAt.get(server) ?? from)
+    this.#tell({ is: 'rolled-back', from, why: 'other', takeoverAt })
   }
 }
 

@@ -116,6 +116,8 @@ export interface ServerLoss extends Span {
 
 /** What a server took in this span is lost. */
 export interface Rollback extends ServerLoss {
+  /** Before this time the old primary is the only one, and still has everything. */
+  readonly takeoverAt: number
   readonly why: Why
 }
 
@@ -156,6 +158,7 @@ export class Story {
   readonly holds: Hold[] = []
   readonly faults: FaultSpan[] = []
   readonly looks: Look[] = []
+  /** The time that polls took beyond the usual. */
   readonly slowLooks: Span[] = []
   readonly thefts: Theft[] = []
   readonly #wipes: ServerLoss[] = []
@@ -170,7 +173,8 @@ export class Story {
   readonly semaphores: (SemaphoreEvent & { readonly t: number })[] = []
   readonly handOvers: (HandOverEvent & { readonly t: number; readonly process: string })[] = []
   /** Of each semaphore that all workers use. */
-  readonly uses = new Map<string, Told<'used'>[]>()
+  readonly uses = new Map<string, (Told<'used'> & { readonly t: number })[]>()
+  readonly unsettled: Told<'unsettled'>[] = []
   /** When each latch of all workers was counted down. */
   readonly counted = new Map<string, number[]>()
   readonly opened: Told<'opened'>[] = []
@@ -386,6 +390,9 @@ export class Story {
       case 'used':
         append(this.uses, entry.semaphore, entry)
         break
+      case 'unsettled':
+        this.unsettled.push(entry)
+        break
       case 'counted':
         append(this.counted, entry.latch, t)
         break
@@ -409,7 +416,7 @@ export class Story {
           ...{ from: entry.from, to: t, lock: entry.lock },
           ...{ holders: entry.holders, queue: entry.queue ?? [] },
         })
-        if (t - entry.from > SLOW_LOOK_MS) this.slowLooks.push({ from: entry.from, to: t })
+        if (t - entry.from > SLOW_LOOK_MS) this.slowLooks.push({ from: entry.from + SLOW_LOOK_MS, to: t })
         break
       case 'forced':
         this.thefts.push({
@@ -424,7 +431,7 @@ export class Story {
         this.#wipes.push({ from: entry.from, to: t, slots: entry.slots })
         break
       case 'rolled-back':
-        this.#rolledBack({ from: entry.from, to: t, why: entry.why, slots: entry.slots })
+        this.#rolledBack(entry)
         break
       case 'waited':
         for (const owner of entry.owners)
@@ -444,7 +451,8 @@ export class Story {
     }
   }
 
-  #rolledBack(rollback: Rollback): void {
+  #rolledBack({ from, t: to, why, slots, takeoverAt }: Extract<Entry, { readonly is: 'rolled-back' }>): void {
+    const rollback = { from, to, why, slots, takeoverAt: takeoverAt ?? (why === 'split' ? from : to) }
     const isReturn = 'ofReleases' in EXPECTED[rollback.why]
     ;(isReturn ? this.returns : this.rollbacks).push(rollback)
   }

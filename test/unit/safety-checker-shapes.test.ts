@@ -44,16 +44,13 @@ describe('what servers have lost', () => {
     expect(history.overlaps).toEqual([{ from: 1_020, to: 1_148, why: 'renewals' }])
   })
 
-  test('explains nothing after one TTL', () => {
+  test('explains nothing if the lease is renewed afterwards', () => {
     const history = met(5, 200, 'alone')
       .call(250, '1.1#1', { is: 'until', until: 2_000 })
       .call(1_190, '2.1#1', { is: 'until', until: 2_100 })
       .release(1_900, '1.1#1')
     expect(history.release(1_950, '2.1#1').found).toEqual(['overlap'])
-    expect(history.overlaps).toEqual([
-      { from: 300, to: 1_200, why: 'alone' },
-      { from: 1_200, to: 1_900 },
-    ])
+    expect(history.overlaps).toEqual([{ from: 300, to: 1_900 }])
   })
 
   test('is told to its holders as stolen, and to nobody else', () => {

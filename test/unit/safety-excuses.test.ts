@@ -66,6 +66,46 @@ describe('a lost renewal', () => {
   })
 })
 
+describe('a lost grant', () => {
+  /** The primary has no replicas from 5 on and is killed at 900. */
+  const isolated = (kind: 'lock' | 'fenced' = 'lock'): Chronicle =>
+    new Chronicle([{ kind, name: LOCK }])
+      .take(10, '1.1#1', { owner: A, token: 7 })
+      .world(900, { is: 'rolled-back', from: 5, why: 'alone' })
+
+  test('excuses no second holder before another primary can exist', () => {
+    expect(isolated().grant(300, '2.1#1', B).release(400, '2.1#1').found).toEqual(['overlap'])
+    expect(isolated().seen(300, null).found).toEqual(['server'])
+    expect(isolated().grant(910, '2.1#1', B).found).toEqual([])
+  })
+
+  test('excuses a second holder from the promotion on if the old primary still runs', () => {
+    const promoted = (takeoverAt: number): Chronicle =>
+      new Chronicle()
+        .grant(10, '1.1#1', A)
+        .grant(300, '2.1#1', B)
+        .world(900, { is: 'rolled-back', from: 5, why: 'other', takeoverAt })
+    expect(promoted(290).found).toEqual([])
+    expect(promoted(310).found).toEqual(['overlap'])
+  })
+
+  test('lets only the next primary repeat its token', () => {
+    const repeated = (t: number): Chronicle =>
+      isolated('fenced').release(20, '1.1#1').take(t, '2.1#1', { owner: B, token: 7 })
+    expect(repeated(300).found).toEqual(['token'])
+    expect(repeated(950).found).toEqual([])
+  })
+
+  test('was not lost if the new primary renewed it', () => {
+    const history = new Chronicle([{ kind: 'fenced', name: LOCK }])
+      .take(10, '1.1#1', { owner: A, token: 7 })
+      .world(200, { is: 'rolled-back', from: 5, why: 'other' })
+      .call(400, '1.1#1', { is: 'until', until: 1_388 })
+      .take(500, '2.1#1', { owner: B, token: 7 })
+    expect(history.found).toEqual(['overlap', 'token'])
+  })
+})
+
 test('a failover in a cluster excuses only keys in the slots of that primary', () => {
   const failover = (slot: number): Chronicle =>
     new Chronicle()
@@ -101,6 +141,12 @@ describe('force', () => {
     expect(robbed(790).process(650, '1.1', stall).found).toEqual(['overlap'])
     expect(robbed(780).process(650, '2.1', stall).found).toEqual(['overlap'])
     expect(robbed(780).process(400, '1.1', { ...stall, from: 200 }).found).toEqual(['overlap'])
+  })
+
+  test('allows for the time by which a poll of the server was slow', () => {
+    const poll = { is: 'seen', from: 450, lock: LOCK, holders: [{ field: B, count: 1 }] } as const
+    expect(robbed(610).world(500, poll).found).toEqual([])
+    expect(robbed(620).world(500, poll).found).toEqual(['overlap'])
   })
 
   test('excuses a holder until its deadline if its renewals cannot get through', () => {
@@ -245,9 +291,22 @@ describe('objects without leases', () => {
     expect(shared(5).world(101, unrelatedForce(100)).found).toEqual(['bare'])
   })
 
-  test('one flush explains at most twice the permits', () => {
-    expect(shared(3).world(101, { is: 'wiped', from: 100 }).found).toEqual([])
-    expect(shared(4).world(101, { is: 'wiped', from: 100 }).found).toEqual(['bare'])
+  test('a loss explains only the permits that were in use during it', () => {
+    const duringUse = { is: 'wiped', from: 12 } as const
+    expect(shared(2).world(13, duringUse).found).toEqual([])
+    expect(shared(3).world(13, duringUse).found).toEqual(['bare'])
+    expect(shared(2).world(101, { is: 'wiped', from: 100 }).found).toEqual(['bare'])
+  })
+
+  test('three evictions do not explain 10 of 3 permits', () => {
+    const history = shared(5)
+    for (const from of [12, 200, 400]) history.world(from + 1, { is: 'wiped', from })
+    expect(history.found).toEqual(['bare'])
+  })
+
+  test('permits whose command had an unknown outcome may come back after a later loss', () => {
+    const unsettled = { is: 'unsettled', semaphore, permits: 1, invokedAt: 30 } as const
+    expect(shared(2).process(50, '2.1', unsettled).world(101, { is: 'wiped', from: 100 }).found).toEqual([])
   })
 
   test('too many permits are not excused by a later loss', () => {
@@ -264,6 +323,12 @@ describe('objects without leases', () => {
     expect(early().world(61, { is: 'wiped', from: 60 }).found).toEqual(['latch'])
     expect(early().world(21, { is: 'wiped', from: 20, slots: [] }).found).toEqual(['latch'])
     expect(early().world(21, { is: 'wiped', from: 20 }).found).toEqual([])
+  })
+
+  test('a latch that opened early is not excused by a failover that was still to come', () => {
+    expect(early().world(120, { is: 'rolled-back', from: 120, why: 'renewals' }).found).toEqual(['latch'])
+    expect(early().world(900, { is: 'rolled-back', from: 5, why: 'alone' }).found).toEqual(['latch'])
+    expect(early().world(25, { is: 'rolled-back', from: 5, why: 'alone' }).found).toEqual([])
   })
 
   test('a lost wake-up is not excused by force, or by a flush after the waiter was overdue', () => {
