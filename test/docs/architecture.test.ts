@@ -21,6 +21,7 @@ test('the files that the page names are there', () => {
       (path) => `/${top}/${path.replaceAll('\\', '/')}`,
     ),
   )
+  files.push(...readdirSync(root).map((name) => `/${name}`))
   const named = [...page.matchAll(/`([\w/.-]+\.(?:ts|mjs|lua))`/g)].map(([, name = '']) => name)
   expect(named.length).toBeGreaterThan(10)
   expect(named.filter((name) => !files.some((file) => file.endsWith(`/${name}`)))).toEqual([])
