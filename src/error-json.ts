@@ -34,29 +34,20 @@ export function isFromHoldfast(value: unknown): value is Error & { readonly code
   return typeof value.code === 'string' && value.code.startsWith('HOLDFAST_')
 }
 
-/**
- * Implements `toJSON`: returns an error's name, code, message, own fields and causes. `JSON.stringify` passes a
- * `key` and gets no stacks, since its output also goes to HTTP clients. Error reporters such as Sentry call
- * `toJSON()` without one, and get them.
- */
-export function errorToJson(error: Error, key: string | undefined): unknown {
-  return new JsonCopy({ stacks: key === undefined }).ofOwnError(error)
+/** Returns an error's name, code, message, own fields and causes. */
+export function errorToJson(error: Error): unknown {
+  return new JsonCopy().ofOwnError(error)
 }
 
 /** Returns a copy of any value that `JSON.stringify` accepts. Errors in it keep their message and causes. */
 export function toJsonValue(value: unknown): unknown {
-  return new JsonCopy({ stacks: false }).of(value)
+  return new JsonCopy().of(value)
 }
 
 /** One conversion, with the state that detects cycles and limits the size. */
 class JsonCopy {
   readonly #ancestors = new Set<object>()
-  readonly #stacks: boolean
   #values = 0
-
-  constructor({ stacks }: { readonly stacks: boolean }) {
-    this.#stacks = stacks
-  }
 
   ofOwnError(error: Error): unknown {
     return this.#inside(error, () => this.#error(error, Object.keys(error)))
@@ -98,15 +89,15 @@ class JsonCopy {
   #error(error: object, fields: readonly string[]): object {
     const { name, code, message, stack, cause, errors } = error as Readonly<Record<string, unknown>>
     const others = fields.filter((field) => !['message', 'cause', 'errors', 'stack'].includes(field))
-    return {
+    const json = {
       name: this.of(name),
       code: this.of(code),
       message: typeof message === 'string' ? redact(message) : undefined,
-      ...(this.#stacks && typeof stack === 'string' ? { stack: redact(stack) } : {}),
       ...this.#fields(error, others),
       ...(errors === undefined ? {} : { errors: this.#cause(errors) }),
       ...(cause === undefined ? {} : { cause: this.#cause(cause) }),
     }
+    return typeof stack === 'string' ? withStack(json, redact(stack)) : json
   }
 
   #foreignError(error: object): object {
@@ -127,6 +118,15 @@ class JsonCopy {
   #fields(value: object, fields: readonly string[]): object {
     return Object.fromEntries(fields.map((field) => [field, this.of(Reflect.get(value, field))]))
   }
+}
+
+/**
+ * Error reporters such as Sentry and Vitest read `toJSON()` in place of the error, and need the stack. It is not
+ * enumerable, as on any error, so serialisers that write HTTP responses omit it.
+ */
+function withStack(json: object, stack: string): object {
+  Object.setPrototypeOf(json, Error.prototype)
+  return Object.defineProperty(json, 'stack', { value: stack, configurable: true, writable: true })
 }
 
 function hasToJson(value: object): value is { toJSON(): unknown } {

@@ -45,8 +45,8 @@ export abstract class HoldfastError extends Error {
 // Not declared in the class: that would break the compilation of a subclass with its own `toJSON`, and of an
 // object that implements an error's type.
 Object.defineProperty(HoldfastError.prototype, 'toJSON', {
-  value(this: HoldfastError, key?: string): unknown {
-    return errorToJson(this, key)
+  value(this: HoldfastError): unknown {
+    return errorToJson(this)
   },
   configurable: true,
   writable: true,

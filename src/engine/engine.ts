@@ -51,8 +51,8 @@ export class EngineError extends Error {
   }
 
   /** Users see this error in `holdfast:renew:failed` events. */
-  toJSON(key?: string): unknown {
-    return errorToJson(this, key)
+  toJSON(): unknown {
+    return errorToJson(this)
   }
 }
 

@@ -20,15 +20,14 @@ describe('an error in JSON', () => {
     })
   })
 
-  test('has the stacks if toJSON is called directly, as Sentry and serialize-error do', () => {
+  test('gives error reporters the stacks, but not a serialiser that calls toJSON itself', () => {
     const error = causedBy(new Error('cannot reach redis://:hunter2@127.0.0.1:1'))
-    const json = (error as unknown as { toJSON(): unknown }).toJSON()
-    expect(json).toMatchObject({
-      stack: error.stack,
-      cause: { stack: expect.stringContaining('\n    at ') as string },
-    })
-    expect(JSON.stringify(json)).not.toContain('hunter2')
-    expect(JSON.stringify([error, { error }])).not.toContain('stack')
+    const json = (error as unknown as { toJSON(): Error & { cause: Error } }).toJSON()
+    expect(json).toBeInstanceOf(Error)
+    expect(json.stack).toBe(error.stack)
+    expect(json.cause.stack).toContain('\n    at ')
+    expect(json.cause.stack).not.toContain('hunter2')
+    expect(JSON.stringify(json)).not.toContain('stack')
   })
 
   test('has the cause chain, including the errors of an AggregateError', () => {
