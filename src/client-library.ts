@@ -2,6 +2,7 @@
 // and a bundle written as ESM may have no `require`. Each call names its package by a literal and stands in a
 // `try`, so that bundlers include the installed packages and accept the absence of the others.
 import { isDeepStrictEqual } from 'node:util'
+import { isError } from './util/is-error.js'
 
 /** Vite 8 replaces an optional peer dependency that is not installed by a module that throws this. */
 const VITE_STUB = /^Could not resolve "[^"]+" imported by "holdfast"/
@@ -34,7 +35,7 @@ const IN_ESM =
 
 /** A package that is there and does not work is nobody's server. */
 export function unloadable(name: string, error: unknown): TypeError {
-  const why = error instanceof Error ? error.message : String(error)
+  const why = isError(error) ? error.message : String(error)
   const advice = why.startsWith('Dynamic require of') ? IN_ESM : ''
   const what = `Holdfast.connect() finds the package '${name}', but cannot load it`
   return new TypeError(`${what}: ${why}${advice}`, { cause: error })

@@ -1,6 +1,6 @@
 /** Converts errors to plain data for logs, without cycles, BigInt or the internals of a client. */
 import { EventEmitter } from 'node:events'
-import { types } from 'node:util'
+import { isError } from './util/is-error.js'
 import { withoutSecrets } from './without-secrets.js'
 
 /** Bounds the output for a long cause chain or a large callback result. */
@@ -22,11 +22,6 @@ const CAUSE_FIELDS = [
   'kind',
   'outcome',
 ]
-
-/** Whether a value is an error, including one from another realm, such as a Jest sandbox. */
-function isError(value: unknown): value is Error {
-  return value instanceof Error || types.isNativeError(value)
-}
 
 /** Whether a value is a `HoldfastError` of any copy of the package. Process warnings have no `lock`. */
 export function isFromHoldfast(value: unknown): value is Error & { readonly code: string } {

@@ -1,5 +1,6 @@
 import { errorToJson, isFromHoldfast } from './error-json.js'
 import { aboutName, asText } from './identity.js'
+import { isError } from './util/is-error.js'
 
 /**
  * The codes of all errors that Holdfast itself raises. Test them with {@link isHoldfastError}: two copies of a
@@ -236,7 +237,7 @@ export class QuorumError extends HoldfastError {
 }
 
 function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
+  return isError(error) ? error.message : String(error)
 }
 
 const REPLICATION_ADVICE = 'Check the replicas, or require fewer with the replication option'

@@ -1,3 +1,5 @@
+import { isError } from '../util/is-error.js'
+
 /** Bounds of a number, both inclusive. */
 export interface Range {
   readonly min: number
@@ -36,7 +38,7 @@ export function checkMapped(mapped: unknown, name: string): string {
   try {
     return checkName(mapped)
   } catch (error) {
-    if (error instanceof Error) error.message += `: this is what nameMapper returns for '${name}'`
+    if (isError(error)) error.message += `: this is what nameMapper returns for '${name}'`
     throw error
   }
 }

@@ -2,6 +2,7 @@ import { advised } from '../engine/redis/clients/shared/advice.js'
 import { connectTo } from '../engine/redis/clients/connect.js'
 import { openSql } from '../engine/sql/clients/connect.js'
 import { UnavailableError } from '../errors.js'
+import { isError } from '../util/is-error.js'
 import { describe } from '../options/option-checks.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
 import { withoutSecrets } from '../without-secrets.js'
@@ -57,7 +58,7 @@ async function reached<T>(url: string, opening: Promise<T>): Promise<T> {
     return await opening
   } catch (error) {
     if (error instanceof TypeError) throw error
-    const reason = advised(error instanceof Error ? error.message : String(error))
+    const reason = advised(isError(error) ? error.message : String(error))
     throw new UnavailableError(`Cannot connect to ${withoutSecrets(url)}: ${reason}`, undefined, {
       outcome: 'not-applied',
       cause: error,

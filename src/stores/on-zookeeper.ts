@@ -2,6 +2,7 @@ import { EngineError } from '../engine/engine.js'
 import { LineEngine } from '../engine/line/line-engine.js'
 import { parseZooKeeperAddress } from '../engine/zookeeper/client/address.js'
 import { ZooKeeperStore } from '../engine/zookeeper/zookeeper-store.js'
+import { isError } from '../util/is-error.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
 import { PreparedBacking } from './backing.js'
 import type { Reached } from './by-address.js'
@@ -16,7 +17,7 @@ export async function reachZooKeeper(
   const address = parseZooKeeperAddress(url)
   const store = new ZooKeeperStore({ address, timeoutMs, openWithinMs, clock, ...zookeeper }, identity)
   const session = await store.open(true).catch((error: unknown) => {
-    throw error instanceof EngineError && error.cause instanceof Error ? error.cause : error
+    throw error instanceof EngineError && isError(error.cause) ? error.cause : error
   })
   return {
     backing: new PreparedBacking(() => {

@@ -1,5 +1,6 @@
 import { diagnose, warn } from '../diagnostics.js'
 import { asText } from '../identity.js'
+import { isError } from '../util/is-error.js'
 import { awaitingNames } from '../lease/acquire/awaiting.js'
 import { giveBackFrame, takeFrame, type HolderFrame } from '../lease/hold/holder-frame.js'
 import { Backlog, type Parcel } from './backlog.js'
@@ -70,7 +71,7 @@ export class Callbacks {
 
   /** Tells of an error; never throws. */
   report(error: unknown, change: Change | undefined): void {
-    const why = error instanceof Error ? error.message : String(error)
+    const why = isError(error) ? error.message : String(error)
     const what = change === undefined ? 'cannot look' : `a callback for '${asText(change.key)}' failed`
     const message = `The watch of ${this.#title}: ${what}: ${why}`
     diagnose(this.#title, change === undefined ? 'watch-trouble' : 'watch-callback', message)

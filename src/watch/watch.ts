@@ -3,6 +3,7 @@ import { diagnose } from '../diagnostics.js'
 import { globEscape } from '../glob.js'
 import { ClosedError, HoldfastError, UnavailableError } from '../errors.js'
 import { aboutName } from '../identity.js'
+import { isError } from '../util/is-error.js'
 import type { Lease } from '../lease/hold/lease.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import type { ExclusiveLock } from '../locks/holder-lock.js'
@@ -382,7 +383,7 @@ export class DataWatch implements Watch {
 
   #unavailable(error: unknown): Error {
     if (error instanceof HoldfastError) return error
-    const why = error instanceof Error ? error.message : String(error)
+    const why = isError(error) ? error.message : String(error)
     const terms = { outcome: 'not-applied', cause: error } as const
     const message = aboutName(`The watch of ${this.#title}: ${why}`, this.#title)
     return new UnavailableError(message, undefined, terms)

@@ -1,4 +1,5 @@
 import { systemClock, type Timer } from '../../clock.js'
+import { isError } from '../../util/is-error.js'
 import { within } from '../../within.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from './subscriber-port.js'
 import { growingPause } from '../../growing-pause.js'
@@ -289,5 +290,5 @@ function idOf(channel: string, kind: ChannelKind): string {
 }
 
 function toError(cause: unknown): Error {
-  return cause instanceof Error ? cause : new Error('The subscriber link is down', { cause })
+  return isError(cause) ? cause : new Error('The subscriber link is down', { cause })
 }

@@ -1,3 +1,4 @@
+import { isError } from '../../util/is-error.js'
 import { EngineError, givenUp, type Delivery } from '../engine.js'
 import type { ForeignReply } from '../operations.js'
 import type { ClientPort, Demand, ScriptCall, WaitedReply } from './clients/port.js'
@@ -103,7 +104,7 @@ export class ConfirmedGrants {
       .then(() => false)
       .catch(() => replication.learn(key).then(() => true))
       .catch((error: unknown) => {
-        const why = error instanceof Error ? error.message : String(error)
+        const why = isError(error) ? error.message : String(error)
         throw new EngineError(why, { kind: 'unavailable', outcome: 'unknown', cause: error })
       })
     // The grant may have failed itself, and then nobody asks.

@@ -10,6 +10,7 @@ import {
 } from '../../engine/engine.js'
 import type { Subscription, Topic } from '../../engine/engine.js'
 import type { Operation, ReplyOf } from '../../engine/operations.js'
+import { isError } from '../../util/is-error.js'
 import { Deadlines, graceFor, type Waiting } from './deadlines.js'
 import type { Interrupt } from './interrupt.js'
 import { contested, amongNeighbours, inTurn } from './neighbours.js'
@@ -235,7 +236,7 @@ class Command<R> implements Waiting {
 
 /** A caller's abort reason may be anything; the call itself rejects with it unchanged. */
 function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error('interrupted', { cause: error })
+  return isError(error) ? error : new Error('interrupted', { cause: error })
 }
 
 function noAnswer(how: string): EngineError {

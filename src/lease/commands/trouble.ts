@@ -1,6 +1,7 @@
 /** Classifies failed operations for retry loops, and converts them to the errors that callers see. */
 import { EngineError, type Engine } from '../../engine/engine.js'
 import { QuorumError, ReplicationError, UnavailableError } from '../../errors.js'
+import { isError } from '../../util/is-error.js'
 
 /** Whether another attempt may succeed. */
 export function worthRetrying(error: unknown): boolean {
@@ -18,7 +19,7 @@ export function maybeApplied(error: unknown): boolean {
  */
 export function engineError(error: unknown): EngineError {
   if (error instanceof EngineError) return error
-  const message = error instanceof Error ? error.message : String(error)
+  const message = isError(error) ? error.message : String(error)
   return new EngineError(message, { kind: 'refused', outcome: 'unknown', cause: error })
 }
 
@@ -89,7 +90,7 @@ function inWords(error: unknown, lock: string, what: string): UnavailableError |
   if (error instanceof EngineError && error.shortfall !== undefined)
     return new ReplicationError(lock, error.shortfall, error.cause)
   const outcome = maybeApplied(error) ? 'unknown' : 'not-applied'
-  const why = error instanceof Error ? error.message : String(error)
+  const why = isError(error) ? error.message : String(error)
   return new UnavailableError(`${what} '${lock}': ${why}`, lock, { outcome, cause: causeOf(error) })
 }
 

@@ -1,5 +1,6 @@
 import { isMissing, unlessMissing, unlessStub, unloadable } from '../../../client-library.js'
 import { pause, systemClock } from '../../../clock.js'
+import { isError } from '../../../util/is-error.js'
 import { advised } from './shared/advice.js'
 import { parseAddress, type Address } from './shared/address.js'
 import { isRefusal, UnknownToLibrary, type Troubles } from './shared/connect-errors.js'
@@ -111,8 +112,8 @@ export async function connectTo(url: string, limitMs: number, find: Find = insta
 
 /** What a library says about a connection that it does not get, and why that is. */
 async function explained(error: unknown, address: Address): Promise<Error> {
-  const why = (await whyNot(address)) ?? advised(error instanceof Error ? error.message : String(error))
-  const code: unknown = error instanceof Error ? Reflect.get(error, 'code') : undefined
+  const why = (await whyNot(address)) ?? advised(isError(error) ? error.message : String(error))
+  const code: unknown = isError(error) ? Reflect.get(error, 'code') : undefined
   return Object.assign(new Error(why, { cause: error }), code === undefined ? {} : { code })
 }
 

@@ -1,3 +1,4 @@
+import { isError } from '../../../util/is-error.js'
 import { glideText } from './glide/glide-errors.js'
 import { advised } from './shared/advice.js'
 import { PortError, type PortErrorKind } from './port.js'
@@ -74,7 +75,7 @@ export function replyCode(error: unknown): string | undefined {
 
 /** Whether ioredis has asked a cluster as often as it may, whatever the last answer was. */
 export function isInVain(error: unknown): boolean {
-  return error instanceof Error && IN_VAIN.test(error.message)
+  return isError(error) && IN_VAIN.test(error.message)
 }
 
 /** Sorts the failure of a call. */
@@ -167,14 +168,14 @@ function isRedirection(code: string): boolean {
 }
 
 function messageOf(error: unknown): string {
-  const message = error instanceof Error ? (glideText(error) ?? error.message) : String(error)
+  const message = isError(error) ? (glideText(error) ?? error.message) : String(error)
   return message.replace(IN_VAIN, '')
 }
 
 /** What one node of several said, where a client has that beside its own words: ioredis of a cluster, node-redis in an event. */
 export function ofOneNode(error: unknown): unknown {
   if (typeof error !== 'object' || error === null) return undefined
-  return Reflect.get(error, error instanceof Error ? 'lastNodeError' : 'error')
+  return Reflect.get(error, isError(error) ? 'lastNodeError' : 'error')
 }
 
 /** Before the last answer of any of them; how soon ioredis tries again is nobody's reason. */
@@ -182,11 +183,11 @@ const OF_SENTINELS = /^All sentinels are unreachable.* Last error: |^obseve clie
 
 /** Why there is no connection, as the client said it; of several addresses that were tried in vain there is a code only. */
 export function obstacleFrom(error: unknown): Error {
-  if (typeof error === 'string' || (error instanceof Error && OF_SENTINELS.test(error.message)))
+  if (typeof error === 'string' || (isError(error) && OF_SENTINELS.test(error.message)))
     return new Error(messageOf(error).replace(OF_SENTINELS, ''), { cause: error })
   const ofNode = ofOneNode(error)
-  if (ofNode instanceof Error && ofNode.message !== '') return ofNode
-  if (error instanceof Error && error.message !== '') return error
+  if (isError(ofNode) && ofNode.message !== '') return ofNode
+  if (isError(error) && error.message !== '') return error
   const code: unknown = typeof error === 'object' && error !== null ? Reflect.get(error, 'code') : undefined
   return new Error(typeof code === 'string' ? code : 'the client does not say why', { cause: error })
 }

@@ -1,5 +1,6 @@
 /** Questions to one server, whose refusals are answers, too. */
 import type { Clock } from '../../../clock.js'
+import { isError } from '../../../util/is-error.js'
 import type { Asked, ClockReading } from '../../examination.js'
 import type { RawReply } from '../clients/port.js'
 
@@ -19,7 +20,7 @@ export function asking(send: (command: readonly string[]) => Promise<RawReply>):
 
 /** What an error says. */
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
+  return isError(error) ? error.message : String(error)
 }
 
 /** Compares the server's clock with ours. */

@@ -1,5 +1,6 @@
 /** Asks all primaries, each for itself. */
 import type { Clock } from '../../../clock.js'
+import { isError } from '../../../util/is-error.js'
 import type { Asked, Examination, ExaminationOrder, SilentServer } from '../../examination.js'
 import { PortError, type ChannelKind, type ClientPort } from '../clients/port.js'
 import type { SubscriberEvents, SubscriberPort } from '../clients/port.js'
@@ -125,6 +126,6 @@ async function listening(
     }
     return { value: true }
   } catch (error) {
-    return { why: error instanceof PortError || error instanceof Error ? error.message : String(error) }
+    return { why: isError(error) ? error.message : String(error) }
   }
 }

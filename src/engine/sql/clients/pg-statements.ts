@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto'
+import { isError } from '../../../util/is-error.js'
 
 /** What is known of the way to one server: whether it keeps prepared statements apart for each of its clients. */
 export class PreparedStatements {
@@ -20,7 +21,7 @@ export class PreparedStatements {
    * server process. Then it was surely not executed, and none has a name from now on.
    */
   areLost(error: unknown): boolean {
-    const code: unknown = error instanceof Error ? Reflect.get(error, 'code') : undefined
+    const code: unknown = isError(error) ? Reflect.get(error, 'code') : undefined
     if (code !== UNKNOWN_NAME && code !== KNOWN_NAME && code !== PLAN_OUTDATED) return false
     this.#kept = false
     return true

@@ -1,3 +1,4 @@
+import { isError } from '../../../util/is-error.js'
 import { EngineError, type EngineErrorKind, type EngineTrouble } from '../../engine.js'
 import type { SqlDriver } from './port.js'
 import { SqlConflict, type ConflictReason } from './conflict.js'
@@ -105,7 +106,7 @@ export function toEngineError({ error, dialect, harmless }: Failure): EngineErro
 /** Whether MySQL has given up waiting for a row that a transaction keeps locked. The statement has done nothing. */
 export function isRowLocked(error: unknown): boolean {
   const cause = error instanceof EngineError ? error.cause : undefined
-  return cause instanceof Error && 'errno' in cause && cause.errno === LOCK_WAIT_TIMEOUT
+  return isError(cause) && 'errno' in cause && cause.errno === LOCK_WAIT_TIMEOUT
 }
 
 /** Whether a connection may be used after this. */
@@ -125,7 +126,7 @@ function engineError(kind: EngineErrorKind, outcome: EngineTrouble['outcome'], e
 
 /** Why something failed, in words: of several addresses that were tried in vain there is a code only. */
 export function reasonOf(error: unknown): Error {
-  if (!(error instanceof Error)) return new Error('the driver does not say why', { cause: error })
+  if (!isError(error)) return new Error('the driver does not say why', { cause: error })
   const { message, sqlMessage, code } = error as { message: string; sqlMessage?: unknown; code?: unknown }
   // The package mariadb puts the whole statement into the message.
   const words = [sqlMessage, message, code].filter((text) => typeof text === 'string')

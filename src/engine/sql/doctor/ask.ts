@@ -1,3 +1,4 @@
+import { isError } from '../../../util/is-error.js'
 import { fieldOf } from '../../../sql-query.js'
 import type { Asked } from '../../examination.js'
 import type { SqlValue } from '../connections/port.js'
@@ -40,7 +41,7 @@ export function whyOf(error: unknown): string {
 
 /** The code of the database's error; '': it has none. */
 export function codeOf(error: unknown): string {
-  const cause = error instanceof Error ? error.cause : undefined
+  const cause = isError(error) ? error.cause : undefined
   const [errno, name] = [fieldOf(cause, 'errno'), fieldOf(cause, 'code')]
   const code = typeof errno === 'number' ? errno : name
   return typeof code === 'string' || typeof code === 'number' ? String(code) : ''

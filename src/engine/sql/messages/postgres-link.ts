@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { isError } from '../../../util/is-error.js'
 import type { LinkErrors, LinkHandlers, SubscriberLink } from '../../messages/subscriber.js'
 import { within } from '../../../within.js'
 import type { SqlConnection, SqlDriver } from '../connections/port.js'
@@ -17,7 +18,7 @@ class DeafError extends Error {
 /** What goes wrong on such links. */
 export const LINK_ERRORS: LinkErrors = {
   refused: (error) => error instanceof DeafError,
-  told: (error) => (error instanceof Error ? error : new Error(String(error))),
+  told: (error) => (isError(error) ? error : new Error(String(error))),
   closed: () => new Error('The listener is closed'),
 }
 

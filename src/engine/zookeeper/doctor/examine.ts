@@ -1,5 +1,6 @@
 /** Asks a ZooKeeper what there is to know of it. */
 import { randomUUID } from 'node:crypto'
+import { isError } from '../../../util/is-error.js'
 import type {
   Asked,
   EnsembleExamination,
@@ -141,5 +142,5 @@ async function asked<T>(work: Promise<T>): Promise<Asked<T>> {
 }
 
 function whyOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
+  return isError(error) ? error.message : String(error)
 }

@@ -1,4 +1,5 @@
 import { QuorumError, type MemberResult } from '../../../errors.js'
+import { isError } from '../../../util/is-error.js'
 import type { Nesting } from '../../../options/options.js'
 import type { HeldLease } from '../../hold/lease.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
@@ -60,6 +61,6 @@ export function troubleOf(
   results: readonly MemberResult[],
 ): Error {
   const failed = results.find((result) => result.outcome === 'error')
-  if (size === 1 && failed?.error instanceof Error) return failed.error
+  if (size === 1 && isError(failed?.error)) return failed.error
   return new QuorumError(title, quorum, results)
 }

@@ -1,3 +1,5 @@
+import { isError } from '../../../../util/is-error.js'
+
 /** Names of valkey-glide for what servers answer, and the servers' own words. */
 const CODES: ReadonlyMap<string, string> = new Map([
   ['ResponseError', 'ERR'],
@@ -32,10 +34,10 @@ export function glideText({ name, message }: Error): string | undefined {
 
 /** Whether a command of valkey-glide failed because of the link: it broke, no answer came in time, or the library expects that. */
 export function isLinkTrouble(error: unknown): boolean {
-  return error instanceof Error && OF_THE_LINK.has(error.name)
+  return isError(error) && OF_THE_LINK.has(error.name)
 }
 
 /** Whether valkey-glide got no answer in its own time, or only ones after which it asked again by itself. */
 export function isTimeout(error: unknown): boolean {
-  return error instanceof Error && error.name === 'TimeoutError'
+  return isError(error) && error.name === 'TimeoutError'
 }

@@ -1,4 +1,5 @@
 import * as tls from 'node:tls'
+import { isError } from '../../../../util/is-error.js'
 import type { GlideConfig } from './glide-client.js'
 import { OwnLink, type Answers, type OwnLinkEvents, type Target } from './own-link.js'
 import { PortError } from '../port.js'
@@ -107,7 +108,7 @@ export class GlideLink {
       }
       this.#link?.close()
     }
-    throw failure instanceof Error ? failure : new Error('None of the addresses is a primary')
+    throw isError(failure) ? failure : new Error('None of the addresses is a primary')
   }
 
   async #enter(config: GlideConfig, address: Address): Promise<OwnLink> {

@@ -1,3 +1,4 @@
+import { isError } from '../../../../util/is-error.js'
 import { replyCode } from '../errors.js'
 import type { NodeRedisSentinel, SendOptions } from './node-redis-client.js'
 
@@ -64,5 +65,5 @@ export class OneAttempt {
 }
 
 function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(String(error))
+  return isError(error) ? error : new Error(String(error))
 }

@@ -1,3 +1,4 @@
+import { isError } from '../../../../util/is-error.js'
 import { ofOneNode, toPortError } from '../errors.js'
 
 /** A library does not know what an address asks for; another one may. */
@@ -29,7 +30,7 @@ export function troublesOf(client: {
   const refused = new Promise<never>((_resolve, reject) => {
     client.on('error', (error) => {
       last = causeOf(error)
-      if (isRefusal(last)) reject(last instanceof Error ? last : new Error(String(last)))
+      if (isRefusal(last)) reject(isError(last) ? last : new Error(String(last)))
     })
   })
   refused.catch(() => undefined)
@@ -39,5 +40,5 @@ export function troublesOf(client: {
 /** Gives the last node's error where an ioredis cluster could use none of its nodes. */
 function causeOf(error: unknown): unknown {
   const ofNode = ofOneNode(error)
-  return ofNode instanceof Error ? ofNode : error
+  return isError(ofNode) ? ofNode : error
 }

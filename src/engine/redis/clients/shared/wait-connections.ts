@@ -1,3 +1,4 @@
+import { isError } from '../../../../util/is-error.js'
 import { noteOnce, type Delivery } from '../../../delivery.js'
 import { toWaitError } from '../errors.js'
 import { PortError, type Demand, type Primaries, type RawReply } from '../port.js'
@@ -123,7 +124,7 @@ class WaitConnection {
       return link
     } catch (error) {
       this.close()
-      const message = `No connection for WAIT: ${error instanceof Error ? error.message : String(error)}`
+      const message = `No connection for WAIT: ${isError(error) ? error.message : String(error)}`
       return new PortError(message, { kind: 'connection', outcome: 'not-applied', cause: error })
     }
   }
@@ -187,7 +188,7 @@ function limitOf(batch: readonly Item[]): number {
 
 function causeText(error: unknown): string {
   const cause = error instanceof PortError ? (error.cause ?? error) : error
-  return cause instanceof Error ? cause.message : String(cause)
+  return isError(cause) ? cause.message : String(cause)
 }
 
 function asPortError(error: unknown): PortError {

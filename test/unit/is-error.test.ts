@@ -1,0 +1,15 @@
+/** Under Jest, the errors of Node's sockets come from another realm. */
+import { runInNewContext } from 'node:vm'
+import { expect, test } from 'vitest'
+import { reasonOf } from '../../src/engine/sql/connections/errors.js'
+import { unloadable } from '../../src/client-library.js'
+
+const foreign = runInNewContext("new Error('connect ECONNREFUSED')") as Error
+
+test("a database connection's error from another realm keeps its reason", () => {
+  expect(reasonOf(foreign)).toBe(foreign)
+})
+
+test("a client's load error from another realm keeps its message", () => {
+  expect(unloadable('pg', foreign).message).toMatch(/cannot load it: connect ECONNREFUSED$/)
+})
