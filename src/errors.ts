@@ -371,7 +371,7 @@ export type AnyHoldfastError =
 export function isHoldfastError<Code extends HoldfastErrorCode = HoldfastErrorCode>(
   error: unknown,
   code?: Code,
-): error is Extract<AnyHoldfastError, { readonly code: Code }> {
+): error is Extract<AnyHoldfastError, Record<'code', Code>> {
   return isFromHoldfast(error) && (code === undefined || error.code === code)
 }
 
