@@ -48,7 +48,7 @@ const MYSQL: Brand = {
       ...MAKING,
       '--initialize-insecure',
       `--init-file=${join(dir, 'setup.sql')}`,
-      `--datadir=${join(dir, 'data')}`,
+      ...foldersIn(dir),
     ],
     files: { 'setup.sql': `${SETUP.join('\n')}\n` },
   }),
@@ -59,7 +59,7 @@ const MARIADB: Brand = {
   usual: { innodb_log_file_size: '16M' },
   making: (program, common) => ({
     program,
-    args: (dir) => [...common, ...MAKING, '--bootstrap', `--datadir=${join(dir, 'data')}`],
+    args: (dir) => [...common, ...MAKING, '--bootstrap', ...foldersIn(dir)],
     files: { input: mariadbTables(baseOf(program)) },
   }),
 }
@@ -85,7 +85,7 @@ function start(brand: Brand, programName: string, options: DatabaseOptions): Pro
     program,
     args: (dir: string, port: number) => [
       ...common,
-      `--datadir=${join(dir, 'data')}`,
+      ...foldersIn(dir),
       `--socket=${join(dir, 'socket')}`,
       `--pid-file=${join(dir, 'pid')}`,
       `--port=${port}`,
@@ -97,6 +97,11 @@ function start(brand: Brand, programName: string, options: DatabaseOptions): Pro
     farewell: 'SIGTERM' as const,
   }
   return startServer(recipe, options)
+}
+
+/** A starting server deletes all temporary tables in its `tmpdir`, so servers must not share one. */
+function foldersIn(dir: string): string[] {
+  return [`--datadir=${join(dir, 'data')}`, `--tmpdir=${dir}`]
 }
 
 function argsOf(settings: Readonly<Record<string, string | number>>): string[] {
