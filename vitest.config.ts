@@ -1,5 +1,6 @@
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
+import { BaseSequencer, type TestSpecification } from 'vitest/node'
 import { todaysSources } from './test/releases/todays-sources.js'
 
 /** Other releases of the clients than those installed here, by the names under which tests import them: see tools/clients.mjs. */
@@ -18,6 +19,14 @@ const databases = ['postgres', 'mysql', 'mariadb', 'pgbouncer', 'zookeeper']
 /** In the quick run a file of this name waits for the full one: see CONTRIBUTING.md. */
 const later = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] : []
 
+/** Vitest starts large files first. The contract file of each SQL server is tiny, but runs longest by far. */
+class ContractsFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const rank = ({ moduleId }: TestSpecification): number => (moduleId.endsWith('/contract.test.ts') ? 0 : 1)
+    return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))
+  }
+}
+
 export default defineConfig({
   test: {
     pool: 'forks',
@@ -25,6 +34,7 @@ export default defineConfig({
     isolate: false,
     // More than there are cores: most of the time they wait for servers and for time to pass.
     maxWorkers: 4,
+    sequence: { sequencer: ContractsFirst },
     // What is printed by a test that fails belongs to its story; all else hides how far the run is.
     silent: 'passed-only',
     execArgv: ['--no-warnings'],

@@ -24,19 +24,11 @@ const FULL = '.full.test.'
 const MAIN_PROJECTS = ['holdfast', 'cli', 'package'].flatMap((name) => ['--project', name])
 /** The first has DELIFEQ, the second DELEX. */
 const NATIVE_SERVERS = ['valkey-9', 'redis-8.6']
-const DATABASES = [
+const SQL_SERVERS = [
   { title: 'PostgreSQL', project: 'postgres', needs: ['postgres'], safety: true },
   { title: 'PgBouncer', project: 'pgbouncer', needs: ['postgres', 'pgbouncer'] },
   { title: 'MySQL', project: 'mysql', needs: ['mysql'] },
   { title: 'MariaDB', project: 'mariadb', needs: ['mariadb'], safety: true },
-  {
-    title: 'ZooKeeper',
-    project: 'zookeeper',
-    needs: ['3.8'],
-    optional: '3.9',
-    ensure: ensureZookeeper,
-    safety: true,
-  },
 ]
 /** All that depends on servers and clients. */
 const MATRIX_FOLDERS = [
@@ -122,24 +114,31 @@ function interop(versions) {
   })
 }
 
-/** All that needs a database, one after the other. */
-async function databases(args) {
-  for (const { title, project, needs, optional, ensure = ensureDatabase, safety = false } of DATABASES) {
+/** One vitest run for all SQL servers, so that their long contract files overlap; then the safety runs. */
+async function sqlServers(args) {
+  const available = []
+  for (const server of SQL_SERVERS) {
     const bring = async () => {
-      for (const name of needs) await ensure(name)
+      for (const name of server.needs) await ensureDatabase(name)
     }
-    await ifThere(`the tests on a real ${title}`, bring, async () => {
-      const env = {}
-      if (optional !== undefined) {
-        await ensure(optional).catch((error) => {
-          console.log(error.message)
-          env.HOLDFAST_MISSING = `${title} ${optional}`
-        })
-      }
-      await vitest(title, ['--project', project, ...args], env)
-      if (safety) await safetyRun(`safety run on ${title}, short form`, ['--shape', project])
-    })
+    await ifThere(`the tests on ${server.title}`, bring, () => available.push(server))
   }
+  if (available.length === 0) return
+  const projects = available.flatMap(({ project }) => ['--project', project])
+  await vitest(available.map(({ title }) => title).join(', '), [...projects, ...args])
+  for (const { title, project } of available.filter(({ safety }) => safety))
+    await safetyRun(`safety run on ${title}, short form`, ['--shape', project])
+}
+
+/** Without ZooKeeper 3.9, the tests on 3.8 still run. */
+async function zookeeper(args) {
+  const env = {}
+  await ensureZookeeper('3.9').catch((error) => {
+    console.log(error.message)
+    env.HOLDFAST_MISSING = 'ZooKeeper 3.9'
+  })
+  await vitest('ZooKeeper', ['--project', 'zookeeper', ...args], env)
+  await safetyRun('safety run on ZooKeeper, short form', ['--shape', 'zookeeper'])
 }
 
 /** Commands of a server's own in place of scripts. */
@@ -177,7 +176,13 @@ async function quick() {
 async function full() {
   await vitest('full run', [...MAIN_PROJECTS, FULL])
   const hasReleases = await ifThere('compatibility with the released commits', ensureRelease, () => true)
-  await databases(hasReleases ? [] : ['--exclude', '**/releases.test.ts'])
+  const args = hasReleases ? [] : ['--exclude', '**/releases.test.ts']
+  await sqlServers(args)
+  await ifThere(
+    'the tests on ZooKeeper',
+    () => ensureZookeeper('3.8'),
+    () => zookeeper(args),
+  )
   if (hasReleases) await vitest('compatibility with the released commits', ['--project', 'releases'])
   for (const name of NATIVE_SERVERS) await native(name)
   await interop(REDISSON_VERSIONS.slice(0, 1))
