@@ -204,7 +204,9 @@ export async function broken(mutant: Mutant, options: RunOptions): Promise<Count
 function found(world: World, { name, what, caughtBy }: Mutant, startedAt: number): boolean {
   const readAt = now()
   // A running hold counts until its deadline, although its holder may yet release it or notice a loss.
-  const finding = judgeSoFar(world.story()).find(({ check, at }) => caughtBy.includes(check) && at <= readAt)
+  const finding = judgeSoFar(world.story())
+    .filter(({ check, at }) => check !== 'overlap' || at <= readAt)
+    .find(({ check }) => caughtBy.includes(check))
   if (finding === undefined) return false
   const seconds = ((now() - startedAt) / 1_000).toFixed(1)
   console.log(`  ok    found after ${seconds} s: ${name} (${what})`)
