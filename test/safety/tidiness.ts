@@ -95,8 +95,9 @@ function suspects(story: Story): (sighting: Sighting) => Suspect | undefined {
     if (tenure !== undefined) {
       const { process, calls } = tenure
       const granted = Math.max(...calls.map(({ hold }) => hold?.grantedAt ?? 0))
-      if (sighting.queued && cameBack(story, placeOf(sighting, { from: granted, to: granted })))
-        return undefined
+      // The first grant took the owner out of the queue. Nested calls and local hand-overs do not touch the queue.
+      const dequeued = calls[0]?.hold?.tenure.grants[0] ?? { from: granted, to: granted }
+      if (sighting.queued && cameBack(story, placeOf(sighting, dequeued))) return undefined
       return sighting.queued
         ? {
             process,

@@ -127,6 +127,11 @@ describe('places in a queue that come back', () => {
     expect(queue(205).found).toEqual(['ghost'])
   })
 
+  test('are judged by the grant that dequeued the owner, not by later local hand-overs', () => {
+    const history = queue(90).take(215, '1.1#2', { owner: A, until: 1_088 }).release(220, '1.1#2')
+    expect(history.found).toEqual([])
+  })
+
   test('are a fault if they were not there when the servers went on', () => {
     const late = queue(90).shows(400, [], [A, D]).shows(20_100, [], [A, D])
     expect(late.found).toEqual(['ghost'])
