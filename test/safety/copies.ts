@@ -34,8 +34,18 @@ export async function slowCopies(primary: RedisServer): Promise<void> {
   await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', Math.ceil((COPY_MS * 1_000) / keys))
 }
 
-/** As it was before. */
+/** Restores the settings, and resolves when the replicas also have what was written during the copy. */
 export async function quickCopies(primary: RedisServer): Promise<void> {
   await primary.send('CONFIG', 'SET', 'rdb-key-save-delay', 0)
   await primary.send('CONFIG', 'SET', 'repl-diskless-sync-delay', 0)
+  await caughtUp(primary)
+}
+
+/** A replica is listed as online as soon as its copy is sent. Promoting it then loses all writes since the snapshot. */
+async function caughtUp(primary: RedisServer): Promise<void> {
+  const info = async (): Promise<string> => String(await primary.send('INFO', 'replication'))
+  const written = Number(/^master_repl_offset:(\d+)/m.exec(await info())?.[1])
+  const confirmed = async (): Promise<boolean> =>
+    [...(await info()).matchAll(/,offset=(\d+)/g)].every(([, offset]) => Number(offset) >= written)
+  await eventually(confirmed, 'replicas that have caught up', COPIED_WITHIN_MS)
 }

@@ -45,6 +45,7 @@ const cutReplicas = inShape(
   async (shape, scene) => {
     const dead = shape.servers.primary
     const from = now()
+    for (const replica of shape.servers.replicas) await reaches(replica, await offsetOf(dead))
     await shape.servers.loseLatest(() => standAlone(scene, dead, { from, replication: shape.replication }))
     await leadTo(shape, scene, dead)
   },
