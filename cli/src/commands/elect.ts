@@ -1,13 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { UnavailableError, type CurrentLeader, type Holdfast, type Leader } from 'holdfast'
+import { UnavailableError, type Holdfast, type Leader } from 'holdfast'
 import { connected, nameOf, type Place } from '../connection.js'
 import { ENDS, interruptible } from '../interruptible.js'
-import { who } from '../output/locks.js'
-import { note, print, say } from '../output/print.js'
-import { json, visible } from '../output/text.js'
+import { note, say } from '../output/print.js'
 import { supervise, type Outcome } from '../running/supervise.js'
 import { leaseTimes, type LeaseChoice } from './lock-options.js'
-import type { LookOptions } from './look.js'
 import { told, type Words } from './run.js'
 
 /** A server that refuses does so at once. */
@@ -55,20 +52,4 @@ async function term(
       )
     }
   }
-}
-
-/** Tells who leads, a line for each change, until Ctrl-C. */
-export async function observe(name: string, options: LookOptions): Promise<void> {
-  await connected(options, {}, (holdfast) =>
-    interruptible(async (signal) => {
-      for await (const leader of holdfast.leader(name).observe({ signal }))
-        print(options.json === true ? json(leader ?? null) : inWords(leader))
-    }),
-  )
-}
-
-function inWords(leader: CurrentLeader | undefined): string {
-  const time = new Date().toISOString()
-  if (leader === undefined) return `${time}  nobody leads`
-  return `${time}  ${visible(who(leader))} leads, term ${String(leader.token)}`
 }

@@ -1,4 +1,4 @@
-import { InvalidArgumentError, Option, type Command } from 'commander'
+import { InvalidArgumentError } from 'commander'
 import type { Holdfast, Lease, PermitLease } from 'holdfast'
 
 /** Which object a command runs under, and how it is taken. Times are seconds. */
@@ -20,57 +20,10 @@ export interface LeaseChoice {
 /** What a command runs under. */
 export type AnyHeld = Lease | PermitLease
 
-const KINDS = ['fair', 'read', 'write', 'fenced', 'permits'] as const
-const LEASE_S = 30
 /** Shorter ones are over before a busy machine has renewed them. */
 const SHORTEST_LEASE_S = 2
 const GRACE_S = 5
 const SECOND = 1_000
-
-/** A number of seconds, with fractions. @throws InvalidArgumentError */
-export function seconds(text: string): number {
-  const value = Number(text)
-  if (text.trim() !== '' && Number.isFinite(value) && value >= 0) return value
-  throw new InvalidArgumentError('It must be a number of seconds, 0 or more.')
-}
-
-/** Whole numbers in a range. */
-export function between(min: number, max: number): (text: string) => number {
-  return (text) => {
-    const value = Number(text)
-    if (text.trim() !== '' && Number.isSafeInteger(value) && value >= min && value <= max) return value
-    const range =
-      max === Number.MAX_SAFE_INTEGER ? `from ${String(min)} on` : `from ${String(min)} to ${String(max)}`
-    throw new InvalidArgumentError(`It must be a whole number ${range}.`)
-  }
-}
-
-/** Adds the options that say which object it is. */
-export function withLockOptions(command: Command): Command {
-  const kinds: readonly Option[] = [
-    new Option('--fair', 'first come, first served, across all machines'),
-    new Option('--read', 'beside other readers, and never beside a writer'),
-    new Option('--write', 'beside nobody, where others use --read'),
-    new Option('--fenced', 'with a token that grows with every holder, in HOLDFAST_TOKEN'),
-    new Option('--permits <n>', 'at most n at a time')
-      .argParser(between(1, Number.MAX_SAFE_INTEGER))
-      .conflicts('minHold'),
-  ]
-  for (const [i, kind] of kinds.entries())
-    command.addOption(kind.conflicts(KINDS.filter((_, other) => other !== i).slice()))
-  return command
-}
-
-/** Adds the options that say how long a lease lasts without its holder. */
-export function withLeaseOptions(command: Command): Command {
-  return command
-    .option('--lease <seconds>', 'how long the lock outlives a machine that died', seconds, LEASE_S)
-    .option(
-      '--grace <seconds>',
-      'from TERM to KILL, if the lock is lost (default: 5, or a quarter of the lease)',
-      seconds,
-    )
-}
 
 /** The settings of the connection, and the grace period, in milliseconds. @throws InvalidArgumentError */
 export function leaseTimes({ lease, grace }: LeaseChoice): {
