@@ -40,3 +40,17 @@ export function unloadable(name: string, error: unknown): TypeError {
   const what = `Holdfast.connect() finds the package '${name}', but cannot load it`
   return new TypeError(`${what}: ${why}${advice}`, { cause: error })
 }
+
+/**
+ * Returns a loader that finds packages as the module at `location` would, or undefined without a location.
+ * @throws TypeError if the location is not an absolute path or a file URL
+ */
+export function packagesFrom(location: string | undefined): ((name: string) => Promise<unknown>) | undefined {
+  if (location === undefined) return undefined
+  if (!location.startsWith('file:') && !process.getBuiltinModule('node:path').isAbsolute(location))
+    throw new TypeError(
+      `resolveFrom must be an absolute path or a file URL, but is ${JSON.stringify(location)}`,
+    )
+  const load = process.getBuiltinModule('node:module').createRequire(location)
+  return (name) => Promise.resolve(name).then<unknown>(load).catch(unlessMissing)
+}

@@ -1,6 +1,8 @@
+import type { ObjectType } from '../diagnostics.js'
 import type { Identity } from '../identity.js'
 import { look } from '../lease/acquire/holders.js'
 import type { Card } from '../lease/targets/card.js'
+import { LOCK_TYPES } from '../lease/targets/lock-types.js'
 import type { Target } from '../lease/targets/target.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 
@@ -19,6 +21,11 @@ export interface Holder {
    * second or two.
    */
   readonly since: number | undefined
+  /**
+   * The kind of object that the holder acquired, published together with `since`. It distinguishes kinds that
+   * are stored alike, such as `lock`, `fencedLock` and `leader`.
+   */
+  readonly acquiredAs?: ObjectType | undefined
 }
 
 /** Fetches a lock's holder, or its first reader. @throws what `look` throws */
@@ -35,11 +42,15 @@ export function holderFrom(
   { owner, holdCount, ttlMs }: { readonly owner: string; readonly holdCount: number; readonly ttlMs: number },
   card: Card | undefined,
 ): Holder {
+  const entry = card?.holding.find((held) => held.owner === owner)
+  // Another process wrote the type, perhaps with a later version.
+  const type = Object.values(LOCK_TYPES).find(({ toldAs }) => toldAs === entry?.type)
   return {
     owner,
     holdCount,
     remaining: ttlMs < 0 ? Infinity : ttlMs,
     process: card?.identity,
-    since: card?.holding.find((entry) => entry.owner === owner)?.since,
+    since: entry?.since,
+    acquiredAs: type?.toldAs,
   }
 }

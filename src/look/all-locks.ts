@@ -43,6 +43,12 @@ export interface LockInUse {
   readonly queue: readonly Waiter[]
 }
 
+/** What an error names: the lock or the pattern that the caller asked for. */
+interface Subject {
+  readonly noun: 'Lock' | 'Locks'
+  readonly title: string
+}
+
 const KEYS: ReadonlySet<string> = new Set<keyof LocksOptions>(['pattern'])
 
 /** Validates the options and returns the prefixed pattern. @throws TypeError or RangeError */
@@ -64,14 +70,18 @@ export async function* allLocks(
 ): AsyncGenerator<LockInUse, void, undefined> {
   const told = new Set<string>()
   const only = globLiteral(pattern)
-  const cards = await allCards(runtime).catch((error: unknown) => {
+  const subject: Subject =
+    only === undefined
+      ? { noun: 'Locks', title: pattern.slice(globEscape(prefix).length) }
+      : { noun: 'Lock', title: only.slice(prefix.length) }
+  const cards = await allCards(runtime, subject).catch((error: unknown) => {
     if (only === undefined || !isRefused(error)) throw error
     // A user without permission to list all processes may still look up this lock's holders.
     return undefined
   })
   // A literal name needs no scan.
   const names = only === undefined ? runtime.commands.engine.names(pattern) : justOne(only)
-  for await (const page of reachable(runtime, names)) {
+  for await (const page of reachable(runtime, names, subject)) {
     const fresh = [...new Set(page)].filter((name) => !told.has(name))
     const seen = await Promise.all(fresh.map((name) => look(runtime, name, cards === undefined)))
     for (const [i, name] of fresh.entries()) {
@@ -104,9 +114,9 @@ function isRefused(error: unknown): boolean {
 }
 
 /** Fetches the cards of all processes that publish one. */
-async function allCards(runtime: LockRuntime): Promise<readonly Card[]> {
+async function allCards(runtime: LockRuntime, subject: Subject): Promise<readonly Card[]> {
   const cards = new Map<string, Card>()
-  for await (const clients of reachable(runtime, runtime.commands.engine.clients())) {
+  for await (const clients of reachable(runtime, runtime.commands.engine.clients(), subject)) {
     const told = await cardsOf(
       runtime,
       clients.map((client) => `${client}:`),
@@ -125,6 +135,7 @@ async function cardsOf({ acquaintances }: LockRuntime, owners: Iterable<string>)
 async function* reachable<T>(
   runtime: LockRuntime,
   pages: AsyncIterable<T>,
+  { noun, title }: Subject,
 ): AsyncGenerator<T, void, undefined> {
   try {
     for await (const page of pages) {
@@ -132,7 +143,7 @@ async function* reachable<T>(
       yield page
     }
   } catch (error) {
-    if (!runtime.closed) throw unavailable(engineError(error), '*', 'Locks')
+    if (!runtime.closed) throw unavailable(engineError(error), title, noun)
   }
   if (runtime.closed) throw new ClosedError()
 }

@@ -133,6 +133,12 @@ export interface HoldfastOptions extends DatabaseOptions {
   readonly defaults?: AcquireDefaults | undefined
   /** ZooKeeper authentication, access control and TLS. */
   readonly zookeeper?: ZooKeeperOptions | undefined
+  /**
+   * A module's absolute path or file URL, such as `import.meta.url`. `connect()` then finds client packages as
+   * that module would. For tools that bring their own clients.
+   * @defaultValue Holdfast's own location
+   */
+  readonly resolveFrom?: string | undefined
   /** The time source, for tests. @defaultValue the machine's clocks */
   readonly clock?: Clock | undefined
 }
@@ -221,6 +227,7 @@ export interface ResolvedHoldfastOptions {
   readonly clock: Clock
   readonly database: ResolvedDatabase
   readonly zookeeper: ResolvedZooKeeper
+  readonly resolveFrom: string | undefined
   /** The options that the user set explicitly. */
   readonly given: ReadonlySet<string>
 }
@@ -266,6 +273,7 @@ const HOLDFAST_KEYS: ReadonlySet<string> = new Set<keyof HoldfastOptions>([
   'identity',
   'defaults',
   'zookeeper',
+  'resolveFrom',
   'clock',
   ...DATABASE_KEYS,
 ])
@@ -320,6 +328,7 @@ export function resolveHoldfastOptions(options: HoldfastOptions = {}): ResolvedH
     clock: options.clock === undefined ? systemClock : clockOption(options.clock),
     database: resolveDatabase(options),
     zookeeper: resolveZooKeeper(options.zookeeper),
+    resolveFrom: options.resolveFrom === undefined ? undefined : text(options.resolveFrom, 'resolveFrom'),
     given: givenIn(options),
   } satisfies ResolvedHoldfastOptions)
 }

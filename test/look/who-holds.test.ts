@@ -164,6 +164,16 @@ describe.each(Object.keys(STORES))('on %s', (store) => {
       expect(waiter).toMatchObject({ process: { name: 'reports' }, since: expect.any(Number) as number })
   }, 20_000)
 
+  it('a holder reports which kind of lock it acquired', async () => {
+    const make = open()
+    const [one, other] = [await make(), await make()]
+    await one.lock('a').acquire()
+    await one.leader('b').campaign()
+    const kinds = async () => (await all(other)).flatMap(({ holders }) => holders[0]?.acquiredAs ?? [])
+    await eventually(async () => (await kinds()).length === 2, 'both holds are published')
+    expect(await kinds()).toEqual(['lock', 'leader'])
+  })
+
   it('one that tells nothing is not known, and holds all the same', async () => {
     const make = open()
     const [one, other] = [await make({ identity: false }), await make()]
