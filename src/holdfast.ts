@@ -1,7 +1,7 @@
 import { resolveDoctorOptions, type ExaminationOptions } from './doctor/doctor-options.js'
 import { examineAll, type Patient } from './doctor/doctor.js'
 import type { DoctorReport } from './doctor/report.js'
-import type { Topic } from './engine/engine.js'
+import type { LockTable, Topic } from './engine/engine.js'
 import { ClosedError } from './errors.js'
 import { checkPolicy, exponentialBackoff } from './lease/targets/backoff.js'
 import type { Lease } from './lease/hold/lease.js'
@@ -46,6 +46,7 @@ import {
   type ResolvedHoldfastOptions,
 } from './options/options.js'
 import { allLocks, resolvePattern, type LockInUse, type LocksOptions } from './look/all-locks.js'
+import { lockTable } from './look/lock-table.js'
 import { ownLocks, type OwnLock } from './look/own-locks.js'
 import { PreparedBacking, type Backing } from './stores/backing.js'
 import { backingAt } from './stores/by-address.js'
@@ -278,6 +279,15 @@ export class Holdfast implements AsyncDisposable {
     const pattern = resolvePattern(options, prefix)
     if (this.#runtime.closed) throw new ClosedError()
     return allLocks(this.#runtime, { pattern, prefix })
+  }
+
+  /**
+   * Returns the lock table's qualified name, and whether the table exists. Creates nothing. On stores other than
+   * PostgreSQL, MySQL and MariaDB it resolves to `undefined` without I/O.
+   * @throws UnavailableError, ClosedError
+   */
+  lockTable(): Promise<LockTable | undefined> {
+    return lockTable(this.#runtime)
   }
 
   /** What this `Holdfast` holds and waits for right now, and where in the program that was asked for. Without I/O. */

@@ -100,6 +100,14 @@ export interface News {
 /** Receives news of writes. `resync` means that some may have been missed; after `down` none come until the next `resync`. */
 export type DataListener = (news: News | 'resync' | 'down') => void
 
+/** The table that holds the locks on PostgreSQL, MySQL or MariaDB. */
+export interface LockTable {
+  /** The name with its schema, or on MySQL and MariaDB its database, as the option `table` accepts it. */
+  readonly name: string
+  /** Whether the table exists. */
+  readonly exists: boolean
+}
+
 /** The contract between the runtime and a store that keeps the state of locks. */
 export interface Engine {
   /** The engine's name in messages, e.g. `memory` or `redis (ioredis)`. */
@@ -166,6 +174,8 @@ export interface Engine {
   checkObject?(type: ObjectType): void
   /** Refuses keys, or a pattern, that cannot be watched on this engine, by throwing; without I/O. */
   checkWatch(what: string | readonly string[]): void
+  /** Locates the lock table without creating it. Engines without a table omit it. Rejects with {@link EngineError}. */
+  lockTable?(): Promise<LockTable>
   /** Collects facts about the servers for the doctor. Engines without servers omit it. No answer of a server makes it reject. */
   examine?(order: ExaminationOrder): Promise<AnyExamination>
   /** Closes what the engine itself opened. Never rejects. */

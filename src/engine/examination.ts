@@ -169,6 +169,10 @@ export interface TableFacts {
   readonly unfit: string
   /** How the table is stored; undefined if it does not exist. */
   readonly storage: Asked<TableStorage> | undefined
+  /** Tables of the same name in other schemas. Empty if the option `table` names a schema. */
+  readonly namesakes: readonly string[]
+  /** The pool's connection hooks, which Holdfast does not run. Empty if the option `table` names a schema. */
+  readonly skippedHooks: readonly string[]
 }
 
 /** Other servers that take over what this one writes. */

@@ -213,7 +213,8 @@ export class Runtime implements LockRuntime {
   }
 
   async #close(): Promise<void> {
-    for (const call of this.#calls.all()) if (!call.nested) call.fire(new ClosedError(call.title, true))
+    for (const call of this.#calls.all())
+      if (!call.nested) call.fire(new ClosedError(call.title, !call.patient))
     const closers = Promise.all([...this.#closers].map((closer) => closer()))
     if (!this.#drain.over) {
       const callOff = tellLeftOpen(this)

@@ -3,19 +3,29 @@ import { describe, inRange } from './option-checks.js'
 /** Options for PostgreSQL, MySQL and MariaDB. */
 export interface DatabaseOptions {
   /**
-   * The lock table, optionally schema-qualified. Programs with different tables do not exclude each other.
+   * The lock table, preferably with its schema: `'public.holdfast_locks'`. Programs with different tables do not
+   * exclude each other. Case matters. Put a part with characters other than letters, digits and `_` in double quotes.
    * @defaultValue `'holdfast_locks'`
    */
   readonly table?: string | undefined
-  /** Whether to create the table if it is missing. @defaultValue `true` */
+  /**
+   * Whether to create the table if it is missing. If false, reads of a missing table find nothing, and writes reject.
+   * @defaultValue `true`
+   */
   readonly createTable?: boolean | undefined
   /** The most connections Holdfast opens for statements; idle ones are closed. 1…100. @defaultValue 3 */
   readonly connections?: number | undefined
 }
 
+/** A table's name, unquoted. On MySQL and MariaDB, the schema is the database. */
+export interface TableName {
+  readonly schema?: string | undefined
+  readonly name: string
+}
+
 /** Validated database options. */
 export interface ResolvedDatabase {
-  readonly table: readonly string[]
+  readonly table: TableName
   readonly createTable: boolean
   readonly connections: number
 }
@@ -23,7 +33,8 @@ export interface ResolvedDatabase {
 /** The options that apply only to databases. */
 export const DATABASE_KEYS = ['table', 'createTable', 'connections'] as const
 
-const TABLE = /^\w+(\.\w+)?$/
+const PART = String.raw`\w+|"(?:[^"\p{Cc}]|"")+"`
+const TABLE = new RegExp(`^(?:(${PART})\\.)?(${PART})$`, 'u')
 const MOST = 100
 
 /**
@@ -36,13 +47,25 @@ export function resolveDatabase({ table, createTable, connections }: DatabaseOpt
   const most = connections === undefined ? 3 : inRange(connections, 'connections', { min: 1, max: MOST })
   if (!Number.isInteger(most))
     throw new RangeError(`connections must be a whole number, but is ${String(connections)}`)
-  return { table: tableParts(table), createTable: createTable ?? true, connections: most }
+  return { table: parseTableName(table), createTable: createTable ?? true, connections: most }
 }
 
-function tableParts(table: unknown = 'holdfast_locks'): readonly string[] {
+/** Writes a table's name as the option `table` accepts it. */
+export function formatTableName({ schema, name }: TableName): string {
+  const parts = schema === undefined ? [name] : [schema, name]
+  return parts.map((part) => (/^\w+$/.test(part) ? part : `"${part.replaceAll('"', '""')}"`)).join('.')
+}
+
+function parseTableName(table: unknown = 'holdfast_locks'): TableName {
   if (typeof table !== 'string') throw new TypeError(`table must be a string, but is ${describe(table)}`)
-  if (TABLE.test(table)) return table.split('.')
-  throw new RangeError(
-    `table must be made of letters, digits and _, perhaps with a schema and a dot before it, but is ${JSON.stringify(table)}`,
-  )
+  const [, schema, name] = TABLE.exec(table) ?? []
+  if (name === undefined)
+    throw new RangeError(
+      `table must be a name or schema.name, each made of letters, digits and _ or in double quotes, but is ${JSON.stringify(table)}`,
+    )
+  return schema === undefined ? { name: unquote(name) } : { schema: unquote(schema), name: unquote(name) }
+}
+
+function unquote(part: string): string {
+  return part.startsWith('"') ? part.slice(1, -1).replaceAll('""', '"') : part
 }

@@ -4,15 +4,12 @@ import { SqlEngine } from '../engine/sql/sql-engine.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
 import type { Backing } from './backing.js'
 
-const QUOTES = { postgres: '"', mysql: '`' } as const
-
 /** An engine on a database, with connections of its own. */
 export function onDatabase(driver: SqlDriver, settings: ResolvedHoldfastOptions, lent: boolean): Backing {
   const { clock, commandTimeout, database } = settings
-  const quote = QUOTES[driver.dialect]
   const engine = new SqlEngine(driver, {
     clock,
-    table: database.table.map((part) => quote + part + quote).join('.'),
+    table: database.table,
     createTable: database.createTable,
     connections: database.connections,
     patienceMs: commandTimeout,

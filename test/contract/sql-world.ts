@@ -86,7 +86,10 @@ class View {
     this.#connections = new Connections(driver, { most: 1, patienceMs: 10_000, clock: systemClock })
     this.#dialect =
       driver.dialect === 'postgres' ? postgresDialect('"holdfast_locks"') : mysqlDialect('`holdfast_locks`')
-    this.#table = new Table(this.#connections, this.#dialect, true)
+    this.#table = new Table(this.#connections, driver, {
+      table: { name: 'holdfast_locks' },
+      createTable: true,
+    })
     this.#end = end
   }
 
@@ -118,7 +121,7 @@ class View {
   }
 
   #run<R>(query: Query<R>): Promise<R> {
-    return this.#table.run(query, { delivery: newDelivery() })
+    return this.#table.run(() => query, { delivery: newDelivery() })
   }
 }
 

@@ -50,6 +50,8 @@ function factsOf({ settings = {}, table = {}, storage = {}, ...others }: Otherwi
         statement: 'CREATE TABLE …',
         state: 'there',
         lacking: [],
+        namesakes: [],
+        skippedHooks: [],
         unfit: '',
         storage: { value: { kind, bytes: 16_384, rows: 3, ...storage } },
         ...table,

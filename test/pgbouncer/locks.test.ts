@@ -1,7 +1,9 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
+import { Holdfast } from '../../src/index.js'
 import { hear } from '../faults/databases/hear.js'
 import { Room } from '../faults/databases/room.js'
 import { openScene, POSTGRES, type Scene } from '../faults/databases/scene.js'
+import { POSTGRES_CLIENTS } from '../support/databases/clients.js'
 import { startPgbouncer } from '../support/databases/pgbouncer.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 
@@ -36,4 +38,18 @@ test('S6: messages that a pooler swallows are not waited for', async () => {
   await lease.release()
   await (await waiting).release()
   expect(wakeups.at(-1)?.cause).toBe('poll')
+})
+
+test("ignores a search_path and a temporary table that another client leaves on the pooler's connection", async () => {
+  await using single = await startPgbouncer({ server: scene.server, settings: { default_pool_size: 1 } })
+  const leave = (statement: string) => POSTGRES_CLIENTS.pg(single.url, statement)
+  await scene.query('CREATE SCHEMA tenant')
+  await leave('CREATE TEMPORARY TABLE holdfast_locks (id int)')
+  await using pooled = await Holdfast.connect(single.url, { subscriber: 'off' })
+  const lease = await pooled.lock('leaked path').acquire()
+  expect(await scene.holdfast().lock('leaked path').tryAcquire()).toBeNull()
+  await leave('SET search_path = tenant')
+  expect(await pooled.lock('leaked path').isLocked()).toBe(true)
+  expect(await lease.release()).toBe('released')
+  expect(await scene.number("SELECT count(*) FROM pg_tables WHERE schemaname = 'tenant'")).toBe(0)
 })

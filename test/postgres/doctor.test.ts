@@ -90,7 +90,9 @@ test.each(['DROP COLUMN wait_ms', 'DROP CONSTRAINT unfit_pkey'])(
     await admin.query(`ALTER TABLE unfit ${change}`)
     const report = await ask({ table: 'unfit' })
     expect(found(report)).toEqual([...WELL, 'table-unfit (error)'])
-    expect(said(report, 'table-unfit')).toMatch(/(wait_ms|constraint).*CREATE TABLE IF NOT EXISTS "unfit"/)
+    expect(said(report, 'table-unfit')).toMatch(
+      /(wait_ms|constraint).*CREATE TABLE IF NOT EXISTS "public"\."unfit"/,
+    )
   },
 )
 
@@ -134,7 +136,7 @@ describe('a user', () => {
       'table-missing (error)',
     ])
     expect(said(report, 'table-missing')).toMatch(
-      /permission denied.*CREATE TABLE IF NOT EXISTS "missing" \( id/,
+      /permission denied.*CREATE TABLE IF NOT EXISTS "public"\."missing" \( id/,
     )
   })
 

@@ -5,10 +5,7 @@ import type { SqlDriver } from '../../src/engine/sql/connections/port.js'
 import { sqlDriverOf } from '../../src/engine/sql/clients/detect.js'
 import { decode, encode } from '../../src/engine/sql/rows/codec.js'
 import { Connections } from '../../src/engine/sql/connections/connections.js'
-import type { Dialect } from '../../src/engine/sql/dialects/dialect.js'
-import { mysqlDialect } from '../../src/engine/sql/dialects/mysql.js'
 import { newVersion, rowOf, shownName } from '../../src/engine/sql/dialects/names.js'
-import { postgresDialect } from '../../src/engine/sql/dialects/postgres.js'
 import { SqlEngine } from '../../src/engine/sql/sql-engine.js'
 import { Table } from '../../src/engine/sql/table.js'
 import type { Operation } from '../../src/engine/operations.js'
@@ -35,7 +32,6 @@ export class DatabaseSides implements AsyncDisposable {
   readonly #lasting: ReturnType<typeof lasting>
   readonly #connections: Connections
   readonly #table: Table
-  readonly #dialect: Dialect
   #histories = 0
 
   private constructor(server: DatabaseServer, users: SqlDriver) {
@@ -46,7 +42,7 @@ export class DatabaseSides implements AsyncDisposable {
     const open = (over = driver) =>
       new SqlEngine(over, {
         ...limits,
-        table: TABLE,
+        table: { name: TABLE },
         createTable: true,
         connections: 1,
         listener: undefined,
@@ -54,8 +50,7 @@ export class DatabaseSides implements AsyncDisposable {
     this.#engines = [open(), open()]
     this.#open = () => open(this.#lasting.driver)
     this.#connections = new Connections(driver, { ...limits, most: 1 })
-    this.#dialect = driver.dialect === 'postgres' ? postgresDialect(TABLE) : mysqlDialect(TABLE)
-    this.#table = new Table(this.#connections, this.#dialect, true)
+    this.#table = new Table(this.#connections, driver, { table: { name: TABLE }, createTable: true })
   }
 
   static async open(start: () => Promise<DatabaseServer>, openPool: OpenPool): Promise<DatabaseSides> {
@@ -150,13 +145,13 @@ export class DatabaseSides implements AsyncDisposable {
     const { state, nowMs, version } = await this.#read(name)
     const row = { id: rowOf(name), name: shownName(name), version: newVersion() }
     const cells = encode({ ...state, ...part(nowMs) })
-    const isWritten = await this.#table.run(this.#dialect.write({ ...row, ...cells }, version))
+    const isWritten = await this.#table.run((dialect) => dialect.write({ ...row, ...cells }, version))
     if (!isWritten) throw new Error('somebody else has written the row')
     return null
   }
 
   async #read(name: string): Promise<{ state: KeyState; nowMs: number; version: number | undefined }> {
-    const { nowMs, rows } = await this.#table.look(this.#dialect.look([rowOf(name)]))
+    const { nowMs, rows } = await this.#table.rows([rowOf(name)])
     const row = rows.get(rowOf(name))
     return { state: row === undefined ? FREE : at(decode(row), nowMs), nowMs, version: row?.version }
   }

@@ -54,7 +54,10 @@ export class TableControl implements Overseer {
     this.#dialect =
       driver.dialect === 'postgres' ? postgresDialect('"holdfast_locks"') : mysqlDialect('`holdfast_locks`')
     // The workers make it.
-    this.#table = new Table(this.#connections, this.#dialect, false)
+    this.#table = new Table(this.#connections, driver, {
+      table: { name: 'holdfast_locks' },
+      createTable: false,
+    })
   }
 
   async version(): Promise<string> {
@@ -140,7 +143,7 @@ export class TableControl implements Overseer {
   }
 
   #run<R>(query: Query<R>): Promise<R> {
-    return this.#table.run(query, { delivery: newDelivery() })
+    return this.#table.run(() => query, { delivery: newDelivery() })
   }
 }
 

@@ -73,7 +73,7 @@ export function doctorOn({ start, product, follow }: DoctorTerms): void {
     const report = await ask({ table: 'keyless' })
     expect(aboveNotes(report)).toEqual(['table-unfit (error)'])
     expect(said(report, 'table-unfit')).toMatch(
-      /Key 'PRIMARY' doesn't exist.*CREATE TABLE IF NOT EXISTS `keyless`/,
+      /Key 'PRIMARY' doesn't exist.*CREATE TABLE IF NOT EXISTS `\w+`\.`keyless`/,
     )
   })
 
@@ -107,7 +107,7 @@ export function doctorOn({ start, product, follow }: DoctorTerms): void {
       expect(aboveNotes(report)).toEqual(['table-missing (error)'])
       expect(said(report, 'not-told')).toMatch(/PROCESS/)
       expect(said(report, 'table-missing')).toMatch(
-        /CREATE command denied.*CREATE TABLE IF NOT EXISTS `missing` \( id/,
+        /CREATE command denied.*CREATE TABLE IF NOT EXISTS `\w+`\.`missing` \( id/,
       )
     })
 

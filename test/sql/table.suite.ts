@@ -13,6 +13,7 @@ import { Table } from '../../src/engine/sql/table.js'
 import { POOLS } from '../contract/over-database.js'
 import { layCable } from '../support/databases/cable.js'
 import type { DatabaseServer } from '../support/databases/server.js'
+import { mysqlTableSuite } from './mysql-table.suite.js'
 
 const HOUR_MS = 3_600_000
 
@@ -35,7 +36,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
         await connections.close()
         await end()
       }
-      return { connections, dialect, end: close }
+      return { connections, driver, dialect, end: close }
     }
 
     test('shows all locks to whoever looks, with holders, whatever their names', async () => {
@@ -87,23 +88,43 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
     test('loses the rows that have said nothing for an hour, and no others', async () => {
       await using holdfast = await Holdfast.connect(server.url)
       await holdfast.lock('held').acquire()
-      const { connections, dialect, end } = directly()
-      const table = new Table(connections, dialect, false)
+      const { connections, driver, end } = directly()
+      const table = new Table(connections, driver, { table: { name: 'holdfast_locks' }, createTable: false })
       const manner = { delivery: newDelivery() }
-      const { nowMs } = await table.run(dialect.look([rowOf('held')]), manner)
+      const { nowMs } = await table.rows([rowOf('held')], manner)
       const ages = { old: HOUR_MS + 10_000, young: HOUR_MS - 60_000 }
       for (const [name, ageMs] of Object.entries(ages)) {
         const cells = { untilMs: 0, goneMs: nowMs - ageMs, text: '' }
         await table.run(
-          dialect.write({ id: rowOf(name), name, version: newVersion(), ...cells }, undefined),
+          (dialect) => dialect.write({ id: rowOf(name), name, version: newVersion(), ...cells }, undefined),
           manner,
         )
       }
       await new Sweeper(systemClock, table).sweep()
-      const { rows } = await table.run(dialect.look(['old', 'young', 'held'].map(rowOf)), manner)
+      const { rows } = await table.rows(['old', 'young', 'held'].map(rowOf), manner)
       expect([...rows.keys()].sort()).toEqual(['young', 'held'].map(rowOf).sort())
       await end()
     })
+
+    test('reads a missing table as empty with createTable: false, until another program creates it', async () => {
+      await using reader = await Holdfast.connect(server.url, { table: 'later', createTable: false })
+      for await (const lock of reader.locks()) expect.unreachable(lock.name)
+      expect(await reader.lock('job').holder()).toBeUndefined()
+      expect(await reader.countDownLatch('latch').getCount()).toBe(0)
+      await expect(reader.fencedLock('job').acquire()).rejects.toThrow(/The lock table does not exist/)
+      await using writer = await Holdfast.connect(server.url, { table: 'later' })
+      expect(await writer.lockTable()).toEqual({
+        name: expect.stringMatching(/^\w+\.later$/) as unknown,
+        exists: false,
+      })
+      expect((await reader.lockTable())?.exists).toBe(false)
+      await writer.lock('job').using(async () => {
+        expect(await reader.lock('job').isLocked()).toBe(true)
+      })
+      expect((await reader.lockTable())?.exists).toBe(true)
+    })
+
+    if (library === 'mysql2') mysqlTableSuite(() => server.url)
 
     test('gives nobody a lock if somebody has made it without its key, which keeps two apart', async () => {
       const { connections, dialect, end } = directly('keyless')

@@ -28,7 +28,7 @@ describe('the settings of a Holdfast', () => {
       waitTime: undefined,
       leaseTime: undefined,
       clock: systemClock,
-      database: { table: ['holdfast_locks'], createTable: true, connections: 3 },
+      database: { table: { name: 'holdfast_locks' }, createTable: true, connections: 3 },
       zookeeper: { login: undefined, acl: 'open', tls: undefined },
       given: new Set(),
     })

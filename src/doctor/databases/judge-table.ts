@@ -6,6 +6,7 @@ const LARGE_BYTES = 64 * 2 ** 20
 /** A size that few rows exceed, even with their queue. */
 const ROW_BYTES = 16 * 2 ** 10
 const LONG_MS = 600_000
+const MAX_LISTED = 10
 
 /** Checks the table. With `readOnly`, a missing table is not reported: the cause already was. */
 export function judgeTable(facts: DatabaseFacts, readOnly: boolean, find: Find): readonly Finding[] {
@@ -15,6 +16,8 @@ export function judgeTable(facts: DatabaseFacts, readOnly: boolean, find: Find):
   return [
     whereabouts(facts, table, find),
     ...(typeof state === 'object' && !readOnly ? [missing(table, state.missing, find)] : []),
+    ...(table.namesakes.length > 0 ? [ambiguous(table, find)] : []),
+    ...(table.skippedHooks.length > 0 ? [hooksSkipped(table, find)] : []),
     ...(table.lacking.length > 0 ? [shut(table, facts.user, find)] : []),
     ...(table.unfit === '' ? [] : [unfit(table, find)]),
     ...(storage !== undefined && 'value' in storage ? judgeStorage(table.name, storage.value, find) : []),
@@ -33,6 +36,25 @@ function whereabouts(
     what: `${product}, ${where}, user ${user}: the locks are in the table ${name}${size}${later}.`,
     consequence: 'programs that use another table, schema or database do not share these locks.',
     remedy: 'compare this line between programs that share locks.',
+  })
+}
+
+function ambiguous({ name, namesakes }: TableFacts, find: Find): Finding {
+  const more = namesakes.length - MAX_LISTED
+  const listed = namesakes.slice(0, MAX_LISTED).join(', ') + (more > 0 ? ` and ${String(more)} more` : '')
+  return find('warning', 'table-ambiguous', {
+    what: `The option table names no schema. This program uses ${name}, but the database also has ${listed}.`,
+    consequence:
+      'programs with another user or search_path may use another table, and hold the same locks at the same time.',
+    remedy: `to share one table, stop the programs that must move, grant them access, and give all the same qualified name. To keep the tables apart, set table: '${name}' here.`,
+  })
+}
+
+function hooksSkipped({ name, skippedHooks }: TableFacts, find: Find): Finding {
+  return find('warning', 'client-hooks', {
+    what: `The pool has hooks that Holdfast's own connections do not run (${skippedHooks.join(', ')}), and the option table names no schema.`,
+    consequence: `the locks are in ${name}, even if a hook selects another schema or database.`,
+    remedy: `set table: '${name}', or name another table with its schema.`,
   })
 }
 

@@ -40,13 +40,12 @@ export class Processes {
 
   /** Equal ids mean that two addresses lead to the same data: they are drawn when somebody first asks. */
   async identify(delivery: Delivery): Promise<ServerIdentifyReply> {
-    const { dialect } = this.#table
     for (;;) {
-      const found = (await this.#table.look(dialect.look([IDENTITY]), { delivery })).rows.get(IDENTITY)
+      const found = (await this.#table.rows([IDENTITY], { delivery })).rows.get(IDENTITY)
       if (found !== undefined) return { runId: found.text, dataId: found.text }
       const endless = { untilMs: 0, goneMs: Number.MAX_SAFE_INTEGER }
       const row = { id: IDENTITY, name: 'holdfast', version: newVersion(), text: randomUUID(), ...endless }
-      await this.#table.run(dialect.write(row, undefined), { delivery }).catch(unlessQuicker)
+      await this.#table.run((dialect) => dialect.write(row, undefined), { delivery }).catch(unlessQuicker)
     }
   }
 }

@@ -2,7 +2,14 @@ import type { Clock } from '../../clock.js'
 import { globMatcher } from '../../glob.js'
 import { noteAnswered, type Delivery } from '../delivery.js'
 import { objectHandlers, type ObjectOperation } from '../by-model/handlers.js'
-import { EngineError, type Engine, type Hint, type Subscription, type Topic } from '../engine.js'
+import {
+  EngineError,
+  type Engine,
+  type Hint,
+  type LockTable,
+  type Subscription,
+  type Topic,
+} from '../engine.js'
 import type { DatabaseExamination, ExaminationOrder } from '../examination.js'
 import type { Operation, Renew, RenewReply, ReplyOf, SurveyOperation, SurveyReply } from '../operations.js'
 import { firstRow, fieldOf, type SqlQuery } from '../../sql-query.js'
@@ -13,25 +20,20 @@ import { decode } from './rows/codec.js'
 import { Connections } from './connections/connections.js'
 import { examine, type ExaminedDatabase } from './doctor/examine.js'
 import { LocalListeners, type Listeners } from './messages/listeners.js'
-import { mysqlDialect } from './dialects/mysql.js'
 import { Moment } from './rows/moment.js'
 import { nameShown, rowOf } from './dialects/names.js'
-import { postgresDialect } from './dialects/postgres.js'
 import { PostgresListeners } from './messages/postgres-listeners.js'
 import { Processes } from './processes.js'
 import { Rows } from './rows/rows.js'
 import type { SeenRow } from './shared-looks.js'
 import { SignsOfLife } from './messages/signs-of-life.js'
 import { Sweeper } from './sweeper.js'
-import { Table } from './table.js'
+import { Table, type TableOptions } from './table.js'
 import { Turns } from './turns.js'
 
 /** How the engine is set up. */
-export interface SqlEngineOptions {
+export interface SqlEngineOptions extends TableOptions {
   readonly clock: Clock
-  /** Quoted, with its schema if that was named. */
-  readonly table: string
-  readonly createTable: boolean
   /** How many connections there may be for statements. */
   readonly connections: number
   /** How long a statement may be without an answer. */
@@ -72,13 +74,13 @@ export class SqlEngine implements Engine {
   #closed = false
 
   constructor(driver: SqlDriver, options: SqlEngineOptions) {
-    const { clock, table, createTable, patienceMs, listener } = options
+    const { clock, createTable, patienceMs, listener } = options
     const postgres = driver.dialect === 'postgres'
     this.name = `${postgres ? 'postgresql' : 'mysql'} (${driver.name})`
     this.#clock = clock
     this.#connections = new Connections(driver, { most: options.connections, patienceMs, clock })
-    const dialect = postgres ? postgresDialect(table) : mysqlDialect(table)
-    this.#table = new Table(this.#connections, dialect, createTable)
+    this.#table = new Table(this.#connections, driver, options)
+    const { messages } = this.#table
     const shared = { clock, table: this.#table }
     this.#rows = new Rows({
       ...shared,
@@ -91,14 +93,14 @@ export class SqlEngine implements Engine {
       this.#rows.forget(name)
     }
     this.#listeners =
-      dialect.messages === undefined || listener === undefined
+      messages === undefined || listener === undefined
         ? new LocalListeners()
-        : new PostgresListeners({ ...shared, driver: listener, messages: dialect.messages, onNews })
+        : new PostgresListeners({ ...shared, driver: listener, messages, onNews })
     this.#processes = new Processes(this.#table)
     this.#life = new SignsOfLife(clock, this.#table)
     this.#sweeper = new Sweeper(clock, this.#table)
     const connections = this.#connections
-    this.#examined = { driver, connections, dialect, clock, table, createTable, listener }
+    this.#examined = { driver, connections, ...shared, createTable, listener }
   }
 
   get connected(): boolean {
@@ -139,7 +141,8 @@ export class SqlEngine implements Engine {
     const handler = BY_NAME[renewal.op] as Handler<Extract<ObjectOperation, Renew<string>>>
     const isOurs = (seen: SeenRow): boolean =>
       handler(renewal as never, momentOf(hold.name, seen)).results[0] === 'renewed'
-    const found = firstRow(await query(this.#table.dialect.confirm(id), []))
+    const dialect = await this.#table.dialect()
+    const found = firstRow(await query(dialect.confirm(id), []))
     const doc = fieldOf(found, 'doc')
     // Some libraries parse every text that looks like JSON.
     const text = typeof doc === 'string' ? doc : JSON.stringify(doc ?? '')
@@ -149,7 +152,7 @@ export class SqlEngine implements Engine {
       if (isOurs(await this.#table.row(id))) throw new TypeError(ELSEWHERE)
       return false
     }
-    if (await this.#table.look(this.#table.dialect.isOpen(id))) throw new TypeError(OUTSIDE)
+    if (await this.#table.look((current) => current.isOpen(id))) throw new TypeError(OUTSIDE)
     return true
   }
 
@@ -171,7 +174,7 @@ export class SqlEngine implements Engine {
   async *names(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
     const fits = globMatcher(pattern)
     for (let after = ZERO_ID; ;) {
-      const page = await this.#table.look(this.#table.dialect.page(after))
+      const page = await this.#table.page(after)
       const last = page.at(-1)
       if (last === undefined) return
       yield page
@@ -197,6 +200,10 @@ export class SqlEngine implements Engine {
 
   checkWatch(): void {
     throw new TypeError('watch() tells of writes to Redis or Valkey; a database has other means for that')
+  }
+
+  lockTable(): Promise<LockTable> {
+    return this.#table.describe()
   }
 
   examine({ limitMs }: ExaminationOrder): Promise<DatabaseExamination> {

@@ -28,10 +28,9 @@ export class Sweeper {
   }
 
   async sweep(): Promise<void> {
-    const { dialect } = this.#table
     for (;;) {
-      const rows = await this.#table.look(dialect.stale())
-      if (rows.length > 0) await this.#table.run(dialect.remove(rows))
+      const rows = await this.#table.look((dialect) => dialect.stale())
+      if (rows.length > 0) await this.#table.run((dialect) => dialect.remove(rows))
       if (rows.length < PAGE) return
     }
   }

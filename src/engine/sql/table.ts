@@ -1,113 +1,195 @@
-import { EngineError } from '../engine.js'
-import { SqlConflict, unlessQuicker } from './connections/conflict.js'
+import { formatTableName, type TableName } from '../../options/database-options.js'
+import { EngineError, type LockTable } from '../engine.js'
+import { isTableMissing, SqlConflict, unlessQuicker } from './connections/conflict.js'
 import type { Connections, Errand, RunInside } from './connections/connections.js'
-import type { Dialect, Look, Query, RowId } from './dialects/dialect.js'
+import { unapplied } from './connections/errors.js'
+import type { Dialect, Look, Messages, NamedRow, Query, RowId, Statement } from './dialects/dialect.js'
+import { rowOf } from './dialects/names.js'
+import { POSTGRES_MESSAGES } from './dialects/postgres.js'
 import { SharedLooks, type SeenRow } from './shared-looks.js'
+import { TableLocator, type LocatorDriver, type TableLocation } from './table-locator.js'
 
 /** How a statement is sent. */
 export type Manner = Omit<Errand, 'text' | 'values'>
 
-/** The table of locks: statements go to it, and it is made when it is missed, unless somebody else does that. */
+/** Which table to use, and whether to create it if it is missing. */
+export interface TableOptions {
+  readonly table: TableName
+  readonly createTable: boolean
+}
+
+/** The lock table. Runs statements with its qualified name, and creates it on demand. */
 export class Table {
-  /** Makes its statements. */
-  readonly dialect: Dialect
+  /** Undefined if the database has no notifications. */
+  readonly messages: Messages | undefined
   readonly #connections: Connections
-  readonly #isOurs: boolean
-  readonly #looks = new SharedLooks((ids) => this.look(this.dialect.look(ids)))
-  #making: Promise<void> | undefined
+  readonly #locator: TableLocator
+  readonly #createTable: boolean
+  readonly #looks = new SharedLooks((ids) => this.rows(ids))
+  #recovering: Promise<TableLocation> | undefined
 
-  constructor(connections: Connections, dialect: Dialect, isOurs: boolean) {
+  constructor(connections: Connections, driver: LocatorDriver, { table, createTable }: TableOptions) {
+    this.messages = driver.dialect === 'postgres' ? POSTGRES_MESSAGES : undefined
     this.#connections = connections
-    this.dialect = dialect
-    this.#isOurs = isOurs
+    this.#locator = new TableLocator(connections, driver, table)
+    this.#createTable = createTable
   }
 
-  /** Sends one statement. @throws SqlConflict if somebody was quicker; EngineError */
-  async run<R>({ text, values, read }: Query<R>, manner: Manner = {}): Promise<R> {
-    const errand = { ...manner, text, values }
+  /** The statements for the table in use. @throws EngineError */
+  async dialect(): Promise<Dialect> {
+    return (this.#locator.location ?? (await this.#locator.resolve())).dialect
+  }
+
+  /** Locates the table without creating it or warning. @throws EngineError */
+  inspect(): Promise<TableLocation> {
+    return this.#locator.inspect()
+  }
+
+  /** The table's name and whether it exists. Creates nothing. @throws EngineError */
+  async describe(): Promise<LockTable> {
+    const { table, dialect } = await this.inspect()
+    const name = formatTableName(table)
     try {
-      return read(await this.#connections.run(errand))
+      await this.#send(dialect.look([rowOf('')]), {})
+      return { name, exists: true }
     } catch (error) {
-      await this.#mend(error)
-      return read(await this.#connections.run(errand))
+      if (!isTableMissing(error)) throw error
+      return { name, exists: false }
     }
   }
 
-  /** Reads: what is lost of that has changed nothing. */
-  async look<R>(query: Query<R>, manner: Manner = {}): Promise<R> {
-    for (;;) {
-      try {
-        return await this.run(query, manner)
-      } catch (error) {
-        if (error instanceof SqlConflict) continue
-        throw error instanceof EngineError ? unapplied(error) : error
-      }
-    }
+  /** Sends one statement. @throws SqlConflict after a write conflict; EngineError */
+  run<R>(statement: Statement<R>, manner: Manner = {}): Promise<R> {
+    return this.#withTable((dialect) => this.#send(statement(dialect), manner))
   }
 
-  /** Writes a row that belongs to this process, however often others are quicker. */
+  /** Runs a statement that only reads, so a failure has changed nothing. */
+  look<R>(statement: Statement<R>, manner: Manner = {}): Promise<R> {
+    return retryRead(() => this.run(statement, manner))
+  }
+
+  /** Reads rows and the database's time. With `createTable: false`, a missing table has no rows. */
+  rows(ids: readonly RowId[], manner: Manner = {}): Promise<Look> {
+    return this.#lookOr(
+      (dialect) => dialect.look(ids),
+      (dialect) => this.#send(dialect.time(), manner),
+      manner,
+    )
+  }
+
+  /** Lists the next rows that have a value. With `createTable: false`, a missing table has none. */
+  page(after: RowId): Promise<readonly NamedRow[]> {
+    return this.#lookOr(
+      (dialect) => dialect.page(after),
+      () => Promise.resolve([]),
+      {},
+    )
+  }
+
+  /** Writes a row that belongs to this process, retrying after write conflicts. */
   async put(row: Parameters<Dialect['put']>[0], lastsMs: number, manner: Manner = {}): Promise<void> {
     for (;;)
       try {
-        await this.run(this.dialect.put(row, lastsMs), manner)
+        await this.run((dialect) => dialect.put(row, lastsMs), manner)
         return
       } catch (error) {
         unlessQuicker(error)
       }
   }
 
-  /** Reads one row; all that are asked for in one turn of the event loop by one statement. */
+  /** Reads one row. All rows requested in one turn of the event loop share a statement. */
   row(id: RowId): Promise<SeenRow> {
     return this.#looks.at(id)
   }
 
-  /** Sends several statements in one transaction. Answers whether each of them did what it should; otherwise none has. */
-  async together(queries: readonly Query<boolean>[], manner: Manner): Promise<boolean> {
-    const writing = this.#connections.transaction((run) => writeAll(queries, run), manner)
+  /** Sends several writes in one transaction. Resolves to true if all took effect; otherwise none has. */
+  async together(writes: readonly Statement<boolean>[], manner: Manner): Promise<boolean> {
+    const writing = this.#withTable((dialect) =>
+      this.#connections.transaction((run) => writeAll(writes, dialect, run), manner),
+    )
     return (await writing.then(() => true, unlessQuicker)) === true
   }
 
-  /** Locks rows, reads them, and writes what `decide` makes of that, in one transaction. Undefined: it met another one, and did nothing. */
-  alone<D extends { readonly queries: readonly Query<boolean>[] }>(
+  /** Locks rows, reads them, and writes what `decide` returns, in one transaction. Undefined: a conflict rolled it back. */
+  alone<D extends { readonly queries: readonly Statement<boolean>[] }>(
     ids: readonly RowId[],
     decide: (look: Look) => D,
     manner: Manner,
   ): Promise<D | undefined> {
-    const work = async (run: RunInside): Promise<D> => {
-      await ask(this.dialect.lock(ids), run)
-      // The look is a statement of its own, so that its time is from after the waiting.
-      const decision = decide(await ask(this.dialect.look(ids), run))
-      await writeAll(decision.queries, run)
+    const work = async (dialect: Dialect, run: RunInside): Promise<D> => {
+      await ask(dialect.lock(ids), run)
+      // The read is a separate statement, so that its time is from after the wait for the row locks.
+      const decision = decide(await ask(dialect.look(ids), run))
+      await writeAll(decision.queries, dialect, run)
       return decision
     }
-    return this.#connections.transaction(work, manner).catch(unlessQuicker)
+    return this.#withTable((dialect) =>
+      this.#connections.transaction((run) => work(dialect, run), manner),
+    ).catch(unlessQuicker)
   }
 
-  /** Makes the table, once for all who miss it. @throws what it cannot mend */
-  async #mend(error: unknown): Promise<void> {
-    if (!(error instanceof SqlConflict) || error.reason !== 'no-table') throw error
-    this.#making ??= this.#make(error).finally(() => {
-      this.#making = undefined
-    })
-    await this.#making
+  async #send<R>({ text, values, read }: Query<R>, manner: Manner): Promise<R> {
+    return read(await this.#connections.run({ ...manner, text, values }))
   }
 
-  async #make(missed: SqlConflict): Promise<void> {
-    if (!this.#isOurs) throw this.#missing(missed)
+  #lookOr<R>(statement: Statement<R>, ifMissing: Work<R>, manner: Manner): Promise<R> {
+    const work: Work<R> = (dialect) => this.#send(statement(dialect), manner)
+    return retryRead(() => this.#withTable(work, this.#createTable ? undefined : ifMissing))
+  }
+
+  /** Runs `work`, in the same turn if the table is located, and once more after recovering from a missing table. */
+  async #withTable<R>(work: Work<R>, ifMissing?: Work<R>): Promise<R> {
+    const { dialect } = this.#locator.location ?? (await this.#locator.resolve())
     try {
-      await this.#connections.run({ text: this.dialect.create, values: [] })
+      return await work(dialect)
     } catch (error) {
-      // Twelve processes that make it at once are answered so, too: then it is there.
+      if (!isTableMissing(error)) throw error
+    }
+    this.#recovering ??= this.#recover().finally(() => {
+      this.#recovering = undefined
+    })
+    const { dialect: current } = await this.#recovering
+    try {
+      return await work(current)
+    } catch (error) {
+      if (!isTableMissing(error)) throw error
+      if (ifMissing === undefined) throw missing(current, error)
+      return ifMissing(current)
+    }
+  }
+
+  /** Finds or creates the table as a program that starts now would, so that both use the same one. */
+  async #recover(): Promise<TableLocation> {
+    const location = await this.#locator.resolve()
+    if (!this.#createTable || location.listed) return location
+    await this.#create(location.dialect)
+    // Of two programs that create tables in different schemas at once, at least one now sees the other's.
+    return this.#locator.resolve()
+  }
+
+  async #create(dialect: Dialect): Promise<void> {
+    try {
+      await this.#connections.run({ text: dialect.create, values: [] })
+    } catch (error) {
+      // Concurrent CREATE statements can conflict in spite of IF NOT EXISTS. The table then exists.
       if (error instanceof SqlConflict) return
       throw error instanceof EngineError && error.kind === 'refused'
-        ? this.#missing(error, `, which was refused: ${error.message}`)
+        ? missing(dialect, error, `\nCreating it was refused: ${error.message}`)
         : error
     }
   }
+}
 
-  #missing(cause: unknown, why = ''): EngineError {
-    const message = `the table of locks is not there. It is made by\n${this.dialect.create}\n${why}`.trimEnd()
-    return new EngineError(message, { kind: 'refused', outcome: 'not-applied', cause })
+type Work<R> = (dialect: Dialect) => Promise<R>
+
+async function retryRead<R>(attempt: () => Promise<R>): Promise<R> {
+  for (;;) {
+    try {
+      return await attempt()
+    } catch (error) {
+      if (error instanceof SqlConflict) continue
+      throw error instanceof EngineError ? unapplied(error) : error
+    }
   }
 }
 
@@ -115,11 +197,16 @@ async function ask<R>({ text, values, read }: Query<R>, run: RunInside): Promise
   return read(await run(text, values))
 }
 
-async function writeAll(queries: readonly Query<boolean>[], run: RunInside): Promise<void> {
-  for (const query of queries) if (!(await ask(query, run))) throw new SqlConflict('quicker', undefined)
+async function writeAll(
+  writes: readonly Statement<boolean>[],
+  dialect: Dialect,
+  run: RunInside,
+): Promise<void> {
+  for (const write of writes)
+    if (!(await ask(write(dialect), run))) throw new SqlConflict('quicker', undefined)
 }
 
-function unapplied(error: EngineError): EngineError {
-  const { kind, cause, message } = error
-  return new EngineError(message, { kind, outcome: 'not-applied', cause })
+function missing({ create }: Dialect, cause: unknown, why = ''): EngineError {
+  const message = `The lock table does not exist. Create it with:\n${create}${why}`
+  return new EngineError(message, { kind: 'refused', outcome: 'not-applied', cause })
 }

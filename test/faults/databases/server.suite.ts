@@ -27,9 +27,11 @@ export function serverFaults(brand: Brand): void {
     test('S26: who may not make the table is told the statement that does', async () => {
       const holdfast = scene.holdfast({ table: 'nowhere' }, scene.plain(), brand.firstLogin)
       const refusal = holdfast.lock('S26').acquire()
-      await expect(refusal).rejects.toThrow(/It is made by\nCREATE TABLE IF NOT EXISTS .nowhere/)
+      await expect(refusal).rejects.toThrow(/Create it with:\nCREATE TABLE IF NOT EXISTS .\w+.\..nowhere/)
       const forbidden = scene.holdfast({ table: 'nowhere', createTable: false })
-      await expect(forbidden.lock('S26').acquire()).rejects.toThrow(/not there\. It is made by\nCREATE TABLE/)
+      await expect(forbidden.lock('S26').acquire()).rejects.toThrow(
+        /does not exist\. Create it with:\nCREATE TABLE/,
+      )
     })
 
     test('S27: after a failover the connections to the old server, which only reads now, are left', async () => {

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest'
 import { EngineError, newDelivery } from '../../../src/engine/engine.js'
-import { postgresDialect } from '../../../src/engine/sql/dialects/postgres.js'
 import { Processes } from '../../../src/engine/sql/processes.js'
 import { Table } from '../../../src/engine/sql/table.js'
 import { SqlConflict } from '../../../src/engine/sql/connections/conflict.js'
@@ -10,8 +9,7 @@ test('who may not write is told so, and does not ask again and again which data 
   const refusal = new EngineError('permission denied', { kind: 'refused', outcome: 'not-applied' })
   let looks = 0
   const table = {
-    dialect: postgresDialect('locks'),
-    look: () => {
+    rows: () => {
       looks += 1
       return looks > 3
         ? Promise.reject(new Error('asked again'))
@@ -32,7 +30,11 @@ test('a row of its own is written although others are quicker at first', async (
         ? Promise.reject(new SqlConflict('quicker', undefined))
         : Promise.resolve({ rows: [], count: 1 }),
   }
-  const table = new Table(connections as Connections, postgresDialect('locks'), false)
+  const table = new Table(
+    connections as Connections,
+    { dialect: 'postgres' },
+    { table: { schema: 'public', name: 'locks' }, createTable: false },
+  )
   await table.put({ id: 'a', name: 'a', version: 1, text: '{}' }, 1_000)
   expect(sent).toBe(3)
 })

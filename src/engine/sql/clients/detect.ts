@@ -1,6 +1,7 @@
 import { refuseMariadb } from './mariadb.js'
 import { mysql2DriverOf } from './mysql2.js'
 import { pgDriverOf } from './pg.js'
+import { poolHooks } from './pool-hooks.js'
 import type { SqlDriver } from '../connections/port.js'
 import { postgresDriverOf } from './postgres-js.js'
 import { isObject } from './shape.js'
@@ -13,5 +14,6 @@ import { isObject } from './shape.js'
 export function sqlDriverOf(client: unknown): SqlDriver | undefined {
   if (!isObject(client)) return undefined
   refuseMariadb(client)
-  return pgDriverOf(client) ?? mysql2DriverOf(client) ?? postgresDriverOf(client)
+  const driver = pgDriverOf(client) ?? mysql2DriverOf(client) ?? postgresDriverOf(client)
+  return driver && { ...driver, skippedHooks: () => poolHooks(client, driver.name) }
 }

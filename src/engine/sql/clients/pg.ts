@@ -1,8 +1,10 @@
+import { Socket } from 'node:net'
 import { OwnConnection, type RawConnection } from './own-connection.js'
 import { PreparedStatements } from './pg-statements.js'
 import type { SqlAnswer, SqlConnection, SqlDriver, SqlValue } from '../connections/port.js'
 import { isObject, OPENING_MS, type Unknown, word, written } from './shape.js'
 import { hasMethods } from '../../../has-methods.js'
+import { fieldOf } from '../../../sql-query.js'
 
 /** What is used of a client of pg. */
 interface Client {
@@ -31,6 +33,8 @@ export interface PgModule {
 }
 
 const NATIVE = 'pg.native cannot be used for locks: give Holdfast a pool of pg itself, or an address'
+const STREAM =
+  'Holdfast opens its own connections and cannot reuse the custom stream of this pg client. Pass a pg.Pool whose option stream is a function'
 const BOOL = 16
 const BYTEA = 17
 
@@ -47,10 +51,27 @@ const OURS = {
 export function pgDriverOf(client: Unknown): SqlDriver | undefined {
   const { Client, options, connectionParameters, constructor } = client
   if (!hasMethods(client, ['connect', 'query', 'end'])) return undefined
-  if (typeof Client === 'function' && isObject(options)) return pgDriver(Client as ClientClass, options)
-  return isObject(connectionParameters)
-    ? pgDriver(constructor as ClientClass, connectionParameters)
-    : undefined
+  if (typeof Client === 'function' && isObject(options)) {
+    if (isObject(options['stream']) && typeof options['stream'] !== 'function') throw new TypeError(STREAM)
+    return pgDriver(Client as ClientClass, options)
+  }
+  if (!isObject(connectionParameters)) return undefined
+  const Own = constructor as ClientClass
+  // A subclass may supply the stream itself, and then does so for our connections too.
+  if (hasCustomStream(client) && !hasCustomStream(new Own(connectionParameters))) throw new TypeError(STREAM)
+  return pgDriver(Own, connectionParameters)
+}
+
+/**
+ * A client does not keep its `stream` option, so the stream itself is the only evidence. pg calls its `connect(port, host)`,
+ * so a stream that leads elsewhere must replace that method.
+ */
+function hasCustomStream(client: unknown): boolean {
+  const stream = fieldOf(fieldOf(client, 'connection'), 'stream')
+  // After the TLS handshake, Node keeps the original socket here, or a wrapper around a stream that is not a socket.
+  const wrapped = fieldOf(fieldOf(stream, '_handle'), '_parentWrap')
+  const layers = [stream, wrapped, fieldOf(wrapped, 'stream')].filter(isObject)
+  return layers.some((layer) => layer['connect'] !== fieldOf(Socket.prototype, 'connect'))
 }
 
 /** A driver with settings as pg knows them. They are read anew for each connection, as a pool does it. */

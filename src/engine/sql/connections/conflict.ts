@@ -16,6 +16,11 @@ export class SqlConflict extends Error {
   }
 }
 
+/** Whether a statement failed because the table does not exist. */
+export function isTableMissing(error: unknown): boolean {
+  return error instanceof SqlConflict && error.reason === 'no-table'
+}
+
 /** A statement that was refused since somebody was quicker has done nothing. @throws anything else */
 export function unlessQuicker(error: unknown): undefined {
   if (!(error instanceof SqlConflict) || error.reason !== 'quicker') throw error

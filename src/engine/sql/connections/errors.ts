@@ -1,4 +1,5 @@
 import { isError } from '../../../util/is-error.js'
+import { fieldOf } from '../../../sql-query.js'
 import { EngineError, type EngineErrorKind, type EngineTrouble } from '../../engine.js'
 import type { SqlDriver } from './port.js'
 import { SqlConflict, type ConflictReason } from './conflict.js'
@@ -107,6 +108,19 @@ export function toEngineError({ error, dialect, harmless }: Failure): EngineErro
 export function isRowLocked(error: unknown): boolean {
   const cause = error instanceof EngineError ? error.cause : undefined
   return isError(cause) && 'errno' in cause && cause.errno === LOCK_WAIT_TIMEOUT
+}
+
+/** The code of the database's error; '': it has none. */
+export function codeOf(error: unknown): string {
+  const cause = isError(error) ? error.cause : undefined
+  const [errno, name] = [fieldOf(cause, 'errno'), fieldOf(cause, 'code')]
+  const code = typeof errno === 'number' ? errno : name
+  return typeof code === 'string' || typeof code === 'number' ? String(code) : ''
+}
+
+/** The same error for a statement that only reads, whose outcome is therefore known. */
+export function unapplied({ kind, cause, message }: EngineError): EngineError {
+  return new EngineError(message, { kind, outcome: 'not-applied', cause })
 }
 
 /** Whether a connection may be used after this. */

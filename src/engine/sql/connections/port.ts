@@ -33,6 +33,8 @@ export interface SqlDriver {
   readonly dialect: 'postgres' | 'mysql'
   /** Where the server is, as a user would write it, without secrets. */
   readonly address: string
+  /** Lists the connection hooks that the user's pool has now. Holdfast's own connections do not run them. */
+  readonly skippedHooks?: () => readonly string[]
   /**
    * Opens one more connection, with a listener for its errors from the start. Rejects with the driver's error, or with one of
    * ours if it is not there within `limitMs` (10 s); nothing is left of it then.

@@ -61,10 +61,14 @@ export interface NamedRow {
 
 /** The statements of one kind of database. Each is made whole by itself, and none relies on what a session has set. */
 export interface Dialect {
+  /** The table's quoted name, as the statements have it. */
+  readonly table: string
   /** Makes the table; harmless where it is there. */
   readonly create: string
   /** Reads rows, and the time. */
   look(ids: readonly RowId[]): Query<Look>
+  /** Reads only the time, which needs no table. */
+  time(): Query<Look>
   /**
    * Writes a row if there is nothing in it any more; all ends count from now. Answers whether it did, or what is there instead;
    * undefined: that must be looked for.
@@ -95,11 +99,16 @@ export interface Dialect {
   /** Rows that have said nothing for an hour, and how to remove them. */
   stale(): Query<readonly { readonly id: RowId; readonly version: number }[]>
   remove(rows: readonly { readonly id: RowId; readonly version: number }[]): Query<void>
-  /** Tells listeners that there are some for a row, for the next minute. Only where the database has messages. */
-  readonly messages?: {
-    await(row: Pick<NewRow, 'id' | 'name' | 'version'>): Query<void>
-    tell(message: Message): Query<void>
-  }
+}
+
+/** A statement that is built when it is sent, because only then is the table's schema known. */
+export type Statement<R> = (dialect: Dialect) => Query<R>
+
+/** The statements of a database that has notifications. */
+export interface Messages {
+  /** Marks a row as awaited for the next minute, so that its writers notify. */
+  await(row: Pick<NewRow, 'id' | 'name' | 'version'>): Statement<void>
+  tell(message: Message): Query<void>
 }
 
 /** How many rows are listed or removed at a time. */

@@ -1,10 +1,11 @@
 import type { TableFacts, TableRight } from '../../examination.js'
 import { EngineError } from '../../engine.js'
-import { SqlConflict } from '../connections/conflict.js'
+import { isTableMissing } from '../connections/conflict.js'
+import { codeOf } from '../connections/errors.js'
 import type { SqlValue } from '../connections/port.js'
 import type { Dialect } from '../dialects/dialect.js'
 import { newVersion, rowOf } from '../dialects/names.js'
-import { codeOf, whyOf, type Ask } from './ask.js'
+import { whyOf, type Ask } from './ask.js'
 
 /** PostgreSQL; a table, a column, a database, and a right for the whole server on MySQL and MariaDB. */
 const DENIED: ReadonlySet<string> = new Set(['42501', '1142', '1143', '1044', '1227'])
@@ -16,8 +17,6 @@ const NO_DATABASE = '1046'
 
 /** The table as it is tried. */
 export interface TriedTable {
-  /** Quoted, as in all statements. */
-  readonly table: string
   /** Makes the statements of locks. */
   readonly dialect: Dialect
   /** Whether the engine makes it when it is missed. */
@@ -34,7 +33,8 @@ export async function tryAccess(
   ask: Ask,
   tried: TriedTable,
 ): Promise<Pick<TableFacts, 'state' | 'lacking' | 'unfit'>> {
-  const { table, dialect } = tried
+  const { dialect } = tried
+  const { table } = dialect
   const statements: Readonly<Record<TableRight, string>> = {
     SELECT: `SELECT id FROM ${table} WHERE 1 = 0`,
     INSERT: `INSERT INTO ${table} (id, name, version, until_ms, gone_ms, doc) VALUES ('', '', 0, 0, 0, '')`,
@@ -61,10 +61,13 @@ async function tryFit(ask: Ask, dialect: Dialect): Promise<string> {
 }
 
 function isMissed(error: unknown): boolean {
-  return (error instanceof SqlConflict && error.reason === 'no-table') || codeOf(error) === NO_DATABASE
+  return isTableMissing(error) || codeOf(error) === NO_DATABASE
 }
 
-async function tryMaking(ask: Ask, { table, createTable, tries }: TriedTable): Promise<TableFacts['state']> {
+async function tryMaking(
+  ask: Ask,
+  { dialect: { table }, createTable, tries }: TriedTable,
+): Promise<TableFacts['state']> {
   if (!createTable) return { missing: 'the option createTable is false' }
   if (!tries) return 'later'
   const error = await refusal(ask, `CREATE TABLE ${table} (id INT PRIMARY KEY, id INT)`)

@@ -1,5 +1,3 @@
-import { isError } from '../../../util/is-error.js'
-import { fieldOf } from '../../../sql-query.js'
 import type { Asked } from '../../examination.js'
 import type { SqlValue } from '../connections/port.js'
 import { SqlConflict } from '../connections/conflict.js'
@@ -37,14 +35,6 @@ export async function asked<T>(work: Promise<T>): Promise<Asked<T>> {
 /** The database's own words, where it has said any. */
 export function whyOf(error: unknown): string {
   return reasonOf(error instanceof SqlConflict ? error.cause : error).message
-}
-
-/** The code of the database's error; '': it has none. */
-export function codeOf(error: unknown): string {
-  const cause = isError(error) ? error.cause : undefined
-  const [errno, name] = [fieldOf(cause, 'errno'), fieldOf(cause, 'code')]
-  const code = typeof errno === 'number' ? errno : name
-  return typeof code === 'string' || typeof code === 'number' ? String(code) : ''
 }
 
 /** The first row. */

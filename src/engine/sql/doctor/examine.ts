@@ -1,9 +1,10 @@
 /** Asks a database what there is to know of it. */
 import type { Clock } from '../../../clock.js'
+import { formatTableName } from '../../../options/database-options.js'
 import type { DatabaseExamination, DatabaseFacts, TableFacts } from '../../examination.js'
 import type { SqlDriver } from '../connections/port.js'
 import type { Connections } from '../connections/connections.js'
-import type { Dialect } from '../dialects/dialect.js'
+import type { Table } from '../table.js'
 import { tryAccess } from './access.js'
 import { asked, asking, whyOf, type Ask } from './ask.js'
 import { readClock } from './clock.js'
@@ -15,10 +16,8 @@ import { POSTGRES_QUESTIONS } from './postgres-facts.js'
 export interface ExaminedDatabase {
   readonly driver: SqlDriver
   readonly connections: Connections
-  readonly dialect: Dialect
   readonly clock: Clock
-  /** Quoted, with its schema if that was named. */
-  readonly table: string
+  readonly table: Table
   readonly createTable: boolean
   readonly listener: SqlDriver | undefined
 }
@@ -33,7 +32,7 @@ export async function examine(of: ExaminedDatabase, limitMs: number): Promise<Da
   const questions = QUESTIONS[dialect]
   const ask = asking(connections)
   try {
-    const { schema, ...about } = await questions.about(ask)
+    const about = await questions.about(ask)
     const reading = await asked(readClock(connections, clock, questions.time))
     const settings = await asked(questions.settings(ask))
     const known = 'value' in settings ? settings.value : new Map<string, string>()
@@ -42,7 +41,7 @@ export async function examine(of: ExaminedDatabase, limitMs: number): Promise<Da
       asked(questions.follows(ask)),
       asked(questions.followers(ask, known)),
       // There the whole cluster would stand still for the trial, though it makes nothing.
-      asked(examineTable({ ...of, tries: known.get('wsrep_on') !== 'ON' }, ask, schema)),
+      asked(examineTable({ ...of, tries: known.get('wsrep_on') !== 'ON' }, ask)),
       asked(questions.oldestTransactionMs(ask)),
       examineMessages(of, limitMs),
     ])
@@ -54,25 +53,28 @@ export async function examine(of: ExaminedDatabase, limitMs: number): Promise<Da
 }
 
 async function examineTable(
-  { table, createTable, driver, dialect, tries }: ExaminedDatabase & { readonly tries: boolean },
+  { table, createTable, driver, tries }: ExaminedDatabase & { readonly tries: boolean },
   ask: Ask,
-  usual: string,
 ): Promise<TableFacts> {
-  const [name = '', schema = usual] = table
-    .split('.')
-    .map((part) => part.slice(1, -1))
-    .reverse()
-  const access = await tryAccess(ask, { table, dialect, createTable, tries })
+  const { table: located, dialect, namesakes, skippedHooks } = await table.inspect()
+  const { schema = '', name } = located
+  const access = await tryAccess(ask, { dialect, createTable, tries })
   const storage =
     access.state === 'there'
-      ? await asked(QUESTIONS[driver.dialect].storage(ask, { table, schema, name }))
+      ? await asked(QUESTIONS[driver.dialect].storage(ask, { table: dialect.table, schema, name }))
       : undefined
-  const home = storage !== undefined && 'value' in storage ? storage.value.schema : schema
-  return { name: home === '' ? name : `${home}.${name}`, statement: dialect.create, ...access, storage }
+  return {
+    name: formatTableName(located),
+    statement: dialect.create,
+    ...access,
+    storage,
+    namesakes,
+    skippedHooks,
+  }
 }
 
 async function examineMessages(
-  { listener, connections, dialect: { messages } }: ExaminedDatabase,
+  { listener, connections, table: { messages } }: ExaminedDatabase,
   limitMs: number,
 ): Promise<DatabaseFacts['heard']> {
   if (listener === undefined || messages === undefined) return undefined

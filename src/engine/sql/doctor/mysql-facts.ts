@@ -1,4 +1,5 @@
-import { codeOf, first, type Ask, type Rows } from './ask.js'
+import { codeOf } from '../connections/errors.js'
+import { first, type Ask, type Rows } from './ask.js'
 import type { Questions } from './questions.js'
 
 const VARIABLES = [
@@ -25,7 +26,7 @@ export const MYSQL_QUESTIONS: Questions = {
     )
     const [number, ...isMariadb] = version.split(/-mariadb/i)
     const product = isMariadb.length > 0 ? `MariaDB ${number ?? ''}` : `MySQL ${version}`
-    return { product, database, user, schema: database }
+    return { product, database, user }
   },
 
   settings: async (ask) => {
@@ -70,7 +71,7 @@ export const MYSQL_QUESTIONS: Questions = {
         [schema, name],
       ),
     )
-    return { schema, kind, bytes: Number(bytes), rows: Number(rows) }
+    return { kind, bytes: Number(bytes), rows: Number(rows) }
   },
 
   // The times of this table are in the time zone of the machine.

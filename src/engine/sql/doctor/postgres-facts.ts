@@ -8,12 +8,12 @@ export const POSTGRES_QUESTIONS: Questions = {
   time: 'SELECT extract(epoch FROM clock_timestamp()) * 1000',
 
   about: async (ask) => {
-    const [version = '', database = '', user = '', schema = ''] = first(
-      await ask('SELECT version(), current_database(), current_user::text, current_schema()::text'),
+    const [version = '', database = '', user = ''] = first(
+      await ask('SELECT version(), current_database(), current_user::text'),
     )
     // What follows is the package, the machine and the compiler.
     const [product = ''] = version.split(/ \(| on |, /)
-    return { product, database, user, schema }
+    return { product, database, user }
   },
 
   settings: async (ask) => {
@@ -43,15 +43,15 @@ export const POSTGRES_QUESTIONS: Questions = {
   },
 
   storage: async (ask, { table }) => {
-    const [schema = '', persistence, bytes, rows] = first(
+    const [persistence, bytes, rows] = first(
       await ask(
-        `SELECT n.nspname::text, c.relpersistence::text, pg_total_relation_size(c.oid), pg_stat_get_live_tuples(c.oid)
-          FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid = to_regclass($1::text)`,
+        `SELECT c.relpersistence::text, pg_total_relation_size(c.oid), pg_stat_get_live_tuples(c.oid)
+          FROM pg_class AS c WHERE c.oid = to_regclass($1::text)`,
         [table],
       ),
     )
     const kind = persistence === 'u' ? 'unlogged' : 'logged'
-    return { schema, kind, bytes: Number(bytes), rows: Number(rows) }
+    return { kind, bytes: Number(bytes), rows: Number(rows) }
   },
 
   oldestTransactionMs: async (ask) => {

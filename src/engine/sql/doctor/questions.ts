@@ -12,12 +12,11 @@ export interface TableAddress {
 export interface Questions {
   /** Gives milliseconds since 1970. */
   readonly time: string
-  /** `schema`: where a table is looked for first. */
-  about(ask: Ask): Promise<Pick<DatabaseFacts, 'product' | 'database' | 'user'> & { readonly schema: string }>
+  about(ask: Ask): Promise<Pick<DatabaseFacts, 'product' | 'database' | 'user'>>
   settings(ask: Ask): Promise<Fields>
   identity(ask: Ask): Promise<ServerIdentity>
   follows(ask: Ask): Promise<string>
   followers(ask: Ask, settings: Fields): Promise<FollowerFacts>
-  storage(ask: Ask, address: TableAddress): Promise<TableStorage & { readonly schema: string }>
+  storage(ask: Ask, address: TableAddress): Promise<TableStorage>
   oldestTransactionMs(ask: Ask): Promise<number>
 }

@@ -3,7 +3,7 @@ import type { Hint, Subscription, Topic } from '../../engine.js'
 import { Subscriber } from '../../messages/subscriber.js'
 import { Subscriptions } from '../../messages/subscriptions.js'
 import type { SqlDriver } from '../connections/port.js'
-import { AWAITED_MS, type Dialect } from '../dialects/dialect.js'
+import { AWAITED_MS, type Messages } from '../dialects/dialect.js'
 import type { Listeners } from './listeners.js'
 import { channelOf, newVersion, rowOf, shownName } from '../dialects/names.js'
 import { LINK_ERRORS, PostgresLink } from './postgres-link.js'
@@ -14,7 +14,7 @@ export interface PostgresListenersParts {
   readonly clock: Clock
   readonly driver: SqlDriver
   readonly table: Table
-  readonly messages: NonNullable<Dialect['messages']>
+  readonly messages: Messages
   /** Somebody else has told of a name: what is known of its row is over. */
   readonly onNews: (name: string) => void
 }
@@ -32,7 +32,7 @@ export class PostgresListeners implements Listeners {
 
   constructor(parts: PostgresListenersParts) {
     const { driver, clock, table, messages } = parts
-    const tell = (channel: string): Promise<void> => table.run(messages.tell({ channel, payload: '' }))
+    const tell = (channel: string): Promise<void> => table.run(() => messages.tell({ channel, payload: '' }))
     this.#parts = parts
     this.#subscriptions = new Subscriptions(
       (events) => new Subscriber((handlers) => new PostgresLink(driver, handlers, tell), events, LINK_ERRORS),

@@ -6,7 +6,7 @@ import type { HeldName, RenewResult } from '../../operations.js'
 import { decode, encode, FOREVER_MS } from './codec.js'
 import { unlessQuicker } from '../connections/conflict.js'
 import { isRowLocked } from '../connections/errors.js'
-import type { Look, Message, NewRow, Query, Row, RowId } from '../dialects/dialect.js'
+import type { Look, Message, NewRow, Row, RowId, Statement } from '../dialects/dialect.js'
 import { KnownRows, worthUntil, type KnownRow } from './known-rows.js'
 import { Moment, type Change, type News } from './moment.js'
 import { channelOf, newStep, newVersion, rowOf, shownName } from '../dialects/names.js'
@@ -53,7 +53,7 @@ interface Decision<R> {
   readonly seen: Seen
   readonly changes: readonly Change[]
   readonly writes: readonly { readonly change: Change; readonly row: NewRow }[]
-  readonly queries: readonly Query<boolean>[]
+  readonly queries: readonly Statement<boolean>[]
 }
 
 /** How often others may be quicker before the rows are locked against them. */
@@ -143,7 +143,9 @@ export class Rows {
     const isFit = leaseMs > 0 && tried?.cells.goneMs !== FOREVER_MS && tried?.news === undefined
     if (tried === undefined || !isFit) return { seen: undefined }
     const row = rowFor(name, tried.cells)
-    const answer = await table.run(table.dialect.take(row, leaseMs), sending.acting()).catch(unlessInUse)
+    const answer = await table
+      .run((dialect) => dialect.take(row, leaseMs), sending.acting())
+      .catch(unlessInUse)
     if (answer === true) {
       this.#remember(name, { version: row.version, state: tried.state, leftMs: leaseMs })
       return { reply: tried.reply }
@@ -161,7 +163,7 @@ export class Rows {
     if (tried === undefined || tried.cells.untilMs > 0) return { seen: undefined }
     this.#known.forget(name)
     const row = { ...rowFor(name, tried.cells), was: known.version, message: messageOf(tried.news) }
-    const ended = await table.run(table.dialect.end(row), sending.acting()).catch(unlessQuicker)
+    const ended = await table.run((dialect) => dialect.end(row), sending.acting()).catch(unlessQuicker)
     if (ended !== true) return { seen: undefined }
     if (tried.news !== undefined) told(tried.news)
     return { reply: tried.reply }
@@ -178,8 +180,9 @@ export class Rows {
     if (rows.length === 0) return new Set()
     const asked = rows.map(({ id, known: { version } }) => ({ id, version }))
     const step = newStep()
-    const query = table.dialect.renew(asked, { ttlMs, step })
-    const told = await table.run(query, sending.acting()).catch(unlessQuicker)
+    const told = await table
+      .run((dialect) => dialect.renew(asked, { ttlMs, step }), sending.acting())
+      .catch(unlessQuicker)
     const renewed = told ?? (await this.#thoseAhead(asked, step, sending))
     const done = rows.filter(({ id }) => renewed.has(id))
     for (const { hold, known } of done)
@@ -194,18 +197,21 @@ export class Rows {
     sending: Sending,
   ): Promise<ReadonlySet<RowId>> {
     const { table } = this.#parts
-    const { rows } = await table.look(table.dialect.look(asked.map(({ id }) => id)), sending.looking())
+    const { rows } = await table.rows(
+      asked.map(({ id }) => id),
+      sending.looking(),
+    )
     const ahead = asked.filter(({ id, version }) => rows.get(id)?.version === version + step)
     return new Set(ahead.map(({ id }) => id))
   }
 
   async #look(names: readonly string[], sending: Sending): Promise<Seen> {
     const { table } = this.#parts
-    return seenIn(names, await table.look(table.dialect.look(names.map(rowOf)), sending.looking()))
+    return seenIn(names, await table.rows(names.map(rowOf), sending.looking()))
   }
 
   #decide<R>({ run, alive }: Application<R>, seen: Seen): Decision<R> {
-    const { table, requests } = this.#parts
+    const { requests } = this.#parts
     const moment = new Moment(seen.nowMs, seen.states, alive)
     const reply = run(moment)
     const { changes } = moment
@@ -215,8 +221,10 @@ export class Rows {
     }))
     // In one order for all, so that no two transactions wait for each other.
     writes.sort((one, other) => (one.row.id < other.row.id ? -1 : 1))
-    const queries = writes.map(({ change, row }) =>
-      table.dialect.write(row, seen.rows.get(change.name)?.version, messageOf(change.news)),
+    const queries = writes.map(
+      ({ change, row }): Statement<boolean> =>
+        (dialect) =>
+          dialect.write(row, seen.rows.get(change.name)?.version, messageOf(change.news)),
     )
     return { reply, seen, changes, writes, queries }
   }
@@ -241,7 +249,7 @@ export class Rows {
   }
 
   /** Resolves to false if somebody else has written in between. */
-  async #send(queries: readonly Query<boolean>[], sending: Sending): Promise<boolean> {
+  async #send(queries: readonly Statement<boolean>[], sending: Sending): Promise<boolean> {
     const { table } = this.#parts
     const [first, ...others] = queries
     if (first === undefined) return true
@@ -253,8 +261,9 @@ export class Rows {
   async #tell(news: News, sending: Sending): Promise<void> {
     const { table } = this.#parts
     const message = messageOf(news)
-    if (table.dialect.messages === undefined || message === undefined) return
-    await table.run(table.dialect.messages.tell(message), sending.looking()).catch(() => undefined)
+    const { messages } = table
+    if (messages === undefined || message === undefined) return
+    await table.run(() => messages.tell(message), sending.looking()).catch(() => undefined)
   }
 
   #rememberSeen({ name, after }: Change, { nowMs, rows }: Seen): void {

@@ -1,0 +1,48 @@
+import type { Query } from './dialect.js'
+
+/** Where the server looks for a table whose name has no schema. On MySQL and MariaDB, a schema is a database. */
+export interface Resolution {
+  /** The schema that has the table or would get it; undefined if the session has no default schema. */
+  readonly schema: string | undefined
+  /** PostgreSQL: all schemas with a table of that name, including those that the user cannot access. */
+  readonly candidates: readonly string[]
+}
+
+/** Names each session's own temporary schema, whose real name has a number that differs by session. */
+export const TEMPORARY_SCHEMA = 'pg_temp'
+
+/**
+ * Follows PostgreSQL's rule: the first schema of the search path that has the table, else the first schema of the path.
+ * `current_schemas(false)` omits schemas without USAGE. Unlike `to_regclass`, it also omits the implicit temporary
+ * schema, in which another client of a pooler may have left a table.
+ */
+export function locateOnPostgres(name: string): Query<Resolution> {
+  return {
+    text: `WITH named AS (
+          SELECT n.nspname, c.relpersistence, array_position(current_schemas(false), n.nspname) AS rank
+          FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
+          WHERE c.relname = $1::text::name AND c.relkind IN ('r', 'p', 'v', 'f'))
+        SELECT own.nspname::text, named.nspname::text
+        FROM (SELECT coalesce((SELECT nspname FROM named WHERE rank > 0 ORDER BY rank LIMIT 1), current_schema())) AS own (nspname)
+        LEFT JOIN named ON named.relpersistence <> 't' ORDER BY named.nspname`,
+    values: [name],
+    read: ({ rows }) => ({
+      schema: nameIn(rows[0]?.[0])?.replace(/^pg_temp_\d+$/, TEMPORARY_SCHEMA),
+      candidates: rows.flatMap(([, schema]) => nameIn(schema) ?? []),
+    }),
+  }
+}
+
+/** MySQL and MariaDB have no search path. The name is read as bytes, because the server may convert text. */
+export function locateOnMysql(): Query<Resolution> {
+  return {
+    text: 'SELECT CAST(DATABASE() AS BINARY)',
+    values: [],
+    read: ({ rows }) => ({ schema: nameIn(rows[0]?.[0]), candidates: [] }),
+  }
+}
+
+function nameIn(cell: unknown): string | undefined {
+  if (Buffer.isBuffer(cell)) return cell.toString()
+  return typeof cell === 'string' ? cell : undefined
+}
