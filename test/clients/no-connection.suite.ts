@@ -37,14 +37,16 @@ export function describeNoConnection(libraries: readonly string[]): void {
     it('a dead server, and a dead cluster: each address, and that nobody listens', async () => {
       const [one = '', other = ''] = dead
       const refused = (at: string): string => `connect ECONNREFUSED ${at}`
-      expect(await said(library, `redis://${one}`, SHORT)).toMatch(`${refused(one)} (nobody listens there: `)
-      const ofBoth = `${refused(one)}, ${refused(other)} (nobody listens there: `
+      expect(await said(library, `redis://${one}`, SHORT)).toMatch(
+        `${refused(one)} (nothing is listening there: `,
+      )
+      const ofBoth = `${refused(one)}, ${refused(other)} (nothing is listening there: `
       expect(await said(library, `redis+cluster://who:secret@${one},${other}`, SHORT)).toMatch(ofBoth)
     })
 
     it('a port that hangs up: that it does, and where', async () => {
       const at = addressOf(closing)
-      const hangsUp = new RegExp(`${at}: .*(closed|ECONNRESET|EPIPE).* \\(whoever listens there hangs up: `)
+      const hangsUp = new RegExp(`${at}: .*(closed|ECONNRESET|EPIPE).* \\(the server closed the connection: `)
       expect(await said(library, `redis://${at}`, SHORT)).toMatch(hangsUp)
       expect(await said(library, `redis+cluster://${at}`, SHORT)).toMatch(hangsUp)
     })
@@ -64,7 +66,7 @@ export function describeNoConnection(libraries: readonly string[]): void {
       const [one = '', other = ''] = dead
       const text = await said(library, `redis+sentinel://${one},${other}/main?sentinelPassword=secret`, SHORT)
       expect(text).toMatch(
-        `connect ECONNREFUSED ${one}, connect ECONNREFUSED ${other} (nobody listens there: `,
+        `connect ECONNREFUSED ${one}, connect ECONNREFUSED ${other} (nothing is listening there: `,
       )
     })
 

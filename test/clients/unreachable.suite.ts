@@ -77,14 +77,18 @@ export function describeUnreachable(clients: Readonly<Record<string, Start>>): v
     }
 
     it('says that nobody is there', async () => {
-      await told(await freePort(), undefined, /refused.* \(nobody listens there: check host and port/i)
+      await told(
+        await freePort(),
+        undefined,
+        /refused.* \(nothing is listening there: check the host and port/i,
+      )
     })
 
     it('says that whoever is there hangs up', async () => {
       const closing = createServer((socket) => socket.destroy())
       const port = await freePort()
       await new Promise<void>((resolve) => closing.listen(port, HOST, resolve))
-      await told(port, undefined, /: .* \(whoever listens there hangs up: /)
+      await told(port, undefined, /: .* \(the server closed the connection: /)
       closing.close()
     })
 
