@@ -7,6 +7,7 @@ import { Holdfast } from '../../src/index.js'
 import { found, said } from '../sql/doctor.js'
 import { makeCertificates, type Certificates } from '../support/access.js'
 import type { DatabaseServer } from '../support/databases/server.js'
+import { resolveNames } from '../support/zookeeper/dns.js'
 import { writeForServer } from '../support/zookeeper/files.js'
 import { freePort } from '../support/ports.js'
 import { openAt } from '../support/zookeeper/session.js'
@@ -50,10 +51,10 @@ afterAll(async () => {
   rmSync(folder, { recursive: true })
 })
 
-/** Makes a key for 127.0.0.1, and gives its certificate. */
+/** Makes a key for 127.0.0.1 and ensemble.test, and gives its certificate. */
 function certify(store: string): string {
   const key = ['-keystore', store, '-storepass', PASSWORD, '-alias', 'server']
-  const name = ['-dname', 'CN=server', '-ext', 'san=ip:127.0.0.1']
+  const name = ['-dname', 'CN=server', '-ext', 'san=ip:127.0.0.1,dns:ensemble.test']
   keytool(['-genkeypair', '-keyalg', 'EC', '-storetype', 'PKCS12', ...key, ...name])
   return keytool(['-exportcert', '-rfc', ...key])
 }
@@ -111,6 +112,14 @@ describe('a connection with TLS', () => {
     expect(said(report, 'ensemble-path')).toMatch(/^ZooKeeper 3\.9\.\d+, /)
   })
 
+  it('verifies the certificate against the host name, not the address that it resolves to', async () => {
+    resolveNames({ 'ensemble.test': ['127.0.0.1'], 'other.test': ['127.0.0.1'] })
+    await using session = await openAt(`zookeepers://ensemble.test:${securePort}`, { tls: { ca } })
+    expect(session.state).toBe('up')
+    const opening = openAt(`zookeepers://other.test:${securePort}`, { tls: { ca }, openWithinMs: 2_500 })
+    await expect(opening).rejects.toMatchObject({ cause: { code: 'ERR_TLS_CERT_ALTNAME_INVALID' } })
+  })
+
   it('is not made to a server that nobody vouches for', async () => {
     const opening = openAt(secureUrl(), { openWithinMs: 2_500 })
     await expect(opening).rejects.toMatchObject({
@@ -152,7 +161,7 @@ describe('a server that wants certificates of its clients', () => {
   it('lets nobody in without one, who is told why', async () => {
     const options = { commandTimeout: 2_000, unavailableAfter: 2_000 }
     const connecting = Holdfast.connect(url, { ...options, zookeeper: { tls: { ca: certificates.ca } } })
-    await expect(connecting).rejects.toThrow('the server wants a certificate of the client')
+    await expect(connecting).rejects.toThrow('the server requires a client certificate')
   })
 })
 

@@ -130,7 +130,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
     it('is not opened for somebody whom the server does not know how to ask', async () => {
       const opening = openAt(server.url.replace('//', '//user:hidden@'), { login: 'sasl' })
       await expect(opening).rejects.toMatchObject({ code: 'AuthFailed' })
-      await expect(opening).rejects.toThrow(/does not know the login by SASL/)
+      await expect(opening).rejects.toThrow(/does not offer SASL/)
     })
 
     it('is not opened for nobody who is to log in', async () => {

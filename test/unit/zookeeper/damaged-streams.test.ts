@@ -62,7 +62,7 @@ function say(first: Buffer, second?: Buffer): void {
 /** `id`: of the session to go on with. */
 function open(id = 0n): Connection {
   const { port } = server.address() as AddressInfo
-  const hello = { server: { host: '127.0.0.1', port }, tls: undefined, lastZxid: 0n }
+  const hello = { server: { host: '127.0.0.1', ip: '127.0.0.1', port }, tls: undefined, lastZxid: 0n }
   const credentials = { id, password: Buffer.alloc(16) }
   const events = { onEvent: () => undefined, onLost: () => undefined }
   return new Connection({ ...hello, credentials, timeoutMs: 30_000, limitMs: 300 }, systemClock, events)
@@ -145,7 +145,7 @@ describe('a connection', () => {
 
   it('leaves a server that takes connections and says nothing', async () => {
     play = () => undefined
-    await expect(open().greeted).rejects.toThrow(/no greeting within 300 ms/)
+    await expect(open().greeted).rejects.toThrow(/handshake timed out after 300 ms/)
   })
 
   it('takes a new session for the end of the old one', async () => {

@@ -1,6 +1,11 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { FrameSplitter, JuteReader, JuteWriter } from '../../../src/engine/zookeeper/client/jute.js'
+import {
+  FrameSplitter,
+  JuteReader,
+  JuteWriter,
+  LONGEST_FRAME,
+} from '../../../src/engine/zookeeper/client/jute.js'
 
 type Value =
   | { readonly type: 'int'; readonly value: number }
@@ -76,7 +81,7 @@ describe('the values of a frame', () => {
         const splitter = new FrameSplitter()
         const bytes = Buffer.concat(messages.map(frameOf))
         const frames = piecesOf(bytes, lengths).flatMap((piece) => splitter.take(piece))
-        expect(frames.map((frame, i) => readBack(frame, messages[i] ?? []))).toEqual(
+        expect(frames.map((frame, i) => readBack(frame.bytes, messages[i] ?? []))).toEqual(
           messages.map((message) => message.map(({ value }) => value)),
         )
       }),
@@ -108,6 +113,26 @@ describe('the values of a frame', () => {
     expect(() => new JuteReader(many).strings()).toThrow(/damaged/)
     expect(() => new JuteReader(many).buffer()).toThrow(/damaged/)
   })
+})
+
+it('keeps only the header of an oversized frame, wherever the chunks end', () => {
+  const text = (value: string): Buffer => frameOf([{ type: 'string', value }])
+  const oversized = new JuteWriter().int(7).long(8n).int(0).buffer(Buffer.alloc(LONGEST_FRAME, 0xff)).frame()
+  const bytes = Buffer.concat([text('before'), oversized, text('after')])
+  const lengths = fc.array(fc.nat(12), { maxLength: 6 })
+  fc.assert(
+    fc.property(lengths, lengths, (first, last) => {
+      const splitter = new FrameSplitter()
+      const pieces = [...piecesOf(bytes.subarray(0, -30), first), ...piecesOf(bytes.subarray(-30), last)]
+      const frames = pieces.flatMap((piece) => splitter.take(piece))
+      expect(frames.map((frame) => [frame.size, frame.bytes.toString('hex')])).toEqual([
+        [10, text('before').toString('hex', 4)],
+        [oversized.length - 4, oversized.toString('hex', 4, 20)],
+        [9, text('after').toString('hex', 4)],
+      ])
+    }),
+    { numRuns: 40, seed: 35 },
+  )
 })
 
 describe('a stream that is not from ZooKeeper', () => {

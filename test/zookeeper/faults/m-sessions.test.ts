@@ -50,7 +50,7 @@ test('fault 128: a session that the servers have ended is over, and not only wit
   expect(told).toEqual(['down'])
   expect(session.state).toBe('down')
   await expect(session.getData('/')).rejects.toMatchObject({ code: 'ConnectionLoss' })
-  await expect(session.whenUp(10)).rejects.toThrow(/within 10 ms: the server has closed the connection/)
+  await expect(session.whenUp(10)).rejects.toThrow(/within 10 ms: the server dropped the connection/)
   cable.retarget(scene.server.port)
   await expect(session.whenUp(10_000)).rejects.toMatchObject({ code: 'SessionExpired' })
   expect(told).toEqual(['down', 'over', 'SessionExpired'])

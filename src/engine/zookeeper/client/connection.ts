@@ -1,9 +1,9 @@
-import { connect as connectPlain, type Socket } from 'node:net'
-import { connect as connectTls, type ConnectionOptions } from 'node:tls'
+import type { Socket } from 'node:net'
+import type { ConnectionOptions } from 'node:tls'
 import type { Clock, Timer } from '../../../clock.js'
-import type { ZooKeeperServer } from './address.js'
+import { dial, isReset, type Endpoint } from './endpoints.js'
 import { errorOfCode, ZooKeeperError } from './errors.js'
-import { FrameSplitter, JuteReader, JuteWriter } from './jute.js'
+import { FrameSplitter, JuteReader, JuteWriter, LONGEST_FRAME, type Frame } from './jute.js'
 import { greeted, heard, pingEveryMs, proofOf, silenceMs, type Heard, type Moment } from './proof.js'
 import { PING, XID, type Request } from './requests.js'
 import type { Proof } from './session.js'
@@ -22,7 +22,7 @@ export interface Welcome extends Credentials {
 
 /** Where a connection goes, and what it says first. */
 export interface Hello {
-  readonly server: ZooKeeperServer
+  readonly server: Endpoint
   /** Undefined: no TLS. */
   readonly tls: ConnectionOptions | undefined
   readonly credentials: Credentials
@@ -65,7 +65,6 @@ const READ_ONLY = false
 const NO_SESSION = 0n
 const HIGHEST_INT = 2 ** 31 - 1
 const SESSION_MOVED = -118
-const KEEP_ALIVE_MS = 10_000
 
 /** One connection to one server, used until it breaks. It keeps the process alive while an answer is due, and no longer. */
 export class Connection {
@@ -103,7 +102,7 @@ export class Connection {
     this.greeted.catch(() => undefined)
     const late = (): void => {
       this.#isMute = true
-      this.close(new Error(`no greeting within ${Math.ceil(hello.limitMs)} ms`))
+      this.close(new Error(`the handshake timed out after ${Math.ceil(hello.limitMs)} ms`))
     }
     // If this throws, no timer is left behind.
     this.#socket = this.#connect(hello)
@@ -131,7 +130,7 @@ export class Connection {
     const xid = request.xid ?? this.#nextXid()
     const frame = frameOf(request, xid)
     const size = frame.length - LENGTH_SIZE
-    if (size > LONGEST_REQUEST) return Promise.reject(tooLarge(request, size))
+    if (size > LONGEST_REQUEST) return Promise.reject(requestTooLarge(request, size))
     const proof = proofOf(this.#heard, this.#now(), this.#timeoutMs)
     this.#write(frame)
     if (this.#asked.length === 0) this.#socket.ref()
@@ -155,14 +154,23 @@ export class Connection {
   }
 
   #connect({ server, tls }: Hello): Socket {
-    const options = { ...server, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
-    const socket = tls === undefined ? connectPlain(options) : connectTls({ ...tls, ...options })
+    const socket = dial(server, tls)
     socket.unref()
     socket.once(tls === undefined ? 'connect' : 'secureConnect', () => this.#greet())
     socket.on('data', (chunk: Buffer) => this.#take(chunk))
-    socket.on('error', (error: Error) => this.close(error))
-    socket.on('close', () => this.close(new Error('the server has closed the connection')))
+    socket.on('error', (error: Error) => (isReset(error) ? this.#closedByServer(error) : this.close(error)))
+    socket.on('close', () => this.#closedByServer())
     return socket
+  }
+
+  /** A server gives no reason when it rejects a client: it only closes the socket. */
+  #closedByServer(cause?: Error): void {
+    const tls = this.#hello.tls === undefined ? 'expect TLS (zookeepers://)' : 'have other TLS settings'
+    const message =
+      this.#state === 'greeting'
+        ? `the server dropped the connection during the handshake: it may have no quorum, have reached maxClientCnxns, or ${tls}`
+        : 'the server dropped the connection'
+    this.close(new Error(message, cause && { cause }))
   }
 
   #greet(): void {
@@ -206,7 +214,7 @@ export class Connection {
     const unanswered = [this.#asked[0]?.proof.sentAtMs, this.#pings[0]?.atMs]
     const silentMs = now.atMs - Math.min(...unanswered.map((atMs) => atMs ?? now.atMs))
     if (silentMs > silenceMs(this.#timeoutMs)) {
-      this.close(new Error(`no answer for ${Math.floor(silentMs)} ms`))
+      this.close(new Error(`the server sent no answer for ${Math.floor(silentMs)} ms`))
       return
     }
     this.#pings.push(now)
@@ -217,9 +225,8 @@ export class Connection {
   #take(chunk: Buffer): void {
     try {
       for (const frame of this.#splitter.take(chunk)) {
-        const from = new JuteReader(frame)
-        if (this.#state === 'greeting') this.#readGreeting(from)
-        else if (this.#state === 'open') this.#readMessage(from)
+        if (this.#state === 'greeting') this.#readGreeting(new JuteReader(frame.bytes))
+        else if (this.#state === 'open') this.#readMessage(frame)
       }
     } catch (error) {
       this.close(error as Error)
@@ -232,7 +239,7 @@ export class Connection {
     const given = { timeoutMs: from.int(), id: from.long(), password: from.buffer() }
     const wantedId = this.#hello.credentials.id
     if (given.timeoutMs <= 0 || (wantedId !== NO_SESSION && given.id !== wantedId))
-      throw new ZooKeeperError('SessionExpired', 'The session with ZooKeeper has expired')
+      throw new ZooKeeperError('SessionExpired', 'The ZooKeeper session has expired')
     this.#timer.cancel()
     this.#timeoutMs = given.timeoutMs
     this.#state = 'open'
@@ -241,19 +248,25 @@ export class Connection {
     this.#welcome(given)
   }
 
-  #readMessage(from: JuteReader): void {
+  #readMessage({ bytes, size }: Frame): void {
+    const from = new JuteReader(bytes)
     const [xid, zxid, error] = [from.int(), from.long(), from.int()]
     if (xid === XID.ping) this.#readPing()
     else if (xid === XID.event) this.#readEvent(from)
     else {
       if (zxid > this.#lastZxid) this.#lastZxid = zxid
-      this.#readAnswer(xid, error, from)
+      this.#readAnswer(xid, (request) => {
+        if (error === SESSION_MOVED)
+          throw new Error('the session has moved to another connection (SessionMoved)')
+        if (error !== 0) return errorOfCode(error, request.what)
+        return size > LONGEST_FRAME ? replyTooLarge(request, size) : resultOf(request, from)
+      })
     }
   }
 
   #readPing(): void {
     const sent = this.#pings.shift()
-    if (sent === undefined) throw new Error('an answer to a ping that was not sent')
+    if (sent === undefined) throw new Error('the server answered a ping that was not sent')
     this.#heard = heard(this.#heard, { sent, answeredAtMs: this.#clock.now() }, this.#timeoutMs)
   }
 
@@ -263,12 +276,11 @@ export class Connection {
     this.#events.onEvent(event, from.string())
   }
 
-  /** Answers come in the order of the requests. One that cannot be read stays in the row, and is rejected with the others. */
-  #readAnswer(xid: number, error: number, from: JuteReader): void {
+  /** Replies arrive in request order. If `decode` throws, the request stays pending and is rejected with the connection. */
+  #readAnswer(xid: number, decode: (request: Request<unknown>) => unknown): void {
     const [asked] = this.#asked
-    if (asked?.xid !== xid) throw new Error(`an answer to request ${xid} instead of ${asked?.xid ?? 'none'}`)
-    if (error === SESSION_MOVED) throw new Error('another connection has taken the session over')
-    const answer = error === 0 ? resultOf(asked.request, from) : errorOfCode(error, asked.request.what)
+    if (asked?.xid !== xid) throw new Error(`the server answered request ${xid} out of order`)
+    const answer = decode(asked.request)
     this.#asked.shift()
     if (this.#asked.length === 0) this.#socket.unref()
     if (answer instanceof ZooKeeperError) asked.reject(answer)
@@ -292,9 +304,15 @@ function resultOf(request: Request<unknown>, from: JuteReader): unknown {
   }
 }
 
-function tooLarge({ what }: Request<unknown>, size: number): ZooKeeperError {
-  const why = `${size} bytes, and ZooKeeper takes at most ${LONGEST_REQUEST} (jute.maxbuffer)`
-  return new ZooKeeperError('TooLarge', `Too large to ${what}: ${why}`)
+function requestTooLarge({ what }: Request<unknown>, size: number): ZooKeeperError {
+  const why = `${size} bytes, and ZooKeeper accepts at most ${LONGEST_REQUEST} (jute.maxbuffer)`
+  return new ZooKeeperError('TooLarge', `The request is too large to ${what}: ${why}`)
+}
+
+function replyTooLarge({ what }: Request<unknown>, size: number): ZooKeeperError {
+  const why = `${size} bytes, and Holdfast reads at most ${LONGEST_FRAME}`
+  const hint = 'Unused lock nodes pile up if new names appear faster than znode.container.maxPerMinute'
+  return new ZooKeeperError('TooLarge', `ZooKeeper's reply is too large to ${what}: ${why}. ${hint}`)
 }
 
 /** The error for a request that has no answer, since there is no connection any more. */

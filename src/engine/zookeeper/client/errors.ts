@@ -15,7 +15,7 @@ export type ZooKeeperErrorCode =
   | 'QuotaExceeded'
   /** The server does not know the kind of request, as one before 3.5.1 does not know containers. */
   | 'Unimplemented'
-  /** The request, or what the server would have to answer, is larger than it takes: nothing was sent. */
+  /** The request exceeds the server's size limit and was not sent, or the reply exceeds the client's. */
   | 'TooLarge'
   /** The session is over, and all its ephemeral nodes are or will be gone. */
   | 'SessionExpired'
@@ -53,28 +53,41 @@ export class ZooKeeperError extends Error {
   }
 }
 
-/** The numbers by which servers tell of errors. All others are `Other`. */
-const CODES: Readonly<Record<number, ZooKeeperErrorCode>> = {
-  [-6]: 'Unimplemented',
-  [-8]: 'BadArguments',
-  [-101]: 'NoNode',
-  [-102]: 'NoAuth',
-  [-103]: 'BadVersion',
-  [-108]: 'NoChildrenForEphemerals',
-  [-110]: 'NodeExists',
-  [-111]: 'NotEmpty',
-  [-112]: 'SessionExpired',
-  [-114]: 'InvalidACL',
-  [-115]: 'AuthFailed',
-  [-120]: 'EphemeralOnLocalSession',
-  // The server wants a login by SASL, and has closed the session.
-  [-124]: 'AuthFailed',
-  [-125]: 'QuotaExceeded',
-  [-127]: 'ConnectionLoss',
+/** Whether an error is a {@link ZooKeeperError} with one of these codes. */
+export function hasCode<C extends ZooKeeperErrorCode>(
+  error: unknown,
+  ...codes: readonly C[]
+): error is ZooKeeperError & { readonly code: C } {
+  return error instanceof ZooKeeperError && codes.some((code) => code === error.code)
 }
 
-/** The error for a request to which a server has answered with this number. */
+/** ZooKeeper's error numbers, each with its code and cause. */
+const SERVER_ERRORS: Readonly<Record<number, readonly [ZooKeeperErrorCode, string]>> = {
+  [-5]: ['Other', 'the server cannot decode the request (MarshallingError)'],
+  [-6]: ['Unimplemented', 'the server does not support this request'],
+  [-8]: ['BadArguments', 'the path or another argument is invalid'],
+  [-101]: ['NoNode', 'the node or its parent does not exist'],
+  [-102]: ['NoAuth', 'the ACL of the node or its parent does not allow this for the current user'],
+  [-103]: ['BadVersion', 'another client has changed the node'],
+  [-108]: ['NoChildrenForEphemerals', 'the parent is an ephemeral node'],
+  [-110]: ['NodeExists', 'the node already exists'],
+  [-111]: ['NotEmpty', 'the node has children'],
+  [-112]: ['SessionExpired', 'the session has expired'],
+  [-114]: ['InvalidACL', "the server rejects the ACL; acl 'creator' needs an authenticated user"],
+  [-115]: ['AuthFailed', 'the server rejected the login; check the user and password'],
+  [-119]: ['Other', 'the server is in read-only mode (NotReadOnly)'],
+  [-120]: [
+    'EphemeralOnLocalSession',
+    'local sessions need localSessionsUpgradingEnabled=true on the servers',
+  ],
+  [-124]: ['AuthFailed', "the server requires a valid login; for SASL, set zookeeper.login to 'sasl'"],
+  [-125]: ['QuotaExceeded', 'the hard quota of this path is reached; see listquota in zkCli.sh'],
+  [-127]: ['ConnectionLoss', 'the server is overloaded and throttled the request (ThrottledOp)'],
+}
+
+/** Builds the error for a request that the server answered with this error number. */
 export function errorOfCode(number: number, what: string, step?: number): ZooKeeperError {
-  const code = CODES[number] ?? 'Other'
-  return new ZooKeeperError(code, `ZooKeeper answered ${code} (${number}) to: ${what}`, { step })
+  const [code, cause] = SERVER_ERRORS[number] ?? ['Other', 'see the server log']
+  const name = code === 'Other' ? `error ${number}` : `${code} (${number})`
+  return new ZooKeeperError(code, `ZooKeeper refused to ${what} with ${name}: ${cause}`, { step })
 }

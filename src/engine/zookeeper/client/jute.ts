@@ -1,5 +1,8 @@
 const FIRST_SIZE = 256
-const LONGEST_FRAME = 16 * 1024 * 1024
+/** The largest reply that is buffered, in bytes. */
+export const LONGEST_FRAME = 16 * 1024 * 1024
+/** The size of a reply's header: request id, zxid and error number. */
+const HEADER_SIZE = 16
 const NONE = -1
 
 /** Puts the values of one frame in a row, as Jute does, ZooKeeper's own format: big-endian, with lengths in front. */
@@ -115,41 +118,62 @@ export class JuteReader {
     const at = this.#at
     if (size < 0 || size > this.#bytes.length - at)
       throw new Error(
-        `An answer of ZooKeeper is damaged: ${size} bytes wanted, ${this.#bytes.length - at} there`,
+        `a reply is damaged: a field needs ${size} bytes, but only ${this.#bytes.length - at} remain`,
       )
     this.#at = at + size
     return at
   }
 }
 
-/** Finds the frames in the bytes of a connection. A byte is copied once or twice, however many chunks a frame comes in. */
+/** One message, without its length prefix. */
+export interface Frame {
+  /** Only the header if `size` exceeds {@link LONGEST_FRAME}. */
+  readonly bytes: Buffer
+  readonly size: number
+}
+
+/** Splits a connection's bytes into frames. A byte is copied once or twice, however many chunks a frame arrives in. */
 export class FrameSplitter {
   #chunks: Buffer[] = []
   #size = 0
-  /** There is no whole frame, or length of one, before there is so much. */
+  /** How many bytes must be buffered before the next frame, or its length, can be read. */
   #needed = 4
+  /** How many bytes of an oversized frame are still to be discarded. */
+  #skipping = 0
+  /** The first frame is a short handshake. A huge length there is the text of another protocol. */
+  #isFirst = true
 
-  /** Takes what came, and gives the frames that are complete with it, without their lengths. Throws when these cannot be. */
-  take(chunk: Buffer): readonly Buffer[] {
-    this.#chunks.push(chunk)
-    this.#size += chunk.length
-    const frames: Buffer[] = []
+  /** Returns the frames that this chunk completes. Throws on an impossible length. */
+  take(chunk: Buffer): readonly Frame[] {
+    const kept = this.#skip(chunk)
+    if (kept.length > 0) this.#chunks.push(kept)
+    this.#size += kept.length
+    const frames: Frame[] = []
     if (this.#size < this.#needed) return frames
-    let rest = this.#chunks.length === 1 ? chunk : Buffer.concat(this.#chunks)
-    for (this.#needed = neededFor(rest); rest.length >= this.#needed; this.#needed = neededFor(rest)) {
-      frames.push(rest.subarray(4, this.#needed))
-      rest = rest.subarray(this.#needed)
+    let rest = this.#chunks.length === 1 ? kept : Buffer.concat(this.#chunks)
+    while (rest.length >= (this.#needed = this.#neededFor(rest))) {
+      const frame = { bytes: rest.subarray(4, this.#needed), size: rest.readInt32BE() }
+      frames.push(frame)
+      this.#isFirst = false
+      this.#skipping = frame.size - frame.bytes.length
+      rest = this.#skip(rest.subarray(this.#needed))
     }
     this.#chunks = rest.length === 0 ? [] : [rest]
     this.#size = rest.length
     return frames
   }
-}
 
-function neededFor(bytes: Buffer): number {
-  if (bytes.length < 4) return 4
-  const length = bytes.readInt32BE()
-  if (length < 0 || length > LONGEST_FRAME)
-    throw new Error(`What came is not from ZooKeeper: a frame of ${length} bytes`)
-  return 4 + length
+  #skip(bytes: Buffer): Buffer {
+    const count = Math.min(this.#skipping, bytes.length)
+    this.#skipping -= count
+    return count === 0 ? bytes : bytes.subarray(count)
+  }
+
+  #neededFor(bytes: Buffer): number {
+    if (bytes.length < 4) return 4
+    const size = bytes.readInt32BE()
+    if (size < 0 || (size > LONGEST_FRAME && this.#isFirst))
+      throw new Error('the reply is not from ZooKeeper: check the port, and whether it expects TLS')
+    return 4 + (size > LONGEST_FRAME ? HEADER_SIZE : size)
+  }
 }

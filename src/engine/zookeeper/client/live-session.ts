@@ -1,8 +1,10 @@
 import { pause, type Clock } from '../../../clock.js'
 import { within } from '../../../within.js'
 import { Connection, lossOf, type Answer, type Welcome } from './connection.js'
-import { ZooKeeperError, type ZooKeeperErrorCode } from './errors.js'
+import { describeEndpoint, LookupTimeoutError, type Endpoint } from './endpoints.js'
+import { hasCode, ZooKeeperError } from './errors.js'
 import { logIn, type Login } from './login.js'
+import { OwnNodes } from './own-nodes.js'
 import { silenceMs } from './proof.js'
 import { CLOSE, NodeRequests, setWatches, type Request } from './requests.js'
 import { ServerList } from './server-list.js'
@@ -24,11 +26,14 @@ import type {
 import { Watches } from './watches.js'
 
 const NO_PASSWORD = Buffer.alloc(16)
+const NO_DATA = Buffer.alloc(0)
 /** Java's client begins a new packet there, too. */
 const LETTERS_OF_WATCHES = 100_000
 const FAREWELL_MS = 2_000
 /** A server that is being started may take a connection and never say anything on it. */
 const GREETING_MS = 2_000
+/** A server that does not support `getEphemerals` drops the connection, so it must not be asked on every reconnect. */
+const MAX_FAILED_AUDITS = 2
 
 /**
  * A session over one connection after the other:
@@ -43,6 +48,9 @@ export class LiveSession implements Session {
   readonly #servers: ServerList
   readonly #nodes: NodeRequests
   readonly #watches = new Watches()
+  readonly #own = new OwnNodes()
+  /** Why the latest connection attempts failed, by address. */
+  readonly #failures = new Map<string, Error>()
   readonly #listeners = new Set<SessionListener>()
   #given: Welcome
   /** The present one, or the one that may become it. */
@@ -58,6 +66,7 @@ export class LiveSession implements Session {
   #trouble: Error | undefined
   /** How many servers in a row have said nothing. */
   #mute = 0
+  #failedAudits = 0
 
   /** Looks for a server at once. */
   constructor(settings: SessionSettings) {
@@ -94,7 +103,12 @@ export class LiveSession implements Session {
   }
 
   create(path: string, data: Uint8Array, mode: CreateMode): Promise<Written<Created>> {
-    return this.#write(this.#nodes.create(path, data, mode))
+    const reply = this.#write(this.#nodes.create(path, data, mode))
+    this.#own.track(
+      [{ op: 'create', path, data, mode }],
+      reply.then((created) => [created]),
+    )
+    return reply
   }
 
   setData(path: string, data: Uint8Array, version?: number): Promise<Written<{ readonly stat: Stat }>> {
@@ -102,14 +116,24 @@ export class LiveSession implements Session {
   }
 
   delete(path: string, version?: number): Promise<Written<object>> {
-    return this.#write(this.#nodes.delete(path, version))
+    const reply = this.#write(this.#nodes.delete(path, version))
+    this.#own.track(
+      [{ op: 'delete', path }],
+      reply.then(() => []),
+    )
+    return reply
   }
 
   multi(steps: readonly Step[]): Promise<Written<{ readonly results: readonly StepResult[] }>> {
     // A server would do nothing even in a session that is over.
     if (steps.length === 0)
       return Promise.resolve({ results: [], proof: { sentAtMs: this.#clock.now(), lastsMs: 0 } })
-    return this.#write(this.#nodes.multi(steps))
+    const reply = this.#write(this.#nodes.multi(steps))
+    this.#own.track(
+      steps,
+      reply.then(({ results }) => results),
+    )
+    return reply
   }
 
   children(path: string, watcher?: Watcher): Promise<Children> {
@@ -124,6 +148,36 @@ export class LiveSession implements Session {
 
   async sync(path: string): Promise<void> {
     await this.ask(this.#nodes.sync(path))
+  }
+
+  /** The server checks the parent's ACL before it checks for the node, so an ancestor that exists may answer `NoAuth`. */
+  async ensureRoot(): Promise<void> {
+    const nodes = new NodeRequests('', this.#settings.acl)
+    const names = this.#settings.address.root.split('/')
+    let refusal: ZooKeeperError | undefined
+    for (let depth = 2; depth <= names.length; depth++) {
+      try {
+        await this.ask(nodes.create(names.slice(0, depth).join('/'), NO_DATA, 'persistent'))
+        refusal = undefined
+      } catch (error) {
+        if (hasCode(error, 'NoAuth')) refusal = error
+        else if (hasCode(error, 'NoNode')) throw refusal ?? error
+        else if (!hasCode(error, 'NodeExists')) throw error
+        else refusal = undefined
+      }
+    }
+    if (refusal !== undefined && !(await this.hasRoot())) throw refusal
+  }
+
+  /** Whether the root node exists. */
+  async hasRoot(): Promise<boolean> {
+    try {
+      await this.getData('/')
+      return true
+    } catch (error) {
+      if (hasCode(error, 'NoNode')) return false
+      throw error
+    }
   }
 
   unwatch(path: string, watcher: Watcher): void {
@@ -149,7 +203,7 @@ export class LiveSession implements Session {
         onOver: (why) => settle(() => reject(why)),
       })
       const late = (): void =>
-        settle(() => reject(lossOf(`begin a session within ${limitMs} ms`, 'not-applied', this.#trouble)))
+        settle(() => reject(lossOf(`open a session within ${limitMs} ms`, 'not-applied', this.#trouble)))
       const timer = this.#clock.setTimer(late, limitMs, false)
     })
   }
@@ -161,7 +215,7 @@ export class LiveSession implements Session {
 
   async #sayFarewell(): Promise<void> {
     const isUp = this.#state === 'up'
-    const why = new ZooKeeperError('Closed', 'The session with ZooKeeper was closed')
+    const why = new ZooKeeperError('Closed', 'The ZooKeeper session was closed')
     this.#finish(why)
     // What is under way is answered before.
     if (isUp && this.#connection !== undefined)
@@ -194,36 +248,51 @@ export class LiveSession implements Session {
       return await this.#connection.request(request)
     } catch (error) {
       // Servers that want a login by SASL say so to the first request, and end the session.
-      if (says('SessionExpired', error) || says('AuthFailed', error)) this.#expire(error)
+      if (hasCode(error, 'SessionExpired', 'AuthFailed')) this.#expire(error)
       throw error
     }
   }
 
-  /** Looks for a server until one serves, or the session is over. */
+  /** Tries one address after another until one accepts the session, or the session is over. */
   async #seek(): Promise<void> {
     while (this.#end === undefined) {
+      let endpoint: Endpoint | undefined
+      this.#connection = undefined
       try {
-        await this.#open()
+        endpoint = await this.#servers.next(this.#greetingLimitMs())
+        await this.#open(endpoint)
         return
       } catch (error) {
-        this.#trouble = error as Error
-        this.#connection?.close(this.#trouble)
-        if (this.#connection?.isMute === true) this.#mute += 1
-        if (says('SessionExpired', error) || (says('AuthFailed', error) && !this.#wasUp)) this.#expire(error)
+        this.#attemptFailed(endpoint, error as Error)
       }
       await this.#pause(this.#servers.failed())
     }
   }
 
-  async #open(): Promise<void> {
-    const isLong = this.#clock.now() - this.#downSinceMs > this.timeoutMs
+  /** Keeps one round's failures, because the last one alone may hide the cause that matters. */
+  #attemptFailed(endpoint: Endpoint | undefined, error: Error): void {
+    const where = endpoint === undefined ? 'DNS' : describeEndpoint(endpoint)
+    this.#failures.delete(where)
+    this.#failures.set(where, error)
+    for (const old of [...this.#failures.keys()].slice(0, -this.#servers.size)) this.#failures.delete(old)
+    this.#trouble = summaryOf(this.#failures, error)
+    this.#connection?.close(error)
+    if (this.#connection?.isMute === true || error instanceof LookupTimeoutError) this.#mute += 1
+    if (hasCode(error, 'SessionExpired') || (hasCode(error, 'AuthFailed') && !this.#wasUp))
+      this.#expire(error)
+  }
+
+  async #open(server: Endpoint): Promise<void> {
+    // The session may have been closed during the DNS lookup.
+    if (this.#end !== undefined) return
+    // A rebuilt or restored server rejects a client that has seen a later zxid, without saying whether its session is over.
+    if (this.#clock.now() - this.#downSinceMs > this.timeoutMs) this.#lastZxid = 0n
     const hello = {
-      server: this.#servers.next(),
+      server,
       tls: this.#settings.address.tls ? (this.#settings.tls ?? {}) : undefined,
       credentials: this.#given,
       timeoutMs: this.#settings.timeoutMs,
-      // Servers that were set up anew, or from an older copy, refuse whoever has seen more, and would never say that the session is over.
-      lastZxid: isLong ? 0n : this.#lastZxid,
+      lastZxid: this.#lastZxid,
       limitMs: this.#greetingLimitMs(),
     }
     const connection = new Connection(hello, this.#clock, {
@@ -238,25 +307,38 @@ export class LiveSession implements Session {
 
   /** Each server has its turn in time, and more time in every round in which none has spoken: there may be none that is quicker. */
   #greetingLimitMs(): number {
-    const { address, openWithinMs } = this.#settings
-    const { length } = address.servers
-    const firstMs = Math.min(silenceMs(this.timeoutMs), openWithinMs / length, GREETING_MS)
-    return Math.min(this.timeoutMs, firstMs * 2 ** Math.floor(this.#mute / length))
+    const { size } = this.#servers
+    const firstMs = Math.min(silenceMs(this.timeoutMs), this.#settings.openWithinMs / size, GREETING_MS)
+    return Math.min(this.timeoutMs, firstMs * 2 ** Math.floor(this.#mute / size))
   }
 
   /** Goes on over a connection. What was watched, and what others have written, is known before anything that is asked from now on. */
   #adopt(connection: Connection): void {
     // It may have been lost in the turn of its last answer.
-    if (!connection.isOpen) throw lossOf('go on', 'not-applied')
+    if (!connection.isOpen) throw new Error('the server dropped the connection')
+    const isResumed = this.#wasUp
     this.#state = 'up'
     this.#wasUp = true
     this.#mute = 0
     this.#trouble = undefined
+    this.#failures.clear()
     const failed = (): void => undefined
     for (const portion of this.#watches.portions(LETTERS_OF_WATCHES))
       connection.request(setWatches(this.#lastZxid, portion)).catch(failed)
-    this.ask(this.#nodes.sync('/')).then(() => this.#servers.served(), failed)
+    const synced = this.sync('/')
+    synced.then(() => this.#servers.served(), failed)
+    if (isResumed && this.#failedAudits < MAX_FAILED_AUDITS) this.#deleteRestoredNodes(synced).catch(failed)
     for (const listener of [...this.#listeners]) listener.onUp?.()
+  }
+
+  /** Deletes the nodes that a restore from backup has brought back. After a failure, the next reconnect tries again. */
+  async #deleteRestoredNodes(synced: Promise<void>): Promise<void> {
+    const restoredAmong = this.#own.audit()
+    await synced
+    this.#failedAudits += 1
+    const { value: listed } = await this.ask(this.#nodes.ephemerals())
+    this.#failedAudits = 0
+    await Promise.all(restoredAmong(listed).map((path) => this.delete(path)))
   }
 
   #lose(connection: Connection, cause: Error): void {
@@ -287,6 +369,11 @@ export class LiveSession implements Session {
   }
 }
 
-function says(code: ZooKeeperErrorCode, error: unknown): error is ZooKeeperError {
-  return error instanceof ZooKeeperError && error.code === code
+/** Returns the last error if all addresses failed alike, and otherwise an error that lists each. */
+function summaryOf(failures: ReadonlyMap<string, Error>, last: Error): Error {
+  if ([...failures.values()].every(({ message }) => message === last.message)) return last
+  const each = [...failures].map(([where, { message }]) =>
+    message.includes(where) ? message : `${where}: ${message}`,
+  )
+  return new Error(each.sort().join('; '), { cause: last })
 }

@@ -28,7 +28,10 @@ export async function logIn(connection: Connection, { user, password, by }: Logi
   })
   const last = await connection.request(sasl(answer))
   if (!last.value.includes(expected))
-    throw new ZooKeeperError('AuthFailed', 'The server has not proven that it knows the password')
+    throw new ZooKeeperError(
+      'AuthFailed',
+      'The SASL login failed: the server did not prove that it knows the password',
+    )
 }
 
 /** Who answers a challenge, with a word that is used once. */
@@ -45,7 +48,10 @@ export function answerTo(
 ): { readonly answer: string; readonly expected: string } {
   const { realm = '', nonce } = partsOf(challenge)
   if (nonce === undefined)
-    throw new ZooKeeperError('AuthFailed', 'The server does not know the login by SASL with DIGEST-MD5')
+    throw new ZooKeeperError(
+      'AuthFailed',
+      'The server does not offer SASL with DIGEST-MD5: check its JAAS configuration',
+    )
   const secret = createHash('md5')
     .update(latinIfPossible(`${user}:${realm}:${password}`))
     .digest()

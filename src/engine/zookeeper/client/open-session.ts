@@ -1,32 +1,57 @@
 import { createSecureContext } from 'node:tls'
-import { ZooKeeperError } from './errors.js'
+import { pause } from '../../../clock.js'
+import { lossOf } from './connection.js'
+import { hasCode } from './errors.js'
 import { LiveSession } from './live-session.js'
-import { NodeRequests } from './requests.js'
 import type { Session, SessionSettings } from './session.js'
 
-const NO_DATA = Buffer.alloc(0)
+/** The pause before setup is retried. A server that throttles a request keeps the connection open. */
+const RETRY_PAUSE_MS = 100
 
 /**
- * Opens a session; it resolves when one stands and the path of the address exists. Rejects with {@link ZooKeeperError}: after
- * `openWithinMs` with what went wrong last (`ConnectionLoss`), or at once if the servers refuse (`AuthFailed`, `NoAuth`).
+ * Opens a session, and creates the root unless `createRoot` is false. Lost connections are retried until `openWithinMs`,
+ * and then reported as `ConnectionLoss`. A refusal (`AuthFailed`, `NoAuth`) rejects at once.
  * `keepAlive` false lets the process exit meanwhile.
- * @throws TypeError for settings that no server could take
+ * @throws TypeError for invalid settings; ZooKeeperError
  */
 export async function openSession(settings: SessionSettings, keepAlive = true): Promise<Session> {
   refuseMistakes(settings)
-  const session = new LiveSession(settings)
-  // What a session does by itself does not keep the process alive.
-  const awake = settings.clock.setTimer(() => undefined, Number.MAX_SAFE_INTEGER, keepAlive)
+  const { clock, openWithinMs } = settings
+  const deadlineMs = clock.now() + openWithinMs
+  let session = new LiveSession(settings)
+  // A session's background work does not keep the process alive.
+  const awake = clock.setTimer(() => undefined, Number.MAX_SAFE_INTEGER, keepAlive)
   try {
-    await session.whenUp(settings.openWithinMs)
-    await ensureRoot(session, settings)
-    return session
+    for (;;) {
+      try {
+        await session.whenUp(Math.max(0, deadlineMs - clock.now()))
+        await prepareRoot(session, settings)
+        return session
+      } catch (error) {
+        if (!hasCode(error, 'ConnectionLoss', 'SessionExpired')) throw error
+        const cause = session.state === 'down' ? session.trouble : error
+        if (clock.now() + RETRY_PAUSE_MS >= deadlineMs)
+          throw lossOf(`open a session within ${openWithinMs} ms`, 'not-applied', cause)
+      }
+      await pause(clock, RETRY_PAUSE_MS, false)
+      if (session.state === 'over') session = new LiveSession(settings)
+    }
   } catch (error) {
     await session.close()
     throw error
   } finally {
     awake.cancel()
   }
+}
+
+/** Always sends a request: a server that requires a login rejects the first request, not the handshake. */
+async function prepareRoot(
+  session: LiveSession,
+  { address, createRoot = true }: SessionSettings,
+): Promise<void> {
+  // The server's own root always exists, and its ACL may forbid reading it.
+  if (address.root === '') await session.sync('/zookeeper')
+  else if (!(await session.hasRoot()) && createRoot) await session.ensureRoot()
 }
 
 function refuseMistakes({ address, login, acl, tls }: SessionSettings): void {
@@ -40,30 +65,5 @@ function refuseMistakes({ address, login, acl, tls }: SessionSettings): void {
     createSecureContext(tls)
   } catch (cause) {
     throw new TypeError(`zookeeper.tls cannot be used: ${(cause as Error).message}`, { cause })
-  }
-}
-
-/** Whoever may not make a node is not told either whether it is there, so only the last word counts. */
-async function ensureRoot(session: LiveSession, { address, acl }: SessionSettings): Promise<void> {
-  if (await isThere(session)) return
-  const nodes = new NodeRequests('', acl)
-  const names = address.root.split('/')
-  let refusal: unknown
-  for (let depth = 2; depth <= names.length; depth++) {
-    const path = names.slice(0, depth).join('/')
-    await session.ask(nodes.create(path, NO_DATA, 'persistent')).catch((error: unknown) => {
-      refusal = error
-    })
-  }
-  if (!(await isThere(session))) throw refusal
-}
-
-async function isThere(session: LiveSession): Promise<boolean> {
-  try {
-    await session.getData('/')
-    return true
-  } catch (error) {
-    if (error instanceof ZooKeeperError && error.code === 'NoNode') return false
-    throw error
   }
 }

@@ -36,6 +36,7 @@ const OP = {
   auth: 100,
   setWatches: 101,
   sasl: 102,
+  getEphemerals: 103,
 } as const
 
 const FLAGS: Readonly<Record<CreateMode, number>> = {
@@ -131,6 +132,14 @@ export class NodeRequests {
     return plain(OP.sync, `sync ${this.at(path)}`, { write: (to) => to.string(this.at(path)) })
   }
 
+  /** Lists the session's ephemeral nodes below the root. Servers before 3.6 refuse, and close the connection. */
+  ephemerals(): Request<readonly string[]> {
+    const listing = plain(OP.getEphemerals, 'list ephemeral nodes', {
+      write: (to) => to.string(`${this.#root}/`),
+    })
+    return { ...listing, read: (from) => from.strings().map((path) => path.slice(this.#root.length)) }
+  }
+
   multi(steps: readonly Step[]): Request<{ readonly results: readonly StepResult[] }> {
     const write = (to: JuteWriter): void => {
       for (const step of steps) {
@@ -144,7 +153,13 @@ export class NodeRequests {
       to.int(OP.error).bool(true).int(NO_ERROR)
     }
     const read = (from: JuteReader): { results: StepResult[] } => ({ results: this.#results(from, steps) })
-    return { op: OP.multi, what: `carry out ${steps.length} steps`, isWrite: true, write, read }
+    return {
+      op: OP.multi,
+      what: `commit a transaction of ${steps.length} operations`,
+      isWrite: true,
+      write,
+      read,
+    }
   }
 
   #write<T>(step: Step, read: (from: JuteReader) => T): Request<T> {
@@ -194,7 +209,7 @@ export class NodeRequests {
   }
 
   #say(step: Step): string {
-    return `${step.op} ${this.at(step.path)}`
+    return `${step.op === 'setData' ? 'write' : step.op} ${this.at(step.path)}`
   }
 }
 

@@ -16,6 +16,8 @@ export interface SessionSettings {
   readonly acl: 'open' | 'creator'
   /** How user and password of the address are told. @defaultValue `digest` */
   readonly login?: 'digest' | 'sasl' | undefined
+  /** Whether opening a session creates a missing root. @defaultValue true */
+  readonly createRoot?: boolean | undefined
   /** For servers with TLS, as Node has it: `ca`, `cert`, `key` … */
   readonly tls?: ConnectionOptions | undefined
 }
@@ -64,6 +66,9 @@ export interface Session {
   getData(path: string, watcher?: Watcher): Promise<NodeData>
   /** Lets this server catch up with the leader: reads behind it see all that was committed before. */
   sync(path: string): Promise<void>
+
+  /** Creates the root node and its ancestors if they are missing. */
+  ensureRoot(): Promise<void>
 
   /** Nobody waits for this watcher any more. Harmless if it was called, or never set. */
   unwatch(path: string, watcher: Watcher): void
