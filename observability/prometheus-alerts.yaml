@@ -61,3 +61,17 @@ groups:
         annotations:
           summary: 'Callers of {{ $labels.job }} wait long for a {{ $labels.holdfast_lock_type }}'
           description: 'One call in 20 waits for more than {{ $value | humanizeDuration }}.'
+
+      # Candidates are remembered for an hour, so that the alert also fires when all of them are gone.
+      - alert: HoldfastNoLeader
+        expr: >-
+          group by (job, holdfast_lock_name) (
+            last_over_time({__name__=~"holdfast_lock_(held|waiting)", holdfast_lock_type="leader"}[1h])
+          )
+          unless on (job, holdfast_lock_name) (holdfast_lock_held{holdfast_lock_type="leader"} > 0)
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'No process of {{ $labels.job }} leads {{ $labels.holdfast_lock_name }}'
+          description: The leader's work is not being done.

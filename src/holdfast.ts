@@ -110,7 +110,7 @@ export class Holdfast implements AsyncDisposable {
   }
 
   /**
-   * On a client of yours, recognised by shape: ioredis 5 or 6, node-redis 5 or 6, valkey-glide 2, or a pool of pg, postgres or mysql2.
+   * On a client of yours, recognised by shape: ioredis 5 or 6, iovalkey, node-redis or @redis/client 5 or 6, valkey-glide 2, or a pool of pg, postgres or mysql2.
    * No I/O. The client stays yours: it is never closed, and none of its settings are relied on.
    * @throws TypeError for something that is not a client or is in subscriber mode, and for bad options
    */
@@ -136,7 +136,9 @@ export class Holdfast implements AsyncDisposable {
   static async connect(url: string, options?: HoldfastOptions): Promise<Holdfast> {
     const store = await backingAt(url, resolveHoldfastOptions(options))
     try {
-      return new Holdfast(store.backing, options)
+      const holdfast = new Holdfast(store.backing, options)
+      holdfast.#runtime.commands.markReached()
+      return holdfast
     } catch (error) {
       await store.abandon()
       throw error

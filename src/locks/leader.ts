@@ -30,11 +30,12 @@ export interface Leader {
   campaign(options?: WaitOptions): Promise<Term>
   /**
    * Campaigns, runs the callback as leader, and resigns when it settles. If the term is lost first, discards
-   * the callback's result or error, campaigns again (even through outages) and reruns it.
-   * @throws what the callback or `campaign` throws
+   * the callback's result or error, campaigns again and reruns it. Once the `Holdfast` has reached its store,
+   * the campaign continues through any outage, until `signal` aborts or, before the first term, `waitTime` is over.
+   * @throws what the callback or `campaign` throws; ClosedError in a standby when `close()` is called
    */
   run<T>(callback: UnderTerm<T>): Promise<T>
-  /** Campaigns and runs the callback as leader. The options apply only to the wait. */
+  /** Campaigns and runs the callback as leader. The options apply to each campaign, not to the term. */
   run<T>(options: WaitOptions, callback: UnderTerm<T>): Promise<T>
   /** The current leader, if any. @throws UnavailableError, WrongTypeError, ClosedError */
   current(): Promise<CurrentLeader | undefined>
@@ -46,6 +47,8 @@ export interface Leader {
    */
   observe(options?: ObserveOptions): AsyncIterableIterator<CurrentLeader | undefined>
 }
+
+type CampaignOptions = WaitOptions & { readonly waitTime: number }
 
 /** Implements `Leader` as a fenced lock with no default time limits. */
 export class Candidate extends LeaseLock<Term> implements Leader {
@@ -72,19 +75,13 @@ export class Candidate extends LeaseLock<Term> implements Leader {
   async run<T>(first: WaitOptions | UnderTerm<T>, second?: UnderTerm<T>): Promise<T> {
     const { options, callback } = argumentsOf<UnderTerm<T>>(first, second)
     const wanted = this.#checked(options)
-    const { clock, closingSignal } = this.runtime
-    const pauses = new RetryPauses()
-    for (let lost = false; ; lost = true) {
-      let term: HeldLease | undefined
+    for (let led = false; ; led = true) {
+      const term = await this.#standBy(wanted, led)
       try {
-        term = this.granted(await this.take(wanted, false), wanted.waitTime)
         return await this.work(term, callback, false)
       } catch (error) {
-        if (!(term === undefined ? lost && isTransient(error) : await isLost(term))) throw error
+        if (!(await isLost(term))) throw error
         diagnose(this.name, 'term-lost', `The term was lost; campaigning again: ${String(error)}`)
-        if (term === undefined)
-          await sleepUnlessAborted([wanted.signal, closingSignal], { clock, ms: pauses.next() })
-        else pauses.restart()
       }
     }
   }
@@ -97,7 +94,23 @@ export class Candidate extends LeaseLock<Term> implements Leader {
     return changesOf(this.runtime, this.#target, options)
   }
 
-  #checked(options: WaitOptions | undefined): WaitOptions & { readonly waitTime: number } {
+  /** Campaigns through outages. A store that has never answered is reported, since its address may be wrong. */
+  async #standBy(options: CampaignOptions, led: boolean): Promise<HeldLease> {
+    const { clock, closingSignal, commands } = this.runtime
+    const pauses = new RetryPauses()
+    for (;;) {
+      try {
+        return this.granted(await this.take(options, false), options.waitTime)
+      } catch (error) {
+        // A finite `waitTime` is over by now. A former leader outlasts the outage regardless.
+        const continues = led || (commands.reached && options.waitTime === Infinity)
+        if (!continues || !isTransient(error)) throw error
+      }
+      await sleepUnlessAborted([options.signal, closingSignal], { clock, ms: pauses.next() })
+    }
+  }
+
+  #checked(options: WaitOptions | undefined): CampaignOptions {
     const { settings } = this.runtime
     resolveWaitOptions(options, settings, false)
     return { ...options, waitTime: options?.waitTime ?? Infinity }

@@ -38,6 +38,40 @@ function terms(stage: Stage): void {
     expect([first.held, next.held]).toEqual([false, true])
   })
 
+  test.for(['resign', 'release', Symbol.asyncDispose] as const)(
+    '%s aborts the signal before the release',
+    async (end) => {
+      const term = await (await make()).leader.campaign()
+      const heldAtAbort: boolean[] = []
+      term.signal.addEventListener('abort', () => heldAtAbort.push(term.held))
+      await term[end]()
+      expect(heldAtAbort).toEqual([true])
+      expect(term.signal.reason).toMatchObject({ code: 'HOLDFAST_NOT_HELD', lock: term.lock })
+    },
+  )
+
+  test('a listener of the signal may resign too', async () => {
+    const term = await (await make()).leader.campaign()
+    const inner = new Promise((resolve) =>
+      term.signal.addEventListener('abort', () => resolve(term.resign())),
+    )
+    expect([await term.resign(), await inner]).toEqual(['released', 'released'])
+  })
+
+  test('a signal that is first read later gives the first cause', async () => {
+    const { holdfast, leader } = await make()
+    const resigned = await leader.campaign()
+    await resigned.resign()
+    const closed = await leader.campaign()
+    const closing = holdfast.close()
+    await closed.resign()
+    await stage.world.settled(closing)
+    expect([resigned.signal.reason, closed.signal.reason]).toMatchObject([
+      { code: 'HOLDFAST_NOT_HELD' },
+      { code: 'HOLDFAST_CLOSED' },
+    ])
+  })
+
   test('waits as long as it is told to, or until its signal aborts', async () => {
     const { name, leader } = await make()
     const other = await make(name)
@@ -114,6 +148,30 @@ function running(stage: Stage): void {
       })
       await expect(failing).rejects.toThrow('of the work')
       expect(await leader.current()).toBeUndefined()
+    })
+
+    test.for(['returns', 'throws'])(
+      'aborts the signal before the release when the callback %s',
+      async (end) => {
+        const { leader } = await make()
+        const seen: unknown[] = []
+        const run = leader.run((term) => {
+          term.signal.addEventListener('abort', () => seen.push(term.held, term.signal.reason))
+          if (end === 'throws') throw new Error('the work failed')
+        })
+        await Promise.allSettled([run])
+        expect(seen).toMatchObject([true, { code: 'HOLDFAST_NOT_HELD' }])
+      },
+    )
+
+    test('rejects in a standby at close(), without the hint about a missing await', async () => {
+      const { name, leader } = await make()
+      const standby = await make(name)
+      await leader.campaign()
+      const run = standby.leader.run(() => 0).catch((error: unknown) => error)
+      await stage.world.settled(standby.holdfast.close())
+      expect(await run).toMatchObject({ code: 'HOLDFAST_CLOSED', lock: name })
+      expect(String(await run)).not.toContain('await')
     })
 
     test('campaigns again after a loss, and runs the callback once more', async () => {

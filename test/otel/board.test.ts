@@ -68,6 +68,7 @@ async function load(server: RedisServer): Promise<void> {
     const work = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 5))
     const callers = Array.from({ length: 20 }, (_, i) => (i % 2 === 0 ? one : other).lock('busy').using(work))
     await Promise.all(callers)
+    await one.leader('elected').run(work)
     const stolen = await one.lock('stolen').acquire()
     await redis.set('foreign', 'data')
     await one
@@ -95,7 +96,7 @@ beforeAll(async () => {
   const port = await freePort()
   const exporter = new PrometheusExporter({ host: '127.0.0.1', port, preventServerStart: true })
   const provider = new MeterProvider({ readers: [exporter] })
-  const stop = observeLocks({ meter: provider.getMeter('holdfast'), tracer: false })
+  const stop = observeLocks({ meter: provider.getMeter('holdfast'), tracer: false, names: true })
   try {
     await exporter.startServer()
     await load(server)

@@ -2,10 +2,14 @@
  * What the documents show as a whole program can be copied as it stands, into a crontab, too: it ends by itself, also
  * when the work throws, and closes what it has opened.
  */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, describe, expect, test } from 'vitest'
 import { EXAMPLES, runExample } from '../../tools/examples.mjs'
+import { eventually } from '../support/eventually.js'
+import { startRedis } from '../support/server.js'
 import { root } from './consumer.js'
 
 interface Program {
@@ -37,6 +41,11 @@ function isWhole({ text }: Program): boolean {
   return /^import .* from 'holdfast'|^const .* = require\('holdfast'\)/m.test(text)
 }
 
+/** A leader runs until it gets a signal, and has a test of its own. */
+function campaigns({ text }: Program): boolean {
+  return text.includes('.leader(')
+}
+
 function opens({ text }: Pick<Program, 'text'>): boolean {
   return /new Redis\(|Holdfast\.connect\(/.test(text)
 }
@@ -66,7 +75,7 @@ async function run(program: Program, works: boolean): Promise<Awaited<ReturnType
 
 const programs = pieces.filter(isWhole)
 /** Those for ZooKeeper run where its tests do. */
-const onRedis = programs.filter(({ text }) => !text.includes('zookeeper://'))
+const onRedis = programs.filter((program) => !program.text.includes('zookeeper://') && !campaigns(program))
 
 describe.concurrent('a program in the documents', () => {
   test.for(onRedis.map((program) => [program.title, program] as const))(
@@ -87,13 +96,47 @@ describe.concurrent('a program in the documents', () => {
   )
 })
 
+test('the leader in the documents ends quietly on SIGTERM, as standby and as leader', async ({
+  onTestFinished,
+}) => {
+  const [program, ...others] = programs.filter(campaigns)
+  if (program === undefined) throw new Error('the documents show no leader')
+  expect(others).toEqual([])
+  const file = join(folder, 'leader.mjs')
+  writeFileSync(file, `globalThis.scheduleNext = () => console.log('leads')\n${staged(program, true)}`)
+  await using server = await startRedis()
+  const start = () => {
+    const child = spawn(process.execPath, [file], { env: { ...process.env, REDIS_URL: server.url } })
+    onTestFinished(() => void child.kill('SIGKILL'))
+    const output = { stdout: '', stderr: '' }
+    for (const stream of ['stdout', 'stderr'] as const)
+      child[stream].on('data', (chunk: Buffer) => (output[stream] += String(chunk)))
+    const closed = once(child, 'close')
+    const terminate = async () => {
+      child.kill('SIGTERM')
+      await closed
+      return { code: child.exitCode, ...output }
+    }
+    return { output, terminate }
+  }
+
+  const leader = start()
+  await eventually(() => leader.output.stdout !== '', 'the first process leads', 60_000)
+  const standby = start()
+  const waits = async () => String(await server.send('PUBSUB', 'CHANNELS')).includes('scheduler')
+  await eventually(waits, 'the second process stands by', 60_000)
+  expect(await standby.terminate()).toEqual({ code: 0, stdout: '', stderr: '' })
+  expect(await leader.terminate()).toMatchObject({ code: 0, stderr: '' })
+  expect(await server.send('EXISTS', 'scheduler')).toBe(0)
+})
+
 test('what opens a connection is a whole program', () => {
   expect(programs.length).toBeGreaterThan(3)
   expect(pieces.filter((piece) => opens(piece) && !isWhole(piece)).map(({ title }) => title)).toEqual([])
 })
 
 test('programs and examples close what they opened in a `finally`', () => {
-  const closes = /finally \{\n(?: {2,}.*\n)*? {2,}.*\.(close|stop)\(/
+  const closes = /finally \{\n(?: {2,}.*\n)*? {2,}.*\.(close|stop|onApplicationShutdown)\(/
   const open = [...programs.filter(opens), ...examples].filter(({ text }) => !closes.test(text))
   expect(open.map(({ title }) => title)).toEqual([])
 })

@@ -42,6 +42,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
   /** The deadlines of commands in flight. A command whose deadline is out of order uses its own timer. */
   readonly deadlines: Deadlines
   readonly #silence = new Silence()
+  #reached = false
   #closed = false
 
   constructor(engine: Engine, clock: Clock, timeoutMs: number) {
@@ -125,6 +126,16 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
     })
   }
 
+  /** Whether the store has ever answered, either a command or `Holdfast.connect`. */
+  get reached(): boolean {
+    return this.#reached
+  }
+
+  /** Records that the store has answered. */
+  markReached(): void {
+    this.#reached = true
+  }
+
   /** Records that the engine responded, with a reply or an error. */
   heard(): void {
     this.#silence.end()
@@ -199,6 +210,7 @@ class Command<R> implements Waiting {
       execution.then(
         (reply) => {
           this.#commands.heard()
+          this.#commands.markReached()
           if (this.#close()) resolve(reply)
           else this.#terms.onLate?.(reply)
         },

@@ -1,7 +1,10 @@
+import { setMaxListeners } from 'node:events'
 import type { ReleaseOutcome } from '../../diagnostics.js'
+import { NotHeldError } from '../../errors.js'
 import { HeldLease, type Lease, type LeaseTerms } from './lease.js'
 import type { HoldRuntime } from './hold-runtime.js'
 import { HeldPermitLease } from './permit-lease.js'
+import { endHold } from './release.js'
 import { typeOf } from '../targets/target.js'
 
 /**
@@ -30,21 +33,40 @@ export class HeldFencedLease extends HeldLease implements FencedLease {
 /** The time for which a process leads: the lease of a fenced lock. */
 export interface Term extends FencedLease {
   /**
-   * Aborts when the term is lost, and at once when `close()` begins, with a `LeaseLostError` or `ClosedError`
-   * as reason.
+   * Aborts whenever the term ends, before the lock is released. The reason gives the first cause:
+   * - `NotHeldError`: the leader resigned, or the callback of `run` settled.
+   * - `LeaseLostError`: the term was lost.
+   * - `ClosedError`: `close()` has begun.
    */
   readonly signal: AbortSignal
-  /** Ends the term, so that another candidate can lead, as `release` does. */
+  /** Aborts `signal` and releases the lock, so that another candidate can lead. Same as `release`. */
   resign(): Promise<ReleaseOutcome>
 }
 
 /** The lease of a leader. */
 export class HeldTerm extends HeldFencedLease implements Term {
-  #ends: AbortSignal | undefined
+  readonly #resigned = new AbortController()
+  #ended: AbortSignal | undefined
 
   override get signal(): AbortSignal {
-    this.#ends ??= AbortSignal.any([super.signal, this.home.runtime.closingSignal])
-    return this.#ends
+    const lost = super.signal
+    if (this.#ended === undefined) {
+      this.#ended = AbortSignal.any([lost, this.#resigned.signal, this.home.runtime.closingSignal])
+      // Any number of the leader's tasks may listen. That is no leak: the signal is discarded with the term.
+      setMaxListeners(0, this.#ended)
+    }
+    return this.#ended
+  }
+
+  override readonly release = (): Promise<ReleaseOutcome> => this.releaseBy(endHold)
+
+  /** Aborts the signal first, so that work tied to it stops before the next leader can start. */
+  override releaseBy(end: typeof endHold): Promise<ReleaseOutcome> {
+    if (!this.signal.aborted)
+      this.#resigned.abort(
+        new NotHeldError(this.lock, `The term of '${this.lock}' has ended: the leader resigned`),
+      )
+    return super.releaseBy(end)
   }
 
   resign(): Promise<ReleaseOutcome> {

@@ -1,0 +1,63 @@
+/** A leader's standby whose connection to the store is cut for longer than `unavailableAfter`. */
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { Holdfast } from '../../src/index.js'
+import { eventually } from '../support/eventually.js'
+import { startProxy } from '../support/proxy.js'
+import { Watched } from './together.js'
+
+interface Server extends AsyncDisposable {
+  readonly port: number
+  readonly url: string
+}
+
+/** Declares the tests, on one server. */
+export function standbySuite(start: () => Promise<Server>): void {
+  let server: Server
+  beforeAll(async () => {
+    server = await start()
+  })
+  afterAll(() => server[Symbol.asyncDispose]())
+
+  /** Connects through a proxy that can cut the connection. */
+  async function connect() {
+    const proxy = await startProxy({ port: server.port, foreign: true })
+    const url = server.url.replace(`:${String(server.port)}`, `:${String(proxy.port)}`)
+    const holdfast = await Holdfast.connect(url, { unavailableAfter: 100, commandTimeout: 1_500 })
+    onTestFinished(async () => {
+      await proxy.pass()
+      await holdfast.close({ drain: 0 })
+      proxy[Symbol.dispose]()
+    })
+    return { holdfast, proxy }
+  }
+
+  test('standbys outlast an outage, unless waitTime or signal ends their wait', async () => {
+    await using direct = await Holdfast.connect(server.url)
+    const term = await direct.leader('standby').campaign()
+    const [early, late] = await Promise.all([connect(), connect()])
+    const waiting = new Watched(early.holdfast.leader('standby').run(({ token }) => token))
+    await eventually(() => early.holdfast.stats().queues > 0, 'the standby waits')
+    for (const { proxy } of [early, late]) proxy.close()
+    await term.resign()
+
+    // Only `connect` has reached the store for these.
+    const stop = new AbortController()
+    const leader = late.holdfast.leader('standby')
+    const limited = leader.run({ waitTime: 200 }, () => 0)
+    await expect(limited).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
+    const started = new Watched(leader.run(({ token }) => token))
+    const aborted = new Watched(leader.run({ signal: stop.signal }, () => 0))
+    // Plain calls that begin later give up, which shows that the outage has been long enough.
+    for (const { holdfast } of [early, late])
+      await expect(holdfast.leader('standby').campaign()).rejects.toMatchObject({
+        code: 'HOLDFAST_UNAVAILABLE',
+      })
+    expect([waiting.state, started.state, aborted.state]).toEqual(['pending', 'pending', 'pending'])
+    stop.abort(new Error('stopped'))
+    await expect(aborted.promise).rejects.toThrow('stopped')
+
+    await Promise.all([early.proxy.pass(), late.proxy.pass()])
+    for (const token of await Promise.all([waiting.promise, started.promise]))
+      expect(token).toBeGreaterThan(term.token)
+  })
+}

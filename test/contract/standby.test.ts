@@ -1,0 +1,27 @@
+import { Redis } from 'ioredis'
+import { expect, test } from 'vitest'
+import { Holdfast } from '../../src/index.js'
+import { freePort } from '../support/ports.js'
+import { startRedis } from '../support/server.js'
+import { standbySuite } from './standby.suite.js'
+import { Watched } from './together.js'
+
+standbySuite(() => startRedis())
+
+test("with the user's client, a standby outlasts outages only after the store has answered once", async ({
+  onTestFinished,
+}) => {
+  const port = await freePort()
+  const client = new Redis({ host: '127.0.0.1', port }).on('error', () => undefined)
+  onTestFinished(() => client.disconnect())
+  const holdfast = new Holdfast(client, { unavailableAfter: 100, commandTimeout: 300 })
+  const leader = holdfast.leader('standby')
+  await expect(leader.run(() => 0)).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
+
+  const server = await startRedis({ port })
+  await leader.run({ waitTime: 15_000 }, () => 0).finally(() => server.stop())
+  const standby = new Watched(leader.run(() => 0))
+  await expect(leader.campaign()).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
+  await holdfast.close({ drain: 0 })
+  await expect(standby.promise).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+})
