@@ -1,5 +1,6 @@
 import { uptime } from 'node:os'
 import { explainUnbound } from './unbound.js'
+import { afterTurns } from './util/defer.js'
 
 /** A pending timer. */
 export interface Timer {
@@ -34,7 +35,22 @@ export function pause(clock: Clock, ms: number, keepAlive: boolean): Promise<voi
 /** The longest delay that Node's timers take; longer ones are re-armed in steps. */
 const MAX_STEP_MS = 2 ** 31 - 1
 
+/** Jest and Vitest both use @sinonjs/fake-timers, which puts its `clock` on the functions that it installs. */
+function timersAreFake(): boolean {
+  return 'clock' in setTimeout
+}
+
+/**
+ * Whether a timer that was left running for later use can be relied on to fire. A test runner drops its fake
+ * timers when it resets them, and a timer set before it installed them runs on a different clock.
+ */
+export function isReusable(timer: Timer): boolean {
+  return !(timer instanceof SystemTimer) || (timer.clear === clearTimeout && !timersAreFake())
+}
+
 class SystemTimer implements Timer {
+  /** The `clearTimeout` that belongs to the handle, even if a test has since replaced the global one. */
+  readonly clear = clearTimeout
   #handle: NodeJS.Timeout
   readonly #callback: () => void
   #keepAlive: boolean
@@ -57,7 +73,8 @@ class SystemTimer implements Timer {
   }
 
   cancel(): void {
-    clearTimeout(this.#handle)
+    const { clear } = this
+    clear(this.#handle)
   }
 
   keepAlive(on: boolean): void {
@@ -71,7 +88,8 @@ class SystemTimer implements Timer {
 export const systemClock: Clock = {
   now: () => performance.now(),
   wall: () => Date.now(),
-  uptime: () => uptime() * 1_000,
+  // Real time that passes while a fake clock stands still would be taken for a sleep of the machine.
+  uptime: () => (timersAreFake() ? performance.now() : uptime() * 1_000),
   setTimer: (callback, delayMs, keepAlive) => new SystemTimer(callback, delayMs, keepAlive),
 }
 
@@ -186,6 +204,6 @@ function checkStep(ms: number): void {
 }
 
 /** Two turns of the event loop: enough for chains of promises of any length. */
-async function settle(): Promise<void> {
-  for (let turn = 0; turn < 2; turn++) await new Promise<void>((resolve) => setImmediate(resolve))
+function settle(): Promise<void> {
+  return afterTurns(2)
 }

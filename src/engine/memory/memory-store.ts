@@ -1,4 +1,5 @@
 import { systemClock, type Clock, type Timer } from '../../clock.js'
+import { defer } from '../../util/defer.js'
 import type { Hint, News, Topic } from '../engine.js'
 import type { States } from '../by-model/states.js'
 import { at, FREE, isEmpty, type KeyState, type Step, type Wake } from '../model/state.js'
@@ -100,7 +101,7 @@ export class MemoryStore implements States {
 
   #witness(key: string, event: string): void {
     for (const witness of this.#witnesses) {
-      queueMicrotask(() => {
+      defer(() => {
         witness({ key, event })
       })
     }
@@ -109,7 +110,7 @@ export class MemoryStore implements States {
   #tell({ family, name }: Topic, { hint, payload, owner }: Wake): void {
     const topic = owner === undefined ? { family, name } : { family, name, owner }
     for (const listener of this.#listeners.get(topicKey(topic)) ?? []) {
-      queueMicrotask(() => {
+      defer(() => {
         listener(hint, payload)
       })
     }

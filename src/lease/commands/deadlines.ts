@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../clock.js'
+import { isReusable, type Clock, type Timer } from '../../clock.js'
 import { Chain, type Linked } from './chain.js'
 
 /** A command that waits for its reply. */
@@ -50,6 +50,7 @@ export class Deadlines {
 
   /** Appends a command. */
   add(waiting: Waiting): void {
+    if (this.#timer !== undefined && !isReusable(this.#timer)) this.#rest()
     this.#chain.add(waiting)
     if (waiting.keepAlive) this.#count(1)
     if (this.#timer === undefined || waiting.deadlineMs < this.#timerAtMs) this.#arm(waiting)

@@ -1,5 +1,5 @@
 import { AsyncResource } from 'node:async_hooks'
-import type { Clock, Timer } from '../../clock.js'
+import { isReusable, type Clock, type Timer } from '../../clock.js'
 
 /**
  * Runs a periodic check for as long as there is something to monitor. It uses one timer while active and none
@@ -12,6 +12,7 @@ export class Lookout {
   /** Runs the timer in the async context of the `Holdfast`, not of the request that happened to start it. */
   readonly #context = new AsyncResource('HoldfastLookout')
   #timer: Timer | undefined
+  #dueAtMs = 0
   #closed = false
 
   /** `look` returns whether another check is needed. */
@@ -23,14 +24,18 @@ export class Lookout {
 
   /** Starts the periodic check, unless it is already running. */
   begin(): void {
-    if (this.#timer !== undefined || this.#closed) return
+    if (this.#closed || (this.#timer !== undefined && isReusable(this.#timer))) return
+    const nowMs = this.#clock.now()
+    // A replacement keeps the due time, so that frequent calls cannot postpone the check.
+    this.#dueAtMs = Math.min(this.#timer === undefined ? Infinity : this.#dueAtMs, nowMs + this.#everyMs)
+    this.#timer?.cancel()
     this.#timer = this.#context.runInAsyncScope(() =>
       this.#clock.setTimer(
         () => {
           this.#timer = undefined
           if (this.#look()) this.begin()
         },
-        this.#everyMs,
+        Math.max(0, this.#dueAtMs - nowMs),
         false,
       ),
     )

@@ -8,6 +8,7 @@
 import type { Engine, Subscription } from '../../engine/engine.js'
 import { isGrant } from '../../engine/granting.js'
 import type { Operation } from '../../engine/operations.js'
+import { afterTurns } from '../../util/defer.js'
 
 /** The event-loop turns needed to read a message that has already arrived and write the next attempt. */
 const TURNS = 3
@@ -31,9 +32,6 @@ interface Neighbour {
  * queues.
  */
 const lines = new Map<string, Map<Neighbour, number>>()
-
-/** Captured at load time, because unit tests may install fake timers. */
-const nextTurn = setImmediate
 
 /** A neighbour and the name of the object it wants. */
 export interface Wanted {
@@ -99,7 +97,7 @@ export function inTurn<R>(attempt: Attempt<R>): Promise<R> {
 
 async function afterOthers<R>(attempt: Attempt<R>): Promise<R> {
   const turns = TURNS * Math.min(othersAhead(attempt), MOST_AHEAD)
-  for (let turn = 0; turn < turns; turn++) await new Promise<void>((resolve) => nextTurn(resolve))
+  if (turns > 0) await afterTurns(turns)
   const result = await attempt.run()
   if (attempt.isGrant(result)) toTheEnd(attempt)
   return result

@@ -1,5 +1,5 @@
 import { AsyncResource } from 'node:async_hooks'
-import type { Clock, Timer } from '../../clock.js'
+import { isReusable, type Clock, type Timer } from '../../clock.js'
 import { diagnose, events, serialisable, type LockEvent } from '../../diagnostics.js'
 import { newDelivery, type Delivery } from '../../engine/engine.js'
 import type { RenewReply, RenewResult } from '../../engine/operations.js'
@@ -100,6 +100,7 @@ export class Watchdog {
   /** Adds a hold, or reschedules it after a change. */
   watch(hold: Hold, nowMs: number = this.#clock.now()): void {
     if (hold.state !== 'held') return
+    if (this.#schedule.size === 0 && this.#timer !== undefined && !isReusable(this.#timer)) this.#disarm()
     // Reset the baseline: clock jumps while nothing was held do not affect this hold.
     if (this.#timer === undefined) this.#compareClocks()
     if (!hold.renewable) hold.renewal.atMs = Infinity
@@ -158,8 +159,7 @@ export class Watchdog {
 
   /** Stops for good. */
   close(): void {
-    this.#timer?.cancel()
-    this.#timer = undefined
+    this.#disarm()
     this.#leave?.()
     if (this.#closed) return
     this.#closed = true
@@ -199,6 +199,11 @@ export class Watchdog {
         false,
       ),
     )
+  }
+
+  #disarm(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
   }
 
   #listen(): () => void {

@@ -1,5 +1,6 @@
 import type { Hint, Topic } from '../../engine/engine.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
+import { defer } from '../../util/defer.js'
 import { publishWakeup } from '../commands/call-events.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
@@ -248,7 +249,7 @@ export class PermitQueue {
       overtaking.overtook()
       answer.onceOver(() => {
         // Deferred until the release has been sent, which happens later in this turn.
-        queueMicrotask(() => {
+        defer(() => {
           if (!overtaking.cameBack(this.#clock.now()) || this.#overtaken?.overtaking !== overtaking) return
           this.#looks.request()
           this.#dispatch()

@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../../clock.js'
+import { defer } from '../../util/defer.js'
 import type { LockCall } from './lock-call.js'
 import { Sleepers } from '../commands/sleep.js'
 import type { Hold } from '../hold/hold.js'
@@ -169,7 +170,7 @@ export class ReadWriteOrder {
 
   // Deferred until the release has been sent, which happens later in this turn.
   #pokeSoon(side: 'read' | 'write'): void {
-    queueMicrotask(() => {
+    defer(() => {
       this.#setting.poke(side)
     })
   }

@@ -1,4 +1,5 @@
 import type { Clock, Timer } from '../../clock.js'
+import { afterTurns } from '../../util/defer.js'
 
 /** What a {@link Yielding} works with. */
 export interface YieldingSetting {
@@ -80,15 +81,16 @@ export class Yielding {
   #arm(): void {
     this.#timer?.cancel()
     const trips = 3 * (this.#inVain % IN_VAIN === IN_VAIN - 1 && !this.alone ? LONGER : 1)
-    this.#timer = this.#setting.clock.setTimer(
-      () => {
-        this.#inVain += 1
-        this.end()
-        this.#setting.onOver()
-      },
-      // Timers count from the last whole millisecond.
-      Math.ceil(trips * this.#roundTripMs) + 1,
-      false,
-    )
+    const resume = (): void => {
+      if (this.#timer !== timer) return
+      this.#inVain += 1
+      this.end()
+      this.#setting.onOver()
+    }
+    // Timers count from the last whole millisecond.
+    const timer = this.#setting.clock.setTimer(resume, Math.ceil(trips * this.#roundTripMs) + 1, false)
+    this.#timer = timer
+    // A round trip takes no time only on a test's clock, which may never advance. Count turns instead.
+    if (this.#roundTripMs === 0) void afterTurns(trips).then(resume)
   }
 }

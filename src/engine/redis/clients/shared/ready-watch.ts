@@ -1,3 +1,5 @@
+import { defer } from '../../../../util/defer.js'
+
 /** Starts listening to a client for changes of its state; returns how to stop. */
 export type Attach = (changed: () => void) => () => void
 
@@ -23,7 +25,7 @@ export class ReadyWatch {
     this.#waiting.add(entry)
     this.#detach ??= this.#attach(this.check)
     // The state may have changed before anybody listened.
-    queueMicrotask(this.check)
+    defer(this.check)
     return () => {
       this.#waiting.delete(entry)
       this.#stopIfIdle()

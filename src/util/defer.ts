@@ -1,0 +1,14 @@
+/** Deferred calls that also run under a test runner's fake timers. */
+import { scheduler } from 'node:timers/promises'
+
+const RESOLVED = Promise.resolve()
+
+/** Runs the callback in a microtask. Jest's fake timers replace `queueMicrotask`, but not promise jobs. */
+export function defer(callback: () => void): void {
+  void RESOLVED.then(callback)
+}
+
+/** Resolves after `count` event-loop turns. Fake timers replace every `setImmediate`, but not `scheduler.yield`. */
+export async function afterTurns(count: number): Promise<void> {
+  for (let turn = 0; turn < count; turn++) await scheduler.yield()
+}
