@@ -1,8 +1,11 @@
 /** What callers hear when a client does not get to its server: where that is, and why, whether the client's user listens or not. */
 import { createServer } from 'node:net'
 import { Cluster as Cluster6, Redis as Redis6 } from 'ioredis'
+import { Valkey } from 'iovalkey'
+import { createClient as createCoreClient } from '@redis/client'
+import * as nodeRedis5 from 'redis5'
 import * as nodeRedis6 from 'redis'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { Holdfast } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import { GlideClient, GlideClusterClient } from '../support/glide.js'
@@ -31,6 +34,17 @@ export const IOREDIS: Readonly<Record<string, Start>> = {
 export const OTHERS: Readonly<Record<string, Start>> = {
   'ioredis by Sentinels': (port, password) =>
     ending(new Redis6({ sentinels: [{ host: HOST, port }], name: 'main', ...secret(password) })),
+  'ioredis with a key prefix': (port, password) =>
+    ending(
+      new Redis6({ host: HOST, port, keyPrefix: 'app:', lazyConnect: true, ...secret(password) }).on(
+        'error',
+        () => undefined,
+      ),
+    ),
+  iovalkey: (port, password) => ending(new Valkey({ host: HOST, port, ...secret(password) })),
+  '@redis/client': (port, password) => begun(createCoreClient({ ...nodeRedis(port), ...secret(password) })),
+  'node-redis 5': (port, password) =>
+    begun(nodeRedis5.createClient({ ...nodeRedis(port), ...secret(password) })),
   'node-redis': (port, password) =>
     begun(nodeRedis6.createClient({ ...nodeRedis(port), ...secret(password) })),
   'a pool of node-redis': (port, password) =>
@@ -92,6 +106,21 @@ export function describeUnreachable(clients: Readonly<Record<string, Start>>): v
       closing.close()
     })
 
+    it.each([
+      ['wrong', 'wrong'],
+      ['missing', undefined],
+    ])('rejects without retrying if the password is %s', async (_what, password) => {
+      const onItsWay = await start(server.port, password)
+      onTestFinished(() => void onItsWay.end())
+      // A call that is retried would outlast the test.
+      await using holdfast = new Holdfast(onItsWay.client, { commandTimeout: 2_000 })
+      for (let call = 0; call < 2; call++) {
+        const acquiring = holdfast.lock('a').acquire({ waitTime: 600_000 })
+        await expect(acquiring).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
+        await expect(acquiring).rejects.toThrow(/(WRONGPASS|NOAUTH).* \(check user and password\)/)
+      }
+    })
+
     it('says that the password is wrong', async () => {
       await told(server.port, 'wrong', /(WRONGPASS|NOAUTH).* \(check user and password\)/)
     })
@@ -102,7 +131,7 @@ function secret(password: string | undefined): { password?: string } {
   return password === undefined ? {} : { password }
 }
 
-function ending(client: Redis6 | Cluster6): OnItsWay {
+function ending(client: { disconnect(): void }): OnItsWay {
   return {
     client,
     end: () => {

@@ -17,6 +17,7 @@ import { PortError, type ClientPort } from './clients/port.js'
 import type { RawReply, SubscriberEvents, SubscriberPort } from './clients/port.js'
 import { ConfirmedGrants } from './confirmed-grants.js'
 import { examine } from './doctor/examine.js'
+import { FirstLogin } from './first-login.js'
 import { fairCommands } from './handlers/fair.js'
 import { fencedCommands } from './handlers/fenced.js'
 import { latchCommands } from './handlers/latch.js'
@@ -88,6 +89,7 @@ export class RedisEngine implements Engine {
   readonly keyPrefix: string
   readonly linked = true
   readonly #port: ClientPort
+  readonly #login: FirstLogin
   readonly #route: ScriptRoute
   readonly #runner: ScriptRunner
   /** Runs the scripts of grants, which replicas may have to confirm. */
@@ -101,6 +103,7 @@ export class RedisEngine implements Engine {
     this.name = `redis (${port.client})`
     this.keyPrefix = port.keyPrefix
     this.#port = port
+    this.#login = new FirstLogin(port)
     this.#options = options
     const { replication, clock, patienceMs = PATIENCE_MS } = options
     this.#patienceMs = patienceMs
@@ -125,6 +128,8 @@ export class RedisEngine implements Engine {
   }
 
   execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
+    if (this.#login.mustWatch(delivery))
+      return this.#login.watch(delivery, () => this.execute(operation, delivery))
     if (this.#port.readiness !== 'ready' || this.#route.sharded === undefined)
       return this.#later(operation, delivery)
     // The compiler cannot see that handler and reply belong to this operation; the table pairs them.

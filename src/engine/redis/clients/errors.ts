@@ -102,6 +102,11 @@ export function isForbidden(why: string): boolean {
   return /NOPERM|no permissions/i.test(why)
 }
 
+/** Whether the server refused the password, or demanded one. Clients may wrap the reply in their own text. */
+export function isLoginRefusal({ message }: Error): boolean {
+  return /\b(WRONGPASS|NOAUTH)\b/.test(message)
+}
+
 /** Whether an answer is that there is no such command. */
 export function isUnknown(why: string): boolean {
   return /unknown (sub)?command/i.test(why)

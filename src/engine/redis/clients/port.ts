@@ -164,6 +164,11 @@ export interface ClientPort {
   onceReady(listener: () => void): () => void
   /** Calls back whenever the client says that it has another link; one that does not tell, as of a cluster's nodes, never does. Returns how to stop. */
   onLinkChange(listener: () => void): () => void
+  /**
+   * Calls back when a server refuses the password of a client that has never been ready, and at once if that
+   * is why it is `waiting`. Returns how to stop.
+   */
+  onLoginRefused?(listener: (error: Error) => void): () => void
   /** Calls back when the client says that it was closed. Returns how to stop. */
   onClosed?(listener: () => void): () => void
   /**

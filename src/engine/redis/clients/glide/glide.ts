@@ -99,6 +99,10 @@ export class GlidePort implements ClientPort, CommandLink {
     return () => undefined
   }
 
+  onLoginRefused(listener: (error: Error) => void): () => void {
+    return this.#trouble.onLoginRefused(listener, this.readiness === 'waiting')
+  }
+
   run<R>(call: ScriptCall, run: Run<R>): Promise<R> {
     return runScript(this, call, run)
   }

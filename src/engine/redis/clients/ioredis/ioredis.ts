@@ -82,6 +82,7 @@ export class IoredisPort implements ClientPort, CommandLink {
     this.#typed = (options.stringNumbers ?? options.redisOptions?.stringNumbers) === true
     this.#sender = this.keyPrefix === '' ? client : undefined
     this.#trouble = lastTroubleOf(client, ['node error'])
+    if (client.status === 'ready') this.#trouble.markReady()
     this.#watch = new ReadyWatch(
       () => this.readiness !== 'waiting',
       (changed) => this.#listen(changed),
@@ -121,6 +122,10 @@ export class IoredisPort implements ClientPort, CommandLink {
 
   onLinkChange(listener: () => void): () => void {
     return onLinkChange(this.#user, LINKS, listener)
+  }
+
+  onLoginRefused(listener: (error: Error) => void): () => void {
+    return this.#trouble.onLoginRefused(listener, this.readiness === 'waiting')
   }
 
   onClosed(listener: () => void): () => void {
@@ -274,7 +279,7 @@ export class IoredisPort implements ClientPort, CommandLink {
     if (stateOf(this.#user) === 'closed' || (this.#sender ?? ENDED).status !== 'end') return
     this.#closeSender()
     const sender = withoutPrefix(this.#user, this.cluster)
-    sender.on('error', ignore)
+    sender.on('error', (error: unknown) => this.#trouble.note(error))
     sender.on('ready', this.#changed)
     this.#user.on('end', this.#closeSender)
     this.#sender = sender

@@ -75,6 +75,8 @@ export class NodeRedisPort implements ClientPort, CommandLink {
     this.keyPrefix = client._keyPrefix ?? client.options?.keyPrefix ?? ''
     this.#single = isSingle(client) ? client : undefined
     this.#trouble = lastTroubleOf(client, TROUBLES)
+    // A pool counts as ready as soon as it is open, before any of its clients has logged in.
+    if (!isPool(client) && this.readiness === 'ready') this.#trouble.markReady()
     if (this.cluster) client.on('node-error', this.#onNodeError)
     this.#send = senderOf(client)
     this.#watch = new ReadyWatch(
@@ -114,6 +116,10 @@ export class NodeRedisPort implements ClientPort, CommandLink {
 
   onLinkChange(listener: () => void): () => void {
     return onLinkChange(this.#user, LINKS, listener)
+  }
+
+  onLoginRefused(listener: (error: Error) => void): () => void {
+    return this.#trouble.onLoginRefused(listener, this.readiness === 'waiting')
   }
 
   onClosed(listener: () => void): () => void {

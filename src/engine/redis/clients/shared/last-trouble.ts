@@ -1,6 +1,6 @@
 import { errorMonitor } from 'node:events'
 import { systemClock } from '../../../../clock.js'
-import { obstacleFrom } from '../errors.js'
+import { isLoginRefusal, obstacleFrom } from '../errors.js'
 import { advised } from './advice.js'
 
 /** The part of a client that is needed here. */
@@ -17,6 +17,8 @@ const HOLLOW = /Connection is closed\.$|^None of the sentinels are available$/
 export class LastTrouble {
   #error: Error | undefined
   #atMs = -Infinity
+  #wasReady = false
+  readonly #loginListeners = new Set<(error: Error) => void>()
 
   /** With what to do about it, and the client's own error as the cause. Undefined: nothing, or long ago. */
   get error(): Error | undefined {
@@ -30,6 +32,24 @@ export class LastTrouble {
     const cause = obstacle.cause ?? obstacle
     this.#error = message === obstacle.message ? obstacle : new Error(message, { cause })
     this.#atMs = systemClock.now()
+    for (const listener of this.#loginListeners) this.#reportLogin(listener)
+  }
+
+  /** Records that the client has been ready, so its password was accepted once. */
+  markReady(): void {
+    this.#wasReady = true
+  }
+
+  /** Implements `ClientPort.onLoginRefused`. An earlier refusal counts only while the client `isWaiting`. */
+  onLoginRefused(listener: (error: Error) => void, isWaiting: boolean): () => void {
+    this.#loginListeners.add(listener)
+    if (isWaiting) this.#reportLogin(listener)
+    return () => this.#loginListeners.delete(listener)
+  }
+
+  #reportLogin(listener: (error: Error) => void): void {
+    const { error } = this
+    if (!this.#wasReady && error !== undefined && isLoginRefusal(error)) listener(error)
   }
 }
 
@@ -47,6 +67,7 @@ export function lastTroubleOf(client: Emitter, ofNodes: readonly string[]): Last
       noted.note(error)
     }
     for (const event of [errorMonitor, ...ofNodes]) client.on(event, note)
+    client.on('ready', () => noted.markReady())
     troubles.set(client, noted)
     trouble = noted
   }
