@@ -1,6 +1,7 @@
 // A cron job that several hosts start at about the same time, and that must run once. The hosts' clocks differ by
 // 200 ms and the work takes 10 ms, so the lock alone would let the late host run it again: `minHold` keeps it closed.
-// It is longer than the clocks are apart, and clearly shorter than the job's period: else the next run is left out.
+// It must exceed the clock skew and stay well below the job's period. A run is skipped whenever the lock is still
+// taken, which also happens when the job itself outlasts its period.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { Holdfast } from 'holdfast'

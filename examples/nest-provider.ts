@@ -6,6 +6,7 @@ import { defer, from, lastValueFrom, type Observable } from 'rxjs'
 import { Holdfast } from 'holdfast'
 
 interface ExecutionContext {
+  getClass(): { readonly name: string }
   getHandler(): { readonly name: string }
 }
 interface CallHandler<T = unknown> {
@@ -14,10 +15,19 @@ interface CallHandler<T = unknown> {
 
 // --- from here ---
 const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
-// No request is taken for a nested call of a holder, whoever has started the application.
+
+/** Nest calls the hook from `app.close()`, and on signals after `app.enableShutdownHooks()`. */
+class ManagedHoldfast extends Holdfast {
+  async onApplicationShutdown(): Promise<void> {
+    await this.close()
+    redis.disconnect()
+  }
+}
+
 const holdfastProvider = {
   provide: Holdfast,
-  useFactory: (): Holdfast => new Holdfast(redis, { nesting: 'within' }),
+  // With `nesting: 'within'`, a request is never mistaken for a nested call of the code that started the server.
+  useFactory: () => new ManagedHoldfast(redis, { nesting: 'within' }),
 }
 
 class LockInterceptor {
@@ -28,7 +38,7 @@ class LockInterceptor {
   }
 
   intercept(context: ExecutionContext, next: CallHandler): Observable<unknown> {
-    const lock = this.#holdfast.lock(`handler:${context.getHandler().name}`)
+    const lock = this.#holdfast.lock(`handler:${context.getClass().name}.${context.getHandler().name}`)
     return from(lock.using({ waitTime: 5_000 }, () => lastValueFrom(next.handle())))
   }
 }
@@ -47,14 +57,18 @@ const handler: CallHandler<string> = {
       return 'done'
     }),
 }
-const context: ExecutionContext = { getHandler: () => ({ name: 'rebuildIndex' }) }
+const contextOf = (controller: string): ExecutionContext => ({
+  getClass: () => ({ name: controller }),
+  getHandler: () => ({ name: 'create' }),
+})
+const request = (controller: string) => lastValueFrom(interceptor.intercept(contextOf(controller), handler))
 try {
-  const requests = [1, 2, 3].map(() => lastValueFrom(interceptor.intercept(context, handler)))
-  const answers = await Promise.all(requests)
+  const answers = await Promise.all(['Orders', 'Orders', 'Orders'].map(request))
   console.log(`three requests answered ${answers.join(', ')}; at most ${String(most)} at a time inside`)
   if (most !== 1) throw new Error('The handler ran twice at once')
   if (answers.some((answer) => answer !== 'done')) throw new Error('An answer was lost on the way')
+  // Rejects after 5 s if the two controllers share a lock.
+  await lastValueFrom(interceptor.intercept(contextOf('Orders'), { handle: () => from(request('Users')) }))
 } finally {
-  await holdfast.close()
-  redis.disconnect()
+  await holdfast.onApplicationShutdown()
 }
