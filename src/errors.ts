@@ -287,13 +287,15 @@ export class UpgradeError extends HoldfastError {
 /** The lock's key holds another type of value, or unrelated data. It was not touched. */
 export class WrongTypeError extends HoldfastError {
   readonly code = 'HOLDFAST_WRONG_TYPE'
-  /** The Redis key. */
+  /** The Redis key, or the stored name on other stores. */
   readonly key: string
 
   /** Made by Holdfast only. */
-  constructor(lock: string, key: string, expected: string) {
+  constructor(lock: string, key: string, expected: string | Readonly<Record<'found', string>>) {
     super(
-      `Key '${asText(key)}' does not hold ${expected}, but other data; it was not touched. Choose another name, or a keyPrefix`,
+      typeof expected === 'string'
+        ? `Key '${asText(key)}' does not hold ${expected}, but other data; it was not touched. Choose another name, or a keyPrefix`
+        : `${asText(expected.found)}; it was not touched. All programs must use a name for the same type of object`,
       lock,
     )
     this.key = key

@@ -83,7 +83,7 @@ export async function* allLocks(
   const names = only === undefined ? runtime.commands.engine.names(pattern) : justOne(only)
   for await (const page of reachable(runtime, names, subject)) {
     const fresh = [...new Set(page)].filter((name) => !told.has(name))
-    const seen = await Promise.all(fresh.map((name) => look(runtime, name, cards === undefined)))
+    const seen = await Promise.all(fresh.map((name) => look(runtime, name, only !== undefined)))
     for (const [i, name] of fresh.entries()) {
       const lock = seen[i]
       if (lock?.outcome !== 'held') continue

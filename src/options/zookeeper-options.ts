@@ -1,4 +1,4 @@
-import { describe, refuseUnknown } from './option-checks.js'
+import { describe, refuseUnknown, wholeNumber } from './option-checks.js'
 
 /** PEM data, as text or bytes. */
 export type Pem = string | Uint8Array
@@ -32,6 +32,18 @@ export interface ZooKeeperOptions {
   readonly acl?: 'open' | 'creator' | undefined
   /** For addresses that begin with `zookeepers:`. */
   readonly tls?: TlsOptions | undefined
+  /**
+   * The limit for the paths of the session's ephemeral nodes together, in bytes. A call that would exceed it rejects with
+   * `UnavailableError`. ZooKeeper ends a session in one transaction that lists these paths, and cannot read back an
+   * oversized one, so keep this below the servers' `jute.maxbuffer`.
+   * @defaultValue 1 000 000
+   */
+  readonly maxEphemeralBytes?: number | undefined
+  /**
+   * Whether connecting creates the address's path if it is missing. Reads of a missing path find nothing.
+   * @defaultValue `true`
+   */
+  readonly createRoot?: boolean | undefined
 }
 
 /** Validated ZooKeeper options. */
@@ -40,6 +52,9 @@ export interface ResolvedZooKeeper {
   readonly acl: 'open' | 'creator'
   /** Undefined: none was given. */
   readonly tls: ResolvedTls | undefined
+  /** Undefined: the store's default. */
+  readonly maxEphemeralBytes: number | undefined
+  readonly createRoot: boolean
 }
 
 /** Options for `node:tls`. */
@@ -51,7 +66,13 @@ export interface ResolvedTls {
   readonly servername?: string
 }
 
-const KEYS: ReadonlySet<string> = new Set<keyof ZooKeeperOptions>(['login', 'acl', 'tls'])
+const KEYS: ReadonlySet<string> = new Set<keyof ZooKeeperOptions>([
+  'login',
+  'acl',
+  'tls',
+  'maxEphemeralBytes',
+  'createRoot',
+])
 const TLS_KEYS: ReadonlySet<string> = new Set<keyof TlsOptions>([
   'ca',
   'cert',
@@ -63,15 +84,19 @@ const TLS_KEYS: ReadonlySet<string> = new Set<keyof TlsOptions>([
 const LOGINS = ['digest', 'sasl'] as const
 const ACLS = ['open', 'creator'] as const
 
-/** Checks the options and fills in the defaults. @throws TypeError naming the option */
+/** Checks the options and fills in the defaults. @throws TypeError or RangeError naming the option */
 export function resolveZooKeeper(options: ZooKeeperOptions = {}): ResolvedZooKeeper {
   refuseUnknown(options, KEYS, 'zookeeper options')
-  const { login, acl = 'open', tls } = options
+  const { login, acl = 'open', tls, maxEphemeralBytes: bytes, createRoot = true } = options
+  if (typeof createRoot !== 'boolean')
+    throw new TypeError(`zookeeper.createRoot must be a boolean, but is ${describe(createRoot)}`)
   if (tls !== undefined) refuseUnknown(tls, TLS_KEYS, 'zookeeper.tls options')
   return {
     login: login === undefined ? undefined : oneOf(LOGINS, login, 'zookeeper.login'),
     acl: oneOf(ACLS, acl, 'zookeeper.acl'),
     tls: tls === undefined ? undefined : resolveTls(tls),
+    maxEphemeralBytes: bytes === undefined ? undefined : wholeNumber(bytes, 'zookeeper.maxEphemeralBytes'),
+    createRoot,
   }
 }
 

@@ -56,6 +56,30 @@ it('a renewal that was asked for before does not prolong what its owner has left
   expect(claim.untilMs).toBe(30_000)
 })
 
+it('backs off while the store refuses a deletion and another lock is held', async () => {
+  const clock = new ManualClock()
+  const claims = new Claims(clock, { onLeft: () => undefined, onEmpty: () => undefined })
+  let tries = 0
+  const up = session(() => {
+    tries += 1
+    return Promise.reject(new EngineError('NoAuth', { kind: 'refused', outcome: 'not-applied' }))
+  })
+  held(claims, up, { ...LOCK, name: 'other' })
+  void claims.dismiss(held(claims, up).claim)
+  await clock.advance(9_000)
+  // After 0, 0.1, 0.3, 0.7, 1.5, 3.1, 5.1 and 7.1 s.
+  expect(tries).toBe(8)
+})
+
+it('grants nothing on a reply that arrives after the session was closed', () => {
+  const claims = new Claims(new ManualClock(), { onLeft: () => undefined, onEmpty: () => undefined })
+  const claim = claims.open(LOCK, { ...session(), state: 'over' })
+  expect(() => {
+    claims.grant(claim, 10_000)
+  }).toThrow('The session is over')
+  expect(claim.state).toBe('new')
+})
+
 it('a reader whose place is gone takes nobody in', () => {
   const claims = new Claims(new ManualClock(), { onLeft: () => undefined, onEmpty: () => undefined })
   const { claim, place } = held(claims, session(), { ...LOCK, kind: 'read' })

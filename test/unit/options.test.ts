@@ -29,7 +29,13 @@ describe('the settings of a Holdfast', () => {
       leaseTime: undefined,
       clock: systemClock,
       database: { table: { name: 'holdfast_locks' }, createTable: true, connections: 3 },
-      zookeeper: { login: undefined, acl: 'open', tls: undefined },
+      zookeeper: {
+        login: undefined,
+        acl: 'open',
+        tls: undefined,
+        maxEphemeralBytes: undefined,
+        createRoot: true,
+      },
       given: new Set(),
     })
     expect(settings.nameMapper('a name')).toBe('a name')

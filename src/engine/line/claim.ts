@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto'
 import type { Clock, Timer } from '../../clock.js'
 import type { Topic } from '../engine.js'
 import type { PlaceKind } from '../model/line.js'
-import type { Entrant, LineSession, StoredPlace } from './port.js'
+import type { Entrant, LineSession, Reservation, StoredPlace } from './port.js'
 
 const FAMILIES: Readonly<Record<PlaceKind, Topic['family']>> = {
   lock: 'lock',
@@ -59,6 +59,7 @@ export class Claim implements Entrant {
   /** How long the owner had waited when it joined a reader, past waiting writers. */
   patienceMs = 0
   #timer: Timer | undefined
+  #reservation: Reservation | undefined
   #dismissal: Promise<void> | undefined
   #state: ClaimState
   #id: string
@@ -105,6 +106,26 @@ export class Claim implements Entrant {
     const result = this.#tail.then(work)
     this.#tail = result.catch(() => undefined)
     return result
+  }
+
+  /**
+   * Reserves room in the session before a place is created. The room is kept until the claim ends, so it also covers a place
+   * whose creation was never confirmed.
+   * @throws EngineError if the session has reached its limit
+   */
+  reserve(): void {
+    if (this.#state !== 'ended') this.#reservation ??= this.session.reserve(this)
+  }
+
+  /** Moves the reservation from a claim whose place this one takes over. */
+  inherit(from: Claim): void {
+    this.#reservation = from.#surrender()
+  }
+
+  #surrender(): Reservation | undefined {
+    const reservation = this.#reservation
+    this.#reservation = undefined
+    return reservation
   }
 
   /** Sets the claim's place without changing its state. */
@@ -216,6 +237,7 @@ export class Claim implements Entrant {
   end(): void {
     this.#state = 'ended'
     this.#timer?.cancel()
+    this.#reservation?.free()
     this.unwatch()
   }
 

@@ -1,11 +1,16 @@
 import { pause, type Clock } from '../../clock.js'
+import { warn } from '../../diagnostics.js'
+import { growingPause } from '../../growing-pause.js'
 import { EngineError } from '../engine.js'
 import type { Place, PlaceKind } from '../model/line.js'
 import { Claim, type Claimant } from './claim.js'
+import { MinHolds } from './min-holds.js'
 import type { LineSession } from './port.js'
 
 /** The pause before a place that could not be ended is ended again. */
 const PAUSE_MS = 100
+/** After a refusal the pause doubles, up to this limit. */
+const LONGEST_PAUSE_MS = 2_000
 
 /** The events that {@link Claims} reports to the engine. */
 export interface ClaimEvents {
@@ -17,11 +22,15 @@ export interface ClaimEvents {
 
 /** All that this process has and wants in lines, and the times for which it was taken. A store ends places with their session only. */
 export class Claims {
+  readonly minHolds: MinHolds
   readonly #clock: Clock
   readonly #events: ClaimEvents
   readonly #claims = new Map<string, Claim>()
+  /** By name, the claim whose refused deletion was reported. Later attempts on that lock leave nodes too, without a warning each. */
+  readonly #reported = new Map<string, Claim>()
 
   constructor(clock: Clock, events: ClaimEvents) {
+    this.minHolds = new MinHolds(clock)
     this.#clock = clock
     this.#events = events
   }
@@ -68,14 +77,14 @@ export class Claims {
       )
       if (done !== undefined) return done.value
       // The owner may have something in the next one by now.
-      if (session.state === 'over')
-        throw new EngineError('The session is over', { kind: 'unavailable', outcome: 'not-applied' })
+      if (session.state === 'over') throw sessionOver()
     }
   }
 
   /** Ends the place of an owner, who is about to take another one. */
   abandonPlace(claim: Claim): void {
     const left = new Claim(claim, claim.session, claim)
+    left.inherit(claim)
     claim.renew()
     void this.dismiss(left)
   }
@@ -84,6 +93,7 @@ export class Claims {
   replace(before: Claim, claimant: Claimant): Claim {
     const { id, place, session } = before
     const claim = new Claim(claimant, session, { id, place })
+    claim.inherit(before)
     this.#claims.set(keyOf(claim), claim)
     this.forget(before)
     return claim
@@ -92,6 +102,13 @@ export class Claims {
   /** The owner keeps its place until then, as it has asked for at that time. */
   prolong(claim: Claim, untilMs: number, askedAtMs: number): void {
     if (claim.keptAtMs < askedAtMs) this.hold(claim, untilMs)
+  }
+
+  /** Starts or extends a hold after the store has confirmed it. @throws EngineError if the session has ended meanwhile */
+  grant(claim: Claim, untilMs: number): void {
+    // Replies still arrive after this process has closed the session, and the place is gone by then.
+    if (claim.session.state === 'over') throw sessionOver()
+    this.hold(claim, untilMs)
   }
 
   /** The owner has its place until then, unless that is later already. */
@@ -110,12 +127,16 @@ export class Claims {
   /** Nothing is left of it. */
   forget(claim: Claim): void {
     claim.end()
+    this.minHolds.delete(claim)
+    if (this.#reported.get(claim.name) === claim) this.#reported.delete(claim.name)
     if (this.find(claim) === claim) this.#claims.delete(keyOf(claim))
     if (this.#claims.size === 0) this.#events.onEmpty()
   }
 
   /** The session is over, and all that was in it. */
   forgetAll(): void {
+    this.minHolds.warnOfLoss()
+    this.#reported.clear()
     for (const claim of [...this.#claims.values()]) this.forget(claim)
   }
 
@@ -125,15 +146,40 @@ export class Claims {
   }
 
   async #dismiss(claim: Claim): Promise<void> {
+    let refusals = 0
     while (claim.state !== 'ended' && claim.session.state !== 'over') {
+      let pauseMs = PAUSE_MS
       try {
         await claim.inTurn(() => this.leave(claim))
         return
       } catch (error) {
         if (!(error instanceof EngineError)) throw error
+        if (error.kind === 'refused') {
+          this.#warnOfRefusal(claim, error)
+          pauseMs = growingPause(refusals++, PAUSE_MS, LONGEST_PAUSE_MS)
+          // The end of a session removes its places whatever the permissions. Waiters queue again in the next one.
+          if (!this.#holdsAny()) await claim.session.close()
+        }
       }
-      await pause(this.#clock, PAUSE_MS, false)
+      await pause(this.#clock, pauseMs, false)
     }
+  }
+
+  #holdsAny(): boolean {
+    for (const { state, dismissed } of this.#claims.values()) if (state === 'held' && !dismissed) return true
+    return false
+  }
+
+  #warnOfRefusal(claim: Claim, { message }: EngineError): void {
+    const { name } = claim
+    if (this.#reported.has(name)) return
+    this.#reported.set(name, claim)
+    warn(
+      'HOLDFAST_RELEASE_REFUSED',
+      `The node of lock '${name}' cannot be deleted, and blocks the lock: ${message}. ` +
+        'Holdfast retries, and removes the node by replacing its session as soon as it holds no other lock',
+      name,
+    )
   }
 
   /** Ends a place. False: there was none. To be called in the turn of its owner; rejects with {@link EngineError}. */
@@ -160,6 +206,11 @@ export class Claims {
   #arm(claim: Claim): void {
     claim.scheduleExpiry(this.#clock, () => void this.dismiss(claim))
   }
+}
+
+/** The error for an operation whose session ended before it was complete. The next session can serve it. */
+export function sessionOver(outcome: EngineError['outcome'] = 'not-applied'): EngineError {
+  return new EngineError('The session is over', { kind: 'unavailable', outcome })
 }
 
 function keyOf({

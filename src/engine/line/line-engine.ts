@@ -4,8 +4,8 @@ import type { ObjectType } from '../../diagnostics.js'
 import { abandon, newDelivery, noteAnswered, noteSending, type Delivery } from '../delivery.js'
 import { EngineError, type Engine, type Hint, type Subscription, type Topic } from '../engine.js'
 import type { AnyExamination, ExaminationOrder } from '../examination.js'
-import type { Operation, PresenceOperation, ReplyOf } from '../operations.js'
-import { Claims } from './claims.js'
+import type { ForeignReply, Operation, PresenceOperation, ReplyOf } from '../operations.js'
+import { Claims, sessionOver } from './claims.js'
 import { fairHandlers, fencedHandlers, lockHandlers, readWriteHandlers, type Lines } from './handlers.js'
 import { Hints } from './hints.js'
 import { applyToLatch } from './latches.js'
@@ -50,6 +50,13 @@ const READS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
 ])
 /** Whoever is given names asks for all of them at once. */
 const LISTED = 50
+
+/** `index` is set if the operation has several names. */
+type ForeignAt = ForeignReply & { readonly index?: number }
+
+function isForeignReply(reply: unknown): reply is ForeignAt {
+  return typeof reply === 'object' && reply !== null && 'outcome' in reply && reply.outcome === 'foreign'
+}
 
 /** What the engine works with. */
 export interface LineEngineOptions {
@@ -143,10 +150,22 @@ export class LineEngine implements Engine {
     const first = delivery.sends === 0
     // Writes are noted when they are sent. Without a note, whoever gives up is told that there was no connection.
     if (this.connected && READS.has(operation.op)) noteSending(delivery, this.#clock.now())
-    const reply = await this.#execute(operation, delivery)
+    const reply = await this.#execute(operation, delivery).catch((error: unknown) => {
+      // A session that was closed to remove a stuck node has a successor.
+      const replaced = error instanceof EngineError && error.kind === 'closed' && !this.closed
+      throw replaced ? sessionOver(error.outcome) : error
+    })
     // Nothing is ever sent twice, and what was not answered is looked for.
     noteAnswered(delivery, first)
-    return reply as ReplyOf<O>
+    return (isForeignReply(reply) ? await this.#described(operation, reply) : reply) as ReplyOf<O>
+  }
+
+  /** Adds what the name holds to the reply. If that cannot be read, the reply stays as it is. */
+  async #described(operation: Operation, reply: ForeignAt): Promise<ForeignAt> {
+    const names = 'names' in operation ? operation.names : 'name' in operation ? [operation.name] : []
+    const name = names[reply.index ?? 0]
+    if (name === undefined) return reply
+    return { ...reply, found: await this.#sessions.present.describe(name).catch(() => undefined) }
   }
 
   subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
@@ -205,6 +224,7 @@ export class LineEngine implements Engine {
   /** What is still held ends by itself: others must not enter under work that goes on. */
   async close(): Promise<void> {
     this.#leaving = true
+    this.#claims.minHolds.warnOfExit()
     if (this.#claims.isEmpty) await this.#sessions.close()
     else if (!this.connected) this.#giveUpLater()
   }

@@ -1,7 +1,7 @@
 import type { Clock } from '../../clock.js'
 import { noteProof, noteSending, type Delivery } from '../delivery.js'
 import { EngineError, givenUp } from '../engine.js'
-import { firstOf, standingOf, type PlaceKind } from '../model/line.js'
+import { firstOf, isExhausted, standingOf, type PlaceKind, type Standing } from '../model/line.js'
 import type { HeldName, QueuedReply, RenewReply, RenewResult } from '../operations.js'
 import type { Claim, Claimant } from './claim.js'
 import type { Claims } from './claims.js'
@@ -168,13 +168,15 @@ export class LineLocks {
       if (delivery.abandoned) throw givenUp()
       let { place } = claim
       if (place === undefined) {
+        claim.reserve()
         const wallMs = this.#clock.wall()
         const sentAtMs = noteSending(delivery, this.#clock.now())
         const entered = await session.enter(claim)
         place = entered.place
         claim.enter(place, { provenAtMs: entered.provenAtMs, wallMs }, sentAtMs)
         line = entered.line
-        if (!wanted.tokens && !isForeign(line, claim.kind) && standingOf(line.places, claim.id) === 'first')
+        const usable = !isForeign(line, claim.kind) && !isExhausted(place.number)
+        if (!wanted.tokens && usable && standingOf(line.places, claim.id) === 'first')
           return this.#grant(claim, { ...wanted, ...entered, sentAtMs, token: 0 }, delivery)
       }
       line ??= await session.look(claim.name)
@@ -182,7 +184,9 @@ export class LineLocks {
         await this.#claims.leave(claim)
         return FOREIGN
       }
-      const standing = standingOf(line.places, claim.id)
+      const standing = isExhausted(place.number)
+        ? await this.#discardExhausted(claim, place, line)
+        : standingOf(line.places, claim.id)
       if (standing === 'gone') claim.renew()
       else if (standing === 'first') {
         const sentAtMs = noteSending(delivery, this.#clock.now())
@@ -200,6 +204,20 @@ export class LineLocks {
       }
       line = undefined
     }
+  }
+
+  /**
+   * Deletes a place whose number gives no order, and restarts the numbers if the line is empty then. Otherwise the caller waits
+   * without a place, so that the line drains.
+   */
+  async #discardExhausted(claim: Claim, place: StoredPlace, line: Line): Promise<Standing<StoredPlace>> {
+    await claim.session.leave(place)
+    claim.renew()
+    await claim.session.resetSequence(claim.name)
+    const others = line.places.filter(({ id }) => id !== place.id)
+    // Prefer a regular place. Callers that watched each other's discarded places would keep waking each other.
+    const behind = firstOf(others.filter(({ number }) => !isExhausted(number))) ?? others[0]
+    return behind === undefined ? 'gone' : { behind }
   }
 
   /** Gives the proof from taking the place, if it is recent enough. The monotonic clock stands still while the machine sleeps. */
@@ -256,7 +274,7 @@ export class LineLocks {
     { behind, line, ...attempt }: Attempt & { readonly behind: StoredPlace; readonly line: Line },
   ): Promise<Taken | undefined> {
     const { wanted } = attempt
-    const first = firstOf(line.places) ?? behind
+    const first = firstOf(line.places.filter(({ number }) => !isExhausted(number))) ?? behind
     const [holder, owner] = await Promise.all([
       first.id === behind.id ? undefined : claim.session.ownerOf(first),
       claim.watches(behind) ?? (wanted.waits ? this.#watch(claim, behind) : claim.session.ownerOf(behind)),
@@ -297,6 +315,7 @@ export class LineLocks {
     { beside, wanted, delivery }: Attempt & { readonly beside: StoredPlace },
   ): Promise<Taken | undefined> {
     const { place, session } = claim
+    claim.reserve()
     const sentAtMs = noteSending(delivery, this.#clock.now())
     // The place may exist already, if only the answer was lost.
     const entered = await (place === undefined
@@ -328,11 +347,11 @@ export class LineLocks {
     },
     delivery: Delivery,
   ): Taken {
+    // The place must outlast the holder's deadline, which counts from the proof.
+    this.#claims.grant(claim, Math.max(grant.sentAtMs, grant.provenAtMs) + grant.leaseMs)
     noteProof(delivery, grant.provenAtMs)
     claim.prove(grant.provenAtMs)
     claim.recount(grant.count ?? 1)
-    // Never before the holder gives up, who counts from the proof.
-    this.#claims.hold(claim, Math.max(grant.sentAtMs, grant.provenAtMs) + grant.leaseMs)
     return { outcome: 'granted', token: grant.token }
   }
 
@@ -348,8 +367,12 @@ export class LineLocks {
     if (untilMs <= this.#clock.now()) return false
     const { name, owner } = claim
     const inside = claim.kind === 'write' ? this.#claims.find({ kind: 'read', name, owner }) : undefined
-    if (inside?.state === 'held') inside.keepAfterRelease(untilMs)
-    else this.#claims.keep(claim, untilMs)
-    return inside?.state !== 'held'
+    if (inside?.state === 'held') {
+      inside.keepAfterRelease(untilMs)
+      return false
+    }
+    this.#claims.keep(claim, untilMs)
+    this.#claims.minHolds.add(claim)
+    return true
   }
 }

@@ -57,6 +57,12 @@ export interface ProofTerms {
   readonly token: boolean
 }
 
+/** Room for one place within the limit of a session. */
+export interface Reservation {
+  /** Returns the room, once the place is known not to exist. Idempotent. */
+  free(): void
+}
+
 /** Permits that are out: places of which many are held at once. */
 export interface PermitStore {
   /**
@@ -91,6 +97,8 @@ export interface LineSession {
   readonly trouble: Error | undefined
   listen(listener: LineSessionListener): () => void
 
+  /** Reserves room for a place before it is created. @throws EngineError if the session has reached its limit */
+  reserve(entrant: Entrant): Reservation
   /**
    * Takes a place at the end of the line, and lists the places before it. If the outcome is unknown, the place can be
    * found by its id.
@@ -119,6 +127,10 @@ export interface LineSession {
   prove(places: readonly StoredPlace[]): Promise<Proven & { readonly gone: ReadonlySet<StoredPlace> }>
   /** Ends a place. False: it had ended. */
   leave(place: StoredPlace): Promise<boolean>
+  /** Restarts the sequence numbers of a name at 0, unless it still has places. */
+  resetSequence(name: string): Promise<void>
+  /** Says where a name is stored and what it holds, for the message of a `WrongTypeError`. */
+  describe(name: string): Promise<string>
   /** Stores the state that is not a place in a line. */
   readonly texts: TextStore
   readonly permits: PermitStore

@@ -11,7 +11,7 @@ export interface Place {
   /** Never used for another place. */
   readonly id: string
   readonly kind: PlaceKind
-  /** Its number in the order of coming: 32 bits with a sign, so that the one behind the highest is the lowest. */
+  /** The sequence number, a signed 32-bit integer. It gives the order of arrival unless it {@link isExhausted}. */
   readonly number: number
 }
 
@@ -24,6 +24,14 @@ const IN_THE_WAY: Readonly<Record<PlaceKind, (before: PlaceKind) => boolean>> = 
   write: () => true,
   read: (before) => before !== 'read',
   permit: () => false,
+}
+
+/**
+ * Whether a sequence number was issued after the counter had reached its end, and so says nothing about order. ZooKeeper's
+ * counter stays at 2^31 − 1: later nodes repeat that number, or get a negative one if their creation overlaps with another.
+ */
+export function isExhausted(number: number): boolean {
+  return number < 0 || number === 2 ** 31 - 1
 }
 
 /** Whether one number comes before another. Neither their size nor their text tells that. */

@@ -51,6 +51,8 @@ export interface Force<Op extends string> {
 /** Another kind of value, or somebody's data, is under the name; nothing was changed. */
 export interface ForeignReply {
   readonly outcome: 'foreign'
+  /** What the name holds, in the terms of a store that has no keys. */
+  readonly found?: string | undefined
 }
 
 /**

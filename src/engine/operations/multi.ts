@@ -1,5 +1,5 @@
 /** Several re-entrant locks at once, where all of their keys share a slot. */
-import type { GrantedReply, ReleaseReply } from './common.js'
+import type { ForeignReply, GrantedReply, ReleaseReply } from './common.js'
 
 /** Takes all of the locks for a new owner, or none. */
 export interface MultiAcquire {
@@ -29,7 +29,7 @@ export type MultiAcquireReply =
   /** A tombstone lies beside the lock at this place: this owner was ended before. */
   | { readonly outcome: 'dead'; readonly index: number }
   /** Another kind of value, or somebody's data, is under the name at this place. */
-  | { readonly outcome: 'foreign'; readonly index: number }
+  | (ForeignReply & { readonly index: number })
 
 /** What ending one owner of several locks answers, in the order of the names. */
 export interface MultiReleaseReply {

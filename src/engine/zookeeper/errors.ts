@@ -17,12 +17,15 @@ export function engineErrorOf(error: unknown): EngineError {
   return new EngineError(message, { kind, outcome, cause: error })
 }
 
-/** Resolves to undefined for this answer; rejects with {@link EngineError} for any other error. */
-export async function unless<T>(code: ZooKeeperErrorCode, work: Promise<T>): Promise<T | undefined> {
+/** Resolves to undefined for these error codes; rejects with {@link EngineError} for any other error. */
+export async function unless<T>(
+  codes: ZooKeeperErrorCode | readonly ZooKeeperErrorCode[],
+  work: Promise<T>,
+): Promise<T | undefined> {
   try {
     return await work
   } catch (error) {
-    if (error instanceof ZooKeeperError && error.code === code) return undefined
+    if (error instanceof ZooKeeperError && [codes].flat().includes(error.code)) return undefined
     throw engineErrorOf(error)
   }
 }

@@ -1,5 +1,5 @@
-/** The nodes of Apache Curator's recipes: how places are called, and whose they are. */
-import type { PlaceKind } from '../model/line.js'
+/** The names and data of queue nodes. Holdfast writes those of Apache Curator's recipes, and also reads other clients'. */
+import { firstOf, type PlaceKind } from '../model/line.js'
 import type { Entrant, Line, StoredPlace } from '../line/port.js'
 import type { Children } from './client/session.js'
 
@@ -16,8 +16,20 @@ const KINDS: Readonly<Record<string, PlaceKind>> = {
   __WRIT__: 'write',
   'lease-': 'permit',
 }
+/** The other objects, by the names of their child nodes. */
+const OBJECTS: ReadonlyMap<string, string> = new Map([
+  ['latch', 'a latch'],
+  ['permits', 'a semaphore'],
+  ['leases', 'a semaphore'],
+  ['locks', 'a semaphore'],
+])
 const PLACE =
   /^(?:_c_([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12})-)?(lock-|__READ__|__WRIT__|lease-)(-?\d{9,10})$/
+/**
+ * The lock nodes of go-zookeeper (`_c_<hex>-lock-`) and kazoo (`<hex>__lock__`, `<hex>__rlock__`). kazoo's readers count as
+ * exclusive, since its locks do not recognise Curator's read and write nodes.
+ */
+const OTHER_LOCK = /(?:-lock-|__r?lock__)(-?\d{9,10})$/
 const OWNER = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}:\d+(?= |$)/
 
 /** The path of a new place, without its number. The UUID finds it again when the answer was lost. */
@@ -38,7 +50,18 @@ export function placeAt(path: string): StoredPlace | undefined {
   const name = path.slice(path.lastIndexOf('/') + 1)
   const [, uuid, mark = '', digits] = PLACE.exec(name) ?? []
   const kind = KINDS[mark]
-  return kind === undefined ? undefined : { id: uuid ?? name, kind, number: Number(digits), path }
+  if (kind !== undefined) return { id: uuid ?? name, kind, number: Number(digits), path }
+  const number = OTHER_LOCK.exec(name)?.[1]
+  return number === undefined ? undefined : { id: name, kind: 'lock', number: Number(number), path }
+}
+
+/** Says what the children of a name's node are. A child that is not a queue node comes first, since it blocks every lock. */
+export function describeChildren(names: readonly string[]): string {
+  const other = names.find((name) => placeAt(name) === undefined)
+  if (other !== undefined) return `${OBJECTS.get(other) ?? 'unrelated data'} (child node '${other}')`
+  const first = firstOf(names.flatMap((name) => placeAt(name) ?? []))
+  if (first === undefined) return 'nodes that have been deleted since'
+  return `${first.kind === 'lock' ? 'a lock' : 'a read/write lock'} (child node '${first.path}')`
 }
 
 /** All that is in a line. The number of the last write to the node itself is the highest token. */

@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto'
+import { EngineError } from '../engine.js'
 import type {
   ProofTerms,
   Entrant,
@@ -6,16 +7,18 @@ import type {
   LineSession,
   LineSessionListener,
   Proven,
+  Reservation,
   StoredPlace,
 } from '../line/port.js'
 import { ZooKeeperError } from './client/errors.js'
 import type { Proof, Session, Step } from './client/session.js'
+import { EphemeralBudget } from './ephemeral-budget.js'
 import { afterWriting, engineErrorOf, engineErrors, unless } from './errors.js'
 import { Listings } from './listings.js'
 import { nameIn, partOf } from './names.js'
-import { ZooKeeperPermits } from './zookeeper-permits.js'
+import { newPermit, ZooKeeperPermits } from './zookeeper-permits.js'
 import { ZooKeeperTexts } from './zookeeper-texts.js'
-import { dataOf, newPlace, ownerIn, placeAt, placeBeside } from './places.js'
+import { dataOf, describeChildren, newPlace, ownerIn, placeAt, placeBeside } from './places.js'
 
 const NOTHING = Buffer.alloc(0)
 const PROVEN = 2 / 3
@@ -23,6 +26,16 @@ const PROVEN = 2 / 3
 const PROCESSES = '/~processes'
 const IDENTITY = '/~id'
 const WRITES = '/~writes-'
+/** As long as the suffix that the server appends to a sequential node. */
+const SEQUENCE = '0000000000'
+/** With `acl: 'creator'`, the presence nodes of another user are unreadable. Its processes then count as unknown. */
+const HIDDEN = ['NoNode', 'NoAuth'] as const
+
+/** The root node on the server, and the option `zookeeper.maxEphemeralBytes`. */
+export interface LineLimits {
+  readonly root?: string
+  readonly maxEphemeralBytes?: number | undefined
+}
 
 /** Places as ephemeral, sequential nodes below one node for each name. */
 export class ZooKeeperLine implements LineSession {
@@ -33,13 +46,17 @@ export class ZooKeeperLine implements LineSession {
   readonly #listings: Listings
   /** Where this process is, for operators. */
   readonly #process: string
+  readonly #root: string
+  readonly #budget: EphemeralBudget
 
-  constructor(session: Session, process: string) {
+  constructor(session: Session, process: string, { root = '', maxEphemeralBytes }: LineLimits = {}) {
+    this.#root = root
+    this.#budget = new EphemeralBudget(root, maxEphemeralBytes)
     this.#session = session
     this.#listings = new Listings(session)
     this.#process = process
     const makeParent = (path: string): Promise<void> => this.#makeParent(path)
-    this.texts = new ZooKeeperTexts(session, makeParent)
+    this.texts = new ZooKeeperTexts(session, makeParent, this.#budget)
     const proven = (proof: Proof): Proven => this.#proven(proof)
     this.permits = new ZooKeeperPermits({ session, process, makeParent, proven })
     this.trustMs = session.timeoutMs * PROVEN
@@ -55,6 +72,12 @@ export class ZooKeeperLine implements LineSession {
 
   listen(listener: LineSessionListener): () => void {
     return this.#session.listen(listener)
+  }
+
+  reserve(entrant: Entrant): Reservation {
+    const { name, kind, id } = entrant
+    const path = kind === 'permit' ? newPermit(name, id) : newPlace(lineOf(name), entrant)
+    return this.#budget.reserve(path + SEQUENCE)
   }
 
   async enter(entrant: Entrant): Promise<Proven & { readonly place: StoredPlace; readonly line: Line }> {
@@ -150,15 +173,38 @@ export class ZooKeeperLine implements LineSession {
     return (await unless('NoNode', this.#session.delete(path))) !== undefined
   }
 
+  /** The counter belongs to the parent node, and the server refuses to delete a node that has children. */
+  async resetSequence(name: string): Promise<void> {
+    const path = lineOf(name)
+    try {
+      await unless(['NoNode', 'NotEmpty'], this.#session.delete(path))
+    } catch (error) {
+      if (!(error instanceof EngineError) || error.kind !== 'refused') throw error
+      const why = `The sequence numbers of ${this.#root}${path} are used up. Delete that node to restart them`
+      throw new EngineError(`${why}: ${error.message}`, error)
+    }
+  }
+
+  async describe(name: string): Promise<string> {
+    const path = lineOf(name)
+    const children = await unless('NoNode', this.#session.children(path))
+    return `Node '${this.#root}${path}' holds ${describeChildren(children?.names ?? [])}`
+  }
+
   async countWrites(): Promise<number> {
-    const made = await engineErrors(this.#session.create(WRITES, NOTHING, 'ephemeral-sequential'))
-    await unless('NoNode', this.#session.delete(made.path))
-    return made.stat.czxid
+    const reservation = this.#budget.reserve(WRITES + SEQUENCE)
+    try {
+      const made = await this.#below('/', () => this.#session.create(WRITES, NOTHING, 'ephemeral-sequential'))
+      await unless('NoNode', this.#session.delete(made.path))
+      return made.stat.czxid
+    } finally {
+      reservation.free()
+    }
   }
 
   async names(): Promise<readonly string[]> {
-    const { names } = await engineErrors(this.#session.children('/'))
-    return names.flatMap((part) => nameIn(part) ?? [])
+    const children = await unless('NoNode', this.#session.children('/'))
+    return children?.names.flatMap((part) => nameIn(part) ?? []) ?? []
   }
 
   async tell(client: string, card: string): Promise<void> {
@@ -169,12 +215,12 @@ export class ZooKeeperLine implements LineSession {
   }
 
   async cardOf(client: string): Promise<string | undefined> {
-    const found = await unless('NoNode', this.#session.getData(`${PROCESSES}/${partOf(client)}`))
+    const found = await unless(HIDDEN, this.#session.getData(`${PROCESSES}/${partOf(client)}`))
     return found?.data.toString()
   }
 
   async clients(): Promise<readonly string[]> {
-    return (await unless('NoNode', this.#session.children(PROCESSES)))?.names ?? []
+    return (await unless(HIDDEN, this.#session.children(PROCESSES)))?.names ?? []
   }
 
   async forget(client: string): Promise<void> {
@@ -185,7 +231,9 @@ export class ZooKeeperLine implements LineSession {
     for (;;) {
       const found = await unless('NoNode', this.#session.getData(IDENTITY))
       if (found !== undefined) return found.data.toString()
-      await unless('NodeExists', this.#session.create(IDENTITY, Buffer.from(randomUUID()), 'persistent'))
+      await this.#makeParent('/')
+      const id = Buffer.from(randomUUID())
+      await unless(['NodeExists', 'NoNode'], this.#session.create(IDENTITY, id, 'persistent'))
     }
   }
 
@@ -214,13 +262,16 @@ export class ZooKeeperLine implements LineSession {
   }
 
   async #makeParent(path: string): Promise<void> {
+    if (path === '/') {
+      await unless('NodeExists', this.#session.create('/', NOTHING, 'persistent'))
+      return
+    }
     try {
       await this.#session.create(path, NOTHING, 'container')
     } catch (error) {
       if (!(error instanceof ZooKeeperError)) throw error
-      // Whoever has removed all locks by hand has removed the node above them, too.
-      if (error.code === 'NoNode')
-        await unless('NodeExists', this.#session.create('/', NOTHING, 'persistent'))
+      // An operator has deleted the root, or Curator had created it as a container. Its ancestors may be gone too.
+      if (error.code === 'NoNode') await this.#makeParent('/')
       else if (error.code !== 'NodeExists') throw engineErrorOf(error)
     }
   }

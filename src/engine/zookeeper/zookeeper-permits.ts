@@ -1,5 +1,5 @@
 import type { PermitStore, Proven, StoredPlace } from '../line/port.js'
-import type { Proof, Session } from './client/session.js'
+import type { Proof, Session, Step } from './client/session.js'
 import { afterWriting, engineErrors, unless } from './errors.js'
 import { partOf } from './names.js'
 import { dataOf, newPlace, placeAt } from './places.js'
@@ -37,15 +37,12 @@ export class ZooKeeperPermits implements PermitStore {
   ): Promise<Proven & { readonly all: readonly StoredPlace[] }> {
     const { session, process, makeParent, proven } = this.#setting
     const path = leasesOf(name)
-    const steps = ids.map((id) => {
-      const entrant = { name, kind: 'permit', id: uuidOf(id), owner: id } as const
-      return {
-        op: 'create',
-        path: newPlace(path, entrant),
-        data: dataOf(id, process),
-        mode: 'ephemeral-sequential',
-      } as const
-    })
+    const steps = ids.map((id): Step => ({
+      op: 'create',
+      path: newPermit(name, id),
+      data: dataOf(id, process),
+      mode: 'ephemeral-sequential',
+    }))
     for (;;) {
       // The list shows whoever was before, since it is asked for behind.
       const adding = session.multi(steps)
@@ -66,6 +63,11 @@ export class ZooKeeperPermits implements PermitStore {
     const steps = permits.map(({ path }) => ({ op: 'delete', path }) as const)
     return (await unless('NoNode', session.multi(steps))) !== undefined
   }
+}
+
+/** The path of a new permit, without its number. */
+export function newPermit(name: string, id: string): string {
+  return newPlace(leasesOf(name), { name, kind: 'permit', id: uuidOf(id), owner: id })
 }
 
 function leasesOf(name: string): string {

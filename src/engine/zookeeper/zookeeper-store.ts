@@ -6,16 +6,18 @@ import { openSession } from './client/open-session.js'
 import type { SessionSettings } from './client/session.js'
 import { examine } from './doctor/examine.js'
 import { engineErrorOf } from './errors.js'
-import { ZooKeeperLine } from './zookeeper-line.js'
+import { ZooKeeperLine, type LineLimits } from './zookeeper-line.js'
+
+type StoreSettings = SessionSettings & Pick<LineLimits, 'maxEphemeralBytes'>
 
 /** An ensemble of ZooKeeper's servers. */
 export class ZooKeeperStore implements LineStore {
   readonly name = 'zookeeper'
   readonly address: string
-  readonly #settings: SessionSettings
+  readonly #settings: StoreSettings
   readonly #process: string
 
-  constructor(settings: SessionSettings, identity: ToldIdentity | undefined) {
+  constructor(settings: StoreSettings, identity: ToldIdentity | undefined) {
     const { servers, root } = settings.address
     this.address = servers.map(titleOf).join(',') + root
     this.#settings = settings
@@ -23,8 +25,10 @@ export class ZooKeeperStore implements LineStore {
   }
 
   async open(keepAlive: boolean): Promise<LineSession> {
+    const { address, maxEphemeralBytes } = this.#settings
     try {
-      return new ZooKeeperLine(await openSession(this.#settings, keepAlive), this.#process)
+      const session = await openSession(this.#settings, keepAlive)
+      return new ZooKeeperLine(session, this.#process, { root: address.root, maxEphemeralBytes })
     } catch (error) {
       throw engineErrorOf(error)
     }

@@ -133,7 +133,7 @@ function readReply(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLe
       // The previous holder had already lost the lock, so this call now competes like any other.
       return 'again'
     case 'foreign':
-      throw wrongType(call.target)
+      throw wrongType(call.target, reply)
     case 'uninitialised':
       throw new NotInitialisedError(call.target.title)
     case 'badToken':

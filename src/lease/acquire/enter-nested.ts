@@ -136,7 +136,7 @@ async function raiseCount(runtime: LockRuntime, call: LockCall, hold: Hold): Pro
     }
     if (reply.outcome === 'badToken') throw wrongToken(target, reply.key)
     hold.vanished()
-    if (reply.outcome === 'foreign') throw wrongType(target)
+    if (reply.outcome === 'foreign') throw wrongType(target, reply)
     throw new LeaseLostError(target.title, hold.loss ?? 'unknown')
   } catch (error) {
     if (error instanceof LeaseLostError || error instanceof WrongTypeError) throw error

@@ -1,3 +1,4 @@
+import type { ForeignReply } from '../../engine/operations.js'
 import { ClosedError, WrongTypeError } from '../../errors.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf, type Target } from '../targets/target.js'
@@ -18,7 +19,7 @@ export async function look(runtime: LockRuntime, target: Target): Promise<Holder
   const operation = typeOf(target).inspect(target)
   if (operation === undefined) return undefined
   const reply = await runtime.commands.ask(operation, target.title)
-  if (reply.outcome === 'foreign') throw wrongType(target)
+  if (reply.outcome === 'foreign') throw wrongType(target, reply)
   return reply.outcome === 'held' ? reply : undefined
 }
 
@@ -28,9 +29,9 @@ export async function forceRelease(runtime: LockRuntime, target: Target): Promis
   if (seen === undefined) return false
   const operation = typeOf(target).force(target, [...seen.holders.keys()])
   if (operation === undefined) return false
-  const { outcome } = await runtime.commands.ask(operation, target.title)
-  if (outcome === 'foreign') throw wrongType(target)
-  return outcome !== 'none'
+  const reply = await runtime.commands.ask(operation, target.title)
+  if (reply.outcome === 'foreign') throw wrongType(target, reply)
+  return reply.outcome !== 'none'
 }
 
 /**
@@ -61,6 +62,6 @@ export function wrongToken(target: Target, key: string): WrongTypeError {
 }
 
 /** The error for a lock name that holds data of another type. */
-export function wrongType(target: Target): WrongTypeError {
-  return new WrongTypeError(target.title, target.name, typeOf(target).what)
+export function wrongType(target: Target, { found }: ForeignReply): WrongTypeError {
+  return new WrongTypeError(target.title, target.name, found === undefined ? typeOf(target).what : { found })
 }

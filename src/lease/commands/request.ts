@@ -1,4 +1,5 @@
 import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
+import type { ForeignReply } from '../../engine/operations.js'
 import { ClosedError, WrongTypeError } from '../../errors.js'
 import type { CommandTerms } from './commands.js'
 import { retry } from './retry.js'
@@ -150,7 +151,8 @@ function failure(subject: Subject, error: EngineError, unsure: boolean): Error {
 }
 
 /** The error for a name that holds data of another type. */
-export function wrongType({ what, name, title, expected }: Subject): WrongTypeError {
+export function wrongType({ what, name, title, expected }: Subject, { found }: ForeignReply): WrongTypeError {
+  if (found !== undefined) return new WrongTypeError(title, name, { found })
   return new WrongTypeError(title, name, expected ?? `a ${what.toLowerCase()} (a whole number)`)
 }
 
@@ -158,7 +160,7 @@ function accepted<R extends { readonly outcome: string }>(
   subject: Subject,
   reply: R,
 ): Exclude<R, { readonly outcome: 'foreign' | 'dead' }> {
-  if (reply.outcome === 'foreign') throw wrongType(subject)
+  if (reply.outcome === 'foreign') throw wrongType(subject, reply as ForeignReply)
   if (reply.outcome === 'dead')
     throw new EngineError('The request had already been cancelled', {
       kind: 'refused',

@@ -160,7 +160,7 @@ export class LatchQueue {
     this.#looks.answered(undefined)
     const count = reply.outcome === 'counted' ? reply.count : 0
     for (const waiter of asked) {
-      if (reply.outcome === 'foreign') this.#waiting.wake(waiter, wrongType(this.#setting.subject))
+      if (reply.outcome === 'foreign') this.#waiting.wake(waiter, wrongType(this.#setting.subject, reply))
       else if (count <= 0) this.#waiting.wake(waiter, 'open')
       else this.#shut(waiter, count)
     }

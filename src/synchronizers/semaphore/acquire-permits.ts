@@ -159,7 +159,7 @@ async function attempt(runtime: LockRuntime, call: PermitCall): Promise<{ readon
     case 'uninitialised':
       throw new NotInitialisedError(call.title)
     case 'foreign':
-      throw wrongType(call.subject)
+      throw wrongType(call.subject, reply)
     case 'dead':
       call.request = runtime.newOwner()
       throw new EngineError('The request had already been cancelled', {

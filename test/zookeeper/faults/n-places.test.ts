@@ -104,10 +104,10 @@ test('fault 145: a name with slashes is no place among those of another lock', a
 test('fault 145: nodes that are no places are told, and left where they are', async () => {
   const holdfast = await scene.holdfast()
   await scene.other.create('/145-foreign', Buffer.alloc(0), 'container')
-  await scene.other.create('/145-foreign/theirs__lock__0000000000', Buffer.alloc(0), 'ephemeral')
+  await scene.other.create('/145-foreign/theirs-latch-0000000000', Buffer.alloc(0), 'ephemeral')
   await expect(holdfast.lock('145-foreign').acquire()).rejects.toMatchObject({ code: 'HOLDFAST_WRONG_TYPE' })
   await eventually(async () => (await scene.places('145-foreign')).length === 1, 'only theirs is there')
-  expect(await scene.places('145-foreign')).toEqual(['theirs__lock__0000000000'])
+  expect(await scene.places('145-foreign')).toEqual(['theirs-latch-0000000000'])
 })
 
 test('fault 147: nothing is left of a name that nobody uses any more', async () => {

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../clock.js'
 import { noteProof, noteSending, type Delivery } from '../../delivery.js'
 import { EngineError, givenUp } from '../../engine.js'
-import { isBefore } from '../../model/line.js'
+import { isBefore, isExhausted } from '../../model/line.js'
 import type {
   ForeignReply,
   PermitsAcquire,
@@ -193,6 +193,7 @@ export class Permits {
     if (!isThere && total - out.length < ids.length) return { ...busy, available: total - out.length }
     // Whoever gave up before this was told that nothing was sent, and undoes nothing.
     refuseAbandoned(delivery)
+    for (const claim of claims) claim.reserve()
     const sentAtMs = noteSending(delivery, this.#clock.now())
     const { all, provenAtMs } = isThere
       ? { all: out, ...(await session.prove(out.filter(({ id }) => ids.includes(id)))) }
@@ -203,8 +204,8 @@ export class Permits {
       await Promise.all(mine.map((permit) => session.leave(permit)))
       return { ...busy, available: total - (all.length - mine.length) }
     }
+    for (const claim of claims) this.#claims.grant(claim, Math.max(sentAtMs, provenAtMs) + leaseMs)
     noteProof(delivery, provenAtMs)
-    for (const claim of claims) this.#claims.hold(claim, Math.max(sentAtMs, provenAtMs) + leaseMs)
     return { outcome: 'granted', left: total - all.length, total, ttlMs: Infinity }
   }
 
@@ -224,6 +225,8 @@ function refuseAbandoned({ abandoned }: Delivery): void {
 
 /** Whether so many permits are enough for these, and for all that were there before them. */
 function isWithin(all: readonly StoredPlace[], mine: readonly StoredPlace[], total: number): boolean {
+  // Without an order, any other permit may be the older one.
+  if (mine.some(({ number }) => isExhausted(number))) return all.length <= total
   const last = mine.reduce((one, other) => (isBefore(one.number, other.number) ? other : one))
   return all.filter(({ number }) => !isBefore(last.number, number)).length <= total
 }

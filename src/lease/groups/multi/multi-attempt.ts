@@ -98,7 +98,7 @@ function refused(
   members: readonly Member[],
 ): TogetherResult {
   const member = members[reply.index]
-  if (reply.outcome === 'foreign' && member !== undefined) throw wrongType(member.target)
+  if (reply.outcome === 'foreign' && member !== undefined) throw wrongType(member.target, reply)
   return { busy: new Busy(reply.outcome === 'busy' ? reply : undefined), index: reply.index }
 }
 

@@ -1,0 +1,36 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { isExhausted } from '../../src/engine/model/line.js'
+import { placeAt } from '../../src/engine/zookeeper/places.js'
+
+const hex = fc.uuid().map((uuid) => uuid.replaceAll('-', ''))
+const prefixes = fc.oneof(
+  fc.uuid().map((uuid) => `_c_${uuid}-lock-`),
+  hex.map((id) => `_c_${id}-lock-`),
+  hex.map((id) => `${id}__lock__`),
+  hex.map((id) => `${id}__rlock__`),
+)
+
+/** As the server's `%010d`. */
+function digits(number: number): string {
+  return number < 0 ? `-${String(-number).padStart(9, '0')}` : String(number).padStart(10, '0')
+}
+
+test('the lock nodes of Curator, go-zookeeper and kazoo are parsed with their number', () => {
+  fc.assert(
+    fc.property(prefixes, fc.integer(), (prefix, number) => {
+      expect(placeAt(`/job/${prefix}${digits(number)}`)).toMatchObject({ kind: 'lock', number })
+    }),
+  )
+})
+
+test.each(['block-0000000001', '_c_1-latch-0000000001', 'a__lock__', 'a-lock-1', 'leases'])(
+  '%s is not a queue node',
+  (name) => {
+    expect(placeAt(`/job/${name}`)).toBeUndefined()
+  },
+)
+
+test('the last sequence number and the negative ones give no order', () => {
+  expect([0, 2 ** 31 - 2, 2 ** 31 - 1, -(2 ** 31)].map(isExhausted)).toEqual([false, false, true, true])
+})

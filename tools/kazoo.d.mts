@@ -1,0 +1,2 @@
+/** Resolves to a folder for `PYTHONPATH` that holds kazoo. */
+export function ensureKazoo(env?: NodeJS.ProcessEnv): Promise<string>

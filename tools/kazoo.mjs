@@ -1,0 +1,22 @@
+// kazoo for the tests that share locks with Python: Debian's package, unpacked into the cache folder. Needs `python3`.
+import { cpSync, existsSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { bring, cached } from './debian.mjs'
+
+const PACKAGES = ['python3-kazoo', 'python3-six']
+/** Both are pure Python. The package's other dependencies serve features that the tests do not use. */
+const MODULES = ['kazoo', 'six.py']
+
+/** Resolves to a folder for `PYTHONPATH`. */
+export async function ensureKazoo(env = process.env) {
+  const target = cached('kazoo', env)
+  const isWhole = () => existsSync(join(target, 'lib', 'kazoo'))
+  const finish = (ready) => {
+    const from = join(ready, 'root', 'usr', 'lib', 'python3', 'dist-packages')
+    for (const name of MODULES) cpSync(join(from, name), join(ready, 'lib', name), { recursive: true })
+    rmSync(join(ready, 'root'), { recursive: true })
+  }
+  const advice = `run: pip install --target ${join(target, 'lib')} kazoo`
+  if (!isWhole()) await bring({ what: 'kazoo', advice, packages: PACKAGES, target, finish, isWhole })
+  return join(target, 'lib')
+}
