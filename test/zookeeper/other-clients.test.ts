@@ -108,6 +108,19 @@ describe('WrongTypeError names the node and its content', () => {
   })
 })
 
+test.each<[string, (instance: Holdfast) => Promise<unknown>]>([
+  ['lock', (instance) => instance.lock('x').acquire()],
+  ['permits', (instance) => instance.permitSemaphore('x', { permits: 1 }).acquire()],
+  ['latch', (instance) => instance.countDownLatch('x').trySetCount(1)],
+  ['token', (instance) => instance.fencedLock('x').raiseToken(1)],
+])('a root that was deleted with its ancestors is recreated: %s', async (top, use) => {
+  const instance = await scene.holdfast({ identity: false }, `${scene.server.url}/holdfast/${top}/shop/locks`)
+  for (const path of [`/${top}/shop/locks`, `/${top}/shop`, `/${top}`]) await scene.other.delete(path)
+  expect(await listed(instance, '*')).toEqual([])
+  expect(await use(instance)).toBeTruthy()
+  expect(await scene.places(`${top}/shop`)).toEqual(['locks'])
+})
+
 test("locks can be listed although another user owns the root's presence nodes", async () => {
   const url = `127.0.0.1:${String(scene.server.port)}/holdfast/teams`
   const anybody = await scene.holdfast({ identity: false }, `zookeeper://${url}`)

@@ -1,5 +1,5 @@
 import { EngineError, type EngineErrorKind } from '../engine.js'
-import { ZooKeeperError, type ZooKeeperErrorCode } from './client/errors.js'
+import { hasCode, ZooKeeperError, type ZooKeeperErrorCode } from './client/errors.js'
 
 /** What another try may mend. */
 const PASSING: ReadonlySet<ZooKeeperErrorCode> = new Set<ZooKeeperErrorCode>([
@@ -25,7 +25,7 @@ export async function unless<T>(
   try {
     return await work
   } catch (error) {
-    if (error instanceof ZooKeeperError && [codes].flat().includes(error.code)) return undefined
+    if (hasCode(error, ...[codes].flat())) return undefined
     throw engineErrorOf(error)
   }
 }

@@ -231,7 +231,7 @@ export class ZooKeeperLine implements LineSession {
     for (;;) {
       const found = await unless('NoNode', this.#session.getData(IDENTITY))
       if (found !== undefined) return found.data.toString()
-      await this.#makeParent('/')
+      await engineErrors(this.#session.ensureRoot())
       const id = Buffer.from(randomUUID())
       await unless(['NodeExists', 'NoNode'], this.#session.create(IDENTITY, id, 'persistent'))
     }
@@ -262,10 +262,7 @@ export class ZooKeeperLine implements LineSession {
   }
 
   async #makeParent(path: string): Promise<void> {
-    if (path === '/') {
-      await unless('NodeExists', this.#session.create('/', NOTHING, 'persistent'))
-      return
-    }
+    if (path === '/') return engineErrors(this.#session.ensureRoot())
     try {
       await this.#session.create(path, NOTHING, 'container')
     } catch (error) {
