@@ -1,6 +1,6 @@
 const FIRST_SIZE = 256
 /** The largest reply that is buffered, in bytes. */
-export const LONGEST_FRAME = 16 * 1024 * 1024
+export const LONGEST_FRAME: number = 16 * 1024 * 1024
 /** The size of a reply's header: request id, zxid and error number. */
 const HEADER_SIZE = 16
 const NONE = -1
