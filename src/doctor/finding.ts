@@ -59,6 +59,7 @@ export const FINDING_CODES = [
   'session-cut',
   'session-short',
   'sharded-differs',
+  'sharding-proxy',
   'snapshots-only',
   'subscriber-fails',
   'subscriber-off',

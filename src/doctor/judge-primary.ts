@@ -20,7 +20,7 @@ export interface Standard {
 
 /** Judges one server. */
 export function judgePrimary(
-  examination: Pick<Examination, 'cluster' | 'shardedPubSub'>,
+  examination: Pick<Examination, 'cluster' | 'shardedPubSub' | 'proxiedShards'>,
   primary: PrimaryFacts | SilentServer,
   standard: Standard,
 ): readonly Finding[] {
@@ -30,6 +30,7 @@ export function judgePrimary(
   const fields = 'value' in info ? info.value : new Map<string, string>()
   const setting = (name: string): Asked<string> | undefined => settings.get(name)
   return [
+    ...judgeProxy(examination.proxiedShards, find),
     ...judgeRights(primary, standard.named, find),
     ...judgeCommands(primary, find),
     ...judgeMemory(fields, find),
@@ -60,6 +61,19 @@ function unreachable(why: string, cluster: boolean, find: Find): Finding {
       : 'nobody can acquire, and leases that are held are lost when they expire.',
     remedy: 'start it, or let a replica take over; and check the address, password and network.',
   })
+}
+
+function judgeProxy(shards: number | undefined, find: Find): readonly Finding[] {
+  if (shards === undefined) return []
+  return [
+    find('error', 'sharding-proxy', {
+      what: `This address is a sharding proxy: scripts with different keys ran on ${String(shards)} servers.`,
+      consequence:
+        'a lock gets a second holder when the proxy moves its name to another server, or when any program batches locks in one script. Waiters may have to poll, and grants may not wait for replicas.',
+      remedy:
+        "connect to one server, or to a cluster with a cluster client. Until then set batching: 'off' in every program, and keep the proxy's list of servers fixed.",
+    }),
+  ]
 }
 
 function judgeCluster({ cluster }: PrimaryFacts, find: Find): readonly Finding[] {

@@ -140,6 +140,8 @@ export interface Examination {
   readonly shardedPubSub: 'auto' | 'on' | 'off'
   /** Whether a subscriber could listen; undefined: there is none. */
   readonly subscriber: Asked<true> | undefined
+  /** How many servers answered behind a single address that does not enforce hash slots; undefined if not several. */
+  readonly proxiedShards?: number | undefined
   readonly primaries: readonly (PrimaryFacts | SilentServer)[]
 }
 

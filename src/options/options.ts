@@ -91,6 +91,13 @@ export interface HoldfastOptions extends DatabaseOptions {
    */
   readonly shardedPubSub?: 'auto' | 'on' | 'off' | undefined
   /**
+   * Whether locks with different names may share a Redis script, which is unsafe behind a sharding proxy. `'auto'`:
+   * if `INFO` reports a standalone server, or within one slot of a cluster. `'on'`: you guarantee that the address
+   * leads to one server. `'off'`: never.
+   * @defaultValue `'auto'`
+   */
+  readonly batching?: 'auto' | 'on' | 'off' | undefined
+  /**
    * How a grant waits for replicas, if any. By default it waits up to a second for the first. (Redisson waits
    * up to a second for all, then requires one: the same guarantee, but slower.)
    * @defaultValue `{ acks: 'any', timeout: 1_000 }`
@@ -214,6 +221,7 @@ export interface ResolvedHoldfastOptions {
   readonly clockDrift: number
   readonly subscriber: 'auto' | 'off' | object
   readonly shardedPubSub: 'auto' | 'on' | 'off'
+  readonly batching: 'auto' | 'on' | 'off'
   readonly replication: ResolvedReplication
   readonly handOff: boolean
   readonly nesting: Nesting
@@ -265,6 +273,7 @@ const HOLDFAST_KEYS: ReadonlySet<string> = new Set<keyof HoldfastOptions>([
   'clockDrift',
   'subscriber',
   'shardedPubSub',
+  'batching',
   'replication',
   'handOff',
   'nesting',
@@ -316,7 +325,8 @@ export function resolveHoldfastOptions(options: HoldfastOptions = {}): ResolvedH
         ? 0.01
         : inRange(options.clockDrift, 'clockDrift', { min: 0, max: 0.5 }),
     subscriber: subscriberOption(options.subscriber),
-    shardedPubSub: shardedOption(options.shardedPubSub),
+    shardedPubSub: autoOption(options.shardedPubSub, 'shardedPubSub'),
+    batching: autoOption(options.batching, 'batching'),
     replication: resolveReplication(options.replication, commandTimeout),
     handOff: options.handOff === undefined ? true : flag(options.handOff, 'handOff'),
     nesting: nestingOption(options.nesting) ?? 'context',
@@ -454,10 +464,10 @@ function subscriberOption(value: unknown): 'auto' | 'off' | object {
   throw new TypeError(`subscriber must be 'auto', 'off' or a client, but is ${describe(value)}`)
 }
 
-function shardedOption(value: unknown): 'auto' | 'on' | 'off' {
+function autoOption(value: unknown, option: string): 'auto' | 'on' | 'off' {
   if (value === undefined) return 'auto'
   if (value === 'auto' || value === 'on' || value === 'off') return value
-  throw new TypeError(`shardedPubSub must be 'auto', 'on' or 'off', but is ${describe(value)}`)
+  throw new TypeError(`${option} must be 'auto', 'on' or 'off', but is ${describe(value)}`)
 }
 
 /** Validates the `nesting` option. @throws TypeError */

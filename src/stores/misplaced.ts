@@ -17,10 +17,12 @@ const MISPLACED: Readonly<
       keys: ['replication', 'shardedPubSub'],
       why: 'is for Redis: in a database its own settings decide that',
     },
+    { keys: ['batching'], why: 'applies only to Redis, and this is a database' },
     { keys: ['zookeeper'], why: 'is for ZooKeeper, and this is a database' },
   ],
   zookeeper: [
     { keys: DATABASE_KEYS, why: 'is for databases, and this is ZooKeeper' },
+    { keys: ['batching'], why: 'applies only to Redis, and this is ZooKeeper' },
     {
       keys: ['replication'],
       why: 'is for Redis: ZooKeeper answers when a majority of its servers has a write',

@@ -7,21 +7,26 @@ import type { Backing } from './backing.js'
 const ignore = (): void => undefined
 const DEAF: SubscriberEvents = { onMessage: ignore, onResync: ignore, onDown: ignore }
 
-/** An engine on a client of Redis or Valkey. @throws TypeError for what is none */
-export function onRedis(client: unknown, settings: ResolvedHoldfastOptions): Backing {
+/**
+ * Creates the engine on a Redis or Valkey client. `lent` is false for a client that `Holdfast.connect()` created.
+ * @throws TypeError if it is not a supported client
+ */
+export function onRedis(client: unknown, settings: ResolvedHoldfastOptions, lent = true): Backing {
   const port = createPort(client, settings.clock)
   if (port.readiness === 'subscriber')
     throw new TypeError(
       'The client is in subscriber mode: pass one that takes commands (Holdfast opens its subscriber itself)',
     )
+  if (!lent) port.adopt()
   const engine = new RedisEngine(port, {
     clock: settings.clock,
     subscriber: subscriberOf(client, port, settings),
     shardedPubSub: settings.shardedPubSub,
+    batching: settings.batching,
     replication: settings.replication,
     patienceMs: settings.commandTimeout,
   })
-  return { engine, lent: true, close: () => Promise.resolve() }
+  return { engine, lent, close: () => Promise.resolve() }
 }
 
 function subscriberOf(

@@ -21,6 +21,11 @@ export function changed(port: ClientPort, script: Script): ClientPort {
     get readiness() {
       return port.readiness
     },
+    get epoch() {
+      return port.epoch
+    },
+    adopt: () => port.adopt(),
+    onReadonly: () => port.onReadonly(),
     onceReady: (listener) => port.onceReady(listener),
     onLinkChange: (listener) => port.onLinkChange(listener),
     run: (call, delivery) => port.run(altered(call), delivery),

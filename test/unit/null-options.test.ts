@@ -112,6 +112,7 @@ function ofMaking(holdfast: Holdfast, client: object): Row[] {
     'subscriber',
     'replication',
     'shardedPubSub',
+    'batching',
     'defaults',
     'clock',
   ]

@@ -22,6 +22,7 @@ describe('the settings of a Holdfast', () => {
       clockDrift: 0.01,
       replication: { acks: 'any', timeoutMs: 1_000, explicit: false },
       shardedPubSub: 'auto',
+      batching: 'auto',
       handOff: true,
       nesting: 'context',
       subscriber: 'auto',

@@ -12,7 +12,7 @@ function listeningPort(sent: string[]): ClientPort {
     keyPrefix: '',
     readiness: 'ready',
     primaryOf: () => '',
-    ask: () => Promise.resolve('role:master\r\nconnected_slaves:0\r\n'),
+    ask: () => Promise.resolve('redis_mode:standalone\r\nrole:master\r\nconnected_slaves:0\r\n'),
     run: ({ script, keys }, { decode }) => {
       sent.push(script.name)
       return Promise.resolve(decode(script.name.endsWith('many') ? keys.map(() => 1) : 1))

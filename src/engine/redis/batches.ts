@@ -2,6 +2,7 @@ import { countSendings, noteNoEffect, noteOnce, noteSendTimes, type Delivery } f
 import { PortError, type ClientPort } from './clients/port.js'
 import type { RawReply, Run, ScriptCall } from './clients/port.js'
 import type { BatchScript } from './script.js'
+import type { Topology } from './topology.js'
 
 /** What is about the server or the link, and not about one of the calls. */
 const OF_ALL: ReadonlySet<string> = new Set(['connection', 'unavailable', 'closed'])
@@ -12,6 +13,7 @@ const OF_ALL: ReadonlySet<string> = new Set(['connection', 'unavailable', 'close
  */
 export class Batches {
   readonly #port: ClientPort
+  readonly #topology: Topology
   readonly #onRefused: (error: unknown) => void
   /** Calls that wait for others, or for the end of the turn. */
   #batch: Batch | undefined
@@ -19,8 +21,9 @@ export class Batches {
   #calls = 0
   #callsBefore = 0
 
-  /** `onRefused`: called when the server takes the calls of a batch each by itself only. */
-  constructor(port: ClientPort, onRefused: (error: unknown) => void) {
+  /** `onRefused`: called if the server rejects a batch, whose calls are then sent singly. */
+  constructor(port: ClientPort, topology: Topology, onRefused: (error: unknown) => void) {
+    this.#topology = topology
     this.#port = port
     this.#onRefused = onRefused
   }
@@ -30,7 +33,7 @@ export class Batches {
    * sent now, and by itself.
    */
   join<R>(call: ScriptCall, run: Run<R>, script: BatchScript | undefined): Promise<R> | undefined {
-    if (script === undefined) {
+    if (script === undefined || !this.#topology.mayBeSingle) {
       this.#send()
       return undefined
     }
@@ -69,7 +72,8 @@ export class Batches {
     for (const call of batch.calls) if (call.delivery.abandoned) call.runAlone()
     // The client may have been closed in the same turn, and would keep what it cannot send.
     if (this.#port.readiness !== 'ready') for (const call of calls) call.fail(linkLost(), true)
-    else if (calls.length > 1) this.#sendTogether({ script: batch.script, calls })
+    else if (calls.length > 1 && this.#topology.isSingle())
+      this.#sendTogether({ script: batch.script, calls })
     else for (const call of calls) call.runAlone()
   }
 

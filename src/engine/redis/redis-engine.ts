@@ -29,6 +29,7 @@ import { presenceCommands } from './handlers/presence.js'
 import { readWriteCommands } from './handlers/read-write.js'
 import { semaphoreCommands } from './handlers/semaphore.js'
 import { serverCommands } from './handlers/server.js'
+import { splitLook, splitMulti, splitRenewal } from './handlers/split.js'
 import { spinCommands } from './handlers/spin.js'
 import { surveyCommands } from './handlers/survey.js'
 import { watchCommands } from './handlers/watch.js'
@@ -37,7 +38,8 @@ import { channelOf, keyspaceChannel, presenceKey, unsafeInCluster } from './name
 import { bounded, Replication, type ReplicationSetting } from './replication.js'
 import { scan } from './scan.js'
 import { ScriptRoute, ScriptSender } from './script-sender.js'
-import { slotOf } from './clients/slot.js'
+import { SwitchOver } from './switch-over.js'
+import { Topology, type Batching } from './topology.js'
 import { Subscriptions, type Listener } from '../messages/subscriptions.js'
 
 type Handler<O extends Operation> = (
@@ -53,6 +55,8 @@ export interface RedisEngineOptions {
   readonly subscriber: ((events: SubscriberEvents, sharded: boolean) => SubscriberPort) | undefined
   /** Whether messages go by the slot of their channel's name. `'auto'`: in a cluster that can do so. */
   readonly shardedPubSub?: 'auto' | 'on' | 'off' | undefined
+  /** Whether different names may share a script. `'auto'`: if their keys are known to reach one server. */
+  readonly batching?: Batching | undefined
   /** What grants wait for; undefined: nothing. */
   readonly replication?: ReplicationSetting | undefined
   /** How long a connection of our own may be silent. */
@@ -67,7 +71,7 @@ const HANDLERS: Handlers<Operation, [ScriptRunner, Delivery], true> = {
   ...semaphoreCommands,
   ...permitsCommands,
   ...latchCommands,
-  ...multiCommands,
+  ...splitMulti(multiCommands),
   ...serverCommands,
   ...presenceCommands,
   ...fairCommands,
@@ -75,6 +79,12 @@ const HANDLERS: Handlers<Operation, [ScriptRunner, Delivery], true> = {
   ...spinCommands,
   ...surveyCommands,
   ...watchCommands,
+  'watch.look': splitLook(watchCommands['watch.look']),
+  'lock.renew': splitRenewal(lockCommands['lock.renew']),
+  'mutex.renew': splitRenewal(mutexCommands['mutex.renew']),
+  'permits.renew': splitRenewal(permitsCommands['permits.renew']),
+  'read.renew': splitRenewal(readWriteCommands['read.renew']),
+  'write.renew': splitRenewal(readWriteCommands['write.renew']),
 }
 /**
  * The handlers without their types, whose product is too large for the compiler.
@@ -82,6 +92,8 @@ const HANDLERS: Handlers<Operation, [ScriptRunner, Delivery], true> = {
  */
 const BY_NAME: Readonly<Record<string, unknown>> = HANDLERS
 const NOT_LIVE: Subscription = { live: Promise.resolve(false), close: () => undefined }
+/** The user asked for polling, which is not a fault. */
+const POLLING: Subscription = { ...NOT_LIVE, silent: true }
 
 /** The engine on Redis or Valkey: one Lua script per operation, messages by publish and subscribe. */
 export class RedisEngine implements Engine {
@@ -94,6 +106,9 @@ export class RedisEngine implements Engine {
   readonly #runner: ScriptRunner
   /** Runs the scripts of grants, which replicas may have to confirm. */
   readonly #confirming: ScriptRunner
+  readonly #replication: Replication | undefined
+  /** Set once the server has answered as a replica. */
+  #switchOver: SwitchOver | undefined
   readonly #patienceMs: number
   readonly #subscriptions: Subscriptions | undefined
   readonly #options: RedisEngineOptions
@@ -108,12 +123,14 @@ export class RedisEngine implements Engine {
     const { replication, clock, patienceMs = PATIENCE_MS } = options
     this.#patienceMs = patienceMs
     const sharded = port.cluster ? SHARDED[options.shardedPubSub ?? 'auto'] : false
-    const route = new ScriptRoute(port, clock, sharded)
+    const topology = new Topology(port, options.batching ?? 'auto', patienceMs)
+    const route = new ScriptRoute(port, { clock, topology, sharded, onReadonly: this.#onReadonly })
     this.#route = route
     this.#runner = new ScriptSender(route)
     this.#confirming = this.#runner
     if (replication !== undefined && replication.acks !== 0) {
       const counted = new Replication(port, { setting: replication, clock, patienceMs })
+      this.#replication = counted
       const grants = new ConfirmedGrants({
         port,
         replication: counted,
@@ -134,7 +151,10 @@ export class RedisEngine implements Engine {
       return this.#later(operation, delivery)
     // The compiler cannot see that handler and reply belong to this operation; the table pairs them.
     const handler = BY_NAME[operation.op] as Handler<O>
-    return handler(operation, needsReplicas(operation) ? this.#confirming : this.#runner, delivery)
+    this.#route.topology.start()
+    if (needsReplicas(operation)) return handler(operation, this.#confirming, delivery)
+    if (this.#switchOver === undefined) return handler(operation, this.#runner, delivery)
+    return this.#switchOver.run((runner) => handler(operation, runner, delivery), delivery)
   }
 
   get connected(): boolean {
@@ -162,15 +182,14 @@ export class RedisEngine implements Engine {
   }
 
   subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
+    if (this.#subscriptions === undefined) return POLLING
     // Nobody listens before the first attempt, which has asked the servers.
     if (this.#route.sharded === undefined) return NOT_LIVE
     const { family, name, owner } = topic
     const own = channelOf(topic)
-    const subscription =
-      owner === undefined
-        ? this.#subscriptions?.add(own, listener)
-        : this.#subscriptions?.addBoth(own, channelOf({ family, name }), listener)
-    return subscription ?? NOT_LIVE
+    return owner === undefined
+      ? this.#subscriptions.add(own, listener)
+      : this.#subscriptions.addBoth(own, channelOf({ family, name }), listener)
   }
 
   async audience(topic: Topic): Promise<number | undefined> {
@@ -199,8 +218,9 @@ export class RedisEngine implements Engine {
     )
   }
 
-  names(pattern: string): AsyncIterable<readonly string[]> {
-    return scan(this.#port, pattern, this.#patienceMs)
+  async *names(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
+    await this.#route.topology.checkScan()
+    yield* scan(this.#port, pattern, this.#patienceMs)
   }
 
   async *clients(): AsyncGenerator<readonly string[], void, undefined> {
@@ -209,7 +229,7 @@ export class RedisEngine implements Engine {
   }
 
   batchKey(name: string): string {
-    return this.#route.bySlot ? String(slotOf(name)) : ''
+    return this.#route.topology.batchKey(name)
   }
 
   checkName(name: string, family?: Topic['family']): void {
@@ -230,6 +250,11 @@ export class RedisEngine implements Engine {
   async close(): Promise<void> {
     await this.#subscriptions?.close()
     await this.#port.close()
+  }
+
+  readonly #onReadonly = (): void => {
+    this.#replication?.doubtRole()
+    if (!this.#port.cluster) this.#switchOver ??= new SwitchOver(this.#route, this.#runner, this.#patienceMs)
   }
 
   /** Waits until the client takes commands; nothing is left in its offline queue. */

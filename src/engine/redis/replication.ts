@@ -23,6 +23,9 @@ const FRESH_MS = 1_000
 /** How long that is believed where nobody may ask: each question stands in the server's log. */
 const REFUSED_MS = 60_000
 
+const ON_REPLICA =
+  'The server is a replica (READONLY): nothing is granted until the client is connected to the primary'
+
 /** Knows how many replicas each primary has, and so how many must confirm a grant. */
 export class Replication {
   readonly setting: ReplicationSetting
@@ -31,6 +34,8 @@ export class Replication {
   readonly #patienceMs: number
   readonly #known = new Map<string, Known>()
   readonly #asking = new Map<string, Promise<void>>()
+  /** A server has answered as a replica. Grants use another connection, so they wait until the client's is checked. */
+  #roleInDoubt = false
 
   /** `patienceMs`: how long a connection may be silent besides the time of WAIT. */
   constructor(
@@ -54,6 +59,7 @@ export class Replication {
   /** What a grant on this key has to wait for; `undefined`: nothing; `'unknown'`: {@link learn} first. */
   demand(key: string): Demand | undefined | 'unknown' {
     const { acks } = this.setting
+    if (this.#roleInDoubt) return 'unknown'
     if (typeof acks === 'number') return this.#demandFor(acks)
     const known = this.#known.get(this.#port.primaryOf(key))
     return known === undefined ? 'unknown' : this.#demandFor(acksOf(acks, known.replicas))
@@ -83,20 +89,32 @@ export class Replication {
     this.#known.delete(this.#port.primaryOf(key))
   }
 
+  /** Records a sign that the client's server is a replica. In a cluster the client follows the new primary itself. */
+  doubtRole(): void {
+    if (this.#port.cluster) return
+    this.#roleInDoubt = true
+    this.#known.clear()
+  }
+
   async #ask(key: string, primary: string): Promise<void> {
     let replicas = 0
     let freshMs = FRESH_MS
     try {
       const info = fieldsIn(await bounded(this.#patienceMs, this.#port.ask(['INFO', 'replication'], key)))
       // Demoted a moment ago: how many follow it says nothing of the one that writes now, maybe at the same address.
-      if (info.get('role') === 'slave')
-        throw new PortError('The server is a replica', { kind: 'unavailable', outcome: 'not-applied' })
+      if (info.get('role') === 'slave') {
+        this.doubtRole()
+        this.#port.onReadonly()
+        throw new PortError(ON_REPLICA, { kind: 'unavailable', outcome: 'not-applied' })
+      }
       replicas = listedReplicas(info).online
     } catch (error) {
       // Where servers are rented, INFO may not be allowed, and their replicas are the landlord's affair.
-      if (!(error instanceof PortError) || error.kind !== 'refused' || this.setting.explicit) throw error
+      const needsCount = this.setting.explicit && typeof this.setting.acks !== 'number'
+      if (!(error instanceof PortError) || error.kind !== 'refused' || needsCount) throw error
       freshMs = REFUSED_MS
     }
+    this.#roleInDoubt = false
     this.#known.set(primary, { replicas, freshUntilMs: this.#clock.now() + freshMs })
   }
 

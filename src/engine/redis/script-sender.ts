@@ -2,18 +2,36 @@ import type { Clock } from '../../clock.js'
 import type { Delivery } from '../engine.js'
 import type { ForeignReply } from '../operations.js'
 import { Batches } from './batches.js'
+import { replyCode } from './clients/errors.js'
 import { PortError, type ClientPort, type RawReply, type Run, type ScriptCall } from './clients/port.js'
 import { settingIn } from './clients/replies.js'
-import type { ConfirmedGrants } from './confirmed-grants.js'
-import { failed } from './failed.js'
+import { failed, isCrossSlot } from './failed.js'
 import type { ScriptRunner } from './handlers/script-runner.js'
 import { Natives } from './natives.js'
 import { bounded } from './replication.js'
-import type { ScriptDefinition } from './script.js'
+import { routedBy, type ScriptDefinition } from './script.js'
 import { SHARDED_PROBE } from './sharded.js'
+import type { Topology } from './topology.js'
 
-/** The server's word, and what proxies say instead. */
-const CROSS_SLOT = /CROSSSLOT|same slot/i
+/** What a {@link ScriptRoute} is made of, besides its port. */
+interface RouteOptions {
+  readonly clock: Clock
+  readonly topology: Topology
+  readonly sharded: boolean | undefined
+  /** Called for each READONLY error. */
+  readonly onReadonly: () => void
+}
+
+/** Sends scripts over Holdfast's own connections instead of the client's. */
+export interface OwnConnections {
+  /** Whether this call can use the client's connection after all. */
+  needsNothing(call: ScriptCall): boolean
+  run<A, R>(
+    definition: ScriptDefinition<A, R>,
+    call: ScriptCall,
+    delivery: Delivery,
+  ): Promise<R | ForeignReply>
+}
 
 /** What is known of the servers that scripts are sent to. */
 export class ScriptRoute {
@@ -23,17 +41,18 @@ export class ScriptRoute {
   readonly batches: Batches
   /** Whether messages go by the slot of their channel. It is undefined until the servers have been asked. */
   sharded: boolean | undefined
-  /** The keys of one script must share a slot. */
-  bySlot: boolean
+  readonly topology: Topology
+  readonly #onReadonly: () => void
   #asking: Promise<void> | undefined
 
-  constructor(port: ClientPort, clock: Clock, sharded: boolean | undefined) {
+  constructor(port: ClientPort, { clock, topology, sharded, onReadonly }: RouteOptions) {
     this.port = port
     this.clock = clock
     this.natives = new Natives(port)
     this.sharded = sharded
-    this.bySlot = port.cluster
-    this.batches = new Batches(port, this.#learnSlots)
+    this.topology = topology
+    this.#onReadonly = onReadonly
+    this.batches = new Batches(port, topology, this.#learnFrom)
   }
 
   /** Runs a script in its place among the others of its turn. */
@@ -43,12 +62,12 @@ export class ScriptRoute {
     delivery: Delivery,
   ): Promise<R | ForeignReply> => {
     const run: Run<R | ForeignReply> = { delivery, decode, failed: this.failed }
-    return this.batches.join(call, run, this.bySlot ? undefined : batch) ?? this.port.run(call, run)
+    return this.batches.join(call, run, batch) ?? this.port.run(call, run)
   }
 
   /** Turns a port's error into the reply or the error that the runtime knows. */
   readonly failed = (error: unknown): ForeignReply => {
-    this.#learnSlots(error)
+    this.#learnFrom(error)
     return failed(error)
   }
 
@@ -69,24 +88,26 @@ export class ScriptRoute {
     }
   }
 
-  /** A single address may stand before a cluster; then the next try goes out slot by slot. */
-  readonly #learnSlots = (error: unknown): void => {
-    if (CROSS_SLOT.test(String(error))) this.bySlot = true
+  readonly #learnFrom = (error: unknown): void => {
+    if (isCrossSlot(error)) this.topology.noteSlots()
+    else if (replyCode(error) === 'READONLY') this.#onReadonly()
   }
 }
 
-/** Sends the scripts of operations; with `grants`, those that grant something only if enough replicas have it. */
+/** Sends the scripts of operations, over the client's connection unless `own` is given. */
 export class ScriptSender implements ScriptRunner {
   readonly cluster: boolean
   readonly natives: Natives
+  readonly topology: Topology
   readonly #route: ScriptRoute
-  readonly #grants: ConfirmedGrants | undefined
+  readonly #own: OwnConnections | undefined
 
-  constructor(route: ScriptRoute, grants?: ConfirmedGrants) {
+  constructor(route: ScriptRoute, own?: OwnConnections) {
     this.cluster = route.port.cluster
     this.natives = route.natives
     this.#route = route
-    this.#grants = grants
+    this.topology = route.topology
+    this.#own = own
   }
 
   get publish(): string {
@@ -110,8 +131,13 @@ export class ScriptSender implements ScriptRunner {
     try {
       return await this.#route.port.command(words, key, delivery)
     } catch (error) {
-      return failed(error)
+      return this.#route.failed(error)
     }
+  }
+
+  beside<A, R>(name: string, definition: ScriptDefinition<A, R>): ScriptDefinition<A, R> {
+    // A proxy may ignore hash tags, and then hashes a side key to another shard than its name.
+    return this.topology.bySlot || this.topology.isSingle() ? definition : routedBy(name, definition)
   }
 
   send<A, R>(definition: ScriptDefinition<A, R>, args: A, delivery: Delivery): Promise<R | ForeignReply> {
@@ -119,10 +145,10 @@ export class ScriptSender implements ScriptRunner {
     const { keys, args: values } = encode(args)
     const call = { script, keys, args: values }
     // Nearly always there is nothing to wait for, and that way has no promise more than any other.
-    if (this.#grants?.needsNothing(call) === false) return this.#grants.run(definition, call, delivery)
+    if (this.#own?.needsNothing(call) === false) return this.#own.run(definition, call, delivery)
     // This repeats `ScriptRoute.run`, to save a call on the way to the server.
-    const { port, batches, bySlot, failed } = this.#route
+    const { port, batches, failed } = this.#route
     const run: Run<R | ForeignReply> = { delivery, decode, failed }
-    return batches.join(call, run, bySlot ? undefined : batch) ?? port.run(call, run)
+    return batches.join(call, run, batch) ?? port.run(call, run)
   }
 }

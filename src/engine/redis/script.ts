@@ -45,6 +45,23 @@ export interface ScriptDefinition<A, R> {
   readonly decode: (reply: RawReply) => R
 }
 
+const routedScripts = new Map<Script, Script>()
+
+/** Returns the script with an extra first key, which it ignores. Proxies route a script by its first key. */
+export function routedBy<A, R>(
+  key: string,
+  { script, encode, decode }: ScriptDefinition<A, R>,
+): ScriptDefinition<A, R> {
+  const routed =
+    routedScripts.get(script) ?? new LuaScript(script.name, `local KEYS = {unpack(KEYS, 2)} ${script.source}`)
+  routedScripts.set(script, routed)
+  const encodeRouted = (values: A): EncodedArguments => {
+    const { keys, args } = encode(values)
+    return { keys: [key, ...keys], args }
+  }
+  return { script: routed, encode: encodeRouted, decode }
+}
+
 /** Whether the reply is a list that begins with this status and has exactly this many elements. */
 export function hasStatus(reply: RawReply, status: number, length: number): reply is readonly RawReply[] {
   return isList(reply) && reply[0] === status && reply.length === length

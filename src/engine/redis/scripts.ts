@@ -142,7 +142,10 @@ local deadline = redis.call('zscore', deadlines, owner) or 0
 if deadline - nowMs > 0 then
 return deadline - nowMs
 end
-local time = redis.call('time')
+local time = redis.pcall('time')
+if time.err then
+return deadline - nowMs
+end
 return deadline - math.min(nowMs, time[1] * 1000 + math.floor(time[2] / 1000))
 end
 local function purge(queue, deadlines, nowMs, caller)

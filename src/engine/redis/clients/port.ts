@@ -104,6 +104,8 @@ export interface PortTrouble {
   readonly kind: PortErrorKind
   readonly outcome: 'not-applied' | 'unknown'
   readonly cause?: unknown
+  /** The script that the server refused. */
+  readonly call?: ScriptCall | undefined
 }
 
 /** A failed call: the kind, whether the server may have executed it, and the client's own error as `cause`. */
@@ -112,11 +114,18 @@ export class PortError extends Error {
   readonly kind: PortErrorKind
   /** `not-applied`: the server surely did not execute it. `unknown`: it may have, or may still. */
   readonly outcome: 'not-applied' | 'unknown'
+  readonly #call: ScriptCall | undefined
 
-  constructor(message: string, { kind, outcome, cause }: PortTrouble) {
+  constructor(message: string, { kind, outcome, cause, call }: PortTrouble) {
     super(message, cause === undefined ? undefined : { cause })
     this.kind = kind
     this.outcome = outcome
+    this.#call = call
+  }
+
+  /** The script that the server refused. It is a getter, so that logs do not print the source. */
+  get call(): ScriptCall | undefined {
+    return this.#call
   }
 }
 
@@ -156,6 +165,8 @@ export interface ClientPort {
   readonly database: number
   /** The current state, without I/O. Cheap: asked before every command. */
   readonly readiness: Readiness
+  /** Changes when the client reconnects. It is constant for clients that do not report reconnects. */
+  readonly epoch: number
   /** What went wrong last between the client and its servers, if that is not long ago. */
   readonly obstacle?: Error | undefined
   /** Where the client connects to first, for messages. Empty: it does not tell. */
@@ -192,7 +203,8 @@ export interface ClientPort {
   primaryOf(key: string): string
   /**
    * Asks a primary what no script may ask, e.g. CONFIG GET: the one that has `key`, or any. Only to be called when
-   * `readiness` is `ready`. Rejects with {@link PortError} only; `refused` is usual where servers are rented.
+   * `readiness` is `ready`. Rejects with {@link PortError} only; `refused` is usual where servers are rented, and is
+   * also the answer if the command closes the connection.
    */
   ask(command: readonly string[], key?: string): Promise<RawReply>
   /** The addresses of the primaries that the client knows, without I/O: of a cluster several. Never empty; an address may be unknown, and so empty. */
@@ -213,6 +225,10 @@ export interface ClientPort {
    * silently.
    */
   reopen?(): void
+  /** Declares that `Holdfast.connect()` created the client, so that {@link ClientPort.onReadonly} may always reconnect it. */
+  adopt(): void
+  /** Reports that the server is a replica. Where it may, the port reconnects, since the address may lead to the new primary. */
+  onReadonly(): void
   /** Closes the connections that the port itself opened. Never the user's client. Never rejects. */
   close(): Promise<void>
 }

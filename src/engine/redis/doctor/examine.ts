@@ -9,6 +9,7 @@ import { bounded } from '../replication.js'
 import { SHARDED_PROBE } from '../sharded.js'
 import { NEEDS } from './needs.js'
 import { examinePrimary } from './primary.js'
+import { countProxiedShards } from './proxy.js'
 
 /** The parts of the engine that an examination uses. */
 export interface ExaminedEngine {
@@ -36,13 +37,14 @@ export async function examine(engine: ExaminedEngine, order: ExaminationOrder): 
   const names = namesFor(port, order)
   const { objects, limitMs } = order
   const terms = { objects, limitMs, clock: engine.clock, database: port.database, sharded }
-  const [subscriber, ...primaries] = await Promise.all([
+  const [subscriber, proxiedShards, ...primaries] = await Promise.all([
     listening(engine, order, sharded),
+    countProxiedShards(port, order),
     ...port
       .primaries()
       .map((address) => examinePrimary(port, { ...terms, address, name: names.get(address) })),
   ])
-  return { ...about, subscriber, primaries }
+  return { ...about, subscriber, proxiedShards, primaries }
 }
 
 async function whyNotReady(port: ClientPort, limitMs: number): Promise<string | undefined> {

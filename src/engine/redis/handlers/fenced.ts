@@ -32,9 +32,19 @@ export const fencedCommands: Handlers<FencedOperation, [ScriptRunner, Delivery],
     return reply.outcome === 'granted' ? { outcome: 'granted', token: Number(reply.token) } : reply
   },
   'fenced.raise': async ({ name, floor }, runner, delivery) =>
-    highest(name, await runner.send(scripts.fencedRaise, { token: fencedToken(name), floor }, delivery)),
+    highest(
+      name,
+      await runner.send(
+        runner.beside(name, scripts.fencedRaise),
+        { token: fencedToken(name), floor },
+        delivery,
+      ),
+    ),
   'fenced.token': async ({ name }, runner, delivery) =>
-    highest(name, await runner.send(scripts.fencedToken, { token: fencedToken(name) }, delivery)),
+    highest(
+      name,
+      await runner.send(runner.beside(name, scripts.fencedToken), { token: fencedToken(name) }, delivery),
+    ),
 }
 
 function highest(name: string, reply: scripts.FencedTokenReply | ForeignReply): FencedTokenReply {

@@ -33,7 +33,9 @@ export const permitsCommands: Handlers<PermitsOperation, [ScriptRunner, Delivery
   'permits.renew': ({ holds, ttlMs }, runner, delivery) => {
     const leases = holds.map(({ name }) => permitLeases(name))
     const args = { leases, nowMs: runner.now(), ttlMs, owners: holds.map(ownerOf) }
-    return runner.send(scripts.permitsRenew, args, delivery).then(renewReply)
+    return runner
+      .send(runner.beside(holds[0]?.name ?? '', scripts.permitsRenew), args, delivery)
+      .then(renewReply)
   },
   'permits.give': ({ name, ids, all }, runner, delivery) => {
     const args = { ...keysOf(name), ...to(name, runner), nowMs: runner.now(), all: all ? 1 : 0, ids }
@@ -42,11 +44,15 @@ export const permitsCommands: Handlers<PermitsOperation, [ScriptRunner, Delivery
   'permits.update': ({ name, id, leaseMs, request }, runner, delivery) => {
     const on = { leases: permitLeases(name), request: requestKey(name, request) }
     const args = { ...on, nowMs: runner.now(), leaseMs, markMs: MARK_MS, id }
-    return runner.send(scripts.permitsUpdate, args, delivery)
+    return runner.send(runner.beside(name, scripts.permitsUpdate), args, delivery)
   },
   'permits.rest': ({ name, id }, runner, delivery) =>
     runner
-      .send(scripts.permitsRest, { leases: permitLeases(name), nowMs: runner.now(), id }, delivery)
+      .send(
+        runner.beside(name, scripts.permitsRest),
+        { leases: permitLeases(name), nowMs: runner.now(), id },
+        delivery,
+      )
       .then(restReply),
   'permits.count': ({ name }, runner, delivery) => {
     const args = { ...keysOf(name), ...to(name, runner), nowMs: runner.now() }

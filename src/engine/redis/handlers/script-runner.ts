@@ -3,6 +3,7 @@ import type { ForeignReply, HeldName, RenewReply, RenewResult } from '../../oper
 import type { RawReply } from '../clients/port.js'
 import type { Natives } from '../natives.js'
 import type { ScriptDefinition } from '../script.js'
+import type { Topology } from '../topology.js'
 
 /** What the operations of a family are sent by. */
 export interface ScriptRunner {
@@ -12,6 +13,8 @@ export interface ScriptRunner {
   readonly publish: string
   /** Commands of the server's own that do what a script does. */
   readonly natives: Natives
+  /** Which names may share a script. */
+  readonly topology: Topology
   /** The client's wall clock in whole epoch milliseconds, for times that are compared between processes. */
   now(): number
   /** A setting of the server; undefined: it refuses to tell. Rejects with `EngineError` only. */
@@ -20,6 +23,8 @@ export interface ScriptRunner {
   command(words: readonly string[], key: string, delivery: Delivery): Promise<RawReply | ForeignReply>
   /** Runs a script. `foreign`: the server said WRONGTYPE. Rejects with `EngineError` only. */
   send<A, R>(definition: ScriptDefinition<A, R>, args: A, delivery: Delivery): Promise<R | ForeignReply>
+  /** Adapts a script whose first key is a side key of `name`, so that it runs on the server that has `name`. */
+  beside<A, R>(name: string, definition: ScriptDefinition<A, R>): ScriptDefinition<A, R>
 }
 
 const RENEW_RESULTS: Readonly<Record<number, RenewResult>> = { 1: 'renewed', 0: 'gone' }

@@ -26,6 +26,7 @@ export const watchCommands: Handlers<WatchOperation, [ScriptRunner, Delivery], t
     return { looks: 'values' in reply ? looksIn(reply.values) : neverForeign() }
   },
   'watch.scan': async ({ pattern, cursor }, runner, delivery) => {
+    if (cursor === '0') await runner.topology.checkScan()
     const reply = await runner.send(scripts.watchScan, { pattern, cursor, count: KEYS_PER_SCAN }, delivery)
     return reply.outcome === 'scanned' ? reply : neverForeign()
   },

@@ -47,6 +47,17 @@ export interface GlideClient {
   readonly isClosed?: boolean | undefined
   readonly config?: GlideConfig | undefined
   customCommand(args: readonly string[], options: GlideOptions): Promise<unknown>
+  close(): void
+}
+
+/** The static side of a client's class. */
+interface GlideClass {
+  createClient(config: GlideConfig | undefined): Promise<GlideClient>
+}
+
+/** Connects a new client with the same settings. */
+export async function copyOf(client: GlideClient): Promise<GlideClient> {
+  return (client.constructor as unknown as GlideClass).createClient(client.config)
 }
 
 /** Texts as Buffers. As strings, a single one that is no UTF-8 would cost the whole reply. */

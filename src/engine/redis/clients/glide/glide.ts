@@ -1,7 +1,7 @@
 import { systemClock, type Timer } from '../../../../clock.js'
 import { AskedSlots } from '../shared/asked-slots.js'
 import { toPortError } from '../errors.js'
-import { BYTES, isGlideCluster, type GlideClient, type GlideRoute } from './glide-client.js'
+import { BYTES, copyOf, isGlideCluster, type GlideClient, type GlideRoute } from './glide-client.js'
 import { isLinkTrouble } from './glide-errors.js'
 import { GlideWaitLink } from './glide-wait-link.js'
 import { addressesOf, GlideLink, parseAddress, usable, wayToPrimary, type Found } from './glide-link.js'
@@ -21,6 +21,8 @@ import type {
   ScriptCall,
 } from '../port.js'
 import type { ServerLink, SubscriberEvents, SubscriberPort, WaitedReply } from '../port.js'
+import { probesOf, type Probes } from '../shared/probes.js'
+import { Reconnects } from '../shared/reconnects.js'
 import { ReadyWatch } from '../shared/ready-watch.js'
 import { normalise, normaliseRecords } from '../replies.js'
 import { runCommand, runScript, type CommandLink } from '../shared/script-run.js'
@@ -45,7 +47,11 @@ export class GlidePort implements ClientPort, CommandLink {
   readonly now: () => number
   /** The library never sends again what may have been executed. */
   readonly epoch = 0
-  readonly #user: GlideClient
+  /** Replaced only if `Holdfast.connect()` created it. */
+  #user: GlideClient
+  readonly #reconnects: Reconnects
+  readonly #probes: Probes
+  #closed = false
   readonly #slots: AskedSlots | undefined
   readonly #watch: ReadyWatch
   /** Opened with the first script that has to be waited for. */
@@ -64,6 +70,8 @@ export class GlidePort implements ClientPort, CommandLink {
     this.#slots = this.cluster
       ? new AskedSlots({ ask: () => this.#send(['CLUSTER', 'SLOTS']), host })
       : undefined
+    this.#reconnects = new Reconnects(now)
+    this.#probes = probesOf(client, { minimalHandshake: false, openLink: () => this.#openWaitLink('') })
     this.#watch = new ReadyWatch(
       () => this.readiness !== 'waiting',
       (changed) => this.#probe(changed),
@@ -134,7 +142,7 @@ export class GlidePort implements ClientPort, CommandLink {
   async ask(command: readonly string[], key?: string): Promise<RawReply> {
     const route = toKey(key ?? String(Math.random()))
     try {
-      return await this.#answer(command, route)
+      return await this.#ask(command, route)
     } catch (error) {
       // The library learns of a new primary from MOVED, which only a command with a key is answered.
       if (key !== undefined && this.cluster && error instanceof PortError && error.kind === 'connection')
@@ -149,7 +157,7 @@ export class GlidePort implements ClientPort, CommandLink {
   }
 
   askAt(address: string, command: readonly string[]): Promise<RawReply> {
-    return address === '' ? this.ask(command) : this.#answer(command, toAddress(address))
+    return address === '' ? this.ask(command) : this.#ask(command, toAddress(address))
   }
 
   linkTo(address: string): ServerLink {
@@ -178,8 +186,23 @@ export class GlidePort implements ClientPort, CommandLink {
     return normaliseRecords(reply)
   }
 
-  /** The library has no call that makes it look for the primary again. */
-  onReadonly(): void {}
+  adopt(): void {
+    this.#reconnects.adopt()
+  }
+
+  /** The library cannot reconnect on request, so our own client is replaced. The application's is left alone. */
+  onReadonly(): void {
+    if (this.cluster || !this.#reconnects.owned || !this.#reconnects.tryBegin()) return
+    copyOf(this.#user).then(
+      (client) => {
+        if (this.#closed) client.close()
+        else this.#replace(client)
+      },
+      (error: unknown) => {
+        this.#trouble.note(error)
+      },
+    )
+  }
 
   subscriber(events: SubscriberEvents, sharded: boolean): SubscriberPort {
     if (!sharded) return this.#openSubscriber(events)
@@ -190,8 +213,16 @@ export class GlidePort implements ClientPort, CommandLink {
 
   /** Subscribers are closed by themselves. */
   close(): Promise<void> {
+    this.#closed = true
     this.#waitConnections?.close()
+    if (this.#reconnects.owned) this.#user.close()
     return Promise.resolve()
+  }
+
+  #replace(client: GlideClient): void {
+    const previous = this.#user
+    this.#user = client
+    previous.close()
   }
 
   #primaries(): Primaries {
@@ -209,6 +240,11 @@ export class GlidePort implements ClientPort, CommandLink {
 
   async #send(args: readonly string[], route?: GlideRoute): Promise<RawReply> {
     return this.decode(await this.#call(route, args))
+  }
+
+  #ask(command: readonly string[], route: GlideRoute): Promise<RawReply> {
+    const send = (): Promise<RawReply> => this.#answer(command, route)
+    return this.cluster ? send() : this.#probes.ask(command, this.epoch, send)
   }
 
   async #answer(command: readonly string[], route: GlideRoute): Promise<RawReply> {

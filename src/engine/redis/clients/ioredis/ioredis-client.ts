@@ -16,6 +16,7 @@ export interface IoredisOptions {
   readonly retryStrategy?: unknown
   readonly reconnectOnError?: unknown
   readonly autoResendUnfulfilledCommands?: boolean | undefined
+  readonly enableReadyCheck?: boolean | undefined
   readonly enableAutoPipelining?: boolean | undefined
   readonly showFriendlyErrorStack?: boolean | undefined
   /** Maps the addresses that a cluster's nodes announce to those by which they are reached. */

@@ -32,7 +32,7 @@ const classes = new WeakMap<object, CommandClass>()
 export function lightCommands(client: IoredisClient): CommandClass | undefined {
   // Errors are to show where the command was sent.
   if (client.isCluster === true || client.options.showFriendlyErrorStack === true) return undefined
-  const own = commandOf(client)
+  const own = commandOf(client, 'evalsha', ['', 0])
   if (own === undefined || !isKnown(own)) return undefined
   const prototype = Object.getPrototypeOf(own) as OwnCommand
   let made = classes.get(prototype)
@@ -52,11 +52,15 @@ function writesAlike(own: OwnCommand, light: OwnCommand): boolean {
   return String(own.toWritable(undefined)) === String(light.toWritable(undefined))
 }
 
-/** A command as the client makes it, which is not sent: the function is a new one, bound to nothing. */
-function commandOf(client: IoredisClient): OwnCommand | undefined {
+/** Builds a command as the client would, without sending it. Undefined: this version of the client does not allow that. */
+export function commandOf(
+  client: IoredisClient,
+  name: string,
+  args: readonly unknown[],
+): OwnCommand | undefined {
   const catching = { options: {}, sendCommand: (made: unknown) => made }
   try {
-    const command = client.createBuiltinCommand('evalsha').string.call(catching, '', 0)
+    const command = client.createBuiltinCommand(name).string.call(catching, ...args)
     return isCommand(command) ? command : undefined
   } catch {
     return undefined

@@ -13,6 +13,7 @@ import {
   nodeLinkedTo,
   primariesOf,
 } from './ioredis-wait-link.js'
+import { callOnce } from './ioredis-once.js'
 import { ioredisSettings } from './ioredis-settings.js'
 import { ioredisSubscriber } from './ioredis-subscriber.js'
 import { Writes } from './ioredis-writes.js'
@@ -34,13 +35,14 @@ import type {
 } from '../port.js'
 import type { ServerLink, SubscriberEvents, SubscriberPort, WaitedReply } from '../port.js'
 import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
+import { probesOf, type Probes } from '../shared/probes.js'
+import { Reconnects } from '../shared/reconnects.js'
 import { ReadyWatch } from '../shared/ready-watch.js'
 import { normalise, normaliseTyped } from '../replies.js'
 import { runCommand, runScript, type CommandLink } from '../shared/script-run.js'
 import { growingPause } from '../../../../growing-pause.js'
 
 const LONGEST_PAUSE_MS = 2_000
-const RECONNECT_AT_MOST_EVERY_MS = 10_000
 /** How long a client may need to connect until it is asked why. */
 const PATIENCE_MS = 300
 
@@ -69,7 +71,8 @@ export class IoredisPort implements ClientPort, CommandLink {
   readonly #epoch = new ClusterEpoch(countOf)
   /** How commands are made for the connection that they went out on last. */
   #making: { readonly sender: IoredisClient; readonly Command: CommandClass | undefined } | undefined
-  #reconnectedAtMs = -Infinity
+  readonly #reconnects: Reconnects
+  readonly #probes: Probes
   readonly #trouble: LastTrouble
   readonly #writes = new Writes()
 
@@ -83,6 +86,12 @@ export class IoredisPort implements ClientPort, CommandLink {
     this.#sender = this.keyPrefix === '' ? client : undefined
     this.#trouble = lastTroubleOf(client, ['node error'])
     if (client.status === 'ready') this.#trouble.markReady()
+    this.#reconnects = new Reconnects(now)
+    this.#probes = probesOf(client, {
+      // The ready check is an INFO.
+      minimalHandshake: options.enableReadyCheck === false,
+      openLink: () => ioredisWaitLinks(client, now).open(''),
+    })
     this.#watch = new ReadyWatch(
       () => this.readiness !== 'waiting',
       (changed) => this.#listen(changed),
@@ -209,12 +218,18 @@ export class IoredisPort implements ClientPort, CommandLink {
     return this.#typed ? sender.callBuffer(name, ...args) : sender.call(name, ...args)
   }
 
-  async #askOf(
-    [name = '', ...args]: readonly string[],
-    choose: (sender: IoredisClient) => IoredisClient,
-  ): Promise<RawReply> {
+  #askOf(command: readonly string[], choose: (sender: IoredisClient) => IoredisClient): Promise<RawReply> {
+    const [name = '', ...args] = command
+    const send = (unproven: boolean): Promise<RawReply> =>
+      this.#answer(() =>
+        unproven ? callOnce(this.#ready(), command) : choose(this.#ready()).call(name, ...args),
+      )
+    return this.cluster ? send(false) : this.#probes.ask(command, this.epoch, send)
+  }
+
+  async #answer(question: () => Promise<unknown>): Promise<RawReply> {
     try {
-      return normalise(await choose(this.#ready()).call(name, ...args))
+      return normalise(await question())
     } catch (error) {
       const trouble = toPortError({ error, unbroken: false, cluster: this.cluster })
       // A primary that is gone may have been replaced: nothing else asks who has its slots now.
@@ -241,15 +256,17 @@ export class IoredisPort implements ClientPort, CommandLink {
     return this.#typed ? normaliseTyped(reply) : normalise(reply)
   }
 
+  adopt(): void {
+    this.#reconnects.adopt()
+  }
+
   /**
-   * A demoted server keeps its links open, and the client stays on it. Where the address may lead to
-   * another server by now, looking it up again is the only way out. Users' own choices win.
+   * A demoted server keeps its connections open, so only a reconnect finds the new primary. The application's client
+   * is reconnected only if its address is a host name or Sentinels, and its own settings do not handle this.
    */
   onReadonly(): void {
-    if (this.cluster || !mayLeadElsewhere(this.#user.options)) return
-    if (this.now() - this.#reconnectedAtMs < RECONNECT_AT_MOST_EVERY_MS) return
-    this.#reconnectedAtMs = this.now()
-    this.#sender?.disconnect(true)
+    if (this.cluster || !(this.#reconnects.owned || mayLeadElsewhere(this.#user.options))) return
+    if (this.#reconnects.tryBegin()) this.#sender?.disconnect(true)
   }
 
   subscriber(events: SubscriberEvents, sharded: boolean): SubscriberPort {

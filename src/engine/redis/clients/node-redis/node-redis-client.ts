@@ -6,6 +6,7 @@ export interface NodeRedisOptions {
   readonly keyPrefix?: string | undefined
   readonly database?: number | undefined
   readonly socket?: object | undefined
+  readonly disableClientInfo?: boolean | undefined
   readonly maintNotifications?: string | undefined
 }
 

@@ -33,6 +33,8 @@ import type { ServerLink, SubscriberEvents, SubscriberPort, WaitedReply } from '
 import { refreshTopology } from './node-redis-topology.js'
 import { unsentOf } from './node-redis-unsent.js'
 import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
+import { probesOf, type Probes } from '../shared/probes.js'
+import { Reconnects } from '../shared/reconnects.js'
 import { ReadyWatch } from '../shared/ready-watch.js'
 import { normalise } from '../replies.js'
 import { runCommand, runScript, type CommandLink } from '../shared/script-run.js'
@@ -66,6 +68,10 @@ export class NodeRedisPort implements ClientPort, CommandLink {
   /** Opened with the first script that has to be waited for. */
   #waitConnections: WaitConnections | undefined
   readonly #trouble: LastTrouble
+  readonly #reconnects: Reconnects
+  readonly #probes: Probes
+  /** True between `destroy()` and `connect()`, when the client reports that it is closed. */
+  #reconnecting = false
 
   constructor(client: AnyNodeRedis, now: () => number) {
     this.#user = client
@@ -79,6 +85,12 @@ export class NodeRedisPort implements ClientPort, CommandLink {
     if (!isPool(client) && this.readiness === 'ready') this.#trouble.markReady()
     if (this.cluster) client.on('node-error', this.#onNodeError)
     this.#send = senderOf(client)
+    this.#reconnects = new Reconnects(now)
+    this.#probes = probesOf(client, {
+      // Otherwise it sends CLIENT SETINFO. A pool does not expose the options of its clients.
+      minimalHandshake: isPool(client) || client.options?.disableClientInfo === true,
+      openLink: () => nodeRedisWaitLinks(client, now).open(''),
+    })
     this.#watch = new ReadyWatch(
       () => this.readiness !== 'waiting',
       (changed) => this.#listen(changed),
@@ -87,7 +99,7 @@ export class NodeRedisPort implements ClientPort, CommandLink {
 
   get readiness(): Readiness {
     const client = this.#user
-    if (!client.isOpen) return 'closed'
+    if (!client.isOpen) return this.#reconnecting ? 'waiting' : 'closed'
     if (client.isReady === false || (this.cluster && !knowsSlots(client))) return 'waiting'
     return this.#single?.isPubSubActive === true && !speaksResp3(this.#single) ? 'subscriber' : 'ready'
   }
@@ -145,7 +157,7 @@ export class NodeRedisPort implements ClientPort, CommandLink {
 
   ask(command: readonly string[], key?: string): Promise<RawReply> {
     const address = key === undefined ? '' : addressOf(this.#user, key)
-    return address === '' ? this.#answer(() => this.#send(key, command)) : this.askAt(address, command)
+    return address === '' ? this.#ask(command, () => this.#send(key, command)) : this.askAt(address, command)
   }
 
   primaries(): readonly string[] {
@@ -155,7 +167,7 @@ export class NodeRedisPort implements ClientPort, CommandLink {
   askAt(address: string, command: readonly string[]): Promise<RawReply> {
     const user = this.#user
     const known = isCluster(user) && address !== ''
-    return this.#answer(() => (known ? sendTo(user, address, command) : this.#send(undefined, command)))
+    return this.#ask(command, () => (known ? sendTo(user, address, command) : this.#send(undefined, command)))
   }
 
   linkTo(address: string): ServerLink {
@@ -182,8 +194,20 @@ export class NodeRedisPort implements ClientPort, CommandLink {
     return normalise(reply)
   }
 
-  /** The library has no call that makes an open client look its address up again. */
-  onReadonly(): void {}
+  adopt(): void {
+    this.#reconnects.adopt()
+  }
+
+  /** Reconnecting rejects all pending commands, so the application's client is left alone. */
+  onReadonly(): void {
+    const client = this.#single
+    if (client?.isOpen !== true || !this.#reconnects.owned || !this.#reconnects.tryBegin()) return
+    this.#reconnecting = true
+    client.destroy()
+    // The client retries by its own strategy, and reports failures as `error` events.
+    client.connect().catch(() => undefined)
+    this.#reconnecting = false
+  }
 
   subscriber(events: SubscriberEvents, sharded: boolean): SubscriberPort {
     const user = this.#user
@@ -198,6 +222,11 @@ export class NodeRedisPort implements ClientPort, CommandLink {
     this.#waitConnections?.close()
     this.#user.off('node-error', this.#onNodeError)
     return Promise.resolve()
+  }
+
+  #ask(command: readonly string[], question: () => Promise<unknown>): Promise<RawReply> {
+    const send = (): Promise<RawReply> => this.#answer(question)
+    return this.cluster ? send() : this.#probes.ask(command, this.epoch, send)
   }
 
   async #answer(question: () => Promise<unknown>): Promise<RawReply> {

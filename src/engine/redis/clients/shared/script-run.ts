@@ -41,7 +41,7 @@ export function runScript<R>(link: ScriptLink, call: ScriptCall, run: Run<R>): P
     // A reply, and be it an error, over the link that the call went out on: it was sent no second time.
     const unbroken = code !== undefined && link.epoch === epoch
     noteOnce(delivery, unsent && unbroken)
-    if (code !== 'NOSCRIPT') return run.failed(failure(link, error, unbroken))
+    if (code !== 'NOSCRIPT') return run.failed(ofScript(call, failure(link, error, unbroken)))
     return runText({ link, call, delivery, epoch, noScript: error }).then(run.decode, run.failed)
   }
   try {
@@ -120,7 +120,7 @@ async function runText({ link, call, delivery, epoch, noScript }: FirstTry): Pro
   } catch (error) {
     const still = replyCode(error) !== undefined && link.epoch === epoch
     noteOnce(delivery, once && still)
-    throw failure(link, error, still)
+    throw ofScript(call, failure(link, error, still))
   }
 }
 
@@ -133,6 +133,12 @@ function decoded(link: ScriptLink, reply: unknown): RawReply {
 function failure(link: ScriptLink, error: unknown, unbroken: boolean): PortError {
   if (replyCode(error) === 'READONLY') link.onReadonly()
   return toPortError({ error, unbroken, cluster: link.cluster })
+}
+
+/** Attaches the script to a refusal, so that the engine can name the command or the key at fault. */
+function ofScript(call: ScriptCall, error: PortError): PortError {
+  const { message, kind, outcome, cause } = error
+  return kind === 'refused' ? new PortError(message, { kind, outcome, cause, call }) : error
 }
 
 function notReady(unbroken: boolean, cause: unknown): PortError {

@@ -28,7 +28,11 @@ local function leftOf(deadlines, owner, nowMs)
   if deadline - nowMs > 0 then
     return deadline - nowMs
   end
-  local time = redis.call('time')
+  local time = redis.pcall('time')
+  -- Without TIME the client's clock decides alone, as in Redisson. A wrong clock then costs fairness, never exclusion.
+  if time.err then
+    return deadline - nowMs
+  end
   return deadline - math.min(nowMs, time[1] * 1000 + math.floor(time[2] / 1000))
 end
 

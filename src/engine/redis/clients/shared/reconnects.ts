@@ -1,0 +1,31 @@
+/** Reconnecting also interrupts the application's commands, so its client is reconnected less often than ours. */
+const INTERVAL_MS = { lent: 10_000, owned: 1_000 } as const
+
+/** Limits how often a client is reconnected because its server has become a replica. */
+export class Reconnects {
+  readonly #now: () => number
+  #owned = false
+  #lastAtMs = -Infinity
+
+  constructor(now: () => number) {
+    this.#now = now
+  }
+
+  /** Whether `Holdfast.connect()` created the client, so that the application cannot reconnect it. */
+  get owned(): boolean {
+    return this.#owned
+  }
+
+  /** Records that `Holdfast.connect()` created the client. */
+  adopt(): void {
+    this.#owned = true
+  }
+
+  /** Returns whether a reconnect is allowed now, and if so counts it. */
+  tryBegin(): boolean {
+    const nowMs = this.#now()
+    if (nowMs - this.#lastAtMs < INTERVAL_MS[this.#owned ? 'owned' : 'lent']) return false
+    this.#lastAtMs = nowMs
+    return true
+  }
+}

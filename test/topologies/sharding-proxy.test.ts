@@ -1,0 +1,232 @@
+/** Every object behind a real twemproxy with two shards. */
+import { Redis as Redis6 } from 'ioredis'
+import { Redis as Redis5 } from 'ioredis5'
+import { createClient as createClient6 } from 'redis'
+import { createClient as createClient5 } from 'redis5'
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { Holdfast, type ExclusiveLock, type HoldfastOptions } from '../../src/index.js'
+import { CLIENTS } from '../contract/clients.js'
+import { openScene } from '../faults/scene.js'
+import { eventually } from '../support/eventually.js'
+import { startProxy } from '../support/proxy.js'
+import { startTwemproxy, type Twemproxy } from '../support/twemproxy.js'
+
+const host = '127.0.0.1'
+const NAMES = Array.from({ length: 12 }, (_, index) => `order:${index}`)
+
+let twemproxy: Twemproxy
+beforeAll(async () => {
+  twemproxy = await startTwemproxy()
+}, 180_000)
+beforeEach(async () => {
+  await Promise.all(twemproxy.shards.map((shard) => shard.send('FLUSHALL')))
+})
+afterAll(() => twemproxy[Symbol.asyncDispose]())
+
+interface Client {
+  on(event: string, listener: () => void): unknown
+  connect(): Promise<unknown>
+  get(key: string): Promise<unknown>
+}
+
+/** twemproxy closes the connection on HELLO, CLIENT and INFO. valkey-glide always sends CLIENT, and cannot connect. */
+const BARE_IOREDIS = {
+  host,
+  lazyConnect: true,
+  protocol: 2,
+  enableReadyCheck: false,
+  disableClientInfo: true,
+} as const
+const LIBRARIES = {
+  'ioredis 5': (port: number) => new Redis5({ ...BARE_IOREDIS, port }),
+  'ioredis 6': (port: number) => new Redis6({ ...BARE_IOREDIS, port }),
+  'node-redis 5': (port: number) => createClient5({ disableClientInfo: true, socket: { host, port } }),
+  'node-redis 6': (port: number) =>
+    createClient6({ RESP: 2, disableClientInfo: true, socket: { host, port } }),
+}
+type Library = keyof typeof LIBRARIES
+
+async function join(library: Library, options: HoldfastOptions = {}, port = twemproxy.port) {
+  const raw = LIBRARIES[library](port)
+  const client: Client = raw
+  client.on('error', () => undefined)
+  await client.connect()
+  const holdfast = new Holdfast(client, { identity: false, ...options })
+  onTestFinished(async () => {
+    await holdfast.close({ drain: 0 })
+    if ('destroy' in raw) raw.destroy()
+    else raw.disconnect()
+  })
+  return { holdfast, client }
+}
+
+const LOCKS: Record<string, (holdfast: Holdfast, name: string) => ExclusiveLock> = {
+  lock: (holdfast, name) => holdfast.lock(name),
+  fairLock: (holdfast, name) => holdfast.fairLock(name),
+  fencedLock: (holdfast, name) => holdfast.fencedLock(name),
+  spinLock: (holdfast, name) => holdfast.spinLock(name),
+  mutex: (holdfast, name) => holdfast.mutex(name),
+  writeLock: (holdfast, name) => holdfast.readWriteLock(name).write,
+}
+
+/** Tries the locks one after the other, so that each command is routed by its own name. */
+async function freeAmong(holdfast: Holdfast, lockOf = (name: string): ExclusiveLock => holdfast.lock(name)) {
+  const free: string[] = []
+  for (const name of NAMES) if ((await lockOf(name).tryUsing(() => undefined)).acquired) free.push(name)
+  return free
+}
+
+describe.each(Object.keys(LIBRARIES) as Library[])('over %s', (library) => {
+  test.each(Object.entries(LOCKS))(
+    'a %s taken in the same turn as others has one holder',
+    async (_, lockOf) => {
+      const [{ holdfast }, { holdfast: other }] = [await join(library), await join(library)]
+      const leases = await Promise.all(NAMES.map((name) => lockOf(holdfast, name).acquire()))
+      for (const shard of twemproxy.shards) expect(await shard.send('EXISTS', ...NAMES)).toBeGreaterThan(1)
+      expect(await freeAmong(other, (name) => lockOf(other, name))).toEqual([])
+      expect(await Promise.all(leases.map((lease) => lease.release()))).toEqual(NAMES.map(() => 'released'))
+      expect(await freeAmong(other, (name) => lockOf(other, name))).toEqual(NAMES)
+    },
+  )
+
+  test("the application's connection survives locks, waiting, listing and the doctor", async () => {
+    using counter = await startProxy({ port: twemproxy.port })
+    const { holdfast, client } = await join(library, {}, counter.port)
+    const { holdfast: other } = await join(library)
+    const held = await other.mutex('job').acquire()
+    const waiting = holdfast.mutex('job').using({ pollInterval: 20 }, () => 'done')
+    await eventually(() => counter.count('SUBSCRIBE') > 0, 'the waiter tries to subscribe')
+    await held.release()
+    expect(await waiting).toBe('done')
+    await expect(holdfast.locks().next()).rejects.toThrow(/cannot be listed through this address/)
+    const { findings } = await holdfast.doctor()
+    expect(findings[0]).toMatchObject({ code: 'sharding-proxy', severity: 'error' })
+    await holdfast.doctor()
+    expect(await client.get('mine')).toBeNull()
+    expect(counter.requests.at(-1)).toMatchObject({ name: 'GET', connection: 1 })
+    expect([counter.count('INFO'), counter.count('TIME')]).toEqual([1, 1])
+  })
+})
+
+test.each([{}, { replication: { acks: 0 } }])(
+  'a multiLock as the first call takes all or none, with %j',
+  async (options) => {
+    const multiLock = async () => {
+      const { holdfast } = await join('ioredis 6', options)
+      return holdfast.multiLock(NAMES.map((name) => holdfast.lock(name)))
+    }
+    const { holdfast: other } = await join('ioredis 6')
+    const lease = await (await multiLock()).acquire()
+    expect(await freeAmong(other)).toEqual([])
+    await lease.release()
+    const last = await other.lock('order:9').acquire()
+    expect(await (await multiLock()).tryAcquire()).toBeNull()
+    await last.release()
+    await eventually(
+      async () => (await freeAmong(other)).length === NAMES.length,
+      'the other members are undone',
+    )
+  },
+)
+
+test('renewals reach the shard of each lock and permit', async () => {
+  await using scene = await openScene()
+  const renewed = scene.hear('holdfast:renew:ok')
+  const lost = scene.hear('holdfast:lost')
+  const { holdfast } = await join('ioredis 6', { lockWatchdogTimeout: 3_000 })
+  const leases = await Promise.all(
+    NAMES.flatMap((name) => [
+      holdfast.lock(`lock:${name}`).acquire(),
+      holdfast.mutex(`mutex:${name}`).acquire(),
+      holdfast.readWriteLock(`read:${name}`).read.acquire(),
+      holdfast.readWriteLock(`write:${name}`).write.acquire(),
+      holdfast.permitSemaphore(`permit:${name}`, { permits: 1 }).acquire(),
+    ]),
+  )
+  const count = (): number => new Set([...renewed, ...lost].map(({ lock }) => lock)).size
+  await eventually(() => count() === leases.length, 'every lease has had a renewal')
+  expect(lost).toEqual([])
+})
+
+test('scripts that use only side keys reach the shard of their name', async () => {
+  const { holdfast } = await join('ioredis 6')
+  for (const name of NAMES) {
+    const lock = holdfast.fencedLock(name)
+    await lock.raiseToken(100)
+    expect(await lock.using(({ token }) => token)).toBe(101)
+    expect(await lock.token()).toBe(101)
+  }
+})
+
+test('semaphores and latches keep their counts', async () => {
+  const [{ holdfast }, { holdfast: other }] = [await join('ioredis 6'), await join('node-redis 6')]
+  await Promise.all(NAMES.map((name) => holdfast.semaphore(name, { permits: 1 }).acquire()))
+  await Promise.all(NAMES.map((name) => holdfast.countDownLatch(`latch:${name}`).trySetCount(2)))
+  for (const name of NAMES) {
+    expect(await other.semaphore(name, { permits: 1 }).tryAcquire()).toBeNull()
+    expect(await other.countDownLatch(`latch:${name}`).countDown()).toBe(1)
+  }
+})
+
+test('a watch sees keys on all shards, and refuses a pattern', async () => {
+  const { holdfast } = await join('ioredis 6')
+  const changed = new Set<string>()
+  const watch = holdfast.watch(NAMES, { interval: 20, onChange: ({ key }) => void changed.add(String(key)) })
+  await watch.ready
+  for (const name of NAMES) await holdfast.mutex(name).acquire()
+  await eventually(() => changed.size === NAMES.length, 'every key is reported')
+  const error = await new Promise((onError) => holdfast.watch({ pattern: 'order:*' }, { onError }))
+  expect(String(error)).toMatch(/cannot be listed/)
+})
+
+test('batching stops when a reconnect leads from a server to a proxy', async () => {
+  await using scene = await openScene()
+  const address = await scene.proxy()
+  const { holdfast, client } = await join('ioredis 6', { replication: { acks: 0 } }, address.port)
+  const { holdfast: other } = await join('ioredis 6')
+  await holdfast.lock('first').using(() => undefined)
+  address.retarget(twemproxy.port)
+  address.cutAll()
+  await client.get('reconnected')
+  await Promise.all(NAMES.map((name) => holdfast.lock(name).acquire()))
+  expect(await freeAmong(other)).toEqual([])
+  expect(await client.get('mine')).toBeNull()
+})
+
+test.each(['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const)(
+  'over %s, a probe that closes the connection despite a full handshake is not repeated',
+  async (library) => {
+    await using scene = await openScene()
+    const proxy = await scene.proxy()
+    proxy.dropRequest('CONFIG', Infinity)
+    const client = await CLIENTS[library].open({ kind: 'server', port: proxy.port })
+    scene.atEnd(() => client.destroy())
+    const holdfast = scene.holdfast({}, client.raw)
+    await holdfast.watch(['first']).ready
+    await holdfast.watch(['second']).ready
+    await holdfast.doctor()
+    // Once on the client's connection, and once on a separate one to rule out a coincidence.
+    expect(proxy.count('CONFIG')).toBe(2)
+    expect(await holdfast.lock('job').using(() => 'done')).toBe('done')
+  },
+)
+
+test.each([
+  { batching: 'auto', info: '+info', batches: true },
+  { batching: 'auto', info: '-info', batches: false },
+  { batching: 'on', info: '-info', batches: true },
+  { batching: 'off', info: '+info', batches: false },
+] as const)(
+  'on one server, batching: $batching with $info batches: $batches',
+  async ({ batching, info, batches }) => {
+    await using scene = await openScene()
+    await scene.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', info)
+    const client = scene.ioredis({ username: 'app', password: 'secret', enableReadyCheck: false })
+    const holdfast = scene.holdfast({ batching }, client)
+    await holdfast.lock('first').using(() => undefined)
+    await scene.forgetCalls()
+    await Promise.all(NAMES.map((name) => holdfast.lock(name).acquire()))
+    expect((await scene.scripts()) < NAMES.length).toBe(batches)
+    expect((await holdfast.doctor()).findings.map(({ code }) => code)).not.toContain('sharding-proxy')
+  },
+)

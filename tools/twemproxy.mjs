@@ -1,0 +1,21 @@
+// Finds twemproxy (the program `nutcracker`), or brings it into the cache folder without installing anything.
+import { dirname, join } from 'node:path'
+import { bring, cached, isExecutable, pathFolders, writeWrapper } from './debian.mjs'
+
+const MESSAGES = { what: 'nutcracker', advice: 'install twemproxy (sudo apt install nutcracker)' }
+
+/** Resolves to the path of the program. */
+export async function ensureTwemproxy(env = process.env) {
+  const program = join(cached('nutcracker', env), 'nutcracker')
+  const installed = [...pathFolders(env), '/usr/sbin'].map((folder) => join(folder, 'nutcracker'))
+  const found = [...installed, program].find(isExecutable)
+  if (found !== undefined) return found
+  await bring({
+    ...MESSAGES,
+    packages: ['nutcracker'],
+    target: dirname(program),
+    finish: (folder) => writeWrapper(folder, 'usr/sbin/nutcracker'),
+    isWhole: () => isExecutable(program),
+  })
+  return program
+}
