@@ -1,3 +1,4 @@
+export { describeAddress, type AddressDescription } from './address/address.js'
 export { ManualClock, type Clock, type Timer } from './clock.js'
 export type {
   AcquireAbortedEvent,

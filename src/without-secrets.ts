@@ -1,7 +1,6 @@
-/** An address without what only the server may know. */
+/** Hides the login and the value of every parameter in text that is or resembles an address. */
 export function withoutSecrets(text: string): string {
-  // Without its scheme, too, as somebody may have copied it.
   return text
-    .replace(/^[^/]*@|\/\/.*@/, (secret) => (secret.startsWith('//') ? '//…@' : '…@'))
-    .replace(/(password=)[^&#]*/gi, '$1…')
+    .replace(/^[^/]*@|\/\/.*@/s, (secret) => (secret.startsWith('//') ? '//…@' : '…@'))
+    .replace(/([?&][^=&]*=|password=)[^&]*/gi, '$1…')
 }

@@ -51,7 +51,7 @@ export function layerOf(file) {
 function layerNamed(file) {
   if (file === 'index.ts' || file === 'holdfast.ts') return file.slice(0, -3)
   const [top, second, third] = file.split('/')
-  if (second === undefined || top === 'options' || top === 'util') return 'base'
+  if (second === undefined || ['options', 'util', 'address'].includes(top)) return 'base'
   // It imports nothing, and client adapters and guards need it without the rest of the contract.
   if (file === 'engine/delivery.ts') return 'base'
   if (top === 'lease') return `lease/${second.replace('.ts', '')}`

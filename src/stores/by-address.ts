@@ -1,11 +1,13 @@
+import { parseAddress, type Address } from '../address/address.js'
+import { removeSecrets } from '../address/secrets.js'
+import { packagesFrom } from '../client-library.js'
+import { warn } from '../diagnostics.js'
 import { advised } from '../engine/redis/clients/shared/advice.js'
 import { connectTo } from '../engine/redis/clients/connect.js'
 import { openSql } from '../engine/sql/clients/connect.js'
 import { UnavailableError } from '../errors.js'
 import { isError } from '../util/is-error.js'
-import { describe } from '../options/option-checks.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
-import { withoutSecrets } from '../without-secrets.js'
 import { PreparedBacking } from './backing.js'
 import { inMemory } from './in-memory.js'
 import { onDatabase } from './on-database.js'
@@ -19,49 +21,56 @@ export interface Reached {
   abandon(): Promise<void>
 }
 
-const DATABASE = /^(postgres|postgresql|mysql|mariadb):/
-const ZOOKEEPER = /^(zookeeper|zk:)/i
+const nothing = (): Promise<void> => Promise.resolve()
 
-/** Finds the store of an address, and waits until it answers. @throws TypeError for a bad address; UnavailableError */
+/** Connects to the store of an address. @throws TypeError for a bad address or option; UnavailableError */
 export async function backingAt(url: string, settings: ResolvedHoldfastOptions): Promise<Reached> {
-  if (typeof url !== 'string') throw new TypeError(`The address must be a string, but is ${describe(url)}`)
-  const nothing = (): Promise<void> => Promise.resolve()
-  if (url.startsWith('memory:'))
-    return {
-      backing: inMemory(
-        url.slice('memory:'.length),
-        settings.given.has('clock') ? settings.clock : undefined,
-      ),
-      abandon: nothing,
-    }
-  const limitMs = Math.max(settings.commandTimeout, settings.unavailableAfter)
-  if (DATABASE.test(url)) {
-    refuseMisplaced(settings, 'database')
-    const driver = await reached(url, openSql(url, limitMs))
-    return { backing: new PreparedBacking((own) => onDatabase(driver, own, false)), abandon: nothing }
-  }
-  if (ZOOKEEPER.test(url)) {
-    refuseMisplaced(settings, 'zookeeper')
-    return reached(url, reachZooKeeper(url, settings, limitMs))
-  }
-  refuseMisplaced(settings, 'redis')
-  const own = await reached(url, connectTo(url, limitMs))
-  const close = (): Promise<void> => own.close()
-  return {
-    backing: new PreparedBacking((resolved) => ({ ...onRedis(own.client, resolved), lent: false, close })),
-    abandon: close,
+  const address = parseAddress(url)
+  const namesSchema = settings.database.table.schema !== undefined
+  const warnings = address.warnings
+    .filter(({ aboutSchema }) => !(namesSchema && aboutSchema === true))
+    .map(({ message }) => message)
+  for (const message of warnings) warn('HOLDFAST_ADDRESS', `${address.display}: ${message}`)
+  try {
+    return await reach(url, address, settings)
+  } catch (error) {
+    removeSecrets(error, url)
+    if (error instanceof TypeError) throw error
+    const reason = advised(isError(error) ? error.message : String(error))
+    // An ignored parameter is a likely cause, and process warnings are often not shown.
+    const message = [`Cannot connect to ${address.display}: ${reason}`, ...warnings].join('. ')
+    throw new UnavailableError(message, undefined, { outcome: 'not-applied', cause: error })
   }
 }
 
-async function reached<T>(url: string, opening: Promise<T>): Promise<T> {
-  try {
-    return await opening
-  } catch (error) {
-    if (error instanceof TypeError) throw error
-    const reason = advised(isError(error) ? error.message : String(error))
-    throw new UnavailableError(`Cannot connect to ${withoutSecrets(url)}: ${reason}`, undefined, {
-      outcome: 'not-applied',
-      cause: error,
-    })
+async function reach(url: string, address: Address, settings: ResolvedHoldfastOptions): Promise<Reached> {
+  const limitMs = Math.max(settings.commandTimeout, settings.unavailableAfter)
+  switch (address.store) {
+    case 'memory': {
+      const clock = settings.given.has('clock') ? settings.clock : undefined
+      return { backing: inMemory(address.name, clock), abandon: nothing }
+    }
+    case 'postgres':
+    case 'mysql': {
+      refuseMisplaced(settings, 'database')
+      const driver = await openSql(url, limitMs, packagesFrom(settings.resolveFrom))
+      return { backing: new PreparedBacking((own) => onDatabase(driver, own, false)), abandon: nothing }
+    }
+    case 'zookeeper':
+      refuseMisplaced(settings, 'zookeeper')
+      return reachZooKeeper(url, settings, limitMs)
+    case 'redis': {
+      refuseMisplaced(settings, 'redis')
+      const own = await connectTo(url, limitMs, packagesFrom(settings.resolveFrom))
+      const close = (): Promise<void> => own.close()
+      return {
+        backing: new PreparedBacking((resolved) => ({
+          ...onRedis(own.client, resolved),
+          lent: false,
+          close,
+        })),
+        abandon: close,
+      }
+    }
   }
 }

@@ -18,7 +18,7 @@ interface Import {
 /** A folder with more is two rooms. */
 const MOST_FILES = 16
 
-const libraries = /^(ioredis|redis|@redis\/|@valkey\/)/
+const libraries = /^(ioredis|iovalkey|redis|@redis\/|@valkey\/)/
 const sqlLibraries = /^(pg|postgres|mysql2|mariadb)$/
 const isTelemetry = ({ to }: Import): boolean => to === '@opentelemetry/api'
 

@@ -1,8 +1,10 @@
+import { parseAddressOf } from '../../../address/address.js'
+import type { RedisAddress } from '../../../address/redis.js'
+import { checkCertificates } from '../../../address/tls-options.js'
 import { isMissing, unlessMissing, unlessStub, unloadable } from '../../../client-library.js'
 import { pause, systemClock } from '../../../clock.js'
 import { isError } from '../../../util/is-error.js'
 import { advised } from './shared/advice.js'
-import { parseAddress, type Address } from './shared/address.js'
 import { isRefusal, UnknownToLibrary, type Troubles } from './shared/connect-errors.js'
 import { openGlide, type GlideModule } from './glide/connect-glide.js'
 import { openIoredis, type IoredisModule } from './ioredis/connect-ioredis.js'
@@ -32,14 +34,16 @@ const LONGEST_PAUSE_MS = 1_000
 /** Finds a package; undefined: it is not installed. */
 export type Find = (name: string) => Promise<unknown>
 
-/** In the order of preference. */
+/** In the order of preference. New ones go last, so that an upgrade does not change which client is used. */
 const LIBRARIES: readonly {
   readonly name: keyof typeof PACKAGES
-  readonly open: (library: never, to: Address) => Opening
+  readonly open: (library: never, to: RedisAddress) => Opening
 }[] = [
   { name: 'ioredis', open: (library: IoredisModule, to) => openIoredis(library, to) },
   { name: 'redis', open: (library: NodeRedisModule, to) => openNodeRedis(library, to) },
   { name: '@valkey/valkey-glide', open: (library: GlideModule, to) => openGlide(library, to) },
+  { name: 'iovalkey', open: (library: IoredisModule, to) => openIoredis(library, to) },
+  { name: '@redis/client', open: (library: NodeRedisModule, to) => openNodeRedis(library, to) },
 ]
 
 /** Loads each client library, or resolves to undefined. `client-library.ts` says why each is written out like this. */
@@ -80,6 +84,30 @@ const PACKAGES = {
       return unlessMissing(error)
     }
   },
+  iovalkey: async (): Promise<unknown> => {
+    try {
+      return unlessStub(require('iovalkey'))
+    } catch (error) {
+      if (isMissing(error)) return undefined
+    }
+    try {
+      return await import('iovalkey')
+    } catch (error) {
+      return unlessMissing(error)
+    }
+  },
+  '@redis/client': async (): Promise<unknown> => {
+    try {
+      return unlessStub(require('@redis/client'))
+    } catch (error) {
+      if (isMissing(error)) return undefined
+    }
+    try {
+      return await import('@redis/client')
+    } catch (error) {
+      return unlessMissing(error)
+    }
+  },
 } as const
 
 /**
@@ -88,7 +116,8 @@ const PACKAGES = {
  * @throws TypeError for an address that is none, and if no library is installed
  */
 export async function connectTo(url: string, limitMs: number, find: Find = installed): Promise<OwnClient> {
-  const address = parseAddress(url)
+  const address = parseAddressOf(url, 'redis')
+  checkCertificates(address.tls)
   let unable: UnknownToLibrary | undefined
   for (const { name, open } of LIBRARIES) {
     const library = await find(name).catch((error: unknown) => {
@@ -111,8 +140,9 @@ export async function connectTo(url: string, limitMs: number, find: Find = insta
 }
 
 /** What a library says about a connection that it does not get, and why that is. */
-async function explained(error: unknown, address: Address): Promise<Error> {
-  const why = (await whyNot(address)) ?? advised(isError(error) ? error.message : String(error))
+async function explained(error: unknown, address: RedisAddress): Promise<Error> {
+  const why =
+    (await whyNot(address).catch(() => undefined)) ?? advised(isError(error) ? error.message : String(error))
   const code: unknown = isError(error) ? Reflect.get(error, 'code') : undefined
   return Object.assign(new Error(why, { cause: error }), code === undefined ? {} : { code })
 }

@@ -1,8 +1,10 @@
+import type { Credentials, RedisAddress } from '../../../address/redis.js'
+import type { Host } from '../../../address/syntax.js'
+import { tlsOptions } from '../../../address/tls-options.js'
 import { obstacleFrom } from './errors.js'
 import { OwnLink } from './glide/own-link.js'
 import { ReplyError, type Reply } from './glide/resp.js'
 import { advised } from './shared/advice.js'
-import type { Address, Credentials, Host } from './shared/address.js'
 import { within } from '../../../within.js'
 
 /** For one server: whoever waits for this has waited for long. */
@@ -15,17 +17,18 @@ type Ask = (args: readonly string[]) => Promise<Reply>
 /**
  * Why there is no connection to an address: each of its hosts is asked once more, by a plain connection. The libraries often say
  * only that theirs is closed, or nothing at all, and each in words of its own. Undefined: they all answer as they should.
- * Never rejects.
+ * Rejects only if a certificate file cannot be read.
  */
-export async function whyNot(address: Address): Promise<string | undefined> {
+export async function whyNot(address: RedisAddress): Promise<string | undefined> {
   const reasons = await Promise.all(address.hosts.map((host) => reasonAt(host, address)))
   const told = [...new Set(reasons.filter((reason) => reason !== undefined))]
   return told.length === 0 ? undefined : advised(told.join(', '))
 }
 
-async function reasonAt(host: Host, address: Address): Promise<string | undefined> {
+async function reasonAt(host: Host, address: RedisAddress): Promise<string | undefined> {
   switch (address.kind) {
     case 'server':
+    case 'socket':
       return trouble(host, address, (ask) => ask(['PING']))
     case 'cluster':
       return trouble(host, address, async (ask) => {
@@ -54,10 +57,10 @@ async function primaryKnownTo(ask: Ask, name: string): Promise<Host> {
 /** What keeps a server from answering; undefined: nothing. */
 async function trouble(
   { host, port }: Host,
-  { tls, username, password }: Credentials & { readonly tls: boolean },
+  { tls, username, password }: Credentials & Pick<RedisAddress, 'tls'>,
   question: (ask: Ask) => Promise<unknown>,
 ): Promise<string | undefined> {
-  const target = { host, port, tls: tls ? { rejectUnauthorized: true } : undefined }
+  const target = { host, port, tls: tlsOptions(tls) }
   const link = new OwnLink(target, { onDrop: () => undefined })
   const asking = async (): Promise<void> => {
     await link.connected

@@ -1,5 +1,5 @@
 import { connect, type Socket } from 'node:net'
-import type { SqlAddress } from './address.js'
+import type { MysqlAddress } from '../../../address/sql.js'
 import { MYSQL_SESSION } from './mysql-session.js'
 import { OwnConnection } from './own-connection.js'
 import type { SqlAnswer, SqlConnection, SqlDriver } from '../connections/port.js'
@@ -26,16 +26,21 @@ export function refuseMariadb(client: Unknown): void {
   if (hasMethods(client, ['query', 'batch', 'importFile', 'escapeId'])) throw new TypeError(HIDDEN)
 }
 
-/** A driver for an address. `settings` are those of mysql2, which the package understands. */
-export function mariadbDriver(library: MariadbModule, address: SqlAddress, settings: Unknown): SqlDriver {
+/** A driver for an address. `settings` is called for each connection. */
+export function mariadbDriver(
+  library: MariadbModule,
+  address: MysqlAddress,
+  settings: () => Unknown,
+): SqlDriver {
   const { host = 'localhost', port = 3_306 } = address
   return {
     name: 'mariadb',
     dialect: 'mysql',
     address: written('mysql', address),
-    connect: (limitMs = OPENING_MS) => {
+    connect: async (limitMs = OPENING_MS) => {
+      const given = settings()
       const socket = host.startsWith('/') ? connect(host) : connect({ host, port, noDelay: true })
-      return open(library.createConnection({ ...settings, ...oursOver(socket, limitMs) }), socket, limitMs)
+      return open(library.createConnection({ ...given, ...oursOver(socket, limitMs) }), socket, limitMs)
     },
   }
 }

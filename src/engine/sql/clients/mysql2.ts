@@ -1,4 +1,3 @@
-import type { SqlAddress } from './address.js'
 import { MYSQL_SESSION } from './mysql-session.js'
 import { OwnConnection } from './own-connection.js'
 import { PACKAGES } from './packages.js'
@@ -73,25 +72,6 @@ export function mysql2Driver(library: () => Promise<Mysql2Module>, settings: Unk
       database: word(database),
     }),
     connect: async (limitMs = OPENING_MS) => open(await library(), settings, limitMs),
-  }
-}
-
-/** An address as settings of mysql2. */
-export function mysql2Settings({ host, port, user, password, database, parameters }: SqlAddress): Unknown {
-  const others: Unknown = Object.fromEntries(
-    Object.entries(parameters).map(([name, value]) => [name, valueOf(value)]),
-  )
-  const target = host?.startsWith('/') ? { socketPath: host } : { host, port }
-  const ssl = others['ssl'] === true ? {} : others['ssl']
-  return { ...others, ssl, ...target, user, password, database }
-}
-
-/** As mysql2 reads it: JSON, or a word. */
-function valueOf(text: string): unknown {
-  try {
-    return JSON.parse(text) as unknown
-  } catch {
-    return text
   }
 }
 

@@ -1,4 +1,5 @@
-import type { Address } from '../shared/address.js'
+import type { RedisAddress } from '../../../../address/redis.js'
+import { tlsOptions } from '../../../../address/tls-options.js'
 import { UnknownToLibrary } from '../shared/connect-errors.js'
 import type { Opening } from '../connect.js'
 
@@ -13,8 +14,8 @@ export interface GlideModule {
   readonly GlideClusterClient: { createClient(options: object): Promise<Client> }
 }
 
-/** A client of valkey-glide for an address. @throws TypeError for Sentinels, which that library does not know */
-export function openGlide(library: GlideModule, address: Address): Opening {
+/** A client of valkey-glide for an address. @throws TypeError for Sentinels, sockets and client certificates, which it lacks */
+export function openGlide(library: GlideModule, address: RedisAddress): Opening {
   const made = clientFor(library, address)
   const answering = async (): Promise<object> => {
     const client = await made
@@ -45,16 +46,31 @@ async function checkDatabase(client: Client, database: number): Promise<void> {
     )
 }
 
-function clientFor({ GlideClient, GlideClusterClient }: GlideModule, address: Address): Promise<Client> {
-  const { hosts: addresses, tls: useTLS, username, password } = address
+function clientFor({ GlideClient, GlideClusterClient }: GlideModule, address: RedisAddress): Promise<Client> {
+  const { hosts: addresses, username, password } = address
   const who = password === undefined ? {} : { credentials: { ...(username && { username }), password } }
-  const shared = { addresses, useTLS, ...who }
+  const shared = { addresses, ...tlsOf(address), ...who }
   switch (address.kind) {
     case 'server':
       return GlideClient.createClient({ ...shared, databaseId: address.database })
+    case 'socket':
+      throw new UnknownToLibrary('valkey-glide does not support Unix sockets: install ioredis or redis')
     case 'sentinel':
       throw new UnknownToLibrary(NO_SENTINELS)
     case 'cluster':
       return GlideClusterClient.createClient({ ...shared, databaseId: address.database })
   }
+}
+
+function tlsOf(address: RedisAddress): object {
+  const options = tlsOptions(address.tls)
+  if (options === undefined) return { useTLS: false }
+  const { ca, rejectUnauthorized, cert, pfx } = options
+  if (cert !== undefined || pfx !== undefined)
+    throw new UnknownToLibrary('valkey-glide does not support client certificates: install ioredis or redis')
+  const tlsAdvancedConfiguration = {
+    ...(ca !== undefined && { rootCertificates: ca }),
+    ...(rejectUnauthorized === false && { insecure: true }),
+  }
+  return { useTLS: true, advancedConfiguration: { tlsAdvancedConfiguration } }
 }

@@ -14,7 +14,8 @@ export interface Target {
 export interface TlsSettings {
   /** The trusted certificate authorities; undefined for Node's own. */
   readonly ca?: string | Buffer | string[] | undefined
-  readonly rejectUnauthorized: boolean
+  /** True by default. */
+  readonly rejectUnauthorized?: boolean
 }
 
 /** The events of a connection. */

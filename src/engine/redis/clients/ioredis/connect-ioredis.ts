@@ -1,4 +1,5 @@
-import type { Address } from '../shared/address.js'
+import type { RedisAddress } from '../../../../address/redis.js'
+import { tlsOptions } from '../../../../address/tls-options.js'
 import { troublesOf, UnknownToLibrary } from '../shared/connect-errors.js'
 import type { Opening } from '../connect.js'
 
@@ -20,7 +21,7 @@ const ONE_DATABASE =
   'ioredis uses database 0 only in a cluster: install redis or @valkey/valkey-glide to connect to another one'
 
 /** A client of ioredis for an address. @throws TypeError for a cluster's database other than 0, which that library does not know */
-export function openIoredis(library: IoredisModule, address: Address): Opening {
+export function openIoredis(library: IoredisModule, address: RedisAddress): Opening {
   const client = clientFor(library, address)
   const troubles = troublesOf(client)
   const close = (): Promise<void> => {
@@ -30,7 +31,7 @@ export function openIoredis(library: IoredisModule, address: Address): Opening {
   return { client: answering(client, address), troubles, close }
 }
 
-async function answering(client: Client, address: Address): Promise<object> {
+async function answering(client: Client, address: RedisAddress): Promise<object> {
   await client.connect()
   await client.ping()
   // The library stays in database 0 if the server refuses the other one, and says that it is ready.
@@ -44,24 +45,27 @@ async function answering(client: Client, address: Address): Promise<object> {
  */
 const LIVELY = { socketTimeout: 10_000 } as const
 
-function clientFor({ Redis, Cluster }: IoredisModule, address: Address): Client {
-  const { hosts, tls: secure, username, password } = address
-  const tls = secure ? {} : undefined
+function clientFor({ Redis, Cluster }: IoredisModule, address: RedisAddress): Client {
+  const { hosts, username, password, database: db, family } = address
+  const tls = tlsOptions(address.tls)
+  const link = { ...LIVELY, tls, ...(family !== undefined && { family }) }
   switch (address.kind) {
     case 'server':
-      return new Redis(address.url, { ...LIVELY, lazyConnect: true })
+      return new Redis(address.url, { ...link, lazyConnect: true })
+    case 'socket':
+      return new Redis({ ...link, path: address.path, db, username, password, lazyConnect: true })
     case 'sentinel': {
-      const { name, database: db, sentinel } = address
+      const { name, sentinel } = address
       const sentinels = { sentinels: hosts, sentinelUsername: sentinel.username, sentinelTLS: tls }
       const passwords = { password, sentinelPassword: sentinel.password }
-      const security = { tls, enableTLSForSentinelMode: secure }
+      const security = { enableTLSForSentinelMode: tls !== undefined }
       return new Redis({
-        ...{ ...sentinels, ...passwords, ...security, ...LIVELY },
+        ...{ ...sentinels, ...passwords, ...security, ...link },
         ...{ name, db, username, lazyConnect: true },
       })
     }
     case 'cluster':
       if (address.database > 0) throw new UnknownToLibrary(ONE_DATABASE)
-      return new Cluster(hosts, { lazyConnect: true, redisOptions: { ...LIVELY, username, password, tls } })
+      return new Cluster(hosts, { lazyConnect: true, redisOptions: { ...link, username, password } })
   }
 }

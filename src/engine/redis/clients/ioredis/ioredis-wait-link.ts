@@ -1,4 +1,4 @@
-import { withoutSecrets } from '../shared/address.js'
+import { withoutSecrets } from '../../../../without-secrets.js'
 import { AskedSlots } from '../shared/asked-slots.js'
 import { noLink } from '../errors.js'
 import { ONE_LINK, openOwn, type IoredisClient, type IoredisOptions } from './ioredis-client.js'

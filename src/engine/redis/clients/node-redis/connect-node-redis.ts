@@ -1,4 +1,5 @@
-import type { Address, Credentials } from '../shared/address.js'
+import type { Credentials, RedisAddress } from '../../../../address/redis.js'
+import { tlsOptions } from '../../../../address/tls-options.js'
 import { troublesOf } from '../shared/connect-errors.js'
 import type { Opening } from '../connect.js'
 
@@ -20,7 +21,7 @@ export interface NodeRedisModule {
 }
 
 /** A client of node-redis for an address. */
-export function openNodeRedis(library: NodeRedisModule, address: Address): Opening {
+export function openNodeRedis(library: NodeRedisModule, address: RedisAddress): Opening {
   const { client, ping } = clientFor(library, address)
   const troubles = troublesOf(client)
   const answering = async (): Promise<object> => {
@@ -36,20 +37,27 @@ interface Made {
   readonly ping: () => Promise<unknown>
 }
 
-function clientFor(library: NodeRedisModule, address: Address): Made {
-  const { hosts, tls } = address
-  const sockets = hosts.map(({ host, port }) => ({ host, port, ...(tls && { tls }) }))
+function clientFor(library: NodeRedisModule, address: RedisAddress): Made {
+  const { hosts, database, family } = address
+  const tls = tlsOptions(address.tls)
+  const socket = { ...(tls && { ...tls, tls: true }), ...(family !== undefined && { family }) }
+  // node-redis writes into the object that it is given.
+  const options = (who: Credentials): object => ({ ...given(who), socket: { ...socket } })
   switch (address.kind) {
-    case 'server': {
-      const client = library.createClient({ url: address.url })
+    case 'server':
+    case 'socket': {
+      const client = library.createClient(
+        address.kind === 'server'
+          ? { url: address.url, socket }
+          : { ...given(address), database, socket: { path: address.path } },
+      )
       return { client, ping: () => client.ping() }
     }
     case 'sentinel': {
-      const options = (who: Credentials): object => ({ ...given(who), ...(tls && { socket: { tls } }) })
       const client = library.createSentinel({
         name: address.name,
         sentinelRootNodes: hosts,
-        nodeClientOptions: { ...options(address), database: address.database },
+        nodeClientOptions: { ...options(address), database },
         sentinelClientOptions: options(address.sentinel),
         // Without this option, a server's refusal of the connection is not reported.
         passthroughClientErrorEvents: true,
@@ -58,8 +66,8 @@ function clientFor(library: NodeRedisModule, address: Address): Made {
     }
     case 'cluster': {
       const client = library.createCluster({
-        rootNodes: sockets.map((socket) => ({ socket })),
-        defaults: { ...given(address), database: address.database, ...(tls && { socket: { tls } }) },
+        rootNodes: hosts.map((host) => ({ socket: { ...socket, ...host } })),
+        defaults: { ...options(address), database },
       })
       return { client, ping: () => client.sendCommand(undefined, false, ['PING']) }
     }
@@ -68,7 +76,7 @@ function clientFor(library: NodeRedisModule, address: Address): Made {
 
 function given({ username, password }: Credentials): Credentials {
   return {
-    ...(username !== undefined && username !== '' && { username }),
+    ...(username !== undefined && { username }),
     ...(password !== undefined && { password }),
   }
 }

@@ -1,4 +1,4 @@
-import { withoutSecrets } from '../shared/address.js'
+import { withoutSecrets } from '../../../../without-secrets.js'
 import { slotOf } from '../slot.js'
 import { noLink } from '../errors.js'
 import type { WaitLink, WaitLinkSource } from '../shared/wait-connections.js'

@@ -16,7 +16,10 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/alert.*certificate/, 'the server requires a client certificate that it trusts'],
   [/does not match certificate/, 'connect with a host name that the certificate lists'],
   [/certificate has expired/, "renew the server's certificate"],
-  [/certificate/, 'add its certificate authority to NODE_EXTRA_CA_CERTS'],
+  [
+    /certificate/,
+    'name its CA in NODE_EXTRA_CA_CERTS, in ?sslrootcert=, or for ZooKeeper in zookeeper.tls.ca',
+  ],
   [
     /ECONNRESET|EPIPE|Connection is closed|closed the connection|Socket closed|unexpectedly terminated/,
     'the server closed the connection: check its log, and whether it expects TLS',

@@ -1,0 +1,162 @@
+// The syntax that all addresses share. A message never quotes the address, since a misplaced delimiter can put a
+// password into any part of it.
+
+/** One `name=value` pair of the query. */
+export interface Parameter {
+  readonly name: string
+  readonly value: string
+  /** The pair as it was written, for drivers that parse the address again. */
+  readonly raw: string
+  /** How a message refers to it, such as "the parameter sslmode". */
+  readonly label: string
+}
+
+/** An address split at its delimiters. Only `parameters` are percent-decoded. */
+export interface Parts {
+  /** In lower case. */
+  readonly scheme: string
+  /** The text before the `@`. */
+  readonly login: string | undefined
+  readonly hosts: string
+  /** Empty, or with its leading slash. */
+  readonly path: string
+  /** Whether white space was removed from the end of the path. */
+  readonly pathWasTrimmed: boolean
+  readonly parameters: readonly Parameter[]
+}
+
+/** A host name, an IP address without brackets or the path of a socket, and a port. */
+export interface Host {
+  readonly host: string
+  readonly port: number
+}
+
+/** Matches the names of parameters whose values are secret. */
+export const SECRET_NAME = /pass|pwd|secret|token|key|credential/i
+
+const FORM = /^([^:]*):\/\/(?:([^/?]*)@)?([^/?@]*)(\/[^?]*)?(?:\?(.*))?$/s
+const HOST = /^(?:\[([0-9a-f:.]+)\]|([^:[\]=&;]*))(?::(\d{1,5}))?$/i
+const MAX_PORT = 65_535
+/** `\s` includes the byte order mark and the no-break space, but not the zero-width space. */
+const BLANK = /[\s\u200B]/
+const QUOTES = ['""', "''", '``', '\u201C\u201D', '\u2018\u2019']
+/** The parameters in whose values an `@` is not the end of a password that contains a `?`. */
+const MAY_HAVE_AT = /user|pass|pwd|name$|^options$|ssl|tls|socket|^host$|^path$/i
+/** As in .NET's connection strings: `host:6380,password=…`. */
+const PAIR_IN_HOSTS = new RegExp(`,\\w*(${SECRET_NAME.source})\\w*=|,ssl=`, 'i')
+const ENCODE = 'In a user or password write %23 for #, %2F for /, %3F for ? and %40 for @'
+
+/** The error for a malformed address. `problem` continues the sentence "The address". */
+export function invalid(problem: string): TypeError {
+  return new TypeError(`The address ${problem}`)
+}
+
+/**
+ * Removes what env files and terminals add: leading white space, and a pair of quotes with the white space around it.
+ * Other trailing white space stays, because ZooKeeper has to refuse it.
+ */
+export function unwrap(text: string): string {
+  const rest = text.replace(/^[\s\u200B]+/, '')
+  const trimmed = trimEnd(rest)
+  return QUOTES.includes(trimmed.charAt(0) + trimmed.slice(-1)) ? trimmed.slice(1, -1).trimStart() : rest
+}
+
+/** Like `String.trimEnd`, but also removes zero-width spaces. */
+export function trimEnd(text: string): string {
+  let end = text.length
+  while (BLANK.test(text.charAt(end - 1))) end--
+  return text.slice(0, end)
+}
+
+/** Splits `scheme://login@hosts/path?query`. @throws TypeError */
+export function split(text: string): Parts {
+  if (/\s#[^@]*$/.test(text)) throw invalid('ends with a comment: put the comment on a line of its own')
+  if (text.includes('#')) throw invalid(`contains a #. ${ENCODE}`)
+  const [, scheme, login, hosts = '', fullPath = '', query = ''] = FORM.exec(text) ?? []
+  if (scheme === undefined) throw invalid('must have :// after its scheme')
+  const path = trimEnd(fullPath)
+  const parameters = parametersOf(trimEnd(query))
+  const hasStrayAt = parameters.some(
+    ({ name, raw }) => raw.includes('@') && (name.includes('@') || !MAY_HAVE_AT.test(name)),
+  )
+  if (hasStrayAt || path.includes('@')) throw invalid(`has an @ after the host. ${ENCODE}`)
+  if (PAIR_IN_HOSTS.test(`${login ?? ''}@${hosts}`))
+    throw invalid('has settings among its hosts: write user:password@host:port?name=value')
+  if (/[\r\n]/.test(path)) throw invalid('contains a line break')
+  const pathWasTrimmed = path !== fullPath
+  return {
+    scheme: scheme.toLowerCase(),
+    login,
+    hosts: trimEnd(hosts).trim(),
+    path,
+    pathWasTrimmed,
+    parameters,
+  }
+}
+
+function parametersOf(query: string): Parameter[] {
+  // What follows a secret may be the rest of it, cut off by an unencoded &.
+  let afterSecret = false
+  const pairs = query.split('&').filter((raw) => raw !== '')
+  return pairs.map((raw, i) => {
+    const [name = '', value = ''] = [...new URLSearchParams(`&${raw}`)][0] ?? []
+    const isPrintable = !afterSecret && raw.includes('=') && /^[\w.[\]-]{1,40}$/.test(name)
+    afterSecret ||= SECRET_NAME.test(raw)
+    return { name, value, raw, label: isPrintable ? `the parameter ${name}` : `parameter number ${i + 1}` }
+  })
+}
+
+/** The last value of a parameter; undefined if it is missing or empty. */
+export function valueOf(parameters: readonly Parameter[], name: string): string | undefined {
+  return nonEmpty(parameters.filter((parameter) => parameter.name === name).at(-1)?.value)
+}
+
+/** Undefined for an empty string, which drivers treat as a missing setting. */
+export function nonEmpty(text: string | undefined): string | undefined {
+  return text === '' ? undefined : text
+}
+
+/** The decoded user and password. The password is undefined if the login has no colon. @throws TypeError */
+export function credentialsOf({ login }: Parts): { readonly user?: string; readonly password?: string } {
+  if (login === undefined) return {}
+  const colon = login.indexOf(':')
+  if (colon < 0) return { user: decode(login) }
+  return { user: decode(login.slice(0, colon)), password: decode(login.slice(colon + 1)) }
+}
+
+/** The hosts, separated by commas or white space. A host may be empty, and a port undefined. @throws TypeError */
+export function hostsOf({ hosts }: Parts): { readonly host: string; readonly port: number | undefined }[] {
+  return hosts.split(/\s*,\s*|\s+/).map((text, i) => {
+    const [, ipv6, name, digits] = HOST.exec(text) ?? []
+    const host = ipv6 ?? name
+    const port = digits === undefined ? undefined : Number(digits)
+    if (host === undefined || port === 0 || (port ?? 0) > MAX_PORT) throw invalidHost(i)
+    return { host: decode(host), port }
+  })
+}
+
+/** The error for the host at this index. */
+export function invalidHost(index: number): TypeError {
+  const expected = `host:port or [IPv6]:port with a port from 1 to ${MAX_PORT}`
+  return invalid(`has an invalid host (number ${index + 1}): expected ${expected}. ${ENCODE}`)
+}
+
+/** `host:port`, with brackets around an IPv6 address. */
+export function formatHost({ host, port }: Host): string {
+  return `${host.includes(':') ? `[${host}]` : host}:${port}`
+}
+
+/** Builds a URL from parts as they were written. */
+export function join({ scheme, login, hosts, path, parameters }: Omit<Parts, 'pathWasTrimmed'>): string {
+  const query = parameters.map(({ raw }) => raw).join('&')
+  return `${scheme}://${login === undefined ? '' : `${login}@`}${hosts}${path}${query === '' ? '' : `?${query}`}`
+}
+
+/** Percent-decodes one part. @throws TypeError */
+export function decode(part: string): string {
+  try {
+    return decodeURIComponent(part)
+  } catch {
+    throw invalid('has a % that does not start an escape sequence: write %25')
+  }
+}

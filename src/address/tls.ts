@@ -1,0 +1,224 @@
+// What an address says about TLS, in the spellings of libpq, MySQL, JDBC, Prisma, Rails, Go and redis-py.
+import { invalid, SECRET_NAME, type Parameter, type Parts } from './syntax.js'
+
+/** Of several modes in one address the last in this list wins, so a request for TLS is never overruled. */
+const MODES = [
+  'disable',
+  'allow',
+  'prefer',
+  'on',
+  'require',
+  'no-verify',
+  'verify-ca',
+  'verify-full',
+] as const
+
+/** The values of libpq's `sslmode`, pg's `no-verify`, and `on` for `ssl=true`. */
+export type TlsMode = (typeof MODES)[number]
+
+/** The options of `node:tls` that an address gives as paths. */
+export type TlsFile = 'ca' | 'cert' | 'key' | 'pfx'
+
+/** The TLS settings of an address. */
+export interface Tls {
+  readonly mode: TlsMode
+  readonly files: Readonly<Partial<Record<TlsFile, Parameter>>>
+  /** Options of `node:tls` that the address contains literally. */
+  readonly options: Readonly<Record<string, unknown>>
+}
+
+/** What `readTls` finds. */
+export interface TlsReading {
+  /** Undefined: the address does not mention TLS. */
+  readonly tls: Tls | undefined
+  /** The parameters that are not about TLS. */
+  readonly others: readonly Parameter[]
+  readonly warnings: readonly string[]
+}
+
+/** What affects TLS besides the parameters. */
+export interface TlsContext {
+  /** The scheme or another setting needs TLS. */
+  readonly required?: boolean
+  /** Used if no parameter switches TLS on or off. */
+  readonly defaults?: readonly Parameter[]
+}
+
+/** The mode for each value, in folded spelling. `null`: the value requests nothing. */
+type Values = Readonly<Record<string, TlsMode | null>>
+
+const ON: Values = { true: 'on', 1: 'on', yes: 'on', on: 'on', enable: 'on', enabled: 'on' }
+const OFF = ['false', '0', 'no', 'off', 'disable', 'disabled', 'null']
+const off = (mode: TlsMode | null): Values => Object.fromEntries(OFF.map((value) => [value, mode]))
+const MODE_VALUES: Values = {
+  ...{ ...ON, ...off('disable'), allow: 'allow', prefer: 'prefer', preferred: 'prefer' },
+  ...{ require: 'require', required: 'require', noverify: 'no-verify', skipverify: 'no-verify' },
+  ...{ verifyca: 'verify-ca', verifyfull: 'verify-full', verifyidentity: 'verify-full' },
+}
+
+/** Parameters that switch TLS on or off. */
+const SWITCHES: Readonly<Record<string, Values>> = {
+  ...{ sslmode: MODE_VALUES, ssl: MODE_VALUES, tls: MODE_VALUES, usessl: MODE_VALUES, usetls: MODE_VALUES },
+  ...{ secure: MODE_VALUES, encrypt: MODE_VALUES },
+  requiressl: { ...ON, ...off(null) },
+  sslnegotiation: { direct: 'on', postgres: null },
+}
+
+/** Parameters that say how the server's certificate is checked. They imply TLS. */
+const CHECKS: Readonly<Record<string, Values>> = {
+  sslaccept: { strict: 'verify-full', acceptinvalidcerts: 'no-verify' },
+  sslcertreqs: {
+    ...{ none: 'no-verify', certnone: 'no-verify', optional: 'on', certoptional: 'on' },
+    ...{ required: 'on', certrequired: 'on' },
+  },
+  verifyservercertificate: { true: 'on', false: 'no-verify' },
+}
+
+/** Parameters that name files. They imply TLS. */
+const FILES: Readonly<Record<string, TlsFile>> = {
+  ...{ sslrootcert: 'ca', sslca: 'ca', sslcacerts: 'ca', tlsca: 'ca', cacert: 'ca', ca: 'ca' },
+  ...{ sslcert: 'cert', sslcertfile: 'cert', tlscert: 'cert' },
+  ...{ sslkey: 'key', sslkeyfile: 'key', tlskey: 'key', sslidentity: 'pfx' },
+}
+
+/** Matches "ssl" and "tls" as words of a name, but not in "accessLog". */
+const ABOUT_TLS = /(?:^|[^a-z])(?:ssl|tls)|(?:ssl|tls)(?:$|[^a-z])|SSL|TLS|Ssl|Tls/
+/** A pair after a wrong delimiter: a second `?`, a `;` as in `&amp;`, or an `&` or space in the path. */
+const MISPLACED_PAIR = /[?;&\s]([\w.[\]-]+)=([^?;&\s]*)/g
+
+/** Ignores case, dashes, underscores and white space: `ssl-mode`, `sslMode` and `ssl_mode` are one name. */
+export function fold(text: string): string {
+  return text.toLowerCase().replace(/[-_\s]/g, '')
+}
+
+/** Reads the TLS parameters. @throws TypeError for a request for TLS that it does not understand */
+export function readTls(parts: Parts, context: TlsContext = {}): TlsReading {
+  refuseMisplaced(parts)
+  const { parameters } = parts
+  const known = parameters.filter(({ name }) => isKnown(name))
+  const unknown = parameters.filter(({ name }) => !isKnown(name) && ABOUT_TLS.test(name))
+  const others = parameters.filter((parameter) => !known.includes(parameter) && !unknown.includes(parameter))
+  // `ssl=` comes from an empty variable in a template, whereas a bare `ssl` is a flag.
+  const given = known.filter(({ raw, value }) => value.trim() !== '' || !raw.includes('='))
+  const mode = modeOf(given, context)
+  const unsupported = unknown.filter(({ value }) => !OFF.includes(fold(value)))
+  const [first] = unsupported
+  if (first !== undefined && !isDisabled(given) && !isEnforced(mode))
+    throw invalid(`has ${first.label}, which Holdfast does not support: write sslmode=verify-full for TLS`)
+  return {
+    tls: mode === undefined ? undefined : { mode, files: filesOf(given), options: optionsOf(given) },
+    others,
+    warnings: unsupported.map(({ label }) => `Holdfast does not support ${label}, and ignores it`),
+  }
+}
+
+function isKnown(name: string): boolean {
+  const key = fold(name)
+  return key === 'sslpassword' || [SWITCHES, CHECKS, FILES].some((table) => Object.hasOwn(table, key))
+}
+
+/** Whether the mode rules out plain text with every driver. */
+function isEnforced(mode: TlsMode | undefined): boolean {
+  return mode !== undefined && MODES.indexOf(mode) >= MODES.indexOf('on')
+}
+
+/** As in libpq and JDBC, these two switch off what certificate parameters would imply. */
+function isDisabled(parameters: readonly Parameter[]): boolean {
+  const decisive = parameters.filter(({ name }) => ['sslmode', 'usessl'].includes(fold(name)))
+  return strongest(modesIn(decisive, SWITCHES)) === 'disable'
+}
+
+function modeOf(parameters: readonly Parameter[], context: TlsContext): TlsMode | undefined {
+  const own = modesIn(parameters, SWITCHES)
+  const modes = own.length > 0 ? own : modesIn(context.defaults ?? [], SWITCHES)
+  if (parameters.some(isSystemCa)) modes.push('verify-full')
+  const isOff = isDisabled(parameters) && !isEnforced(strongest(modes)) && context.required !== true
+  if (isOff) return 'disable'
+  const mode = strongest([...modes, ...modesIn(parameters, CHECKS)])
+  const isImplied = context.required === true || Object.keys(filesOf(parameters)).length > 0
+  return isImplied && !isEnforced(mode) ? 'require' : mode
+}
+
+function strongest(modes: readonly TlsMode[]): TlsMode | undefined {
+  return MODES.filter((mode) => modes.includes(mode)).at(-1)
+}
+
+function modesIn(parameters: readonly Parameter[], table: Readonly<Record<string, Values>>): TlsMode[] {
+  return parameters.flatMap(({ name, value, label }) => {
+    const values = entry(table, fold(name))
+    if (values === undefined) return []
+    const isOn = value === '' || isJson(value) || value === 'Amazon RDS'
+    const mode = entry(values, isOn ? 'true' : fold(value))
+    if (mode !== undefined) return mode ?? []
+    const expected =
+      values === MODE_VALUES
+        ? 'true, false, disable, prefer, require, verify-ca, verify-full or no-verify'
+        : Object.keys(values).join(', ')
+    throw new TypeError(`The value of ${label} is invalid: expected ${expected}`)
+  })
+}
+
+function entry<T>(table: Readonly<Record<string, T>>, key: string): T | undefined {
+  return Object.hasOwn(table, key) ? table[key] : undefined
+}
+
+function isJson(value: string): boolean {
+  return value.trimStart().startsWith('{')
+}
+
+function isSystemCa({ name, value }: Parameter): boolean {
+  return entry(FILES, fold(name)) === 'ca' && value === 'system'
+}
+
+function filesOf(parameters: readonly Parameter[]): Tls['files'] {
+  const files: Partial<Record<TlsFile, Parameter>> = {}
+  for (const parameter of parameters) {
+    const file = entry(FILES, fold(parameter.name))
+    if (file !== undefined && !isSystemCa(parameter)) files[file] = parameter
+  }
+  // In Prisma's addresses `sslcert` is the CA. In libpq's it is the client's certificate, and comes with a key.
+  const { cert, ...rest } = files
+  const isPrisma = files.pfx !== undefined || parameters.some(({ name }) => fold(name) === 'sslaccept')
+  return isPrisma && cert !== undefined && files.key === undefined ? { ca: cert, ...rest } : files
+}
+
+function optionsOf(parameters: readonly Parameter[]): Tls['options'] {
+  let options: Tls['options'] = {}
+  for (const { name, value, label } of parameters) {
+    if (fold(name) === 'sslpassword') options = { ...options, passphrase: value }
+    else if (isJson(value)) options = { ...options, ...parseObject(value, label) }
+  }
+  return options
+}
+
+function parseObject(json: string, label: string): object {
+  try {
+    return JSON.parse(json) as object
+  } catch {
+    // The SyntaxError would quote the value, which may contain a key.
+    throw new TypeError(`The value of ${label} is not valid JSON`)
+  }
+}
+
+/**
+ * Refuses a TLS or password parameter after a wrong delimiter. Repairing the delimiter would also activate other
+ * parameters, which could select another table.
+ * @throws TypeError
+ */
+export function refuseMisplaced({ path, parameters }: Parts): void {
+  const texts = parameters.filter(({ value }) => !isJson(value)).map(({ raw }) => raw.trimStart())
+  for (const text of [path, ...texts])
+    for (const [, name = '', value = ''] of text.matchAll(MISPLACED_PAIR)) {
+      const isSecurity = isKnown(name) || ABOUT_TLS.test(name) || fold(name) === 'channelbinding'
+      if ((isSecurity && !OFF.includes(fold(value))) || (text === path && SECRET_NAME.test(name)))
+        throw invalid(
+          'has a TLS or password parameter after a wrong delimiter: write ? before the first parameter, and & (not &amp;) before the others',
+        )
+    }
+}
+
+/** For stores other than PostgreSQL. @throws TypeError */
+export function refuseChannelBinding(parameters: readonly Parameter[]): void {
+  if (parameters.some(({ name, value }) => fold(name) === 'channelbinding' && fold(value) === 'require'))
+    throw invalid('requires channel binding, which only PostgreSQL has: write sslmode=verify-full')
+}

@@ -1,0 +1,45 @@
+import type { PgModule } from './pg.js'
+
+/** What is used of the connection of a client of pg. Its events are the server's messages. */
+interface Protocol {
+  on(event: string, listener: (message: { readonly mechanisms?: readonly string[] }) => void): unknown
+  emit(event: 'error', error: Error): unknown
+  readonly stream: { destroy(): void }
+}
+
+const OLD = 'channel_binding=require needs pg 8.14 or newer'
+const UNBOUND = 'channel_binding=require, but the server does not authenticate with SCRAM-SHA-256-PLUS'
+
+/**
+ * A client class that enforces `channel_binding=require`. pg's `enableChannelBinding` only prefers it, so an impostor
+ * could ask for the password, or accept the login without one.
+ */
+export function requiringChannelBinding(Client: PgModule['Client']): PgModule['Client'] {
+  return class extends Client {
+    constructor(settings: object) {
+      super(settings)
+      if (Reflect.get(this, 'enableChannelBinding') !== true) throw new TypeError(OLD)
+      enforce(this.connection as unknown as Protocol)
+    }
+  }
+}
+
+/** These listeners run before pg's own, which it adds when it connects. */
+function enforce(connection: Protocol): void {
+  let isBound = false
+  const refuse = (): void => {
+    connection.stream.destroy()
+    // A TypeError is not retried.
+    connection.emit('error', new TypeError(UNBOUND))
+  }
+  connection.on('authenticationCleartextPassword', refuse)
+  connection.on('authenticationMD5Password', refuse)
+  connection.on('authenticationSASL', ({ mechanisms = [] }) => {
+    if (!mechanisms.includes('SCRAM-SHA-256-PLUS')) refuse()
+  })
+  // pg checks the server's signature in this message, and fails if it is wrong.
+  connection.on('authenticationSASLFinal', () => (isBound = true))
+  connection.on('readyForQuery', () => {
+    if (!isBound) refuse()
+  })
+}
