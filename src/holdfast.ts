@@ -1,8 +1,8 @@
 import { resolveDoctorOptions, type ExaminationOptions } from './doctor/doctor-options.js'
-import { examineAll, type Patient } from './doctor/doctor.js'
+import { examineAll, reportOnEnsemble, reportUnreachable, type Patient } from './doctor/doctor.js'
 import type { DoctorReport } from './doctor/report.js'
 import type { LockTable, Topic } from './engine/engine.js'
-import { ClosedError } from './errors.js'
+import { ClosedError, UnavailableError } from './errors.js'
 import { checkPolicy, exponentialBackoff } from './lease/targets/backoff.js'
 import type { Lease } from './lease/hold/lease.js'
 import { Runtime } from './lease/runtime.js'
@@ -51,6 +51,7 @@ import { ownLocks, type OwnLock } from './look/own-locks.js'
 import { PreparedBacking, type Backing } from './stores/backing.js'
 import { backingAt } from './stores/by-address.js'
 import { onClient } from './stores/on-client.js'
+import { examineZooKeeper } from './stores/on-zookeeper.js'
 import { explainUnbound } from './unbound.js'
 import {
   resolveWatchKeys,
@@ -142,6 +143,36 @@ export class Holdfast implements AsyncDisposable {
     } catch (error) {
       await store.abandon()
       throw error
+    }
+  }
+
+  /**
+   * Runs the doctor on an address, and reports a failure to connect as a finding. ZooKeeper servers are examined even if
+   * they have no quorum. `settings` are the options of {@link Holdfast.connect}.
+   * @example
+   * ```ts
+   * const report = await Holdfast.doctor('zookeeper://a:2181,b:2181,c:2181/locks')
+   * console.log(report.text())
+   * ```
+   * @throws TypeError or RangeError for a bad address or option
+   */
+  static async doctor(
+    url: string,
+    options: ExaminationOptions = {},
+    settings?: HoldfastOptions,
+  ): Promise<DoctorReport> {
+    resolveDoctorOptions(options)
+    const ensemble = await examineZooKeeper(url, resolveHoldfastOptions(settings))
+    if (ensemble !== undefined) return reportOnEnsemble(ensemble)
+    let holdfast: Holdfast | undefined
+    try {
+      holdfast = await Holdfast.connect(url, settings)
+      return await holdfast.doctor(options)
+    } catch (error) {
+      if (error instanceof UnavailableError) return reportUnreachable(error)
+      throw error
+    } finally {
+      await holdfast?.close()
     }
   }
 

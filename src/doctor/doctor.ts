@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import type { Engine } from '../engine/engine.js'
-import type { AnyExamination } from '../engine/examination.js'
+import type { AnyExamination, EnsembleExamination } from '../engine/examination.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
 import type { ResolvedDoctorOptions } from './doctor-options.js'
 import { findingsOf, titleOf, type Finding } from './finding.js'
@@ -44,6 +44,21 @@ export async function examineAll(
     members.length === 0 ? [] : judgeMembers(members.map(({ engine }) => asMember(byEngine.get(engine))))
   const addresses = [...byEngine.values()].flatMap(addressesOf)
   return reportOf([...new Set(addresses)], [...found, ...compared])
+}
+
+/** Builds the report for an ensemble that was examined without a `Holdfast`. */
+export function reportOnEnsemble(examination: EnsembleExamination): DoctorReport {
+  return reportOf([...new Set(addressesOf(examination))], judgeEnsemble(examination.ensemble))
+}
+
+/** Builds the report for a store to which no connection could be opened. */
+export function reportUnreachable({ message }: Error): DoctorReport {
+  const finding = findingsOf('client')('error', 'unreachable', {
+    what: `${message.replace(/\.$/, '')}.`,
+    consequence: 'no lock can be acquired with this address, and the servers were not examined.',
+    remedy: 'check that the server is running, and the address, password and network.',
+  })
+  return reportOf([], [finding])
 }
 
 function addressesOf(examination: AnyExamination | undefined): readonly string[] {

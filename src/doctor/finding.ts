@@ -45,7 +45,9 @@ export const FINDING_CODES = [
   'old-transaction',
   'path-foreign',
   'path-missing',
+  'path-quota',
   'path-rights',
+  'path-too-large',
   'persistence-failing',
   'read-only',
   'replica-behind',
@@ -70,6 +72,7 @@ export const FINDING_CODES = [
   'table-rights',
   'table-unfit',
   'table-unlogged',
+  'trial-failed',
   'unreachable',
 ] as const
 

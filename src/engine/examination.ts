@@ -220,17 +220,24 @@ export interface DatabaseExamination {
   readonly database: DatabaseFacts | SilentServer
 }
 
-/** What a user may do with the node below which all locks are. */
-export type PathRight = 'CREATE' | 'READ'
+/** The root node of the locks: why its children cannot be listed, or those of them that need attention. */
+export type EnsemblePath =
+  | 'missing'
+  | 'unreadable'
+  | 'too-large'
+  | {
+      /** Nodes that are not locks. */
+      readonly foreign: readonly string[]
+      /** Nodes whose ACL excludes this user. */
+      readonly shut: readonly string[]
+    }
 
-/** The node below which all locks are. */
-export interface EnsemblePath {
-  /** What the user may not do there. */
-  readonly lacking: readonly PathRight[]
-  /** Nodes that are no locks. */
-  readonly foreign: readonly string[]
-  /** Nodes that another user has kept to itself. */
-  readonly shut: readonly string[]
+/** Why the doctor's trial lock failed. */
+export interface TrialFailure {
+  readonly kind: 'acl' | 'quota' | 'other'
+  /** Where it was tried: the root, or its closest existing ancestor. */
+  readonly parent: string
+  readonly why: string
 }
 
 /** What a session shows of a ZooKeeper. */
@@ -241,14 +248,18 @@ export interface EnsembleSession {
   readonly givenMs: number
   /** How many servers there are that vote. */
   readonly members: Asked<number>
-  readonly path: Asked<EnsemblePath | 'missing'>
+  readonly path: Asked<EnsemblePath>
+  /** Undefined if the trial lock worked. */
+  readonly trial: TrialFailure | undefined
 }
 
 /** A server of a ZooKeeper. */
 export interface EnsembleServer {
   readonly address: string
-  /** False: it has no majority, or begins only now. */
-  readonly serves: boolean
+  /** `rejecting`: it closes connections without a reply. */
+  readonly state: 'serving' | 'no-quorum' | 'read-only' | 'rejecting'
+  /** Whether its four-letter-word whitelist excludes `conf`. */
+  readonly hidesSettings: boolean
   /** The server's version; undefined if it does not report one. */
   readonly version: string | undefined
   /** The unit of its times; undefined: it does not say so. */

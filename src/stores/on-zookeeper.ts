@@ -1,4 +1,5 @@
 import { EngineError } from '../engine/engine.js'
+import type { EnsembleExamination } from '../engine/examination.js'
 import { LineEngine } from '../engine/line/line-engine.js'
 import { parseZooKeeperAddress } from '../engine/zookeeper/client/address.js'
 import { ZooKeeperStore } from '../engine/zookeeper/zookeeper-store.js'
@@ -6,6 +7,7 @@ import { isError } from '../util/is-error.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
 import { PreparedBacking } from './backing.js'
 import type { Reached } from './by-address.js'
+import { refuseMisplaced } from './misplaced.js'
 
 /** Opens a session with the ensemble of an address. @throws TypeError for a bad address; rejects with what went wrong last */
 export async function reachZooKeeper(
@@ -13,9 +15,8 @@ export async function reachZooKeeper(
   settings: ResolvedHoldfastOptions,
   openWithinMs: number,
 ): Promise<Reached> {
-  const { clock, commandTimeout: patienceMs, lockWatchdogTimeout: timeoutMs, zookeeper, identity } = settings
-  const address = parseZooKeeperAddress(url)
-  const store = new ZooKeeperStore({ address, timeoutMs, openWithinMs, clock, ...zookeeper }, identity)
+  const { clock, commandTimeout: patienceMs } = settings
+  const store = storeAt(url, settings, openWithinMs)
   const session = await store.open(true).catch((error: unknown) => {
     throw error instanceof EngineError && isError(error.cause) ? error.cause : error
   })
@@ -26,4 +27,20 @@ export async function reachZooKeeper(
     }),
     abandon: () => session.close(),
   }
+}
+
+/** Examines an ensemble without connecting first. Undefined for another store's address. @throws TypeError for a bad address or option */
+export function examineZooKeeper(
+  url: string,
+  settings: ResolvedHoldfastOptions,
+): Promise<EnsembleExamination> | undefined {
+  if (!/^zookeepers?:/i.test(url)) return undefined
+  refuseMisplaced(settings, 'zookeeper')
+  return storeAt(url, settings, settings.commandTimeout).examine(settings.commandTimeout)
+}
+
+function storeAt(url: string, settings: ResolvedHoldfastOptions, openWithinMs: number): ZooKeeperStore {
+  const { clock, lockWatchdogTimeout: timeoutMs, zookeeper, identity } = settings
+  const address = parseZooKeeperAddress(url)
+  return new ZooKeeperStore({ address, timeoutMs, openWithinMs, clock, ...zookeeper }, identity)
 }

@@ -57,7 +57,7 @@ describe('a host name with several addresses', () => {
     await listen('127.0.0.3', port, (socket) => socket.resume().end('HTTP/1.1 400 Bad Request\r\n\r\n'))
     resolveNames({ 'ensemble.test': ['127.0.0.2', '127.0.0.3'] })
     await expect(openAt(`zookeeper://ensemble.test:${port}`, { openWithinMs: 2_000 })).rejects.toThrow(
-      /at 127\.0\.0\.2: .* no quorum, .* maxClientCnxns.*; .* at 127\.0\.0\.3: the reply is not from ZooKeeper/,
+      /at 127\.0\.0\.2: .* maxClientCnxns.*; .* at 127\.0\.0\.3: the reply is not from ZooKeeper/,
     )
   })
 })
@@ -144,5 +144,6 @@ test('an oversized listing fails alone, and the connection stays open', async ()
   const holdfast = await scene.holdfast({ lockWatchdogTimeout: 60_000, commandTimeout: 10_000 }, url)
   await using lease = await holdfast.lock('job').acquire()
   await expect(holdfast.locks().next()).rejects.toThrow(/too large to list \/crowded: \d+ bytes/)
+  expect((await holdfast.doctor()).findings[0]).toMatchObject({ code: 'path-too-large' })
   expect(await lease.release()).toBe('released')
 })

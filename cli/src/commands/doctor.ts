@@ -1,4 +1,4 @@
-import type { DoctorOptions } from 'holdfast'
+import { Holdfast, type DoctorOptions, type DoctorReport } from 'holdfast'
 import { connected } from '../connection.js'
 import { CODES, Exit } from '../exit.js'
 import { print } from '../output/print.js'
@@ -8,10 +8,21 @@ import type { LookOptions } from './look.js'
 /** What is examined. */
 export interface ExaminationOptions extends LookOptions, Pick<DoctorOptions, 'objects' | 'name'> {}
 
-/** Examines the servers. @throws Exit if there is an error or a warning */
+/** Examines the servers. @throws Exit if there is an error or a warning, or no connection */
 export async function doctor(options: ExaminationOptions): Promise<void> {
-  const { objects, name } = options
-  const report = await connected(options, {}, (holdfast) => holdfast.doctor({ objects, name }))
-  print(options.json === true ? json(report) : visibleLines(report.text().trimEnd()))
+  const { url, objects, name } = options
+  const show = (report: DoctorReport): void => {
+    print(options.json === true ? json(report) : visibleLines(report.text().trimEnd()))
+  }
+  let report: DoctorReport
+  try {
+    report = await connected(options, {}, (holdfast) => holdfast.doctor({ objects, name }))
+  } catch (error) {
+    // ZooKeeper servers report their state even when they give no session.
+    if (error instanceof Exit && error.code === CODES.unavailable && /^zookeepers?:/i.test(url))
+      show(await Holdfast.doctor(url, { objects, name }))
+    throw error
+  }
+  show(report)
   if (!report.ok) throw new Exit(CODES.busy)
 }

@@ -6,7 +6,7 @@ import type {
   SilentServer,
 } from '../../engine/examination.js'
 import { findingsOf, type Find, type Finding } from '../finding.js'
-import { judgePath } from './judge-path.js'
+import { judgePath, judgeTrial } from './judge-path.js'
 import { judgeSession } from './judge-session.js'
 
 type Ensemble = EnsembleExamination['ensemble']
@@ -16,13 +16,19 @@ export function judgeEnsemble(ensemble: Ensemble): readonly Finding[] {
   const { servers, session, path } = ensemble
   const find = findingsOf(servers.map(({ address }) => address).join(','))
   const away = servers.flatMap((server) => judgeServer(server, 'value' in session))
-  if ('why' in session) return away.length > 0 ? away : [refused(session.why, find)]
-  const tickMs = servers.flatMap((server) => ('tickMs' in server ? (server.tickMs ?? []) : [])).at(0)
+  const serving = servers.filter(
+    (server): server is EnsembleServer => 'state' in server && server.state === 'serving',
+  )
+  if ('why' in session) return serving.length > 0 ? [refused(session.why, find), ...away] : away
+  const tickMs = serving.flatMap((server) => server.tickMs ?? []).at(0)
+  const { trial } = session.value
   return [
     whereabouts(ensemble, session.value, find),
     ...away,
     ...judgeMembers(servers.length, session.value, find),
     ...judgeSession(session.value, tickMs, find),
+    ...(tickMs === undefined && serving.some(({ hidesSettings }) => hidesSettings) ? [hidden(find)] : []),
+    ...(trial === undefined ? [] : [judgeTrial(trial, find)]),
     ...judgePath(path, session.value.path, find),
   ]
 }
@@ -42,10 +48,23 @@ function judgeServer(server: EnsembleServer | SilentServer, others: boolean): re
         remedy: 'start it; and check the address, port, TLS and network.',
       }),
     ]
-  if (server.serves) return []
+  if (server.state === 'serving') return []
+  if (server.state === 'rejecting')
+    return [
+      find(severity, 'unreachable', {
+        what: 'It accepts connections and closes them without a reply, as a server does that has reached maxClientCnxns for this host.',
+        consequence:
+          'existing connections keep working, but this host cannot connect or reconnect to this server.',
+        remedy:
+          'look for "Too many connections" in its log, and raise maxClientCnxns or maxCnxns. Otherwise check that both sides use TLS or neither does, and any proxy between them.',
+      }),
+    ]
   return [
     find(severity, 'no-quorum', {
-      what: 'It is running but not serving requests: it sees no quorum in its ensemble, or has just been started.',
+      what:
+        server.state === 'read-only'
+          ? 'It is in read-only mode, because it has no quorum.'
+          : 'It is running but not serving requests: it has no quorum, or is still starting.',
       consequence,
       remedy:
         'start the others, and check that the servers can reach each other at their server.N addresses, on both ports.',
@@ -55,9 +74,17 @@ function judgeServer(server: EnsembleServer | SilentServer, others: boolean): re
 
 function refused(why: string, find: Find): Finding {
   return find('error', 'unreachable', {
-    what: `The servers are running, but no session could be opened: ${why.replace(/\.$/, '')}.`,
-    consequence: 'nobody can acquire, and leases that are held are lost when they expire.',
-    remedy: 'check the user and password, and whether maxClientCnxns is reached.',
+    what: `A server is running, but no session could be opened: ${why.replace(/\.$/, '')}.`,
+    consequence: 'no process with these settings can connect, or replace a session that has expired.',
+    remedy: 'check the user, the password and zookeeper.login, and the server log.',
+  })
+}
+
+function hidden(find: Find): Finding {
+  return find('note', 'not-told', {
+    what: 'The four-letter word conf is not in 4lw.commands.whitelist.',
+    consequence: 'the session timeout was not checked against tickTime. Locks do not need this command.',
+    remedy: 'add conf to the whitelist, or check that the session timeout is at least two ticks.',
   })
 }
 
@@ -90,7 +117,7 @@ function judgeMembers(named: number, { members }: EnsembleSession, find: Find): 
     find('note', 'ensemble-partial', {
       what: `The ensemble has ${String(count)} servers that vote, and the address names ${String(named)}.`,
       consequence: `when ${named === 1 ? 'that one is' : 'those are'} down, this process loses its locks, even if the others are up.`,
-      remedy: 'list all of them in the address, unless a host name in it resolves to all.',
+      remedy: 'list all of them in the address, or use a host name that resolves to all.',
     }),
   ]
 }

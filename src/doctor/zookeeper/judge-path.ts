@@ -1,16 +1,12 @@
 /** Checks the existence, permissions and children of the locks' parent node. */
-import type { Asked, EnsemblePath } from '../../engine/examination.js'
+import type { Asked, EnsemblePath, TrialFailure } from '../../engine/examination.js'
 import type { Find, Finding } from '../finding.js'
 
 const MOST_NAMES = 5
 const LONGEST_NAME = 60
 
-/** Judges the path of the address. */
-export function judgePath(
-  path: string,
-  found: Asked<EnsemblePath | 'missing'>,
-  find: Find,
-): readonly Finding[] {
+/** Judges the root node and its children. */
+export function judgePath(path: string, found: Asked<EnsemblePath>, find: Find): readonly Finding[] {
   if ('why' in found)
     return [
       find('note', 'not-told', {
@@ -20,29 +16,59 @@ export function judgePath(
       }),
     ]
   if (found.value === 'missing') return [missing(path, find)]
-  const { lacking, foreign, shut } = found.value
+  if (found.value === 'unreadable') return [lacks(path, 'READ', find)]
+  if (found.value === 'too-large') return [tooLarge(path, find)]
+  const { foreign, shut } = found.value
   return [
-    ...(lacking.length > 0 ? [lacks(path, lacking, find)] : []),
     ...(shut.length > 0 ? [closed(path, shut, find)] : []),
     ...(foreign.length > 0 ? [strange(path, foreign, find)] : []),
   ]
 }
 
-function missing(path: string, find: Find): Finding {
-  return find('error', 'path-missing', {
-    what: `${path} is not there: somebody has removed it since this process connected.`,
-    consequence: 'locks that have no node yet cannot be acquired.',
-    remedy: `create ${path} with zkCli.sh, or restart this process, which creates it.`,
+/** Reports a failed trial lock, which is always an error. */
+export function judgeTrial({ kind, parent, why }: TrialFailure, find: Find): Finding {
+  if (kind === 'acl') return lacks(parent, 'CREATE', find)
+  if (kind === 'quota')
+    return find('error', 'path-quota', {
+      what: `A trial lock below ${parent} was refused with QuotaExceeded.`,
+      consequence: 'locks cannot be acquired until nodes are removed.',
+      remedy:
+        'raise the hard quota of this path or its ancestor (listquota and setquota in zkCli.sh). A lock needs two nodes, and one more for each waiter.',
+    })
+  return find('error', 'trial-failed', {
+    what: `A trial lock below ${parent} failed: ${why.replace(/\.$/, '')}.`,
+    consequence: 'real locks are likely to fail in the same way.',
+    remedy:
+      'remove that cause; the server log may have details. After a lost connection, run the doctor again.',
   })
 }
 
-function lacks(path: string, lacking: readonly string[], find: Find): Finding {
+function missing(path: string, find: Find): Finding {
+  return find('note', 'path-missing', {
+    what: `${path} does not exist.`,
+    consequence: 'no program holds a lock there. The next lock creates the path, if the ACL allows it.',
+    remedy: 'if you expected locks there, check the path in the address.',
+  })
+}
+
+function lacks(path: string, permission: 'CREATE' | 'READ', find: Find): Finding {
   return find('error', 'path-rights', {
-    what: `The user lacks rights on ${path}: ${lacking.join(', ')}.`,
-    consequence: lacking.includes('CREATE')
-      ? 'locks that have no node yet cannot be acquired.'
-      : 'holdfast.locks() finds nothing.',
+    what: `The user lacks rights on ${path}: ${permission}. The server answered NoAuth.`,
+    consequence:
+      permission === 'CREATE'
+        ? 'locks that have no node yet cannot be acquired.'
+        : 'Holdfast.connect() and holdfast.locks() fail.',
     remedy: `setAcl ${path} with crdwa for the user in the address, or log in as the owner of the path.`,
+  })
+}
+
+function tooLarge(path: string, find: Find): Finding {
+  return find('warning', 'path-too-large', {
+    what: `The list of nodes below ${path} exceeds 16 MB.`,
+    consequence:
+      'holdfast.locks() fails, and so do Java clients that list it with the default jute.maxbuffer. Locks still work.',
+    remedy:
+      'use fewer distinct lock names, or raise znode.container.maxPerMinute so that the servers remove unused ones faster.',
   })
 }
 

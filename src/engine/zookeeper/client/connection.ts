@@ -1,6 +1,7 @@
 import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 import type { Clock, Timer } from '../../../clock.js'
+import { HandshakeDroppedError } from './connect-failures.js'
 import { dial, isReset, type Endpoint } from './endpoints.js'
 import { errorOfCode, ZooKeeperError } from './errors.js'
 import { FrameSplitter, JuteReader, JuteWriter, LONGEST_FRAME, type Frame } from './jute.js'
@@ -163,14 +164,10 @@ export class Connection {
     return socket
   }
 
-  /** A server gives no reason when it rejects a client: it only closes the socket. */
   #closedByServer(cause?: Error): void {
-    const tls = this.#hello.tls === undefined ? 'expect TLS (zookeepers://)' : 'have other TLS settings'
-    const message =
-      this.#state === 'greeting'
-        ? `the server dropped the connection during the handshake: it may have no quorum, have reached maxClientCnxns, or ${tls}`
-        : 'the server dropped the connection'
-    this.close(new Error(message, cause && { cause }))
+    const { server, tls } = this.#hello
+    if (this.#state === 'greeting') this.close(new HandshakeDroppedError(server, tls, cause))
+    else this.close(new Error('the server dropped the connection', cause && { cause }))
   }
 
   #greet(): void {

@@ -1,7 +1,8 @@
 import { pause, type Clock } from '../../../clock.js'
 import { within } from '../../../within.js'
 import { Connection, lossOf, type Answer, type Welcome } from './connection.js'
-import { describeEndpoint, LookupTimeoutError, type Endpoint } from './endpoints.js'
+import { ConnectFailures } from './connect-failures.js'
+import { LookupTimeoutError, type Endpoint } from './endpoints.js'
 import { hasCode, ZooKeeperError } from './errors.js'
 import { logIn, type Login } from './login.js'
 import { OwnNodes } from './own-nodes.js'
@@ -49,8 +50,7 @@ export class LiveSession implements Session {
   readonly #nodes: NodeRequests
   readonly #watches = new Watches()
   readonly #own = new OwnNodes()
-  /** Why the latest connection attempts failed, by address. */
-  readonly #failures = new Map<string, Error>()
+  readonly #failures = new ConnectFailures()
   readonly #listeners = new Set<SessionListener>()
   #given: Welcome
   /** The present one, or the one that may become it. */
@@ -100,6 +100,11 @@ export class LiveSession implements Session {
 
   get trouble(): Error | undefined {
     return this.#trouble
+  }
+
+  /** Like `trouble`, but first probes the servers that dropped the handshake. */
+  async diagnose(): Promise<Error | undefined> {
+    return (await this.#failures.diagnose()) ?? this.#trouble
   }
 
   create(path: string, data: Uint8Array, mode: CreateMode): Promise<Written<Created>> {
@@ -269,13 +274,9 @@ export class LiveSession implements Session {
     }
   }
 
-  /** Keeps one round's failures, because the last one alone may hide the cause that matters. */
   #attemptFailed(endpoint: Endpoint | undefined, error: Error): void {
-    const where = endpoint === undefined ? 'DNS' : describeEndpoint(endpoint)
-    this.#failures.delete(where)
-    this.#failures.set(where, error)
-    for (const old of [...this.#failures.keys()].slice(0, -this.#servers.size)) this.#failures.delete(old)
-    this.#trouble = summaryOf(this.#failures, error)
+    this.#failures.add(endpoint, error, this.#servers.size)
+    this.#trouble = this.#failures.summary()
     this.#connection?.close(error)
     if (this.#connection?.isMute === true || error instanceof LookupTimeoutError) this.#mute += 1
     if (hasCode(error, 'SessionExpired') || (hasCode(error, 'AuthFailed') && !this.#wasUp))
@@ -367,13 +368,4 @@ export class LiveSession implements Session {
   #pause(ms: number): Promise<void> {
     return ms === 0 ? Promise.resolve() : pause(this.#clock, ms, false)
   }
-}
-
-/** Returns the last error if all addresses failed alike, and otherwise an error that lists each. */
-function summaryOf(failures: ReadonlyMap<string, Error>, last: Error): Error {
-  if ([...failures.values()].every(({ message }) => message === last.message)) return last
-  const each = [...failures].map(([where, { message }]) =>
-    message.includes(where) ? message : `${where}: ${message}`,
-  )
-  return new Error(each.sort().join('; '), { cause: last })
 }

@@ -29,9 +29,12 @@ export async function openSession(settings: SessionSettings, keepAlive = true): 
         return session
       } catch (error) {
         if (!hasCode(error, 'ConnectionLoss', 'SessionExpired')) throw error
-        const cause = session.state === 'down' ? session.trouble : error
-        if (clock.now() + RETRY_PAUSE_MS >= deadlineMs)
+        if (clock.now() + RETRY_PAUSE_MS >= deadlineMs) {
+          // A background attempt is repeated for as long as the outage lasts, and must not keep the process alive.
+          const cause =
+            session.state !== 'down' ? error : keepAlive ? await session.diagnose() : session.trouble
           throw lossOf(`open a session within ${openWithinMs} ms`, 'not-applied', cause)
+        }
       }
       await pause(clock, RETRY_PAUSE_MS, false)
       if (session.state === 'over') session = new LiveSession(settings)
@@ -54,7 +57,8 @@ async function prepareRoot(
   else if (!(await session.hasRoot()) && createRoot) await session.ensureRoot()
 }
 
-function refuseMistakes({ address, login, acl, tls }: SessionSettings): void {
+/** Validates the settings without I/O. @throws TypeError */
+export function refuseMistakes({ address, login, acl, tls }: SessionSettings): void {
   const who = 'a user and a password in the address'
   if (tls !== undefined && !address.tls)
     throw new TypeError('zookeeper.tls needs an address that begins with zookeepers://')
