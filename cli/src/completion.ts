@@ -15,8 +15,7 @@ export const SHELLS: readonly string[] = Object.keys(WRITERS)
 /** A script by which a shell completes commands and options; file names stay its own affair. @throws InvalidArgumentError */
 export function completionFor(shell: string, program: Command): string {
   const write = WRITERS[shell]
-  if (write === undefined)
-    throw new InvalidArgumentError(`There is completion for ${SHELLS.join(', ')} only.`)
+  if (write === undefined) throw new InvalidArgumentError(`Completion is available for ${SHELLS.join(', ')}.`)
   return write(placesIn(program, '', optionsOf(program)))
 }
 

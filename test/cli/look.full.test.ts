@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast as Built } from 'holdfast'
-import { findLock } from '../../cli/src/commands/look.js'
+import { findLock } from '../../cli/src/find-lock.js'
 import { Holdfast } from '../../src/index.js'
 import { raw } from '../support/raw.js'
 import { startRedis, type RedisServer } from '../support/server.js'
@@ -105,7 +105,7 @@ test('what is no lock of ours is not called free', async () => {
   const refused = {
     code: 69,
     out: '',
-    err: expect.stringContaining("'theirs' does not hold a lock") as string,
+    err: expect.stringMatching(/'theirs' does not hold a lock.* expires in \d.*SET NX lock\n$/) as string,
   }
   expect(await type('wait', 'theirs')).toMatchObject(refused)
   expect(await type('show', 'theirs')).toMatchObject(refused)
@@ -138,7 +138,7 @@ test('latches and semaphores', async () => {
   expect(await waiting.ended).toMatchObject({ code: 0 })
   expect(await type('semaphore', 'set', 'seats', '3')).toMatchObject({
     code: 0,
-    out: '3 of 3 permits can be had\n',
+    out: '3 of 3 permits available\n',
   })
   expect(await type('semaphore', 'set', 'seats', 'many')).toMatchObject({ code: 64 })
   expect(JSON.parse((await type('semaphore', 'show', 'seats', '--json')).out)).toMatchObject({ total: 3 })
@@ -196,7 +196,7 @@ COMP_CWORD=${String(words.length)}; _holdfast; echo "\${COMPREPLY[*]}"`
   expect(completed('la')).toBe('latch')
   expect(completed('latch', 's')).toBe('set show')
   expect(completed('run', '--min')).toBe('--min-hold')
-  expect(completed('--json', 'semaphore', 'set', 'seats', '--u')).toBe('--url')
+  expect(completed('--json', 'semaphore', 'set', 'seats', '--u')).toBe('--url --url-file')
   expect(completed('run', 'x', '--', 'l')).toBe('')
   expect((await type('completion', 'zsh')).out).toMatch(/^#compdef holdfast\n/)
   expect((await type('completion', 'fish')).out).toMatch(/^complete -c holdfast -n /)

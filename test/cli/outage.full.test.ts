@@ -30,6 +30,7 @@ test('wait and top go on when the server is back', async () => {
   for (const top of [lines, table]) await top.writes('orders')
   await server.kill()
   for (const command of [waiting, lines, table]) await command.writes(AGAIN)
+  expect(waiting.err).toMatch(/^holdfast: Lock 'orders': /)
   await server.start()
   await hold(server, 'later')
   for (const top of [lines, table]) await top.writes('later')

@@ -1,5 +1,5 @@
-import { Holdfast, type DoctorOptions, type DoctorReport } from 'holdfast'
-import { connected } from '../connection.js'
+import { describeAddress, Holdfast, type DoctorOptions, type DoctorReport } from 'holdfast'
+import { inspecting } from '../connection.js'
 import { CODES, Exit } from '../exit.js'
 import { print } from '../output/print.js'
 import { json, visibleLines } from '../output/text.js'
@@ -16,10 +16,17 @@ export async function doctor(options: ExaminationOptions): Promise<void> {
   }
   let report: DoctorReport
   try {
-    report = await connected(options, {}, (holdfast) => holdfast.doctor({ objects, name }))
+    // The doctor never creates the table. With `createTable: false` it would report a missing one as an error.
+    report = await inspecting(options, (holdfast) => holdfast.doctor({ objects, name }), {
+      createTable: true,
+    })
   } catch (error) {
     // ZooKeeper servers report their state even when they give no session.
-    if (error instanceof Exit && error.code === CODES.unavailable && /^zookeepers?:/i.test(url))
+    if (
+      error instanceof Exit &&
+      error.code === CODES.unavailable &&
+      describeAddress(url).store === 'zookeeper'
+    )
       show(await Holdfast.doctor(url, { objects, name }))
     throw error
   }

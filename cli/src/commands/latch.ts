@@ -1,16 +1,11 @@
-import { connected } from '../connection.js'
+import { connected, inspecting } from '../connection.js'
 import { CODES, Exit } from '../exit.js'
 import { interruptible } from '../interruptible.js'
-import { print } from '../output/print.js'
-import { json } from '../output/text.js'
+import { isWatched, note, print } from '../output/print.js'
+import { json, quoted } from '../output/text.js'
 import type { LookOptions } from './look.js'
 
-/** What is left after a command about a latch. */
-function tell(name: string, count: number, options: LookOptions): void {
-  print(options.json === true ? json({ name, count }) : String(count))
-}
-
-/** Sets how often a latch has to be counted down. @throws Exit if there is a count already */
+/** Creates a latch. @throws Exit if it is already set */
 export async function setLatch(
   name: string,
   count: number,
@@ -20,34 +15,49 @@ export async function setLatch(
   const isSet = await connected(options, {}, (holdfast) =>
     holdfast.countDownLatch(name).trySetCount(count, { ttl }),
   )
-  if (!isSet) throw new Exit(CODES.busy, `The latch '${name}' has a count already`)
-  tell(name, count, options)
+  if (!isSet) throw new Exit(CODES.busy, `The latch ${quoted(name)} is already set`)
+  printCount(name, count, options)
 }
 
 /** Counts a latch down by one. */
 export async function countDown(name: string, options: LookOptions): Promise<void> {
-  tell(name, await connected(options, {}, (holdfast) => holdfast.countDownLatch(name).countDown()), options)
+  const count = await connected(options, {}, (holdfast) => holdfast.countDownLatch(name).countDown())
+  printCount(name, count, options)
 }
 
-/** Tells how often a latch has still to be counted down. */
+/** Prints a latch's count. */
 export async function showLatch(name: string, options: LookOptions): Promise<void> {
-  tell(name, await connected(options, {}, (holdfast) => holdfast.countDownLatch(name).getCount()), options)
+  const count = await inspecting(options, (holdfast) => holdfast.countDownLatch(name).getCount())
+  if (count === 0) noteMissing(name)
+  printCount(name, count, options)
 }
 
-/** Waits until a latch is open. @throws Exit if it is not at the end */
-export async function waitForLatch(
-  name: string,
-  options: LookOptions & { readonly wait?: number },
-): Promise<void> {
-  const waitTime = options.wait === undefined ? Infinity : options.wait * 1_000
-  const isOpen = await connected(options, {}, (holdfast) =>
-    interruptible((signal) => holdfast.countDownLatch(name).tryWait({ waitTime, signal })),
-  )
-  if (!isOpen) throw new Exit(CODES.busy, `The latch '${name}' has not opened`)
+/** Waits until a latch is open. @throws Exit if `-w` expires first */
+export async function waitForLatch(name: string, options: LookOptions): Promise<void> {
+  const untilMs = performance.now() + (options.wait ?? Infinity) * 1_000
+  const open = await inspecting(options, async (holdfast) => {
+    const latch = holdfast.countDownLatch(name)
+    // The hint is optional, so its read must not end a wait that would survive the outage.
+    if (isWatched() && (await latch.getCount().catch(() => undefined)) === 0) noteMissing(name)
+    const waitTime = Math.max(0, untilMs - performance.now())
+    return interruptible((signal) => latch.tryWait({ waitTime, signal }))
+  })
+  if (options.json === true) print(json({ name, open }))
+  if (!open) throw new Exit(CODES.busy, `The latch ${quoted(name)} has not reached zero`)
 }
 
-/** Removes a latch, which lets everybody go who waits. */
+/** Deletes a latch, which releases its waiters. @throws Exit if it does not exist */
 export async function deleteLatch(name: string, options: LookOptions): Promise<void> {
-  if (!(await connected(options, {}, (holdfast) => holdfast.countDownLatch(name).delete())))
-    throw new Exit(CODES.busy, `There is no latch '${name}'`)
+  const deleted = await connected(options, {}, (holdfast) => holdfast.countDownLatch(name).delete())
+  if (options.json === true) print(json({ name, deleted }))
+  if (!deleted) throw new Exit(CODES.busy, `There is no latch ${quoted(name)}`)
+}
+
+function printCount(name: string, count: number, options: LookOptions): void {
+  print(options.json === true ? json({ name, count }) : String(count))
+}
+
+/** A latch is deleted when it reaches zero, so a mistyped name looks like an open latch. */
+function noteMissing(name: string): void {
+  note(`There is no latch ${quoted(name)}: it has reached zero or was never set. Both count as open`)
 }

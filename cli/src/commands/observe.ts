@@ -1,23 +1,38 @@
-import type { CurrentLeader } from 'holdfast'
-import { connected } from '../connection.js'
+import { WrongTypeError, type CurrentLeader, type Holdfast } from 'holdfast'
+import { inspecting } from '../connection.js'
+import { CODES, Exit } from '../exit.js'
+import { findLock } from '../find-lock.js'
 import { interruptible } from '../interruptible.js'
 import { who } from '../output/locks.js'
 import { print } from '../output/print.js'
-import { json, visible } from '../output/text.js'
+import { json, quoted, visible } from '../output/text.js'
 import type { LookOptions } from './look.js'
 
-/** Tells who leads, a line for each change, until Ctrl-C. */
+/** Prints the leader and a line for each change, until interrupted. */
 export async function observe(name: string, options: LookOptions): Promise<void> {
-  await connected(options, {}, (holdfast) =>
+  const format = options.json === true ? asJson : asText
+  const work = (holdfast: Holdfast): Promise<void> =>
     interruptible(async (signal) => {
-      for await (const leader of holdfast.leader(name).observe({ signal }))
-        print(options.json === true ? json(leader ?? null) : inWords(leader))
-    }),
-  )
+      for await (const leader of holdfast.leader(name).observe({ signal })) print(format(leader))
+    }).catch(async (error: unknown) => {
+      if (!(error instanceof WrongTypeError)) throw error
+      const type = (await findLock(holdfast, name))?.type ?? 'another kind of object'
+      throw new Exit(CODES.unavailable, `${quoted(name)} is not an election: it is stored as ${type}`)
+    })
+  // On PostgreSQL a subscriber marks the lock's row, creating it if necessary. Polling only reads.
+  await inspecting(options, work, { subscriber: 'off' })
 }
 
-function inWords(leader: CurrentLeader | undefined): string {
+function asJson(leader: CurrentLeader | undefined): string {
+  return json(leader === undefined ? null : { ...leader, time: Date.now() })
+}
+
+function asText(leader: CurrentLeader | undefined): string {
   const time = new Date().toISOString()
   if (leader === undefined) return `${time}  nobody leads`
-  return `${time}  ${visible(who(leader))} leads, term ${String(leader.token)}`
+  // A plain lock has no token, but an earlier election under its name may have left one.
+  const { token, acquiredAs = 'leader' } = leader
+  const leads = token > 0 && (acquiredAs === 'leader' || acquiredAs === 'fencedLock')
+  const role = leads ? `leads, term ${String(token)}` : 'holds a plain lock, and is not a leader'
+  return `${time}  ${visible(who(leader))} ${role}`
 }

@@ -1,39 +1,50 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import logUpdate from 'log-update'
 import { UnavailableError, type LockInUse } from 'holdfast'
-import { connected } from '../connection.js'
+import { inspecting } from '../connection.js'
 import { CODES, Exit } from '../exit.js'
+import { allLocks } from '../find-lock.js'
 import { interruptible } from '../interruptible.js'
+import { onKey } from '../keyboard.js'
 import { Looks } from '../looks.js'
-import { LOCK_HEADS, lockRow } from '../output/locks.js'
+import { LOCK_HEADS, terminalRow } from '../output/locks.js'
 import { print, say } from '../output/print.js'
 import { tableText } from '../output/table.js'
 import { json, visible } from '../output/text.js'
-import { allLocks, type LookOptions } from './look.js'
+import type { LookOptions } from './look.js'
 
-/** The title, the heads, the line of what is left out, and the prompt after the end. */
-const OTHER_LINES = 4
+/** The store, the title, the headings, the count of omitted locks, and the shell's next prompt. */
+const OTHER_LINES = 5
 
-/** A live table of what is held, with what most wait for on top; until Ctrl-C. */
+/** Shows a live table of held locks, those with the most waiters first, until `q` or a signal. */
 export async function top(
   pattern: string | undefined,
   options: LookOptions & { readonly interval: number },
 ): Promise<void> {
   if (options.json !== true && !process.stdout.isTTY)
-    throw new Exit(CODES.usage, 'top needs a terminal; elsewhere take top --json, or ls')
-  await connected(options, {}, (holdfast) =>
-    interruptible(async (signal) => {
-      const looks = new Looks(options.json === true ? say : showOutage)
-      while (!signal.aborted) {
-        const found = await looks.outcomeOf(allLocks(holdfast, pattern))
-        if (!(found instanceof UnavailableError)) showLocks(found, options)
-        await sleep(options.interval * 1_000, undefined, { signal }).catch(() => undefined)
+    throw new Exit(CODES.usage, 'top needs a terminal. In scripts, use top --json or ls')
+  await inspecting(options, (holdfast) =>
+    interruptible(async (interrupted) => {
+      const quit = new AbortController()
+      const signal = AbortSignal.any([interrupted, quit.signal])
+      const quitOnQ = (key: string): void => {
+        if (key.toLowerCase() === 'q') quit.abort()
       }
-      signal.throwIfAborted()
+      const restoreTerminal = options.json === true ? undefined : onKey(quitOnQ)
+      const looks = new Looks(options.json === true ? say : showOutage)
+      try {
+        while (!signal.aborted) {
+          const found = await looks.outcomeOf(allLocks(holdfast, pattern))
+          if (!(found instanceof UnavailableError)) showLocks(found, options)
+          await sleep(options.interval * 1_000, undefined, { signal }).catch(() => undefined)
+        }
+      } finally {
+        restoreTerminal?.()
+        logUpdate.done()
+      }
+      interrupted.throwIfAborted()
     }),
-  ).finally(() => {
-    logUpdate.done()
-  })
+  )
 }
 
 function showLocks(found: readonly LockInUse[], options: LookOptions): void {
@@ -42,7 +53,7 @@ function showLocks(found: readonly LockInUse[], options: LookOptions): void {
   else logUpdate(screen(locks))
 }
 
-/** It takes the place of the table, which may no longer be true. */
+/** Replaces the table, which may be out of date. */
 function showOutage(message: string): void {
   logUpdate(visible(message))
 }
@@ -50,9 +61,9 @@ function showOutage(message: string): void {
 function screen(locks: readonly LockInUse[]): string {
   const room = Math.max(1, (process.stdout.rows || 24) - OTHER_LINES)
   const waiting = locks.reduce((sum, { queue }) => sum + queue.length, 0)
-  const title = `${String(locks.length)} held, ${String(waiting)} waiting, ${new Date().toLocaleTimeString()}`
+  const title = `${String(locks.length)} held, ${String(waiting)} waiting, ${new Date().toLocaleTimeString()} (q quits)`
   const shown = locks.slice(0, room)
   const more = locks.length > shown.length ? [`and ${String(locks.length - shown.length)} more`] : []
-  const table = shown.length === 0 ? [] : [tableText(LOCK_HEADS, shown.map(lockRow))]
+  const table = shown.length === 0 ? [] : [tableText(LOCK_HEADS, shown.map(terminalRow))]
   return [title, ...table, ...more].join('\n')
 }

@@ -3,48 +3,73 @@ import type { ExaminationOptions } from '../commands/doctor.js'
 import { add, withWait } from './simple-command.js'
 import { seconds } from './values.js'
 
+const INTERRUPTED = { 130: 'stopped with Ctrl-C' }
+const OTHER_DATA = { 69: 'the server is unreachable or refused, or the name holds other data' }
+
 /** Defines the commands that inspect locks and servers. */
 export function addInspection(holdfast: Command): void {
-  add(holdfast, {
-    usage: 'observe <name>',
-    description: 'tell who leads, and each change',
-    load: async () => (await import('../commands/observe.js')).observe,
-  })
-  add(holdfast, {
-    usage: 'ls [pattern]',
-    description: 'list what is held',
-    load: async () => (await import('../commands/look.js')).list,
-  })
-  add(holdfast, {
-    usage: 'show <name>',
-    description: 'show who holds a lock, and who waits for it',
-    load: async () => (await import('../commands/look.js')).show,
-  })
-  add(holdfast, {
-    usage: 'top [pattern]',
-    description: 'a live table of what is held',
-    load: async () => (await import('../commands/top.js')).top,
-  }).option('-d, --interval <seconds>', 'how long between two looks', seconds, 1)
-  withWait(
-    add(holdfast, {
-      usage: 'wait <name>',
-      description: 'wait until nobody holds a lock',
-      load: async () => (await import('../commands/wait.js')).waitFor,
-    }),
-  )
-  add(holdfast, {
-    usage: 'free <name>',
-    description: 'take a lock away from whoever holds it',
-    load: async () => (await import('../commands/free.js')).free,
-  }).option('-y, --yes', 'do not ask')
+  addListings(holdfast)
+  addLockCommands(holdfast)
   add(holdfast, {
     usage: 'doctor',
-    description: 'examine the servers, and say what to mend',
+    description: 'check the server configuration',
+    example: 'doctor --objects lock,mutex',
+    exits: { 0: 'no errors or warnings', 1: 'at least one error or warning' },
     load: async () => {
       const { doctor } = await import('../commands/doctor.js')
       return (_: undefined, options: ExaminationOptions) => doctor(options)
     },
   })
-    .option('--objects <kinds>', 'only what these need, e.g. lock,mutex', (kinds) => kinds.split(','))
-    .option('--name <text>', 'with what names begin that the rules of the user allow')
+    .option('--objects <kinds>', 'check only what these need, e.g. lock,mutex', (kinds) => kinds.split(','))
+    .option('--name <text>', 'name prefix for probe keys; must match your ACL')
+}
+
+function addListings(holdfast: Command): void {
+  add(holdfast, {
+    usage: 'ls [pattern]',
+    description: 'list held locks, optionally matching a glob',
+    example: "ls 'orders:*'",
+    exits: { 0: 'success, even if no lock is held' },
+    load: async () => (await import('../commands/look.js')).list,
+  })
+  add(holdfast, {
+    usage: 'top [pattern]',
+    description: 'show a live table of held locks; q quits',
+    example: "top 'orders:*' -d 5",
+    exits: { 0: 'quit with q', ...INTERRUPTED },
+    load: async () => (await import('../commands/top.js')).top,
+  }).option('-d, --interval <duration>', 'refresh interval, e.g. 2 or 500ms', seconds, 1)
+}
+
+function addLockCommands(holdfast: Command): void {
+  add(holdfast, {
+    usage: 'show <name>',
+    description: "show a lock's holders and waiters",
+    example: 'show orders:42',
+    exits: { 0: 'the lock is held', 1: 'the lock is free', ...OTHER_DATA },
+    load: async () => (await import('../commands/look.js')).show,
+  })
+  withWait(
+    add(holdfast, {
+      usage: 'wait <name>',
+      description: 'wait until a lock is free, without taking it',
+      example: 'wait migrate -w 5m',
+      exits: { 0: 'the lock is free', 1: 'the lock was still held when -w expired', ...OTHER_DATA },
+      load: async () => (await import('../commands/wait.js')).waitFor,
+    }),
+  )
+  add(holdfast, {
+    usage: 'free <name>',
+    description: 'force the release of a lock',
+    example: 'free orders:42',
+    exits: { 0: 'the lock was released', 1: 'not held, not confirmed, or the holder changed', ...OTHER_DATA },
+    load: async () => (await import('../commands/free.js')).free,
+  }).option('-y, --yes', 'do not ask for confirmation')
+  add(holdfast, {
+    usage: 'observe <name>',
+    description: 'print the current leader and each change',
+    example: 'observe scheduler',
+    exits: { ...OTHER_DATA, ...INTERRUPTED },
+    load: async () => (await import('../commands/observe.js')).observe,
+  })
 }

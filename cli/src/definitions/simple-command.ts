@@ -1,27 +1,49 @@
 import type { Command } from 'commander'
+import { CODES } from '../exit.js'
 import { seconds } from './values.js'
 
+/** The end of a command's help. */
+interface Help {
+  /** Without the leading `holdfast`. */
+  readonly example: string
+  /** The command's own exit codes and their meanings. */
+  readonly exits: Readonly<Record<number, string>>
+}
+
 /** A command with at most one argument. */
-interface SimpleCommand<O> {
+interface SimpleCommand<O> extends Help {
   readonly usage: string
   readonly description: string
   /** Imports the implementation. */
   readonly load: () => Promise<(argument: never, options: O) => Promise<void>>
 }
 
+const COMMON_EXITS = {
+  [CODES.usage]: 'invalid command line or address',
+  [CODES.unavailable]: 'the server is unreachable or refused the request',
+}
+
 /** Defines a subcommand of `parent`. */
-export function add<O extends object>(
-  parent: Command,
-  { usage, description, load }: SimpleCommand<O>,
-): Command {
-  const command = parent.command(usage).description(description)
-  return command.action(async () => {
-    const action = await load()
+export function add<O extends object>(parent: Command, definition: SimpleCommand<O>): Command {
+  const command = parent.command(definition.usage).description(definition.description)
+  return withHelp(command, definition).action(async () => {
+    const action = await definition.load()
     await action(command.args[0] as never, command.optsWithGlobals<O>())
   })
 }
 
+/** Appends an example and the exit codes to the help. */
+export function withHelp(command: Command, { example, exits }: Help): Command {
+  const codes = Object.entries({ ...COMMON_EXITS, ...exits }).map(
+    ([code, text]) => `  ${code.padEnd(5)}${text}`,
+  )
+  return command.addHelpText(
+    'after',
+    ['', 'Example:', `  holdfast ${example}`, '', 'Exit codes:', ...codes].join('\n'),
+  )
+}
+
 /** Adds `-w`. */
 export function withWait(command: Command): Command {
-  return command.option('-w, --wait <seconds>', 'give up after this time', seconds)
+  return command.option('-w, --wait <duration>', 'give up after this long, e.g. 30, 30s or 5m', seconds)
 }

@@ -1,56 +1,78 @@
 import type { Command } from 'commander'
-import { add, withWait } from './simple-command.js'
+import { add, withHelp, withWait } from './simple-command.js'
 import { between, seconds } from './values.js'
+
+const SUCCESS = { 0: 'success' }
 
 /** Defines `latch` and its subcommands. */
 export function addLatch(holdfast: Command): void {
-  const latch = holdfast.command('latch').description('count down, and wait for zero')
+  const latch = holdfast.command('latch').description('manage count-down latches')
+  withHelp(latch, {
+    example: 'latch set parts 3',
+    exits: { ...SUCCESS, 1: 'set: already set; wait: timed out; delete: no such latch' },
+  })
   const set = latch
     .command('set <name>')
-    .description('set how often it has to be counted down')
+    .description('create a latch with this count')
     .argument('<count>', '', between(1))
-    .option('--ttl <seconds>', 'forget it after this time', seconds)
+    .option('--ttl <duration>', 'delete the latch after this long, e.g. 600 or 10m', seconds)
+  withHelp(set, {
+    example: 'latch set parts 3 --ttl 1h',
+    exits: { ...SUCCESS, 1: 'the latch is already set' },
+  })
   set.action(async (name: string, count: number) => {
     const { setLatch } = await import('../commands/latch.js')
     await setLatch(name, count, set.optsWithGlobals<Parameters<typeof setLatch>[2]>())
   })
   add(latch, {
     usage: 'down <name>',
-    description: 'count down by one',
+    description: 'count down by one and print the new count',
+    example: 'latch down parts',
+    exits: SUCCESS,
     load: async () => (await import('../commands/latch.js')).countDown,
   })
   withWait(
     add(latch, {
       usage: 'wait <name>',
-      description: 'wait until it is open',
+      description: 'wait until the count is zero',
+      example: 'latch wait parts -w 5m',
+      exits: { 0: 'the count is zero, or the latch does not exist', 1: '-w expired first' },
       load: async () => (await import('../commands/latch.js')).waitForLatch,
     }),
   )
   add(latch, {
     usage: 'show <name>',
-    description: 'tell what is left',
+    description: 'print the count',
+    example: 'latch show parts',
+    exits: SUCCESS,
     load: async () => (await import('../commands/latch.js')).showLatch,
   })
   add(latch, {
     usage: 'delete <name>',
-    description: 'remove it, and let everybody go',
+    description: 'delete a latch, which releases its waiters',
+    example: 'latch delete parts',
+    exits: { ...SUCCESS, 1: 'the latch does not exist' },
     load: async () => (await import('../commands/latch.js')).deleteLatch,
   })
 }
 
 /** Defines `semaphore` and its subcommands. */
 export function addSemaphore(holdfast: Command): void {
-  const semaphore = holdfast.command('semaphore').description('the permits of run --permits')
+  const semaphore = holdfast.command('semaphore').description('manage the permits of run --permits')
+  const help = { example: 'semaphore set uploads 4', exits: SUCCESS }
+  withHelp(semaphore, help)
   add(semaphore, {
     usage: 'show <name>',
-    description: 'tell how many there are',
+    description: 'print the available and total permits',
+    example: 'semaphore show uploads',
+    exits: SUCCESS,
     load: async () => (await import('../commands/semaphore.js')).showSemaphore,
   })
   const set = semaphore
     .command('set <name>')
-    .description('set how many there are in all')
+    .description('set the total; holders keep their permits')
     .argument('<permits>', '', between(0))
-  set.action(async (name: string, permits: number) => {
+  withHelp(set, help).action(async (name: string, permits: number) => {
     const { setSemaphore } = await import('../commands/semaphore.js')
     await setSemaphore(name, permits, set.optsWithGlobals<Parameters<typeof setSemaphore>[2]>())
   })

@@ -1,32 +1,45 @@
 import type { Holder, LockInUse, Waiter } from 'holdfast'
 import { span } from './text.js'
 
-/** The heads of `lockRow`. */
-export const LOCK_HEADS = ['NAME', 'TYPE', 'HELD BY', 'FOR', 'FREE IN', 'WAITING']
+/** The headings for `terminalRow`. */
+export const LOCK_HEADS = ['NAME', 'TYPE', 'HELD BY', 'FOR', 'TTL', 'WAITING']
 
-/** One lock in a line. */
-export function lockRow({ name, type, holders, remaining, queue }: LockInUse): readonly string[] {
-  const [first, ...others] = holders
-  const more = others.length === 0 ? '' : ` and ${String(others.length)} more`
-  const held = first === undefined ? '' : who(first) + more
-  return [
-    name,
-    type,
-    held,
-    first === undefined ? '' : sinceWhen(first),
-    span(remaining),
-    String(queue.length),
-  ]
+/** An owner's UUID or a permit's id; the first eight digits identify it well enough for a table. */
+const LONG_ID = /^([\da-f]{8})[\da-f:-]{24,}/
+
+/** The columns that scripts parse. */
+export function pipedRow(lock: LockInUse): readonly string[] {
+  return [lock.name, lock.type, heldBy(lock), ...numbersOf(lock)]
 }
 
-/** A process as people know it; without one, the owner in the store. */
+/** The same columns for people, with the more precise type and shorter ids. */
+export function terminalRow(lock: LockInUse): readonly string[] {
+  const holder = lock.holders[0]?.process === undefined ? heldBy(lock).replace(LONG_ID, '$1…') : heldBy(lock)
+  return [lock.name, acquiredAs(lock), holder, ...numbersOf(lock)]
+}
+
+/** The kind of lock that the holder reports, or else the stored type. */
+export function acquiredAs({ type, holders }: LockInUse): string {
+  return holders[0]?.acquiredAs ?? type
+}
+
+/** Formats a process as `name@host, pid 412`, or returns the owner if the process is unknown. */
 export function who({ process, owner }: Pick<Holder | Waiter, 'process' | 'owner'>): string {
   if (process === undefined) return owner ?? 'an unknown process'
   const { name, host, pid } = process
   return `${name === undefined ? '' : `${name}@`}${host}, pid ${String(pid)}`
 }
 
-/** How long that has been so; it is told after a second or two. */
+/** The duration of a hold or wait; empty until its process has published it, after a second or two. */
 export function sinceWhen({ since }: Pick<Holder | Waiter, 'since'>): string {
   return since === undefined ? '' : span(Date.now() - since)
+}
+
+function heldBy({ holders: [first, ...others] }: LockInUse): string {
+  if (first === undefined) return ''
+  return others.length === 0 ? who(first) : `${who(first)} and ${String(others.length)} more`
+}
+
+function numbersOf({ holders: [first], remaining, queue }: LockInUse): readonly string[] {
+  return [first === undefined ? '' : sinceWhen(first), span(remaining), String(queue.length)]
 }

@@ -12,7 +12,7 @@ const PLAIN = Object.fromEntries(
   ].map((part) => [part, NOTHING]),
 )
 
-/** Columns for people. What stands in the cells may come from others. */
+/** Formats aligned columns for a terminal. The cells may contain untrusted text. */
 export function tableText(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const table = new Table({
     head: head.map((title) => pc.dim(title)),
@@ -23,9 +23,7 @@ export function tableText(head: readonly string[], rows: readonly (readonly stri
   return table.toString()
 }
 
-/** A table on a terminal; elsewhere lines with a tab between the cells, and no heads. */
-export function printTable(head: readonly string[], rows: readonly (readonly string[])[]): void {
-  if (rows.length === 0) return
-  if (process.stdout.isTTY) print(tableText(head, rows))
-  else for (const cells of rows) print(cells.map(visible).join('\t'))
+/** Prints tab-separated lines, without headings. */
+export function printRows(rows: readonly (readonly string[])[]): void {
+  for (const cells of rows) print(cells.map(visible).join('\t'))
 }

@@ -6,7 +6,12 @@ export function visible(text: string): string {
   return text.replace(UNSEEN, (character) => `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`)
 }
 
-/** The same for messages of several lines, whose line ends are ours. */
+/** A name or other foreign text in quotes, for messages. */
+export function quoted(text: string): string {
+  return `'${visible(text)}'`
+}
+
+/** Like `visible`, but keeps line breaks. */
 export function visibleLines(text: string): string {
   return text.split('\n').map(visible).join('\n')
 }

@@ -1,0 +1,40 @@
+import { readFileSync } from 'node:fs'
+import { CODES, Exit } from './exit.js'
+import { quoted } from './output/text.js'
+
+const ASSIGNMENT = /^(export\s+)?\w+\s*=/
+
+/** Reads the address for `--url-file`. Errors never quote the content, which is a secret. @throws Exit */
+export function readUrlFile(path: string): string {
+  if (path.includes('://')) throw new Exit(CODES.usage, '--url-file takes a file name, not an address')
+  const invalid = (problem: string): Exit => new Exit(CODES.usage, `--url-file ${quoted(path)} ${problem}`)
+  let content: Buffer
+  try {
+    content = readFileSync(path)
+  } catch (error) {
+    throw invalid(`cannot be read: ${(error as Error).message}`)
+  }
+  const text = decode(content)
+  if (text === undefined) throw invalid('is not text in UTF-8, or in UTF-16 with a byte order mark')
+  const lines = text.split(/[\r\n]+/).filter((line) => !/^\s*(#|$)/.test(line))
+  const [address] = lines
+  if (lines.some((line) => ASSIGNMENT.test(line)))
+    throw invalid('must contain only the address, without NAME= before it')
+  if (address === undefined) throw invalid('is empty')
+  if (lines.length > 1) throw invalid(`must contain one address, but has ${String(lines.length)} lines`)
+  // A file with only the password is a likely mistake, and the address parser might quote it.
+  if (!/:\/|memory:/i.test(address)) throw invalid('must contain an address such as redis://host:6379')
+  return address
+}
+
+/** Windows PowerShell redirects output as UTF-16, and Notepad can save it. */
+function decode(content: Buffer): string | undefined {
+  const mark = content.subarray(0, 2).toString('hex')
+  const encoding = mark === 'fffe' ? 'utf-16le' : mark === 'feff' ? 'utf-16be' : 'utf-8'
+  try {
+    const text = new TextDecoder(encoding, { fatal: true }).decode(content)
+    return text.includes('\0') ? undefined : text
+  } catch {
+    return undefined
+  }
+}
