@@ -14,7 +14,7 @@ const root = fileURLToPath(new URL('..', import.meta.url))
 const { peerDependencies, devDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 /** As the files are named that are about one client. */
 const NAMES = ['ioredis5', 'ioredis6', 'node-redis5', 'node-redis6', 'glide']
-const CONTRACTS = NAMES.map((name) => `test/contract/${name}.`)
+const CONTRACTS = [...NAMES, 'related-clients'].map((name) => `test/contract/${name}.`)
 /** What is run on the releases of each end. Other tests of the clients use, or hide, what the oldest ones do not have. */
 const FILES = {
   oldest: [...CONTRACTS, ...[...NAMES, 'connecting'].map((name) => `test/clients/${name}.`)],

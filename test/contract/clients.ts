@@ -1,6 +1,8 @@
 /** Every kind of client, for every topology that it can reach. */
+import * as redisClient from '@redis/client'
 import { Cluster as Cluster6, Redis as Redis6 } from 'ioredis'
 import { Cluster as Cluster5, Redis as Redis5 } from 'ioredis5'
+import * as iovalkey from 'iovalkey'
 import * as nodeRedis6 from 'redis'
 import * as nodeRedis5 from 'redis5'
 import { GlideClient, GlideClusterClient, NodeDiscoveryMode } from '../support/glide.js'
@@ -35,6 +37,12 @@ export const CLIENTS: Readonly<Record<ClientName, ClientKind>> = {
   'node-redis 5 pool': nodeRedis('node-redis 5 pool', nodeRedis5 as unknown as typeof nodeRedis6),
   'node-redis 6 pool': nodeRedis('node-redis 6 pool', nodeRedis6),
   'valkey-glide 2': glide(),
+}
+
+/** Libraries that share the adapter of another one. Each kind has the `name` of that other library. */
+export const RELATED_CLIENTS: Readonly<Record<string, ClientKind>> = {
+  iovalkey: ioredis('ioredis 5', iovalkey as unknown as Ioredis),
+  '@redis/client': nodeRedis('node-redis 6', redisClient as unknown as typeof nodeRedis6),
 }
 
 interface Ioredis {

@@ -1,6 +1,6 @@
 /** The contracts over one client: where the plan says, or everywhere. */
 import { describe } from 'vitest'
-import { CLIENTS } from './clients.js'
+import { CLIENTS, type ClientKind } from './clients.js'
 import { CLIENT_NAMES, OBJECT_NAMES, PLAN, REACH, RED_SAMPLE, SAMPLE } from './plan.js'
 import type { ClientName, ObjectName, TopologyName } from './plan.js'
 import { redFiveSuite } from './red-five.suite.js'
@@ -19,7 +19,12 @@ export type Share = 'sample' | 'rest'
 
 /** Declares the tests. */
 export function overClient(name: ClientName, share: Share): void {
-  const client = CLIENTS[name]
+  overKind(CLIENTS[name], share)
+}
+
+/** Declares the tests that the plan has for the name of this kind of client. */
+export function overKind(client: ClientKind, share: Share): void {
+  const { name } = client
   for (const topology of REACH[name]) {
     const planned = isFull ? OBJECT_NAMES : plannedFor(name, topology)
     const objects = planned.filter((object) => isSampled(object, name, topology) === (share === 'sample'))

@@ -1,0 +1,34 @@
+// A user's tests in a project with one client library. `timers` is the object `jest` or `vi`.
+module.exports = ({ test, expect, afterEach, timers, selfAdvancing, Holdfast }, { good, bad, cause }) => {
+  afterEach(() => {
+    timers.useRealTimers()
+  })
+
+  const messagesOf = (error) => (error ? `${error.message}\n${messagesOf(error.cause)}` : '')
+
+  // The clients themselves need their timers to fire, so the fake clock follows the real one.
+  const MODES = { real: () => undefined, fake: () => timers.useFakeTimers(selfAdvancing) }
+
+  for (const [mode, install] of Object.entries(MODES)) {
+    if (good !== undefined)
+      test(`connects and locks with ${mode} timers`, async () => {
+        install()
+        const holdfast = await Holdfast.connect(good, { commandTimeout: 30_000 })
+        expect(await holdfast.lock('a').using((lease) => lease.held)).toBe(true)
+        await holdfast.close()
+      })
+
+    test(`an error keeps its cause with ${mode} timers`, async () => {
+      install()
+      let error
+      // On a busy machine, a short timeout can end the attempt before the client has reported anything.
+      for (const commandTimeout of [100, 1_000, 10_000]) {
+        error = await Holdfast.connect(bad, { commandTimeout, unavailableAfter: 0 }).catch((thrown) => thrown)
+        if (messagesOf(error.cause).includes(cause)) break
+      }
+      expect(error).toMatchObject({ code: 'HOLDFAST_UNAVAILABLE' })
+      expect(error.message).toContain(cause)
+      expect(messagesOf(error.cause)).toContain(cause)
+    })
+  }
+}

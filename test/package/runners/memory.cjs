@@ -1,0 +1,82 @@
+// A user's unit tests on `memory:`. `timers` is the object `jest` or `vi`.
+module.exports = ({ test, expect, afterEach, timers, Holdfast, ManualClock }) => {
+  afterEach(() => {
+    timers.useRealTimers()
+  })
+
+  const OBJECTS = {
+    lock: (holdfast) => holdfast.lock('a'),
+    mutex: (holdfast) => holdfast.mutex('a'),
+    fairLock: (holdfast) => holdfast.fairLock('a'),
+    fencedLock: (holdfast) => holdfast.fencedLock('a'),
+    readWriteLock: (holdfast, worker) => holdfast.readWriteLock('a')[worker % 2 ? 'read' : 'write'],
+    multiLock: (holdfast) => holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]),
+    semaphore: (holdfast) => holdfast.semaphore('a', { permits: 2 }),
+    permitSemaphore: (holdfast) => holdfast.permitSemaphore('a', { permits: 2 }),
+    leader: (holdfast) => ({ using: (work) => holdfast.leader('a').run(work) }),
+  }
+
+  // More turns than one run of local hand-offs allows, and in two instances, which wake each other by messages.
+  for (const [name, objectOf] of Object.entries(OBJECTS))
+    for (const time of ['real timers', 'fake timers', 'a ManualClock'])
+      test(`callers of ${name} take turns with ${time}`, async () => {
+        if (time === 'fake timers') timers.useFakeTimers()
+        const options = time === 'a ManualClock' ? { clock: new ManualClock() } : {}
+        const connect = () => Holdfast.connect(`memory:${name} with ${time}`, options)
+        const instances = [await connect(), await connect()]
+        let turns = 0
+        const work = async (worker) => {
+          const object = objectOf(instances[worker < 4 ? 0 : 1], worker)
+          for (let round = 0; round < 40; round++) await object.using(async () => turns++)
+        }
+        await Promise.all([0, 1, 2, 3, 4, 5].map(work))
+        expect(turns).toBe(240)
+        for (const holdfast of instances) await holdfast.close()
+      })
+
+  test('a ManualClock advances under fake timers', async () => {
+    timers.useFakeTimers()
+    const clock = new ManualClock()
+    const holdfast = await Holdfast.connect('memory:', { clock })
+    const lease = await holdfast.lock('a').acquire({ leaseTime: 60_000 })
+    await clock.advance(59_000)
+    expect(lease.held).toBe(true)
+    await clock.advance(1_000)
+    expect(lease.signal.reason).toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'expired' })
+    await holdfast.close()
+  })
+
+  test('one instance renews its leases across changes of the timers', async () => {
+    const holdfast = await Holdfast.connect('memory:')
+    const lock = holdfast.lock('a')
+    const changes = [
+      () => timers.useFakeTimers(),
+      () => timers.clearAllTimers(),
+      () => timers.useRealTimers() && timers.useFakeTimers(),
+    ]
+    await lock.using(() => undefined)
+    for (const change of changes) {
+      change()
+      const work = lock.using(() => new Promise((resolve) => setTimeout(resolve, 120_000, 'done')))
+      await timers.advanceTimersByTimeAsync(120_100)
+      expect(await work).toBe('done')
+    }
+    timers.useRealTimers()
+    const { signal } = await lock.acquire({ leaseTime: 20 })
+    if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve))
+    expect(signal.reason).toMatchObject({ reason: 'expired' })
+    await holdfast.close()
+  })
+
+  test('real time that passes under fake timers is not taken for a sleep of the machine', async () => {
+    timers.useFakeTimers()
+    const holdfast = await Holdfast.connect('memory:')
+    const held = await holdfast.lock('a').using((lease) => {
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_600)
+      timers.advanceTimersByTime(1_000)
+      return lease.held
+    })
+    expect(held).toBe(true)
+    await holdfast.close()
+  })
+}
