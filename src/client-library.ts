@@ -29,6 +29,22 @@ export function unlessMissing(error: unknown): unknown {
   throw error
 }
 
+/**
+ * For a package that failed to load. Jest's CommonJS mode has no `import()`, and cannot `require` an ES module
+ * such as postgres.js, so Node's own loader imports the package instead, or reports what is wrong with it.
+ * @throws the given error, if it has another cause
+ */
+export async function importOutsideJest(name: string, error: unknown): Promise<unknown> {
+  const { code } = Object(error) as { code?: unknown }
+  if (!String(code).startsWith('ERR_VM_DYNAMIC_IMPORT_CALLBACK_MISSING')) throw error
+  const { constants, runInThisContext } = process.getBuiltinModule('node:vm')
+  const importing: unknown = runInThisContext(`import(${JSON.stringify(name)})`, {
+    filename: import.meta.filename,
+    importModuleDynamically: constants.USE_MAIN_CONTEXT_DEFAULT_LOADER,
+  })
+  return await importing
+}
+
 /** What esbuild writes as ESM has no `require`, which CommonJS packages need. */
 const IN_ESM =
   '. Write the bundle as CommonJS, or give it a `require`: see "Bundles" in docs/clients.md of the package holdfast'

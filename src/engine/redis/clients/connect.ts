@@ -1,7 +1,13 @@
 import { parseAddressOf } from '../../../address/address.js'
 import type { RedisAddress } from '../../../address/redis.js'
 import { checkCertificates } from '../../../address/tls-options.js'
-import { isMissing, unlessMissing, unlessStub, unloadable } from '../../../client-library.js'
+import {
+  importOutsideJest,
+  isMissing,
+  unlessMissing,
+  unlessStub,
+  unloadable,
+} from '../../../client-library.js'
 import { pause, systemClock } from '../../../clock.js'
 import { isError } from '../../../util/is-error.js'
 import { advised } from './shared/advice.js'
@@ -169,5 +175,5 @@ async function whenReady(open: () => Opening, limitMs: number): Promise<OwnClien
 }
 
 async function installed(name: string): Promise<unknown> {
-  return PACKAGES[name as keyof typeof PACKAGES]()
+  return PACKAGES[name as keyof typeof PACKAGES]().catch((error: unknown) => importOutsideJest(name, error))
 }

@@ -11,7 +11,7 @@ import { NodeRedisPort } from './node-redis/node-redis.js'
 import type { ClientPort, SubscriberEvents, SubscriberPort } from './port.js'
 
 const EXPECTED =
-  'a client of ioredis 5 or 6, of node-redis (the package redis) 5 or 6, or of valkey-glide 2, or a pool of pg, postgres or mysql2'
+  'a client of ioredis 5 or 6, of node-redis (the package redis) 5 or 6, of valkey-glide 2, iovalkey or @redis/client, or a pool of pg, postgres or mysql2'
 const EXPECTED_SUBSCRIBER = 'a client of ioredis 5 or 6, or of node-redis (the package redis) 5 or 6'
 const GLIDE_HINT =
   "A client of valkey-glide gives its messages to whoever made it: leave `subscriber` at 'auto', or give a client of another library"

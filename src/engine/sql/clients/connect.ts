@@ -1,7 +1,7 @@
 import { parseAddressOf } from '../../../address/address.js'
 import type { MysqlAddress, PostgresAddress } from '../../../address/sql.js'
 import { checkCertificates } from '../../../address/tls-options.js'
-import { unloadable } from '../../../client-library.js'
+import { importOutsideJest, unloadable } from '../../../client-library.js'
 import { systemClock } from '../../../clock.js'
 import { Connections } from '../connections/connections.js'
 import { mariadbDriver, type MariadbModule } from './mariadb.js'
@@ -91,5 +91,5 @@ async function driverFor<Address>(
 }
 
 async function installed(name: keyof typeof PACKAGES): Promise<unknown> {
-  return PACKAGES[name]()
+  return PACKAGES[name]().catch((error: unknown) => importOutsideJest(name, error))
 }
