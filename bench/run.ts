@@ -3,6 +3,7 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { startRedis } from '../test/support/server.js'
 import { ensureDependencies } from '../tools/dependencies.mjs'
+import { commandLine } from './cases/command-line.js'
 import { company } from './cases/company.js'
 import { contention } from './cases/contention.js'
 import { concurrent, sequential } from './cases/free-locks.js'
@@ -38,6 +39,7 @@ const CASES: readonly Case[] = [
   growth,
   memory,
   startUp,
+  commandLine,
 ]
 
 const FULL = { rounds: 5, sliceMs: 500 }

@@ -1,27 +1,34 @@
-/** What the command answers its shell with. Those above 63 are the codes of sysexits.h that fit best. */
+import { constants } from 'node:os'
+
+/** The exit codes. Those from 64 to 78 are the closest ones in sysexits.h. */
 export const CODES = {
-  /** Somebody else has the lock; `-E` names another code. */
+  /** The lock is busy; `-E` sets another code. */
   busy: 1,
   /** The command line is wrong. */
   usage: 64,
-  /** The server cannot be reached, or refuses. */
+  /** The server is unreachable, or refuses the request. */
   unavailable: 69,
-  /** This program has failed, or the guardian of the command has. */
+  /** This program or the command's guardian has failed. */
   internal: 70,
   /** The lock was lost while the command was running. */
   lost: 76,
-  /** As shells have it. */
+  /** As in shells. */
   notExecutable: 126,
   notFound: 127,
-  /** And the number of the signal. */
+  /** Plus the number of the signal. */
   signal: 128,
 } as const
 
-/** Ends the program with this code, and a message for people. */
+/** The code that a shell reports for a process killed by this signal. */
+export function codeOfSignal(signal: NodeJS.Signals): number {
+  return CODES.signal + constants.signals[signal]
+}
+
+/** Ends the program with an exit code and an optional message. */
 export class Exit extends Error {
   override readonly name: string = 'Exit'
   readonly code: number
-  /** By Ctrl-C: then a script around us ends, too, if it sees that we died of it. */
+  /** Caused by Ctrl-C. A calling script stops only if this process dies of SIGINT. */
   readonly interrupted: boolean
 
   constructor(code: number, message = '', { interrupted = false } = {}) {
@@ -29,4 +36,9 @@ export class Exit extends Error {
     this.code = code
     this.interrupted = interrupted
   }
+}
+
+/** The silent exit after a signal. */
+export function exitBySignal(signal: NodeJS.Signals): Exit {
+  return new Exit(codeOfSignal(signal), '', { interrupted: signal === 'SIGINT' })
 }

@@ -1,23 +1,18 @@
-import { constants } from 'node:os'
-import { CODES, Exit } from './exit.js'
+import { exitBySignal } from './exit.js'
 
-/** What ends the waiting for a lock. */
-export const ENDS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+/** The signals that end a wait. */
+export const ENDS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
 
-/** Tells a piece of work by its signal that it was interrupted; the reason is an `Exit` with the code for that. */
+/** Runs `work` with an abort signal that fires on any of `ENDS`. Its reason is the matching `Exit`. */
 export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const controller = new AbortController()
-  const ends = ENDS.map((signal) => {
-    const end = (): void => {
-      const code = CODES.signal + constants.signals[signal]
-      controller.abort(new Exit(code, '', { interrupted: signal === 'SIGINT' }))
-    }
-    process.on(signal, end)
-    return [signal, end] as const
-  })
+  const abort = (signal: NodeJS.Signals): void => {
+    controller.abort(exitBySignal(signal))
+  }
+  for (const signal of ENDS) process.on(signal, abort)
   try {
     return await work(controller.signal)
   } finally {
-    for (const [signal, end] of ends) process.off(signal, end)
+    for (const signal of ENDS) process.off(signal, abort)
   }
 }

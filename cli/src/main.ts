@@ -1,10 +1,12 @@
 #!/usr/bin/env node
+import './process-setup.js'
 import { CommanderError, InvalidArgumentError } from 'commander'
+import { checkSeparator } from './definitions/command-arguments.js'
 import { CODES, Exit } from './exit.js'
 import { say } from './output/print.js'
 import { program } from './program.js'
 
-/** What the shell is told of an error. */
+/** Reports an error and returns its exit code. */
 function codeOf(error: unknown): number {
   if (error instanceof Exit) {
     if (error.message !== '') say(error.message)
@@ -14,28 +16,25 @@ function codeOf(error: unknown): number {
     say(error.message)
     return CODES.usage
   }
-  // It has told what is wrong by itself.
+  // Commander has already printed its message.
   if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : CODES.usage
-  // Node would answer 1, which says that somebody else has the lock.
+  // Node would exit with 1, which means that the lock is busy.
   say(error instanceof Error ? String(error.stack) : String(error))
   return CODES.internal
 }
 
-process.on('uncaughtException', (error) => process.exit(codeOf(error)))
-// Nobody reads the messages any more: that is no reason to end a command.
-process.stderr.on('error', () => undefined)
+async function main(): Promise<void> {
+  const holdfast = program()
+  checkSeparator(holdfast, process.argv.slice(2))
+  await holdfast.parseAsync()
+}
 
-// A reader such as `head` may have seen enough.
-process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  if (error.code !== 'EPIPE') throw error
-  process.exit(CODES.signal + 13)
-})
-try {
-  await program().parseAsync()
-} catch (error) {
+process.on('uncaughtException', (error) => process.exit(codeOf(error)))
+
+main().catch((error: unknown) => {
   process.exitCode = codeOf(error)
   if (error instanceof Exit && error.interrupted) {
     process.removeAllListeners('SIGINT')
     process.kill(process.pid, 'SIGINT')
   }
-}
+})

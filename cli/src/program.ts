@@ -7,11 +7,25 @@ import { addLatch, addSemaphore } from './definitions/synchronizers.js'
 import { completionFor, SHELLS } from './completion.js'
 import { print } from './output/print.js'
 
+const HELP = `
+Examples:
+  export HOLDFAST_URL=redis://redis.internal:6379
+  holdfast run nightly -- ./report.sh
+  holdfast ls
+
+"holdfast help <command>" shows a command's options and exit codes. All commands
+exit with 64 for a wrong command line, 69 if the server is unreachable or refuses
+the request, and 70 if holdfast itself fails.`
+
 /** Defines the command line. Each action imports its implementation, so only the chosen command is loaded. */
 export function program(): Command {
   const holdfast = new Command('holdfast')
     .description('Run commands under a distributed lock')
-    .version(version())
+    .version(version(), '-V, --version', 'print the version')
+    .helpOption('-h, --help', 'print this help')
+    .helpCommand('help [command]', 'print the help for a command')
+    .configureHelp({ showGlobalOptions: true })
+    .addHelpText('after', HELP)
     .exitOverride()
     .showHelpAfterError('(see holdfast --help)')
   addGlobalOptions(holdfast)

@@ -1,4 +1,5 @@
 /** Leaders in processes of their own: how one follows another. */
+import { randomUUID } from 'node:crypto'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { eventually } from '../support/eventually.js'
 import { startRedis, type RedisServer } from '../support/server.js'
@@ -49,12 +50,41 @@ test.for([
 
 test('who has lost a term campaigns again, and runs its command anew', async () => {
   const script =
-    'trap "exit 0" TERM; echo "term $HOLDFAST_TOKEN"; [ "$HOLDFAST_TOKEN" = 2 ] && exit 4; while :; do sleep 0.05; done'
+    'trap "exit 0" TERM; trap "echo reloaded" HUP; echo "term $HOLDFAST_TOKEN"; [ "$HOLDFAST_TOKEN" = 2 ] && exit 4; while :; do sleep 0.05; done'
   const leader = begin(server.url, 'elect', 'again', '--lease', '3', '--', 'sh', '-c', script)
   await leader.writes('term 1')
+  // A reload is not a request to end.
+  leader.kill('SIGHUP')
+  await leader.writes('reloaded')
   const freed = begin(server.url, 'free', '--yes', 'again')
   expect(await freed.ended).toMatchObject({ code: 0 })
-  expect(await leader.ended).toMatchObject({ code: 4, out: 'term 1\nterm 2\n' })
+  expect(await leader.ended).toMatchObject({ code: 4, out: 'term 1\nreloaded\nterm 2\n' })
+  expect(leader.err.match(/^holdfast: .*/gm)).toEqual([
+    "holdfast: Elected leader of 'again', term 1",
+    "holdfast: Lost leadership of 'again'; campaigning again",
+    "holdfast: Elected leader of 'again', term 2",
+  ])
+})
+
+test('a standby that has never led waits through an outage that ends a waiting run', async () => {
+  await using store = await startRedis()
+  await store.send('HSET', 'outage', `${randomUUID()}:1`, '1')
+  const standby = begin(store.url, 'elect', '-v', 'outage', '--', 'echo', 'leads')
+  await standby.writes('Campaigning')
+  const waiter = begin(store.url, 'run', '-v', 'outage', '--', 'true')
+  await waiter.writes('Waiting')
+  await store.stop()
+  expect(await waiter.ended).toMatchObject({ code: 69 })
+  await using restarted = await startRedis({ port: store.port })
+  await standby.writes('leads', 60_000)
+  expect(await standby.ended).toMatchObject({ code: 0 })
+  expect(await restarted.send('EXISTS', 'outage')).toBe(0)
+}, 120_000)
+
+test('a standby without the permission to lead exits', async () => {
+  await server.send('ACL', 'SETUSER', 'other', 'on', '>pw', '~other:*', '&*', '+@all')
+  const standby = begin(server.url.replace('//', '//other:pw@'), 'elect', 'forbidden', '--', 'true')
+  expect(await standby.ended).toMatchObject({ code: 69 })
 })
 
 test('who is told to end while a term is lost does not campaign again', async () => {

@@ -1,6 +1,7 @@
 /** The work ends before the lock does: whatever happens to the command, to the processes around it, and to the server. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast } from '../../src/index.js'
@@ -82,7 +83,15 @@ describe('the command is gone before the next holder enters', () => {
   test('when whoever renews the lock is killed before it has heard that the command runs', async () => {
     const guardian = JSON.stringify(join(dirname(PROGRAM), 'guardian.js'))
     const untilMs = Number(process.hrtime.bigint()) / 1e6 + 60_000
-    const order = { file: 'sh', args: ['-c', STUBBORN], env: {}, graceMs: 500, untilMs }
+    const order = {
+      file: 'sh',
+      args: ['-c', STUBBORN],
+      env: { PATH: process.env['PATH'] },
+      descriptors: [],
+      foreground: false,
+      graceMs: 500,
+      untilMs,
+    }
     // The guardian is held up with the order in its hands until nobody is there any more.
     const parent = `const child = require('node:child_process').fork(${guardian})
       setTimeout(() => {
@@ -98,6 +107,27 @@ describe('the command is gone before the next holder enters', () => {
     const { out } = await child.ended
     const [, pid] = /pid (\d+)/.exec(out) ?? []
     expect(pid === undefined || !isThere(Number(pid))).toBe(true)
+  })
+
+  test.for(['SIGKILL', 'SIGSTOP'] as const)('when %s hits the process group of holdfast', async (signal) => {
+    const { shell, pid } = await stubborn(`group ${signal}`)
+    process.kill(-shell.pid, signal)
+    expect(await meets(`group ${signal}`, pid)).toBe(false)
+    shell.kill('SIGKILL')
+  })
+
+  test('when KILL hits that group in the foreground of a terminal', async () => {
+    // The shell outlives the job, so that no hangup ends the command.
+    const job = `set -m; holdfast run --lease 3 foreground -- sh -c '${STUBBORN}'; sleep 60`
+    const shell = onTerminal(server.url, job)
+    await shell.writes('pid')
+    const pid = Number(/pid (\d+)/.exec(shell.out)?.[1])
+    // Two shells are between the command and its guardian.
+    let guardian = pid
+    for (let level = 0; level < 3; level++) guardian = Number(await parentOf(guardian))
+    const [, , group] = readFileSync(`/proc/${guardian}/stat`, 'utf8').split(') ').at(-1)?.split(' ') ?? []
+    process.kill(-Number(group), 'SIGKILL')
+    expect(await meets('foreground', pid)).toBe(false)
   })
 
   test('when its guardian is killed', async () => {

@@ -1,6 +1,6 @@
 /** What users of the command install. */
 import { spawnSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 
@@ -10,16 +10,20 @@ interface Manifest {
   readonly dependencies: Readonly<Record<string, string>>
 }
 
-test('the package holds its two programs, and needs what they import', () => {
+test('the package holds its two programs with their chunks, and needs what they import', () => {
   const args = ['pack', '--dry-run', '--json', '--ignore-scripts']
   const { stdout } = spawnSync('npm', args, { cwd: folder, encoding: 'utf8' })
   const [{ files }] = JSON.parse(stdout) as [{ files: readonly { readonly path: string }[] }]
-  const programs = ['dist/guardian.js', 'dist/holdfast.js']
-  const built = programs.flatMap((file) => [file, `${file}.map`])
+  const built = readdirSync(`${folder}dist`)
+    .map((file) => `dist/${file}`)
+    .sort()
+  const programs = built.filter((file) => !file.endsWith('.map'))
+  expect(programs).toEqual(expect.arrayContaining(['dist/guardian.js', 'dist/holdfast.js']))
+  expect(programs.filter((file) => !file.endsWith('.js'))).toEqual([])
   expect(files.map(({ path }) => path).sort()).toEqual(['LICENSE', 'README.md', ...built, 'package.json'])
   const code = programs.map((file) => readFileSync(`${folder}${file}`, 'utf8')).join('\n')
   const imported = [...code.matchAll(/^import .* from "([^"]+)";$/gm)].map(([, name]) => String(name))
-  const packages = new Set(imported.filter((name) => !name.startsWith('node:')))
+  const packages = new Set(imported.filter((name) => !/^(node:|\.\/)/.test(name)))
   const { dependencies } = JSON.parse(readFileSync(`${folder}package.json`, 'utf8')) as Manifest
   // Clients are loaded by the library, by the address.
   expect([...packages, 'ioredis', 'mysql2', 'pg'].sort()).toEqual(Object.keys(dependencies).sort())

@@ -47,7 +47,8 @@ const journal = (): string => readFileSync(join(folder, 'journal'), 'utf8')
 
 test('a crontab on three hosts', async () => {
   put('report.sh', 'echo ran >>journal')
-  const [setting = '', job = ''] = recipe('A crontab on three hosts').split('\n')
+  const [path = '', setting = '', job = ''] = recipe('A crontab on three hosts').split('\n')
+  expect(path).toMatch(/^PATH=/)
   expect(setting).toMatch(/^HOLDFAST_URL=redis:/)
   const line = job.replace(/^(\S+ ){5}/, '')
   expect(line).toContain('/srv/app/')
@@ -73,7 +74,10 @@ interface Deployment {
   readonly spec: {
     readonly replicas: number
     readonly template: {
-      readonly spec: { readonly containers: readonly [{ readonly command: readonly string[] }] }
+      readonly spec: {
+        readonly shareProcessNamespace: boolean
+        readonly containers: readonly [{ readonly command: readonly string[] }]
+      }
     }
   }
 }
@@ -81,6 +85,7 @@ interface Deployment {
 test('a leader in Kubernetes', async () => {
   writeFileSync(join(folder, 'scheduler.js'), "console.log('leads'); setInterval(() => undefined, 1_000)")
   const { spec } = parse(recipe('A leader in Kubernetes')) as Deployment
+  expect(spec.template.spec.shareProcessNamespace, 'the pod has an init').toBe(true)
   const [file = '', ...args] = spec.template.spec.containers[0].command
   const pods = Array.from({ length: spec.replicas }, () => start(join(folder, file), ...args))
   const left = new Set(pods)

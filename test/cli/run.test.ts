@@ -88,9 +88,9 @@ describe('run', () => {
   })
 
   test.for([
-    ['no command', ['x'], /The command stands behind --/],
-    ['no name', ['--', 'ls', '-l'], /The name of the lock stands before --/],
-    ['a command without dashes', ['x', 'ls'], /The command stands behind --/],
+    ['no command', ['x'], /Put the command after --/],
+    ['no name', ['--', 'ls', '-l'], /Put the name of the lock before --/],
+    ['a command without dashes', ['x', 'ls'], /Put the command after --/],
     ['a command and a line', ['x', '-c', 'ls', '--', 'ls'], /Either -c LINE or a command/],
     ['an option that is none', ['x', '--bogus', '--', 'ls'], /unknown option '--bogus'/],
     [
@@ -106,7 +106,7 @@ describe('run', () => {
     [
       'two kinds of lock',
       ['x', '--fair', '--read', '--', 'ls'],
-      /'--fair' cannot be used with option '--read'/,
+      /'--fair' cannot be used with option '-s, --read'/,
     ],
     [
       'a minimum for permits',
@@ -123,6 +123,11 @@ describe('run', () => {
       ['x', '--grace', '15', '--', 'ls'],
       /--grace must be shorter than half of --lease \(30\), but is 15/,
     ],
+    ['a command with -h and no dashes', ['x', 'pg_dump', '-h', 'db'], /Unexpected argument 'pg_dump'/],
+    ['a command with -V and no dashes', ['-nw', '5', 'x', 'psql', '-V'], /Unexpected argument 'psql'/],
+    ['a --max-hold of zero', ['x', '--max-hold', '0s', '--', 'ls'], /more than 0 and at most 24 days/],
+    ['an empty holder name', ['x', '--holder', '', '--', 'ls'], /1 to 64 printable characters/],
+    ['--stay without --min-hold', ['x', '--stay', '--', 'ls'], /--stay needs --min-hold/],
     ['a bad name', ['', '--', 'ls'], /name must not be empty/],
   ] as const)('%s is bad usage', async ([, words, message]) => {
     const { code, out, err } = await run(...words)

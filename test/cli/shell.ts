@@ -75,7 +75,8 @@ export function onTerminal(url: string, script: string, shell = 'bash'): Running
   return watched('script', ['-qefc', `${shell} -c ${quoted}`, '/dev/null'], url)
 }
 
-function watched(file: string, args: readonly string[], url: string): Running {
+/** Starts any program in its own session, with `HOLDFAST_URL` set. */
+export function watched(file: string, args: readonly string[], url: string): Running {
   // Of its own session: else it would find the terminal of whoever runs the tests.
   const child = spawn(file, args, {
     env: { ...process.env, HOLDFAST_URL: url, NO_COLOR: '1' },

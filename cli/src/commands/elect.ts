@@ -1,52 +1,61 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { UnavailableError, type Holdfast, type Leader } from 'holdfast'
-import { connected, nameOf, type Place } from '../connection.js'
-import { ENDS, interruptible } from '../interruptible.js'
-import { note, say } from '../output/print.js'
-import { supervise, type Outcome } from '../running/supervise.js'
-import { leaseTimes, type LeaseChoice } from './lock-options.js'
-import { told, type Words } from './run.js'
+import { UnavailableError, type Leader, type Term } from 'holdfast'
+import { connected, type Place } from '../connection.js'
+import { CODES, Exit } from '../exit.js'
+import { interruptible } from '../interruptible.js'
+import { say } from '../output/print.js'
+import { quoted } from '../output/text.js'
+import { isHeldByParent, isNested, nestedMessage } from '../running/nesting.js'
+import { supervise, type Command, type Outcome } from '../running/supervise.js'
+import { exitCodeOf, inspect, prepare, wasAskedToEnd, type HolderOptions, type Words } from './under-lock.js'
 
-/** A server that refuses does so at once. */
-const PAUSE_MS = 1_000
+const RETRY_REFUSAL_MS = 1_000
 
-/** Runs a command as long as this machine leads, and again whenever it does; gives what is to be told to the shell. */
-export async function elect(
-  name: string,
-  [file, ...args]: Words,
-  options: Place & LeaseChoice,
-): Promise<number> {
-  const { leaseMs, graceMs } = leaseTimes(options)
-  const settings = { lockWatchdogTimeout: leaseMs, identity: { name: nameOf(file) } }
-  const outcome = await connected(options, settings, async (holdfast: Holdfast) => {
+/** Runs a command while this process leads, restarting it in each term, and returns the exit code. @throws Exit */
+export async function elect(name: string, words: Words, options: Place & HolderOptions): Promise<number> {
+  const { command, settings } = prepare(words, options)
+  const outcome = await connected(options, settings, async (holdfast) => {
+    if (isNested() && isHeldByParent(await inspect(holdfast, name), { shared: false }))
+      throw new Exit(CODES.busy, nestedMessage(name))
     const leader = holdfast.leader(name)
-    for (let led = false; ; led = true) {
-      const done = await term(leader, { again: led }, (held) => supervise(held, { file, args, graceMs }))
-      if (!done.lost || done.interrupted || ENDS.some((signal) => done.passedOn.has(signal))) return done
-      say(`'${name}' is led by others, or by nobody known: campaigning again`)
+    if (options.verbose === true) say(`Campaigning for ${quoted(name)}`)
+    let last = await oneTerm(leader, command)
+    while (last.lost && !wasAskedToEnd(last)) {
+      say(`Lost leadership of ${quoted(name)}; campaigning again`)
+      last = await nextTerm(leader, command)
     }
+    return last
   })
-  return told(name, outcome)
+  return exitCodeOf(name, outcome)
 }
 
-/** One term, from the campaign on. Who has led before goes on through outages. */
-async function term(
-  leader: Leader,
-  { again }: { readonly again: boolean },
-  work: (held: Awaited<ReturnType<Leader['campaign']>>) => Promise<Outcome>,
-): Promise<Outcome> {
+/** Campaigns, and runs the command for one term. Unlike `campaign`, `run` waits through outages but not refusals. */
+function oneTerm(leader: Leader, command: Command): Promise<Outcome> {
+  return interruptible((interrupted) => {
+    const elected = new AbortController()
+    const signal = AbortSignal.any([interrupted, elected.signal])
+    const lead = async (term: Term): Promise<Outcome> => {
+      // Keeps `run` from campaigning again after a loss, which is for `elect` to decide.
+      elected.abort()
+      interrupted.throwIfAborted()
+      say(`Elected leader of ${quoted(leader.name)}, term ${String(term.token)}`)
+      return supervise(term, command)
+    }
+    return new Promise((resolve, reject) => {
+      leader.run({ signal }, (term) => lead(term).then(resolve, reject)).catch(reject)
+    })
+  })
+}
+
+/** A former leader also retries when the server refuses, since its permissions were once sufficient. */
+async function nextTerm(leader: Leader, command: Command): Promise<Outcome> {
   for (;;) {
     try {
-      return await interruptible(async (signal) => {
-        const held = await leader.campaign({ signal })
-        signal.throwIfAborted()
-        note(`Leading '${leader.name}', term ${String(held.token)}`)
-        return work(held)
-      })
+      return await oneTerm(leader, command)
     } catch (error) {
-      if (!again || !(error instanceof UnavailableError)) throw error
+      if (!(error instanceof UnavailableError)) throw error
       await interruptible((signal) =>
-        sleep(PAUSE_MS, undefined, { signal }).catch(() => {
+        sleep(RETRY_REFUSAL_MS, undefined, { signal }).catch(() => {
           signal.throwIfAborted()
         }),
       )

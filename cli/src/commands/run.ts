@@ -1,70 +1,99 @@
-import { constants } from 'node:os'
-import { WaitTimeoutError, type Holdfast } from 'holdfast'
-import { connected, nameOf, type Place } from '../connection.js'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { WaitTimeoutError, type Holdfast, type LockInUse } from 'holdfast'
+import { connected, type Place } from '../connection.js'
 import { CODES, Exit } from '../exit.js'
 import { interruptible } from '../interruptible.js'
-import { note, say } from '../output/print.js'
-import { supervise, type Outcome } from '../running/supervise.js'
-import { leaseTimes, take, type AnyHeld, type LeaseChoice, type LockChoice } from './lock-options.js'
+import { who } from '../output/locks.js'
+import { isWatched, say } from '../output/print.js'
+import { quoted } from '../output/text.js'
+import { isHeldByParent, isNested, nestedMessage } from '../running/nesting.js'
+import { monotonicMs } from '../running/protocol.js'
+import { supervise } from '../running/supervise.js'
+import { take, type AnyHeld, type LockChoice } from './lock-options.js'
+import { exitCodeOf, inspect, prepare, wasAskedToEnd, type HolderOptions, type Words } from './under-lock.js'
 
-/** What `holdfast run` was told. Times are seconds. */
-export interface RunOptions extends Place, LockChoice, LeaseChoice {
+/** The options of `holdfast run`. Times are seconds. */
+export interface RunOptions extends Place, LockChoice, HolderOptions {
   readonly nonblock?: true
   readonly wait?: number
+  readonly stay?: true
+  readonly maxHold?: number
   readonly conflictExitCode: number
-  readonly verbose?: true
 }
 
-/** The file of a command, and what it is given. */
-export type Words = readonly [file: string, ...args: string[]]
+interface Wait extends RunOptions {
+  readonly signal: AbortSignal
+  readonly deadlineMs: number
+}
 
-const TELL_MS = 1_000
+const SECOND = 1_000
+const REPORT_WAIT_AFTER_MS = 1_000
+/** Lets the library's timer for `minHold` fire before the one for `--stay`. */
+const STAY_MARGIN_MS = 50
+const MAX_TIMER_MS = 2 ** 31 - 1
 
-/** Runs a command while it holds a lock; gives what is to be told to the shell. @throws Exit */
-export async function run(name: string, [file, ...args]: Words, options: RunOptions): Promise<number> {
-  const { leaseMs, graceMs } = leaseTimes(options)
-  const settings = { lockWatchdogTimeout: leaseMs, identity: { name: nameOf(file) } }
-  const outcome = await connected(options, settings, (holdfast) =>
+/** Runs a command under a lock and returns the exit code. @throws Exit */
+export async function run(name: string, words: Words, options: RunOptions): Promise<number> {
+  const { stay, minHold } = options
+  if (stay === true && minHold === undefined) throw new Exit(CODES.usage, '--stay needs --min-hold')
+  if (stay !== true) process.on('warning', suggestStay)
+  const { command, settings } = prepare(words, options)
+  const wait = options.nonblock === true ? 0 : options.wait
+  const deadlineMs = monotonicMs() + (wait ?? Infinity) * SECOND
+  const maxHoldMs = options.maxHold === undefined ? undefined : options.maxHold * SECOND
+  const place = wait === undefined ? options : { ...options, wait }
+  const outcome = await connected(place, settings, (holdfast) =>
     interruptible(async (signal) => {
-      const held = await wait(holdfast, name, { ...options, signal })
+      const held = await acquire(holdfast, name, { ...options, signal, deadlineMs })
       signal.throwIfAborted()
-      return supervise(held, { file, args, graceMs })
+      const stayUntilMs = monotonicMs() + (minHold ?? 0) * SECOND + STAY_MARGIN_MS
+      const ended = await supervise(held, { ...command, maxHoldMs })
+      if (stay === true && !ended.lost && !wasAskedToEnd(ended)) await stayUntil(stayUntilMs)
+      return ended
     }),
   )
-  return told(name, outcome)
+  return exitCodeOf(name, outcome)
 }
 
-/** The code for the shell. @throws Exit if the lock was lost, or Ctrl-C has ended the command */
-export function told(name: string, { code, lost, interrupted, passedOn }: Outcome): number {
-  if (lost) throw new Exit(CODES.lost, `'${name}' was lost before the command had ended`)
-  if (interrupted) {
-    // Ctrl-C was for all that were in the foreground, and has reached the command only.
-    process.on('SIGINT', () => undefined)
-    process.kill(0, 'SIGINT')
+/** A signal ends this wait, and the exit code remains the command's. */
+function stayUntil(endMs: number): Promise<void> {
+  const ms = Math.min(Math.max(0, endMs - monotonicMs()), MAX_TIMER_MS)
+  return interruptible((signal) => sleep(ms, undefined, { signal }).catch(() => undefined))
+}
+
+function suggestStay({ code }: NodeJS.ErrnoException): void {
+  if (code === 'HOLDFAST_MIN_HOLD') say('--min-hold may not be kept: add --stay to wait until it is over')
+}
+
+async function acquire(holdfast: Holdfast, name: string, wait: Wait): Promise<AnyHeld> {
+  const { signal, deadlineMs, conflictExitCode } = wait
+  const attempt = (waitMs: number): Promise<AnyHeld | undefined> =>
+    take(holdfast, name, { choice: wait, waitMs, signal }).catch((error: unknown) => {
+      if (error instanceof WaitTimeoutError) return undefined
+      throw error
+    })
+  if (isNested()) {
+    const held = await attempt(0)
+    if (held !== undefined) return held
+    const shared = wait.read === true || wait.permits !== undefined
+    if (isHeldByParent(await inspect(holdfast, name), { shared }))
+      throw new Exit(conflictExitCode, nestedMessage(name))
   }
-  if (code === CODES.signal + constants.signals.SIGINT && (interrupted || passedOn.has('SIGINT')))
-    throw new Exit(code, '', { interrupted: true })
-  return code
-}
-
-async function wait(
-  holdfast: Holdfast,
-  name: string,
-  { signal, ...options }: RunOptions & { readonly signal: AbortSignal },
-): Promise<AnyHeld> {
-  const waitMs = options.nonblock === true ? 0 : options.wait === undefined ? Infinity : options.wait * 1_000
-  const tell = options.verbose === true ? say : note
+  // For a crontab on several hosts a busy lock is normal, and any output would be mailed.
+  const verbose = wait.verbose === true || isWatched()
   const reminder = setTimeout(() => {
-    tell(`Waiting for '${name}'`)
-  }, TELL_MS)
-  try {
-    return await take(holdfast, name, { choice: options, waitMs, signal })
-  } catch (error) {
-    if (!(error instanceof WaitTimeoutError)) throw error
-    // In a crontab on several hosts this is the usual case, and no reason for a mail.
-    tell(error.message)
-    throw new Exit(options.conflictExitCode)
-  } finally {
+    if (verbose) say(`Waiting for ${quoted(name)}`)
+  }, REPORT_WAIT_AFTER_MS)
+  const held = await attempt(Math.max(0, Math.ceil(deadlineMs - monotonicMs()))).finally(() => {
     clearTimeout(reminder)
-  }
+  })
+  if (held !== undefined) return held
+  throw new Exit(conflictExitCode, verbose ? busyMessage(name, await inspect(holdfast, name)) : '')
+}
+
+function busyMessage(name: string, lock: LockInUse | undefined): string {
+  const [first, ...others] = lock?.holders ?? []
+  if (first === undefined) return `${quoted(name)} is busy`
+  const more = others.length === 0 ? '' : ` and ${String(others.length)} more`
+  return `${quoted(name)} is still held by ${who(first)}${more}`
 }

@@ -1,94 +1,144 @@
-import { Option, type Command } from 'commander'
-import type { Words } from '../commands/run.js'
-import { CODES, Exit } from '../exit.js'
+import { InvalidArgumentError, Option, type Command } from 'commander'
+import { CODES } from '../exit.js'
+import { commandOf } from './command-arguments.js'
 import { between, seconds } from './values.js'
 
-const KINDS = ['fair', 'read', 'write', 'fenced', 'permits'] as const
 const LEASE_S = 30
+const MAX_HOLDER_LENGTH = 64
+/** Just below the longest timer of Node. */
+const MAX_HOLD_DAYS = 24
+const DAY_S = 86_400
+
+const DURATIONS = 'Times are seconds, or durations such as 500ms, 30s, 5m, 2h and 1d.'
+
+const RUN_HELP = `
+${DURATIONS}
+flock's --timeout, --nb, --shared and --exclusive also work. -s and -x use a
+read/write lock, which cannot share a name with a plain run.
+
+Examples:
+  holdfast run migrate -w 5m -- npm run migrate
+  holdfast run nightly -n --min-hold 60 -c './report.sh > report.txt'
+
+Exit codes:
+  the command's own, or 128 plus the signal that killed it
+  1         the lock is busy (see -E)
+  64        the command line is wrong
+  69        the server is unreachable or refuses the request
+  70        holdfast failed
+  76        the lock was lost, or --max-hold expired
+  126, 127  the command is not executable, or was not found`
+
+const ELECT_HELP = `
+${DURATIONS}
+A leader that loses its term ends the command and campaigns again.
+
+Example:
+  holdfast elect scheduler -- node scheduler.js
+
+Exit codes:
+  the command's own, or 128 plus the signal that killed it
+  1         an enclosing holdfast holds this name
+  64        the command line is wrong
+  69        the server is unreachable at the start, or refuses the request
+  70        holdfast failed
+  76        the term was lost during shutdown
+  126, 127  the command is not executable, or was not found`
+
+/** Another spelling of an option, hidden from the help. */
+class Alias extends Option {
+  readonly #attribute: string
+
+  constructor(flags: string, attribute: string) {
+    super(flags)
+    this.#attribute = attribute
+    this.hideHelp()
+  }
+
+  override attributeName(): string {
+    return this.#attribute
+  }
+}
 
 /** Defines `run`. */
 export function addRun(holdfast: Command): void {
-  const command = holdfast
-    .command('run')
-    .usage('[options] <name> -- <command…>')
-    .description('run a command while it holds a lock')
-    .argument('<name>')
-    .argument('[command...]')
-    .option('-n, --nonblock', 'give up at once if somebody else has the lock')
-    .option('-w, --wait <seconds>', 'give up after this time', seconds)
-    .option(
-      '-E, --conflict-exit-code <n>',
-      'the exit code if somebody else has it',
-      between(0, 255),
-      CODES.busy,
-    )
-    .option('--min-hold <seconds>', 'keep the lock for so long at least', seconds)
-    .option('-c, --command <line>', 'a line for the shell, in place of a command')
-    .option('-v, --verbose', 'tell who has the lock, also where nobody reads along')
-  withLeaseOptions(withLockOptions(command)).action(async (name: string, words: string[]) => {
+  const command = addWrapper(holdfast, 'run', 'the name of the lock')
+    .description('run a command while holding a lock')
+    .option('-n, --nonblock', 'fail at once if the lock is busy')
+    .option('-w, --wait <seconds>', 'fail if the lock is not acquired within this time', seconds)
+    .option('-E, --conflict-exit-code <n>', 'exit code for a busy lock', between(0, 255), CODES.busy)
+    .option('--min-hold <seconds>', 'hold the lock for at least this long', seconds)
+    .option('--stay', 'do not exit until --min-hold is over (needed on ZooKeeper)')
+    .option('--max-hold <seconds>', 'end the command after this time', maxHold)
+    .option('-v, --verbose', 'print the holder even when stderr is not a terminal')
+    .addOption(new Alias('--timeout <seconds>', 'wait').argParser(seconds))
+    .addOption(new Alias('--nb, --nonblocking', 'nonblock'))
+    .addHelpText('after', RUN_HELP)
+  addLockKinds(command)
+  addHolderOptions(command)
+  command.action(async (name: string, words: string[], { command: line }: { readonly command?: string }) => {
+    const wanted = commandOf(process.argv, words, line)
     const { run } = await import('../commands/run.js')
-    const options = command.optsWithGlobals<Parameters<typeof run>[2] & { readonly command?: string }>()
-    process.exitCode = await run(name, wordsOf(holdfast, words, options.command), options)
+    process.exitCode = await run(name, wanted, command.optsWithGlobals())
   })
 }
 
 /** Defines `elect`. */
 export function addElect(holdfast: Command): void {
-  const command = holdfast
-    .command('elect')
-    .usage('[options] <name> -- <command…>')
-    .description('run a command on one machine, and on the next one if that fails')
-    .argument('<name>')
-    .argument('[command...]')
-    .option('-c, --command <line>', 'a line for the shell, in place of a command')
-  withLeaseOptions(command).action(async (name: string, words: string[]) => {
+  const command = addWrapper(holdfast, 'elect', 'the name of the election')
+    .description('run a command on one machine, with failover to the others')
+    .option('-v, --verbose', 'also log the start of the campaign')
+    .addHelpText('after', ELECT_HELP)
+  addHolderOptions(command)
+  command.action(async (name: string, words: string[], { command: line }: { readonly command?: string }) => {
+    const wanted = commandOf(process.argv, words, line)
     const { elect } = await import('../commands/elect.js')
-    const options = command.optsWithGlobals<Parameters<typeof elect>[2] & { readonly command?: string }>()
-    process.exitCode = await elect(name, wordsOf(holdfast, words, options.command), options)
+    process.exitCode = await elect(name, wanted, command.optsWithGlobals())
   })
 }
 
-/** Adds the options that say which object it is. */
-function withLockOptions(command: Command): Command {
-  const kinds: readonly Option[] = [
-    new Option('--fair', 'first come, first served, across all machines'),
-    new Option('--read', 'beside other readers, and never beside a writer'),
-    new Option('--write', 'beside nobody, where others use --read'),
-    new Option('--fenced', 'with a token that grows with every holder, in HOLDFAST_TOKEN'),
-    new Option('--permits <n>', 'at most n at a time')
-      .argParser(between(1, Number.MAX_SAFE_INTEGER))
-      .conflicts('minHold'),
-  ]
-  for (const [i, kind] of kinds.entries())
-    command.addOption(kind.conflicts(KINDS.filter((_, other) => other !== i).slice()))
-  return command
+function addWrapper(holdfast: Command, subcommand: string, nameHelp: string): Command {
+  return holdfast
+    .command(subcommand)
+    .usage('[options] <name> -- <command…>')
+    .argument('<name>', nameHelp)
+    .argument('[command...]', 'the command and its arguments, after --')
+    .option('-c, --command <line>', 'run this line with /bin/sh instead')
 }
 
-/** Adds the options that say how long a lease lasts without its holder. */
-function withLeaseOptions(command: Command): Command {
-  return command
-    .option('--lease <seconds>', 'how long the lock outlives a machine that died', seconds, LEASE_S)
+function addLockKinds(command: Command): void {
+  const kinds: readonly Option[] = [
+    new Option('--fair', 'grant the lock in order of arrival'),
+    new Option('-s, --read', 'take the read (shared) side of a read/write lock'),
+    new Option('-x, --write', 'take the write (exclusive) side of a read/write lock'),
+    new Option('--fenced', 'pass an increasing fencing token in HOLDFAST_TOKEN'),
+    new Option('--permits <n>', 'allow up to n holders at a time').argParser(between(1)).conflicts('minHold'),
+    new Alias('--shared', 'read'),
+    new Alias('-e, --exclusive', 'write'),
+  ]
+  const attributes = kinds.map((kind) => kind.attributeName())
+  for (const kind of kinds)
+    command.addOption(kind.conflicts(attributes.filter((other) => other !== kind.attributeName())))
+}
+
+function addHolderOptions(command: Command): void {
+  command
+    .option('--holder <name>', "the name that others see, instead of the command's", holderName)
+    .option('--lease <seconds>', 'how long the lock outlives a crashed holder', seconds, LEASE_S)
     .option(
       '--grace <seconds>',
-      'from TERM to KILL, if the lock is lost (default: 5, or a quarter of the lease)',
+      'time from TERM to KILL when the command must end (default: 5, or a quarter of the lease)',
       seconds,
     )
 }
 
-/** The command behind `--`, or the line for a shell. @throws Exit */
-function wordsOf(holdfast: Command, words: readonly string[], line: string | undefined): Words {
-  const [file, ...args] = words
-  if (line !== undefined && file === undefined) return ['/bin/sh', '-c', line]
-  if (line !== undefined) throw new Exit(CODES.usage, 'Either -c LINE or a command behind --, not both')
-  const { rawArgs = [] } = holdfast as { readonly rawArgs?: readonly string[] }
-  const behind = rawArgs.includes('--') ? rawArgs.length - rawArgs.indexOf('--') - 1 : 0
-  if (behind > words.length)
-    throw new Exit(
-      CODES.usage,
-      'The name of the lock stands before --, as in: holdfast run nightly -- ./report.sh',
-    )
-  // Options of the command would else be taken for ours.
-  if (file === undefined || behind !== words.length)
-    throw new Exit(CODES.usage, 'The command stands behind --, as in: holdfast run nightly -- ./report.sh')
-  return [file, ...args]
+function maxHold(text: string): number {
+  const value = seconds(text)
+  if (value > 0 && value <= MAX_HOLD_DAYS * DAY_S) return value
+  throw new InvalidArgumentError(`It must be more than 0 and at most ${String(MAX_HOLD_DAYS)} days.`)
+}
+
+function holderName(text: string): string {
+  if (text.length <= MAX_HOLDER_LENGTH && /^[^\p{C}\p{Zl}\p{Zp}]+$/u.test(text)) return text
+  throw new InvalidArgumentError(`It must have 1 to ${String(MAX_HOLDER_LENGTH)} printable characters.`)
 }

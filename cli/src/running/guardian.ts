@@ -1,12 +1,21 @@
 /**
- * The guardian of one command, a process of its own. It starts the command, and sees to it that nothing of that runs longer than the lock
- * is held: also when the command line, which renews the lock, is stopped or killed.
+ * The guardian of one command, in a process of its own. It starts the command and ends all of its processes before the
+ * lease expires, even if the supervisor, which renews the lock, is stopped or killed.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { runInGroup, type Ended } from './group.js'
-import { isAnyAlive, signalAll, signalGroup } from './processes.js'
-import { monotonicMs, PASSED_ON, STOPS, type FromGuardian, type Order, type ToGuardian } from './protocol.js'
-import { isInForeground } from './terminal.js'
+import { codeOfSignal } from '../exit.js'
+import { runInGroup, type Ended, type Started } from './group.js'
+import { KillSwitch } from './kill-switch.js'
+import { isAnyAlive, signalAll, signalGroup, signalProcess } from './processes.js'
+import {
+  monotonicMs,
+  PASSED_ON,
+  RELOADING,
+  STOPS,
+  type FromGuardian,
+  type Order,
+  type ToGuardian,
+} from './protocol.js'
 
 /** So long before the end of the lease nothing is to be left: timers may be late. */
 const MARGIN_SHARE = 0.2
@@ -90,12 +99,18 @@ const WHY: Readonly<Record<string, string>> = { ENOENT: 'not found', EACCES: 'pe
 const early: ToGuardian[] = []
 let guard: Guard | undefined
 let group = 0
+/** The command's process id, until it ends. */
+let commandPid: number | undefined
+/** The signals that only the command has received. */
+const reloads = new Set<NodeJS.Signals>()
 
 async function start(order: Order): Promise<void> {
+  const killSwitch = new KillSwitch()
   let ended: Ended
   try {
-    ended = await runInGroup(order, isInForeground(), (id) => {
-      begin(id, order)
+    ended = await runInGroup(order, (started) => {
+      killSwitch.arm(started.group)
+      begin(started, order)
     })
   } catch (error) {
     const { code = '', message } = error as NodeJS.ErrnoException
@@ -105,18 +120,27 @@ async function start(order: Order): Promise<void> {
       found: code !== 'ENOENT',
       message: why === undefined ? message : `${order.file}: ${why}`,
     })
-    if (process.connected) process.disconnect()
+    finish(killSwitch)
     return
   }
+  commandPid = undefined
+  // A command that dies of the signal was not reloading, so the rest of its group should end too.
+  for (const signal of reloads) if (ended.code === codeOfSignal(signal)) signalGroup(group, signal)
   await allOthers()
   guard?.stop()
   tell({ tell: 'ended', ...ended })
+  finish(killSwitch)
+}
+
+function finish(killSwitch: KillSwitch): void {
+  killSwitch.disarm()
   if (process.connected) process.disconnect()
 }
 
-function begin(id: number, order: Order): void {
-  group = id
-  // First of all: whoever asked for the command ends it, should this process be killed.
+function begin(started: Started, order: Order): void {
+  group = started.group
+  commandPid = started.pid
+  // This comes first, so that the supervisor can end the command if this process is killed.
   tell({ tell: 'started', group })
   guard = new Guard(group, order)
   early.forEach(hear)
@@ -136,17 +160,24 @@ async function allOthers(): Promise<void> {
   }
 }
 
+function forward(signal: NodeJS.Signals): void {
+  if (commandPid !== undefined && RELOADING.includes(signal)) {
+    reloads.add(signal)
+    signalProcess(commandPid, signal)
+  } else signalGroup(group, signal)
+}
+
 function hear(message: ToGuardian): void {
   if (message.tell === 'start') void start(message.order)
   else if (guard === undefined) early.push(message)
   else if (message.tell === 'until') guard.renewed(message.untilMs)
-  else if (message.tell === 'signal') signalGroup(group, message.signal)
+  else if (message.tell === 'signal') forward(message.signal)
   else guard.end()
 }
 
 process.on('message', hear)
-// The command line is gone, and nobody renews the lock any more.
+// The supervisor is gone, so the lock is no longer renewed.
 process.once('disconnect', () => guard?.end())
-// These are meant for the command, and come to it on the way that we know. Nor does a terminal stop us: who would end the command then?
+// The supervisor forwards these signals to the command. A stopped guardian could not end the command in time.
 for (const signal of [...PASSED_ON, ...STOPS, 'SIGTTOU'] as const) process.on(signal, () => undefined)
 tell({ tell: 'ready' })

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 
 /** A process, as the system tells of it. */
 interface Process {
@@ -20,16 +20,21 @@ export interface Leader {
 
 /** Notes who has this number now. */
 export function leaderOf(id: number): Leader {
-  return { id, began: statOf(id)[BEGAN] }
+  return { id, began: startTimeOf(id) }
 }
 
 /** Whether the number belongs to another process by now: the system gives it again when nobody of the group is left. */
 export function isReplaced({ id, began }: Leader): boolean {
-  const now = statOf(id)[BEGAN]
+  const now = startTimeOf(id)
   return now !== undefined && now !== began
 }
 
-/** Sends a signal to everybody in a group; false: nobody is left. */
+/** Sends a signal to one process. */
+export function signalProcess(pid: number, signal: NodeJS.Signals): void {
+  if (isOurs(pid)) signalTo(pid, signal)
+}
+
+/** Sends a signal to a process group. Returns false if the group is empty. */
 export function signalGroup(id: number, signal: NodeJS.Signals | 0): boolean {
   return signalTo(-id, signal)
 }
@@ -72,7 +77,7 @@ function membersOf(id: number): readonly Process[] {
 function processes(): readonly Process[] {
   try {
     const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
-    if (pids.length > 0) return pids.flatMap(fromProc)
+    if (pids.length > 0) return pids.flatMap(isProcForeign() ? fromForeignProc : fromProc)
   } catch {
     // Not every system has this folder, and it may be empty.
   }
@@ -94,8 +99,34 @@ function fromProc(pid: string): readonly Process[] {
   return [{ pid: Number(pid), group: Number(group), session: Number(session), isDead: isDead(state) }]
 }
 
-/** Where `statOf` has the time at which a process began. */
-const BEGAN = 19
+/** Whether /proc belongs to an outer PID namespace, where processes have other ids. */
+function isProcForeign(): boolean {
+  try {
+    return readlinkSync('/proc/self') !== String(process.pid)
+  } catch {
+    return false
+  }
+}
+
+/** Reads the ids that a process has in our namespace, which `status` lists last. Skips other namespaces. */
+function fromForeignProc(pid: string): readonly Process[] {
+  try {
+    if (readlinkSync(`/proc/${pid}/ns/pid`) !== readlinkSync('/proc/self/ns/pid')) return []
+    const status = readFileSync(`/proc/${pid}/status`, 'utf8')
+    const id = (field: string): number => Number(new RegExp(`^${field}:.*\\t(\\d+)$`, 'm').exec(status)?.[1])
+    const state = /^State:\s*(\S)/m.exec(status)?.[1] ?? ''
+    return [{ pid: id('NSpid'), group: id('NSpgid'), session: id('NSsid'), isDead: isDead(state) }]
+  } catch {
+    return []
+  }
+}
+
+/** The index of the start time in the result of `statOf`. */
+const START_TIME = 19
+
+function startTimeOf(pid: number): string | undefined {
+  return isProcForeign() ? undefined : statOf(pid)[START_TIME]
+}
 
 /** What Linux tells of a process, from its state on; empty: it has ended, or this is another system. */
 function statOf(pid: number | string): readonly string[] {

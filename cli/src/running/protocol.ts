@@ -1,14 +1,18 @@
-/** What the command line and the guardian of its command tell each other. Times are those of `monotonicMs`. */
+/** The messages between the supervisor and the guardian of its command. Times are those of `monotonicMs`. */
 
 /** The command, and what it runs with. */
 export interface Order {
   readonly file: string
   readonly args: readonly string[]
-  /** Added to the environment. */
-  readonly env: Readonly<Record<string, string>>
-  /** From TERM to KILL, and so long before the end of the lease at the latest. */
+  /** The whole environment. */
+  readonly env: NodeJS.ProcessEnv
+  /** The inherited descriptors above 2. The guardian has them under the same numbers. */
+  readonly descriptors: readonly number[]
+  /** Whether the command takes over the terminal. */
+  readonly foreground: boolean
+  /** The time from TERM to KILL. TERM is sent at least this long before the lease ends. */
   readonly graceMs: number
-  /** Until when the lock is surely ours. */
+  /** Until when the lock is guaranteed. */
   readonly untilMs: number
 }
 
@@ -17,31 +21,37 @@ export type ToGuardian =
   | { readonly tell: 'start'; readonly order: Order }
   /** The lock was renewed. */
   | { readonly tell: 'until'; readonly untilMs: number }
-  /** Somebody has sent us this. */
+  /** The supervisor received this signal. */
   | { readonly tell: 'signal'; readonly signal: NodeJS.Signals }
-  /** The lock is lost: the command has to end. */
+  /** The command has to end. */
   | { readonly tell: 'end' }
 
 /** From the guardian. */
 export type FromGuardian =
-  /** It takes an order, and no signal that is meant for the command ends or stops it any more. */
+  /** It accepts an order, and ignores the signals that are meant for the command. */
   | { readonly tell: 'ready' }
   | { readonly tell: 'started'; readonly group: number }
   | { readonly tell: 'unstartable'; readonly found: boolean; readonly message: string }
-  /** The time of the lock is nearly over, and the command was told to end. */
+  /** The lease has nearly expired, and the command was sent TERM. */
   | { readonly tell: 'ending' }
-  /** The command has ended, and others of its group go on. */
+  /** The command has ended, but its background processes have not. */
   | { readonly tell: 'lingering' }
-  /** Nothing of the command runs any more. `interrupted`: by Ctrl-C in its terminal. */
+  /** All of the command's processes have ended. `interrupted`: by Ctrl-C in its terminal. */
   | { readonly tell: 'ended'; readonly code: number; readonly interrupted: boolean }
 
-/** What is sent to the command line for its command. */
-export const PASSED_ON = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const
+/** Forwarded to the command's process group. */
+export const TERMINATING: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT']
 
-/** How a terminal stops a job: by Ctrl-Z, or since it wants to read while another one has the terminal. Our lock would go on. */
+/** Forwarded to the command alone: servers reload on these, while their workers would die. */
+export const RELOADING: readonly NodeJS.Signals[] = ['SIGHUP', 'SIGUSR1', 'SIGUSR2']
+
+/** All forwarded signals. */
+export const PASSED_ON: readonly NodeJS.Signals[] = [...TERMINATING, ...RELOADING]
+
+/** How a terminal stops a job: by Ctrl-Z, or when it reads in the background. A stopped supervisor cannot renew. */
 export const STOPS = ['SIGTSTP', 'SIGTTIN'] as const
 
-/** A clock that all processes of a machine share, and that nobody sets. */
+/** A monotonic clock that all processes of a machine share. */
 export function monotonicMs(): number {
   return Number(process.hrtime.bigint()) / 1e6
 }

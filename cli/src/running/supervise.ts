@@ -1,18 +1,33 @@
-import { fork, type ChildProcess } from 'node:child_process'
+import { fork, type ChildProcess, type IOType } from 'node:child_process'
 import { once } from 'node:events'
-import { constants } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import type { ReleaseOutcome } from 'holdfast'
-import { CODES, Exit } from '../exit.js'
+import { CODES, Exit, exitBySignal } from '../exit.js'
 import { interruptible } from '../interruptible.js'
 import { note } from '../output/print.js'
+import { quoted } from '../output/text.js'
+import { INHERITED } from './descriptors.js'
+import { ownersWith } from './nesting.js'
 import { isReplaced, leaderOf, signalAll } from './processes.js'
-import { monotonicMs, PASSED_ON, STOPS, type FromGuardian, type Order, type ToGuardian } from './protocol.js'
+import {
+  monotonicMs,
+  PASSED_ON,
+  STOPS,
+  TERMINATING,
+  type FromGuardian,
+  type Order,
+  type ToGuardian,
+} from './protocol.js'
+import { extraStdio, firstFree } from './stdio.js'
+import { isInForeground } from './terminal.js'
 
 /** What the command runs under. */
 export interface Held {
   readonly lock: string
+  readonly owner: string
+  /** The permits, which the store lists in place of their owner. */
+  readonly ids?: readonly string[]
   readonly remaining: number
   readonly signal: AbortSignal
   readonly token?: number
@@ -24,6 +39,8 @@ export interface Command {
   readonly file: string
   readonly args: readonly string[]
   readonly graceMs: number
+  /** The command is ended after this time. */
+  readonly maxHoldMs?: number | undefined
 }
 
 /** What became of the command. */
@@ -31,6 +48,8 @@ export interface Outcome {
   readonly code: number
   /** The lock was lost, or its time ran out, before the command had ended. */
   readonly lost: boolean
+  /** The command was ended because of `maxHoldMs`. */
+  readonly overran: boolean
   /** By Ctrl-C in its terminal, of which others in our process group have heard nothing. */
   readonly interrupted: boolean
   /** What was sent to us for the command. */
@@ -44,48 +63,28 @@ const TELL_SHARE = 1 / 20
 /** How long a signal waits for the lock to be given back. */
 const GIVE_BACK_MS = 1_000
 
-/** Runs a command for as long as the lock is held at most, and gives that back. @throws Exit if it cannot be started */
+type Ending = Pick<Outcome, 'code' | 'lost' | 'interrupted'>
+
+/** Runs a command for no longer than the lock is held, then releases the lock. @throws Exit if it cannot be started */
 export async function supervise(held: Held, command: Command): Promise<Outcome> {
   const passedOn = new Set<NodeJS.Signals>()
   const pass = (signal: NodeJS.Signals): void => {
     passedOn.add(signal)
-    send({ tell: 'signal', signal })
+    send(guardian, { tell: 'signal', signal })
   }
-  const goOn = (): void => {
-    // The terminal stops the guardian with us until that is ready.
-    guardian.kill('SIGCONT')
-  }
-  // First of all: what a terminal sends to the guardian has to be heard here, too.
+  // Until the guardian is ready, the terminal can stop it.
+  const resume = (): void => void guardian.kill('SIGCONT')
+  // Listen before the fork: a signal from the terminal reaches both processes.
   for (const signal of PASSED_ON) process.on(signal, pass)
-  for (const signal of STOPS) process.on(signal, goOn)
-  const guardian = fork(fileURLToPath(new URL('guardian.js', import.meta.url)), [], {
-    stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
-    execArgv: [],
-  })
-  const send = (message: ToGuardian): void => {
-    // If it is gone, its end tells of that.
-    if (guardian.connected) guardian.send(message, () => undefined)
-  }
-  let renewed: NodeJS.Timeout | undefined
-  const begin = (): boolean => {
-    if (held.signal.aborted) return false
-    send({ tell: 'start', order: orderOf(held, command) })
-    const tell = (): void => {
-      if (!held.signal.aborted) send({ tell: 'until', untilMs: monotonicMs() + held.remaining })
-    }
-    renewed = setInterval(tell, Math.min(TELL_MS, held.remaining * TELL_SHARE))
-    return true
-  }
-  const lose = (): void => {
-    send({ tell: 'end' })
-  }
-  held.signal.addEventListener('abort', lose, { once: true })
+  for (const signal of STOPS) process.on(signal, resume)
+  const foreground = isInForeground()
+  const guardian = forkGuardian(foreground)
   try {
-    const { lost, ...outcome } = await endOf(guardian, held.lock, begin)
+    const { lost, ...outcome } = await runUnder(held, guardian, { ...command, foreground, passedOn })
     const wasLost = lost || held.signal.aborted
-    // The answer to the release may come when the time of a lease is over that was there until the command had ended.
+    // A lease that outlasted the command may still expire before the release is answered.
     const inTime = held.remaining > 0
-    // Signals are still heard here: one that killed us now would leave the lock to the end of its lease.
+    // Signals are still handled here: dying now would leave the lock taken until its lease expires.
     const released = await giveBack(held)
     return {
       ...outcome,
@@ -93,10 +92,69 @@ export async function supervise(held: Held, command: Command): Promise<Outcome> 
       passedOn,
     }
   } finally {
-    clearInterval(renewed)
-    held.signal.removeEventListener('abort', lose)
     for (const signal of PASSED_ON) process.off(signal, pass)
-    for (const signal of STOPS) process.off(signal, goOn)
+    for (const signal of STOPS) process.off(signal, resume)
+  }
+}
+
+function forkGuardian(foreground: boolean): ChildProcess {
+  const channel = firstFree(INHERITED)
+  const stdio: (IOType | 'ipc' | number)[] = ['inherit', 'inherit', 'inherit', ...extraStdio(INHERITED)]
+  stdio[channel] = 'ipc'
+  return fork(fileURLToPath(new URL('guardian.js', import.meta.url)), [], {
+    stdio,
+    execArgv: [],
+    // Node parses these certificates at start-up, and the guardian opens no connection.
+    env: { ...process.env, NODE_EXTRA_CA_CERTS: undefined },
+    // Its own session protects it from a KILL or STOP to our process group, but has no terminal to hand over.
+    detached: !foreground,
+  })
+}
+
+function send(guardian: ChildProcess, message: ToGuardian): void {
+  // If the guardian has died, its exit event reports that.
+  if (guardian.connected) guardian.send(message, () => undefined)
+}
+
+/** Has the guardian start the command, and reports renewals and a loss to it until the command has ended. */
+async function runUnder(
+  held: Held,
+  guardian: ChildProcess,
+  command: Command & Pick<Order, 'foreground'> & Pick<Outcome, 'passedOn'>,
+): Promise<Omit<Outcome, 'passedOn'>> {
+  const { file, args, graceMs, maxHoldMs, foreground, passedOn } = command
+  let renewals: NodeJS.Timeout | undefined
+  let limit: NodeJS.Timeout | undefined
+  let overran = false
+  const untilMs = (): number => monotonicMs() + held.remaining
+  const end = (): void => {
+    send(guardian, { tell: 'end' })
+  }
+  const reportRenewal = (): void => {
+    if (!held.signal.aborted) send(guardian, { tell: 'until', untilMs: untilMs() })
+  }
+  const start = (): Ending | Exit | undefined => {
+    const signal = TERMINATING.find((one) => passedOn.has(one))
+    if (signal !== undefined) return exitBySignal(signal)
+    if (held.signal.aborted) return { code: 0, lost: true, interrupted: false }
+    const order = { file, args, env: environmentOf(held), descriptors: INHERITED, foreground, graceMs }
+    send(guardian, { tell: 'start', order: { ...order, untilMs: untilMs() } })
+    renewals = setInterval(reportRenewal, Math.min(TELL_MS, held.remaining * TELL_SHARE))
+    if (maxHoldMs !== undefined)
+      limit = setTimeout(() => {
+        overran = true
+        end()
+      }, maxHoldMs)
+    return undefined
+  }
+  held.signal.addEventListener('abort', end, { once: true })
+  try {
+    const ending = await endOf(guardian, held.lock, start)
+    return { ...ending, overran }
+  } finally {
+    clearInterval(renewals)
+    clearTimeout(limit)
+    held.signal.removeEventListener('abort', end)
   }
 }
 
@@ -111,32 +169,33 @@ function giveBack(held: Held): Promise<ReleaseOutcome> {
   })
 }
 
-function orderOf({ lock, remaining, token }: Held, { file, args, graceMs }: Command): Order {
-  const validUntil = Math.floor((Date.now() + remaining) / 1_000)
-  const env = {
+function environmentOf({ lock, remaining, token, owner, ids = [owner] }: Held): NodeJS.ProcessEnv {
+  return {
+    ...process.env,
     HOLDFAST_LOCK_NAME: lock,
-    HOLDFAST_VALID_UNTIL: String(validUntil),
-    ...(token === undefined ? {} : { HOLDFAST_TOKEN: String(token) }),
+    HOLDFAST_VALID_UNTIL: String(Math.floor((Date.now() + remaining) / 1_000)),
+    // Undefined removes the token of an enclosing lock.
+    HOLDFAST_TOKEN: token?.toString(),
+    HOLDFAST_OWNERS: ownersWith(ids),
   }
-  return { file, args, env, graceMs, untilMs: monotonicMs() + remaining }
 }
 
+/** Calls `start` when the guardian is ready. If that returns a result, the command was not started. */
 async function endOf(
   guardian: ChildProcess,
   lock: string,
-  begin: () => boolean,
-): Promise<Omit<Outcome, 'passedOn'>> {
+  start: () => Ending | Exit | undefined,
+): Promise<Ending> {
   let [leader, lost] = [leaderOf(0), false]
-  let outcome: Omit<Outcome, 'passedOn'> | Exit | undefined
+  let outcome: Ending | Exit | undefined
   const hear = (message: FromGuardian): void => {
     if (message.tell === 'ready') {
-      if (begin()) return
-      outcome = { code: 0, lost: true, interrupted: false }
-      guardian.disconnect()
+      outcome = start()
+      if (outcome !== undefined) guardian.disconnect()
     } else if (message.tell === 'started') leader = leaderOf(message.group)
     else if (message.tell === 'ending') lost = true
     else if (message.tell === 'lingering')
-      note(`The command has ended, and left others running: '${lock}' is held until they end, too`)
+      note(`The command has ended, and left others running: ${quoted(lock)} is held until they end, too`)
     else if (message.tell === 'ended') outcome = { ...message, lost }
     else outcome = new Exit(message.found ? CODES.notExecutable : CODES.notFound, message.message)
   }
@@ -154,8 +213,7 @@ async function endOf(
   if (outcome !== undefined) return outcome
   // Of these it dies only before it is ready, so nothing has begun.
   const { signalCode: signal } = guardian
-  if (signal !== null && PASSED_ON.some((one) => one === signal))
-    throw new Exit(CODES.signal + constants.signals[signal], '', { interrupted: signal === 'SIGINT' })
+  if (signal !== null && PASSED_ON.includes(signal)) throw exitBySignal(signal)
   // Nobody else can see to it that the command ends in time. If we were stopped, its number may be that of others by now.
   if (!isReplaced(leader)) signalAll(leader.id, 'SIGKILL')
   throw new Exit(CODES.internal, `The guardian of the command was killed, so the command was, too`)

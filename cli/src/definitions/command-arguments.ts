@@ -1,0 +1,59 @@
+/** Separates the command that `run` and `elect` start from their own arguments. */
+import type { Command, Option } from 'commander'
+import type { Words } from '../commands/under-lock.js'
+import { CODES, Exit } from '../exit.js'
+
+const EXAMPLE = 'as in: holdfast run nightly -- ./report.sh'
+
+/**
+ * Refuses a command that precedes `--`. This runs before Commander parses, which would act on the command's own `-h`
+ * or `-V` and exit with 0.
+ * @throws Exit
+ */
+export function checkSeparator(holdfast: Command, argv: readonly string[]): void {
+  const [subcommand] = operandsOf(argv, holdfast.options)
+  const command = holdfast.commands.find((one) => one.name() === subcommand)
+  if (command === undefined || !['run', 'elect'].includes(command.name())) return
+  const [, , extra] = operandsOf(argv, [...holdfast.options, ...command.options])
+  if (extra !== undefined)
+    throw new Exit(CODES.usage, `Unexpected argument '${extra}'. Put the command after --, ${EXAMPLE}`)
+}
+
+/** Returns the command after `--`, or a shell for the line of `-c`. @throws Exit */
+export function commandOf(
+  argv: readonly string[],
+  words: readonly string[],
+  line: string | undefined,
+): Words {
+  const [file, ...args] = words
+  if (line !== undefined && file === undefined) return ['/bin/sh', '-c', line]
+  if (line !== undefined) throw new Exit(CODES.usage, 'Either -c LINE or a command after --, not both')
+  const after = argv.includes('--') ? argv.length - argv.indexOf('--') - 1 : 0
+  if (after > words.length) throw new Exit(CODES.usage, `Put the name of the lock before --, ${EXAMPLE}`)
+  if (file === undefined || after !== words.length)
+    throw new Exit(CODES.usage, `Put the command after --, ${EXAMPLE}`)
+  return [file, ...args]
+}
+
+/** The arguments before `--` that are neither options nor their values. */
+function operandsOf(argv: readonly string[], options: readonly Option[]): readonly string[] {
+  const operands: string[] = []
+  let isValue = false
+  for (const word of argv) {
+    if (isValue) isValue = false
+    else if (word === '--') break
+    // Commander takes a negative number for an operand.
+    else if (/^-[^\d.]/.test(word)) isValue = takesNextWord(word, options)
+    else operands.push(word)
+  }
+  return operands
+}
+
+function takesNextWord(word: string, options: readonly Option[]): boolean {
+  const needsValue = (flag: string): boolean =>
+    options.some(({ short, long, required }) => required && (flag === short || flag === long))
+  if (word.startsWith('--')) return needsValue(word)
+  // In a group such as `-nw5`, the first option with a value takes the rest of the word.
+  const letters = word.slice(1).split('')
+  return letters.findIndex((letter) => needsValue(`-${letter}`)) === letters.length - 1
+}

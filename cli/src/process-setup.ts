@@ -1,0 +1,74 @@
+/** Replaces the defaults of Node that do not suit a wrapper around other commands. Imported before all other code. */
+// First, because Node opens descriptors of its own when a terminal stream is created.
+import './running/descriptors.js'
+import { writeSync } from 'node:fs'
+import { Writable } from 'node:stream'
+import { isatty } from 'node:tty'
+import { codeOfSignal } from './exit.js'
+import { ENDS } from './interruptible.js'
+import { say } from './output/print.js'
+
+const FULL_PIPE_RETRY_MS = 5
+
+/**
+ * Node's own stream sets O_NONBLOCK on a pipe. All processes that write to the pipe share that flag, so their writes
+ * would fail with EAGAIN. Node and the client libraries read `process.stderr` themselves, so avoiding it is not enough.
+ */
+function useBlockingWrites(name: 'stdout' | 'stderr', fd: number): void {
+  if (isatty(fd)) return
+  const stream = new Writable({
+    write(chunk: Buffer, _encoding, done) {
+      try {
+        for (let offset = 0; offset < chunk.length;) offset += writeSome(fd, chunk, offset)
+      } catch (error) {
+        done(error as Error)
+        return
+      }
+      done()
+    },
+  })
+  Object.defineProperty(process, name, { value: Object.assign(stream, { fd, isTTY: false }) })
+}
+
+function writeSome(fd: number, chunk: Buffer, offset: number): number {
+  try {
+    return writeSync(fd, chunk, offset)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error
+    // The pipe is full, and another program has made it non-blocking.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, FULL_PIPE_RETRY_MS)
+    return 0
+  }
+}
+
+/** Prints a warning as an ordinary message, with the library's advice translated to the command line. */
+function printWarning({ message }: Error): void {
+  say(
+    message
+      .replace('given in the permits option', 'given in --permits')
+      .replace(/call set\((\d+)\)(?= to change the total)/, 'run "holdfast semaphore set <name> $1"'),
+  )
+}
+
+// Without a listener, USR1 opens Node's debugger and USR2 ends a standby that has nothing to reload.
+for (const signal of ['SIGUSR1', 'SIGUSR2']) process.on(signal, () => undefined)
+
+// The kernel does not apply default actions to PID 1.
+if (process.pid === 1)
+  for (const signal of ENDS)
+    process.on(signal, () => {
+      if (process.listenerCount(signal) === 1) process.exit(codeOfSignal(signal))
+    })
+
+useBlockingWrites('stdout', 1)
+useBlockingWrites('stderr', 2)
+// A closed log is no reason to end a command.
+process.stderr.on('error', () => undefined)
+// A reader such as `head` may have seen enough.
+process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+  if (error.code !== 'EPIPE') throw error
+  process.exit(codeOfSignal('SIGPIPE'))
+})
+
+// Node has no listener under --no-warnings.
+if (process.listenerCount('warning') > 0) process.removeAllListeners('warning').on('warning', printWarning)

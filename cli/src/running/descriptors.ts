@@ -1,0 +1,53 @@
+/** Node marks inherited file descriptors close-on-exec, so they reach a child only if they are passed explicitly. */
+import { lstatSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
+
+interface Descriptor {
+  readonly fd: number
+  /** A path, or a name such as `pipe:[123]`. */
+  readonly target: string
+  /** The permissions of its link, which show whether it is open for reading or writing. */
+  readonly mode: number
+}
+
+/** The descriptors above 2 that this process was started with. Empty on systems without Linux's /proc. */
+export const INHERITED: readonly number[] = findInherited()
+
+/**
+ * At start-up, Node has opened only anonymous inodes (epoll, eventfd) and pipes of which it holds both ends. The
+ * jobserver of make is such a pipe too, but the parent process shares it.
+ */
+function findInherited(): readonly number[] {
+  const own = descriptorsOf('self')
+  const shared = new Set(descriptorsOf(parentInProc()).map(({ target }) => target))
+  const isInternal = ({ target, mode }: Descriptor): boolean =>
+    target.startsWith('anon_inode:') ||
+    (target.startsWith('pipe:') &&
+      !shared.has(target) &&
+      own.some((other) => other.target === target && other.mode !== mode))
+  return own.filter((one) => one.fd > 2 && !isInternal(one)).map(({ fd }) => fd)
+}
+
+function descriptorsOf(pid: string): readonly Descriptor[] {
+  const folder = `/proc/${pid}/fd`
+  return orEmpty(() => readdirSync(folder)).flatMap((name) =>
+    orEmpty(() => {
+      const link = `${folder}/${name}`
+      return [{ fd: Number(name), target: readlinkSync(link), mode: lstatSync(link).mode }]
+    }),
+  )
+}
+
+/** Differs from `process.ppid` if /proc belongs to another PID namespace. */
+function parentInProc(): string {
+  const [, pid = '0'] = orEmpty(() => /^PPid:\s*(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8')) ?? [])
+  return pid
+}
+
+/** /proc may be missing or forbidden, and a descriptor may close while it is read. */
+function orEmpty<T>(read: () => readonly T[]): readonly T[] {
+  try {
+    return read()
+  } catch {
+    return []
+  }
+}

@@ -1,0 +1,43 @@
+import { isUtf8 } from 'node:buffer'
+import { readFileSync } from 'node:fs'
+import { CODES, Exit } from '../exit.js'
+import { quoted } from '../output/text.js'
+
+/** What Node substitutes for bytes that are not UTF-8. */
+const REPLACEMENT = '\uFFFD'
+
+/**
+ * Refuses arguments and environment variables that are not UTF-8, because Node would pass on different bytes.
+ * @throws Exit
+ */
+export function checkEncoding(words: readonly string[]): void {
+  const suspects = words.filter((word) => word.includes(REPLACEMENT))
+  const invalid = invalidEntries('cmdline', suspects)
+  // The entry for a shell line may start with its option.
+  const word = suspects.find((suspect) => invalid.some((entry) => entry.endsWith(suspect)))
+  if (word !== undefined)
+    throw new Exit(
+      CODES.usage,
+      `The argument ${quoted(word)} is not valid UTF-8 and cannot be passed on unchanged. Put it in a script, or read it from a file`,
+    )
+  const variables = Object.entries(process.env).map(([name, value = '']) => `${name}=${value}`)
+  const [name] = invalidEntries('environ', variables).map((entry) => entry.split('=')[0])
+  if (name !== undefined)
+    throw new Exit(
+      CODES.usage,
+      `The environment variable ${name} is not valid UTF-8 and cannot be passed on unchanged. Unset it, or set it inside the command`,
+    )
+}
+
+/** Reads the original bytes from /proc. Without it, every replacement character in `decoded` counts as damage. */
+function invalidEntries(file: 'cmdline' | 'environ', decoded: readonly string[]): readonly string[] {
+  try {
+    return readFileSync(`/proc/self/${file}`, 'latin1')
+      .split('\0')
+      .map((entry) => Buffer.from(entry, 'latin1'))
+      .filter((bytes) => !isUtf8(bytes))
+      .map(String)
+  } catch {
+    return decoded.filter((entry) => entry.includes(REPLACEMENT))
+  }
+}

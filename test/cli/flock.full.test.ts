@@ -1,0 +1,138 @@
+/** A command under `holdfast run` behaves as it does under `flock`, and the options that go beyond it. */
+import { randomUUID } from 'node:crypto'
+import { constants, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { startRedis, type RedisServer } from '../support/server.js'
+import { begin, holdfast, onTerminal, PROGRAM, watched, type Answer } from './shell.js'
+
+const HOLDFAST = `"${process.execPath}" "${PROGRAM}"`
+
+let server: RedisServer
+let folder: string
+beforeAll(async () => {
+  server = await startRedis()
+  folder = mkdtempSync(join(tmpdir(), 'holdfast-flock-'))
+})
+afterAll(async () => {
+  rmSync(folder, { recursive: true })
+  await server.stop()
+})
+
+const withoutTerminal = (script: string): Promise<Answer> => watched('bash', ['-c', script], server.url).ended
+const withTerminal = (script: string): Promise<Answer> => onTerminal(server.url, script).ended
+const run = (...words: readonly string[]) => holdfast(server.url, 'run', ...words)
+
+/** Runs a script with each of the two programs as its function `locked`, and returns their common output. */
+async function sameAsFlock(script: string, shell = withoutTerminal): Promise<string> {
+  const under = (locked: string) => shell(`cd "${folder}"; locked() { ${locked} "$@"; }\n${script}`)
+  const { code, out, err } = await under('flock -o lock')
+  expect(await under(`${HOLDFAST} run same --`)).toMatchObject({ code, out, err })
+  return out.replaceAll('\r', '')
+}
+
+describe.for([
+  ['without a terminal', withoutTerminal],
+  ['on a terminal', withTerminal],
+] as const)('%s, as under flock', ([, shell]) => {
+  test('the command has the inherited descriptors and no others', async () => {
+    // 5 and 6 are the two ends of one pipe, like the jobserver of make.
+    const script = `exec 5< <(:); exec 6>/proc/self/fd/5
+      locked bash -c 'echo a >&3; echo b >&9; echo c >&40; echo d >&6; head -1 <&5; ls /proc/$$/fd | xargs; :' 3>a 9>b 40>c
+      cat a b c`
+    expect(await sameAsFlock(script, shell)).toMatch(/^d\n0 1 2 .*\na\nb\nc\n$/)
+  })
+
+  test('arguments and variables arrive byte for byte', async () => {
+    const script = `set -- $'\\xef\\xbf\\xbd' '' $'a\\nb' '$HOME' -h
+      greet() { echo hello; }; export -f greet; export NODE_EXTRA_CA_CERTS=/dev/null
+      locked bash -c 'printf "[%s]" "$@" "$NODE_EXTRA_CA_CERTS"; greet' bash "$@"`
+    expect(await sameAsFlock(script, shell)).toBe('[\uFFFD][][a\nb][$HOME][-h][/dev/null]hello\n')
+  })
+})
+
+test('shared pipes stay blocking while holdfast waits', async () => {
+  await server.send('HSET', 'pipe', `${randomUUID()}:1`, '1')
+  const script = `exec < <(:) > >(cat) 2> >(cat >&2); exec ${HOLDFAST} run -v pipe -- true`
+  const waiter = watched('bash', ['-c', script], server.url)
+  await waiter.writes('Waiting')
+  for (const fd of [0, 1, 2]) {
+    const [, flags] = /^flags:\s*(\d+)/m.exec(readFileSync(`/proc/${waiter.pid}/fdinfo/${fd}`, 'utf8')) ?? []
+    expect(flags).toBeDefined()
+    expect(Number.parseInt(String(flags), 8) & constants.O_NONBLOCK, `descriptor ${fd}`).toBe(0)
+  }
+})
+
+test.for([
+  [`run x -- echo $'caf\\xe9'`, '', "The argument 'caf\uFFFD' is not valid UTF-8"],
+  [`elect x --command=$'echo caf\\xe9'`, '', "The argument 'echo caf\uFFFD' is not valid UTF-8"],
+  ['run x -- echo ran', `OLD=$'caf\\xe9'`, 'The environment variable OLD is not valid UTF-8'],
+])('bytes that are not UTF-8 are refused: %s %s', async ([args, variable, message]) => {
+  const answer = await withoutTerminal(`${variable} ${HOLDFAST} ${args}`)
+  expect(answer).toMatchObject({ code: 64, out: '', err: expect.stringContaining(String(message)) as string })
+})
+
+test("flock's spellings give flock's exit codes", async () => {
+  const tries = ['--shared --nb', '-x --timeout 0.1', '--exclusive --nonblocking -E 9']
+  const codes = (program: string, target: string) =>
+    `${program} -s ${target} sh -c '${tries.map((flags) => `${program} ${flags} ${target} true; echo $?`).join('; ')}'`
+  expect((await withoutTerminal(codes('flock', `${folder}/lock`))).out).toBe('0\n1\n9\n')
+  const unrelated = `env -u HOLDFAST_OWNERS ${HOLDFAST} run`
+  expect((await withoutTerminal(codes(unrelated, 'spelled --'))).out).toBe('0\n1\n9\n')
+})
+
+describe('a nested holdfast', () => {
+  test.for([
+    ['run a', 'run a'],
+    ['elect b', `run between -- ${HOLDFAST} run b`],
+    ['run c --permits 1', 'run c --permits 1'],
+    ['run d -s', 'run d -x'],
+    ['run e', 'elect e'],
+  ])('fails at once instead of waiting for its parent: %s, %s', async ([outer, inner]) => {
+    const { code, out, err } = await withoutTerminal(
+      `${HOLDFAST} ${outer} -- ${HOLDFAST} ${inner} -- echo ran`,
+    )
+    expect({ code, out }).toEqual({ code: 1, out: '' })
+    expect(err).toContain('is held by the holdfast that started this command')
+  })
+
+  test('waits for the same name under another prefix', async () => {
+    await run('f', '--prefix', 'other:', '--min-hold', '10m', '--', 'true')
+    const outer = begin(server.url, 'run', 'f', '-c', `exec ${HOLDFAST} run -v f --prefix other: -- echo ran`)
+    await outer.writes("Waiting for 'f'")
+    await holdfast(server.url, 'free', '-y', 'other:f')
+    expect(await outer.ended).toMatchObject({ code: 0, out: 'ran\n' })
+  })
+})
+
+test('a busy lock names the --holder, its host and its pid, even without waiting', async () => {
+  const holder = begin(server.url, 'run', 'named', '--holder', 'backup', '-c', 'echo in; read -r line')
+  await holder.writes('in')
+  expect((await run('-nv', 'named', '--', 'true')).err).toMatch(
+    new RegExp(`held by backup@\\S+, pid ${holder.pid}\n$`),
+  )
+  holder.type('\n')
+  await holder.ended
+})
+
+test('--max-hold ends even a command that ignores TERM, and releases the lock', async () => {
+  const answer = await run('long', '--max-hold', '500ms', '--grace', '0.1', '-c', 'trap "" TERM; sleep 600')
+  expect(answer).toMatchObject({ code: 76, err: expect.stringContaining('--max-hold') as string })
+  expect(await server.send('EXISTS', 'long')).toBe(0)
+})
+
+test('a different --permits names the command that changes the total', async () => {
+  await run('seats', '--permits', '1', '--', 'true')
+  const { err } = await run('seats', '--permits', '3', '--', 'true')
+  expect(err).toMatch(/^holdfast: .* in --permits.*"holdfast semaphore set <name> 3".*\n$/)
+})
+
+test('run loads only the client of its address, and no code for tables', async () => {
+  const list = `process.on('exit', () => console.log(Object.keys(module.constructor._cache).join('\\n')))`
+  const { out } = await withoutTerminal(
+    `cat >"${folder}/list.cjs" <<'END'\n${list}\nEND\n"${process.execPath}" -r "${folder}/list.cjs" "${PROGRAM}" run light -- true`,
+  )
+  expect(out).toContain('/node_modules/ioredis/')
+  expect(out).not.toMatch(/\/node_modules\/(pg|mysql2|cli-table3|picocolors)\//)
+})
