@@ -65,8 +65,7 @@ async function reach(url: string, address: Address, settings: ResolvedHoldfastOp
       const close = (): Promise<void> => own.close()
       return {
         backing: new PreparedBacking((resolved) => ({
-          ...onRedis(own.client, resolved),
-          lent: false,
+          ...onRedis(own.client, resolved, false),
           close,
         })),
         abandon: close,

@@ -117,3 +117,12 @@ test('a grant on the new primary is undone there when the recount finds a replic
   expect(await pair.primary.send('INFO', 'commandstats')).toMatch(/cmdstat_wait:/)
   await eventually(async () => (await pair.primary.send('EXISTS', name)) === 0, 'the grant is undone')
 })
+
+test('a client from Holdfast.connect() reconnects although its address is an IP address', async () => {
+  await using pair = await startReplicas({ replicas: 1 })
+  using address = await startProxy({ port: pair.primary.port })
+  await using holdfast = await Holdfast.connect(address.url, { replication: { acks: 0 } })
+  await pair.promote()
+  address.retarget(pair.primary.port)
+  expect(await holdfast.lock('job').using(() => pair.primary.send('EXISTS', 'job'))).toBe(1)
+})

@@ -58,8 +58,13 @@ export class Replication {
 
   /** What a grant on this key has to wait for; `undefined`: nothing; `'unknown'`: {@link learn} first. */
   demand(key: string): Demand | undefined | 'unknown' {
+    const demand = this.#demandByCount(key)
+    // A grant that waits for nobody uses the client's connection, where a replica refuses it.
+    return this.#roleInDoubt && demand !== undefined ? 'unknown' : demand
+  }
+
+  #demandByCount(key: string): Demand | undefined | 'unknown' {
     const { acks } = this.setting
-    if (this.#roleInDoubt) return 'unknown'
     if (typeof acks === 'number') return this.#demandFor(acks)
     const known = this.#known.get(this.#port.primaryOf(key))
     return known === undefined ? 'unknown' : this.#demandFor(acksOf(acks, known.replicas))
@@ -91,9 +96,7 @@ export class Replication {
 
   /** Records a sign that the client's server is a replica. In a cluster the client follows the new primary itself. */
   doubtRole(): void {
-    if (this.#port.cluster) return
-    this.#roleInDoubt = true
-    this.#known.clear()
+    this.#roleInDoubt = !this.#port.cluster
   }
 
   async #ask(key: string, primary: string): Promise<void> {
@@ -103,6 +106,7 @@ export class Replication {
       const info = fieldsIn(await bounded(this.#patienceMs, this.#port.ask(['INFO', 'replication'], key)))
       // Demoted a moment ago: how many follow it says nothing of the one that writes now, maybe at the same address.
       if (info.get('role') === 'slave') {
+        this.doubt(key)
         this.doubtRole()
         this.#port.onReadonly()
         throw new PortError(ON_REPLICA, { kind: 'unavailable', outcome: 'not-applied' })
