@@ -33,6 +33,7 @@ export function judgePrimary(
     ...judgeProxy(examination.proxiedShards, find),
     ...judgeRights(primary, standard.named, find),
     ...judgeCommands(primary, find),
+    ...judgeWrites(primary, find),
     ...judgeMemory(fields, find),
     ...judgePersistence({ info: fields, save: setting('save'), appendfsync: setting('appendfsync') }, find),
     ...judgeReplication(
@@ -72,6 +73,17 @@ function judgeProxy(shards: number | undefined, find: Find): readonly Finding[] 
         'a lock gets a second holder when the proxy moves its name to another server, or when any program batches locks in one script. Waiters may have to poll, and grants may not wait for replicas.',
       remedy:
         "connect to one server, or to a cluster with a cluster client. Until then set batching: 'off' in every program, and keep the proxy's list of servers fixed.",
+    }),
+  ]
+}
+
+function judgeWrites({ writeRefusal }: PrimaryFacts, find: Find): readonly Finding[] {
+  if (writeRefusal === undefined) return []
+  return [
+    find('error', 'trial-failed', {
+      what: `A trial write failed: ${writeRefusal.replace(/\.$/, '')}.`,
+      consequence: 'no lock can be acquired.',
+      remedy: 'remove that cause on the server. With +info, the doctor reports the details.',
     }),
   ]
 }

@@ -117,6 +117,8 @@ export interface PrimaryFacts {
   readonly database: Asked<true>
   /** Empty where nothing is lacking. */
   readonly lacking: Asked<readonly Lacking[]>
+  /** The error with which the server refuses all writes, such as OOM. It is tried only if INFO is refused. */
+  readonly writeRefusal?: string | undefined
   readonly wait: Asked<true>
   /** Whether the servers can tell messages by slot: PUBSUB SHARDNUMSUB. */
   readonly sharded: Asked<boolean>

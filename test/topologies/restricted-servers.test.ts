@@ -78,3 +78,19 @@ test("subscriber: 'off' polls without a diagnosis", async () => {
   await held.release()
   expect(diagnoses.map(({ kind }) => kind)).not.toContain('subscribe-failed')
 })
+
+test.each([
+  ['maxmemory', 'OOM'],
+  ['min-replicas-to-write', 'NOREPLICAS'],
+])('without INFO, the doctor reports that %s blocks writes', async (setting, code) => {
+  await using scene = await openScene()
+  await scene.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', '-@dangerous')
+  const holdfast = scene.holdfast({}, scene.ioredis({ username: 'app', password: 'secret' }))
+  const failedTrials = async () =>
+    (await holdfast.doctor()).findings.filter(({ code }) => code === 'trial-failed')
+  expect(await failedTrials()).toEqual([])
+  await scene.command('CONFIG', 'SET', setting, 1)
+  expect(await failedTrials()).toMatchObject([
+    { severity: 'error', what: expect.stringContaining(code) as string },
+  ])
+})

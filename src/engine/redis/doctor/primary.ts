@@ -16,7 +16,7 @@ import { SHARDED_PROBE } from '../sharded.js'
 import { asking, messageOf, readClock, type Ask } from './ask.js'
 import { commandsOf, NEEDS } from './needs.js'
 import { examineReplicas } from './replica.js'
-import { mayRunScripts, tryRights, type Rights } from './rights.js'
+import { mayRunScripts, tryRights, tryWrite, type Rights } from './rights.js'
 
 /** What is asked of a server. */
 export interface PrimaryOrder {
@@ -87,6 +87,7 @@ async function factsOf(ask: Ask, order: PrimaryOrder, clock: Asked<ClockReading>
     scripts,
     database: selected,
     lacking: 'why' in rights ? rights : { value: rights.value.lacking },
+    writeRefusal: 'why' in info && name !== undefined ? await tryWrite(ask, name) : undefined,
     wait,
     sharded: shardedOf(sharded),
     cluster,

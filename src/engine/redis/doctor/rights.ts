@@ -31,6 +31,17 @@ export async function mayRunScripts(ask: Ask): Promise<Asked<true>> {
   return { value: true }
 }
 
+/** The errors of a server that refuses writes from every user. */
+const REFUSES_WRITES = /\b(OOM|READONLY|MISCONF|NOREPLICAS)\b/
+
+/** Tries a write that changes nothing. Resolves to the server's error if it currently accepts no writes. */
+export async function tryWrite(ask: Ask, name: string): Promise<string | undefined> {
+  const trial = trialOf('set', name)
+  const reply = await ask('EVAL', doctorProbe.script.source, '0', String(trial.length), ...trial)
+  const answer = 'why' in reply ? reply.why : String(reply.value)
+  return REFUSES_WRITES.test(answer) ? answer : undefined
+}
+
 /** Tries all that the objects need. */
 export async function tryRights(ask: Ask, trial: Trial): Promise<Asked<Rights>> {
   const tried = await triedOf(ask, trial)

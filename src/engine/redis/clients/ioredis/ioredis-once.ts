@@ -9,7 +9,7 @@ const CLOSES = ['close']
  * withdraw a command, so the command is turned into a PING when the connection closes.
  */
 export function callOnce(client: IoredisClient, [name = '', ...args]: readonly string[]): Promise<unknown> {
-  const command = commandOf(client, name.toLowerCase(), args)
+  const command = commandOf(client, name, args)
   if (command === undefined) return client.call(name, ...args)
   return new Promise((resolve, reject) => {
     const stop = onLinkChange(client, CLOSES, () => {
