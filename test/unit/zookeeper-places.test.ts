@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
+import { isWithin } from '../../src/engine/line/permits/permits.js'
 import { isExhausted } from '../../src/engine/model/line.js'
 import { placeAt } from '../../src/engine/zookeeper/places.js'
 
@@ -33,4 +34,11 @@ test.each(['block-0000000001', '_c_1-latch-0000000001', 'a__lock__', 'a-lock-1',
 
 test('the last sequence number and the negative ones give no order', () => {
   expect([0, 2 ** 31 - 2, 2 ** 31 - 1, -(2 ** 31)].map(isExhausted)).toEqual([false, false, true, true])
+})
+
+test('a permit with the last sequence number counts an older one with a negative number', () => {
+  const permit = (number: number) => ({ id: String(number), kind: 'permit', number, path: '' }) as const
+  const [older, mine] = [permit(-(2 ** 31)), permit(2 ** 31 - 1)]
+  expect(isWithin([older, mine], [mine], 1)).toBe(false)
+  expect(isWithin([older, mine], [mine], 2)).toBe(true)
 })

@@ -224,7 +224,7 @@ function refuseAbandoned({ abandoned }: Delivery): void {
 }
 
 /** Whether so many permits are enough for these, and for all that were there before them. */
-function isWithin(all: readonly StoredPlace[], mine: readonly StoredPlace[], total: number): boolean {
+export function isWithin(all: readonly StoredPlace[], mine: readonly StoredPlace[], total: number): boolean {
   // Without an order, any other permit may be the older one.
   if (mine.some(({ number }) => isExhausted(number))) return all.length <= total
   const last = mine.reduce((one, other) => (isBefore(one.number, other.number) ? other : one))
