@@ -1,7 +1,9 @@
 /** What the tests of addresses share. */
-import { writeFileSync } from 'node:fs'
+import { chownSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Certificates } from './access.js'
+import { makeCertificates, type Certificates } from './access.js'
+import { SERVER_USER } from './databases/processes.js'
 
 /** Requests for TLS in the spellings of other tools. */
 export const ASKS_FOR_TLS = [
@@ -10,14 +12,19 @@ export const ASKS_FOR_TLS = [
   ...['useSSL=true', 'sslaccept=strict', 'ssl_cert_reqs=required', 'ssl={"rejectUnauthorized":true}'],
 ]
 
-/** Writes certificates into a folder, and returns their paths. */
-export function writeCertificates(certificates: Certificates, dir: string): Certificates {
-  const write = (name: keyof Certificates): string => {
-    const path = join(dir, `address-${name}.pem`)
-    writeFileSync(path, certificates[name], { mode: 0o600 })
-    return path
-  }
-  return { ca: write('ca'), cert: write('cert'), key: write('key') }
+/** Certificates, and the paths of their files, which a database server may read. */
+export interface CertificateFiles extends Certificates, Disposable {
+  readonly pem: Certificates
+}
+
+export async function makeCertificateFiles(): Promise<CertificateFiles> {
+  const pem = await makeCertificates()
+  const dir = mkdtempSync(join(tmpdir(), 'holdfast-certificates-'))
+  const paths = { ca: join(dir, 'ca.pem'), cert: join(dir, 'cert.pem'), key: join(dir, 'key.pem') }
+  for (const name of ['ca', 'cert', 'key'] as const) writeFileSync(paths[name], pem[name], { mode: 0o600 })
+  if (SERVER_USER !== undefined)
+    for (const path of [dir, ...Object.values(paths)]) chownSync(path, SERVER_USER, SERVER_USER)
+  return { ...paths, pem, [Symbol.dispose]: () => rmSync(dir, { recursive: true }) }
 }
 
 /** The `find` of a project in which only one client is installed. `ioredis5` stands for an older `ioredis`. */
