@@ -32,7 +32,7 @@ export interface Host {
 }
 
 /** Matches the names of parameters whose values are secret. */
-export const SECRET_NAME = /pass|pwd|secret|token|key|credential/i
+export const SECRET_NAME: RegExp = /pass|pwd|secret|token|key|credential/i
 
 const FORM = /^([^:]*):\/\/(?:([^/?]*)@)?([^/?@]*)(\/[^?]*)?(?:\?(.*))?$/s
 const HOST = /^(?:\[([0-9a-f:.]+)\]|([^:[\]=&;]*))(?::(\d{1,5}))?$/i
