@@ -123,6 +123,8 @@ export interface Engine {
   readonly trustMs?: number
   /** The engine serves waiters in order of arrival. Not even a reader passes a waiting writer. */
   readonly ordered?: true
+  /** The most names in one `multi` operation, if more could not be done within a command's timeout. */
+  readonly maxNames?: number
   /** Whether the client reports a connection; undefined if the engine needs none. */
   readonly connected?: boolean
   /** Whether the client was closed; undefined if the engine has no client. */

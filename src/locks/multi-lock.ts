@@ -2,6 +2,7 @@ import type { Busy } from '../lease/waiting/lock-call.js'
 import { acquireAll } from '../lease/groups/multi/multi-acquire.js'
 import type { HeldMultiLease, MultiLease } from '../lease/groups/multi/multi-lease.js'
 import type { Member } from '../lease/groups/member.js'
+import { paced } from '../lease/groups/pacer.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { sameLock } from '../lease/targets/target.js'
 import { describe } from '../options/option-checks.js'
@@ -45,27 +46,28 @@ export class MultiLockObject extends GroupLock<MultiLease, HeldMultiLease> imple
   }
 
   async isLocked(): Promise<boolean> {
-    const locked = await Promise.all(this.parts.map(({ lock }) => lock.isLocked()))
+    const locked = await Promise.all(paced(this.parts, ({ lock }) => lock.isLocked()))
     return locked.includes(true)
   }
 
   async isHeldBy(owner: string): Promise<boolean> {
     ownerArgument(owner)
-    const held = await Promise.all(this.parts.map(({ lock }) => lock.isHeldBy(owner)))
+    const held = await Promise.all(paced(this.parts, ({ lock }) => lock.isHeldBy(owner)))
     return !held.includes(false)
   }
 
   async holder(): Promise<Holder | undefined> {
-    const holders = await Promise.all(this.parts.map(({ lock }) => lock.holder()))
+    const holders = await Promise.all(paced(this.parts, ({ lock }) => lock.holder()))
     return holders.find((holder) => holder !== undefined)
   }
 
   async remainingTime(): Promise<number> {
-    return Math.max(...(await Promise.all(this.parts.map(({ lock }) => lock.remainingTime()))))
+    const times = await Promise.all(paced(this.parts, ({ lock }) => lock.remainingTime()))
+    return times.reduce((longest, time) => Math.max(longest, time))
   }
 
   async forceRelease(): Promise<boolean> {
-    const forced = await Promise.allSettled(this.parts.map(({ lock }) => lock.forceRelease()))
+    const forced = await Promise.allSettled(paced(this.parts, ({ lock }) => lock.forceRelease()))
     for (const result of forced) if (result.status === 'rejected') throw result.reason
     return forced.some((result) => result.status === 'fulfilled' && result.value)
   }
@@ -93,11 +95,13 @@ function partsOf(locks: unknown): readonly Part[] {
 /** A lock that was given twice is taken once. */
 function merged(parts: readonly Part[]): readonly Part[] {
   const kept: Part[] = []
+  const indicesByName = new Map<string, readonly number[]>()
   for (const part of parts) {
-    const index = kept.findIndex(({ member }) => isSame(member, part.member))
-    const before = kept[index]
-    if (before === undefined) kept.push(part)
-    else if (before.member.reentrant && !part.member.reentrant) kept[index] = part
+    const { name } = part.member.target
+    const indices = indicesByName.get(name) ?? []
+    const index = indices.find((i) => kept[i] !== undefined && isSame(kept[i].member, part.member))
+    if (index === undefined) indicesByName.set(name, [...indices, kept.push(part) - 1])
+    else if (kept[index]?.member.reentrant === true && !part.member.reentrant) kept[index] = part
   }
   return kept
 }

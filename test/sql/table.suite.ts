@@ -124,6 +124,21 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       expect((await reader.lockTable())?.exists).toBe(true)
     })
 
+    test('takes and releases a large multi-lock without a transaction over all its rows', async () => {
+      using cable = await layCable(server.port)
+      await using holdfast = await Holdfast.connect(
+        server.url.replace(String(server.port), String(cable.port)),
+      )
+      const multi = holdfast.multiLock(
+        Array.from({ length: 202 }, (_, i) => holdfast.lock(`large:${String(i)}`)),
+      )
+      const lease = await multi.acquire()
+      expect(cable.count(/BEGIN/)).toBe(0)
+      expect(await lease.release()).toBe('released')
+      expect(cable.count(/BEGIN/)).toBeGreaterThanOrEqual(3)
+      expect(await multi.isLocked()).toBe(false)
+    })
+
     if (library === 'mysql2') mysqlTableSuite(() => server.url)
 
     test('gives nobody a lock if somebody has made it without its key, which keeps two apart', async () => {

@@ -73,3 +73,22 @@ it('who changes the options of a call that waits changes nothing', async () => {
   await clock.advance(200)
   for (const each of await told) expect(each).toMatch(/^WaitTimeoutError: .* after waiting 50 ms$/)
 })
+
+it.concurrent.for([
+  ['a lease', /'stopped' at .*left-open\.test\.ts/],
+  ['running work', /running work/],
+] as const)('close() on a stopped clock says that it waits for %s', async ([what, named], { expect }) => {
+  const heard: string[] = []
+  const listener = ({ message }: Error) => named.test(message) && heard.push(message)
+  process.on('warning', listener)
+  const holdfast = await Holdfast.connect('memory:', { clock: new ManualClock() })
+  const lease = await holdfast.lock('stopped').acquire()
+  if (what === 'running work') void lease.run(() => new Promise(() => undefined))
+  const closing = holdfast.close()
+  await expect
+    .poll(() => heard, { timeout: 20_000 })
+    .toEqual([expect.stringMatching(/advance the clock.*drain: 0/)])
+  process.off('warning', listener)
+  await holdfast.close({ drain: 0 })
+  await closing
+})

@@ -60,6 +60,8 @@ export class SqlEngine implements Engine {
   readonly name: string
   readonly keyPrefix = ''
   readonly linked = true
+  /** Each name costs a round trip inside the transaction. */
+  readonly maxNames = 100
   readonly #connections: Connections
   readonly #table: Table
   readonly #rows: Rows

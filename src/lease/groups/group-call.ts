@@ -4,6 +4,7 @@ import { Busy, type LockCall } from '../waiting/lock-call.js'
 import type { GroupLease } from './group-lease.js'
 import { HeldLease } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
+import { paced } from './pacer.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 
 /** How long a caller waits for partial grants to be released before it continues. */
@@ -28,6 +29,10 @@ export function settleGroup<L extends GroupLease>(
 
 /** Releases the leases of a failed attempt, waiting at most `GIVE_BACK_MS` for the replies. */
 export async function giveBack({ clock }: LockRuntime, leases: Iterable<MemberLease>): Promise<void> {
-  const releases = [...leases].map((lease) => lease.release())
+  const releases = paced(
+    [...leases],
+    (lease) => lease.release(),
+    (outcome) => outcome === 'unknown',
+  )
   if (releases.length > 0) await endedWithin(GIVE_BACK_MS, Promise.all(releases), { clock, keepAlive: true })
 }

@@ -4,6 +4,7 @@ import { events, type LockEvent, type LostEvent, type ReleaseOutcome } from '../
 import { LeaseLostError, NotHeldError, type LossReason } from '../../errors.js'
 import type { SqlQuery } from '../../sql-query.js'
 import { explainUnbound } from '../../unbound.js'
+import { groupBy } from '../../util/group-by.js'
 import { LeaseLoss } from '../hold/lease-loss.js'
 import { extendTime, HeldLease, type WorkTerms } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
@@ -47,6 +48,10 @@ export abstract class GroupLease implements MemberLease {
   #released: Promise<ReleaseOutcome> | undefined
   #keepUntilMs = 0
   #running = 0
+  /** The group that has this one as a member. */
+  #parent: GroupLease | undefined
+  /** The single leases among {@link parts}, by name. Built on first use, and again after a member has joined. */
+  #byName: ReadonlyMap<string, readonly HeldLease[]> | undefined
 
   static {
     explainUnbound(this, 'lease', ['confirm', 'extend', 'run', 'assertHeld'])
@@ -169,16 +174,13 @@ export abstract class GroupLease implements MemberLease {
   }
 
   async work<T>(callback: () => T | PromiseLike<T>, terms: WorkTerms): Promise<T> {
-    this.assertLive()
-    const inside = this.members
-      // Read `held` first, so that a member past its deadline expires here and not while being entered.
-      .filter((member) => member.held || member.live)
-      .reduceRight<() => T | PromiseLike<T>>((inner, member) => () => member.work(inner, terms), callback)
-    this.#running += 1
+    const groups: GroupLease[] = []
+    const leases = this.#enterable(groups)
+    for (const group of groups) group.#running += 1
     try {
-      return await inside()
+      return await HeldLease.workInAll(leases, callback, terms)
     } finally {
-      this.#running -= 1
+      for (const group of groups) group.#running -= 1
     }
   }
 
@@ -220,6 +222,15 @@ export abstract class GroupLease implements MemberLease {
     )
   }
 
+  /** The single leases with this name in the engine, including those of nested groups. */
+  leasesNamed(name: string): readonly HeldLease[] {
+    this.#byName ??= groupBy(
+      this.parts().filter((part) => part instanceof HeldLease),
+      ({ hold }) => hold.target.name,
+    )
+    return this.#byName.get(name) ?? []
+  }
+
   /** @throws LeaseLostError or NotHeldError */
   protected assertLive(): void {
     if (this.#released !== undefined) throw new NotHeldError(this.lock)
@@ -235,13 +246,34 @@ export abstract class GroupLease implements MemberLease {
     if (!this.live) return false
     if (lost !== undefined) this.members.splice(this.members.indexOf(lost), 1)
     this.members.push(member)
+    this.#forgetNames()
     member.keepFor(this.#keepUntilMs - this.#runtime.clock.now())
     this.#watch(member)
     return true
   }
 
+  #forgetNames(): void {
+    this.#byName = undefined
+    if (this.#parent !== undefined) this.#parent.#forgetNames()
+  }
+
+  /** The single leases that a callback runs in. Adds this group and its nested ones to `groups`. @throws if it is over */
+  #enterable(groups: GroupLease[]): readonly HeldLease[] {
+    this.assertLive()
+    groups.push(this)
+    return this.members.flatMap((member) => {
+      // Read `held` first, so that a member past its deadline expires here and not while being entered.
+      if (!member.held && !member.live) return []
+      if (member instanceof GroupLease) return member.#enterable(groups)
+      return member instanceof HeldLease ? [member] : []
+    })
+  }
+
   #watch(member: MemberLease): void {
+    if (member instanceof GroupLease) member.#parent = this
     const tell = (reason: LossReason): void => {
+      // Counting the members again for each one that is lost would take quadratic time.
+      if (!this.live) return
       if (this.members.filter(({ live }) => live).length < this.quorum) this.#lose(reason)
       else this.onWeaker?.(member)
     }

@@ -1,7 +1,6 @@
 import type { Clock, Timer } from '../../clock.js'
 import type { MemberLease } from './member.js'
-
-const ignore = (): void => undefined
+import { paced } from './pacer.js'
 
 /** Keeps leases with a lease time alive while the rest of the members is being waited for. */
 export class KeepAlive {
@@ -24,11 +23,15 @@ export class KeepAlive {
     this.#timer = undefined
   }
 
+  async #extend(lease: MemberLease): Promise<void> {
+    if (this.#timer !== undefined) await lease.extend(this.#leaseMs)
+  }
+
   #arm(): void {
     this.#timer = this.#clock.setTimer(
       () => {
         // Failures can be ignored, because the round finally checks that every lease is still held.
-        for (const lease of this.#taken.values()) lease.extend(this.#leaseMs).catch(ignore)
+        void Promise.allSettled(paced([...this.#taken.values()], (lease) => this.#extend(lease)))
         this.#arm()
       },
       this.#leaseMs / 3,

@@ -2,7 +2,7 @@ import type { LossReason } from '../../errors.js'
 import type { ResolvedAcquireOptions } from '../../options/options.js'
 import type { Part } from '../acquire/acquire.js'
 import type { Busy } from '../waiting/lock-call.js'
-import type { Lease, WorkTerms } from '../hold/lease.js'
+import type { Lease } from '../hold/lease.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import type { LiveStep } from '../hold/scope.js'
 import type { Target } from '../targets/target.js'
@@ -21,11 +21,6 @@ export interface MemberLease extends Lease {
   raise(ms: number): Promise<void>
   /** Stops the renewal. The lock stays taken until it is released or its TTL runs out. */
   letExpire(): void
-  /**
-   * Runs a callback of `using` or `run` in the scope of this lease.
-   * @throws LeaseLostError or NotHeldError if the lease cannot be entered
-   */
-  work<T>(callback: () => T | PromiseLike<T>, terms: WorkTerms): Promise<T>
   /**
    * Calls `listener` once when the lease is lost, immediately if it already is. `isHeeded` returns whether
    * the holder has checked the group lease.

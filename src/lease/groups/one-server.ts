@@ -1,4 +1,5 @@
 import type { ReleaseOutcome } from '../../diagnostics.js'
+import { groupBy } from '../../util/group-by.js'
 import { isOneServer, type Located } from './server-identity.js'
 import { HeldLease } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
@@ -24,20 +25,20 @@ export function endedAsOne(all: readonly Ended[], others: readonly Freed[] = [])
   const released = all.flatMap(({ outcome, lease }) =>
     outcome === 'released' && lease instanceof HeldLease ? lease : [],
   )
-  const freed: readonly Freed[] = [...released, ...others]
+  const freed = groupBy<Freed, string>([...released, ...others], ({ home }) => home.target.name)
   return Promise.all(
     all.map(async (ended) => {
-      const gone = ended.outcome === 'stolen' || ended.outcome === 'expired'
-      const same = gone ? freed.map((other) => haveOneKey(ended.lease, other)) : []
+      const { lease, outcome } = ended
+      if ((outcome !== 'stolen' && outcome !== 'expired') || !(lease instanceof HeldLease)) return ended
+      const same = (freed.get(lease.home.target.name) ?? []).map((other) => haveOneKey(lease, other))
       return (await Promise.all(same)).includes(true) ? { ...ended, outcome: 'released' as const } : ended
     }),
   )
 }
 
-async function haveOneKey(one: MemberLease, other: Freed): Promise<boolean> {
-  if (!(one instanceof HeldLease)) return false
+async function haveOneKey(one: HeldLease, other: Freed): Promise<boolean> {
   const [here, there] = [one.home, other.home]
   // With two leases on the same `Holdfast`, the later one was taken because the earlier one really was lost.
   if (one.owner !== other.owner || here.runtime === there.runtime) return false
-  return here.target.name === there.target.name && (await isOneServer(here, there))
+  return isOneServer(here, there)
 }

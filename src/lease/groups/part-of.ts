@@ -5,7 +5,7 @@ import { sameLock, type Target } from '../targets/target.js'
 
 /** Finds the lease of `target`, which is either `lease` itself or one of its parts. */
 export function partOf(lease: object, runtime: LockRuntime, target: Target): HeldLease | undefined {
-  const parts = lease instanceof GroupLease ? lease.parts() : [lease]
+  const parts: readonly object[] = lease instanceof GroupLease ? lease.leasesNamed(target.name) : [lease]
   return parts.find(
     (part): part is HeldLease =>
       part instanceof HeldLease && part.isOf(runtime) && sameLock(part.hold.target, target),

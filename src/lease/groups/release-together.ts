@@ -5,6 +5,7 @@ import type { HeldLease } from '../hold/lease.js'
 import { endHold, judge, persist } from '../hold/release.js'
 import type { HoldRuntime } from '../hold/hold-runtime.js'
 import type { Hold } from '../hold/hold.js'
+import { Pacer } from './pacer.js'
 
 /** An owner of one lock that is ended together with others. */
 interface Ending {
@@ -19,9 +20,10 @@ interface Ending {
  */
 export function releaseTogether(leases: readonly HeldLease[]): readonly Promise<ReleaseOutcome>[] {
   const groups = new Map<string, Ending[]>()
+  const pacer = new Pacer()
   const outcomes = leases.map((lease) =>
     lease.releaseBy((runtime, hold) => {
-      if (!plain(hold)) return endHold(runtime, hold)
+      if (!plain(hold)) return pacer.run(() => endHold(runtime, hold), 1, isUnknown)
       return new Promise((settle) => {
         const key = `${runtime.clientId} ${hold.owner} ${runtime.commands.engine.batchKey(hold.target.name)}`
         const group = groups.get(key)
@@ -30,7 +32,16 @@ export function releaseTogether(leases: readonly HeldLease[]): readonly Promise<
       })
     }),
   )
-  for (const group of groups.values()) endAll(group)
+  for (const batch of [...groups.values()].flatMap(batchesOf)) {
+    const ending = pacer.run(
+      () => endAll(batch),
+      batch.length,
+      (all) => all.some(isUnknown),
+    )
+    batch.forEach(({ settle }, i) => {
+      settle(ending.then((all) => all[i] ?? 'unknown'))
+    })
+  }
   return outcomes
 }
 
@@ -39,30 +50,45 @@ function plain(hold: Hold): boolean {
   return hold.target.type === 'lock' && hold.lossReason === undefined && hold.keepMs === 0 && hold.idle
 }
 
-function endAll(group: readonly Ending[]): void {
-  const [first] = group
-  if (first === undefined) return
-  if (group.length === 1) first.settle(endHold(first.runtime, first.hold))
-  else endByScript(first.runtime, first.hold.owner, group)
+function isUnknown(outcome: ReleaseOutcome): boolean {
+  return outcome === 'unknown'
 }
 
-function endByScript(runtime: HoldRuntime, owner: string, group: readonly Ending[]): void {
+/** Splits a group that is too large for one operation of its engine. */
+function batchesOf(group: readonly Ending[]): readonly (readonly Ending[])[] {
+  const size = group[0]?.runtime.commands.engine.maxNames ?? group.length
+  return Array.from({ length: Math.ceil(group.length / size) }, (_, i) =>
+    group.slice(i * size, (i + 1) * size),
+  )
+}
+
+async function endAll(batch: readonly Ending[]): Promise<readonly ReleaseOutcome[]> {
+  const [first] = batch
+  if (first === undefined) return []
+  return batch.length === 1
+    ? [await endHold(first.runtime, first.hold)]
+    : endByScript(first.runtime, first.hold.owner, batch)
+}
+
+function endByScript(
+  runtime: HoldRuntime,
+  owner: string,
+  batch: readonly Ending[],
+): Promise<readonly ReleaseOutcome[]> {
   const { commands, clock } = runtime
-  const names = group.map(({ hold }) => hold.target.name)
-  const entombMs = group.some(({ hold }) => !hold.once || hold.frozen) ? ENTOMB_MS : 0
+  const names = batch.map(({ hold }) => hold.target.name)
+  const entombMs = batch.some(({ hold }) => !hold.once || hold.frozen) ? ENTOMB_MS : 0
   const delivery = newDelivery()
   const send = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: true }
-  commands.send({ op: 'multi.release', names, owner, entombMs }, delivery, send).then(
+  return commands.send({ op: 'multi.release', names, owner, entombMs }, delivery, send).then(
     ({ results }) => {
       const nowMs = clock.now()
-      group.forEach(({ hold, settle }, i) => {
-        settle(judge(hold, { outcome: results[i] ?? 'gone' }, { delivery, nowMs }))
-      })
+      return batch.map(({ hold }, i) => judge(hold, { outcome: results[i] ?? 'gone' }, { delivery, nowMs }))
     },
-    (error: unknown) => {
-      // Retry each hold separately. The copied delivery remembers that the batch may have been sent.
-      for (const { hold, settle } of group)
-        settle(persist({ runtime, hold, entombMs, delivery: { ...delivery } }, send, error))
-    },
+    // Retry each hold separately. The copied delivery remembers that the batch may have been sent.
+    (error: unknown) =>
+      Promise.all(
+        batch.map(({ hold }) => persist({ runtime, hold, entombMs, delivery: { ...delivery } }, send, error)),
+      ),
   )
 }

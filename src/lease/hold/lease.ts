@@ -13,7 +13,7 @@ import type { HoldRuntime } from './hold-runtime.js'
 import { LeaseLoss } from './lease-loss.js'
 import { endHold, leaveHold } from './release.js'
 import { UNNOTED, type CallSite } from '../commands/call-sites.js'
-import { closeEntry, type Entry } from './scope.js'
+import { closeEntry, enterAll, type Entry } from './scope.js'
 import { typeOf, type Target } from '../targets/target.js'
 import { wallOffset, type Hold, type HoldLease } from './hold.js'
 import { NestedQueue } from './nested-queue.js'
@@ -350,6 +350,33 @@ export class HeldLease implements Lease, HoldLease {
       () => {
         this.#running -= 1
         closeEntry(entry)
+        giveBackFrame(frame)
+      },
+    )
+  }
+
+  /** Like {@link work}, for all leases of a group at once. They share a frame, so the stack does not grow with them. */
+  static workInAll<T>(
+    leases: readonly HeldLease[],
+    callback: () => T | PromiseLike<T>,
+    terms: WorkTerms,
+  ): Promise<T> {
+    const frame = takeFrame()
+    const steps = leases.map((lease) => {
+      lease.#running += 1
+      const entry: Entry = { frame, shows: terms.shows, open: terms.open || lease.#insideRun }
+      return { scope: lease.#runtime.scope, target: lease.#target, lease, entry }
+    })
+    return frame.wait(
+      () => {
+        for (const lease of leases) lease.assertLive()
+        return enterAll(steps, callback)
+      },
+      () => {
+        for (const { lease, entry } of steps) {
+          lease.#running -= 1
+          closeEntry(entry)
+        }
         giveBackFrame(frame)
       },
     )

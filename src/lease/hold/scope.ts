@@ -1,4 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { groupBy } from '../../util/group-by.js'
 import type { HolderFrame } from './holder-frame.js'
 import type { HeldLease } from './lease.js'
 import { sameLock, type Target } from '../targets/target.js'
@@ -15,21 +16,27 @@ export interface Entry {
   readonly open: boolean
 }
 
-/** A lease on the async path to the running code, linked to the earlier steps. */
-export interface Step {
-  before: Step | undefined
+/** A lease on the async path to the running code. */
+export interface PathLease {
   readonly target: Target
   /** How the lease was entered; undefined if it was only taken by `acquire()`. */
   readonly entry: Entry | undefined
   /** Undefined while the acquire is pending; null if it got no lease. */
   lease: HeldLease | null | undefined
+}
+
+/** One step of a path, linked to the earlier ones. A group of leases is one step, however large. */
+export interface Step extends PathLease {
+  before: Step | undefined
+  /** The other leases of the group, by name, innermost first. */
+  readonly others: ReadonlyMap<string, readonly PathLease[]> | undefined
   /** The number of steps up to here when last counted. At `limit`, finished steps are pruned. */
   length: number
   limit: number
 }
 
 /** A step whose lease can be entered. */
-export interface LiveStep extends Step {
+export interface LiveStep extends PathLease {
   lease: HeldLease
 }
 
@@ -65,19 +72,20 @@ export class Scope {
 
   /** Whether the running code is inside of any lease that is live. */
   get inside(): boolean {
-    return liveOn(this.current?.entered, isAny) !== undefined
+    for (const lease of leasesOn(this.current?.entered)) if (isLive(lease)) return true
+    return false
   }
 
   /** The innermost live lease of the same lock that encloses the running code and satisfies `fits`. */
   find(target: Target, fits: (lease: HeldLease) => boolean = isAny): LiveStep | undefined {
-    return liveOn(this.current?.entered, ({ lease, target: other }) => sameLock(other, target) && fits(lease))
+    return liveOn(this.current?.entered, target, fits)
   }
 
-  /** Runs a callback inside a lease. */
-  enter<T>(step: Pick<LiveStep, 'target' | 'lease' | 'entry'>, callback: () => T): T {
+  /** Runs a callback inside a lease, and inside `others` of its group, which are given outermost first. */
+  enter<T>(step: LiveStep, callback: () => T, others?: readonly LiveStep[]): T {
     if (this.#closed) return callback()
     const { entered, reads } = this.current ?? NOWHERE
-    return this.#storage.run({ entered: stepAfter(entered, step), reads }, callback)
+    return this.#storage.run({ entered: stepAfter(entered, step, others && byName(others)), reads }, callback)
   }
 
   /**
@@ -101,6 +109,19 @@ export class Scope {
   }
 }
 
+/** Runs a callback inside several leases, with one step in each of their scopes. */
+export function enterAll<T>(
+  steps: readonly (LiveStep & { readonly scope: Pick<Scope, 'enter'> })[],
+  callback: () => T,
+): T {
+  let inside = callback
+  for (const [scope, others] of groupBy(steps, (step) => step.scope)) {
+    const [inner, innermost] = [inside, others.pop()]
+    if (innermost !== undefined) inside = () => scope.enter(innermost, inner, others)
+  }
+  return inside()
+}
+
 /** The callback has ended, though code that it started may still find its entry. */
 export function closeEntry(entry: Entry): void {
   entry.frame = undefined
@@ -113,17 +134,42 @@ export function settleRead(step: Step | undefined, lease: HeldLease | null): voi
 
 /** Whether a path has a live read of this lock, either taken by `acquire()` or entered through a callback. */
 export function reads(path: Path | undefined, target: Target): boolean {
-  const isSame = (step: LiveStep): boolean => sameLock(step.target, target)
-  const isRead = (step: LiveStep): boolean => isSame(step) && step.lease.hold.target.type === 'read'
-  return liveOn(path?.reads, isSame) !== undefined || liveOn(path?.entered, isRead) !== undefined
+  const isRead = ({ hold }: HeldLease): boolean => hold.target.type === 'read'
+  return (
+    liveOn(path?.reads, target, isAny) !== undefined || liveOn(path?.entered, target, isRead) !== undefined
+  )
 }
 
-function liveOn(last: Step | undefined, fits: (step: LiveStep) => boolean): LiveStep | undefined {
-  for (let step = last; step !== undefined; step = step.before) if (isLive(step) && fits(step)) return step
+/** All leases on a path, the innermost step first. */
+export function* leasesOn(last: Step | undefined): Generator<PathLease, void, undefined> {
+  for (let step = last; step !== undefined; step = step.before) yield* leasesOf(step)
+}
+
+function* leasesOf(step: Step): Generator<PathLease, void, undefined> {
+  yield step
+  for (const sameName of step.others?.values() ?? []) yield* sameName
+}
+
+function byName(leases: readonly PathLease[]): ReadonlyMap<string, readonly PathLease[]> {
+  return groupBy([...leases].reverse(), ({ target }) => target.name)
+}
+
+function liveOn(
+  last: Step | undefined,
+  target: Target,
+  fits: (lease: HeldLease) => boolean,
+): LiveStep | undefined {
+  const matches = (one: PathLease): one is LiveStep =>
+    sameLock(one.target, target) && isLive(one) && fits(one.lease)
+  for (let step = last; step !== undefined; step = step.before) {
+    const own: PathLease = step
+    const found = matches(own) ? own : step.others?.get(target.name)?.find(matches)
+    if (found !== undefined) return found
+  }
   return undefined
 }
 
-function isLive(step: Step): step is LiveStep {
+function isLive(step: PathLease): step is LiveStep {
   const { lease } = step
   if (lease === undefined || lease === null) return false
   if (lease.live) return true
@@ -134,7 +180,13 @@ function isLive(step: Step): step is LiveStep {
 
 /** Whether the step has a live lease, or may get one later. */
 function isOpen(step: Step): boolean {
-  return step.lease === undefined || isLive(step) || step.lease?.voteOf?.live === true
+  if (step.others === undefined) return mayBeLive(step)
+  for (const lease of leasesOf(step)) if (mayBeLive(lease)) return true
+  return false
+}
+
+function mayBeLive(one: PathLease): boolean {
+  return one.lease === undefined || isLive(one) || one.lease?.voteOf?.live === true
 }
 
 function isAny(): boolean {
@@ -143,11 +195,12 @@ function isAny(): boolean {
 
 function stepAfter(
   before: Step | undefined,
-  { target, lease, entry }: Pick<Step, 'target' | 'lease' | 'entry'>,
+  { target, lease, entry }: PathLease,
+  others?: Step['others'],
 ): Step {
-  if (before === undefined) return { before, target, lease, entry, length: 1, limit: SPARE }
+  if (before === undefined) return { before, others, target, lease, entry, length: 1, limit: SPARE }
   if (before.length >= before.limit) tidy(before)
-  return { before, target, lease, entry, length: before.length + 1, limit: before.limit }
+  return { before, others, target, lease, entry, length: before.length + 1, limit: before.limit }
 }
 
 /** Prunes finished steps, so that the path of a long loop does not grow. */

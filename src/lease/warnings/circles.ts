@@ -1,6 +1,7 @@
 import { diagnose, warn } from '../../diagnostics.js'
 import { asText } from '../../identity.js'
 import type { LockCall } from '../waiting/lock-call.js'
+import { leasesOn } from '../hold/scope.js'
 import { UNNOTED } from '../commands/call-sites.js'
 import { typeOf, sameLock } from '../targets/target.js'
 import type { Hold } from '../hold/hold.js'
@@ -52,7 +53,7 @@ function tie(knots: Map<string, Knot[]>, holder: Hold, call: LockCall): void {
 /** The holds that the call runs under. */
 export function holdersAround({ from }: LockCall): ReadonlySet<Hold> {
   const holders = new Set<Hold>()
-  for (let step = from?.entered; step !== undefined; step = step.before)
+  for (const step of leasesOn(from?.entered))
     if (step.lease?.live === true && typeOf(step.target).shared === undefined) holders.add(step.lease.hold)
   return holders
 }

@@ -1,3 +1,4 @@
+import { systemClock, type Timer } from '../../clock.js'
 import { warn } from '../../diagnostics.js'
 import { asText } from '../../identity.js'
 import { HeldLease } from '../hold/lease.js'
@@ -7,26 +8,43 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 const AFTER_MS = 1_000
 /** The maximum number of leases and permit grants that the warning lists. */
 const NAMED = 3
+const CLOCK_STOPPED =
+  'The clock is not advancing, so the drain never ends: advance the clock, or call close({ drain: 0 })'
 
 /**
  * Warns once if `close` is waiting for leases or permits that were taken by `acquire()`, are not released and
- * have no running callback. Returns a function that cancels the warning.
+ * have no running callback, or if it is waiting on a stopped clock. Returns a function that cancels the warning.
  */
 export function tellLeftOpen(runtime: LockRuntime): () => void {
-  const timer = runtime.clock.setTimer(
-    () => {
-      const open = [...leftOpen(runtime)]
-      if (open.length === 0) return
-      const rest = open.length > NAMED ? `, and ${String(open.length - NAMED)} more` : ''
-      const message = `close() waits for what was taken by acquire() and not released: ${open.slice(0, NAMED).join(', ')}${rest}`
-      warn('HOLDFAST_LEFT_OPEN', asText(message))
-    },
-    AFTER_MS,
-    false,
-  )
-  return () => {
-    timer.cancel()
+  const { clock } = runtime
+  const timers = new Set<Timer>()
+  const cancel = (): void => {
+    for (const timer of timers) timer.cancel()
   }
+  const report = (message: string | undefined): void => {
+    if (message === undefined) return
+    cancel()
+    warn('HOLDFAST_LEFT_OPEN', asText(message))
+  }
+  const watchClock = (): void => {
+    const sinceMs = clock.now()
+    const check = (): void => {
+      if (clock.now() !== sinceMs) watchClock()
+      else report(`${describeLeftOpen(runtime) ?? 'close() waits for running work to end'}. ${CLOCK_STOPPED}`)
+    }
+    // A manual clock's timers do not keep the process alive, so it would exit without a message.
+    timers.add(systemClock.setTimer(check, AFTER_MS, true))
+  }
+  timers.add(clock.setTimer(() => report(describeLeftOpen(runtime)), AFTER_MS, false))
+  if (clock !== systemClock) watchClock()
+  return cancel
+}
+
+function describeLeftOpen(runtime: LockRuntime): string | undefined {
+  const open = [...leftOpen(runtime)]
+  if (open.length === 0) return undefined
+  const rest = open.length > NAMED ? `, and ${String(open.length - NAMED)} more` : ''
+  return `close() waits for what was taken by acquire() and not released: ${open.slice(0, NAMED).join(', ')}${rest}`
 }
 
 function* leftOpen({ watchdog, openPermits }: LockRuntime): Iterable<string> {

@@ -2,6 +2,7 @@ import { diagnose, warn } from '../../diagnostics.js'
 import type { Call } from '../commands/call.js'
 import type { LockCall, Parts } from '../waiting/lock-call.js'
 import { HeldLease } from '../hold/lease.js'
+import { leasesOn } from '../hold/scope.js'
 import { UNNOTED } from '../commands/call-sites.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf, sameLock, type Target } from '../targets/target.js'
@@ -84,7 +85,7 @@ function permitHolder(
   runtime: LockRuntime,
   { target, from, permitCount, permits }: LockCall,
 ): HeldLease | undefined {
-  for (let step = from?.entered; step !== undefined; step = step.before)
+  for (const step of leasesOn(from?.entered))
     if (step.lease?.live === true && sameLock(step.target, target)) return step.lease
   const bare = leasesOf({ runtime, target }).filter(isBare)
   const total = permitCount?.total ?? target.total ?? Infinity

@@ -46,7 +46,10 @@ export function permitIds(value: unknown): readonly string[] {
     )
   // Not `map`, which leaves out the holes of a sparse list.
   const ids = Array.from(value as readonly unknown[], permitId)
-  const twice = ids.find((id, i) => ids.indexOf(id) !== i)
-  if (twice !== undefined) throw new RangeError(`The ids of permits must differ, but ${twice} is there twice`)
+  const seen = new Set<string>()
+  for (const id of ids) {
+    if (seen.has(id)) throw new RangeError(`The ids of permits must differ, but ${id} is there twice`)
+    seen.add(id)
+  }
   return ids
 }

@@ -122,7 +122,7 @@ export const AWAITED_MS = 60_000
 export function lookIn({ rows }: SqlAnswer, decode: (text: unknown) => string = String): Look {
   const found = rows.filter(([, id]) => id !== null)
   return {
-    nowMs: Math.min(...rows.map(([nowMs]) => Number(nowMs))),
+    nowMs: rows.reduce((earliest, [nowMs]) => Math.min(earliest, Number(nowMs)), Infinity),
     rows: new Map(
       found.map(([, id, version, untilMs, text]) => [
         String(id),

@@ -17,13 +17,14 @@ export type TogetherResult =
 
 /**
  * Whether one script can take all of these locks: re-entrant locks of one engine whose keys share a slot,
- * none of them entered.
+ * none of them entered, and no more than the engine's limit.
  */
 export function canGoTogether(members: readonly Member[]): boolean {
   const [first] = members
   if (first === undefined || members.length < 2) return false
   const { runtime, target } = first
   const { engine } = runtime.commands
+  if (members.length > (engine.maxNames ?? Infinity)) return false
   const slot = engine.batchKey(target.name)
   return members.every(
     (member) =>

@@ -4,6 +4,7 @@ import { GroupLease } from '../group-lease.js'
 import { HeldLease, type Lease } from '../../hold/lease.js'
 import type { MemberLease } from '../member.js'
 import { endedAsOne } from '../one-server.js'
+import { paced } from '../pacer.js'
 import { releaseTogether } from '../release-together.js'
 
 /** One lease of several locks: held as long as all of them are. */
@@ -33,18 +34,23 @@ export class HeldMultiLease extends GroupLease implements MultiLease {
     const others = this.members.filter((member) => !(member instanceof HeldLease))
     const outcomes = await Promise.all([
       ...releaseTogether(single),
-      ...others.map((member) => member.release()),
+      ...paced(
+        others,
+        (member) => member.release(),
+        (outcome) => outcome === 'unknown',
+      ),
     ])
+    const leases = [...single, ...others]
     const all = outcomes.flatMap((outcome, i) => {
-      const lease = [...single, ...others][i]
+      const lease = leases[i]
       return lease === undefined ? [] : { lease, outcome }
     })
-    const ranks = (await endedAsOne(all)).map(({ outcome }) => OUTCOMES.indexOf(outcome))
-    return OUTCOMES[Math.max(...ranks)] ?? 'unknown'
+    const seen = new Set((await endedAsOne(all)).map(({ outcome }) => outcome))
+    return OUTCOMES.filter((outcome) => seen.has(outcome)).at(-1) ?? 'unknown'
   }
 
   override async raise(ms: number): Promise<void> {
-    const results = await Promise.allSettled(this.members.map((member) => member.raise(ms)))
+    const results = await Promise.allSettled(paced(this.members, (member) => member.raise(ms)))
     const failed = results.filter((result) => result.status === 'rejected')
     if (failed.length > 0) this.assertLive()
     for (const { reason } of failed) if (reason instanceof LeaseLostError) throw reason

@@ -8,6 +8,7 @@ import { isTransient, unavailable, worthRetrying, type ServerTrouble } from '../
 import { giveBack } from '../group-call.js'
 import { KeepAlive } from '../keep-alive.js'
 import type { Member, MemberLease } from '../member.js'
+import { paced } from '../pacer.js'
 import { attemptTogether, canGoTogether } from './multi-attempt.js'
 import { GroupQueue, type Trouble } from './group-queue.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
@@ -251,7 +252,7 @@ export class Rounds {
     if (leaseMs === undefined || taken.length === 1) return
     // A lease that cannot be extended either fails the `held` check that follows, or keeps its remaining
     // time.
-    await Promise.allSettled(taken.map((lease) => lease.extend(leaseMs)))
+    await Promise.allSettled(paced(taken, (lease) => lease.extend(leaseMs)))
   }
 
   #grown({ firstMs, longestMs }: Growth): number {

@@ -1,0 +1,83 @@
+/** Multi-locks with thousands of members: no deep stack, no quadratic work, no flood of commands. */
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { Holdfast, ManualClock, type MultiLock } from '../../src/index.js'
+import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
+import { Pacer } from '../../src/lease/groups/pacer.js'
+import { HeldLease } from '../../src/lease/hold/lease.js'
+
+async function open(size: number, kind: 'lock' | 'fencedLock' = 'lock') {
+  const holdfast = await Holdfast.connect('memory:', { clock: new ManualClock() })
+  onTestFinished(() => holdfast.close({ drain: 0 }))
+  const locks = Array.from({ length: size }, (_, i) => holdfast[kind](`lock:${String(i)}`))
+  return { holdfast, locks, multi: holdfast.multiLock(locks) }
+}
+
+test('runs a callback under 5,000 locks, and re-enters any of them without a warning', async () => {
+  const warn = vi.spyOn(process, 'emitWarning')
+  onTestFinished(() => warn.mockRestore())
+  const { holdfast, locks, multi } = await open(5_000)
+  await multi.using(async () => {
+    for (const lock of [locks[0], locks[2_500], locks.at(-1)])
+      expect(await lock?.tryUsing((lease) => lease.holdCount)).toEqual({ acquired: true, value: 2 })
+  })
+  expect(warn).not.toHaveBeenCalled()
+  expect(holdfast.stats().held).toBe(0)
+})
+
+/** Counts how often `work` reads a lock's name or a lease's state. */
+async function readsBy(size: number, work: (multi: MultiLock, holdfast: Holdfast) => Promise<unknown>) {
+  const { holdfast, locks } = await open(size)
+  let reads = 0
+  for (const lock of locks) {
+    const { target } = (lock as unknown as { enrolment: { target: { name: string } } }).enrolment
+    const { name } = target
+    Object.defineProperty(target, 'name', { get: () => (reads++, name) })
+  }
+  const live = vi.spyOn(HeldLease.prototype, 'live', 'get')
+  try {
+    await work(holdfast.multiLock(locks), holdfast)
+    return reads + live.mock.calls.length
+  } finally {
+    live.mockRestore()
+  }
+}
+
+test.each<[string, Parameters<typeof readsBy>[1]]>([
+  ['taking', (multi) => multi.using(() => undefined)],
+  ['re-entering', (multi) => multi.using(async () => void (await multi.using(() => undefined)))],
+  ['re-entering by within', async (multi) => multi.acquire({ within: await multi.acquire() })],
+  ['losing', async (multi, holdfast) => multi.acquire().then(() => holdfast.close({ drain: 0 }))],
+])('%s ten times the locks costs ten times the work', async (_title, work) => {
+  expect((await readsBy(400, work)) / (await readsBy(40, work))).toBeLessThan(11)
+})
+
+test('has at most 100 commands in flight for its members', async () => {
+  const { multi } = await open(250, 'fencedLock')
+  let [inFlight, peak] = [0, 0]
+  const execute = Reflect.get<MemoryEngine, 'execute'>(MemoryEngine.prototype, 'execute')
+  const spy = vi.spyOn(MemoryEngine.prototype, 'execute')
+  onTestFinished(() => spy.mockRestore())
+  spy.mockImplementation(function (this: MemoryEngine, operation, delivery) {
+    peak = Math.max(peak, ++inFlight)
+    return execute.call(this, operation, delivery).finally(() => inFlight--)
+  })
+  const lease = await multi.acquire({ leaseTime: 10_000 })
+  await lease.extend(20_000)
+  expect(await multi.remainingTime()).toBe(20_000)
+  expect(await lease.release()).toBe('released')
+  expect(await multi.isLocked()).toBe(false)
+  expect(peak).toBe(100)
+})
+
+test.each([
+  ['rejects', () => Promise.reject(new Error('down'))],
+  ['resolves to a failure', () => Promise.resolve('unknown')],
+])('starts all waiting commands once one %s', async (_title, fail) => {
+  const pacer = new Pacer()
+  const hang = vi.fn(() => new Promise(() => undefined))
+  const first = pacer.run<string>(fail, 1, (outcome) => outcome === 'unknown')
+  for (let i = 0; i < 300; i++) void pacer.run(hang)
+  expect(hang).toHaveBeenCalledTimes(99)
+  await first.catch(() => undefined)
+  expect(hang).toHaveBeenCalledTimes(300)
+})
