@@ -40,7 +40,7 @@ test('S6: messages that a pooler swallows are not waited for', async () => {
   expect(wakeups.at(-1)?.cause).toBe('poll')
 })
 
-test("ignores a search_path and a temporary table that another client leaves on the pooler's connection", async () => {
+test("S6: a search_path left on the pooler's connection does not move the table", async () => {
   await using single = await startPgbouncer({ server: scene.server, settings: { default_pool_size: 1 } })
   const leave = (statement: string) => POSTGRES_CLIENTS.pg(single.url, statement)
   await scene.query('CREATE SCHEMA tenant')

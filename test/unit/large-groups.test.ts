@@ -81,3 +81,14 @@ test.each([
   await first.catch(() => undefined)
   expect(hang).toHaveBeenCalledTimes(300)
 })
+
+test('runs a callback under a red lock of 51 members inside a multi-lock', async () => {
+  const members = await Promise.all(Array.from({ length: 51 }, async () => (await open(1)).holdfast))
+  const { holdfast, multi } = await open(2)
+  const red = holdfast.redLock('red', members)
+  await holdfast.multiLock([multi, red]).using(async (lease) => {
+    await red.using({ waitTime: 0 }, () => undefined)
+    await red.using({ within: lease }, () => undefined)
+  })
+  expect(await red.isLocked()).toBe(false)
+})
