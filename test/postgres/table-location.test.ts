@@ -172,7 +172,9 @@ describe('the resolved table', () => {
   test('is left to the server if the catalog is hidden', async () => {
     const table = newName()
     await admin.query('REVOKE SELECT ON pg_catalog.pg_namespace FROM PUBLIC')
-    onTestFinished(async () => void (await admin.query('GRANT SELECT ON pg_catalog.pg_namespace TO PUBLIC')))
+    onTestFinished(async () => {
+      await admin.query('GRANT SELECT ON pg_catalog.pg_namespace TO PUBLIC')
+    })
     await (await open('b', { table })).lock('job').acquire()
     expect(await schemasWith(table)).toEqual(['b'])
   })

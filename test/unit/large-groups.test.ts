@@ -44,7 +44,13 @@ async function readsBy(size: number, work: (multi: MultiLock, holdfast: Holdfast
 
 test.each<[string, Parameters<typeof readsBy>[1]]>([
   ['taking', (multi) => multi.using(() => undefined)],
-  ['re-entering', (multi) => multi.using(async () => void (await multi.using(() => undefined)))],
+  [
+    're-entering',
+    (multi) =>
+      multi.using(async () => {
+        await multi.using(() => undefined)
+      }),
+  ],
   ['re-entering by within', async (multi) => multi.acquire({ within: await multi.acquire() })],
   ['losing', async (multi, holdfast) => multi.acquire().then(() => holdfast.close({ drain: 0 }))],
 ])('%s ten times the locks costs ten times the work', async (_title, work) => {

@@ -98,14 +98,14 @@ export interface PermitSemaphore {
    */
   release(id: string): Promise<void>
   /**
-   * Releases permits by id, all or none. Affected leases of this `Holdfast` are not `held` during the call,
-   * and recover if nothing was released.
+   * Releases up to 1,000 permits by id, all or none. Affected leases of this `Holdfast` are not `held` during
+   * the call, and recover if nothing was released.
    * @throws NotHeldError if any permit is not held, and as `release`
    */
   releaseAll(ids: readonly string[]): Promise<void>
   /**
-   * Releases whichever of these permits are held, affecting their leases as `release` does. Resolves to how
-   * many, which may be too low after a dropped connection.
+   * Releases whichever of up to 1,000 permits are held, affecting their leases as `release` does. Resolves to
+   * how many, which may be too low after a dropped connection.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   tryRelease(ids: readonly string[]): Promise<number>
