@@ -141,6 +141,8 @@ function isPlain(value: object): boolean {
 /** Removes passwords in URLs, and the arguments that Redis quotes when it rejects a command such as `HELLO`. */
 function redact(message: string): string {
   return message
-    .replace(/\S+/g, (word) => (/:\/\/[^/:]*:.*@|password=/i.test(word) ? withoutSecrets(word) : word))
+    .replace(/\S+/g, (word) =>
+      /:\/\/[^/:]*:.*@|password=|:\/\/.*\?.*=/i.test(word) ? withoutSecrets(word) : word,
+    )
     .replace(/(with args beginning with:).*/g, '$1 …')
 }

@@ -125,14 +125,14 @@ export class Holdfast implements AsyncDisposable {
   }
 
   /**
-   * Connects by address, with the client that is installed (ioredis, else node-redis, else valkey-glide):
-   * `redis://user:password@host:port/database`, `redis+sentinel://host:port,host:port/name/database`,
-   * `redis+cluster://host:port,host:port/database`, each with `rediss` for TLS; `postgres://…`, `mysql://…` or `mariadb://…`, as their
-   * clients know them (pg, else postgres; mysql2, else mariadb); `zookeeper://host:port,host:port/path`, without any library;
-   * `memory:` is a private store in this process, `memory:x` one that all
-   * of this process share. Resolves when the server has answered.
-   * @throws TypeError for another address, and if no client is installed; UnavailableError if the server refuses, or has
-   * not answered within the longer of `commandTimeout` and `unavailableAfter`; to find out why may take two seconds more
+   * Connects to the store at an address, and resolves when the server has answered. `docs/addresses.md` lists the
+   * forms, parameters and TLS settings.
+   *
+   * It uses the first client that is installed: ioredis, redis, valkey-glide, iovalkey or `@redis/client`; pg or
+   * postgres; mysql2 or mariadb. ZooKeeper needs none. `memory:` is a private store, and `memory:x` is shared within
+   * this process.
+   * @throws TypeError for a malformed address, and if no client is installed; UnavailableError if the server refuses,
+   * or has not answered within the longer of `commandTimeout` and `unavailableAfter` (plus up to 2 s to find the cause)
    */
   static async connect(url: string, options?: HoldfastOptions): Promise<Holdfast> {
     const store = await backingAt(url, resolveHoldfastOptions(options))

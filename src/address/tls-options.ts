@@ -25,6 +25,7 @@ export function tlsOptions(tls: Tls | undefined): NodeTlsOptions | undefined {
 /** Gives `prefer` and `require` libpq's meaning: the certificate is checked only against a CA that the address names. */
 export function asInLibpq(tls: Tls | undefined): Tls | undefined {
   if (tls?.mode !== 'prefer' && tls?.mode !== 'require') return tls
+  if (tls.options['rejectUnauthorized'] === true) return tls
   return { ...tls, mode: tls.files.ca === undefined ? 'no-verify' : 'verify-ca' }
 }
 

@@ -71,6 +71,13 @@ describe.each(['mysql2', 'mariadb'])('with %s', (library) => {
     expect(await rowAt(`${url}&sslmode=no-verify`, { library, sql: VERSION })).toMatch(/TLS/)
   })
 
+  it('checks the host name with VERIFY_IDENTITY, but not with VERIFY_CA', async () => {
+    // Another spelling of 127.0.0.1, which the certificate does not list.
+    const url = `${secure.url.replace('127.0.0.1', '127.1')}?ssl-ca=${files.ca}`
+    expect(await rowAt(`${url}&ssl-mode=VERIFY_CA`, { library, sql: VERSION })).toMatch(/TLS/)
+    await expectRefusal(`${url}&ssl-mode=VERIFY_IDENTITY`, library, /does not match certificate/)
+  })
+
   it('refuses an unusable client certificate before it connects', async () => {
     await expectRefusal(`${secure.url}?ssl={"cert":"none"}`, library, /^TypeError: The TLS settings/)
   })

@@ -120,11 +120,24 @@ describe.each(['pg', 'postgres'])('with %s', (library) => {
   it('checks the certificate as the mode says, and for `require` as c80bc81 did', async () => {
     expect(await encrypted(`${secure.url}?sslmode=no-verify`)).toBe('true')
     expect(await encrypted(`${secure.url}?sslmode=require&uselibpqcompat=true`)).toBe('true')
-    for (const query of ['sslmode=verify-full', 'sslmode=verify-ca', 'ssl=true', 'sslrootcert=system'])
+    for (const query of [
+      'sslmode=verify-full',
+      'sslmode=verify-ca',
+      'ssl=true',
+      'sslrootcert=system',
+      'sslmode=require&ssl={"rejectUnauthorized":true}',
+    ])
       await expectRefusal(`${secure.url}?${query}`, library, /certificate/)
     const required = `${secure.url}?sslmode=require`
     if (library === 'pg') await expectRefusal(required, library, /certificate/)
     else expect(await encrypted(required)).toBe('true')
+  })
+
+  it('checks the host name with verify-full, but not with verify-ca', async () => {
+    // Another spelling of 127.0.0.1, which the certificate does not list.
+    const url = `${secure.url.replace('127.0.0.1', '127.1')}?sslrootcert=${files.ca}`
+    expect(await encrypted(`${url}&sslmode=verify-ca`)).toBe('true')
+    await expectRefusal(`${url}&sslmode=verify-full`, library, /does not match certificate/)
   })
 
   it('logs in with a client certificate, and reads the files for each connection', async () => {

@@ -66,6 +66,7 @@ describe('an error in JSON', () => {
     ['a URL object', new URL('redis://user:hunter2@127.0.0.1')],
     ['a URL in a message', new Error('cannot reach redis://:hunter2@127.0.0.1:1 today')],
     ['a URL parameter', 'postgres://127.0.0.1/db?password=hunter2'],
+    ['a parameter of any name', 'prisma+postgres://127.0.0.1/?api_key=hunter2'],
     ['quoted arguments', new Error("ERR unknown command 'HELLO', with args beginning with: '3' 'hunter2'")],
   ])('omits a password in %s', (_, cause) => {
     expect(logged(causedBy(cause))).toHaveProperty('cause')
