@@ -1,3 +1,4 @@
+import { parseAddress } from '../address/address.js'
 import { EngineError } from '../engine/engine.js'
 import type { EnsembleExamination } from '../engine/examination.js'
 import { LineEngine } from '../engine/line/line-engine.js'
@@ -34,7 +35,7 @@ export function examineZooKeeper(
   url: string,
   settings: ResolvedHoldfastOptions,
 ): Promise<EnsembleExamination> | undefined {
-  if (!/^zookeepers?:/i.test(url)) return undefined
+  if (parseAddress(url).store !== 'zookeeper') return undefined
   refuseMisplaced(settings, 'zookeeper')
   return storeAt(url, settings, settings.commandTimeout).examine(settings.commandTimeout)
 }
