@@ -135,9 +135,16 @@ export class ScriptSender implements ScriptRunner {
     }
   }
 
-  beside<A, R>(name: string, definition: ScriptDefinition<A, R>): ScriptDefinition<A, R> {
-    // A proxy may ignore hash tags, and then hashes a side key to another shard than its name.
-    return this.topology.bySlot || this.topology.isSingle() ? definition : routedBy(name, definition)
+  beside(name: string): Pick<ScriptRunner, 'send'> {
+    const { topology } = this
+    if (topology.bySlot || topology.isSingle()) return this
+    return {
+      send: async (definition, args, delivery) => {
+        if (topology.needsProbe) await topology.probe()
+        // A proxy may ignore hash tags, and then hashes a side key to another shard than its name.
+        return this.send(topology.mayBeSingle ? definition : routedBy(name, definition), args, delivery)
+      },
+    }
   }
 
   send<A, R>(definition: ScriptDefinition<A, R>, args: A, delivery: Delivery): Promise<R | ForeignReply> {

@@ -69,7 +69,7 @@ export class Topology {
     return false
   }
 
-  /** Names with equal keys may share a script. Before a probe this is a guess, which `handlers/split.ts` corrects. */
+  /** Names with equal keys may share a script. Before a probe this is a guess, which `split.ts` corrects. */
   batchKey(name: string): string {
     if (this.mayBeSingle) return ''
     return this.#bySlot && this.#batching !== 'off' ? String(slotOf(name)) : name

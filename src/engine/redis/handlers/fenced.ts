@@ -34,16 +34,12 @@ export const fencedCommands: Handlers<FencedOperation, [ScriptRunner, Delivery],
   'fenced.raise': async ({ name, floor }, runner, delivery) =>
     highest(
       name,
-      await runner.send(
-        runner.beside(name, scripts.fencedRaise),
-        { token: fencedToken(name), floor },
-        delivery,
-      ),
+      await runner.beside(name).send(scripts.fencedRaise, { token: fencedToken(name), floor }, delivery),
     ),
   'fenced.token': async ({ name }, runner, delivery) =>
     highest(
       name,
-      await runner.send(runner.beside(name, scripts.fencedToken), { token: fencedToken(name) }, delivery),
+      await runner.beside(name).send(scripts.fencedToken, { token: fencedToken(name) }, delivery),
     ),
 }
 

@@ -34,7 +34,8 @@ export const permitsCommands: Handlers<PermitsOperation, [ScriptRunner, Delivery
     const leases = holds.map(({ name }) => permitLeases(name))
     const args = { leases, nowMs: runner.now(), ttlMs, owners: holds.map(ownerOf) }
     return runner
-      .send(runner.beside(holds[0]?.name ?? '', scripts.permitsRenew), args, delivery)
+      .beside(holds[0]?.name ?? '')
+      .send(scripts.permitsRenew, args, delivery)
       .then(renewReply)
   },
   'permits.give': ({ name, ids, all }, runner, delivery) => {
@@ -44,15 +45,12 @@ export const permitsCommands: Handlers<PermitsOperation, [ScriptRunner, Delivery
   'permits.update': ({ name, id, leaseMs, request }, runner, delivery) => {
     const on = { leases: permitLeases(name), request: requestKey(name, request) }
     const args = { ...on, nowMs: runner.now(), leaseMs, markMs: MARK_MS, id }
-    return runner.send(runner.beside(name, scripts.permitsUpdate), args, delivery)
+    return runner.beside(name).send(scripts.permitsUpdate, args, delivery)
   },
   'permits.rest': ({ name, id }, runner, delivery) =>
     runner
-      .send(
-        runner.beside(name, scripts.permitsRest),
-        { leases: permitLeases(name), nowMs: runner.now(), id },
-        delivery,
-      )
+      .beside(name)
+      .send(scripts.permitsRest, { leases: permitLeases(name), nowMs: runner.now(), id }, delivery)
       .then(restReply),
   'permits.count': ({ name }, runner, delivery) => {
     const args = { ...keysOf(name), ...to(name, runner), nowMs: runner.now() }

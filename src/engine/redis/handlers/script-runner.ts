@@ -23,8 +23,8 @@ export interface ScriptRunner {
   command(words: readonly string[], key: string, delivery: Delivery): Promise<RawReply | ForeignReply>
   /** Runs a script. `foreign`: the server said WRONGTYPE. Rejects with `EngineError` only. */
   send<A, R>(definition: ScriptDefinition<A, R>, args: A, delivery: Delivery): Promise<R | ForeignReply>
-  /** Adapts a script whose first key is a side key of `name`, so that it runs on the server that has `name`. */
-  beside<A, R>(name: string, definition: ScriptDefinition<A, R>): ScriptDefinition<A, R>
+  /** Returns a `send` for scripts whose first key is a side key of `name`. It runs them on the server that has `name`. */
+  beside(name: string): Pick<ScriptRunner, 'send'>
 }
 
 const RENEW_RESULTS: Readonly<Record<number, RenewResult>> = { 1: 'renewed', 0: 'gone' }

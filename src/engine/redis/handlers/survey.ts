@@ -44,7 +44,8 @@ async function lockOf(name: string, runner: ScriptRunner): Promise<SurveyReply> 
   const inspecting = lockCommands['lock.inspect']({ op: 'lock.inspect', name }, runner, newDelivery())
   // Whoever has no fair locks may have no right to their queues.
   const queueing = runner
-    .send(runner.beside(name, scripts.surveyQueue), { queue: fairQueue(name), most: MOST }, newDelivery())
+    .beside(name)
+    .send(scripts.surveyQueue, { queue: fairQueue(name), most: MOST }, newDelivery())
     .catch(() => undefined)
   const reply = held('lock', await inspecting)
   const line = await queueing
@@ -55,7 +56,7 @@ async function lockOf(name: string, runner: ScriptRunner): Promise<SurveyReply> 
 async function permitsOf(name: string, runner: ScriptRunner): Promise<SurveyReply> {
   const nowMs = runner.now()
   const args = { leases: permitLeases(name), nowMs, most: MOST }
-  const reply = await runner.send(runner.beside(name, scripts.surveyPermits), args, newDelivery())
+  const reply = await runner.beside(name).send(scripts.surveyPermits, args, newDelivery())
   if (reply.outcome !== 'out') return NONE
   const holders = new Map(reply.ids.map((id) => [id, 1]))
   return {
