@@ -63,15 +63,29 @@ const library = defineConfig({
   },
 })
 
-/** The command, and the guardian that it starts beside a child process. */
+/**
+ * Marks the output folder as CommonJS, whatever the package around it says.
+ * @type {import('rolldown').Plugin}
+ */
+const commonJsFolder = {
+  name: 'commonjs-folder',
+  generateBundle() {
+    this.emitFile({ type: 'asset', fileName: 'package.json', source: '{ "type": "commonjs" }\n' })
+  },
+}
+
+/**
+ * The command, with a chunk per subcommand, and the guardian that it starts beside a child process. Both are
+ * CommonJS, which starts faster than Node's ESM loader.
+ */
 const programs = Object.entries({ holdfast: 'cli/src/main.ts', guardian: 'cli/src/running/guardian.ts' }).map(
   ([name, source]) =>
     defineConfig({
       ...input,
       input: { [name]: source },
       external: Object.keys(require('./cli/package.json').dependencies),
-      plugins: [noPackages],
-      output: { ...output, dir: 'cli/dist', format: 'esm' },
+      plugins: [noPackages, commonJsFolder],
+      output: { ...output, dir: 'cli/dist', format: 'cjs', strict: true },
     }),
 )
 

@@ -52,11 +52,14 @@ describe.for([
   })
 })
 
-test('shared pipes stay blocking while holdfast waits', async () => {
+test.for([
+  ['run -v pipe -- true', 'Waiting'],
+  ['observe unused', 'nobody'],
+] as const)('shared pipes stay blocking under holdfast %s', async ([args, output]) => {
   await server.send('HSET', 'pipe', `${randomUUID()}:1`, '1')
-  const script = `exec < <(:) > >(cat) 2> >(cat >&2); exec ${HOLDFAST} run -v pipe -- true`
+  const script = `exec < <(:) > >(cat) 2> >(cat >&2); exec ${HOLDFAST} ${args}`
   const waiter = watched('bash', ['-c', script], server.url)
-  await waiter.writes('Waiting')
+  await waiter.writes(output)
   for (const fd of [0, 1, 2]) {
     const [, flags] = /^flags:\s*(\d+)/m.exec(readFileSync(`/proc/${waiter.pid}/fdinfo/${fd}`, 'utf8')) ?? []
     expect(flags).toBeDefined()
@@ -85,13 +88,13 @@ test("flock's spellings give flock's exit codes", async () => {
 describe('a nested holdfast', () => {
   test.for([
     ['run a', 'run a'],
-    ['elect b', `run between -- ${HOLDFAST} run b`],
+    ['elect b', 'run between -- holdfast run b'],
     ['run c --permits 1', 'run c --permits 1'],
     ['run d -s', 'run d -x'],
     ['run e', 'elect e'],
-  ])('fails at once instead of waiting for its parent: %s, %s', async ([outer, inner]) => {
+  ] as const)('fails at once instead of waiting for its parent: %s, %s', async ([outer, inner]) => {
     const { code, out, err } = await withoutTerminal(
-      `${HOLDFAST} ${outer} -- ${HOLDFAST} ${inner} -- echo ran`,
+      `${HOLDFAST} ${outer} -- ${HOLDFAST} ${inner.replace('holdfast', HOLDFAST)} -- echo ran`,
     )
     expect({ code, out }).toEqual({ code: 1, out: '' })
     expect(err).toContain('is held by the holdfast that started this command')

@@ -154,6 +154,18 @@ describe('the command is gone before the next holder enters', () => {
   })
 })
 
+test('a guardian that is killed while the lock is awaited is replaced', async () => {
+  const lease = await observer.lock('awaited').acquire()
+  const waiter = begin(server.url, 'run', '-v', 'awaited', '--', 'echo', 'ran')
+  await waiter.writes('Waiting')
+  const children = () => readFileSync(`/proc/${waiter.pid}/task/${waiter.pid}/children`, 'utf8')
+  expect(children()).toMatch(/^\d+ $/)
+  process.kill(Number(children()), 'SIGKILL')
+  await eventually(() => children() === '', 'it is reaped')
+  await lease.release()
+  expect(await waiter.ended).toMatchObject({ code: 0, out: 'ran\n' })
+})
+
 test('a command that ends in order after a loss is told of as lost all the same', async () => {
   const script = 'trap "exit 0" TERM; echo in; while :; do sleep 0.1; done'
   const shell = begin(server.url, 'run', ...LEASE, 'forced', '--', 'sh', '-c', script)

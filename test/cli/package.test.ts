@@ -17,12 +17,12 @@ test('the package holds its two programs with their chunks, and needs what they 
   const built = readdirSync(`${folder}dist`)
     .map((file) => `dist/${file}`)
     .sort()
-  const programs = built.filter((file) => !file.endsWith('.map'))
+  const programs = built.filter((file) => file.endsWith('.js'))
   expect(programs).toEqual(expect.arrayContaining(['dist/guardian.js', 'dist/holdfast.js']))
-  expect(programs.filter((file) => !file.endsWith('.js'))).toEqual([])
+  expect(built.filter((file) => !/\.js(\.map)?$/.test(file))).toEqual(['dist/package.json'])
   expect(files.map(({ path }) => path).sort()).toEqual(['LICENSE', 'README.md', ...built, 'package.json'])
   const code = programs.map((file) => readFileSync(`${folder}${file}`, 'utf8')).join('\n')
-  const imported = [...code.matchAll(/^import .* from "([^"]+)";$/gm)].map(([, name]) => String(name))
+  const imported = [...code.matchAll(/\b(?:require|import)\("([^"]+)"\)/g)].map(([, name]) => String(name))
   const packages = new Set(imported.filter((name) => !/^(node:|\.\/)/.test(name)))
   const { dependencies } = JSON.parse(readFileSync(`${folder}package.json`, 'utf8')) as Manifest
   // Clients are loaded by the library, by the address.

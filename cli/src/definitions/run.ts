@@ -1,5 +1,6 @@
 import { InvalidArgumentError, Option, type Command } from 'commander'
 import { CODES } from '../exit.js'
+import { preforkGuardian } from '../running/guardian-process.js'
 import { commandOf } from './command-arguments.js'
 import { between, seconds } from './values.js'
 
@@ -78,6 +79,7 @@ export function addRun(holdfast: Command): void {
   addHolderOptions(command)
   command.action(async (name: string, words: string[], { command: line }: { readonly command?: string }) => {
     const wanted = commandOf(process.argv, words, line)
+    preforkGuardian()
     const { run } = await import('../commands/run.js')
     process.exitCode = await run(name, wanted, command.optsWithGlobals())
   })
@@ -92,6 +94,7 @@ export function addElect(holdfast: Command): void {
   addHolderOptions(command)
   command.action(async (name: string, words: string[], { command: line }: { readonly command?: string }) => {
     const wanted = commandOf(process.argv, words, line)
+    preforkGuardian()
     const { elect } = await import('../commands/elect.js')
     process.exitCode = await elect(name, wanted, command.optsWithGlobals())
   })

@@ -1,13 +1,13 @@
-import { fork, type ChildProcess, type IOType } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 import type { ReleaseOutcome } from 'holdfast'
 import { CODES, Exit, exitBySignal } from '../exit.js'
 import { interruptible } from '../interruptible.js'
 import { note } from '../output/print.js'
 import { quoted } from '../output/text.js'
 import { INHERITED } from './descriptors.js'
+import { takeGuardian } from './guardian-process.js'
 import { ownersWith } from './nesting.js'
 import { isReplaced, leaderOf, signalAll } from './processes.js'
 import {
@@ -19,7 +19,6 @@ import {
   type Order,
   type ToGuardian,
 } from './protocol.js'
-import { extraStdio, firstFree } from './stdio.js'
 import { isInForeground } from './terminal.js'
 
 /** What the command runs under. */
@@ -78,7 +77,7 @@ export async function supervise(held: Held, command: Command): Promise<Outcome> 
   for (const signal of PASSED_ON) process.on(signal, pass)
   for (const signal of STOPS) process.on(signal, resume)
   const foreground = isInForeground()
-  const guardian = forkGuardian(foreground)
+  const guardian = takeGuardian(foreground)
   try {
     const { lost, ...outcome } = await runUnder(held, guardian, { ...command, foreground, passedOn })
     const wasLost = lost || held.signal.aborted
@@ -95,20 +94,6 @@ export async function supervise(held: Held, command: Command): Promise<Outcome> 
     for (const signal of PASSED_ON) process.off(signal, pass)
     for (const signal of STOPS) process.off(signal, resume)
   }
-}
-
-function forkGuardian(foreground: boolean): ChildProcess {
-  const channel = firstFree(INHERITED)
-  const stdio: (IOType | 'ipc' | number)[] = ['inherit', 'inherit', 'inherit', ...extraStdio(INHERITED)]
-  stdio[channel] = 'ipc'
-  return fork(fileURLToPath(new URL('guardian.js', import.meta.url)), [], {
-    stdio,
-    execArgv: [],
-    // Node parses these certificates at start-up, and the guardian opens no connection.
-    env: { ...process.env, NODE_EXTRA_CA_CERTS: undefined },
-    // Its own session protects it from a KILL or STOP to our process group, but has no terminal to hand over.
-    detached: !foreground,
-  })
 }
 
 function send(guardian: ChildProcess, message: ToGuardian): void {
