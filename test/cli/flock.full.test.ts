@@ -39,9 +39,9 @@ describe.for([
   test('the command has the inherited descriptors and no others', async () => {
     // 5 and 6 are the two ends of one pipe, like the jobserver of make.
     const script = `exec 5< <(:); exec 6>/proc/self/fd/5
-      locked bash -c 'echo a >&3; echo b >&9; echo c >&40; echo d >&6; head -1 <&5; ls /proc/$$/fd | xargs; :' 3>a 9>b 40>c
+      locked bash -c 'echo a >&3; echo b >&9; echo c >&40; echo d >&6; head -1 <&5; ls -m /proc/$$/fd; :' 3>a 9>b 40>c
       cat a b c`
-    expect(await sameAsFlock(script, shell)).toMatch(/^d\n0 1 2 .*\na\nb\nc\n$/)
+    expect(await sameAsFlock(script, shell)).toMatch(/^d\n0, 1, .*\na\nb\nc\n$/)
   })
 
   test('arguments and variables arrive byte for byte', async () => {

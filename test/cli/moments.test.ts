@@ -62,6 +62,23 @@ describe('while a command is started', () => {
   })
 })
 
+test('a command is killed if its guardian dies before reporting it', async () => {
+  const stalled = first(`import { ChildProcess } from 'node:child_process'
+    const { spawn } = ChildProcess.prototype
+    ChildProcess.prototype.spawn = function (options) {
+      const result = spawn.call(this, options)
+      if (options.args.join().includes('kill -KILL')) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
+      return result
+    }`)
+  const command = `-c 'kill -KILL $PPID; sleep 20; echo survived'`
+  const { out } = await onTerminal(
+    server.url,
+    `${stalled}\nholdfast run early ${command} | cat; echo "code $PIPESTATUS"`,
+  ).ended
+  expect(out).toContain('code 70')
+  expect(out).not.toContain('survived')
+})
+
 test('a signal that nobody listens to any more leaves no lock behind', async () => {
   const struck = first(`process.on('removeListener', (name) => {
     if (name === 'SIGINT' && process.listenerCount(name) === 0) process.kill(process.pid, name)

@@ -1,6 +1,7 @@
 /** What users of the command install. */
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
+import { isBuiltin } from 'node:module'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 
@@ -23,7 +24,7 @@ test('the package holds its two programs with their chunks, and needs what they 
   expect(files.map(({ path }) => path).sort()).toEqual(['LICENSE', 'README.md', ...built, 'package.json'])
   const code = programs.map((file) => readFileSync(`${folder}${file}`, 'utf8')).join('\n')
   const imported = [...code.matchAll(/\b(?:require|import)\("([^"]+)"\)/g)].map(([, name]) => String(name))
-  const packages = new Set(imported.filter((name) => !/^(node:|\.\/)/.test(name)))
+  const packages = new Set(imported.filter((name) => !isBuiltin(name) && !name.startsWith('./')))
   const { dependencies } = JSON.parse(readFileSync(`${folder}package.json`, 'utf8')) as Manifest
   // Clients are loaded by the library, by the address.
   expect([...packages, 'ioredis', 'mysql2', 'pg'].sort()).toEqual(Object.keys(dependencies).sort())

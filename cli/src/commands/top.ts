@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import logUpdate from 'log-update'
 import { UnavailableError, type LockInUse } from 'holdfast'
 import { inspecting } from '../connection.js'
 import { CODES, Exit } from '../exit.js'
@@ -23,6 +22,12 @@ export async function top(
 ): Promise<void> {
   if (options.json !== true && !process.stdout.isTTY)
     throw new Exit(CODES.usage, 'top needs a terminal. In scripts, use top --json or ls')
+  // The package is ESM only, and this program is bundled as CommonJS.
+  const { default: draw } = await import('log-update')
+  // Replaces the table, which may be out of date.
+  const showOutage = (message: string): void => {
+    draw(visible(message))
+  }
   await inspecting(options, (holdfast) =>
     interruptible(async (interrupted) => {
       const quit = new AbortController()
@@ -35,27 +40,22 @@ export async function top(
       try {
         while (!signal.aborted) {
           const found = await looks.outcomeOf(allLocks(holdfast, pattern))
-          if (!(found instanceof UnavailableError)) showLocks(found, options)
+          if (!(found instanceof UnavailableError)) showLocks(found, options, draw)
           await sleep(options.interval * 1_000, undefined, { signal }).catch(() => undefined)
         }
       } finally {
         restoreTerminal?.()
-        logUpdate.done()
+        draw.done()
       }
       interrupted.throwIfAborted()
     }),
   )
 }
 
-function showLocks(found: readonly LockInUse[], options: LookOptions): void {
+function showLocks(found: readonly LockInUse[], options: LookOptions, draw: (text: string) => void): void {
   const locks = [...found].sort((one, other) => other.queue.length - one.queue.length)
   if (options.json === true) print(json(locks))
-  else logUpdate(screen(locks))
-}
-
-/** Replaces the table, which may be out of date. */
-function showOutage(message: string): void {
-  logUpdate(visible(message))
+  else draw(screen(locks))
 }
 
 function screen(locks: readonly LockInUse[]): string {

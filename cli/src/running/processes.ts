@@ -29,6 +29,24 @@ export function isReplaced({ id, began }: Leader): boolean {
   return now !== undefined && now !== began
 }
 
+/** The processes that have this owner in `HOLDFAST_OWNERS`. Empty without a /proc of our own. */
+export function startedUnder(owner: string): readonly number[] {
+  const hasOwner = ({ pid }: Process): boolean => {
+    try {
+      return readFileSync(`/proc/${String(pid)}/environ`, 'utf8')
+        .split('\0')
+        .some((entry) => entry.startsWith('HOLDFAST_OWNERS=') && entry.endsWith(owner))
+    } catch {
+      return false
+    }
+  }
+  return isProcForeign()
+    ? []
+    : processes()
+        .filter(hasOwner)
+        .map(({ pid }) => pid)
+}
+
 /** Sends a signal to one process. */
 export function signalProcess(pid: number, signal: NodeJS.Signals): void {
   if (isOurs(pid)) signalTo(pid, signal)

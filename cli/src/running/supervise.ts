@@ -9,7 +9,7 @@ import { quoted } from '../output/text.js'
 import { INHERITED } from './descriptors.js'
 import { takeGuardian } from './guardian-process.js'
 import { ownersWith } from './nesting.js'
-import { isReplaced, leaderOf, signalAll } from './processes.js'
+import { isReplaced, leaderOf, signalAll, startedUnder } from './processes.js'
 import {
   monotonicMs,
   PASSED_ON,
@@ -134,7 +134,7 @@ async function runUnder(
   }
   held.signal.addEventListener('abort', end, { once: true })
   try {
-    const ending = await endOf(guardian, held.lock, start)
+    const ending = await endOf(guardian, held, start)
     return { ...ending, overran }
   } finally {
     clearInterval(renewals)
@@ -168,7 +168,7 @@ function environmentOf({ lock, remaining, token, owner, ids = [owner] }: Held): 
 /** Calls `start` when the guardian is ready. If that returns a result, the command was not started. */
 async function endOf(
   guardian: ChildProcess,
-  lock: string,
+  { lock, owner, ids = [] }: Held,
   start: () => Ending | Exit | undefined,
 ): Promise<Ending> {
   let [leader, lost] = [leaderOf(0), false]
@@ -201,5 +201,7 @@ async function endOf(
   if (signal !== null && PASSED_ON.includes(signal)) throw exitBySignal(signal)
   // Nobody else can see to it that the command ends in time. If we were stopped, its number may be that of others by now.
   if (!isReplaced(leader)) signalAll(leader.id, 'SIGKILL')
+  // The guardian may have died between starting the command and reporting its group.
+  if (leader.id === 0) for (const pid of startedUnder(ids.at(-1) ?? owner)) signalAll(pid, 'SIGKILL')
   throw new Exit(CODES.internal, `The guardian of the command was killed, so the command was, too`)
 }
