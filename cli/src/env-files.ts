@@ -36,6 +36,9 @@ export function prefixWarning(prefix: string, fromEnv: boolean): string | undefi
 /** Returns a warning for each variable that is set only under a damaged name. Using it would move locks, too. */
 export function nameWarnings(env: NodeJS.ProcessEnv): readonly string[] {
   return Object.keys(env).flatMap((name) => {
+    // Of a UTF-16 file, `node --env-file` keeps only the undecodable byte order mark and the first letter.
+    if (name.startsWith('\ufffd\ufffd') && !('HOLDFAST_URL' in env))
+      return 'HOLDFAST_URL is not set, and an env file seems to be in UTF-16. Save it as UTF-8'
     // `trim` also removes a byte order mark.
     const intended = name.trim().replace(/^export\s+/, '')
     if (!VARIABLES.includes(intended) || intended in env) return []

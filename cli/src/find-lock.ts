@@ -1,9 +1,10 @@
 import { WrongTypeError, type Holdfast, type LockInUse } from 'holdfast'
 import { CODES, Exit } from './exit.js'
-import { isWatched } from './output/print.js'
+import { isWatched, note } from './output/print.js'
 import { quoted, span } from './output/text.js'
 
 const ATTEMPTS = 3
+const MAYBE_SET_NX = "It may be another program's SET NX lock"
 
 /** Returns the held locks that match a glob, sorted by name. */
 export async function allLocks(
@@ -30,36 +31,40 @@ export function notHeld(name: string, where: string): Exit {
   return new Exit(CODES.busy, `Nobody holds ${quoted(name)}${isWatched() ? '' : ` (${where})`}`)
 }
 
-/** The error for a name whose data Holdfast did not write as a lock. The value may be a secret, and is not shown. */
+/** The error for a name whose data is not one of our locks. The value may be a secret, so it is not shown. */
 async function otherData(holdfast: Holdfast, name: string): Promise<Exit> {
-  // A mutex treats any Redis string as its holder, which gives us the TTL.
-  const string = await holdfast
-    .mutex(name)
-    .holder()
-    .catch(() => undefined)
+  const ttl = await ttlOfString(holdfast, name)
   const start = `${quoted(name)} does not hold a lock of Holdfast, but`
-  if (string === undefined)
+  if (ttl === undefined)
     return new Exit(CODES.unavailable, `${start} other data. Check the name and --prefix`)
-  const expiry = string.remaining === Infinity ? 'never expires' : `expires in ${span(string.remaining)}`
-  return new Exit(
-    CODES.unavailable,
-    `${start} a string that ${expiry}. It may be another program's SET NX lock`,
-  )
+  const expiry = ttl === Infinity ? 'never expires' : `expires in ${span(ttl)}`
+  return new Exit(CODES.unavailable, `${start} a string that ${expiry}. ${MAYBE_SET_NX}`)
 }
 
-/** A semaphore without holders is not a lock either, but it is ours, and free. */
+/** A number counts as free, because that is how a semaphore without holders is stored. */
 async function holdsOtherData(holdfast: Holdfast, name: string): Promise<boolean> {
   try {
     await holdfast.lock(name).isLocked()
     return false
   } catch (error) {
     if (!(error instanceof WrongTypeError)) return false
-    return holdfast
-      .permitSemaphore(name)
-      .acquired()
-      .then(
-        () => false,
-        () => true,
-      )
   }
+  try {
+    await holdfast.permitSemaphore(name).acquired()
+  } catch {
+    return true
+  }
+  const ttl = isWatched() ? await ttlOfString(holdfast, name) : undefined
+  if (ttl !== undefined && ttl !== Infinity)
+    note(`${quoted(name)} holds a number that expires in ${span(ttl)}. ${MAYBE_SET_NX}`)
+  return false
+}
+
+/** The TTL in milliseconds if the name is a Redis string. A mutex treats any string as its holder. */
+async function ttlOfString(holdfast: Holdfast, name: string): Promise<number | undefined> {
+  const holder = await holdfast
+    .mutex(name)
+    .holder()
+    .catch(() => undefined)
+  return holder?.remaining
 }

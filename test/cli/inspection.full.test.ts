@@ -67,12 +67,17 @@ test.for([
 })
 
 test('observe names the type of a lock that cannot be an election', async () => {
-  await using _lease = await holder.mutex('mutex').acquire()
+  await holder.mutex('mutex').acquire()
   const { code, err } = await holdfast(server.url, 'observe', 'mutex')
   expect({ code, err }).toEqual({
     code: 69,
     err: "holdfast: 'mutex' is not an election: it is stored as mutex\n",
   })
+})
+
+test('show points out a number with a TTL, which may be a SET NX lock', async () => {
+  await server.send('SET', 'theirs', '1', 'NX', 'EX', '600')
+  expect(await screenOf('holdfast show theirs')).toMatch(/a number that expires in \d.*SET NX lock/)
 })
 
 test('latch wait succeeds on a missing latch, with a hint on a terminal only', async () => {

@@ -54,8 +54,8 @@ test('every command prints its documented shape, and every documented field occu
   await using server = await startRedis()
   await using holder = await Holdfast.connect(server.url, { identity: { name: 'billing', version: '1.2' } })
   await using waiter = await Holdfast.connect(server.url)
-  await using _term = await holder.leader('leader').campaign()
-  await using _lease = await holder.fairLock('fair').acquire()
+  await holder.leader('leader').campaign()
+  await holder.fairLock('fair').acquire()
   const waiting = waiter.fairLock('fair').acquire()
   waiting.catch(() => undefined)
   await server.send('HSET', 'java', '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:1', '1')
@@ -101,5 +101,5 @@ test('every command prints its documented shape, and every documented field occu
 
   expect([...untested]).toEqual([])
   expect([...SHAPES.values()].flatMap(fieldsOf).filter(({ id }) => !seen.has(id))).toEqual([])
-  await waiter.close({ drain: 0 })
+  for (const instance of [waiter, holder]) await instance.close({ drain: 0 })
 }, 180_000)

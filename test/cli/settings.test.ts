@@ -125,6 +125,7 @@ test('a variable with a damaged name is ignored with a warning that omits its va
   expect(err).toMatch(/HOLDFAST_PREFIX is not set.*byte order mark\n.*no prefix/)
   expect(err).not.toContain(SECRET)
   expect(nameWarnings({ 'HOLDFAST_URL ': ADDRESS, 'export HOLDFAST_TABLE': 'a' })).toHaveLength(2)
+  expect(String(nameWarnings({ '\ufffd\ufffdH': '' }))).toContain('UTF-16')
   expect(nameWarnings({ 'HOLDFAST_URL ': ADDRESS, HOLDFAST_URL: ADDRESS })).toEqual([])
 })
 

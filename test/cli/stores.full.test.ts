@@ -131,10 +131,11 @@ test.for(Object.entries(DATABASES))(
     expect(await query(url, 'SELECT 1 FROM holdfast_locks')).toEqual([])
 
     await using app = await Holdfast.connect(url, { table: 'app_locks' })
-    await using _lease = await app.lock('b').acquire()
+    await app.lock('b').acquire()
     const env = { HOLDFAST_TABLE: '"app_locks"\r' }
     expect(await start(url, 'run b -n -- echo ran', env).ended).toMatchObject({ code: 1, out: '' })
     expect((await start(url, 'ls --table app_locks').ended).out).toMatch(/^b\tlock\t/)
+    await app.close({ drain: 0 })
   },
 )
 
