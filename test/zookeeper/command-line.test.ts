@@ -2,8 +2,9 @@
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { afterAll, beforeAll, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast } from '../../src/index.js'
+import build from '../package/build.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { startZookeeper } from '../support/zookeeper/server.js'
 
@@ -34,4 +35,30 @@ test('show tells who holds a lock, and no time at which that ends', async () => 
   const said = await holdfast('show', 'busy')
   expect(said).toContain('busy (lock), held without a time limit\n')
   expect(said).toContain(lease.owner)
+})
+
+describe('run --min-hold', () => {
+  // The guardian of a command runs only from the build.
+  beforeAll(build, 300_000)
+
+  function run(...args: readonly string[]): Promise<{ stderr: string }> {
+    const program = ['cli/dist/holdfast.js', '--url', server.url, 'run', ...args, '--', 'true']
+    return promisify(execFile)(process.execPath, program, { cwd: ROOT })
+  }
+
+  test('warns that the time may not be kept, and names --stay', async () => {
+    const { stderr } = await run('warned', '--min-hold', '600')
+    expect(stderr).toMatch(/Lock 'warned' has \d+ ms of its minHold left/)
+    expect(stderr).toContain('add --stay')
+  })
+
+  test('with --stay, holds the lock until the time is over and leaves no node behind', async () => {
+    await using observer = await Holdfast.connect(server.url)
+    const startMs = performance.now()
+    const { stderr } = await run('kept', '--min-hold', '2', '--stay')
+    expect(performance.now() - startMs).toBeGreaterThanOrEqual(2_000)
+    expect(stderr).toBe('')
+    // The node of an abandoned session would stay for the 30 s of its timeout.
+    await expect.poll(() => observer.lock('kept').isLocked(), { timeout: 10_000 }).toBe(false)
+  })
 })
