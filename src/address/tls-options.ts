@@ -29,6 +29,11 @@ export function asInLibpq(tls: Tls | undefined): Tls | undefined {
   return { ...tls, mode: tls.files.ca === undefined ? 'no-verify' : 'verify-ca' }
 }
 
+/** Gives `verify-ca` pg's meaning: the host name is checked too. */
+export function asInPg(tls: Tls): Tls {
+  return tls.mode === 'verify-ca' ? { ...tls, mode: 'verify-full' } : tls
+}
+
 /**
  * Loads the certificates once before connecting. Some drivers load them in a socket listener, where an error would end
  * the process.

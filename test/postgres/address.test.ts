@@ -133,10 +133,13 @@ describe.each(['pg', 'postgres'])('with %s', (library) => {
     else expect(await encrypted(required)).toBe('true')
   })
 
-  it('checks the host name with verify-full, but not with verify-ca', async () => {
+  it('checks the host name with verify-full, and with verify-ca only on pg', async () => {
     // Another spelling of 127.0.0.1, which the certificate does not list.
     const url = `${secure.url.replace('127.0.0.1', '127.1')}?sslrootcert=${files.ca}`
-    expect(await encrypted(`${url}&sslmode=verify-ca`)).toBe('true')
+    if (library === 'pg')
+      await expectRefusal(`${url}&sslmode=verify-ca`, library, /does not match certificate/)
+    else expect(await encrypted(`${url}&sslmode=verify-ca`)).toBe('true')
+    expect(await encrypted(`${url}&sslmode=verify-ca&uselibpqcompat=true`)).toBe('true')
     await expectRefusal(`${url}&sslmode=verify-full`, library, /does not match certificate/)
   })
 

@@ -1,9 +1,9 @@
 // An address as the settings of each driver. Where `ssl` is a getter, each connection reads the certificate files.
 import type { MysqlAddress, PostgresAddress } from '../../../address/sql.js'
-import { asInLibpq, tlsOptions } from '../../../address/tls-options.js'
+import { asInLibpq, asInPg, tlsOptions } from '../../../address/tls-options.js'
 import type { Unknown } from './shape.js'
 
-/** For pg, which checks the server's certificate in the modes `prefer` and `require` too, unlike libpq. */
+/** For pg, which checks the certificate and the host name in `prefer`, `require` and `verify-ca` too, unlike libpq. */
 export function pgSettings({
   url,
   tls,
@@ -16,7 +16,7 @@ export function pgSettings({
     enableChannelBinding: channelBinding === 'prefer' || channelBinding === 'require',
     sslnegotiation: sslNegotiation,
     get ssl() {
-      return tls && (tlsOptions(libpqCompatible ? asInLibpq(tls) : tls) ?? false)
+      return tls && (tlsOptions(libpqCompatible ? asInLibpq(tls) : asInPg(tls)) ?? false)
     },
   }
 }
