@@ -37,6 +37,7 @@ export function program(): Command {
   holdfast
     .command('completion <shell>')
     .description(`print a completion script for ${SHELLS.join(', ')}`)
+    .addHelpText('after', '\nExample:\n  source <(holdfast completion bash)')
     .action((shell: string) => {
       print(completionFor(shell, holdfast))
     })

@@ -29,7 +29,7 @@ interface Client {
   get(key: string): Promise<unknown>
 }
 
-/** twemproxy closes the connection on HELLO, CLIENT and INFO. valkey-glide always sends CLIENT, and cannot connect. */
+/** twemproxy closes the connection on HELLO, CLIENT and INFO. */
 const BARE_IOREDIS = {
   host,
   lazyConnect: true,

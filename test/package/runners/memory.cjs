@@ -57,8 +57,9 @@ module.exports = ({ test, expect, afterEach, timers, Holdfast, ManualClock }) =>
     await lock.using(() => undefined)
     for (const change of changes) {
       change()
-      const work = lock.using(() => new Promise((resolve) => setTimeout(resolve, 120_000, 'done')))
-      await timers.advanceTimersByTimeAsync(120_100)
+      // The work ends between two renewals, so the next change destroys a pending timer of the watchdog.
+      const work = lock.using(() => new Promise((resolve) => setTimeout(resolve, 125_000, 'done')))
+      await timers.advanceTimersByTimeAsync(125_100)
       expect(await work).toBe('done')
     }
     timers.useRealTimers()
