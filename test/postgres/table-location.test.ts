@@ -169,14 +169,15 @@ describe('the resolved table', () => {
     expect(warnings).toEqual([expect.stringContaining('temporary')])
   })
 
-  test('is left to the server if the catalog is hidden', async () => {
-    const table = newName()
+  test('is left to the server, with a warning, if the catalog is hidden', async () => {
+    const [table, warnings] = [newName(), collectWarnings(AMBIGUOUS)]
     await admin.query('REVOKE SELECT ON pg_catalog.pg_namespace FROM PUBLIC')
     onTestFinished(async () => {
       await admin.query('GRANT SELECT ON pg_catalog.pg_namespace TO PUBLIC')
     })
     await (await open('b', { table })).lock('job').acquire()
     expect(await schemasWith(table)).toEqual(['b'])
+    expect(warnings).toEqual([expect.stringContaining('cannot be determined')])
   })
 
   test('cannot be created without a schema in the path', async () => {

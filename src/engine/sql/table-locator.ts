@@ -115,6 +115,11 @@ export class TableLocator {
         'HOLDFAST_AMBIGUOUS_TABLE',
         `search_path begins with pg_temp, so each connection gets its own temporary lock table, and no lock excludes anybody. Name a schema: table: 'public.${table.name}'.`,
       )
+    if (table.schema === undefined && this.#driver.dialect === 'postgres')
+      this.#warnOnce(
+        'HOLDFAST_AMBIGUOUS_TABLE',
+        `The schema of the lock table ${own} cannot be determined, so each statement follows search_path. Name the schema, as in table: 'public.${table.name}'.`,
+      )
     if (namesakes.length > 0) this.#warnOnce('HOLDFAST_AMBIGUOUS_TABLE', ambiguous(own, namesakes))
     if (skippedHooks.length > 0)
       this.#warnOnce(
