@@ -1,5 +1,6 @@
 /** Users' own tests, in the real Jest and Vitest, against the packed package. Each runner is started once. */
 import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { freePort } from '../support/ports.js'
@@ -20,7 +21,7 @@ const SCHEMES = {
 
 const TIMEOUT_MS = 60_000
 const JEST = [
-  join(root, 'node_modules/jest/bin/jest.js'),
+  createRequire(import.meta.url).resolve('jest/bin/jest'),
   ...['--runInBand', '--no-cache', '--no-watchman', '--json', `--testTimeout=${String(TIMEOUT_MS)}`],
 ]
 const jestOn = (file: string) => [...JEST, '--config', JSON.stringify({ testRegex: file, transform: {} })]

@@ -74,7 +74,7 @@ export class FairSides implements AsyncDisposable {
   async #sendAll(history: readonly FairAct[], port: ClientPort): Promise<readonly Step[]> {
     const model = new FairModel()
     // Both sides have one wall clock, and no other thing of the engine asks it.
-    const scripts = new RedisEngine(port, { clock: model.clock, subscriber: undefined })
+    const scripts = new RedisEngine(port, { clock: model.clock, subscriber: undefined, batching: 'on' })
     const steps: Step[] = []
     for (const act of history) {
       const outcome = this.#server.after(Promise.all([this.#act(scripts, act).catch(asReply)]))

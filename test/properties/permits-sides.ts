@@ -108,7 +108,7 @@ export class PermitSides implements AsyncDisposable {
   async #sendAll(history: readonly PermitAct[], port: ClientPort): Promise<readonly Sent[]> {
     let skewMs = 0
     const clock = { ...systemClock, wall: () => Date.now() + skewMs }
-    const scripts = new RedisEngine(port, { clock, subscriber: undefined })
+    const scripts = new RedisEngine(port, { clock, subscriber: undefined, batching: 'on' })
     const expected = new PermitModel()
     const steps: Sent[] = []
     for (const act of history) {

@@ -89,7 +89,8 @@ export class Sides implements AsyncDisposable {
   /** Sends a history to both sides; what it gives throws at the first step after which they disagree. */
   async send(history: readonly Act[], terms: Terms = {}): Promise<() => Promise<void>> {
     const port = await this.#server.begin(terms.change)
-    const engine = new RedisEngine(port, { clock: systemClock, subscriber: undefined })
+    // Steps are pipelined, so a renewal of several names must not wait for the probe of the topology.
+    const engine = new RedisEngine(port, { clock: systemClock, subscriber: undefined, batching: 'on' })
     const startMs = performance.now()
     const steps = await this.#sendAll(history, engine, terms)
     return () => this.#judge(steps, startMs)
