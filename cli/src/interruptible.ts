@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { exitBySignal } from './exit.js'
 
 /** The signals that end a wait. */
@@ -15,4 +16,11 @@ export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>
   } finally {
     for (const signal of ENDS) process.off(signal, abort)
   }
+}
+
+/** Awaits a call that takes no signal. @throws the signal's reason as soon as it aborts */
+export async function unlessAborted<T>(signal: AbortSignal, call: Promise<T>): Promise<T> {
+  await Promise.race([call, signal.aborted || once(signal, 'abort')])
+  signal.throwIfAborted()
+  return call
 }

@@ -4,6 +4,8 @@ import { constants, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { rulesFor } from '../support/acl-page.js'
+import { startProxy } from '../support/proxy.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 import { begin, holdfast, onTerminal, PROGRAM, watched, type Answer } from './shell.js'
 
@@ -100,6 +102,20 @@ describe('a nested holdfast', () => {
     expect(err).toContain('is held by the holdfast that started this command')
   })
 
+  test.for([
+    ['lock', 'run app:a', 'run app:a'],
+    ['lock', 'run app:b', 'elect app:b'],
+    ['readWriteLock', 'run app:c -s', 'run app:c -x'],
+    ['readWriteLock', 'run app:d -x', 'run app:d -s'],
+    ['permitSemaphore', 'run app:e --permits 1', 'run app:e --permits 1'],
+  ] as const)('fails at once with only the ACL rules for %s: %s, %s', async ([object, outer, inner]) => {
+    await server.send('ACL', 'SETUSER', object, 'on', '>secret', ...rulesFor(object))
+    const url = server.url.replace('//', `//${object}:secret@`)
+    const { code, err } = await holdfast(url, ...outer.split(' '), '-c', `exec ${HOLDFAST} ${inner} -- true`)
+    expect(err).toContain('is held by the holdfast that started this command')
+    expect(code).toBe(1)
+  })
+
   test('waits for the same name under another prefix', async () => {
     await run('f', '--prefix', 'other:', '--min-hold', '10m', '--', 'true')
     const outer = begin(server.url, 'run', 'f', '-c', `exec ${HOLDFAST} run -v f --prefix other: -- echo ran`)
@@ -117,6 +133,17 @@ test('a busy lock names the --holder, its host and its pid, even without waiting
   )
   holder.type('\n')
   await holder.ended
+})
+
+test('reading the holder of a busy lock does not scan, and TERM ends it', async () => {
+  await server.send('HSET', 'slow', `${randomUUID()}:1`, '1')
+  using proxy = await startProxy({ port: server.port })
+  const lookup = proxy.holdRequests(/^(SCAN|GET) /i)
+  const busy = begin(proxy.url, 'run', '-nv', 'slow', '--', 'true')
+  await lookup.caught()
+  busy.kill('SIGTERM')
+  expect.soft(await busy.ended).toMatchObject({ code: 143, err: '' })
+  expect(proxy.count('SCAN')).toBe(0)
 })
 
 test('--max-hold ends even a command that ignores TERM, and releases the lock', async () => {

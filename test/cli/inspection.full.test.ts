@@ -56,6 +56,11 @@ test('show prints the term of a leader but not of a former one, within 80 column
   expect(screen.split('\r\n').filter((line) => line.length > 80)).toEqual([])
 })
 
+test('piped show keeps its released first line, without the term', async () => {
+  const { out } = await holdfast(server.url, 'show', 'scheduler')
+  expect(out).toMatch(/^scheduler \(lock\), free in \d+ s if nobody renews it\nholds\t/)
+})
+
 test.for([
   ['scheduler', 'leads, term 1'],
   ['orders:42', 'is not a leader'],

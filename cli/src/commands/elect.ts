@@ -2,12 +2,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { UnavailableError, type Leader, type Term } from 'holdfast'
 import { connected, type Place } from '../connection.js'
 import { CODES, Exit } from '../exit.js'
-import { interruptible } from '../interruptible.js'
+import { interruptible, unlessAborted } from '../interruptible.js'
 import { say } from '../output/print.js'
 import { quoted } from '../output/text.js'
-import { isHeldByParent, isNested, nestedMessage } from '../running/nesting.js'
+import { nestedMessage } from '../running/nesting.js'
 import { supervise, type Command, type Outcome } from '../running/supervise.js'
-import { exitCodeOf, inspect, prepare, wasAskedToEnd, type HolderOptions, type Words } from './under-lock.js'
+import { isHeldByParent } from './holders.js'
+import { exitCodeOf, prepare, wasAskedToEnd, type HolderOptions, type Words } from './under-lock.js'
 
 const RETRY_REFUSAL_MS = 1_000
 
@@ -15,7 +16,9 @@ const RETRY_REFUSAL_MS = 1_000
 export async function elect(name: string, words: Words, options: Place & HolderOptions): Promise<number> {
   const { command, settings } = prepare(words, options)
   const outcome = await connected(options, settings, async (holdfast) => {
-    if (isNested() && isHeldByParent(await inspect(holdfast, name), { shared: false }))
+    if (
+      await interruptible((signal) => unlessAborted(signal, isHeldByParent(holdfast, name, { fenced: true })))
+    )
       throw new Exit(CODES.busy, nestedMessage(name))
     const leader = holdfast.leader(name)
     if (options.verbose === true) say(`Campaigning for ${quoted(name)}`)

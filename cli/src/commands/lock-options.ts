@@ -58,7 +58,8 @@ export function take(
   return lockFor(holdfast, name, choice).acquire({ ...waiting, minHold: minHold * SECOND })
 }
 
-function lockFor(
+/** The lock, or the side of a read/write lock, that the options select. */
+export function lockFor(
   holdfast: Holdfast,
   name: string,
   { fair, read, write, fenced }: LockChoice,

@@ -29,7 +29,7 @@ export async function show(name: string, options: LookOptions): Promise<void> {
   })
   if (options.json === true) print(json(lock))
   else if (process.stdout.isTTY) showOnTerminal(lock, lock.token)
-  else showPiped(lock, lock.token)
+  else showPiped(lock)
 }
 
 function noMatch(pattern: string | undefined): string {
@@ -76,11 +76,11 @@ function showOnTerminal(lock: LockInUse, token: number | undefined): void {
 }
 
 /** Scripts parse this format. */
-function showPiped(lock: LockInUse, token: number | undefined): void {
+function showPiped(lock: LockInUse): void {
   const ttl =
     lock.remaining === Infinity
       ? 'held without a time limit'
       : `free in ${span(lock.remaining)} if nobody renews it`
-  print(`${visible(lock.name)} (${lock.type}), ${ttl}${tokenSuffix(lock, token)}`)
+  print(`${visible(lock.name)} (${lock.type}), ${ttl}`)
   printRows(rowsOf(lock))
 }

@@ -1,16 +1,17 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { WaitTimeoutError, type Holdfast, type LockInUse } from 'holdfast'
+import { WaitTimeoutError, type Holder, type Holdfast } from 'holdfast'
 import { connected, type Place } from '../connection.js'
 import { CODES, Exit } from '../exit.js'
-import { interruptible } from '../interruptible.js'
+import { interruptible, unlessAborted } from '../interruptible.js'
 import { who } from '../output/locks.js'
 import { isWatched, say } from '../output/print.js'
 import { quoted } from '../output/text.js'
-import { isHeldByParent, isNested, nestedMessage } from '../running/nesting.js'
+import { isNested, nestedMessage } from '../running/nesting.js'
 import { monotonicMs } from '../running/protocol.js'
 import { supervise } from '../running/supervise.js'
+import { holderOf, isHeldByParent } from './holders.js'
 import { take, type AnyHeld, type LockChoice } from './lock-options.js'
-import { exitCodeOf, inspect, prepare, wasAskedToEnd, type HolderOptions, type Words } from './under-lock.js'
+import { exitCodeOf, prepare, wasAskedToEnd, type HolderOptions, type Words } from './under-lock.js'
 
 /** The options of `holdfast run`. Times are seconds. */
 export interface RunOptions extends Place, LockChoice, HolderOptions {
@@ -75,8 +76,7 @@ async function acquire(holdfast: Holdfast, name: string, wait: Wait): Promise<An
   if (isNested()) {
     const held = await attempt(0)
     if (held !== undefined) return held
-    const shared = wait.read === true || wait.permits !== undefined
-    if (isHeldByParent(await inspect(holdfast, name), { shared }))
+    if (await unlessAborted(signal, isHeldByParent(holdfast, name, wait)))
       throw new Exit(conflictExitCode, nestedMessage(name))
   }
   // For a crontab on several hosts a busy lock is normal, and any output would be mailed.
@@ -88,12 +88,11 @@ async function acquire(holdfast: Holdfast, name: string, wait: Wait): Promise<An
     clearTimeout(reminder)
   })
   if (held !== undefined) return held
-  throw new Exit(conflictExitCode, verbose ? busyMessage(name, await inspect(holdfast, name)) : '')
+  if (!verbose) throw new Exit(conflictExitCode, '')
+  const holder = await unlessAborted(signal, holderOf(holdfast, name, wait))
+  throw new Exit(conflictExitCode, busyMessage(name, holder))
 }
 
-function busyMessage(name: string, lock: LockInUse | undefined): string {
-  const [first, ...others] = lock?.holders ?? []
-  if (first === undefined) return `${quoted(name)} is busy`
-  const more = others.length === 0 ? '' : ` and ${String(others.length)} more`
-  return `${quoted(name)} is still held by ${who(first)}${more}`
+function busyMessage(name: string, holder: Holder | undefined): string {
+  return `${quoted(name)} is ${holder === undefined ? 'busy' : `still held by ${who(holder)}`}`
 }

@@ -1,8 +1,7 @@
 /** What `run` and `elect` share. */
-import type { Holdfast, HoldfastOptions, LockInUse } from 'holdfast'
+import type { HoldfastOptions } from 'holdfast'
 import { nameOf } from '../connection.js'
 import { codeOfSignal, CODES, Exit } from '../exit.js'
-import { findLock } from '../find-lock.js'
 import { say } from '../output/print.js'
 import { quoted } from '../output/text.js'
 import { checkEncoding } from '../running/encoding.js'
@@ -36,11 +35,6 @@ export function prepare(
     command: { file, args, graceMs },
     settings: { lockWatchdogTimeout: leaseMs, identity: { name: options.holder ?? nameOf(file) } },
   }
-}
-
-/** Reads a lock's holders. Returns undefined if it is free, or if an ACL or an outage prevents the read. */
-export function inspect(holdfast: Holdfast, name: string): Promise<LockInUse | undefined> {
-  return findLock(holdfast, name).catch(() => undefined)
 }
 
 /** Whether a signal asked the command to end. */

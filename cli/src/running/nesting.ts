@@ -1,5 +1,4 @@
 /** Detects a `holdfast` that would wait for a lock held by an enclosing `holdfast`, which in turn waits for it. */
-import type { LockInUse } from 'holdfast'
 import { quoted } from '../output/text.js'
 
 /** The owners of the enclosing locks. They are unique, so a lock of the same name on another server never matches. */
@@ -15,13 +14,10 @@ export function ownersWith(owners: readonly string[]): string {
   return [...ENCLOSING, ...owners].join(' ')
 }
 
-/** Whether a busy lock stays busy until an enclosing command ends. A shared request needs only one holder to leave. */
-export function isHeldByParent(
-  lock: LockInUse | undefined,
-  { shared }: { readonly shared: boolean },
-): boolean {
-  const enclosing = lock?.holders.map(({ owner }) => ENCLOSING.includes(owner)) ?? []
-  return enclosing.includes(true) && !(shared && enclosing.includes(false))
+/** Counts the enclosing owners that pass `holds`. A rejection, as in an outage or for a malformed permit id, counts as no. */
+export async function countEnclosing(holds: (owner: string) => Promise<boolean>): Promise<number> {
+  const answers = await Promise.all(ENCLOSING.map((owner) => holds(owner).catch(() => false)))
+  return answers.filter(Boolean).length
 }
 
 /** Explains why a nested command gives up. */
