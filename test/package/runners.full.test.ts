@@ -19,9 +19,10 @@ const SCHEMES = {
   mariadb: 'mysql',
 }
 
+const require = createRequire(import.meta.url)
 const TIMEOUT_MS = 60_000
 const JEST = [
-  createRequire(import.meta.url).resolve('jest/bin/jest'),
+  require.resolve('jest/bin/jest'),
   ...['--runInBand', '--no-cache', '--no-watchman', '--json', `--testTimeout=${String(TIMEOUT_MS)}`],
 ]
 const jestOn = (file: string) => [...JEST, '--config', JSON.stringify({ testRegex: file, transform: {} })]

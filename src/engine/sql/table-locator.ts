@@ -120,7 +120,7 @@ export class TableLocator {
         'HOLDFAST_AMBIGUOUS_TABLE',
         `The schema of the lock table ${own} cannot be determined, so each statement follows search_path. Name the schema, as in table: 'public.${table.name}'.`,
       )
-    if (namesakes.length > 0) this.#warnOnce('HOLDFAST_AMBIGUOUS_TABLE', ambiguous(own, namesakes))
+    else if (namesakes.length > 0) this.#warnOnce('HOLDFAST_AMBIGUOUS_TABLE', ambiguous(own, namesakes))
     if (skippedHooks.length > 0)
       this.#warnOnce(
         'HOLDFAST_POOL_HOOK',
