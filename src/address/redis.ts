@@ -13,7 +13,7 @@ import {
   type Parameter,
   type Parts,
 } from './syntax.js'
-import { readTls, refuseChannelBinding, type Tls } from './tls.js'
+import { IOREDIS_PROFILES, readTls, refuseChannelBinding, type Tls } from './tls.js'
 
 /** The arguments of AUTH. */
 export interface Credentials {
@@ -30,13 +30,15 @@ interface Common extends Credentials {
   readonly database: number
   /** Undefined: plain text. */
   readonly tls: Tls | undefined
+  /** The name of a set of CAs that ioredis ships. Other clients use Node's CAs. */
+  readonly tlsProfile: string | undefined
   /** The IP version for DNS lookups; 0 for both. */
   readonly family: number | undefined
 }
 
 /** The address of Redis or Valkey. */
 export type RedisAddress =
-  /** `url` is for clients that parse it themselves. It has no TLS parameters. */
+  /** `url` is for clients that parse it themselves. It has no TLS parameters, and no login if it has no host. */
   | (Common & { readonly kind: 'server'; readonly url: string })
   | (Common & { readonly kind: 'socket'; readonly path: string })
   | (Common & { readonly kind: 'cluster' })
@@ -77,6 +79,7 @@ export function redisAddress(parts: Parts): RedisAddress {
     ...loginOf(parts, others),
     // Redis cannot negotiate TLS, so `prefer` requires it.
     tls: tls?.mode === 'disable' || tls?.mode === 'allow' ? undefined : tls,
+    tlsProfile: IOREDIS_PROFILES.find((name) => name === valueOf(parts.parameters, 'tls')),
     family: familyOf(others),
     warnings: warnings.map((message) => ({ message })),
   } as const
@@ -124,14 +127,12 @@ function loginOf(parts: Parts, parameters: readonly Parameter[]): Credentials {
 
 /** Keeps a login with a password as it was written, because the clients remove line breaks from it. */
 function urlOf(parts: Parts, { username = '', password }: Credentials): string {
+  // A URL with a login needs a host, which would override the parameter `host` in ioredis.
+  if (parts.hosts === '') return join({ ...parts, login: undefined })
   const written = credentialsOf(parts)
   const isComplete = nonEmpty(written.password) === password && (written.user ?? '') === username
   const login = isComplete ? parts.login : [username, password ?? ''].map(encodeURIComponent).join(':')
-  return join({
-    ...parts,
-    login,
-    hosts: parts.hosts === '' && login !== undefined ? 'localhost' : parts.hosts,
-  })
+  return join({ ...parts, login })
 }
 
 function familyOf(parameters: readonly Parameter[]): number | undefined {

@@ -35,8 +35,10 @@ export interface PostgresAddress extends Common {
   readonly url: string
   readonly channelBinding: 'disable' | 'prefer' | 'require' | undefined
   readonly sslNegotiation: string | undefined
-  /** `uselibpqcompat=true`: pg reads `sslmode` as libpq does. */
+  /** `uselibpqcompat=true` together with `sslmode`: pg reads that mode as libpq does. */
   readonly libpqCompatible: boolean
+  /** Whether pg checks the certificate and the host name when it reads the address itself. */
+  readonly verifiedByPg: boolean
 }
 
 /** The address of MySQL or MariaDB. */
@@ -90,13 +92,33 @@ export function postgresAddress(parts: Parts, env: Environment): PostgresAddress
     ...{ store: 'postgres', ...endpoint, display: displayOf('postgres', endpoint), tls, channelBinding },
     url: join({ ...parts, scheme: 'postgres', parameters: forwarded(parameters, POSTGRES) }),
     sslNegotiation: negotiation === undefined ? undefined : fold(negotiation.value),
-    libpqCompatible: valueOf(parameters, 'uselibpqcompat') === 'true',
+    ...pgReadingOf(parts, env),
     warnings: [
       ...warnings.map((message) => ({ message })),
       ...caveatsOf(parameters, POSTGRES, endpoint),
       ...disagreements(parts, env),
     ],
   }
+}
+
+/** Follows pg's order of precedence, so that no parameter or variable that pg ignores can weaken its checks. */
+function pgReadingOf(
+  { parameters }: Parts,
+  env: Environment,
+): Pick<PostgresAddress, 'libpqCompatible' | 'verifiedByPg'> {
+  const mode = valueOf(parameters, 'sslmode')
+  if (mode !== undefined) {
+    const libpqCompatible = valueOf(parameters, 'uselibpqcompat') === 'true'
+    const weaker = libpqCompatible ? ['prefer', 'require', 'verify-ca'] : ['no-verify']
+    return { libpqCompatible, verifiedByPg: mode !== 'disable' && !weaker.includes(mode) }
+  }
+  const hasFile = ['sslrootcert', 'sslcert', 'sslkey'].some((name) => valueOf(parameters, name) !== undefined)
+  const ssl = valueOf(parameters, 'ssl')
+  const isOn =
+    ssl === undefined
+      ? ['prefer', 'require', 'verify-ca', 'verify-full'].includes(env['PGSSLMODE'] ?? '')
+      : ['true', '1'].includes(ssl)
+  return { libpqCompatible: false, verifiedByPg: hasFile || isOn }
 }
 
 /** What pg and postgres.js read differently, apart from parameters. */

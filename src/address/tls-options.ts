@@ -16,6 +16,8 @@ export function tlsOptions(tls: Tls | undefined): NodeTlsOptions | undefined {
   const files = Object.entries(tls.files).map(([option, parameter]) => [option, read(parameter)] as const)
   const options = { ...tls.options, ...Object.fromEntries(files) }
   if (tls.mode === 'no-verify') return { ...options, rejectUnauthorized: false }
+  if (tls.mode.startsWith('verify-') && 'rejectUnauthorized' in options)
+    Object.assign(options, { rejectUnauthorized: true })
   // Anyone can get a certificate from a public CA, so without a CA of the user's the host name is checked too.
   if (tls.mode === 'verify-ca' && tls.files.ca !== undefined)
     return { ...options, checkServerIdentity: () => undefined }
@@ -27,11 +29,6 @@ export function asInLibpq(tls: Tls | undefined): Tls | undefined {
   if (tls?.mode !== 'prefer' && tls?.mode !== 'require') return tls
   if (tls.options['rejectUnauthorized'] === true) return tls
   return { ...tls, mode: tls.files.ca === undefined ? 'no-verify' : 'verify-ca' }
-}
-
-/** Gives `verify-ca` pg's meaning: the host name is checked too. */
-export function asInPg(tls: Tls): Tls {
-  return tls.mode === 'verify-ca' ? { ...tls, mode: 'verify-full' } : tls
 }
 
 /**

@@ -40,7 +40,7 @@ export interface TlsReading {
 export interface TlsContext {
   /** The scheme or another setting needs TLS. */
   readonly required?: boolean
-  /** Used if no parameter switches TLS on or off. */
+  /** Used unless the address has `sslmode` or `ssl`, the two parameters that drivers prefer to their variables. */
   readonly defaults?: readonly Parameter[]
 }
 
@@ -81,6 +81,12 @@ const FILES: Readonly<Record<string, TlsFile>> = {
   ...{ sslkey: 'key', sslkeyfile: 'key', tlskey: 'key', sslidentity: 'pfx' },
 }
 
+/** Known parameters that set no mode. Node always sends the server name and never compresses. */
+const NEUTRAL = ['sslpassword', 'sslsni', 'sslcompression']
+
+/** The names of the sets of CAs that ioredis ships, as values of `tls`. */
+export const IOREDIS_PROFILES: readonly string[] = ['RedisCloudFixed', 'RedisCloudFlexible']
+
 /** Matches "ssl" and "tls" as words of a name, but not in "accessLog". */
 const ABOUT_TLS = /(?:^|[^a-z])(?:ssl|tls)|(?:ssl|tls)(?:$|[^a-z])|SSL|TLS|Ssl|Tls/
 /** A pair after a wrong delimiter: a second `?`, a `;` as in `&amp;`, or an `&` or space in the path. */
@@ -114,7 +120,7 @@ export function readTls(parts: Parts, context: TlsContext = {}): TlsReading {
 
 function isKnown(name: string): boolean {
   const key = fold(name)
-  return key === 'sslpassword' || [SWITCHES, CHECKS, FILES].some((table) => Object.hasOwn(table, key))
+  return NEUTRAL.includes(key) || [SWITCHES, CHECKS, FILES].some((table) => Object.hasOwn(table, key))
 }
 
 /** Whether the mode rules out plain text with every driver. */
@@ -129,11 +135,12 @@ function isDisabled(parameters: readonly Parameter[]): boolean {
 }
 
 function modeOf(parameters: readonly Parameter[], context: TlsContext): TlsMode | undefined {
-  const own = modesIn(parameters, SWITCHES)
-  const modes = own.length > 0 ? own : modesIn(context.defaults ?? [], SWITCHES)
+  const overrides = parameters.some(({ name }) => name === 'sslmode' || name === 'ssl')
+  const inherited = overrides ? [] : modesIn(context.defaults ?? [], SWITCHES)
+  const modes = [...modesIn(parameters, SWITCHES), ...inherited]
   if (parameters.some(isSystemCa)) modes.push('verify-full')
   const isOff = isDisabled(parameters) && !isEnforced(strongest(modes)) && context.required !== true
-  if (isOff) return 'disable'
+  if (isOff && inherited.every((mode) => mode === 'disable')) return 'disable'
   const mode = strongest([...modes, ...modesIn(parameters, CHECKS)])
   const isImplied = context.required === true || Object.keys(filesOf(parameters)).length > 0
   return isImplied && !isEnforced(mode) ? 'require' : mode
@@ -147,7 +154,7 @@ function modesIn(parameters: readonly Parameter[], table: Readonly<Record<string
   return parameters.flatMap(({ name, value, label }) => {
     const values = entry(table, fold(name))
     if (values === undefined) return []
-    const isOn = value === '' || isJson(value) || value === 'Amazon RDS'
+    const isOn = value === '' || isJson(value) || ['Amazon RDS', ...IOREDIS_PROFILES].includes(value)
     const mode = entry(values, isOn ? 'true' : fold(value))
     if (mode !== undefined) return mode ?? []
     const expected =
@@ -207,10 +214,13 @@ function parseObject(json: string, label: string): object {
  */
 export function refuseMisplaced({ path, parameters }: Parts): void {
   const texts = parameters.filter(({ value }) => !isJson(value)).map(({ raw }) => raw.trimStart())
-  for (const text of [path, ...texts])
+  // These end up in `display`, so they must not contain a secret, not even after a comma.
+  const targets = parameters.filter(({ name }) => name === 'host' || name === 'database')
+  const displayed = [path, ...targets.map(({ value }) => value)].map((text) => text.replaceAll(',', ';'))
+  for (const text of [...displayed, ...texts])
     for (const [, name = '', value = ''] of text.matchAll(MISPLACED_PAIR)) {
       const isSecurity = isKnown(name) || ABOUT_TLS.test(name) || fold(name) === 'channelbinding'
-      if ((isSecurity && !OFF.includes(fold(value))) || (text === path && SECRET_NAME.test(name)))
+      if ((isSecurity && !OFF.includes(fold(value))) || (displayed.includes(text) && SECRET_NAME.test(name)))
         throw invalid(
           'has a TLS or password parameter after a wrong delimiter: write ? before the first parameter, and & (not &amp;) before the others',
         )

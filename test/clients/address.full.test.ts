@@ -9,6 +9,7 @@ import { ASKS_FOR_TLS, makeCertificateFiles, only, type CertificateFiles } from 
 import { eventually } from '../support/eventually.js'
 import '../support/glide.js'
 import { Link } from '../support/link.js'
+import { freePort } from '../support/ports.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 
 const LONG = 20_000
@@ -105,6 +106,7 @@ it.each(['ioredis', 'redis'])('%s reaches the same database as c80bc81', async (
     ...(library === 'ioredis'
       ? [
           `redis://127.0.0.1/6?port=${plain.port}&password=pw`,
+          `redis:///8?host=127.0.0.1&port=${plain.port}&password=pw`,
           `redis://:pw@127.0.0.1:1/7?path=${plain.dir}/redis.sock`,
         ]
       : []),
@@ -132,6 +134,19 @@ describe.each(LIBRARIES)('with %s', (library) => {
       await admin.send('CONFIG', 'SET', 'tls-auth-clients', 'no')
     }
   })
+})
+
+it('connects with ioredis to a cluster that is down at first', async () => {
+  const args = ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1']
+  await using node = await startRedis({ args: [...args, '--cluster-port', String(await freePort())] })
+  await node.send('CLUSTER', 'ADDSLOTSRANGE', 1, 16_383)
+  const connecting = connectTo(`redis+cluster://127.0.0.1:${node.port}`, LONG, only('ioredis'))
+  const wasChecked = async () => String(await node.send('INFO', 'commandstats')).includes('cluster|info')
+  await eventually(wasChecked, "the client's ready check has failed")
+  await node.send('CLUSTER', 'ADDSLOTS', 0)
+  const own = await connecting
+  expect(own.client).toMatchObject({ status: 'ready' })
+  await own.close()
 })
 
 it('says what valkey-glide lacks', async () => {

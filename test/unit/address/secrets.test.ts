@@ -17,7 +17,10 @@ const secret = fc.tuple(sign, sign).map(([a, b]) => `hidden${a}hidden${b}hidden`
 const inLogin = fc.constantFrom('me:~@a/0', ':~@a:1/main/0', 'me:~@a:99999', 'me:~@a,b//x?x=1', 'me:1~@a')
 const inParameter = fc
   .tuple(
-    fc.constantFrom('a/0?', 'a/main?', 'a/0?x=1&', 'a/0?ssl=true&', 'a/0&', 'a/0;', 'a:1,', 'a/0?x=1?'),
+    fc.constantFrom(
+      ...['a/0?', 'a/main?', 'a/0?x=1&', 'a/0?ssl=true&', 'a/0&', 'a/0;', 'a:1,', 'a/0?x=1?'],
+      ...['a?database=app;', '/d?host=db;', '/d?host=db+', 'a/main,', 'a/d;x=1,'],
+    ),
     fc.constantFrom(
       ...['password=~', 'api_key=~', 'sentinelPassword=~', 'token=~&y=1', 'sslkey=~', 'sslpassword=~'],
       ...['ssl={"key":"~"}', 'ssl={"passphrase":["~"],"key":"k"}'],
@@ -44,6 +47,15 @@ it('prints no part of a secret, even one with unencoded delimiters', () => {
     }),
     { numRuns: 1_500 },
   )
+})
+
+it.each([
+  'mysql://h?database=app;password=hidden',
+  'postgres:///d?host=db;password=hidden',
+  'postgres://h/d,password=hidden',
+  'redis+sentinel://h/main,password=hidden',
+])('refuses %s, whose password would be displayed', (text) => {
+  expect(() => parseAddress(text, {})).toThrow(/wrong delimiter/)
 })
 
 it('throws only TypeErrors for arbitrary text', () => {

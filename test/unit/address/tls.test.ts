@@ -37,6 +37,8 @@ it('never reads a request for TLS as plain text, whatever other parameters there
         mode = modeOf(text)
       } catch (error) {
         expect(error).toBeInstanceOf(TypeError)
+        const isValid = /^(redis|postgres|mysql)/.test(start) && sign === '&' && ASKS_FOR_TLS.includes(pair)
+        expect(isValid, `refused ${text}`).toBe(false)
         return
       }
       expect(mode, text).toMatch(/^(on|require|no-verify|verify-ca|verify-full)$/)
@@ -60,6 +62,8 @@ it.each([
   ['postgres://a/d?sslrootcert=ca.pem', { PGSSLMODE: 'disable' }, 'require'],
   ['postgres://a/d?sslrootcert=ca.pem', { PGSSLMODE: 'verify-full' }, 'verify-full'],
   ['postgres://a/d', { PGSSLMODE: '"REQUIRE"\r' }, 'require'],
+  ['postgres://a/d?useSSL=false', { PGSSLMODE: 'prefer' }, 'prefer'],
+  ['postgres://a/d?tls=false', { PGSSL: 'true' }, 'on'],
   ['postgres://a/d', { PGSSL: 'true' }, 'on'],
   ['postgres://a/d', { PGREQUIRESSL: '1' }, 'on'],
   ['postgres://a/d', { PGCHANNELBINDING: 'require' }, 'require'],

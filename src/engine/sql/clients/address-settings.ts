@@ -1,24 +1,26 @@
 // An address as the settings of each driver. Where `ssl` is a getter, each connection reads the certificate files.
 import type { MysqlAddress, PostgresAddress } from '../../../address/sql.js'
-import { asInLibpq, asInPg, tlsOptions } from '../../../address/tls-options.js'
+import { asInLibpq, tlsOptions } from '../../../address/tls-options.js'
+import type { Tls } from '../../../address/tls.js'
 import type { Unknown } from './shape.js'
 
 /** For pg, which checks the certificate and the host name in `prefer`, `require` and `verify-ca` too, unlike libpq. */
-export function pgSettings({
-  url,
-  tls,
-  channelBinding,
-  sslNegotiation,
-  libpqCompatible,
-}: PostgresAddress): Unknown {
+export function pgSettings(address: PostgresAddress): Unknown {
+  const { url, channelBinding, sslNegotiation } = address
+  const tls = pgTls(address)
   return {
     connectionString: url,
     enableChannelBinding: channelBinding === 'prefer' || channelBinding === 'require',
     sslnegotiation: sslNegotiation,
     get ssl() {
-      return tls && (tlsOptions(libpqCompatible ? asInLibpq(tls) : asInPg(tls)) ?? false)
+      return tls && (tlsOptions(tls) ?? false)
     },
   }
+}
+
+function pgTls({ tls, libpqCompatible, verifiedByPg }: PostgresAddress): Tls | undefined {
+  if (libpqCompatible && !verifiedByPg) return asInLibpq(tls)
+  return tls && (verifiedByPg || tls.mode === 'verify-ca') ? { ...tls, mode: 'verify-full' } : tls
 }
 
 /** For postgres.js, in addition to the URL. It reads the modes as libpq does. */
@@ -38,7 +40,9 @@ export function mysql2Settings(address: MysqlAddress): Unknown {
     ...mysqlSettings(address),
     get ssl() {
       const options = tlsOptions(tls)
-      return tls?.mode === 'verify-full' ? { ...options, verifyIdentity: true } : (tlsProfile ?? options)
+      const hasOwnCa = tlsProfile !== undefined || options?.['ca'] !== undefined
+      const checksName = tls?.mode === 'verify-full' || (tls?.mode === 'verify-ca' && !hasOwnCa)
+      return checksName ? { ...options, verifyIdentity: true } : (tlsProfile ?? options)
     },
   }
 }

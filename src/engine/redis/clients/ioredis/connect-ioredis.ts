@@ -7,7 +7,7 @@ interface Client {
   connect(): Promise<unknown>
   ping(): Promise<unknown>
   select(database: number): Promise<unknown>
-  on(event: 'error', listener: (error: unknown) => void): unknown
+  on(event: 'error' | 'ready', listener: (error: unknown) => void): unknown
   disconnect(): void
 }
 
@@ -32,7 +32,9 @@ export function openIoredis(library: IoredisModule, address: RedisAddress): Open
 }
 
 async function answering(client: Client, address: RedisAddress): Promise<object> {
-  await client.connect()
+  // After a failed ready check a cluster client reconnects and emits 'ready', but its connect() never settles.
+  const ready = new Promise((resolve) => client.on('ready', resolve))
+  await Promise.race([client.connect(), ready])
   await client.ping()
   // The library stays in database 0 if the server refuses the other one, and says that it is ready.
   if (address.kind !== 'cluster' && address.database > 0) await client.select(address.database)
@@ -46,12 +48,13 @@ async function answering(client: Client, address: RedisAddress): Promise<object>
 const LIVELY = { socketTimeout: 10_000 } as const
 
 function clientFor({ Redis, Cluster }: IoredisModule, address: RedisAddress): Client {
-  const { hosts, username, password, database: db, family } = address
-  const tls = tlsOptions(address.tls)
+  const { hosts, username, password, database: db, family, tlsProfile: profile } = address
+  const options = tlsOptions(address.tls)
+  const tls = options && { ...options, ...(profile !== undefined && { profile }) }
   const link = { ...LIVELY, tls, ...(family !== undefined && { family }) }
   switch (address.kind) {
     case 'server':
-      return new Redis(address.url, { ...link, lazyConnect: true })
+      return new Redis(address.url, { ...link, username, password, lazyConnect: true })
     case 'socket':
       return new Redis({ ...link, path: address.path, db, username, password, lazyConnect: true })
     case 'sentinel': {

@@ -48,7 +48,7 @@ function clientFor(library: NodeRedisModule, address: RedisAddress): Made {
     case 'socket': {
       const client = library.createClient(
         address.kind === 'server'
-          ? { url: address.url, socket }
+          ? serverOptions(address, socket)
           : { ...given(address), database, socket: { path: address.path } },
       )
       return { client, ping: () => client.ping() }
@@ -72,6 +72,14 @@ function clientFor(library: NodeRedisModule, address: RedisAddress): Made {
       return { client, ping: () => client.sendCommand(undefined, false, ['PING']) }
     }
   }
+}
+
+/** node-redis 6 looks up the IPv6 address of a `url` in DNS, with its brackets, so such a server is given without one. */
+function serverOptions(address: Extract<RedisAddress, { kind: 'server' }>, socket: object): object {
+  const { url, hosts, database } = address
+  const ipv6 = hosts.find(({ host }) => host.includes(':'))
+  const target = ipv6 === undefined ? { url, socket } : { database, socket: { ...socket, ...ipv6 } }
+  return { ...given(address), ...target }
 }
 
 function given({ username, password }: Credentials): Credentials {
