@@ -94,7 +94,14 @@ export function redisAddress(parts: Parts): RedisAddress {
   if (hosts.length > 1) throw invalid('has several hosts, which need redis+sentinel:// or redis+cluster://')
   const caveats = caveatsOf(others, REDIS, { ...hosts[0], database })
   const url = urlOf({ ...parts, scheme, parameters: forwarded(others, REDIS) }, common)
-  return { ...shared, kind, database, url, warnings: [...common.warnings, ...caveats] }
+  const named = common.tls && withServerName(common.tls, parts)
+  return { ...shared, kind, database, url, tls: named, warnings: [...common.warnings, ...caveats] }
+}
+
+/** The clients send no SNI unless it is configured, and some proxies route by it. SNI does not allow IP addresses. */
+function withServerName(tls: Tls, parts: Parts): Tls {
+  const servername = hostsOf(parts)[0]?.host ?? ''
+  return /^[\d.]*$|:/.test(servername) ? tls : { ...tls, options: { servername, ...tls.options } }
 }
 
 function kindOf(scheme: string): Kind {

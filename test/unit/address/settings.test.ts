@@ -1,4 +1,5 @@
 /** The settings that each client gets for an address. Nothing here connects. */
+import { promisify } from 'node:util'
 import { Redis } from 'ioredis'
 import { describe, expect, it } from 'vitest'
 import { parseAddress, parseAddressOf } from '../../../src/address/address.js'
@@ -12,6 +13,13 @@ import { mysql2Settings, pgSettings } from '../../../src/engine/sql/clients/addr
 const CA = encodeURIComponent(import.meta.filename)
 const UNCHECKED = 'ssl={"rejectUnauthorized":false}'
 
+interface ClusterSettings {
+  readonly dnsLookup: (name: string, done: (error: Error | null, ip: string) => void) => void
+  readonly redisOptions: {
+    readonly tls: { readonly checkServerIdentity: (host: string, certificate: object) => unknown }
+  }
+}
+
 /** The arguments with which `open` creates its client. It is stopped there. */
 function argumentsOf(open: (library: never, address: never) => unknown, text: string): unknown[] {
   let given: unknown[] = []
@@ -19,7 +27,7 @@ function argumentsOf(open: (library: never, address: never) => unknown, text: st
     given = args
     throw new Error('stopped')
   }
-  const library = { Redis: create, createClient: create }
+  const library = { Redis: create, Cluster: create, createClient: create }
   expect(() => open(library as never, parseAddressOf(text, 'redis') as never)).toThrow('stopped')
   return given
 }
@@ -85,12 +93,39 @@ describe('ioredis', () => {
   )
 
   it.each(['RedisCloudFixed', 'RedisCloudFlexible'])('uses the CAs of the profile %s', (profile) => {
-    expect(optionsOf(`redis://a?tls=${profile}`).tls?.ca).toContain('BEGIN CERTIFICATE')
+    expect(optionsOf(`redis://a?tls=${profile}`).tls).toHaveProperty(
+      'ca',
+      expect.stringContaining('BEGIN CERTIFICATE'),
+    )
+  })
+
+  it.each([
+    ['rediss://db', { servername: 'db' }],
+    ['rediss://db?tls={"servername":"other"}', { servername: 'other' }],
+    ['rediss://127.0.0.1', {}],
+    ['rediss://?host=db', {}],
+  ])('sends the host name of %s for SNI: %j', (text, tls) => {
+    expect(optionsOf(text).tls).toEqual(tls)
+  })
+
+  it("accepts a certificate for a cluster seed's name or IP address, but the name only from that seed", async () => {
+    const [, { dnsLookup, redisOptions }] = argumentsOf(openIoredis, 'rediss+cluster://localhost') as [
+      unknown,
+      ClusterSettings,
+    ]
+    const seed = await promisify(dnsLookup)('localhost')
+    const { checkServerIdentity } = redisOptions.tls
+    const check = (host: string, subjectaltname: string) =>
+      checkServerIdentity(host, { subject: {}, subjectaltname })
+    expect(check(seed, 'DNS:localhost')).toBeUndefined()
+    expect(check('127.0.0.1', 'IP Address:127.0.0.1')).toBeUndefined()
+    expect(check(seed, 'DNS:other')).toBeInstanceOf(Error)
+    expect(check('127.0.0.2', 'DNS:localhost')).toBeInstanceOf(Error)
   })
 })
 
 it.each([
-  ['redis://a?tls=RedisCloudFixed', { url: 'rediss://a', socket: { tls: true } }],
+  ['redis://a?tls=RedisCloudFixed', { url: 'rediss://a', socket: { tls: true, servername: 'a' } }],
   ['redis://?password=pw', { url: 'redis://', password: 'pw', socket: {} }],
   [
     'rediss://me:p%40w@[::1]:7000/2',

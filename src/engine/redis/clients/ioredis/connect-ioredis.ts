@@ -1,3 +1,4 @@
+import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import type { RedisAddress } from '../../../../address/redis.js'
 import { tlsOptions } from '../../../../address/tls-options.js'
 import { troublesOf, UnknownToLibrary } from '../shared/connect-errors.js'
@@ -67,8 +68,38 @@ function clientFor({ Redis, Cluster }: IoredisModule, address: RedisAddress): Cl
         ...{ name, db, username, lazyConnect: true },
       })
     }
-    case 'cluster':
+    case 'cluster': {
       if (address.database > 0) throw new UnknownToLibrary(ONE_DATABASE)
-      return new Cluster(hosts, { lazyConnect: true, redisOptions: { ...link, username, password } })
+      const { dnsLookup, ...identity } = seedIdentity()
+      const redisOptions = { ...link, tls: tls && { ...identity, ...tls }, username, password }
+      return new Cluster(hosts, { lazyConnect: true, redisOptions, ...(tls && { dnsLookup }) })
+    }
+  }
+}
+
+interface SeedIdentity {
+  readonly dnsLookup: (name: string, done: (error: Error | null, ip: string) => void) => void
+  readonly checkServerIdentity: typeof checkServerIdentity
+}
+
+/**
+ * A cluster client replaces the names of its seeds with IP addresses, which few certificates list. This accepts a
+ * certificate for either the IP address or a name that was resolved to it.
+ */
+function seedIdentity(): SeedIdentity {
+  const resolved = new Map<string, string>()
+  return {
+    dnsLookup: (name, done) => {
+      process.getBuiltinModule('node:dns').lookup(name, (error, ip) => {
+        if (error === null) resolved.set(name, ip)
+        done(error, ip)
+      })
+    },
+    checkServerIdentity: (host: string, certificate: PeerCertificate) => {
+      const isNamed = [...resolved].some(
+        ([name, ip]) => ip === host && checkServerIdentity(name, certificate) === undefined,
+      )
+      return isNamed ? undefined : checkServerIdentity(host, certificate)
+    },
   }
 }
