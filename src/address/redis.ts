@@ -38,8 +38,13 @@ interface Common extends Credentials {
 
 /** The address of Redis or Valkey. */
 export type RedisAddress =
-  /** `url` is for clients that parse it themselves. It has no TLS parameters, and no login if it has no host. */
-  | (Common & { readonly kind: 'server'; readonly url: string })
+  | (Common & {
+      readonly kind: 'server'
+      /** For clients that parse it themselves. It has no TLS parameters, and no login if it has no host. */
+      readonly url: string
+      /** A parameter may send ioredis to another server than `hosts`. */
+      readonly redirected: boolean
+    })
   | (Common & { readonly kind: 'socket'; readonly path: string })
   | (Common & { readonly kind: 'cluster' })
   | (Common & {
@@ -95,7 +100,16 @@ export function redisAddress(parts: Parts): RedisAddress {
   const caveats = caveatsOf(others, REDIS, { ...hosts[0], database })
   const url = urlOf({ ...parts, scheme, parameters: forwarded(others, REDIS) }, common)
   const named = common.tls && withServerName(common.tls, parts)
-  return { ...shared, kind, database, url, tls: named, warnings: [...common.warnings, ...caveats] }
+  const redirected = others.some(({ name }) => ['host', 'port', 'path'].includes(name))
+  return {
+    ...shared,
+    kind,
+    database,
+    url,
+    redirected,
+    tls: named,
+    warnings: [...common.warnings, ...caveats],
+  }
 }
 
 /** The clients send no SNI unless it is configured, and some proxies route by it. SNI does not allow IP addresses. */

@@ -20,6 +20,8 @@ type Ask = (args: readonly string[]) => Promise<Reply>
  * Rejects only if a certificate file cannot be read.
  */
 export async function whyNot(address: RedisAddress): Promise<string | undefined> {
+  // The password must not go to a server that the client never contacted.
+  if (address.kind === 'server' && address.redirected) return undefined
   const reasons = await Promise.all(address.hosts.map((host) => reasonAt(host, address)))
   const told = [...new Set(reasons.filter((reason) => reason !== undefined))]
   return told.length === 0 ? undefined : advised(told.join(', '))
