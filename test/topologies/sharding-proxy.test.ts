@@ -9,6 +9,7 @@ import { CLIENTS } from '../contract/clients.js'
 import { openScene } from '../faults/scene.js'
 import { eventually } from '../support/eventually.js'
 import { startProxy } from '../support/proxy.js'
+import { startReplicas, type Replicas } from '../support/replicas.js'
 import { startTwemproxy, type Twemproxy } from '../support/twemproxy.js'
 
 const host = '127.0.0.1'
@@ -104,7 +105,8 @@ describe.each(Object.keys(LIBRARIES) as Library[])('over %s', (library) => {
     await holdfast.doctor()
     expect(await client.get('mine')).toBeNull()
     expect(counter.requests.at(-1)).toMatchObject({ name: 'GET', connection: 1 })
-    expect([counter.count('INFO'), counter.count('TIME')]).toEqual([1, 1])
+    // Each is tried and then confirmed, on separate connections.
+    expect([counter.count('INFO'), counter.count('TIME')]).toEqual([2, 2])
   })
 })
 
@@ -205,11 +207,48 @@ test.each(['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-gli
     await holdfast.watch(['first']).ready
     await holdfast.watch(['second']).ready
     await holdfast.doctor()
-    // Once on the client's connection, and once on a separate one to rule out a coincidence.
-    expect(proxy.count('CONFIG')).toBe(2)
+    // Once on the client's connection, and twice on separate ones to rule out a coincidence.
+    expect(proxy.count('CONFIG')).toBe(3)
     expect(await holdfast.lock('job').using(() => 'done')).toBe('done')
   },
 )
+
+describe('a server with a replica is not mistaken for a proxy', () => {
+  let servers: Replicas
+  beforeAll(async () => {
+    servers = await startReplicas({ replicas: 1 })
+  })
+  afterAll(() => servers[Symbol.asyncDispose]())
+
+  async function connect(options: object = {}) {
+    const proxy = await startProxy({ port: servers.primary.port })
+    const client = new Redis6({ ...BARE_IOREDIS, ...options, port: proxy.port })
+    client.on('error', () => undefined)
+    await client.connect()
+    const holdfast = new Holdfast(client, { identity: false, batching: 'on' })
+    onTestFinished(async () => {
+      await holdfast.close({ drain: 0 })
+      client.disconnect()
+      proxy.close()
+    })
+    const grant = () => holdfast.lock(`job:${proxy.port}`).using({ waitTime: 20_000 }, () => undefined)
+    return { proxy, grant }
+  }
+
+  test('after one trial connection is cut', async () => {
+    const { proxy, grant } = await connect()
+    proxy.dropRequest('INFO', 1)
+    await grant()
+    expect(proxy.count('WAIT')).toBeGreaterThan(0)
+  })
+
+  test("after two replies exceed the client's commandTimeout", async () => {
+    const { proxy, grant } = await connect({ commandTimeout: 500 })
+    proxy.delayReplies(800, ({ name }) => name === 'INFO' && proxy.count('INFO') <= 2)
+    await grant()
+    expect(proxy.count('WAIT')).toBeGreaterThan(0)
+  })
+})
 
 test.each([
   { batching: 'auto', info: '+info', batches: true },

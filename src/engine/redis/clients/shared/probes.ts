@@ -4,6 +4,8 @@ import { PortError, type RawReply, type ServerLink } from '../port.js'
 
 /** How long each step of a trial may take. */
 const TRIAL_MS = 3_000
+/** A separate connection inherits the client's timeouts, which may be shorter than a trial. */
+const TIMED_OUT = /timed? ?out/i
 
 /** What {@link Probes} needs of an adapter. */
 export interface ProbeSource {
@@ -32,7 +34,7 @@ type Verdict = 'answered' | 'dropped' | 'hangs-up'
 /**
  * Keeps commands such as INFO from breaking the application's connection. twemproxy answers a command that it does
  * not support by closing the connection, which also fails or repeats the application's own commands. Where that is
- * possible, a command is first tried on a separate connection, and never sent again if that connection is closed.
+ * possible, a command is first tried on a separate connection, and never sent again if it closes two in a row.
  */
 export class Probes {
   readonly #source: ProbeSource
@@ -97,8 +99,10 @@ export class Probes {
   /** Undefined: the server was unreachable or silent, which says nothing about the command. */
   async #try(command: readonly string[]): Promise<Verdict | undefined> {
     const verdict = await this.#onNewLink(command)
-    // A server that has just crashed closes connections too.
-    return verdict === 'hangs-up' && (await this.#onNewLink(['PING'])) !== 'answered' ? undefined : verdict
+    if (verdict !== 'hangs-up') return verdict
+    // A crash or a failover closes connections too, and a wrong verdict on INFO would stop grants from waiting for
+    // replicas. So the server must answer PING and then hang up again.
+    return (await this.#onNewLink(['PING'])) === 'answered' ? this.#onNewLink(command) : undefined
   }
 
   async #onNewLink(command: readonly string[]): Promise<Verdict | undefined> {
@@ -117,8 +121,9 @@ export class Probes {
 
 const answered = (): Verdict => 'answered'
 
-function verdictOf(error: unknown): Verdict {
-  return replyCode(error) === undefined ? 'hangs-up' : 'answered'
+function verdictOf(error: unknown): Verdict | undefined {
+  if (replyCode(error) !== undefined) return 'answered'
+  return TIMED_OUT.test(String(error)) ? undefined : 'hangs-up'
 }
 
 const byClient = new WeakMap<object, Probes>()
