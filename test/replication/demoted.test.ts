@@ -8,6 +8,7 @@ import type { ClientName } from '../contract/plan.js'
 import { eventually } from '../support/eventually.js'
 import { startProxy } from '../support/proxy.js'
 import { startReplicas, type Replicas } from '../support/replicas.js'
+import type { RedisServer } from '../support/server.js'
 
 const LIBRARIES = ['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const
 const ACKS = ['any', 1, 0] as const
@@ -67,6 +68,12 @@ function untilFree(name: string): Promise<void> {
   return eventually(async () => (await servers.primary.send('EXISTS', name)) === 0, `${name} is free`)
 }
 
+/** Makes the next grant open a new connection, which reaches the new primary. */
+async function closeWaitConnection(server: RedisServer): Promise<void> {
+  const [, id = ''] = /^id=(\d+) .* cmd=wait /m.exec(String(await server.send('CLIENT', 'LIST'))) ?? []
+  await server.send('CLIENT', 'KILL', 'ID', id)
+}
+
 describe.each(LIBRARIES)('over %s', (library) => {
   test.each(ACKS)(
     "with acks: %s, the application's client leaves no lock behind and stops granting",
@@ -106,16 +113,31 @@ test('a grant on the new primary is undone there when the recount finds a replic
   using address = await startProxy({ port: pair.primary.port })
   const { name, holdfast } = await join('node-redis 6', address.port, { options: PATIENT, lent: true })
   const countedAtMs = performance.now()
-  const [, waitConnection = ''] =
-    /^id=(\d+) .* cmd=wait /m.exec(String(await pair.primary.send('CLIENT', 'LIST'))) ?? []
-  // The next grant opens a new connection, which reaches the new primary.
-  await pair.primary.send('CLIENT', 'KILL', 'ID', waitConnection)
+  await closeWaitConnection(pair.primary)
   await pair.promote()
   address.retarget(pair.primary.port)
   await eventually(() => performance.now() > countedAtMs + 1_000, 'the replica count is stale')
   await expect(holdfast.lock(name).tryAcquire()).rejects.toThrow(/is a replica/)
   expect(await pair.primary.send('INFO', 'commandstats')).toMatch(/cmdstat_wait:/)
   await eventually(async () => (await pair.primary.send('EXISTS', name)) === 0, 'the grant is undone')
+})
+
+test('with a numeric acks, a demoted server that lags is noticed and no mutex is left behind', async () => {
+  await using trio = await startReplicas({ replicas: 2 })
+  using address = await startProxy({ port: trio.primary.port })
+  const options = { ...PATIENT, replication: { acks: 1, timeout: 10_000 } }
+  const { name, holdfast } = await join('node-redis 6', address.port, { options, lent: true })
+  const checkedAtMs = performance.now()
+  const demoted = trio.primary
+  await closeWaitConnection(demoted)
+  await trio.promote()
+  address.retarget(trio.primary.port)
+  using stalled = await startProxy({ port: trio.primary.port })
+  stalled.blackHole()
+  await demoted.send('REPLICAOF', '127.0.0.1', stalled.port)
+  await eventually(() => performance.now() > checkedAtMs + 1_000, 'the last role check is stale')
+  await expect(holdfast.mutex(name).tryUsing(() => undefined)).rejects.toThrow(/is a replica/)
+  await eventually(async () => (await trio.primary.send('EXISTS', name)) === 0, 'the grant is undone')
 })
 
 test('a client from Holdfast.connect() reconnects although its address is an IP address', async () => {

@@ -72,9 +72,13 @@ export class Replication {
 
   /** Whether what is known may be out of date, so that it has to be asked beside the grant that goes by it. */
   isStale(key: string): boolean {
-    if (typeof this.setting.acks === 'number') return false
+    const { acks } = this.setting
+    const isFixed = typeof acks === 'number'
+    // A fixed number needs no count, but the role must be checked: grants that wait use another connection than
+    // releases, and a demoted server that lags answers a release with "gone" instead of READONLY.
+    if (isFixed && (acks === 0 || this.#port.cluster)) return false
     const known = this.#known.get(this.#port.primaryOf(key))
-    return known !== undefined && this.#clock.now() >= known.freshUntilMs
+    return known === undefined ? isFixed : this.#clock.now() >= known.freshUntilMs
   }
 
   /** Asks the primary of a key how many replicas it has. Rejects with {@link PortError} only. */
