@@ -173,7 +173,7 @@ test('semaphores and latches keep their counts', async () => {
 test('a watch sees keys on all shards, and refuses a pattern', async () => {
   const { holdfast } = await join('ioredis 6')
   const changed = new Set<string>()
-  const watch = holdfast.watch(NAMES, { interval: 20, onChange: ({ key }) => void changed.add(String(key)) })
+  const watch = holdfast.watch(NAMES, { interval: 20, onChange: ({ key }) => void changed.add(key) })
   await watch.ready
   for (const name of NAMES) await holdfast.mutex(name).acquire()
   await eventually(() => changed.size === NAMES.length, 'every key is reported')
