@@ -53,13 +53,13 @@ export function multiLockSuite(stage: Stage): void {
       expect(await stored(those)).toEqual([undefined, undefined, undefined])
     })
 
-    test('costs two scripts, however many locks there are, where they share a slot', async () => {
+    test('costs two scripts if the locks are known to share a server and slot, otherwise two per lock', async () => {
       if (stage.world.server === undefined) return
       const tag = stage.name()
       const { multi } = await three([`{${tag}}:1`, `{${tag}}:2`, `{${tag}}:3`])
       const before = await stage.world.operations()
       await multi.using(() => turns())
-      expect(await stage.world.operations()).toBe(before + 2)
+      expect(await stage.world.operations()).toBe(before + (stage.world.server.hidesInfo ? 6 : 2))
     })
 
     for (const busy of [0, 1, 2])

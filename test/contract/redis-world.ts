@@ -74,6 +74,7 @@ interface Parts {
 function realServer({ kind, deployment, view, stock, clients }: Parts): RealServer {
   return {
     chatty: deployment.chatty,
+    hidesInfo: deployment.hidesInfo,
     command: (name, key, ...rest) => view.linkOf(key).send(name, key, ...rest),
     everywhere: (...words) => view.everywhere(words),
     listeners: (channel) => view.listeners(channel),

@@ -29,6 +29,8 @@ export interface Deployment extends AsyncDisposable {
   readonly listening: readonly RedisServer[]
   /** Somebody else publishes there too. */
   readonly chatty: boolean
+  /** The user may not run INFO, so different names do not share a script. */
+  readonly hidesInfo?: boolean | undefined
   /** The place in `primaries` of the one that has a key. */
   placeOf(key: string): number
 }
@@ -62,7 +64,7 @@ async function secure(): Promise<Deployment> {
     access: { tls, password: 'of the administrator', users: { [user.username]: rules } },
   })
   const entry = { kind: 'server', port: server.port, secrets: { ca: tls.ca, ...user } } as const
-  return onePrimary(entry, server, server)
+  return { ...onePrimary(entry, server, server), hidesInfo: true }
 }
 
 async function sentinel(): Promise<Deployment> {

@@ -67,6 +67,8 @@ export interface Stored {
 export interface RealServer {
   /** Somebody else publishes and listens there too. */
   readonly chatty: boolean
+  /** The user may not run INFO, so different names do not share a script. */
+  readonly hidesInfo?: boolean | undefined
   /** A command about a key, to the one that has it. */
   command(name: string, key: string, ...rest: readonly (string | number)[]): Promise<Value>
   /** A command to every one that takes writes. */
