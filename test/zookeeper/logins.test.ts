@@ -1,8 +1,10 @@
 import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
+import { connect, createServer, type AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { Holdfast } from '../../src/index.js'
 import { found, said } from '../sql/doctor.js'
 import { makeCertificates, type Certificates } from '../support/access.js'
@@ -88,6 +90,20 @@ describe('whoever logs in', () => {
     const properties = { 'zookeeper.sessionRequireClientSASLAuth': 'true' }
     await using strict = await startZookeeper({ version: '3.9', settings: SASL, properties })
     await expect(openAt(strict.url)).rejects.toThrow('AuthFailed')
+
+    // The server may close the connection after refusing the first request, without answering the next one.
+    const relay = createServer((client) => {
+      const upstream = connect(strict.port, '127.0.0.1').on('error', () => undefined)
+      upstream.pipe(client.on('error', () => undefined)).on('close', () => upstream.destroy())
+      let frames = 0
+      client.on('data', (bytes: Buffer) => {
+        if (++frames <= 2) upstream.write(bytes.subarray(0, 4 + bytes.readInt32BE()))
+      })
+    }).listen(0, '127.0.0.1')
+    onTestFinished(() => void relay.close())
+    await once(relay, 'listening')
+    const { port } = relay.address() as AddressInfo
+    await expect(openAt(`zookeeper://127.0.0.1:${port}/locks`)).rejects.toMatchObject({ code: 'AuthFailed' })
   })
 
   it('is refused with a wrong password, at once', async () => {

@@ -37,7 +37,7 @@ export async function openSession(settings: SessionSettings, keepAlive = true): 
         }
       }
       await pause(clock, RETRY_PAUSE_MS, false)
-      if (session.state === 'over') session = new LiveSession(settings)
+      if (session.state === 'over') session = await successorOf(session, settings)
     }
   } catch (error) {
     await session.close()
@@ -45,6 +45,14 @@ export async function openSession(settings: SessionSettings, keepAlive = true): 
   } finally {
     awake.cancel()
   }
+}
+
+/** A refused login may end the session through its own first request, which fails ours as a lost connection. */
+async function successorOf(ended: LiveSession, settings: SessionSettings): Promise<LiveSession> {
+  await ended.whenUp(0).catch((cause: unknown) => {
+    if (hasCode(cause, 'AuthFailed')) throw cause
+  })
+  return new LiveSession(settings)
 }
 
 /** Always sends a request: a server that requires a login rejects the first request, not the handshake. */
