@@ -104,7 +104,8 @@ describe.each(Object.keys(LIBRARIES) as Library[])('over %s', (library) => {
     expect(findings[0]).toMatchObject({ code: 'sharding-proxy', severity: 'error' })
     await holdfast.doctor()
     expect(await client.get('mine')).toBeNull()
-    expect(counter.requests.at(-1)).toMatchObject({ name: 'GET', connection: 1 })
+    // Holdfast's subscriber may still send requests over its own connections.
+    expect(counter.requests.findLast(({ name }) => name === 'GET')).toMatchObject({ connection: 1 })
     // Each is tried and then confirmed, on separate connections.
     expect([counter.count('INFO'), counter.count('TIME')]).toEqual([2, 2])
   })
