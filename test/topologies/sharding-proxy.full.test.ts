@@ -105,7 +105,7 @@ describe.each(Object.keys(LIBRARIES) as Library[])('over %s', (library) => {
     await holdfast.doctor()
     expect(await client.get('mine')).toBeNull()
     // Holdfast's subscriber may still send requests over its own connections.
-    expect(counter.requests.findLast(({ name }) => name === 'GET')).toMatchObject({ connection: 1 })
+    expect(counter.requests.filter(({ name }) => name === 'GET').at(-1)).toMatchObject({ connection: 1 })
     // Each is tried and then confirmed, on separate connections.
     expect([counter.count('INFO'), counter.count('TIME')]).toEqual([2, 2])
   })
