@@ -43,7 +43,7 @@ export function checkCertificates(tls: Tls | undefined): void {
   } catch (error) {
     // Node's argument errors quote the value after "Received", and the value may be a key.
     const [reason = ''] = (isError(error) ? error.message : '').split('. Received')
-    // eslint-disable-next-line preserve-caught-error -- for the same reason
+    // eslint-disable-next-line preserve-caught-error -- the cause may quote a private key
     throw new TypeError(`The TLS settings of the address cannot be used: ${reason}`)
   }
 }

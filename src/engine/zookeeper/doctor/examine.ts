@@ -19,7 +19,7 @@ export async function examine(settings: SessionSettings, limitMs: number): Promi
   refuseMistakes(settings)
   const { address, tls = {} } = settings
   const how = { tls: address.tls ? tls : undefined, limitMs }
-  // One connection at a time to each server, so that the doctor does not reach maxClientCnxns by itself.
+  // One connection at a time to each server, so that the probes alone cannot exhaust maxClientCnxns.
   const hosts = await Promise.all(address.servers.map((server) => examineHost(server, how)))
   const session = await asked(examineSession(settings, limitMs))
   return { ensemble: { servers: hosts.flat(), session, path: address.root, user: address.user } }
