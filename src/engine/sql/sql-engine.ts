@@ -12,11 +12,12 @@ import {
 } from '../engine.js'
 import type { DatabaseExamination, ExaminationOrder } from '../examination.js'
 import type { Operation, Renew, RenewReply, ReplyOf, SurveyOperation, SurveyReply } from '../operations.js'
-import { firstRow, fieldOf, type SqlQuery } from '../../sql-query.js'
+import type { SqlQuery } from '../../sql-query.js'
 import { FREE } from '../model/state.js'
 import { AnsweredRequests } from './rows/answered-requests.js'
 import type { SqlDriver } from './connections/port.js'
 import { decode } from './rows/codec.js'
+import { confirm } from './confirm/confirm.js'
 import { Connections } from './connections/connections.js'
 import { examine, type ExaminedDatabase } from './doctor/examine.js'
 import { LocalListeners, type Listeners } from './messages/listeners.js'
@@ -46,10 +47,6 @@ type Handler<O extends ObjectOperation> = (operation: O, states: object) => Repl
 
 /** The handlers without their types, whose product is too large for the compiler. */
 const BY_NAME: Readonly<Record<string, unknown>> = objectHandlers
-const OUTSIDE =
-  'confirm needs the connection of the transaction that writes, after its BEGIN: here no transaction is open, as with a query that goes to the pool'
-const ELSEWHERE =
-  'confirm needs a transaction on the database that has the locks: this one has another table of that name'
 const ZERO_ID = '0'.repeat(64)
 
 /**
@@ -136,26 +133,8 @@ export class SqlEngine implements Engine {
     return reply as ReplyOf<O>
   }
 
-  async confirm(renewal: Renew<string>, query: SqlQuery): Promise<boolean> {
-    const [hold] = renewal.holds
-    if (hold === undefined) return false
-    const id = rowOf(hold.name)
-    const handler = BY_NAME[renewal.op] as Handler<Extract<ObjectOperation, Renew<string>>>
-    const isOurs = (seen: SeenRow): boolean =>
-      handler(renewal as never, momentOf(hold.name, seen)).results[0] === 'renewed'
-    const dialect = await this.#table.dialect()
-    const found = firstRow(await query(dialect.confirm(id), []))
-    const doc = fieldOf(found, 'doc')
-    // Some libraries parse every text that looks like JSON.
-    const text = typeof doc === 'string' ? doc : JSON.stringify(doc ?? '')
-    const cells = { untilMs: Number(fieldOf(found, 'until_ms')), text }
-    const row = found === undefined ? undefined : cells
-    if (!isOurs({ nowMs: Number(fieldOf(found, 'now_ms')), row })) {
-      if (isOurs(await this.#table.row(id))) throw new TypeError(ELSEWHERE)
-      return false
-    }
-    if (await this.#table.look((current) => current.isOpen(id))) throw new TypeError(OUTSIDE)
-    return true
+  confirm(renewal: Renew<string>, query: SqlQuery): Promise<boolean> {
+    return confirm(renewal, query, { table: this.#table, dialect: this.#examined.driver.dialect })
   }
 
   subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {

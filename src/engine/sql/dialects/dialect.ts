@@ -86,12 +86,8 @@ export interface Dialect {
     rows: readonly { readonly id: RowId; readonly version: number }[],
     by: { readonly ttlMs: number; readonly step: number },
   ): Query<ReadonlySet<RowId> | undefined>
-  /** Reads a row in a transaction of the user's, which keeps it closed from then on. Without placeholders, which differ by library. */
-  confirm(id: RowId): string
   /** Keeps others from writing these rows until our transaction ends. They are locked in the order of their ids. */
   lock(ids: readonly RowId[]): Query<void>
-  /** Answers whether a row is closed by nobody. */
-  isOpen(id: RowId): Query<boolean>
   /** Writes a row, whatever is in it. */
   put(row: Omit<NewRow, 'untilMs' | 'goneMs'>, ttlMs: number): Query<void>
   /** Rows with a value, in the order of their ids. That leaves out free fenced locks, whose tokens stay for ever. */

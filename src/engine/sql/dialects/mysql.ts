@@ -78,19 +78,10 @@ class MysqlDialect implements Dialect {
     },
   })
 
-  readonly confirm: Dialect['confirm'] = (id) =>
-    `SELECT ${NOW} AS now_ms, until_ms, CONVERT(doc USING utf8mb4) AS doc FROM ${this.table} WHERE id = X'${id}' FOR UPDATE`
-
   readonly lock: Dialect['lock'] = (ids) => ({
     text: `SELECT 1 FROM ${this.table} FORCE INDEX (PRIMARY) WHERE id IN (${marks(ids)}) ORDER BY id FOR UPDATE`,
     values: ids.map(bytes),
     read: () => undefined,
-  })
-
-  readonly isOpen: Dialect['isOpen'] = (id) => ({
-    text: `SELECT 1 FROM ${this.table} WHERE id = ? FOR UPDATE SKIP LOCKED`,
-    values: [bytes(id)],
-    read: ({ rows }) => rows.length > 0,
   })
 
   readonly put: Dialect['put'] = ({ id, name, version, text }, ttlMs) => ({

@@ -122,19 +122,10 @@ class PostgresDialect implements Dialect {
     read: (answer) => new Set(answer.rows.map(([id]) => String(id))),
   })
 
-  readonly confirm: Dialect['confirm'] = (id) =>
-    `SELECT ${NOW} AS now_ms, until_ms, doc FROM ${this.table} WHERE id = decode('${id}', 'hex') FOR UPDATE`
-
   readonly lock: Dialect['lock'] = (ids) => ({
     text: `SELECT 1 FROM ${this.table} WHERE id = ANY (${IDS}) ORDER BY id FOR UPDATE`,
     values: [arrayOf(ids)],
     read: () => undefined,
-  })
-
-  readonly isOpen: Dialect['isOpen'] = (id) => ({
-    text: `SELECT 1 FROM ${this.table} WHERE id = ${ID} FOR UPDATE SKIP LOCKED`,
-    values: [bytes(id)],
-    read: ({ rows }) => rows.length > 0,
   })
 
   readonly put: Dialect['put'] = ({ id, name, version, text }, ttlMs) => ({
