@@ -6,6 +6,7 @@ import { ensureDependencies } from '../tools/dependencies.mjs'
 import { commandLine } from './cases/command-line.js'
 import { company } from './cases/company.js'
 import { contention } from './cases/contention.js'
+import { distant } from './cases/distant.js'
 import { concurrent, sequential } from './cases/free-locks.js'
 import { growth } from './cases/growth.js'
 import { handOver } from './cases/hand-over.js'
@@ -29,6 +30,7 @@ const CASES: readonly Case[] = [
   metrics,
   contention,
   handOver,
+  distant,
   permits,
   held,
   waiters,
@@ -53,7 +55,7 @@ ${CASES.map(({ name, title }) => `  ${name.padEnd(14)}${title}`).join('\n')}
   --slice MS      how long a turn is (${FULL.sliceMs})
   --only TEXT     only contenders whose name has this in it; may be given again
   --quick         a rough run: fewer and shorter rounds, smaller counts, no pipelining
-  --report        measures nothing; writes docs/benchmarks.md and bench/figures.md from bench/results/
+  --report        measures nothing; writes docs/benchmarks.md and the pages of bench/ from bench/results/
 
 Raw figures are kept in bench/results/. The exit code is 1 if an aim was missed, and 2 if a case
 could not be measured or a contender failed the proof of its setting.`
