@@ -1,4 +1,4 @@
-/** The pages that a report writes: aims and charts for readers, and every figure beside the bench. */
+/** The pages that a report writes: charts for users, and the aims and every figure for contributors. */
 import type { Case, Claim, Findings, Table } from './case.js'
 
 /** When and where a case was measured. */
@@ -35,11 +35,18 @@ export function renewed(
   return next.replace(SUMMARY, `Of ${cells.length} aims, ${counts}`)
 }
 
-/** What was aimed at, and what came of it. */
+/** The section of the manual: the method and the charts. A case without charts has none. */
+export function pictures({ title, about }: Case, { remarks = [], charts }: Findings): string | undefined {
+  if (charts.length === 0) return undefined
+  const images = charts.map((chart) => `![${chart.title}](benchmarks/${chart.file}.svg)`)
+  return [`## ${title}`, about, ...remarks, ...images].join('\n\n')
+}
+
+/** The aims and their verdicts, with the method unless the manual has it. */
 export function aims({ title, about }: Case, { claims, remarks = [], charts }: Findings): string {
   const table = ['| aim | found | met |', '| --- | --- | --- |', ...claims.map(row)].join('\n')
-  const pictures = charts.map((chart) => `![${chart.title}](benchmarks/${chart.file}.svg)`)
-  return [`## ${title}`, about, ...(claims.length > 0 ? [table] : []), ...remarks, ...pictures].join('\n\n')
+  const method = charts.length === 0 ? [about, ...remarks] : []
+  return [`## ${title}`, ...method, ...(claims.length > 0 ? [table] : [])].join('\n\n')
 }
 
 function row({ aim, figure, verdict }: Claim): string {

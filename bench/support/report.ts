@@ -5,11 +5,12 @@ import { cpus } from 'node:os'
 import { format, resolveConfig } from 'prettier'
 import { findRedisServer } from '../../tools/redis-server.mjs'
 import type { Case, Findings } from './case.js'
-import { aims, figures, renewed, type Circumstances, type Result } from './pages.js'
+import { aims, figures, pictures, renewed, type Circumstances, type Result } from './pages.js'
 
 const ROOT = new URL('../../', import.meta.url)
 const RESULTS = new URL('bench/results/', ROOT)
 const PAGE = new URL('docs/benchmarks.md', ROOT)
+const AIMS = new URL('bench/aims.md', ROOT)
 const FIGURES = new URL('bench/figures.md', ROOT)
 const PICTURES = new URL('docs/benchmarks/', ROOT)
 
@@ -81,7 +82,10 @@ export async function report(cases: readonly Case[]): Promise<void> {
     const options = { ...(await resolveConfig(file)), parser: 'markdown', proseWrap: 'always' } as const
     writeFileSync(file, await format(page, options))
   }
-  await renew(PAGE, (one, { findings }) => aims(one, findings))
+  await renew(PAGE, (one, { findings }) => pictures(one, findings))
+  await renew(AIMS, (one, { findings }) => aims(one, findings))
   await renew(FIGURES, figures)
-  console.log(`\nwritten: docs/benchmarks.md, bench/figures.md, ${readdirSync(PICTURES).length} pictures`)
+  console.log(
+    `\nwritten: docs/benchmarks.md with ${readdirSync(PICTURES).length} pictures, bench/aims.md, bench/figures.md`,
+  )
 }
