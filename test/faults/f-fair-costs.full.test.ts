@@ -73,13 +73,15 @@ test('behind a silent head of the fair queue nobody spins', async () => {
   await scene.command('RPUSH', QUEUE, OTHER)
   await scene.command('ZADD', DEADLINES, Date.now() + 60_000, OTHER)
   const locks = Array.from({ length: 5 }, () => scene.holdfast().fairLock(NAME))
-  const waiting = locks.map((lock) => lock.tryAcquire({ waitTime: 1_500 }))
+  const controller = new AbortController()
+  const waiting = Promise.allSettled(locks.map((lock) => lock.acquire({ signal: controller.signal })))
   await eventually(async () => (await scene.command('LLEN', QUEUE)) === 6, 'all stand behind it')
   await sleep(300)
   await scene.forgetCalls()
   await sleep(1_000)
   expect(await scene.scripts()).toBe(0)
-  expect(await Promise.all(waiting)).toEqual([null, null, null, null, null])
+  controller.abort('enough')
+  expect(await waiting).toEqual(locks.map(() => ({ status: 'rejected', reason: 'enough' })))
 })
 
 test('only the head of the fair queue looks at the end of a TTL, the others sleep on', async () => {

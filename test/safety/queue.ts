@@ -10,8 +10,6 @@ const AFTERMATH_MS = 3_000
 const SILENT_MS = 1_000
 /** Until whoever comes next has sent it to the end. */
 const SOON_MS = 1_000
-/** A waiter whose message was lost sleeps until its next poll, which is longer than a place is kept in this run. */
-const POLL_MS = 5_000
 
 /** The last look that showed one waiter before another. */
 interface Place {
@@ -82,15 +80,16 @@ function overtaking(story: Story, { first, second, look }: Pair): Finding[] {
   const rollbacks = story.rollbacksOf(first.lock)
   const moves = story.faults.filter((fault) => rollbacks.some((rollback) => meets(fault, rollback)))
   const aftermaths = moves.map(({ to }) => ({ from: to, to: to + AFTERMATH_MS }))
+  // Lost messages are no excuse, because a waiter polls often enough to keep its place.
+  const silences = story
+    .troubles(first.process)
+    .filter((span) => !('fault' in span && span.fault === MESSAGES_LOST))
   // A busy machine stalls again and again: only the whole tells how long somebody was silent.
-  const own = joined(story.troubles(first.process)).map(({ from, to }) => ({
+  const own = joined(silences).map(({ from, to }) => ({
     from,
     to: to - from < SILENT_MS ? to : to + SOON_MS,
   }))
-  const untold = story.faults
-    .filter(({ fault, to }) => fault === MESSAGES_LOST && first.attempt.invokedAt <= to)
-    .map(({ to }) => ({ from: to, to: to + POLL_MS }))
-  const troubles = [...own, ...aftermaths, ...untold]
+  const troubles = [...own, ...aftermaths]
   if (troubles.some(({ from, to }) => from <= first.grantedAt && to >= look.from)) return []
   const what = `call ${second.call} was granted before ${first.call}, which was in front of it in the queue`
   return [{ check: 'order', lock: first.lock, at: second.grantedAt, what, calls: [first.call, second.call] }]

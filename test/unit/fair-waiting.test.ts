@@ -1,12 +1,13 @@
 /** How callers of a fair lock wait: when they look by themselves, and what of them is left. */
 import { expect, test } from 'vitest'
+import { pause } from '../../src/clock.js'
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
 import { FREE } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { HolderLock } from '../../src/locks/holder-lock.js'
-import { resolveHoldfastOptions } from '../../src/options/options.js'
-import { elsewhere, stage, watched, type Stage } from '../support/staged-engine.js'
+import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
+import { elsewhere, stage, StagedEngine, watched, type Stage } from '../support/staged-engine.js'
 
 function fairLock({ runtime }: Pick<Stage, 'runtime'>): HolderLock {
   return new HolderLock(runtime, { type: 'fair', name: 'x', title: 'x' }, true)
@@ -17,9 +18,18 @@ function fairElsewhere({ store, clock }: Stage): HolderLock {
   return fairLock({ runtime: new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })) })
 }
 
+/** A process that is subscribed but loses every message. Its requests take 60 ms to arrive. */
+function deafElsewhere({ store, clock }: Stage, options: HoldfastOptions = {}): HolderLock {
+  const engine = new StagedEngine(store)
+  engine.direction = (_operation, run) => pause(clock, 60, true).then(run)
+  const subscribe = engine.subscribe.bind(engine)
+  engine.subscribe = (topic) => subscribe(topic, () => undefined)
+  return fairLock({ runtime: new Runtime(engine, resolveHoldfastOptions({ ...options, clock })) })
+}
+
 const attemptsOf = (asked: readonly Operation[]) => asked.filter(({ op }) => op === 'fair.acquire').length
 
-test('the head looks every five seconds, those behind it every ten', async () => {
+test('every waiter polls every five seconds', async () => {
   const scene = stage()
   const { clock, engine } = scene
   await elsewhere(scene).acquire({ leaseTime: 3_600_000 })
@@ -34,8 +44,8 @@ test('the head looks every five seconds, those behind it every ten', async () =>
   await clock.advance(1)
   engine.asked.length = 0
   await clock.advance(60_000)
-  expect(attemptsOf(engine.asked) - headAlone).toBeGreaterThanOrEqual(5)
-  expect(attemptsOf(engine.asked) - headAlone).toBeLessThanOrEqual(7)
+  expect(attemptsOf(engine.asked) - headAlone).toBeGreaterThanOrEqual(11)
+  expect(attemptsOf(engine.asked) - headAlone).toBeLessThanOrEqual(13)
   expect([head.settled, behind.settled]).toEqual([false, false])
 })
 
@@ -87,6 +97,60 @@ test('a long pollInterval does not cost a waiter its place', async () => {
     expect(fair?.owners).toEqual([owner])
     expect(fair?.deadlines.get(owner ?? '')).toBeGreaterThan(clock.wall())
   }
+})
+
+test.each([600, 5_500])(
+  'a waiter that loses all messages keeps its place with a fairLockWaitTimeout of %i ms',
+  async (fairLockWaitTimeout) => {
+    for (let releaseAtMs = 100; releaseAtMs < 1_700; releaseAtMs += 500) {
+      const scene = stage({ fairLockWaitTimeout })
+      const { clock } = scene
+      const lease = await fairLock(scene).acquire({ leaseTime: 2_000 })
+      const deaf = deafElsewhere(scene, { fairLockWaitTimeout })
+      const served: string[] = []
+      for (const [who, lock] of Object.entries({ first: fairLock(scene), deaf, last: fairLock(scene) })) {
+        void lock.using({ leaseTime: 200 }, () => served.push(who))
+        await clock.advance(70)
+      }
+      await clock.advance(releaseAtMs)
+      await lease.release()
+      // Newcomers purge every expired place.
+      for (let ms = 0; ms < 12_000 && served.length < 3; ms += 50) {
+        await (await fairLock(scene).tryAcquire())?.release()
+        await clock.advance(50)
+      }
+      expect(served).toEqual(['first', 'deaf', 'last'])
+    }
+  },
+)
+
+test('a lost message costs a waiter behind the head at most five seconds', async () => {
+  const scene = stage()
+  const { clock } = scene
+  const lease = await fairLock(scene).acquire()
+  void fairLock(scene).using(() => undefined)
+  await clock.advance(1)
+  const second = watched(deafElsewhere(scene).acquire())
+  await clock.advance(200)
+  await lease.release()
+  await clock.advance(5_000)
+  expect(second.value).toMatchObject({ held: true })
+})
+
+test.each([
+  { position: 'at the head', ahead: 0 },
+  { position: 'behind the head', ahead: 1 },
+])('a waiter $position makes a last attempt before its waitTime ends', async ({ ahead }) => {
+  const scene = stage()
+  const { clock } = scene
+  const lease = await fairLock(scene).acquire()
+  for (let i = 0; i < ahead; i++) void fairLock(scene).using(() => undefined)
+  await clock.advance(1)
+  const waiter = watched(deafElsewhere(scene).tryAcquire({ waitTime: 2_000 }))
+  await clock.advance(1_650)
+  await lease.release()
+  await clock.advance(350)
+  expect(waiter.value).toMatchObject({ held: true })
 })
 
 test('behind a paused head of a free lock the pauses are bounded, and it ends with its place', async () => {

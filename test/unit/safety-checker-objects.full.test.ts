@@ -260,7 +260,7 @@ describe('a fair lock', () => {
     expect(history.found).toEqual(['order'])
   })
 
-  test('may pass over a waiter that lost its message, until its next poll', () => {
+  test('that passes over a waiter which lost its message is found', () => {
     const late = (t: number, fault: string) =>
       waiting()
         .fault(25, 35, null, fault)
@@ -271,8 +271,10 @@ describe('a fair lock', () => {
         .call(t + 30, '2.1#1', { ...granted(B), until: t + 900 })
         .release(t + 40, '2.1#1').found
     expect(late(2_000, 'links cut')).toContain('order')
-    expect(late(6_000, 'messages lost')).toContain('order')
-    expect(late(2_000, 'messages lost')).not.toContain('order')
+    expect(late(2_000, 'messages lost')).toContain('order')
+    // While the fault lasts, cut links explain the overtaking, and lost messages do not.
+    expect(late(32, 'links cut')).not.toContain('order')
+    expect(late(32, 'messages lost')).toContain('order')
   })
 
   test('that lets a newcomer in past the queue is found', () => {

@@ -2,12 +2,12 @@ import { diagnose } from '../../diagnostics.js'
 import type { QueuedReply } from '../../engine/operations.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
 import { ENTOMB_MS } from '../hold/compensation.js'
-import { BEHIND_MS } from '../targets/lock-types.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
+import { CAP_MS } from '../waiting/look-plan.js'
 import { typeOf } from '../targets/target.js'
 
-/** The longest poll interval for the head of the engine's queue. */
-const HEAD_MS = 5_000
+/** The last attempt starts this long before `waitTime` ends, which is also the deadline for its reply. */
+const LAST_ATTEMPT_MS = 250
 const FLOOR_MS = 50
 const SPREAD = { spread: true } as const
 /** A live head would claim a free lock within this time. */
@@ -23,8 +23,8 @@ export function placeMs(runtime: LockRuntime, call: LockCall): number {
 }
 
 /**
- * Plans the wait of a call in the engine's queue. Only the head can get the lock, so the others sleep until
- * the head's place may have expired.
+ * Plans the wait of a call in the engine's queue. The head retries when the holder's TTL ends, and the others
+ * when the head's place may have expired. All of them also poll, in case a message is lost.
  */
 export function busyInLine(
   { ttlMs, holder, head, headMs }: QueuedReply,
@@ -32,20 +32,37 @@ export function busyInLine(
   waitMs: number,
 ): Busy {
   const seen = holder === '' ? undefined : { holder, ttlMs }
-  if (head !== call.owner) {
-    const free = ttlMs === -2
-    const capMs = free ? SILENT_HEAD_MS : BEHIND_MS
-    return new Busy(seen, {
-      untilMs: headMs,
-      floorMs: FLOOR_MS,
-      capMs,
-      strict: true,
-      ...(free ? {} : SPREAD),
-    })
+  const lastMs = untilLastAttemptMs(call)
+  if (head === call.owner) {
+    // The head's place expires `waitMs` after the holder's TTL.
+    const capMs = Math.min(pollMs(Math.max(0, ttlMs) + waitMs / 3), lastMs)
+    return new Busy(seen, { untilMs: ttlMs, floorMs: 5, capMs, strict: true })
   }
-  // Retry often enough to keep the place, which expires `waitMs` after the holder's TTL.
-  const capMs = Math.max(FLOOR_MS, Math.min(HEAD_MS, Math.max(0, ttlMs) + waitMs / 3))
-  return new Busy(seen, { untilMs: ttlMs, floorMs: 5, capMs, strict: true })
+  // This waiter can become the head at any moment without a message, and its place may then expire after only
+  // `waitMs`. A place that is kept for the call's own `waitTime` outlasts the call.
+  const expires = typeOf(call.target).engineQueue === true && call.options.waitTimeMs === Infinity
+  const capMs = Math.min(pollMs(expires ? waitMs / 3 : Infinity), lastMs)
+  const spread = ttlMs !== -2 && capMs < lastMs
+  return new Busy(seen, {
+    untilMs: headMs,
+    floorMs: FLOOR_MS,
+    capMs,
+    strict: true,
+    ...(spread ? SPREAD : {}),
+  })
+}
+
+function pollMs(atMostMs: number): number {
+  return Math.max(FLOOR_MS, Math.min(CAP_MS, atMostMs))
+}
+
+/**
+ * The time until a fair lock's waiter makes its last attempt, so that a lost message does not make it time
+ * out on a lock that is kept free for it. `Infinity` if the attempt just made was late enough.
+ */
+function untilLastAttemptMs({ target, restMs }: LockCall): number {
+  const due = typeOf(target).engineQueue === true && restMs > 2 * LAST_ATTEMPT_MS
+  return due ? restMs - LAST_ATTEMPT_MS : Infinity
 }
 
 /**

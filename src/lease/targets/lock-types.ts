@@ -5,10 +5,10 @@ import type { LockTypeName, LockType } from './target.js'
 const NO_LINE = { waitMs: 0, join: false, placed: false }
 
 /**
- * The longest poll interval behind the head of the engine's queue. A waiter that should check sooner is
- * notified.
+ * A new head of the engine's queue is notified if something is due within this time. It is the longest poll
+ * interval of any released version, since those share the queue.
  */
-export const BEHIND_MS = 10_000
+const NOTIFY_WITHIN_MS = 10_000
 
 /** What all locks on a hash of owners have in common. */
 const hash: LockType = {
@@ -45,10 +45,16 @@ const fair: LockType = {
     const { leaseMs, line = NO_LINE } = terms
     // A re-entering owner already holds the lock, so it skips the engine's queue.
     if (terms.count > 1) return hash.acquire(target, owner, terms)
-    return { op: 'fair.acquire', name: target.name, owner, leaseMs, ...line, lookMs: BEHIND_MS }
+    return { op: 'fair.acquire', name: target.name, owner, leaseMs, ...line, lookMs: NOTIFY_WITHIN_MS }
   },
   release: ({ name }, owner, { keepMs, entombMs }) => ({ op: 'fair.release', name, owner, keepMs, entombMs }),
-  abandon: ({ name }, owner, terms) => ({ op: 'fair.abandon', name, owner, ...terms, lookMs: BEHIND_MS }),
+  abandon: ({ name }, owner, terms) => ({
+    op: 'fair.abandon',
+    name,
+    owner,
+    ...terms,
+    lookMs: NOTIFY_WITHIN_MS,
+  }),
   force: ({ name }, owners) => ({ op: 'fair.force', name, owners }),
 }
 
