@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, realpathSync } from 'node:fs'
+import { readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { createConnection } from 'mysql2/promise'
 import { PASSWORD, programsOf, urlOf, USER } from './access.js'
@@ -81,7 +81,11 @@ function start(brand: Brand, programName: string, options: DatabaseOptions): Pro
   const given = argsOf({ ...(options.fast === true ? FAST : {}), ...options.settings })
   const recipe = {
     name: brand.name,
-    prepare: (dir: string) => newData(dir, brand.making(program, common)),
+    prepare: async (dir: string) => {
+      await newData(dir, brand.making(program, common))
+      // It holds MySQL's `server_uuid`, and servers with the same one cannot replicate.
+      rmSync(join(dir, 'data', 'auto.cnf'), { force: true })
+    },
     program,
     args: (dir: string, port: number) => [
       ...common,

@@ -8,14 +8,19 @@ import { type DatabaseOptions, type DatabaseServer, startServer } from './server
 const USUAL = { jit: 'off', listen_addresses: '127.0.0.1', unix_socket_directories: '' }
 const FAST = { fsync: 'off', synchronous_commit: 'off', full_page_writes: 'off' }
 
+export interface PostgresOptions extends DatabaseOptions {
+  /** Fills `dir`/data. Omitted: the data of a new server. */
+  readonly prepare?: ((dir: string) => Promise<void>) | undefined
+}
+
 /** Starts a PostgreSQL and resolves when it takes logins. */
-export function startPostgres(options: DatabaseOptions = {}): Promise<DatabaseServer> {
+export function startPostgres(options: PostgresOptions = {}): Promise<DatabaseServer> {
   const programs = programsOf('postgres', options.version)
   const settings = { ...USUAL, ...(options.fast === true ? FAST : {}), ...options.settings }
   const given = Object.entries(settings).flatMap(([name, value]) => ['-c', `${name}=${value}`])
   const recipe = {
     name: 'postgres',
-    prepare: (dir: string) => newData(dir, making(programs)),
+    prepare: options.prepare ?? ((dir: string) => newData(dir, making(programs))),
     program: join(programs, 'postgres'),
     args: (dir: string, port: number) => ['-D', join(dir, 'data'), '-p', String(port), ...given],
     url: (port: number) => urlOf('postgres', port, 'postgres'),
