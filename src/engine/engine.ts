@@ -116,6 +116,8 @@ export interface Engine {
   readonly keyPrefix: string
   /** Replies and messages arrive over connections, so they are seen only when the event loop reads them. */
   readonly linked?: true
+  /** Its idle connections let the process exit, so running callbacks and leader terms have to keep it alive. */
+  readonly unreferenced?: true
   /**
    * How long a grant or renewal can be trusted, whatever lease time was requested. Holders renew before this time is
    * over. If it is undefined, the whole lease time can be trusted.
@@ -135,6 +137,8 @@ export interface Engine {
   readonly whereabouts?: { readonly address: string; readonly trouble: Error | undefined }
   /** Reopens the engine's own connections, never the user's. It is called when commands repeatedly go unanswered. */
   reopen?(): void
+  /** Makes an engine that closes idle connections keep one open whenever `isNeeded` returns true. */
+  stayConnectedWhile?(isNeeded: () => boolean): void
   /**
    * Atomically executes one operation. Rejects with {@link EngineError} only. No time-out of its own.
    * Implemented for [Redis](./redis/redis-engine.ts), [databases](./sql/sql-engine.ts),

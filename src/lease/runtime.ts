@@ -4,6 +4,7 @@ import { systemClock, type Clock } from '../clock.js'
 import type { Engine } from '../engine/engine.js'
 import { ClosedError } from '../errors.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
+import { ProcessRef } from '../util/process-ref.js'
 import { endedWithin } from '../within.js'
 import type { Call } from './commands/call.js'
 import { Chain } from './commands/chain.js'
@@ -43,6 +44,7 @@ export class Runtime implements LockRuntime {
   readonly readWriteOrders: Map<string, ReadWriteOrder> = new Map<string, ReadWriteOrder>()
   readonly scope: Scope = new Scope()
   readonly callSites: CallSites = new CallSites()
+  readonly processRef: ProcessRef
   readonly queues: LockQueues
   readonly longWaits: LongWaits
   readonly presence: Presence
@@ -73,6 +75,8 @@ export class Runtime implements LockRuntime {
       timeoutMs: settings.lockWatchdogTimeout,
       onRenewed: tellForgotten,
     })
+    engine.stayConnectedWhile?.(() => this.watchdog.holds().some(({ renewable }) => renewable))
+    this.processRef = new ProcessRef(engine.unreferenced === true)
     this.compensations = new Compensations(this.commands, clock)
     this.queues = new LockQueues(this)
     this.longWaits = new LongWaits(this, () => this.#calls.all())
@@ -235,6 +239,7 @@ export class Runtime implements LockRuntime {
     this.longWaits.close()
     this.openPermits.close()
     this.scope.close()
+    this.processRef.close()
     this.commands.close()
     await this.commands.engine.close()
   }

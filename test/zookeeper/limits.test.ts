@@ -11,6 +11,7 @@ import { parseZooKeeperAddress } from '../../src/engine/zookeeper/client/address
 import { ZooKeeperStore } from '../../src/engine/zookeeper/zookeeper-store.js'
 import { Holdfast, UnavailableError } from '../../src/index.js'
 import { hearWarnings } from '../contract/hear.js'
+import { lifetimeTests } from '../support/lifetime.suite.js'
 import { startSeeded } from '../support/zookeeper/seeded.js'
 import { ask } from '../support/zookeeper/server.js'
 import { openAt } from '../support/zookeeper/session.js'
@@ -264,4 +265,8 @@ describe('minHold', () => {
       /\[HOLDFAST_MIN_HOLD\] HoldfastWarning: Lock 'exiting' has \d+ ms of its minHold left/,
     )
   })
+})
+
+describe('process lifetime', () => {
+  lifetimeTests(() => scene.server.url, ['lock', 'multiLock', 'leader', 'campaign'])
 })

@@ -70,6 +70,7 @@ export class LineEngine implements Engine {
   readonly name: string
   readonly keyPrefix = ''
   readonly ordered = true
+  readonly unreferenced = true
   readonly #store: LineStore
   readonly #clock: Clock
   readonly #patienceMs: number

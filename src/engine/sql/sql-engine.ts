@@ -57,6 +57,7 @@ export class SqlEngine implements Engine {
   readonly name: string
   readonly keyPrefix = ''
   readonly linked = true
+  readonly unreferenced = true
   /** Each name costs a round trip inside the transaction. */
   readonly maxNames = 100
   readonly #connections: Connections

@@ -48,6 +48,16 @@ export class HeldTerm extends HeldFencedLease implements Term {
   readonly #resigned = new AbortController()
   #ended: AbortSignal | undefined
 
+  /** A term keeps the process alive until it ends, because a leader may do nothing but wait for its signal. */
+  constructor(runtime: HoldRuntime, terms: LeaseTerms) {
+    const onEnd = (): void => {
+      runtime.processRef.unref()
+      terms.onEnd?.()
+    }
+    super(runtime, { ...terms, onEnd })
+    runtime.processRef.ref()
+  }
+
   override get signal(): AbortSignal {
     const lost = super.signal
     if (this.#ended === undefined) {

@@ -1,4 +1,5 @@
 import type { ReleaseOutcome } from '../../diagnostics.js'
+import type { ProcessRef } from '../../util/process-ref.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Compensations } from './compensation.js'
 import type { OpenPermits } from './open-permits.js'
@@ -12,6 +13,8 @@ export interface HoldRuntime extends CallRuntime {
   readonly compensations: Compensations
   readonly openPermits: OpenPermits
   readonly scope: Scope
+  /** Counts running callbacks and leader terms. */
+  readonly processRef: ProcessRef
   /**
    * The local caller to hand the lock to after the hold's last lease. Undefined if none is waiting, or if it
    * is the turn of other processes.

@@ -342,6 +342,7 @@ export class HeldLease implements Lease, HoldLease {
     const frame = takeFrame()
     const entry: Entry = { frame, shows, open: open || this.#insideRun }
     this.#running += 1
+    this.#runtime.processRef.ref()
     return frame.wait(
       () => {
         this.assertLive()
@@ -349,6 +350,7 @@ export class HeldLease implements Lease, HoldLease {
       },
       () => {
         this.#running -= 1
+        this.#runtime.processRef.unref()
         closeEntry(entry)
         giveBackFrame(frame)
       },
@@ -364,6 +366,7 @@ export class HeldLease implements Lease, HoldLease {
     const frame = takeFrame()
     const steps = leases.map((lease) => {
       lease.#running += 1
+      lease.#runtime.processRef.ref()
       const entry: Entry = { frame, shows: terms.shows, open: terms.open || lease.#insideRun }
       return { scope: lease.#runtime.scope, target: lease.#target, lease, entry }
     })
@@ -375,6 +378,7 @@ export class HeldLease implements Lease, HoldLease {
       () => {
         for (const { lease, entry } of steps) {
           lease.#running -= 1
+          lease.#runtime.processRef.unref()
           closeEntry(entry)
         }
         giveBackFrame(frame)

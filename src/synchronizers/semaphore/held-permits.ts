@@ -82,8 +82,10 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
   work<T>(callback: () => T | PromiseLike<T>): Promise<T> {
     const frame = takeFrame()
     this.frame = frame
+    this.#runtime.processRef.ref()
     return frame.wait(callback, () => {
       this.frame = undefined
+      this.#runtime.processRef.unref()
       giveBackFrame(frame)
     })
   }

@@ -1,0 +1,38 @@
+/** The child of lifetime.suite.ts. Prints what it does, and whether the process would have exited meanwhile. */
+import { Holdfast } from '../../src/index.js'
+
+const [url = '', ...objects] = process.argv.slice(2)
+const holdfast = await Holdfast.connect(url)
+
+/** Waits on a timer that does not keep the process alive, so it resolves only if something else does. */
+function survive(what: string): Promise<void> {
+  return new Promise((resolve) => {
+    setTimeout(() => resolve(console.log(what)), 100).unref()
+  })
+}
+
+const steps: Record<string, (work: () => Promise<void>) => Promise<unknown>> = {
+  lock: (work) => holdfast.lock('lock').using(work),
+  multiLock: (work) => holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]).using(work),
+  semaphore: (work) => holdfast.semaphore('semaphore', { permits: 1 }).using(work),
+  leader: (work) => holdfast.leader('leader').run(work),
+  campaign: async (work) => {
+    const term = await holdfast.leader('campaign').campaign()
+    await work()
+    await term.resign()
+  },
+  // These two end the program, which has to exit by itself.
+  idle: async () => {
+    await holdfast.lock('idle').acquire()
+    console.log('idle')
+  },
+  close: async () => {
+    await holdfast.leader('closed').campaign()
+    await new Promise<void>((started) => {
+      void holdfast.lock('endless').using(() => new Promise(() => started()))
+    })
+    await holdfast.close({ drain: 0 })
+    console.log('close')
+  },
+}
+for (const name of objects) await steps[name]?.(() => survive(name))

@@ -1,0 +1,32 @@
+/** What keeps a process alive on a store whose idle connections do not. */
+import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { test } from 'vitest'
+
+const program = fileURLToPath(new URL('lifetime.program.ts', import.meta.url))
+
+/** Runs the steps in a child process, which has to exit by itself with code 0. Resolves to those it finished. */
+async function run(url: string, steps: readonly string[]): Promise<readonly string[]> {
+  const args = ['--import', 'tsx', '--no-warnings', program, url, ...steps]
+  const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 50_000 })
+  return stdout.trim().split('\n')
+}
+
+/** Declares the tests. `objects` are steps of the program that the store supports. */
+export function lifetimeTests(url: () => string, objects: readonly string[]): void {
+  test.concurrent(
+    'callbacks and terms keep the process alive, and a held lease does not',
+    async ({ expect }) => {
+      const steps = [...objects, 'idle']
+      expect(await run(url(), steps)).toEqual(steps)
+    },
+  )
+
+  test.concurrent(
+    'a callback that never ends does not keep the process alive after close()',
+    async ({ expect }) => {
+      expect(await run(url(), ['close'])).toEqual(['close'])
+    },
+  )
+}
