@@ -4,6 +4,7 @@ import './running/descriptors.js'
 import { writeSync } from 'node:fs'
 import { Writable } from 'node:stream'
 import { isatty } from 'node:tty'
+import { enableCompileCache } from './compile-cache.js'
 import { codeOfSignal } from './exit.js'
 import { ENDS } from './interruptible.js'
 import { say } from './output/print.js'
@@ -72,3 +73,5 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
 
 // Node has no listener under --no-warnings.
 if (process.listenerCount('warning') > 0) process.removeAllListeners('warning').on('warning', printWarning)
+
+enableCompileCache()
