@@ -16,11 +16,17 @@ export async function allLocks(
   return locks.sort((one, other) => (one.name < other.name ? -1 : 1))
 }
 
+/** Returns the held lock with exactly this name. Its holders' processes are found by a scan. */
+export async function lockNamed(holdfast: Holdfast, name: string): Promise<LockInUse | undefined> {
+  const [lock] = await allLocks(holdfast, name.replace(/[\\*?[\]^]/g, '\\$&'))
+  return lock
+}
+
 /** Returns the lock with this name, or undefined if it is free. @throws Exit if the name holds other data */
 export async function findLock(holdfast: Holdfast, name: string): Promise<LockInUse | undefined> {
   // What seems to be other data may be a lock that was acquired between the two reads.
   for (let attempt = 1; attempt <= ATTEMPTS; attempt++) {
-    const [lock] = await allLocks(holdfast, name.replace(/[\\*?[\]^]/g, '\\$&'))
+    const lock = await lockNamed(holdfast, name)
     if (lock !== undefined || !(await holdsOtherData(holdfast, name))) return lock
   }
   throw await otherData(holdfast, name)

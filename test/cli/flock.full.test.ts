@@ -3,8 +3,10 @@ import { randomUUID } from 'node:crypto'
 import { constants, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { Holdfast } from '../../src/index.js'
 import { rulesFor } from '../support/acl-page.js'
+import { eventually } from '../support/eventually.js'
 import { startProxy } from '../support/proxy.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 import { begin, holdfast, onTerminal, PROGRAM, watched, type Answer } from './shell.js'
@@ -133,6 +135,46 @@ test('a busy lock names the --holder, its host and its pid, even without waiting
   )
   holder.type('\n')
   await holder.ended
+})
+
+test('busy permits name up to three processes, once each', async () => {
+  // One letter per permit. The holder `-` publishes no identity.
+  const semaphores = { 'all[1]*': 'aab', unknown: 'a-', many: 'dcba' }
+  await Promise.all(
+    ['a', 'b', 'c', 'd', '-'].map(async (letter) => {
+      const identity = letter !== '-' && { name: letter, host: 'host' }
+      const holder = await Holdfast.connect(server.url, { identity })
+      onTestFinished(() => holder.close({ drain: 0 }))
+      for (const [name, letters] of Object.entries(semaphores))
+        for (const one of letters)
+          if (one === letter) await holder.permitSemaphore(name, { permits: letters.length }).acquire()
+    }),
+  )
+  const published = async () =>
+    (await holdfast(server.url, 'ls', '--json')).out.match(/"host":"host"/g)?.length
+  await eventually(async () => (await published()) === 8, 'the permits are published', 50_000)
+  const answers = await Promise.all(
+    Object.entries(semaphores).map(([name, { length }]) =>
+      run('-nv', name, `--permits=${length}`, '--', 'true'),
+    ),
+  )
+  const [a, b, c] = ['a', 'b', 'c'].map((letter) => `${letter}@host, pid ${process.pid}`)
+  expect(answers).toMatchObject([
+    { code: 1, err: `holdfast: 'all[1]*' is still held by ${a}; ${b}\n` },
+    { code: 1, err: `holdfast: 'unknown' is still held by ${a} and others\n` },
+    { code: 1, err: `holdfast: 'many' is still held by ${a}; ${b}; ${c} and others\n` },
+  ])
+})
+
+test('busy permits are reported without holders if the scan for them gets no answer', async () => {
+  const holder = await Holdfast.connect(server.url)
+  onTestFinished(() => holder.close({ drain: 0 }))
+  await holder.permitSemaphore('crowded', { permits: 1 }).acquire()
+  using proxy = await startProxy({ port: server.port })
+  const scan = proxy.holdRequests(/^SCAN /i)
+  const busy = begin(proxy.url, 'run', '-nv', '-E', '75', 'crowded', '--permits', '1', '--', 'true')
+  await scan.caught()
+  expect(await busy.ended).toMatchObject({ code: 75, err: "holdfast: 'crowded' is busy\n" })
 })
 
 test('reading the holder of a busy lock does not scan, and TERM ends it', async () => {

@@ -1,15 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { WaitTimeoutError, type Holder, type Holdfast } from 'holdfast'
+import { WaitTimeoutError, type Holdfast } from 'holdfast'
 import { connected, type Place } from '../connection.js'
 import { CODES, Exit } from '../exit.js'
 import { interruptible, unlessAborted } from '../interruptible.js'
-import { who } from '../output/locks.js'
 import { isWatched, say } from '../output/print.js'
 import { quoted } from '../output/text.js'
 import { isNested, nestedMessage } from '../running/nesting.js'
 import { monotonicMs } from '../running/protocol.js'
 import { supervise } from '../running/supervise.js'
-import { holderOf, isHeldByParent } from './holders.js'
+import { describeHolders, isHeldByParent } from './holders.js'
 import { take, type AnyHeld, type LockChoice } from './lock-options.js'
 import { exitCodeOf, prepare, wasAskedToEnd, type HolderOptions, type Words } from './under-lock.js'
 
@@ -89,10 +88,7 @@ async function acquire(holdfast: Holdfast, name: string, wait: Wait): Promise<An
   })
   if (held !== undefined) return held
   if (!verbose) throw new Exit(conflictExitCode, '')
-  const holder = await unlessAborted(signal, holderOf(holdfast, name, wait))
-  throw new Exit(conflictExitCode, busyMessage(name, holder))
-}
-
-function busyMessage(name: string, holder: Holder | undefined): string {
-  return `${quoted(name)} is ${holder === undefined ? 'busy' : `still held by ${who(holder)}`}`
+  const holders = await unlessAborted(signal, describeHolders(holdfast, name, wait))
+  const state = holders === undefined ? 'busy' : `still held by ${holders}`
+  throw new Exit(conflictExitCode, `${quoted(name)} is ${state}`)
 }
