@@ -1,8 +1,14 @@
 /** What the command line adds to a command: start-up time and memory. */
-import { execFile } from 'node:child_process'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { rootCertificates } from 'node:tls'
 import { fileURLToPath } from 'node:url'
-import { promisify } from 'node:util'
-import { interval, type Bench, type Case, type Findings } from '../support/case.js'
+import { interval, together, type Bench, type Case, type Findings } from '../support/case.js'
 import { atMost } from '../support/claims.js'
 import { estimate, ratios, shuffled } from '../support/statistics.js'
 
@@ -11,27 +17,74 @@ const MORE_ROUNDS = 4
 const MAX_RATIO = 3
 const KIB = 1_024
 
+/** The least that any wrapper on ioredis does. */
+const MINIMAL = `
+  const { Redis } = require(${JSON.stringify(createRequire(PROGRAM).resolve('ioredis'))})
+  const redis = new Redis(process.env.HOLDFAST_URL)
+  redis.set('bench:minimal', 1, 'NX').then(async () => {
+    require('node:child_process').spawnSync('true')
+    await redis.del('bench:minimal')
+    redis.disconnect()
+  })`
+
+const CONTENDERS = {
+  node: { title: '`node -e 0`', args: ['-e', '0'] },
+  minimal: { title: 'only ioredis: `SET NX`, `true`, `DEL`', args: ['-e', MINIMAL] },
+  run: { title: '`holdfast run x -- true`', args: [PROGRAM, 'run', 'bench:cli', '--', 'true'] },
+} as const
+const NAMES = ['node', 'minimal', 'run'] as const
+
 /** Prints the memory of the command's parent, which is the guardian, and of the guardian's parent. Linux only. */
 const MEMORY = 'read -r _ _ _ supervisor _ </proc/$PPID/stat; cat /proc/$PPID/status /proc/$supervisor/status'
 
-const node = (args: readonly string[], env: NodeJS.ProcessEnv) =>
-  promisify(execFile)(process.execPath, args, { env })
-
-interface Times {
-  readonly node: number[]
-  readonly run: number[]
+/** Runs Node as cron would, without a terminal, and returns its output. */
+async function node(args: readonly string[], env: NodeJS.ProcessEnv): Promise<string> {
+  const child = spawn(process.execPath, args, { env, detached: true, stdio: ['ignore', 'pipe', 'inherit'] })
+  const [output] = await Promise.all([text(child.stdout), once(child, 'close')])
+  if (child.exitCode !== 0) throw new Error(`node ${args.join(' ')} failed`)
+  return output
 }
 
-async function sideBySide({ server, rounds }: Bench, env: NodeJS.ProcessEnv): Promise<Times> {
-  const args = { node: ['-e', '0'], run: [PROGRAM, '--url', server.url, 'run', 'bench:cli', '--', 'true'] }
-  const times: Times = { node: [], run: [] }
+async function startUp({ rounds }: Bench, env: NodeJS.ProcessEnv): Promise<Findings> {
+  const condition = `${'NODE_EXTRA_CA_CERTS' in env ? 'with' : 'without'} \`NODE_EXTRA_CA_CERTS\``
+  const times = { node: [] as number[], minimal: [] as number[], run: [] as number[] }
+  // Fills the caches of the file system, the server and Node.
+  for (const name of NAMES) await node(CONTENDERS[name].args, env)
   for (let round = 0; round < rounds * MORE_ROUNDS; round++)
-    for (const name of shuffled(['node', 'run'] as const, round)) {
+    for (const name of shuffled(NAMES, round)) {
       const begun = performance.now()
-      await node(args[name], env)
+      await node(CONTENDERS[name].args, env)
       times[name].push(performance.now() - begun)
     }
-  return times
+  const ratio = (name: keyof typeof times) => estimate(ratios(times[name], times.node))
+  const aim = `${CONTENDERS.run.title} ≤ ${MAX_RATIO} × ${CONTENDERS.node.title}, ${condition}`
+  const rows = NAMES.map(
+    (name) => [CONTENDERS[name].title, interval(estimate(times[name]), 0), interval(ratio(name))] as const,
+  )
+  return {
+    claims: [atMost(aim, ratio('run'), MAX_RATIO)],
+    tables: [{ title: `Start-up ${condition}`, columns: ['ms', '× `node -e 0`'], rows }],
+    charts: [],
+    raw: { condition, times },
+  }
+}
+
+async function memory({ rounds }: Bench, env: NodeJS.ProcessEnv): Promise<Findings> {
+  const statuses: string[] = []
+  for (let round = 0; round < rounds; round++)
+    statuses.push(await node([PROGRAM, 'run', 'bench:cli', '-c', MEMORY], env))
+  const totals = (field: string): number[] => statuses.map((status) => total(status, field))
+  const [resident, anonymous] = [totals('VmRSS'), totals('RssAnon')]
+  const rows = [
+    ['resident', interval(estimate(resident), 0)],
+    ['not shared with other processes', interval(estimate(anonymous), 0)],
+  ] as const
+  return {
+    claims: [],
+    tables: [{ title: 'Memory of `holdfast` and its guardian', columns: ['MiB'], rows }],
+    charts: [],
+    raw: { resident, anonymous },
+  }
 }
 
 /** The sum of a field of /proc/PID/status over both processes, in MiB. */
@@ -44,45 +97,22 @@ function total(status: string, field: string): number {
 export const commandLine: Case = {
   name: 'cli',
   title: 'The command line',
-  about: 'Elapsed times on Redis, in alternation.',
+  about:
+    'Elapsed times on Redis, in alternation. `NODE_EXTRA_CA_CERTS` slows down every start of Node, which lowers ' +
+    'the ratio, so both conditions are measured.',
   async run(bench): Promise<Findings> {
-    const env = { PATH: process.env['PATH'] }
-    // Extra certificates slow down every start of Node, which flatters the ratio, so they get their own figure.
-    const certificates = process.env['NODE_EXTRA_CA_CERTS']
-    const settings = [
-      { label: '', env },
-      ...(certificates === undefined
-        ? []
-        : [{ label: ', with `NODE_EXTRA_CA_CERTS`', env: { ...env, NODE_EXTRA_CA_CERTS: certificates } }]),
-    ]
-    const measured = []
-    for (const setting of settings)
-      measured.push({ label: setting.label, ...(await sideBySide(bench, setting.env)) })
-    const statuses: string[] = []
-    for (let round = 0; round < bench.rounds; round++)
-      statuses.push(
-        (await node([PROGRAM, '--url', bench.server.url, 'run', 'bench:cli', '-c', MEMORY], env)).stdout,
-      )
-    const memory = (field: string): string => interval(estimate(statuses.map((one) => total(one, field))), 0)
-    const rows: readonly (readonly [string, string])[] = [
-      ...measured.flatMap(({ label, node, run }) => [
-        [`\`node -e 0\`${label}, ms`, interval(estimate(node), 0)] as const,
-        [`\`holdfast run x -- true\`${label}, ms`, interval(estimate(run), 0)] as const,
-      ]),
-      ['resident memory of `holdfast` and its guardian, MiB', memory('VmRSS')],
-      ['the part of it that is not shared with other processes, MiB', memory('RssAnon')],
-    ]
-    return {
-      claims: measured.map(({ label, node, run }) =>
-        atMost(
-          `\`holdfast run x -- true\` ≤ ${MAX_RATIO} × \`node -e 0\`${label}`,
-          estimate(ratios(run, node)),
-          MAX_RATIO,
-        ),
-      ),
-      tables: [{ title: 'One run', columns: ['median (95 %)'], rows }],
-      charts: [],
-      raw: { measured },
+    const folder = mkdtempSync(join(tmpdir(), 'holdfast-bench-'))
+    const certificates = join(folder, 'certificates.pem')
+    const env = { PATH: process.env['PATH'], HOLDFAST_URL: bench.server.url, XDG_CACHE_HOME: folder }
+    try {
+      writeFileSync(certificates, rootCertificates.join('\n'))
+      return together([
+        await startUp(bench, env),
+        await startUp(bench, { ...env, NODE_EXTRA_CA_CERTS: certificates }),
+        await memory(bench, env),
+      ])
+    } finally {
+      rmSync(folder, { recursive: true })
     }
   },
 }
