@@ -20,7 +20,7 @@ export async function open({ url }) {
   await redis.script('LOAD', source)
   subscriber.on('message', async (_, sentAt) => {
     const name = `bench:message:${process.pid}:${taken.length}:${sentAt}`
-    await redis.evalsha(sha, 2, name, `${name}:tombstone`, 'owner:1', '1', '1000')
+    await redis.evalsha(sha, 3, name, `${name}:tombstone`, `${name}:reservation`, 'owner:1', '1', '1000', '0')
     taken.push(now() - Number(sentAt))
   })
   await subscriber.subscribe(`bench:to:${process.pid}`)

@@ -25,8 +25,8 @@ export async function limit(server: RedisServer, connections: number): Promise<n
   if (found === undefined) return undefined
   const { sha, source } = lockAcquire.script
   await server.send('SCRIPT', 'LOAD', source)
-  const names = ['limit:__rand_int__', 'limit:tombstone:__rand_int__']
-  const command = ['EVALSHA', sha, '2', ...names, 'owner:1', '1', TTL_MS]
+  const names = ['limit:__rand_int__', 'limit:tombstone:__rand_int__', 'limit:reservation:__rand_int__']
+  const command = ['EVALSHA', sha, '3', ...names, 'owner:1', '1', TTL_MS, '0']
   const count = connections === 1 ? REQUESTS / 5 : REQUESTS
   const how = ['-p', server.port, '-c', connections, '-n', count, '-r', 1e9, '--csv'].map(String)
   const env = { ...process.env, LD_LIBRARY_PATH: found.libraries }

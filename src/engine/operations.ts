@@ -13,6 +13,7 @@ import type { MutexOperation, MutexReplies } from './operations/mutex.js'
 import type { PermitsOperation, PermitsReplies } from './operations/permits.js'
 import type { PresenceOperation, PresenceReplies } from './operations/presence.js'
 import type { ReadWriteOperation, ReadWriteReplies } from './operations/read-write.js'
+import type { ReservationReplies, ReservationSet } from './operations/reservation.js'
 import type { SemaphoreOperation, SemaphoreReplies } from './operations/semaphore.js'
 import type { ServerOperation, ServerReplies } from './operations/server.js'
 import type { SpinOperation, SpinReplies } from './operations/spin.js'
@@ -29,6 +30,7 @@ export type * from './operations/mutex.js'
 export type * from './operations/permits.js'
 export type * from './operations/presence.js'
 export type * from './operations/read-write.js'
+export type * from './operations/reservation.js'
 export type * from './operations/semaphore.js'
 export type * from './operations/server.js'
 export type * from './operations/spin.js'
@@ -45,6 +47,7 @@ export type Operation =
   | PresenceOperation
   | LockOperation
   | ReadWriteOperation
+  | ReservationSet
   | MutexOperation
   | FairOperation
   | FencedOperation
@@ -63,6 +66,7 @@ export interface Replies
     PresenceReplies,
     LockReplies,
     ReadWriteReplies,
+    ReservationReplies,
     MutexReplies,
     FairReplies,
     FencedReplies,

@@ -15,12 +15,12 @@ const SCRIPTS: Readonly<Record<ObjectKind, readonly string[]>> = {
   fairLock: ['lock', 'fair'],
   fencedLock: ['lock', 'fenced'],
   spinLock: ['lock', 'spin'],
-  readWriteLock: ['read', 'write', 'lock/leave', 'lock/renew'],
+  readWriteLock: ['read', 'write', 'lock/leave', 'lock/renew', 'lock/reserve'],
   mutex: ['mutex'],
   multiLock: ['lock', 'multi'],
   redLock: ['lock', 'server'],
-  semaphore: ['semaphore'],
-  permitSemaphore: ['permits'],
+  semaphore: ['semaphore', 'mutex/reserve'],
+  permitSemaphore: ['permits', 'mutex/reserve'],
   countDownLatch: ['latch'],
   watch: ['watch'],
   redisGuard: ['guard'],
@@ -92,8 +92,9 @@ describe('what an object needs', () => {
       'utf8',
     )
     expect(derived.length).toBeGreaterThan(8)
-    // A latch's round is one of its requests.
-    expect(derived.filter((name) => name !== 'roundKey' && !needs.includes(name))).toEqual([])
+    // These return one of the other keys or channels.
+    const covered = ['roundKey', 'reservationKey', 'channelOf']
+    expect(derived.filter((name) => !covered.includes(name) && !needs.includes(name))).toEqual([])
   })
 
   it('has the form that its pattern says', () => {

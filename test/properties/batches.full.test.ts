@@ -17,7 +17,7 @@ const BROKEN: readonly (readonly [what: string, Change])[] = [
   ],
   [
     'a call gets the arguments of the next one',
-    { script: 'lock/acquire, many', from: 'ARGV[i * 3]}', to: 'ARGV[i * 3 + 3] or ARGV[i * 3]}' },
+    { script: 'lock/acquire, many', from: 'ARGV[i * 4 - 1],', to: 'ARGV[i * 4 + 3] or ARGV[i * 4 - 1],' },
   ],
   [
     'the last call is left out',

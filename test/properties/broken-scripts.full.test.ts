@@ -14,8 +14,8 @@ const LOCKS: readonly Breakage[] = [
     'acquire ignores the tombstone',
     {
       script: 'lock/acquire',
-      from: `redis.call('exists', lock, KEYS[2]) == 0`,
-      to: `redis.call('exists', lock) == 0`,
+      from: `redis.call('exists', lock, KEYS[2], KEYS[3])`,
+      to: `redis.call('exists', lock, KEYS[3])`,
     },
   ],
   [
@@ -163,16 +163,16 @@ const MUTEXES: readonly Breakage[] = [
     'acquire ignores the tombstone',
     {
       script: 'mutex/acquire',
-      from: `redis.call('exists', mutex, KEYS[2]) == 0`,
-      to: `redis.call('exists', mutex) == 0`,
+      from: `redis.call('exists', mutex, KEYS[2], KEYS[3])`,
+      to: `redis.call('exists', mutex, KEYS[3])`,
     },
   ],
   [
     'acquire does not look whether it is free',
     {
       script: 'mutex/acquire',
-      from: `redis.call('exists', mutex, KEYS[2]) == 0`,
-      to: `redis.call('exists', KEYS[2]) == 0`,
+      from: `redis.call('exists', mutex, KEYS[2], KEYS[3])`,
+      to: `redis.call('exists', KEYS[2], KEYS[3])`,
     },
   ],
   [

@@ -54,8 +54,8 @@ const BREAKAGES: readonly Breakage[] = [
   [
     'write/acquire ignores the tombstone',
     'write/acquire',
-    `redis.call('exists', lock, KEYS[2]) == 0`,
-    `redis.call('exists', lock) == 0`,
+    `redis.call('exists', lock, KEYS[2], KEYS[3])`,
+    `redis.call('exists', lock, KEYS[3])`,
   ],
   ['write/acquire shortens', 'write/acquire', `redis.call('pttl', lock) < leaseMs`, `true`],
   [

@@ -180,9 +180,9 @@ async function loseReplies({ seats, watchdogMs }: Scene, begin: string): Promise
   await Promise.all(seats.map(({ links }) => links.pass()))
 }
 
-/** By its shape: script, text, two keys, and no more than owner, count and lease time. */
+/** By its shape: script, text, three keys, and no more than owner, count, lease time and time waited. */
 function isAcquire({ words }: Request): boolean {
-  return /^EVAL/i.test(words[0] ?? '') && words[2] === '2' && words.length <= 8
+  return /^EVAL/i.test(words[0] ?? '') && words[2] === '3' && words.length <= 10
 }
 
 const killCommandLinks: Fault = {

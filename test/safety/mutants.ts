@@ -267,8 +267,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: `${LUA}/lock/acquire.lua`,
-        from: `redis.call('exists', lock, KEYS[2]) == 0`,
-        to: `redis.call('exists', lock) == 0`,
+        from: `redis.call('exists', lock, KEYS[2], KEYS[3])`,
+        to: `redis.call('exists', lock, KEYS[3])`,
       },
     ],
     // What is left is judged by its time, which begins anew with each fault.
@@ -410,7 +410,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: `${LUA}/write/acquire.lua`,
-        from: `if count == 1 and redis.call('exists', lock, KEYS[2]) == 0 then`,
+        from: `if found == 0 or onlyReserved then`,
         to: `if count == 1 and redis.call('hget', lock, 'mode') ~= 'write' then`,
       },
     ],

@@ -16,7 +16,8 @@ const CHANNELS = [
   'redisson_lock__channel:{t1}:orders',
 ] as const
 const keys = [...NAMES, ...DEAD]
-const taking = { keys, owner: OWNER, leaseMs: 30_000 }
+const RESERVATIONS = DEAD.map((tombstone) => tombstone.replace(OWNER, 'reservation'))
+const taking = { keys: [...keys, ...RESERVATIONS], owner: OWNER, leaseMs: 30_000, waitedMs: 0 }
 const freeing = { keys, owner: OWNER, entombMs: 0, publish: 'PUBLISH', channels: CHANNELS }
 const ours = hash({ [OWNER]: '1' }, 30_000)
 

@@ -10,7 +10,7 @@ import {
 import * as scripts from '../../src/engine/redis/scripts.js'
 import { PeerLock } from '../peer/lock.js'
 import { hash, Stage, text } from './stage.js'
-import { OTHER, OWNER } from './words.js'
+import { OTHER, OWNER, UNRESERVED } from './words.js'
 
 let stage: Stage
 
@@ -54,7 +54,7 @@ describe.each(NAMES)('the name %j', (name, inside) => {
 
   test('a lock is taken, busy for the peer, and released to it by one message', async () => {
     const args = { lock: name, tombstone: lock.tombstone, owner: OWNER, count: 1, leaseMs: 30_000 }
-    const taken = await stage.run(scripts.lockAcquire, args)
+    const taken = await stage.run(scripts.lockAcquire, { ...UNRESERVED, ...args })
     expect(taken.keys).toEqual({ [name]: hash({ [OWNER]: '1' }, 30_000) })
     const peer = new PeerLock(stage.raw, name, OTHER)
     expect(await peer.tryAcquire()).toBeGreaterThan(0)
@@ -84,7 +84,7 @@ describe.each(NAMES)('the name %j', (name, inside) => {
 
   test('a mutex is taken and released', async () => {
     const names = { mutex: name, tombstone: mutexTombstone(name, OWNER), owner: OWNER }
-    const taken = await stage.run(scripts.mutexAcquire, { ...names, leaseMs: 30_000 })
+    const taken = await stage.run(scripts.mutexAcquire, { ...UNRESERVED, ...names, leaseMs: 30_000 })
     expect(taken.keys).toEqual({ [name]: text(OWNER, 30_000) })
     const to = { channel: mutexChannel(name), publish: 'PUBLISH' }
     const released = await stage.run(scripts.mutexRelease, { ...names, ...to, keepMs: 0, entombMs: 0 })
@@ -101,10 +101,12 @@ describe('owners', () => {
     'the owner %j is compared as it is, never as a pattern',
     async (owner) => {
       const lock = { lock: 'n', tombstone: lockTombstone('n', owner), owner, leaseMs: 30_000 }
-      const taken = await stage.run(scripts.lockAcquire, { ...lock, count: 1 })
+      const taken = await stage.run(scripts.lockAcquire, { ...UNRESERVED, ...lock, count: 1 })
       expect(taken.keys).toEqual({ n: hash({ [owner]: '1' }, 30_000) })
       const other = { ...lock, owner: OTHER, tombstone: lockTombstone('n', OTHER), count: 1 }
-      expect((await stage.run(scripts.lockAcquire, other)).reply.outcome).not.toBe('granted')
+      expect((await stage.run(scripts.lockAcquire, { ...UNRESERVED, ...other })).reply.outcome).not.toBe(
+        'granted',
+      )
       const to = { channel: lockChannel('n'), publish: 'PUBLISH', keepMs: 0, entombMs: 0 }
       const step = await stage.run(scripts.lockRelease, { ...lock, ...to })
       expect(step.reply).toEqual({ outcome: 'released' })

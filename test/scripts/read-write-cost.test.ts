@@ -5,6 +5,7 @@ import type { ScriptDefinition } from '../../src/engine/redis/script.js'
 import { raw, type Raw } from '../support/raw.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 import { evaluate } from './stage.js'
+import { UNRESERVED } from './words.js'
 
 const lock = 'catalogue'
 const to = { channel: 'redisson_rwlock:{catalogue}', publish: 'PUBLISH' }
@@ -26,7 +27,7 @@ afterAll(async () => {
 })
 
 const enter = (i: number, leaseMs = leaseOf(i)) =>
-  run(scripts.readAcquire, { ...keysOf(ownerOf(i)), writer: '', count: 1, leaseMs })
+  run(scripts.readAcquire, { ...UNRESERVED, ...keysOf(ownerOf(i)), writer: '', count: 1, leaseMs })
 const leave = (i: number) =>
   run(scripts.readRelease, { ...keysOf(ownerOf(i)), ...to, keepMs: 0, entombMs: 0 })
 const renew = (i: number) => run(scripts.readRenew, { locks: [lock], ttlMs: 30_000, owners: [ownerOf(i)] })

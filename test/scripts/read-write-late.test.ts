@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../src/engine/redis/scripts.js'
 import { hash, Stage, text } from './stage.js'
-import { OTHER, OWNER } from './words.js'
+import { OTHER, OWNER, UNRESERVED } from './words.js'
 
 const lock = 'orders:42'
 const to = { channel: 'redisson_rwlock:{orders:42}', publish: 'PUBLISH' }
@@ -19,6 +19,7 @@ beforeEach(() => stage.clear())
 
 const read = (owner: string, { count = 1, writer = '' } = {}) =>
   stage.run(scripts.readAcquire, {
+    ...UNRESERVED,
     lock,
     tombstone: latchOf(owner),
     owner,
@@ -35,6 +36,7 @@ const endRead = (owner: string, { entombMs = 0 } = {}) =>
   )
 const write = (owner: string, count = 1) =>
   stage.run(scripts.writeAcquire, {
+    ...UNRESERVED,
     lock,
     tombstone: latchOf(`${owner}:write`),
     owner,

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import * as scripts from '../../src/engine/redis/scripts.js'
 import { hash, Stage, text, type Entry } from './stage.js'
-import { OTHER, OWNER } from './words.js'
+import { OTHER, OWNER, UNRESERVED } from './words.js'
 
 const lock = 'orders:42'
 const channel = 'redisson_rwlock:{orders:42}'
@@ -28,6 +28,7 @@ let stage: Stage
 
 const read = (owner: string, leaseMs = 30_000, more: { count?: number; writer?: string } = {}) =>
   stage.run(scripts.readAcquire, {
+    ...UNRESERVED,
     lock,
     tombstone: latchOf(owner),
     owner,
@@ -37,7 +38,14 @@ const read = (owner: string, leaseMs = 30_000, more: { count?: number; writer?: 
     ...more,
   })
 const write = (owner: string, leaseMs = 30_000, count = 1) =>
-  stage.run(scripts.writeAcquire, { lock, tombstone: latchOf(`${owner}:write`), owner, count, leaseMs })
+  stage.run(scripts.writeAcquire, {
+    ...UNRESERVED,
+    lock,
+    tombstone: latchOf(`${owner}:write`),
+    owner,
+    count,
+    leaseMs,
+  })
 const endRead = (owner: string, more: { keepMs?: number; entombMs?: number } = {}) =>
   stage.run(
     scripts.readRelease,
@@ -541,8 +549,14 @@ describe('write/release', () => {
 test('names with braces of their own: hold keys, tombstone and channel share the slot', async () => {
   const name = 'a{b}c'
   const args = { lock: name, tombstone: `redisson_unlock_latch:${name}:${OWNER}`, owner: OWNER }
-  await stage.run(scripts.readAcquire, { ...args, writer: '', count: 1, leaseMs: 30_000 })
-  const { keys } = await stage.run(scripts.readAcquire, { ...args, writer: '', count: 2, leaseMs: 30_000 })
+  await stage.run(scripts.readAcquire, { ...UNRESERVED, ...args, writer: '', count: 1, leaseMs: 30_000 })
+  const { keys } = await stage.run(scripts.readAcquire, {
+    ...UNRESERVED,
+    ...args,
+    writer: '',
+    count: 2,
+    leaseMs: 30_000,
+  })
   expect(Object.keys(keys).sort()).toEqual([
     name,
     `${name}:${OWNER}:rwlock_timeout:1`,

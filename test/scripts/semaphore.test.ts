@@ -6,6 +6,7 @@ import { Recorder, text, type Step } from '../peer/snapshot.js'
 import { raw, type Raw } from '../support/raw.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 import { evaluate } from './stage.js'
+import { UNRESERVED } from './words.js'
 
 const N = 'downloads'
 const CHANNEL = 'redisson_sc:{downloads}'
@@ -34,7 +35,7 @@ function run<Args, R>(definition: ScriptDefinition<Args, R>, args: Args, via: Ra
 
 const on = { semaphore: N, request: NOTE, requestMs: 60_000, channel: CHANNEL, publish: 'PUBLISH' }
 const acquire = (permits: number, initial = -1, request = NOTE) =>
-  run(scripts.semaphoreAcquire, { ...on, permits, initial, request })
+  run(scripts.semaphoreAcquire, { ...UNRESERVED, ...on, permits, initial, request })
 const end = (permits: number, via?: Raw) => run(scripts.semaphoreEnd, { ...on, permits }, via)
 const add = (permits: number, initial = 0, via?: Raw) =>
   run(scripts.semaphoreAdd, { ...on, permits, initial }, via)
@@ -70,7 +71,13 @@ describe('acquire', () => {
   test('a copy writes all the same, since replicas confirm the last write of a connection', async () => {
     await seed(3)
     await acquire(2)
-    const again = await run(scripts.semaphoreAcquire, { ...on, permits: 2, initial: -1, requestMs: 90_000 })
+    const again = await run(scripts.semaphoreAcquire, {
+      ...UNRESERVED,
+      ...on,
+      permits: 2,
+      initial: -1,
+      requestMs: 90_000,
+    })
     expect(again.keys[NOTE]).toMatchObject({ ttl: 90_000 })
   })
 

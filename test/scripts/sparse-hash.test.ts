@@ -6,7 +6,7 @@ import { eventually } from '../support/eventually.js'
 import { raw, type Raw } from '../support/raw.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 import { evaluate } from './stage.js'
-import { LOCK, locks, OWNER } from './words.js'
+import { LOCK, locks, OWNER, UNRESERVED } from './words.js'
 
 const HOLDERS = Array.from({ length: 4_000 }, (_, i) => `9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:${i + 1}`)
 /** So the copy is not done before all have left; FLUSHALL ends it. */
@@ -63,7 +63,11 @@ async function reply<A, R>(definition: ScriptDefinition<A, R>, args: A): Promise
 test('the last of thousands of readers keeps a writer out, and both sides can be looked at', async () => {
   const holder = await left('mode', 'read')
   const terms = { lock: LOCK, tombstone: 'none', owner: OWNER, count: 1, leaseMs: 30_000 }
-  expect(await reply(scripts.writeAcquire, terms)).toEqual({ outcome: 'busy', ttlMs: -1, holder })
+  expect(await reply(scripts.writeAcquire, { ...UNRESERVED, ...terms })).toEqual({
+    outcome: 'busy',
+    ttlMs: -1,
+    holder,
+  })
   expect(await reply(scripts.writeInspect, { lock: LOCK })).toEqual({ outcome: 'free' })
   expect(await reply(scripts.readInspect, { lock: LOCK })).toMatchObject({ outcome: 'held' })
 })
@@ -79,5 +83,5 @@ test("what is somebody's data is told to be so, however far behind it stands", a
   await link.command('HDEL', LOCK, last)
   await link.command('HSET', LOCK, 'colour', 'red')
   const terms = { lock: LOCK, tombstone: 'none', owner: OWNER, count: 1, leaseMs: 30_000 }
-  expect(await reply(scripts.writeAcquire, terms)).toEqual({ outcome: 'foreign' })
+  expect(await reply(scripts.writeAcquire, { ...UNRESERVED, ...terms })).toEqual({ outcome: 'foreign' })
 })

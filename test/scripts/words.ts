@@ -21,6 +21,9 @@ export const MUTEX = 'report'
 export const MUTEX_CHANNEL = 'holdfast_mutex__channel:{report}'
 export const MUTEX_DEAD = `holdfast_mutex_tombstone:{report}:${OWNER}`
 
+/** The arguments of a first attempt on an object without a reservation. */
+export const UNRESERVED = { reservation: 'no-reservation', waitedMs: 0 }
+
 /** What one release tells the waiters. */
 export const unlocked: Message = { channel: LOCK_CHANNEL, payload: '0' }
 export const mutexUnlocked: Message = { channel: MUTEX_CHANNEL, payload: '0' }
@@ -33,7 +36,7 @@ export const locks = {
   acquire(args: Partial<LockAcquireArgs> = {}): LockAcquireArgs {
     const { lock = LOCK, owner = OWNER } = args
     const tombstone = `redisson_unlock_latch:{${lock}}:${owner}`
-    return { lock, tombstone, owner, count: 1, leaseMs: 30_000, ...args }
+    return { lock, tombstone, ...UNRESERVED, owner, count: 1, leaseMs: 30_000, ...args }
   },
   release(args: Partial<LockReleaseArgs> = {}): LockReleaseArgs {
     const { lock = LOCK, owner = OWNER } = args
@@ -51,7 +54,7 @@ export const mutexes = {
   acquire(args: Partial<MutexAcquireArgs> = {}): MutexAcquireArgs {
     const { mutex = MUTEX, owner = OWNER } = args
     const tombstone = `holdfast_mutex_tombstone:{${mutex}}:${owner}`
-    return { mutex, tombstone, owner, leaseMs: 30_000, ...args }
+    return { mutex, tombstone, ...UNRESERVED, owner, leaseMs: 30_000, ...args }
   },
   release(args: Partial<MutexReleaseArgs> = {}): MutexReleaseArgs {
     const { mutex = MUTEX, owner = OWNER } = args

@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest'
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
-import { Overtaking } from '../../src/lease/waiting/overtaking.js'
 import { CountedSemaphore, type SemaphoreOptions } from '../../src/synchronizers/semaphore/semaphore.js'
 import { hear } from '../contract/hear.js'
 import { noConnection, silence, stage, unavailable, watched, type Stage } from '../support/staged-engine.js'
@@ -166,27 +165,6 @@ describe('large and small requests', () => {
     await s.clock.advance(100)
     await stream
     expect(s.runtime.stats()).toEqual(IDLE)
-  })
-
-  it('passing is shut as long as those who passed come back, and then for a large one that looks', () => {
-    const passing = new Overtaking(0)
-    passing.overtook()
-    passing.overtook()
-    expect([passing.isOpen(999), passing.isOpen(1_000)]).toEqual([true, false])
-    expect(passing.cameBack(1_900)).toBe(false)
-    expect([passing.isOpen(2_899), passing.cameBack(2_899)]).toEqual([false, true])
-    expect(passing.isOpen(2_900)).toBe(false)
-    passing.lookedInVain(2_900)
-    expect(passing.isOpen(2_900)).toBe(true)
-  })
-
-  it('passing opens again when nobody comes back, and is never shut for long in vain', () => {
-    const passing = new Overtaking(0)
-    passing.overtook()
-    const shut: number[] = []
-    for (let ms = 0; ms < 60_000; ms += passing.restMs(ms))
-      if (!passing.isOpen(ms)) shut.push(passing.restMs(ms))
-    expect(shut.slice(0, 6)).toEqual([1_000, 2_000, 4_000, 5_000, 5_000, 5_000])
   })
 })
 

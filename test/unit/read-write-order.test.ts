@@ -4,6 +4,7 @@ import { LockCall } from '../../src/lease/waiting/lock-call.js'
 import { ReadWriteOrder } from '../../src/lease/waiting/read-write-order.js'
 import { Hold, wallOffset } from '../../src/lease/hold/hold.js'
 import { resolveAcquireOptions, resolveHoldfastOptions } from '../../src/options/options.js'
+import { watched } from '../support/staged-engine.js'
 
 function stage(longestMs = 30_000) {
   const clock = new ManualClock()
@@ -12,6 +13,7 @@ function stage(longestMs = 30_000) {
   const order = new ReadWriteOrder({
     clock,
     longestMs,
+    attemptMs: 3_000,
     poke: (side) => poked.push(side),
     onIdle: () => {
       idle += 1
@@ -133,22 +135,6 @@ describe('holding back', () => {
     await reader.done
   })
 
-  test('goes on for as long as reads take, so that slow readers who take turns do not starve the writer', async () => {
-    const { clock, order, call, enter, held } = stage()
-    const slow = [enter('read'), enter('read')]
-    order.writerWaits(call('write'))
-    await clock.advance(5_000)
-    slow[0]?.end()
-    const reader = await held(call('read'))
-    await clock.advance(4_999)
-    expect(reader.waiting).toBe(true)
-    slow[1]?.end()
-    await clock.advance(49)
-    expect(reader.waiting).toBe(true)
-    await clock.advance(1)
-    await reader.done
-  })
-
   test('ends for a call at its own deadline, its abort, and its closing', async () => {
     const { clock, order, call, enter, held } = stage()
     enter('read')
@@ -206,7 +192,7 @@ describe('after a write', () => {
     expect(clock.now()).toBeLessThan(50)
   })
 
-  test('but not for long, and only once', async () => {
+  test('a writer waits for a slow reply, but only once and at most for the command timeout', async () => {
     const { clock, order, call, enter } = stage()
     enter('write').end()
     await order.yieldToReaders(call('write'))
@@ -215,9 +201,11 @@ describe('after a write', () => {
     // While it is held there is nothing to leave to others.
     await order.yieldToReaders(call('write'))
     writing.end()
-    const done = order.yieldToReaders(call('write'))
-    await clock.advance(50)
-    await done
+    const yielding = watched(Promise.resolve(order.yieldToReaders(call('write'))))
+    await clock.advance(2_999)
+    expect(yielding.settled).toBe(false)
+    await clock.advance(1)
+    expect(yielding.settled).toBe(true)
     await order.yieldToReaders(call('write'))
   })
 })
@@ -245,8 +233,6 @@ test('so does one whose last reader has gone while a writer let readers go first
   writing.end()
   const yielding = scene.order.yieldToReaders(scene.call('write'))
   reader.end()
-  expect(scene.idle).toBe(0)
-  await scene.clock.advance(100)
   await yielding
   expect(scene.idle).toBe(1)
 })

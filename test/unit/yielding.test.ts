@@ -51,16 +51,3 @@ test('each of the others has a turn, and the wait for a silent one is short', as
   await clock.advance(10)
   expect(overAfter()).toHaveLength(2)
 })
-
-test('others that are far from the server come in time now and then', async () => {
-  const { clock, yielding, overAfter } = make(0)
-  const pauses = []
-  for (let times = 0; times < 128; times++) {
-    const before = overAfter().at(-1) ?? 0
-    yielding.begin(1)
-    await clock.advance(100)
-    pauses.push((overAfter().at(-1) ?? 0) - before)
-  }
-  expect(Math.max(...pauses.slice(1, 63))).toBeLessThan(110)
-  expect(pauses.filter((ms) => ms > 180)).toHaveLength(2)
-})

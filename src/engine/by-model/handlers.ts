@@ -8,6 +8,7 @@ import type {
   MutexOperation,
   PermitsOperation,
   ReadWriteOperation,
+  ReservationSet,
   SemaphoreOperation,
   SpinOperation,
   SurveyOperation,
@@ -20,6 +21,7 @@ import { multiHandlers } from './multi.js'
 import { mutexHandlers } from './mutex.js'
 import { permitsHandlers } from './permits.js'
 import { readWriteHandlers } from './read-write.js'
+import { reservationHandlers } from './reservation.js'
 import { semaphoreHandlers } from './semaphore.js'
 import { spinHandlers } from './spin.js'
 import type { States } from './states.js'
@@ -35,6 +37,7 @@ export type ObjectOperation =
   | MutexOperation
   | PermitsOperation
   | ReadWriteOperation
+  | ReservationSet
   | SemaphoreOperation
   | SpinOperation
   | SurveyOperation
@@ -49,6 +52,7 @@ export const objectHandlers: Handlers<ObjectOperation, [States], false> = {
   ...mutexHandlers,
   ...permitsHandlers,
   ...readWriteHandlers,
+  ...reservationHandlers,
   ...semaphoreHandlers,
   ...spinHandlers,
   ...surveyHandlers,

@@ -24,6 +24,7 @@ import type {
   ReleaseReply,
   RenewResult,
 } from '../operations.js'
+import { FREE_LOCK, isHeldBack, RESERVED } from './reservation.js'
 import {
   at,
   entombed,
@@ -56,6 +57,7 @@ export function acquire(before: KeyState, operation: LockAcquire, nowMs: number)
   if (foreign(state)) return unchanged(state, FOREIGN)
   const [holder] = counts.keys()
   if (holder !== undefined) return unchanged(state, { outcome: 'busy', ttlMs: ttlOf(state, nowMs), holder })
+  if (isHeldBack(state, operation, FREE_LOCK)) return unchanged(state, RESERVED)
   const taken = { ...withCount(state, owner, 1), expiresAtMs: nowMs + leaseMs }
   return { state: taken, reply: { outcome: 'granted' }, wake: false }
 }
@@ -69,6 +71,7 @@ export function pass(before: KeyState, operation: Pass<string>, nowMs: number): 
   if (counts.has(nextOwner)) return unchanged(raised(state, leaseMs, nowMs), { outcome: 'granted' })
   if (state.tombstones.has(nextOwner)) return unchanged(state, { outcome: 'dead' })
   if (!counts.has(owner)) return unchanged(state, absent(state))
+  if (isHeldBack(state, operation, FREE_LOCK)) return unchanged(state, RESERVED)
   const passed = { ...withCount(without(state, [owner]), nextOwner, 1), expiresAtMs: nowMs + leaseMs }
   return unchanged(passed, { outcome: 'granted' })
 }

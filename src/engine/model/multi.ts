@@ -16,11 +16,11 @@ export interface MultiStep<Reply> {
 /** Takes all of the locks, or none; repeats an attempt. */
 export function acquire(
   before: readonly KeyState[],
-  { owner, leaseMs }: MultiAcquire,
+  { owner, leaseMs, waitedMs }: MultiAcquire,
   nowMs: number,
 ): MultiStep<MultiAcquireReply> {
   const steps = before.map((state) =>
-    lock.acquire(state, { op: 'lock.acquire', name: '', owner, count: 1, leaseMs }, nowMs),
+    lock.acquire(state, { op: 'lock.acquire', name: '', owner, count: 1, leaseMs, waitedMs }, nowMs),
   )
   const wakes = steps.map(() => false)
   for (const [index, { reply }] of steps.entries()) {
@@ -40,7 +40,8 @@ function refusal(
     case 'busy':
       return { ...reply, index }
     case 'foreign':
-      return { outcome: 'foreign', index }
+    case 'reserved':
+      return { outcome: reply.outcome, index }
     default:
       // A first hold is never lost.
       return { outcome: 'dead', index }

@@ -11,6 +11,7 @@ import type {
   ReleaseReply,
   RenewResult,
 } from '../operations.js'
+import { FREE_LOCK, isHeldBack, RESERVED } from './reservation.js'
 import { at, entombed, freed, raised, restOf, ttlOf, unchanged, type KeyState, type Step } from './state.js'
 
 const FOREIGN: ForeignReply = { outcome: 'foreign' }
@@ -24,6 +25,7 @@ export function acquire(before: KeyState, operation: MutexAcquire, nowMs: number
   if (holder === owner) return unchanged(raised(state, leaseMs, nowMs), { outcome: 'granted' })
   if (state.tombstones.has(owner)) return unchanged(state, { outcome: 'dead' })
   if (holder !== undefined) return unchanged(state, { outcome: 'busy', ttlMs: ttlOf(state, nowMs), holder })
+  if (isHeldBack(state, operation, FREE_LOCK)) return unchanged(state, RESERVED)
   return unchanged(
     { ...state, value: { kind: 'mutex', owner }, expiresAtMs: nowMs + leaseMs },
     { outcome: 'granted' },

@@ -26,6 +26,7 @@ import type {
   RenewResult,
 } from '../operations.js'
 import { countOf, fits, FOREIGN, noted, noteOf, type Requested } from './count.js'
+import { isHeldBack, RESERVED } from './reservation.js'
 import { at, entombed, unchanged, type KeyState, type Step, type Wake } from './state.js'
 
 /** The time of an operation, by three clocks. */
@@ -73,7 +74,11 @@ export function acquire(
   const gone = new Set([...held, ...expired(counted, moment).slice(0, most)])
   const back = takenBack(counted, [...gone])
   const told = gone.size > 0 || counted !== state ? available(back) : 0
-  return { ...grantedOrBusy(back, taken, moment), wake: told > 0 && saying(told) }
+  const wake = told > 0 && saying(told)
+  const spare = available(back) - ids.length
+  if (spare >= 0 && isHeldBack(state, operation, { spare, idle: permitsOf(back).size === 0 }))
+    return { state: back, reply: RESERVED, wake }
+  return { ...grantedOrBusy(back, taken, moment), wake }
 }
 
 function grantedOrBusy(

@@ -25,6 +25,7 @@ import type {
   RenewResult,
   WriteAcquire,
 } from '../operations.js'
+import { FREE_LOCK, isHeldBack, RESERVED } from './reservation.js'
 import {
   at,
   entombed,
@@ -81,6 +82,10 @@ export function readAcquire(before: KeyState, operation: ReadAcquire, nowMs: num
   if (foreign(state)) return unchanged(state, FOREIGN)
   const open = value?.mode !== 'write' || value.counts.has(writerOf(writer))
   if (!held && !open) return unchanged(state, busy(state, value, nowMs))
+  // A reader leaves room for other readers. A read inside a write is a re-entry.
+  const isNew = !held && value?.mode !== 'write'
+  if (isNew && isHeldBack(state, operation, { spare: 1, idle: value === undefined }))
+    return unchanged(state, RESERVED)
   return { state: withHold(state, operation, nowMs), reply: { outcome: 'granted' }, wake: false }
 }
 
@@ -173,6 +178,7 @@ export function writeAcquire(before: KeyState, operation: WriteAcquire, nowMs: n
   if (state.tombstones.has(writer)) return unchanged(state, { outcome: 'dead' })
   if (foreign(state)) return unchanged(state, FOREIGN)
   if (value !== undefined) return unchanged(state, busy(state, value, nowMs))
+  if (isHeldBack(state, operation, FREE_LOCK)) return unchanged(state, RESERVED)
   const taken = { ...state, value: writing(writer), expiresAtMs: nowMs + leaseMs }
   return { state: taken, reply: { outcome: 'granted' }, wake: false }
 }
@@ -284,8 +290,11 @@ function heldBy(state: KeyState, owner: string): number {
   return state.holds?.has(holdKey(owner, 1)) === true ? (countsOf(state).get(owner) ?? 0) : 0
 }
 
+/** Names a live reader if there is one: a waiting writer detects progress by a change of the holder. */
 function busy(state: KeyState, value: ReadWriteValue, nowMs: number): AcquireReply {
-  const [field = ''] = value.counts.keys()
+  const fields = [...value.counts.keys()]
+  const reader = value.mode === 'read' ? fields.find((field) => heldBy(state, field) > 0) : undefined
+  const field = reader ?? fields[0] ?? ''
   return { outcome: 'busy', ttlMs: ttlOf(state, nowMs), holder: ownerOf(field) }
 }
 

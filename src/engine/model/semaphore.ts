@@ -37,6 +37,7 @@ import {
   noted,
   noteOf,
 } from './count.js'
+import { isHeldBack, RESERVED } from './reservation.js'
 import { at, freed, unchanged, type KeyState, type Step, type Wake } from './state.js'
 
 /** Takes permits, or repeats an attempt. */
@@ -64,8 +65,21 @@ export function acquire(
       reply: { outcome: 'busy', available: found },
       wake: wakeFor(found),
     }
+  if (
+    count !== undefined &&
+    isHeldBack(state, operation, { spare: left, idle: isIdle(state, count, initial) })
+  )
+    return unchanged(state, RESERVED)
   const taken = noted(counting(state, left), operation, { note: String(-permits), nowMs })
   return { state: taken, reply: { outcome: 'granted', left }, wake: wakeFor(left) }
+}
+
+/**
+ * The number does not show whether permits are held. It counts as idle if it has its initial value, if that is
+ * unknown, or if the waiter with the reservation could have taken its permits.
+ */
+function isIdle({ reservation }: KeyState, count: number, initial: number): boolean {
+  return count >= Math.min(initial, reservation?.permits ?? 0)
 }
 
 /** Ends a request, whatever became of it. */

@@ -19,6 +19,18 @@ export interface KeyState {
   readonly round?: Round | undefined
   /** Permits that are out, id → expiry in epoch milliseconds: a key of its own beside their number. */
   readonly permits?: ReadonlyMap<string, number>
+  /** The claim of an overtaken waiter: a key of its own, with a TTL. */
+  readonly reservation?: Reservation | undefined
+}
+
+/** The claim of an overtaken waiter. See [reservation.ts](./reservation.ts). */
+export interface Reservation {
+  readonly id: string
+  /** How long the waiter had waited when this was written. */
+  readonly waitedMs: number
+  /** How many permits are kept back. */
+  readonly permits: number
+  readonly endMs: number
 }
 
 /** Which round of a latch it is, as far as that is known, and until when. */
@@ -92,14 +104,16 @@ export const FREE: KeyState = { value: undefined, expiresAtMs: Infinity, tombsto
 /** Whether nothing at all is stored. */
 export function isEmpty(state: KeyState): boolean {
   const noted = [state.tombstones, state.permits, state.holds].some((map) => (map?.size ?? 0) > 0)
-  const asked = state.requests?.empty === false || state.round !== undefined
+  const asked =
+    state.requests?.empty === false || state.round !== undefined || state.reservation !== undefined
   return (
     state.value === undefined && !noted && !asked && state.token === undefined && state.fair === undefined
   )
 }
 
 /** The state with everything that is due removed: a key lives while `now < expiresAtMs`. */
-export function at(state: KeyState, nowMs: number): KeyState {
+export function at(stored: KeyState, nowMs: number): KeyState {
+  const state = withLiveReservation(stored, nowMs)
   const expired = state.value !== undefined && state.expiresAtMs <= nowMs
   const tombstones = state.tombstones
   const due = [...tombstones].some(([, endMs]) => endMs <= nowMs)
@@ -116,6 +130,11 @@ export function at(state: KeyState, nowMs: number): KeyState {
     expiresAtMs: expired ? Infinity : state.expiresAtMs,
     tombstones: due ? new Map([...tombstones].filter(([, endMs]) => endMs > nowMs)) : tombstones,
   }
+}
+
+function withLiveReservation(state: KeyState, nowMs: number): KeyState {
+  const { reservation } = state
+  return reservation === undefined || reservation.endMs > nowMs ? state : { ...state, reservation: undefined }
 }
 
 function liveHolds(holds: KeyState['holds'], nowMs: number): KeyState['holds'] {

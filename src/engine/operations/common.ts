@@ -11,8 +11,19 @@ export interface Release<Op extends string> {
   readonly entombMs: number
 }
 
+/** A request that a reservation can hold back. */
+export interface Reservable {
+  /** How long the call has waited, in whole milliseconds; -1 for a single attempt. Undefined ignores reservations. */
+  readonly waitedMs?: number | undefined
+}
+
+/** The request could have been granted, but a longer waiter has reserved the object. */
+export interface ReservedReply {
+  readonly outcome: 'reserved'
+}
+
 /** Hands an object from an owner that ends to another one, for a time of its own. */
-export interface Pass<Op extends string> {
+export interface Pass<Op extends string> extends Reservable {
   readonly op: Op
   readonly name: string
   /** The owner that holds the object now. */
@@ -84,6 +95,7 @@ export interface GrantedReply {
 export type AcquireReply =
   | GrantedReply
   | QueuedReply
+  | ReservedReply
   /** Somebody else holds it; a TTL of -1 means that the key has none. */
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
   /** A nested acquire whose owner is not there any more. */
@@ -102,6 +114,7 @@ export type PassReply =
   | { readonly outcome: 'taken' }
   /** The next owner was ended before. */
   | { readonly outcome: 'dead' }
+  | ReservedReply
   | ForeignReply
 
 /** What leaving one of several holds answers. */

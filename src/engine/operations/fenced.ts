@@ -1,8 +1,8 @@
 /** The fenced lock: the re-entrant lock, with a token that grows with every grant. Everything but the acquire is the lock's. */
-import type { AcquireReply, GrantedReply, Pass, PassReply } from './common.js'
+import type { AcquireReply, GrantedReply, Pass, PassReply, Reservable } from './common.js'
 
 /** Takes a fenced lock: `count` 1 for a new owner, k + 1 for one that holds it k times. */
-export interface FencedAcquire {
+export interface FencedAcquire extends Reservable {
   readonly op: 'fenced.acquire'
   readonly name: string
   readonly owner: string

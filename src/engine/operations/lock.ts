@@ -12,10 +12,11 @@ import type {
   ReleaseReply,
   Renew,
   RenewReply,
+  Reservable,
 } from './common.js'
 
 /** Takes a re-entrant lock: `count` 1 for a new owner, k + 1 for one that holds it k times. */
-export interface LockAcquire {
+export interface LockAcquire extends Reservable {
   readonly op: 'lock.acquire'
   readonly name: string
   readonly owner: string

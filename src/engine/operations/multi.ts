@@ -1,8 +1,8 @@
 /** Several re-entrant locks at once, where all of their keys share a slot. */
-import type { ForeignReply, GrantedReply, ReleaseReply } from './common.js'
+import type { ForeignReply, GrantedReply, ReleaseReply, Reservable, ReservedReply } from './common.js'
 
 /** Takes all of the locks for a new owner, or none. */
-export interface MultiAcquire {
+export interface MultiAcquire extends Reservable {
   readonly op: 'multi.acquire'
   readonly names: readonly string[]
   readonly owner: string
@@ -28,6 +28,8 @@ export type MultiAcquireReply =
   | { readonly outcome: 'busy'; readonly index: number; readonly ttlMs: number; readonly holder: string }
   /** A tombstone lies beside the lock at this place: this owner was ended before. */
   | { readonly outcome: 'dead'; readonly index: number }
+  /** A longer waiter has reserved the lock at this place. */
+  | (ReservedReply & { readonly index: number })
   /** Another kind of value, or somebody's data, is under the name at this place. */
   | (ForeignReply & { readonly index: number })
 

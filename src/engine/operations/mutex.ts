@@ -9,10 +9,11 @@ import type {
   ReleaseReply,
   Renew,
   RenewReply,
+  Reservable,
 } from './common.js'
 
 /** Takes the plain lock. */
-export interface MutexAcquire {
+export interface MutexAcquire extends Reservable {
   readonly op: 'mutex.acquire'
   readonly name: string
   readonly owner: string

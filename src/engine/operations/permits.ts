@@ -3,10 +3,19 @@
  * characters each, joined by commas. The engine adds its own time: an expiry counts from the later of the client's
  * clock and the server's, and what has expired is judged by the earlier of the two.
  */
-import type { ForeignReply, GrantedReply, Release, ReleaseReply, Renew, RenewReply } from './common.js'
+import type {
+  ForeignReply,
+  GrantedReply,
+  Release,
+  ReleaseReply,
+  Renew,
+  RenewReply,
+  Reservable,
+  ReservedReply,
+} from './common.js'
 
 /** Takes one permit for each id of the owner, all or none. */
-export interface PermitsAcquire {
+export interface PermitsAcquire extends Reservable {
   readonly op: 'permits.acquire'
   readonly name: string
   readonly owner: string
@@ -78,6 +87,7 @@ export interface PermitsGrantedReply extends GrantedReply {
 /** What taking permits answers. `ttlMs`: when the next permit expires; `Infinity`: none does. */
 export type PermitsAcquireReply =
   | PermitsGrantedReply
+  | ReservedReply
   /** Too few are available, of those that there are in all. */
   | { readonly outcome: 'busy'; readonly available: number; readonly total: number; readonly ttlMs: number }
   /** A tombstone lies there: this owner was ended before. */

@@ -10,11 +10,12 @@ import type {
   ReleaseReply,
   Renew,
   RenewReply,
+  Reservable,
 } from './common.js'
 import type { Leave } from './lock.js'
 
 /** Takes the lock for reading: `count` 1 for a new owner, k + 1 for one that holds it k times. */
-export interface ReadAcquire {
+export interface ReadAcquire extends Reservable {
   readonly op: 'read.acquire'
   readonly name: string
   readonly owner: string
@@ -27,7 +28,7 @@ export interface ReadAcquire {
 }
 
 /** Takes the lock for writing. */
-export interface WriteAcquire {
+export interface WriteAcquire extends Reservable {
   readonly op: 'write.acquire'
   readonly name: string
   readonly owner: string

@@ -2,7 +2,7 @@
  * The semaphore, a bare number of free permits. It knows no owners, so every operation that changes it names a
  * request, and what became of the request is noted beside the number: a repeated copy answers the same.
  */
-import type { ForeignReply } from './common.js'
+import type { ForeignReply, Reservable, ReservedReply } from './common.js'
 
 /** What the operations that change a number have in common. */
 export interface Requested<Op extends string> {
@@ -15,7 +15,7 @@ export interface Requested<Op extends string> {
 }
 
 /** Takes permits. */
-export interface SemaphoreAcquire extends Requested<'semaphore.acquire'> {
+export interface SemaphoreAcquire extends Requested<'semaphore.acquire'>, Reservable {
   readonly permits: number
   /** The value that a missing number starts with; -1 leaves it missing. */
   readonly initial: number
@@ -75,6 +75,7 @@ export interface DeadReply {
 export type SemaphoreAcquireReply =
   | { readonly outcome: 'granted'; readonly left: number }
   | { readonly outcome: 'busy'; readonly available: number }
+  | ReservedReply
   /** The number is missing, and the caller knows no initial one. */
   | { readonly outcome: 'uninitialised' }
   | DeadReply

@@ -79,6 +79,12 @@ export function requestKey(name: string, request: string): string {
   return `${prefixed('holdfast_request', name)}:${request}`
 }
 
+/** The reservation of an object. It shares the prefix of tombstones or requests, which ACL rules for the object allow. */
+export function reservationKey(family: Topic['family'], name: string): string {
+  if (family === 'mutex') return mutexTombstone(name, 'reservation')
+  return family === 'semaphore' ? requestKey(name, 'reservation') : lockTombstone(name, 'reservation')
+}
+
 /** Which round of a latch it is, among the notes of its requests, none of which has such a name. */
 export function roundKey(name: string): string {
   return requestKey(name, 'round')

@@ -21,7 +21,7 @@ import { FirstLogin } from './first-login.js'
 import { fairCommands } from './handlers/fair.js'
 import { fencedCommands } from './handlers/fenced.js'
 import { latchCommands } from './handlers/latch.js'
-import { lockCommands } from './handlers/lock.js'
+import { lockCommands, reservationCommands } from './handlers/lock.js'
 import { multiCommands } from './handlers/multi.js'
 import { mutexCommands } from './handlers/mutex.js'
 import { permitsCommands } from './handlers/permits.js'
@@ -66,6 +66,7 @@ export interface RedisEngineOptions {
 const PATIENCE_MS = 3_000
 const HANDLERS: Handlers<Operation, [ScriptRunner, Delivery], true> = {
   ...lockCommands,
+  ...reservationCommands,
   ...readWriteCommands,
   ...mutexCommands,
   ...semaphoreCommands,

@@ -16,6 +16,7 @@ const bare = {
   badToken: Object.freeze({ outcome: 'badToken' }),
   dead: Object.freeze({ outcome: 'dead' }),
   deleted: Object.freeze({ outcome: 'deleted' }),
+  ended: Object.freeze({ outcome: 'ended' }),
   entombed: Object.freeze({ outcome: 'entombed' }),
   exists: Object.freeze({ outcome: 'exists' }),
   foreign: Object.freeze({ outcome: 'foreign' }),
@@ -33,12 +34,15 @@ const bare = {
   none: Object.freeze({ outcome: 'none' }),
   number: Object.freeze({ outcome: 'number' }),
   other: Object.freeze({ outcome: 'other' }),
+  ours: Object.freeze({ outcome: 'ours' }),
   overflow: Object.freeze({ outcome: 'overflow' }),
   read: Object.freeze({ outcome: 'read' }),
   released: Object.freeze({ outcome: 'released' }),
+  reserved: Object.freeze({ outcome: 'reserved' }),
   set: Object.freeze({ outcome: 'set' }),
   skipped: Object.freeze({ outcome: 'skipped' }),
   taken: Object.freeze({ outcome: 'taken' }),
+  theirs: Object.freeze({ outcome: 'theirs' }),
   unannounced: Object.freeze({ outcome: 'unannounced' }),
   undone: Object.freeze({ outcome: 'undone' }),
   uninitialised: Object.freeze({ outcome: 'uninitialised' }),
@@ -249,6 +253,16 @@ end
 local function announce(publish, channel, permits)
 return type(redis.pcall(publish, channel, math.max(permits, 0))) ~= 'table'
 end`,
+  permitsEntries: `local function entriesFor(leases, ids, untilMs)
+local held, words = {}, {}
+for i, id in ipairs(ids) do
+local score = redis.call('zscore', leases, id)
+held[#held + 1] = score and id or nil
+words[2 * i - 1] = math.max(untilMs, tonumber(score or 0))
+words[2 * i] = id
+end
+return held, words
+end`,
   permitsExpiry: `local function takeBack(count, leases, ids, available)
 local back = #ids == 0 and 0 or redis.call('zrem', leases, unpack(ids))
 return back > 0 and giveBack(count, available, back)
@@ -292,6 +306,19 @@ local function times(clientMs)
 local time = redis.call('time')
 local serverMs = time[1] * 1000 + math.floor(time[2] / 1000)
 return math.min(clientMs, serverMs), math.max(clientMs, serverMs)
+end`,
+  readWriteLiveReader: `local function liveReader(lock)
+local base = string.find(lock, '{', 1, true) and lock or '{' .. lock .. '}'
+local cursor = '0'
+repeat
+local page = redis.call('hscan', lock, cursor, 'count', '64')
+cursor = page[1]
+for i = 1, #page[2], 2 do
+if redis.pcall('exists', base .. ':' .. page[2][i] .. ':rwlock_timeout:1') == 1 then
+return page[2][i]
+end
+end
+until cursor == '0'
 end`,
   readWriteReaders: `local function holdKey(lock, owner, i)
 local base = string.find(lock, '{', 1, true) and lock or '{' .. lock .. '}'
@@ -370,6 +397,16 @@ return longest < SOON
 end
 return longest < 1
 end`,
+  readWriteWriteHolds: `local function writeHolds(lock, owner, count, held, lease)
+local leaseMs = tonumber(lease)
+for _, i in ipairs(count > 1 and {1, count} or {1}) do
+local try = i == 1 and redis.call or redis.pcall
+local rest = held and try('pttl', holdKey(lock, owner, i))
+if type(rest) ~= 'number' or rest < leaseMs then
+try('set', holdKey(lock, owner, i), '1', 'px', lease)
+end
+end
+end`,
   readWriteWriterFields: `local function isWriter(field)
 return string.find(field, ':write$') or string.find(field, ':write:%x+$')
 end`,
@@ -401,6 +438,32 @@ end
 redis.call('del', key)
 redis.call('set', request, value and 'deleted' or 'missing', 'px', requestMs)
 return not value and 0 or nil
+end`,
+  reservation: `local function isHeldBack(reservation, waitedMs, spare, idle)
+local theirMs, permits = string.match(reservation or '', '^(%d+) (%d+) ')
+if not theirMs or (waitedMs == '-1' and idle) then
+return false
+end
+return tonumber(waitedMs) < tonumber(theirMs) and spare < tonumber(permits)
+end`,
+  reserve: `local function reserve(current, write)
+local id, waitedMs, permits = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
+local theirMs, theirPermits, theirId = string.match(current or '', '^(%d+) (%d+) (.*)$')
+if ARGV[4] == '0' then
+if theirId == id then
+redis.call('del', KEYS[1])
+redis.pcall(ARGV[6], ARGV[5], '0')
+end
+return 2
+end
+if theirId and theirId ~= id and waitedMs <= tonumber(theirMs) + 300 then
+return 0
+end
+write(ARGV[2] .. ' ' .. ARGV[3] .. ' ' .. id)
+if theirId and (waitedMs < tonumber(theirMs) or permits < tonumber(theirPermits)) then
+redis.pcall(ARGV[6], ARGV[5], '0')
+end
+return 1
 end`,
   round: `local function turn(round, request, ms)
 redis.call('del', round)
@@ -827,9 +890,11 @@ export interface FencedAcquireArgs {
   readonly lock: string
   readonly tombstone: string
   readonly token: string
+  readonly reservation: string
   readonly owner: string
   readonly count: number
   readonly leaseMs: number
+  readonly waitedMs: number
 }
 
 /** What {@link fencedAcquire} answers. */
@@ -840,8 +905,10 @@ export type FencedAcquireReply =
   | { readonly outcome: 'dead' }
   | { readonly outcome: 'foreign' }
   | { readonly outcome: 'badToken' }
+  | { readonly outcome: 'reserved' }
 
-const fencedAcquireSource = `${include.owners}
+const fencedAcquireSource = `${include.reservation}
+${include.owners}
 ${include.tokenText}
 ${include.tokens}
 local lock, owner = KEYS[1], ARGV[1]
@@ -859,6 +926,9 @@ if not holder then
 return -3
 end
 return {0, redis.call('pttl', lock), holder}
+end
+if not held and isHeldBack(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true) then
+return -5
 end
 local last = lastToken(KEYS[3])
 if not last or last == 9007199254740991 then
@@ -887,16 +957,16 @@ export const fencedAcquire: ScriptDefinition<FencedAcquireArgs, FencedAcquireRep
 ${fencedAcquireSource}
 end
 local replies = {}
-for i = 1, #KEYS / 3 do
-local worked, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {ARGV[i * 3 - 2], ARGV[i * 3 - 1], ARGV[i * 3]})
+for i = 1, #KEYS / 4 do
+local worked, reply = pcall(run, {KEYS[i * 4 - 3], KEYS[i * 4 - 2], KEYS[i * 4 - 1], KEYS[i * 4]}, {ARGV[i * 4 - 3], ARGV[i * 4 - 2], ARGV[i * 4 - 1], ARGV[i * 4]})
 replies[i] = worked and reply
 end
 return replies`,
     ),
   },
   encode: (a) => ({
-    keys: [a.lock, a.tombstone, a.token],
-    args: [a.owner, String(a.count), String(a.leaseMs)],
+    keys: [a.lock, a.tombstone, a.token, a.reservation],
+    args: [a.owner, String(a.count), String(a.leaseMs), String(a.waitedMs)],
   }),
   decode: (reply) => {
     if (hasStatus(reply, 1, 2)) {
@@ -916,6 +986,7 @@ return replies`,
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
     if (reply === -4) return bare.badToken
+    if (reply === -5) return bare.reserved
     throw unexpected('fenced/acquire', reply)
   },
 }
@@ -925,9 +996,11 @@ export interface FencedPassArgs {
   readonly lock: string
   readonly tombstone: string
   readonly token: string
+  readonly reservation: string
   readonly owner: string
   readonly nextOwner: string
   readonly leaseMs: number
+  readonly waitedMs: number
 }
 
 /** What {@link fencedPass} answers. */
@@ -937,6 +1010,7 @@ export type FencedPassReply =
   | { readonly outcome: 'taken' }
   | { readonly outcome: 'dead' }
   | { readonly outcome: 'badToken' }
+  | { readonly outcome: 'reserved' }
 
 /**
  * Hands the lock from an owner that ends to another one, with a new token and for a time of its own, or repeats that.
@@ -945,7 +1019,8 @@ export type FencedPassReply =
 export const fencedPass: ScriptDefinition<FencedPassArgs, FencedPassReply> = {
   script: new LuaScript(
     'fenced/pass',
-    `${include.tokenText}
+    `${include.reservation}
+${include.tokenText}
 ${include.tokens}
 local lock, nextOwner = KEYS[1], ARGV[2]
 local there = redis.call('hexists', lock, nextOwner) == 1
@@ -954,6 +1029,9 @@ return -2
 end
 if not there and redis.call('hexists', lock, ARGV[1]) == 0 then
 return redis.call('exists', lock) == 1 and -1 or 0
+end
+if not there and isHeldBack(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true) then
+return -5
 end
 local last = lastToken(KEYS[3])
 if not last or last == 9007199254740991 then
@@ -970,8 +1048,8 @@ end
 return {1, string.format('%.0f', token)}`,
   ),
   encode: (a) => ({
-    keys: [a.lock, a.tombstone, a.token],
-    args: [a.owner, a.nextOwner, String(a.leaseMs)],
+    keys: [a.lock, a.tombstone, a.token, a.reservation],
+    args: [a.owner, a.nextOwner, String(a.leaseMs), String(a.waitedMs)],
   }),
   decode: (reply) => {
     if (hasStatus(reply, 1, 2)) {
@@ -984,6 +1062,7 @@ return {1, string.format('%.0f', token)}`,
     if (reply === -1) return bare.taken
     if (reply === -2) return bare.dead
     if (reply === -4) return bare.badToken
+    if (reply === -5) return bare.reserved
     throw unexpected('fenced/pass', reply)
   },
 }
@@ -1445,9 +1524,11 @@ return 1`,
 export interface LockAcquireArgs {
   readonly lock: string
   readonly tombstone: string
+  readonly reservation: string
   readonly owner: string
   readonly count: number
   readonly leaseMs: number
+  readonly waitedMs: number
 }
 
 /** What {@link lockAcquire} answers. */
@@ -1457,10 +1538,17 @@ export type LockAcquireReply =
   | { readonly outcome: 'lost' }
   | { readonly outcome: 'dead' }
   | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'reserved' }
 
-const lockAcquireSource = `${include.owners}
+const lockAcquireSource = `${include.reservation}
+${include.owners}
 local lock, owner = KEYS[1], ARGV[1]
-if ARGV[2] == '1' and redis.call('exists', lock, KEYS[2]) == 0 then
+local found = ARGV[2] == '1' and redis.call('exists', lock, KEYS[2], KEYS[3])
+local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
+if found == 0 or onlyReserved then
+if onlyReserved and isHeldBack(onlyReserved, ARGV[4], 0, true) then
+return -5
+end
 redis.call('hset', lock, owner, '1')
 redis.call('pexpire', lock, ARGV[3])
 return 1
@@ -1502,16 +1590,16 @@ export const lockAcquire: ScriptDefinition<LockAcquireArgs, LockAcquireReply> = 
 ${lockAcquireSource}
 end
 local replies = {}
-for i = 1, #KEYS / 2 do
-local worked, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 3 - 2], ARGV[i * 3 - 1], ARGV[i * 3]})
+for i = 1, #KEYS / 3 do
+local worked, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {ARGV[i * 4 - 3], ARGV[i * 4 - 2], ARGV[i * 4 - 1], ARGV[i * 4]})
 replies[i] = worked and reply
 end
 return replies`,
     ),
   },
   encode: (a) => ({
-    keys: [a.lock, a.tombstone],
-    args: [a.owner, String(a.count), String(a.leaseMs)],
+    keys: [a.lock, a.tombstone, a.reservation],
+    args: [a.owner, String(a.count), String(a.leaseMs), String(a.waitedMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return bare.granted
@@ -1525,6 +1613,7 @@ return replies`,
     if (reply === -1) return bare.lost
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
+    if (reply === -5) return bare.reserved
     throw unexpected('lock/acquire', reply)
   },
 }
@@ -1699,9 +1788,11 @@ return 1`,
 export interface LockPassArgs {
   readonly lock: string
   readonly tombstone: string
+  readonly reservation: string
   readonly owner: string
   readonly nextOwner: string
   readonly leaseMs: number
+  readonly waitedMs: number
 }
 
 /** What {@link lockPass} answers. */
@@ -1710,6 +1801,7 @@ export type LockPassReply =
   | { readonly outcome: 'gone' }
   | { readonly outcome: 'taken' }
   | { readonly outcome: 'dead' }
+  | { readonly outcome: 'reserved' }
 
 /**
  * Hands the lock from an owner that ends to another one, for a time of its own, or repeats that. Nobody is told.
@@ -1718,7 +1810,8 @@ export type LockPassReply =
 export const lockPass: ScriptDefinition<LockPassArgs, LockPassReply> = {
   script: new LuaScript(
     'lock/pass',
-    `local lock, nextOwner = KEYS[1], ARGV[2]
+    `${include.reservation}
+local lock, nextOwner = KEYS[1], ARGV[2]
 if redis.call('hexists', lock, nextOwner) == 1 then
 if redis.call('pttl', lock) < tonumber(ARGV[3]) then
 redis.call('pexpire', lock, ARGV[3])
@@ -1728,6 +1821,9 @@ end
 if redis.call('exists', KEYS[2]) == 1 then
 return -2
 end
+if isHeldBack(redis.call('hget', KEYS[3], 'waiter'), ARGV[4], 0, true) and redis.call('hexists', lock, ARGV[1]) == 1 then
+return -5
+end
 if redis.call('hdel', lock, ARGV[1]) == 0 then
 return redis.call('exists', lock) == 1 and -1 or 0
 end
@@ -1736,14 +1832,15 @@ redis.call('pexpire', lock, ARGV[3])
 return 1`,
   ),
   encode: (a) => ({
-    keys: [a.lock, a.tombstone],
-    args: [a.owner, a.nextOwner, String(a.leaseMs)],
+    keys: [a.lock, a.tombstone, a.reservation],
+    args: [a.owner, a.nextOwner, String(a.leaseMs), String(a.waitedMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return bare.granted
     if (reply === 0) return bare.gone
     if (reply === -1) return bare.taken
     if (reply === -2) return bare.dead
+    if (reply === -5) return bare.reserved
     throw unexpected('lock/pass', reply)
   },
 }
@@ -1859,11 +1956,52 @@ return results`,
   decode: (reply) => ({ results: integersFrom('lock/renew', reply, 0) }),
 }
 
+/** The arguments of {@link lockReserve}. */
+export interface LockReserveArgs {
+  readonly reservation: string
+  readonly id: string
+  readonly waitedMs: number
+  readonly permits: number
+  readonly ttlMs: number
+  readonly channel: string
+  readonly publish: string
+}
+
+/** What {@link lockReserve} answers. */
+export type LockReserveReply =
+  { readonly outcome: 'ours' } | { readonly outcome: 'theirs' } | { readonly outcome: 'ended' }
+
+/**
+ * Makes, refreshes or ends the reservation of a lock or read/write lock. It is a hash, because their ACL rules lack GET.
+ * Source: [lua/lock/reserve.lua](./lua/lock/reserve.lua)
+ */
+export const lockReserve: ScriptDefinition<LockReserveArgs, LockReserveReply> = {
+  script: new LuaScript(
+    'lock/reserve',
+    `${include.reserve}
+return reserve(redis.call('hget', KEYS[1], 'waiter'), function(reservation)
+redis.call('hset', KEYS[1], 'waiter', reservation)
+redis.call('pexpire', KEYS[1], ARGV[4])
+end)`,
+  ),
+  encode: (a) => ({
+    keys: [a.reservation],
+    args: [a.id, String(a.waitedMs), String(a.permits), String(a.ttlMs), a.channel, a.publish],
+  }),
+  decode: (reply) => {
+    if (reply === 1) return bare.ours
+    if (reply === 0) return bare.theirs
+    if (reply === 2) return bare.ended
+    throw unexpected('lock/reserve', reply)
+  },
+}
+
 /** The arguments of {@link multiAcquire}. */
 export interface MultiAcquireArgs {
   readonly keys: readonly string[]
   readonly owner: string
   readonly leaseMs: number
+  readonly waitedMs: number
 }
 
 /** What {@link multiAcquire} answers. */
@@ -1872,6 +2010,7 @@ export type MultiAcquireReply =
   | { readonly outcome: 'busy'; readonly index: number; readonly ttlMs: number; readonly holder: string }
   | { readonly outcome: 'dead'; readonly index: number }
   | { readonly outcome: 'foreign'; readonly index: number }
+  | { readonly outcome: 'reserved'; readonly index: number }
 
 /**
  * Takes several locks for one owner, all or none, or repeats an attempt whose reply was lost.
@@ -1880,9 +2019,10 @@ export type MultiAcquireReply =
 export const multiAcquire: ScriptDefinition<MultiAcquireArgs, MultiAcquireReply> = {
   script: new LuaScript(
     'multi/acquire',
-    `${include.owners}
+    `${include.reservation}
+${include.owners}
 local owner, leaseMs = ARGV[1], tonumber(ARGV[2])
-local size = #KEYS / 2
+local size = #KEYS / 3
 local held = {}
 for i = 1, size do
 local lock = KEYS[i]
@@ -1900,6 +2040,9 @@ return {-3, i - 1}
 end
 return {0, i - 1, redis.call('pttl', lock), holder}
 end
+if not held[i] and isHeldBack(redis.call('hget', KEYS[2 * size + i], 'waiter'), ARGV[3], 0, true) then
+return {-5, i - 1}
+end
 end
 for i = 1, size do
 if not held[i] then
@@ -1913,7 +2056,7 @@ return 1`,
   ),
   encode: (a) => ({
     keys: [...a.keys],
-    args: [a.owner, String(a.leaseMs)],
+    args: [a.owner, String(a.leaseMs), String(a.waitedMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return bare.granted
@@ -1934,6 +2077,12 @@ return 1`,
     if (hasStatus(reply, -3, 2)) {
       return {
         outcome: 'foreign',
+        index: integerAt('multi/acquire', reply, 1),
+      }
+    }
+    if (hasStatus(reply, -5, 2)) {
+      return {
+        outcome: 'reserved',
         index: integerAt('multi/acquire', reply, 1),
       }
     }
@@ -2006,8 +2155,10 @@ return results`,
 export interface MutexAcquireArgs {
   readonly mutex: string
   readonly tombstone: string
+  readonly reservation: string
   readonly owner: string
   readonly leaseMs: number
+  readonly waitedMs: number
 }
 
 /** What {@link mutexAcquire} answers. */
@@ -2015,9 +2166,16 @@ export type MutexAcquireReply =
   | { readonly outcome: 'granted' }
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
   | { readonly outcome: 'dead' }
+  | { readonly outcome: 'reserved' }
 
-const mutexAcquireSource = `local mutex, owner = KEYS[1], ARGV[1]
-if redis.call('exists', mutex, KEYS[2]) == 0 then
+const mutexAcquireSource = `${include.reservation}
+local mutex, owner = KEYS[1], ARGV[1]
+local found = redis.call('exists', mutex, KEYS[2], KEYS[3])
+local onlyReserved = found == 1 and redis.call('get', KEYS[3])
+if found == 0 or onlyReserved then
+if onlyReserved and isHeldBack(onlyReserved, ARGV[3], 0, true) then
+return -5
+end
 redis.call('set', mutex, owner, 'px', ARGV[2])
 return 1
 end
@@ -2047,16 +2205,16 @@ export const mutexAcquire: ScriptDefinition<MutexAcquireArgs, MutexAcquireReply>
 ${mutexAcquireSource}
 end
 local replies = {}
-for i = 1, #KEYS / 2 do
-local worked, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 2 - 1], ARGV[i * 2]})
+for i = 1, #KEYS / 3 do
+local worked, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {ARGV[i * 3 - 2], ARGV[i * 3 - 1], ARGV[i * 3]})
 replies[i] = worked and reply
 end
 return replies`,
     ),
   },
   encode: (a) => ({
-    keys: [a.mutex, a.tombstone],
-    args: [a.owner, String(a.leaseMs)],
+    keys: [a.mutex, a.tombstone, a.reservation],
+    args: [a.owner, String(a.leaseMs), String(a.waitedMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return bare.granted
@@ -2068,6 +2226,7 @@ return replies`,
       }
     }
     if (reply === -2) return bare.dead
+    if (reply === -5) return bare.reserved
     throw unexpected('mutex/acquire', reply)
   },
 }
@@ -2271,16 +2430,57 @@ return results`,
   decode: (reply) => ({ results: integersFrom('mutex/renew', reply, 0) }),
 }
 
+/** The arguments of {@link mutexReserve}. */
+export interface MutexReserveArgs {
+  readonly reservation: string
+  readonly id: string
+  readonly waitedMs: number
+  readonly permits: number
+  readonly ttlMs: number
+  readonly channel: string
+  readonly publish: string
+}
+
+/** What {@link mutexReserve} answers. */
+export type MutexReserveReply =
+  { readonly outcome: 'ours' } | { readonly outcome: 'theirs' } | { readonly outcome: 'ended' }
+
+/**
+ * Makes, refreshes or ends the reservation of a mutex or semaphore. It is a string, because their ACL rules lack HGET.
+ * Source: [lua/mutex/reserve.lua](./lua/mutex/reserve.lua)
+ */
+export const mutexReserve: ScriptDefinition<MutexReserveArgs, MutexReserveReply> = {
+  script: new LuaScript(
+    'mutex/reserve',
+    `${include.reserve}
+return reserve(redis.call('get', KEYS[1]), function(reservation)
+redis.call('set', KEYS[1], reservation, 'px', ARGV[4])
+end)`,
+  ),
+  encode: (a) => ({
+    keys: [a.reservation],
+    args: [a.id, String(a.waitedMs), String(a.permits), String(a.ttlMs), a.channel, a.publish],
+  }),
+  decode: (reply) => {
+    if (reply === 1) return bare.ours
+    if (reply === 0) return bare.theirs
+    if (reply === 2) return bare.ended
+    throw unexpected('mutex/reserve', reply)
+  },
+}
+
 /** The arguments of {@link permitsAcquire}. */
 export interface PermitsAcquireArgs {
   readonly count: string
   readonly leases: string
   readonly tombstone: string
+  readonly reservation: string
   readonly channel: string
   readonly publish: string
   readonly nowMs: number
   readonly leaseMs: number
   readonly total: number
+  readonly waitedMs: number
   readonly ids: readonly string[]
 }
 
@@ -2291,6 +2491,7 @@ export type PermitsAcquireReply =
   | { readonly outcome: 'dead' }
   | { readonly outcome: 'foreign' }
   | { readonly outcome: 'uninitialised' }
+  | { readonly outcome: 'reserved' }
 
 /**
  * Takes permits under the ids that the caller chose, all or none, or repeats an attempt whose reply was lost.
@@ -2299,22 +2500,18 @@ export type PermitsAcquireReply =
 export const permitsAcquire: ScriptDefinition<PermitsAcquireArgs, PermitsAcquireReply> = {
   script: new LuaScript(
     'permits/acquire',
-    `${include.permitsValues}
+    `${include.reservation}
+${include.permitsValues}
 ${include.whole}
 ${include.permitsCount}
 ${include.permitsIds}
 ${include.permitsExpiry}
+${include.permitsEntries}
 local count, leases = KEYS[1], KEYS[2]
 local pastMs, aheadMs = times(tonumber(ARGV[3]))
-local untilMs = math.min(aheadMs + tonumber(ARGV[4]), ENDLESS_MS)
 local available = read(count)
-local wanted, held, words, told = #ARGV - 5, {}, {}
-for i, id in ipairs(rawIds(6)) do
-local score = redis.call('zscore', leases, id)
-held[#held + 1] = score and id or nil
-words[2 * i - 1] = math.max(untilMs, tonumber(score or 0))
-words[2 * i] = id
-end
+local wanted, told = #ARGV - 6, nil
+local held, words = entriesFor(leases, rawIds(7), math.min(aheadMs + tonumber(ARGV[4]), ENDLESS_MS))
 if available == nil then
 return -3
 end
@@ -2339,7 +2536,10 @@ local now = takeBack(count, leases, ids, available)
 available, told = now or available, now or told
 end
 local reply = available < wanted and busy(leases, available, pastMs)
-if not reply then
+local reservation = not reply and redis.call('get', KEYS[4])
+if reservation and isHeldBack(reservation, ARGV[6], available - wanted, redis.call('zcard', leases) == 0) then
+reply = -5
+elseif not reply then
 available = redis.call('decrby', count, wanted)
 redis.call('zadd', leases, unpack(words))
 liveAsLong(count, leases)
@@ -2351,8 +2551,16 @@ end
 return reply`,
   ),
   encode: (a) => ({
-    keys: [a.count, a.leases, a.tombstone],
-    args: [a.channel, a.publish, String(a.nowMs), String(a.leaseMs), String(a.total), ...a.ids],
+    keys: [a.count, a.leases, a.tombstone, a.reservation],
+    args: [
+      a.channel,
+      a.publish,
+      String(a.nowMs),
+      String(a.leaseMs),
+      String(a.total),
+      String(a.waitedMs),
+      ...a.ids,
+    ],
   }),
   decode: (reply) => {
     if (hasStatus(reply, 1, 4)) {
@@ -2374,6 +2582,7 @@ return reply`,
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
     if (reply === -4) return bare.uninitialised
+    if (reply === -5) return bare.reserved
     throw unexpected('permits/acquire', reply)
   },
 }
@@ -2901,10 +3110,12 @@ return 1`,
 export interface ReadAcquireArgs {
   readonly lock: string
   readonly tombstone: string
+  readonly reservation: string
   readonly owner: string
   readonly writer: string
   readonly count: number
   readonly leaseMs: number
+  readonly waitedMs: number
 }
 
 /** What {@link readAcquire} answers. */
@@ -2914,9 +3125,12 @@ export type ReadAcquireReply =
   | { readonly outcome: 'lost' }
   | { readonly outcome: 'dead' }
   | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'reserved' }
 
-const readAcquireSource = `${include.owners}
+const readAcquireSource = `${include.reservation}
+${include.owners}
 ${include.readWriteReaders}
+${include.readWriteWriteHolds}
 local lock, owner, count, leaseMs = KEYS[1], ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[4])
 local seen = redis.call('hmget', lock, 'mode', owner)
 local mode = seen[1]
@@ -2930,10 +3144,13 @@ end
 if not held and redis.call('exists', KEYS[2]) == 1 then
 return -2
 end
-if not mode then
-if redis.call('exists', lock) == 1 then
+if not mode and redis.call('exists', lock) == 1 then
 return -3
 end
+if not held and mode ~= 'write' and isHeldBack(redis.call('hget', KEYS[3], 'waiter'), ARGV[5], 1, not mode) then
+return -5
+end
+if not mode then
 redis.call('hset', lock, 'mode', 'read')
 end
 local left = redis.call('pttl', lock)
@@ -2949,13 +3166,7 @@ end
 if not held or tonumber(held) < count then
 redis.call('hset', lock, owner, ARGV[3])
 end
-for _, i in ipairs(count > 1 and {1, count} or {1}) do
-local try = i == 1 and redis.call or redis.pcall
-local rest = held and try('pttl', holdKey(lock, owner, i))
-if type(rest) ~= 'number' or rest < leaseMs then
-try('set', holdKey(lock, owner, i), '1', 'px', ARGV[4])
-end
-end
+writeHolds(lock, owner, count, held, ARGV[4])
 if left < leaseMs then
 redis.call('pexpire', lock, ARGV[4])
 end
@@ -2976,16 +3187,16 @@ export const readAcquire: ScriptDefinition<ReadAcquireArgs, ReadAcquireReply> = 
 ${readAcquireSource}
 end
 local replies = {}
-for i = 1, #KEYS / 2 do
-local worked, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 4 - 3], ARGV[i * 4 - 2], ARGV[i * 4 - 1], ARGV[i * 4]})
+for i = 1, #KEYS / 3 do
+local worked, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {ARGV[i * 5 - 4], ARGV[i * 5 - 3], ARGV[i * 5 - 2], ARGV[i * 5 - 1], ARGV[i * 5]})
 replies[i] = worked and reply
 end
 return replies`,
     ),
   },
   encode: (a) => ({
-    keys: [a.lock, a.tombstone],
-    args: [a.owner, a.writer, String(a.count), String(a.leaseMs)],
+    keys: [a.lock, a.tombstone, a.reservation],
+    args: [a.owner, a.writer, String(a.count), String(a.leaseMs), String(a.waitedMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return bare.granted
@@ -2999,6 +3210,7 @@ return replies`,
     if (reply === -1) return bare.lost
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
+    if (reply === -5) return bare.reserved
     throw unexpected('read/acquire', reply)
   },
 }
@@ -3312,11 +3524,13 @@ return results`,
 export interface SemaphoreAcquireArgs {
   readonly semaphore: string
   readonly request: string
+  readonly reservation: string
   readonly permits: number
   readonly initial: number
   readonly requestMs: number
   readonly channel: string
   readonly publish: string
+  readonly waitedMs: number
 }
 
 /** What {@link semaphoreAcquire} answers. */
@@ -3326,6 +3540,7 @@ export type SemaphoreAcquireReply =
   | { readonly outcome: 'uninitialised' }
   | { readonly outcome: 'dead' }
   | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'reserved' }
 
 /**
  * Takes permits, or repeats an attempt whose reply was lost. A missing count begins with the initial one, if any.
@@ -3334,7 +3549,8 @@ export type SemaphoreAcquireReply =
 export const semaphoreAcquire: ScriptDefinition<SemaphoreAcquireArgs, SemaphoreAcquireReply> = {
   script: new LuaScript(
     'semaphore/acquire',
-    `${include.whole}
+    `${include.reservation}
+${include.whole}
 local semaphore, request = KEYS[1], KEYS[2]
 local permits = tonumber(ARGV[1])
 local value = redis.call('get', semaphore)
@@ -3357,6 +3573,13 @@ if not value then
 redis.call('set', semaphore, ARGV[2])
 end
 local granted = count >= permits
+local reservation = granted and value and redis.call('get', KEYS[3])
+if reservation then
+local idle = count >= math.min(tonumber(ARGV[2]), tonumber(string.match(reservation, ' (%d+) ') or 0))
+if isHeldBack(reservation, ARGV[6], count - permits, idle) then
+return -5
+end
+end
 if granted then
 redis.call('decrby', semaphore, ARGV[1])
 redis.call('set', request, '-' .. ARGV[1], 'px', ARGV[3])
@@ -3372,8 +3595,15 @@ end
 return {0, left}`,
   ),
   encode: (a) => ({
-    keys: [a.semaphore, a.request],
-    args: [String(a.permits), String(a.initial), String(a.requestMs), a.channel, a.publish],
+    keys: [a.semaphore, a.request, a.reservation],
+    args: [
+      String(a.permits),
+      String(a.initial),
+      String(a.requestMs),
+      a.channel,
+      a.publish,
+      String(a.waitedMs),
+    ],
   }),
   decode: (reply) => {
     if (hasStatus(reply, 1, 2)) {
@@ -3391,6 +3621,7 @@ return {0, left}`,
     if (reply === -1) return bare.uninitialised
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
+    if (reply === -5) return bare.reserved
     throw unexpected('semaphore/acquire', reply)
   },
 }
@@ -4188,9 +4419,11 @@ return reply`,
 export interface WriteAcquireArgs {
   readonly lock: string
   readonly tombstone: string
+  readonly reservation: string
   readonly owner: string
   readonly count: number
   readonly leaseMs: number
+  readonly waitedMs: number
 }
 
 /** What {@link writeAcquire} answers. */
@@ -4200,11 +4433,19 @@ export type WriteAcquireReply =
   | { readonly outcome: 'lost' }
   | { readonly outcome: 'dead' }
   | { readonly outcome: 'foreign' }
+  | { readonly outcome: 'reserved' }
 
-const writeAcquireSource = `${include.owners}
+const writeAcquireSource = `${include.reservation}
+${include.owners}
+${include.readWriteLiveReader}
 local lock, writer = KEYS[1], ARGV[1] .. ':write'
 local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
-if count == 1 and redis.call('exists', lock, KEYS[2]) == 0 then
+local found = count == 1 and redis.call('exists', lock, KEYS[2], KEYS[3])
+local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
+if found == 0 or onlyReserved then
+if onlyReserved and isHeldBack(onlyReserved, ARGV[4], 0, true) then
+return -5
+end
 redis.call('hset', lock, 'mode', 'write', writer, '1')
 redis.call('pexpire', lock, ARGV[3])
 return 1
@@ -4225,10 +4466,12 @@ end
 if redis.call('exists', KEYS[2]) == 1 then
 return -2
 end
-local holder = redis.call('hget', lock, 'mode') and firstOwner(lock, true)
+local mode = redis.call('hget', lock, 'mode')
+local holder = mode and firstOwner(lock, true)
 if not holder then
 return -3
 end
+holder = mode == 'read' and liveReader(lock) or holder
 return {0, redis.call('pttl', lock), (string.gsub(holder, ':write$', ''))}`
 
 /**
@@ -4245,16 +4488,16 @@ export const writeAcquire: ScriptDefinition<WriteAcquireArgs, WriteAcquireReply>
 ${writeAcquireSource}
 end
 local replies = {}
-for i = 1, #KEYS / 2 do
-local worked, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 3 - 2], ARGV[i * 3 - 1], ARGV[i * 3]})
+for i = 1, #KEYS / 3 do
+local worked, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {ARGV[i * 4 - 3], ARGV[i * 4 - 2], ARGV[i * 4 - 1], ARGV[i * 4]})
 replies[i] = worked and reply
 end
 return replies`,
     ),
   },
   encode: (a) => ({
-    keys: [a.lock, a.tombstone],
-    args: [a.owner, String(a.count), String(a.leaseMs)],
+    keys: [a.lock, a.tombstone, a.reservation],
+    args: [a.owner, String(a.count), String(a.leaseMs), String(a.waitedMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return bare.granted
@@ -4268,6 +4511,7 @@ return replies`,
     if (reply === -1) return bare.lost
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
+    if (reply === -5) return bare.reserved
     throw unexpected('write/acquire', reply)
   },
 }

@@ -9,6 +9,8 @@ import { busyInLine, placeMs, undo } from './fair-place.js'
 import { wrongToken, wrongType } from './holders.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import type { PreviousHolder } from '../waiting/local-turns.js'
+import { CAP_MS } from '../waiting/look-plan.js'
+import { HELD_BACK_MS, waitedMsOf } from '../waiting/reserver.js'
 import { noteSilentHead } from './silent-head.js'
 import { typeOf, type AcquireOperation, type PassOperation } from '../targets/target.js'
 import { Hold } from '../hold/hold.js'
@@ -16,6 +18,8 @@ import { reads } from '../hold/scope.js'
 
 /** This many grants that expired before they arrived mean that the lease time is too short, not bad luck. */
 const LATE_GRANTS = 3
+/** The lock is free, but reserved for a longer waiter. */
+const HELD_BACK = new Busy(undefined, { untilMs: HELD_BACK_MS, floorMs: 5, capMs: CAP_MS })
 
 /**
  * Sends the acquire once. `again` means that a retry may do better: the grant had already expired, the owner
@@ -29,11 +33,18 @@ export function attempt(runtime: LockRuntime, call: LockCall): Promise<HeldLease
   const ttlMs = leaseMsOf(runtime, call)
   const deadlineMs = call.attemptDeadline(commands.timeoutMs, nowMs)
   const previousHolder = call.takePreviousHolder()
-  const operation = takeover(call, previousHolder, ttlMs) ?? acquireOperation(runtime, call, ttlMs)
+  const terms = { leaseMs: ttlMs, waitedMs: waitedMsOf(call, nowMs) }
+  const operation = takeover(call, previousHolder, terms) ?? acquireOperation(runtime, call, terms)
   return commands.send(operation, delivery, { deadlineMs, keepAlive: true, interrupt: call }).then(
     (reply) => {
       previousHolder?.settle(reply.outcome === 'granted' ? 'passed' : 'kept')
-      return readReply(runtime, call, { reply, delivery, wallOffsetMs, ttlMs })
+      return readReply(runtime, call, {
+        reply,
+        delivery,
+        wallOffsetMs,
+        ttlMs,
+        passed: previousHolder !== undefined,
+      })
     },
     (error: unknown) => {
       previousHolder?.settle(outcomeFor(error, delivery))
@@ -45,19 +56,30 @@ export function attempt(runtime: LockRuntime, call: LockCall): Promise<HeldLease
   )
 }
 
-function acquireOperation(runtime: LockRuntime, call: LockCall, leaseMs: number): AcquireOperation {
+interface AttemptTerms {
+  readonly leaseMs: number
+  readonly waitedMs: number
+}
+
+function acquireOperation(
+  runtime: LockRuntime,
+  call: LockCall,
+  { leaseMs, waitedMs }: AttemptTerms,
+): AcquireOperation {
   const { target, owner, reader, options } = call
   const type = typeOf(target)
   const line =
     type.engineQueue === true
       ? { waitMs: placeMs(runtime, call), join: options.waitTimeMs > 0, placed: call.queued }
       : undefined
+  const rereads = reader !== undefined && reads(call.from, target)
   return type.acquire(target, owner, {
     count: 1,
     leaseMs,
     line,
     writer: reader?.writer,
-    reads: reader !== undefined && runtime.commands.engine.ordered === true && reads(call.from, target),
+    reads: rereads && runtime.commands.engine.ordered === true,
+    waitedMs: rereads ? undefined : waitedMs,
   })
 }
 
@@ -65,11 +87,11 @@ function acquireOperation(runtime: LockRuntime, call: LockCall, leaseMs: number)
 function takeover(
   call: LockCall,
   previousHolder: PreviousHolder | undefined,
-  leaseMs: number,
+  terms: AttemptTerms,
 ): PassOperation | undefined {
   if (previousHolder === undefined) return undefined
   const { target, owner } = call
-  return typeOf(target).pass?.(target, previousHolder.owner, { owner, leaseMs })
+  return typeOf(target).pass?.(target, previousHolder.owner, { owner, ...terms })
 }
 
 /** The outcome to report to the previous holder when the hand-off command fails. */
@@ -89,6 +111,8 @@ interface Answer {
   readonly delivery: Delivery
   readonly wallOffsetMs: number
   readonly ttlMs: number
+  /** The attempt was a local hand-off. */
+  readonly passed: boolean
 }
 
 function readReply(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLease | Busy | 'again' {
@@ -109,8 +133,7 @@ function readReply(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLe
         givenMs: reply.givenMs,
         once,
         token: tokenOf(reply),
-        // The parts of one call share their owner, so it cannot be handed to another caller.
-        transferable: runtime.settings.handOff && call.parent === undefined,
+        transferable: isTransferable(runtime, call, answer.passed),
       })
       if (lease === 'again') refuseTooShort(call, runtime.clock.now() - delivery.firstSentAtMs)
       return lease
@@ -123,6 +146,8 @@ function readReply(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLe
       // Permits taken by an older copy would go unnoticed, because only the head of the queue retries.
       if (call.unsure) giveBack(runtime, call, ttlMs)
       return new Busy(undefined)
+    case 'reserved':
+      return heldBack(runtime, call, answer)
     case 'queued':
       if (!delivery.once) call.markUnsure()
       call.enqueued()
@@ -143,6 +168,22 @@ function readReply(runtime: LockRuntime, call: LockCall, answer: Answer): HeldLe
       replaceOwner(runtime, call)
       return 'again'
   }
+}
+
+function isTransferable({ settings, queues }: LockRuntime, call: LockCall, passed: boolean): boolean {
+  // The parts of one call share their owner, so it cannot be handed to another caller.
+  if (!settings.handOff || call.parent !== undefined) return false
+  // A run of hand-offs ends with its queue. Otherwise two callers could start a new run with each turn, and
+  // waiters in other processes would never see a release.
+  return !passed || (queues.find(call.target)?.size ?? 0) > 1
+}
+
+function heldBack(runtime: LockRuntime, call: LockCall, { delivery, ttlMs }: Answer): Busy {
+  if (!delivery.once) call.markUnsure()
+  if (typeOf(call.target).shared === undefined) return HELD_BACK
+  call.counted({ free: 0, total: call.permitCount?.total, nextMs: HELD_BACK_MS })
+  if (call.unsure) giveBack(runtime, call, ttlMs)
+  return HELD_BACK
 }
 
 /**

@@ -7,7 +7,7 @@ import type { RetryPlan } from '../waiting/look-plan.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { reads, type EnclosingLease } from '../hold/scope.js'
 import { typeOf, type Target } from '../targets/target.js'
-import { EXCLUSIVE, waitInQueue, waitTogether, type Attempting } from './wait.js'
+import { EXCLUSIVE, tryBeside, waitInQueue, waitTogether, type Attempting } from './wait.js'
 import { Outage } from '../waiting/outage.js'
 import { sleep } from '../commands/sleep.js'
 
@@ -40,6 +40,8 @@ export function attemptingOf(target: Target): Attempting<HeldLease> {
  * precedence.
  */
 export function waitToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
+  // A caller that already reads must not queue behind readers that are held back.
+  if (reads(call.from, call.target)) return tryBeside(runtime, call, READING)
   const held = orderOf(runtime, call.target)?.holdsBack() === true
   return held ? waitInQueue(runtime, call, READING) : waitTogether(runtime, call, READING)
 }
@@ -142,6 +144,7 @@ function orderFor(runtime: LockRuntime, target: Target): ReadWriteOrder {
   const order = new ReadWriteOrder({
     clock: runtime.clock,
     longestMs: runtime.settings.lockWatchdogTimeout,
+    attemptMs: runtime.commands.timeoutMs,
     poke: (type) => {
       const side = { type, name, title }
       if (runtime.queues.has(side)) runtime.queues.open(side).poke()

@@ -130,7 +130,7 @@ export function waitTogether<G extends object>(
 }
 
 /** Tries without queueing, and joins the queue if that fails. */
-function tryBeside<G extends object>(
+export function tryBeside<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
   attempting: Attempting<G>,

@@ -1,4 +1,5 @@
 import type { Clock } from '../../clock.js'
+import type { Operation } from '../../engine/operations.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'
 import type { CallSites } from './call-sites.js'
 import type { Call } from './call.js'
@@ -25,6 +26,8 @@ export interface CallRuntime {
   readonly compensations: {
     /** Runs work in the background. Rejections are ignored, since no caller is left to receive them. */
     background(title: string, message: string, work: () => Promise<unknown>): void
+    /** Sends an operation in the background, and retries it for at most `forMs`. */
+    abandon(operation: Operation, forMs: number): void
   }
   /** Creates a unique owner. */
   newOwner(): string

@@ -1,3 +1,4 @@
+import { ALL_PERMITS } from '../../engine/operations/reservation.js'
 import { permitsInstead, shownPermits } from './permit-ids.js'
 import type { LockTypeName, LockType } from './target.js'
 
@@ -17,7 +18,14 @@ const hash: LockType = {
   what: 'a lock (a hash of owners)',
   polls: false,
   topic: ({ name }) => ({ family: 'lock', name }),
-  acquire: ({ name }, owner, { count, leaseMs }) => ({ op: 'lock.acquire', name, owner, count, leaseMs }),
+  acquire: ({ name }, owner, { count, leaseMs, waitedMs }) => ({
+    op: 'lock.acquire',
+    name,
+    owner,
+    count,
+    leaseMs,
+    waitedMs,
+  }),
   leave: ({ name }, owner, count) => ({ op: 'lock.leave', name, owner, count }),
   release: ({ name }, owner, { keepMs, entombMs }) => ({ op: 'lock.release', name, owner, keepMs, entombMs }),
   renew: (holds, ttlMs) => ({ op: 'lock.renew', ttlMs, holds }),
@@ -27,12 +35,14 @@ const hash: LockType = {
 
 const lock: LockType = {
   ...hash,
+  reserves: { family: 'lock', permits: 1 },
   pass: ({ name }, owner, nextOwner) => ({
     op: 'lock.pass',
     name,
     owner,
     nextOwner: nextOwner.owner,
     leaseMs: nextOwner.leaseMs,
+    waitedMs: nextOwner.waitedMs,
   }),
 }
 
@@ -62,18 +72,27 @@ const fenced: LockType = {
   ...hash,
   toldAs: 'fencedLock',
   tokens: true,
-  acquire: ({ name }, owner, { count, leaseMs }) => ({ op: 'fenced.acquire', name, owner, count, leaseMs }),
+  reserves: { family: 'lock', permits: 1 },
+  acquire: ({ name }, owner, { count, leaseMs, waitedMs }) => ({
+    op: 'fenced.acquire',
+    name,
+    owner,
+    count,
+    leaseMs,
+    waitedMs,
+  }),
   pass: ({ name }, owner, nextOwner) => ({
     op: 'fenced.pass',
     name,
     owner,
     nextOwner: nextOwner.owner,
     leaseMs: nextOwner.leaseMs,
+    waitedMs: nextOwner.waitedMs,
   }),
 }
 
 /** The leader is the holder of the fenced lock of the same name. */
-const leader: LockType = { ...fenced, toldAs: 'leader', patient: true }
+const leader: LockType = { ...fenced, toldAs: 'leader', patient: true, reserves: undefined }
 
 const spin: LockType = {
   ...lock,
@@ -88,8 +107,15 @@ const mutex: LockType = {
   keyspace: 'mutex',
   what: 'a mutex (a string)',
   polls: true,
+  reserves: { family: 'mutex', permits: 1 },
   topic: ({ name }) => ({ family: 'mutex', name }),
-  acquire: ({ name }, owner, { leaseMs }) => ({ op: 'mutex.acquire', name, owner, leaseMs }),
+  acquire: ({ name }, owner, { leaseMs, waitedMs }) => ({
+    op: 'mutex.acquire',
+    name,
+    owner,
+    leaseMs,
+    waitedMs,
+  }),
   leave: () => undefined,
   release: ({ name }, owner, { keepMs, entombMs }) => ({
     op: 'mutex.release',
@@ -111,7 +137,14 @@ const permits: LockType = {
   noun: 'Semaphore',
   shared: { newOwner: permitsInstead, shown: shownPermits },
   topic: ({ name }) => ({ family: 'semaphore', name }),
-  acquire: ({ name, total }, owner, { leaseMs }) => ({ op: 'permits.acquire', name, owner, total, leaseMs }),
+  acquire: ({ name, total }, owner, { leaseMs, waitedMs }) => ({
+    op: 'permits.acquire',
+    name,
+    owner,
+    total,
+    leaseMs,
+    waitedMs,
+  }),
   leave: () => undefined,
   release: ({ name }, owner, { keepMs, entombMs }) => ({
     op: 'permits.release',
@@ -131,14 +164,16 @@ const read: LockType = {
   what: 'a read/write lock (a hash of a mode and owners)',
   polls: false,
   reading: true,
+  reserves: { family: 'read-write', permits: 1 },
   topic: ({ name }) => ({ family: 'read-write', name }),
-  acquire: ({ name }, owner, { count, leaseMs, writer = '', reads = false }) => ({
+  acquire: ({ name }, owner, { count, leaseMs, waitedMs, writer = '', reads = false }) => ({
     op: 'read.acquire',
     name,
     owner,
     writer,
     count,
     leaseMs,
+    waitedMs,
     ...(reads ? { reads } : {}),
   }),
   leave: ({ name }, owner, count) => ({ op: 'read.leave', name, owner, count }),
@@ -153,8 +188,16 @@ const write: LockType = {
   keyspace: 'read-write',
   what: 'a read/write lock (a hash of a mode and owners)',
   polls: false,
+  reserves: { family: 'read-write', permits: ALL_PERMITS },
   topic: ({ name }) => ({ family: 'read-write', name }),
-  acquire: ({ name }, owner, { count, leaseMs }) => ({ op: 'write.acquire', name, owner, count, leaseMs }),
+  acquire: ({ name }, owner, { count, leaseMs, waitedMs }) => ({
+    op: 'write.acquire',
+    name,
+    owner,
+    count,
+    leaseMs,
+    waitedMs,
+  }),
   leave: ({ name }, owner, count) => ({ op: 'write.leave', name, owner, count }),
   release: ({ name }, owner, { keepMs, entombMs }) => ({
     op: 'write.release',

@@ -39,6 +39,8 @@ export interface AcquireTerms {
   readonly writer?: string | undefined
   /** The caller already holds a read lock, so it must not queue behind writers that are waiting for it. */
   readonly reads?: boolean | undefined
+  /** How long the call has waited. Undefined ignores reservations. */
+  readonly waitedMs?: number | undefined
 }
 
 /** A place in a queue of the engine. */
@@ -118,6 +120,8 @@ export interface LockType {
   readonly engineQueue?: true
   /** Holders share the lock, and one holder's renewal may shorten how long the server keeps the others. */
   readonly reading?: true
+  /** What an overtaken waiter reserves. Absent if the type never reserves, or has a queue of its own for that. */
+  readonly reserves?: { readonly family: Topic['family']; readonly permits: number } | undefined
   /** The topic on which releases are published; undefined if they are not. */
   topic(target: Target, owner?: string): Topic | undefined
   /**
@@ -128,7 +132,7 @@ export interface LockType {
   pass?(
     target: Target,
     owner: string,
-    nextOwner: { readonly owner: string; readonly leaseMs: number },
+    nextOwner: { readonly owner: string; readonly leaseMs: number; readonly waitedMs: number },
   ): PassOperation
   /** Lowers the hold count. Returns undefined if the type has no hold counts. */
   leave(target: Target, owner: string, count: number): LeaveOperation | undefined

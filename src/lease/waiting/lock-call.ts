@@ -25,8 +25,8 @@ export class Busy {
 export interface PermitCount {
   /** How many are free. */
   readonly free: number
-  /** How many there are in all. */
-  readonly total: number
+  /** How many there are in all; undefined if not reported. */
+  readonly total: number | undefined
   /** The time until the next permit expires; `Infinity` if none will, undefined if not reported. */
   readonly nextMs: number | undefined
 }

@@ -12,13 +12,14 @@ import type { Busy, LockCall } from './lock-call.js'
 import { CAP_MS, LookPlan } from './look-plan.js'
 import { MissedRelease, type SeenHolder } from './missed-release.js'
 import { Outage, type FailedAttempt, type Turn } from './outage.js'
+import { Reserver, type Claimant } from './reserver.js'
 import { Yielding } from './yielding.js'
 
 type Cause = WakeupEvent['cause']
 
 /** What a queue works with. */
 export interface LockQueueSetting {
-  readonly runtime: Pick<CallRuntime, 'clock' | 'settings' | 'commands'>
+  readonly runtime: CallRuntime
   readonly messages: Pick<Engine, 'subscribe' | 'audience'>
   /** The topic on which releases are published; undefined if they are not. */
   readonly topic: Topic | undefined
@@ -65,6 +66,10 @@ export class LockQueue {
   #passing = false
   /** Lets other processes go first after local turns. Created on first use. */
   #yielding: Yielding | undefined
+  /** Reserves the lock for a head that is being overtaken. Created on first use. */
+  #reserver: Reserver | undefined
+  /** The holder in the last reply; empty if the lock was free but reserved. */
+  #lastHolder: string | undefined
   /** Maps each explicit `pollInterval` to the number of callers that set it. */
   #polling: Map<number, number> | undefined
   #warnedOfTtl = false
@@ -126,12 +131,14 @@ export class LockQueue {
 
   /** Removes the caller. The next caller becomes the head; if there is none, the subscription ends. */
   leave(call: LockCall): void {
-    if (call === this.#head) {
+    const wasHead = call === this.#head
+    if (wasHead) {
       // The unanswered attempt may have consumed a hint, so the next head must ask.
       if (this.#asking) this.#mustAsk = true
       this.#asking = false
     }
     this.#take(call)
+    if (wasHead) this.#reserver?.headChanged()
     const next = this.#head
     if (next === undefined) {
       this.#yielding?.end()
@@ -150,9 +157,9 @@ export class LockQueue {
   }
 
   /** Makes the head retry, because something has changed in this process. */
-  poke(): void {
+  poke(cause: Cause = 'message'): void {
     this.#mustAsk = true
-    this.#wake?.('message')
+    this.#wake?.(cause)
   }
 
   /**
@@ -174,6 +181,7 @@ export class LockQueue {
   /** Records a grant to the head. The next head waits for that lease to end instead of asking. */
   granted(leaseMs: number): void {
     this.answered()
+    this.#lastHolder = this.#head?.owner
     if (!this.#passing) this.#localTurns = undefined
     this.#passing = false
     this.#mustAsk = false
@@ -185,6 +193,7 @@ export class LockQueue {
     // A lock can be busy without a holder, for example when others are ahead in the engine's queue.
     if (seen !== undefined) this.found(seen)
     this.answered()
+    this.#noteHolder(seen?.holder ?? '')
     const untilMs = retryPlan?.untilMs ?? seen?.ttlMs ?? -1
     this.#plan.answered(this.#setting.runtime.clock.now(), untilMs, retryPlan)
     if (untilMs >= 0 || this.#warnedOfTtl) return
@@ -213,12 +222,14 @@ export class LockQueue {
    */
   tooLate(): void {
     this.#outage.servedInVain()
+    this.#reserver?.reset()
   }
 
   /** An attempt of the head was not served. @throws as {@link Outage.judge} */
   notServed(failed: FailedAttempt): void {
     this.#asking = false
     this.#mustAsk = true
+    this.#reserver?.reset()
     this.#outage.judge(failed, () => this.#behind.wakeAll('hopeless', this.#outage.isHopeless))
   }
 
@@ -291,6 +302,30 @@ export class LockQueue {
     const head = this.#head
     const waits = !this.#asking && !this.#mustAsk && head?.fired === false && !head.overdue
     return waits && head.parent === undefined ? head : undefined
+  }
+
+  /** A change of the holder means that the queue was overtaken. */
+  #noteHolder(holder: string): void {
+    const { runtime } = this.#setting
+    const { reserves } = typeOf(this.target)
+    if (reserves === undefined || runtime.commands.engine.ordered === true) return
+    if (this.#reserver === undefined) {
+      const head = (): Claimant | undefined => {
+        const call = this.#head
+        const single = call !== undefined && call.parent === undefined && call.parts === undefined
+        return single ? { startedMs: call.startedMs, permits: reserves.permits } : undefined
+      }
+      const retry = (): void => {
+        this.poke('poll')
+      }
+      this.#reserver = new Reserver({ runtime, family: reserves.family, name: this.target.name, head, retry })
+      this.#reserver.headChanged()
+    }
+    const before = this.#lastHolder
+    this.#lastHolder = holder
+    if (before === undefined || before === holder) return
+    this.#reserver.progressed()
+    this.#reserver.overtaken()
   }
 
   /** Ends the run of local turns and lets other processes go first. */

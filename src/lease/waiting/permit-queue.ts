@@ -1,6 +1,5 @@
 import type { Hint, Topic } from '../../engine/engine.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
-import { defer } from '../../util/defer.js'
 import { publishWakeup } from '../commands/call-events.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
@@ -8,7 +7,7 @@ import { Sleepers } from '../commands/sleep.js'
 import { maybeApplied } from '../commands/trouble.js'
 import { Listening } from './listening.js'
 import { Outage, type FailedAttempt, type Turn } from './outage.js'
-import { Overtaking } from './overtaking.js'
+import { Reserver, STARVING_MS } from './reserver.js'
 import { LookTimer, type LookCause } from './look-timer.js'
 
 /** The maximum number of concurrent attempts while the number of free permits is unknown. */
@@ -26,8 +25,6 @@ export interface Free {
   readonly nextMs: number | undefined
   /** What was granted, if anything was. */
   readonly grant?: unknown
-  /** Calls back when the grant is released or lost. */
-  onceOver?(listener: () => void): void
 }
 
 /** What a queue works with. */
@@ -71,8 +68,10 @@ export class PermitQueue {
   readonly #unsure = new Set<Waiter>()
   /** The caller that is polling despite a live subscription. A grant to it suggests a missed message. */
   #untold: Waiter | undefined
-  /** The first waiter, while others overtake it. */
-  #overtaken: { readonly waiter: Waiter; readonly overtaking: Overtaking } | undefined
+  /** Reserves permits for a head that is being overtaken. Created on first use. */
+  #reserver: Reserver | undefined
+  /** A release was announced since the head's last reply. */
+  #released = false
 
   constructor(setting: PermitQueueSetting) {
     const { runtime, title, topic } = setting
@@ -115,9 +114,10 @@ export class PermitQueue {
 
   /** Removes the caller, and unsubscribes if it was the last one. */
   leave(waiter: Waiter): void {
+    const wasHead = this.#reserver !== undefined && waiter === this.#head
     this.#callers.delete(waiter)
     this.#unsure.delete(waiter)
-    if (this.#overtaken?.waiter === waiter) this.#overtaken = undefined
+    if (wasHead) this.#reserver?.headChanged()
     // The unanswered attempt may have consumed a hint, so the next caller must check.
     if (this.#stop(waiter)) this.#looks.request()
     if (this.#callers.size > 0) {
@@ -130,10 +130,12 @@ export class PermitQueue {
   }
 
   /** Records a reply and the number of free permits that it reported. */
-  answered(waiter: Waiter, answer: Free): void {
-    const { free, nextMs, grant } = answer
+  answered(waiter: Waiter, { free, nextMs, grant }: Free): void {
     this.#stop(waiter)
-    this.#noteOvertaking(waiter, answer)
+    if (waiter === this.#head) {
+      if (grant === undefined) this.#noteRefusal(waiter, free)
+      this.#released = false
+    }
     if (waiter === this.#untold && grant !== undefined) this.#listening.checkLink()
     this.#untold = undefined
     this.#outage.served()
@@ -148,11 +150,13 @@ export class PermitQueue {
   tooLate(waiter: Waiter): void {
     this.#stop(waiter)
     this.#outage.servedInVain()
+    this.#reserver?.reset()
     this.#looks.backOff(this.#outage)
   }
 
   /** An attempt was not served. @throws as {@link Outage.judge} */
   notServed(failed: FailedAttempt & { readonly call: Waiter }): void {
+    if (failed.call === this.#head) this.#reserver?.reset()
     this.#outage.judge(failed, () => {
       this.#stop(failed.call)
       if (maybeApplied(failed.error)) this.#unsure.add(failed.call)
@@ -192,7 +196,7 @@ export class PermitQueue {
       // During an outage a single caller probes the engine. The unsure callers retry once it has answered.
       if (this.#outage.error === undefined)
         for (const waiter of this.#unsure) if (this.#asleep.has(waiter)) this.#wake(waiter)
-      this.#letIn(nowMs)
+      this.#letIn()
     }
     this.#schedule(nowMs)
   }
@@ -202,7 +206,7 @@ export class PermitQueue {
    * permits that were freed just after the head's attempt.
    */
   #headTries(): boolean {
-    const [head] = this.#callers
+    const head = this.#head
     return head !== undefined && this.#trying.has(head)
   }
 
@@ -215,47 +219,41 @@ export class PermitQueue {
     this.#wake(first)
   }
 
-  /**
-   * Wakes the callers whose requests fit, in order. They overtake a larger request only while that is
-   * allowed.
-   */
-  #letIn(nowMs: number): void {
-    let first: Waiter | undefined
+  /** Wakes the callers whose requests fit, in order. They overtake a larger request unless that has reserved. */
+  #letIn(): void {
     for (const waiter of this.#callers) {
       if (this.#free < 1) return
       if (!this.#asleep.has(waiter)) continue
-      if (waiter.permits > this.#free) first ??= waiter
-      else if (first === undefined) this.#wake(waiter)
-      else if (this.#overtakingOf(first, nowMs).isOpen(nowMs)) this.#wake(waiter)
-      else return
+      if (waiter.permits <= this.#free) this.#wake(waiter)
+      else if (this.#reserver?.keepsPermits === true) return
     }
-  }
-
-  #overtakingOf(first: Waiter, nowMs: number): Overtaking {
-    if (this.#overtaken?.waiter !== first)
-      this.#overtaken = { waiter: first, overtaking: new Overtaking(nowMs) }
-    return this.#overtaken.overtaking
   }
 
   /**
-   * Tracks the overtakers' grants and releases, which decide how long permits are saved for the first waiter.
+   * Handles a refusal of the head. Replies name no holders, so it counts as overtaken if permits were released
+   * since its last refusal, or if it has waited for long and would not have been notified of that.
    */
-  #noteOvertaking(waiter: Waiter, answer: Free): void {
-    if (this.#overtaken === undefined) return
-    const { waiter: first, overtaking } = this.#overtaken
-    if (answer.grant === undefined) {
-      if (waiter === first) overtaking.lookedInVain(this.#clock.now())
-    } else if (waiter !== first && answer.onceOver !== undefined) {
-      overtaking.overtook()
-      answer.onceOver(() => {
-        // Deferred until the release has been sent, which happens later in this turn.
-        defer(() => {
-          if (!overtaking.cameBack(this.#clock.now()) || this.#overtaken?.overtaking !== overtaking) return
-          this.#looks.request()
-          this.#dispatch()
-        })
-      })
-    }
+  #noteRefusal(head: Waiter, free: number): void {
+    const { runtime, topic } = this.#setting
+    const overtaken = this.#released || (!this.#listening.live && head.waitedMs >= STARVING_MS)
+    this.#reserver?.progressed(free)
+    if (!overtaken || runtime.commands.engine.ordered === true) return
+    this.#reserver ??= new Reserver({
+      runtime,
+      family: topic.family,
+      name: topic.name,
+      head: () => this.#head,
+      retry: () => {
+        this.#looks.request()
+        this.#dispatch()
+      },
+    })
+    this.#reserver.overtaken()
+  }
+
+  get #head(): Waiter | undefined {
+    const [head] = this.#callers
+    return head
   }
 
   #first(): Waiter | undefined {
@@ -265,20 +263,14 @@ export class PermitQueue {
 
   /** Sets the timer for what comes next if nothing else happens. */
   #schedule(nowMs: number): void {
-    const first = this.#first()
     // No timer is needed while attempts are in flight: each one ends in another dispatch.
-    if (first === undefined || this.#trying.size > 0) this.#looks.stop()
-    else this.#looks.start(nowMs, this.#untilOvertakingMs(first, nowMs))
-  }
-
-  /** How long it is until others may overtake the first caller again; `Infinity`: nobody waits for that. */
-  #untilOvertakingMs(first: Waiter, nowMs: number): number {
-    const overtaking = this.#overtaken?.waiter === first ? this.#overtaken.overtaking : undefined
-    return overtaking === undefined || overtaking.isOpen(nowMs) ? Infinity : overtaking.restMs(nowMs)
+    if (this.#asleep.size === 0 || this.#trying.size > 0) this.#looks.stop()
+    else this.#looks.start(nowMs)
   }
 
   #hear(hint: Hint): void {
     this.#untold = undefined
+    this.#released ||= hint === 'one' || hint === 'all'
     this.#looks.hear(hint)
     this.#dispatch()
   }

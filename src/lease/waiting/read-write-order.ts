@@ -12,16 +12,16 @@ const PATIENCE_MS = 50
 const LONGEST_PATIENCE_MS = 5_000
 /** If a writer does not get the lock this soon after the last local reader left, another process has it. */
 const GRACE_MS = 50
-/** If no active reader leaves, new readers are held back this long, or as long as the longest recent read. */
+/** If no active reader leaves, new readers are held back this long. The reservation outwaits slower ones. */
 const STALL_MS = 1_000
-/** How long a local writer yields to waiting local readers after a local write. */
-const YIELD_MS = 50
 
 /** What an order works with. */
 export interface ReadWriteOrderSetting {
   readonly clock: Clock
   /** The longest time for which new readers are held back at a stretch. */
   readonly longestMs: number
+  /** The longest time for which a writer waits for the reply to a reader's attempt. */
+  readonly attemptMs: number
   /** Makes the local waiters of that side try again. */
   poke(side: 'read' | 'write'): void
   /** Called when no caller of this process holds the lock or waits for it. */
@@ -51,8 +51,6 @@ export class ReadWriteOrder {
   #holding: Timer | undefined
   /** When holding back ends at the latest, even if readers keep leaving. */
   #holdUntilMs = 0
-  /** The longest read that ended while a writer waited. */
-  #longestReadMs = 0
   readonly #held: Sleepers<LockCall, 'go'>
   readonly #yielding: Sleepers<LockCall, 'go'>
 
@@ -73,7 +71,7 @@ export class ReadWriteOrder {
     else this.#writers += 1
     if (side === 'read') this.#readersServed()
     hold.onceOver(() => {
-      if (side === 'read') this.#readerLeft(hold)
+      if (side === 'read') this.#readerLeft()
       else this.#writerLeft()
     })
   }
@@ -84,6 +82,7 @@ export class ReadWriteOrder {
     this.#waitingReaders.add(call)
     call.onceOver(() => {
       this.#waitingReaders.delete(call)
+      if (this.#waitingReaders.size === 0) this.#readersServed()
       this.#rest()
     })
   }
@@ -124,12 +123,12 @@ export class ReadWriteOrder {
   }
 
   /**
-   * After a write, waits briefly for the queued readers to have their chance. Returns undefined if there is
+   * After a write, waits until the next attempt of a queued reader is answered. Returns undefined if there is
    * no need to wait.
    */
   yieldToReaders(call: LockCall): Promise<void> | undefined {
     if (!this.#readersTurn || this.#writers > 0 || this.#waitingReaders.size === 0) return undefined
-    return this.#yielding.sleep(call, Math.min(YIELD_MS, call.restMs)).then(() => {
+    return this.#yielding.sleep(call, Math.min(this.#setting.attemptMs, call.restMs)).then(() => {
       this.#readersTurn = false
       this.#rest()
     })
@@ -144,10 +143,9 @@ export class ReadWriteOrder {
     this.#yielding.wakeAll('go')
   }
 
-  #readerLeft({ grantedAtMs }: Hold): void {
+  #readerLeft(): void {
     this.#readers -= 1
     if (this.#waitingWriters.size > 0) {
-      this.#longestReadMs = Math.max(this.#longestReadMs, this.#now() - grantedAtMs)
       if (this.#holding !== undefined) this.#hold(this.#readers === 0 ? GRACE_MS : this.#stallMs())
       if (this.#readers === 0) this.#pokeSoon('write')
     }
@@ -157,14 +155,17 @@ export class ReadWriteOrder {
   /** How long to wait for the next active reader to leave. */
   #stallMs(): number {
     const restMs = Math.max(0, this.#holdUntilMs - this.#now())
-    return Math.min(Math.max(STALL_MS, this.#longestReadMs), restMs)
+    return Math.min(STALL_MS, restMs)
   }
 
   #writerLeft(): void {
     this.#writers -= 1
     this.#writes += 1
     this.#readersTurn = this.#waitingReaders.size > 0
-    if (this.#readersTurn) this.#pokeSoon('read')
+    if (this.#readersTurn) {
+      this.#pokeSoon('read')
+      this.#held.wakeAll('go')
+    }
     this.#rest()
   }
 
@@ -191,7 +192,6 @@ export class ReadWriteOrder {
 
   #writersServed(): void {
     this.#patienceMs = PATIENCE_MS
-    this.#longestReadMs = 0
     this.#openUp()
     this.#holdFromMs = Infinity
   }

@@ -10,14 +10,13 @@ export interface YieldingSetting {
   readonly onOver: () => void
 }
 
-/** One in every `IN_VAIN` unused pauses is `LONGER` times as long, as others may be far from the server. */
-const IN_VAIN = 64
-const LONGER = 32
+const TRIPS = 3
 
 /**
  * Lets other processes go first after a run of local turns. Otherwise our next attempt would directly follow
  * our release, and no other process would ever be in time. We skip enough release messages to give each of
  * them a turn. If no message arrives for about three round trips we resume, since they may have left.
+ * This keeps waits at milliseconds among processes near the server. Distant ones rely on their reservation.
  */
 export class Yielding {
   /** Whether no other process was subscribed when the last run of local turns ended. */
@@ -33,8 +32,6 @@ export class Yielding {
   /** How many more releases to leave to other processes. */
   #theirs = 0
   #others = 1
-  /** How many pauses have run out since another process last released. */
-  #inVain = 0
 
   constructor(setting: YieldingSetting) {
     this.#setting = setting
@@ -61,7 +58,6 @@ export class Yielding {
       this.#echo = false
       return true
     }
-    this.#inVain = 0
     if (this.#theirs === 0) {
       this.end()
       return false
@@ -80,17 +76,15 @@ export class Yielding {
 
   #arm(): void {
     this.#timer?.cancel()
-    const trips = 3 * (this.#inVain % IN_VAIN === IN_VAIN - 1 && !this.alone ? LONGER : 1)
     const resume = (): void => {
       if (this.#timer !== timer) return
-      this.#inVain += 1
       this.end()
       this.#setting.onOver()
     }
     // Timers count from the last whole millisecond.
-    const timer = this.#setting.clock.setTimer(resume, Math.ceil(trips * this.#roundTripMs) + 1, false)
+    const timer = this.#setting.clock.setTimer(resume, Math.ceil(TRIPS * this.#roundTripMs) + 1, false)
     this.#timer = timer
     // A round trip takes no time only on a test's clock, which may never advance. Count turns instead.
-    if (this.#roundTripMs === 0) void afterTurns(trips).then(resume)
+    if (this.#roundTripMs === 0) void afterTurns(TRIPS).then(resume)
   }
 }

@@ -1,5 +1,5 @@
 import { attempt } from '../../lease/acquire/attempt.js'
-import { Busy, type LockCall, type PermitCount } from '../../lease/waiting/lock-call.js'
+import { Busy, type LockCall } from '../../lease/waiting/lock-call.js'
 import type { HeldLease } from '../../lease/hold/lease.js'
 import type { Target } from '../../lease/targets/target.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
@@ -22,25 +22,16 @@ export async function takePermits(runtime: LockRuntime, call: LockCall): Promise
 async function tried(runtime: LockRuntime, call: LockCall): Promise<Tried<HeldLease>> {
   const result = await tryPermits(runtime, call)
   const { free, nextMs } = call.permitCount ?? { free: 0, nextMs: undefined }
-  if (typeof result === 'string') return { grant: result, free, nextMs }
-  if (result instanceof Busy) return { grant: undefined, free, nextMs }
-  const { hold } = result
-  return {
-    grant: result,
-    free,
-    nextMs,
-    onceOver: (listener) => {
-      hold.onceOver(listener)
-    },
-  }
+  return { grant: result instanceof Busy ? undefined : result, free, nextMs }
 }
 
 async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'again'> {
   const result = await attempt(runtime, call)
   const { permits, permitCount, target } = call
-  if (permitCount === undefined) return result
-  tellOtherTotal(runtime, { title: target.title, option: target.total }, permitCount.total)
-  if (result instanceof Busy) refuseHopeless(target, permits, permitCount)
+  const total = permitCount?.total
+  if (total === undefined) return result
+  tellOtherTotal(runtime, { title: target.title, option: target.total }, total)
+  if (result instanceof Busy) refuseHopeless(target, permits, total)
   return result
 }
 
@@ -48,7 +39,7 @@ async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLea
  * With the `permits` option, rejects a request above the total, which would wait forever. A total of 0 or
  * less means paused, so requests within the option still wait.
  */
-function refuseHopeless(target: Target, permits: number, { total }: PermitCount): void {
+function refuseHopeless(target: Target, permits: number, total: number): void {
   const { total: option } = target
   if (option === undefined || permits <= total || (permits <= option && total < 1)) return
   const why =

@@ -7,6 +7,7 @@ import { publishGranted, publishTimeout } from '../../lease/commands/call-events
 import { admit, runCall } from '../../lease/commands/run-call.js'
 import { engineError, maybeApplied } from '../../lease/commands/trouble.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
+import { HELD_BACK_MS, waitedMsOf } from '../../lease/waiting/reserver.js'
 import { tellSelfWait } from '../../lease/warnings/self-wait.js'
 import { wantedInWords } from '../../lease/warnings/whom.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
@@ -102,7 +103,8 @@ async function waitInQueue(runtime: LockRuntime, call: PermitCall): Promise<Held
 }
 
 async function tried(runtime: LockRuntime, call: PermitCall): Promise<Tried<HeldPermits>> {
-  const { left } = await attempt(runtime, call)
+  const { left, heldBack } = await attempt(runtime, call)
+  if (heldBack === true) return { grant: undefined, free: 0, nextMs: HELD_BACK_MS }
   if (left === undefined) {
     if (call.takeSelfWaitCheck(runtime.settings.lockWatchdogTimeout)) {
       const own = await ownPermits(runtime, call)
@@ -110,15 +112,7 @@ async function tried(runtime: LockRuntime, call: PermitCall): Promise<Tried<Held
     }
     return { grant: undefined, free: call.available ?? 0, nextMs: Infinity }
   }
-  const grant = granted(runtime, call)
-  return {
-    grant,
-    free: left,
-    nextMs: Infinity,
-    onceOver: (listener) => {
-      grant.onceOver(listener)
-    },
-  }
+  return { grant: granted(runtime, call), free: left, nextMs: Infinity }
 }
 
 /**
@@ -137,8 +131,11 @@ async function ownPermits({ openPermits }: LockRuntime, call: PermitCall): Promi
   return left < call.permits ? bare[0] : undefined
 }
 
-/** Makes one attempt. `left` is absent if too few permits were free. */
-async function attempt(runtime: LockRuntime, call: PermitCall): Promise<{ readonly left?: number }> {
+/** Makes one attempt. `left` is absent if too few permits were free, or if they are reserved. */
+async function attempt(
+  runtime: LockRuntime,
+  call: PermitCall,
+): Promise<{ readonly left?: number; readonly heldBack?: true }> {
   const delivery = newDelivery()
   const reply = await send(runtime, call, delivery)
   call.attemptAnswered()
@@ -156,6 +153,9 @@ async function attempt(runtime: LockRuntime, call: PermitCall): Promise<{ readon
       tellMoreFree(runtime, call, reply.available)
       tellTooFewFree(runtime, call, reply.available)
       return {}
+    case 'reserved':
+      call.available = 0
+      return { heldBack: true }
     case 'uninitialised':
       throw new NotInitialisedError(call.title)
     case 'foreign':
@@ -181,9 +181,10 @@ async function send(
   const limitMs = (call.unsureSinceMs ?? Infinity) + RESEND_MS
   const { name } = call.subject
   const deadlineMs = Math.min(call.attemptDeadline(commands.timeoutMs), limitMs)
+  const waitedMs = waitedMsOf(call, clock.now())
   try {
     return await commands.send(
-      { op: 'semaphore.acquire', name, request, permits, initial, requestMs: REQUEST_MS },
+      { op: 'semaphore.acquire', name, request, permits, initial, requestMs: REQUEST_MS, waitedMs },
       delivery,
       { deadlineMs, keepAlive: true, interrupt: call },
     )

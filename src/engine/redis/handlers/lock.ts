@@ -1,21 +1,30 @@
 import { newDelivery, type Delivery } from '../../engine.js'
-import type { ForeignReply, Handlers, InspectReply, LockOperation, ReleaseReply } from '../../operations.js'
-import { lockChannel, lockTombstone } from '../names.js'
+import type {
+  ForeignReply,
+  Handlers,
+  InspectReply,
+  LockOperation,
+  ReleaseReply,
+  ReservationSet,
+} from '../../operations.js'
+import { channelOf, lockChannel, lockTombstone, reservationKey } from '../names.js'
 import * as scripts from '../scripts.js'
 import { ended, graveOf, orBusy, type Grave } from './moving.js'
-import { nameOf, ownerOf, renewReply, type ScriptRunner } from './script-runner.js'
+import { EXEMPT, nameOf, ownerOf, renewReply, type ScriptRunner } from './script-runner.js'
 
 /** The re-entrant lock's operations as scripts. */
 export const lockCommands: Handlers<LockOperation, [ScriptRunner, Delivery], true> = {
-  'lock.acquire': ({ name, owner, count, leaseMs }, runner, delivery) => {
-    // Whoever enters once more needs no tombstone: while the slot moves, none must be named in vain.
+  'lock.acquire': ({ name, owner, count, leaseMs, waitedMs = EXEMPT }, runner, delivery) => {
+    // A re-entry names no side keys, because a moving slot refuses scripts with missing keys.
     if (count > 1)
       return runner.send(
         scripts.lockAcquire,
-        { lock: name, tombstone: name, owner, count, leaseMs },
+        { lock: name, tombstone: name, reservation: name, owner, count, leaseMs, waitedMs },
         delivery,
       )
-    const args = { lock: name, tombstone: lockTombstone(name, owner), owner, count, leaseMs }
+    const tombstone = lockTombstone(name, owner)
+    const reservation = reservationKey('lock', name)
+    const args = { lock: name, tombstone, reservation, owner, count, leaseMs, waitedMs }
     return orBusy(runner.send(scripts.lockAcquire, args, delivery), runner, {
       owner,
       look: () => inspectLock(name, runner),
@@ -23,8 +32,10 @@ export const lockCommands: Handlers<LockOperation, [ScriptRunner, Delivery], tru
   },
   'lock.leave': ({ name, owner, count }, runner, delivery) =>
     runner.send(scripts.lockLeave, { lock: name, owner, count }, delivery),
-  'lock.pass': ({ name, owner, nextOwner, leaseMs }, runner, delivery) => {
-    const args = { lock: name, tombstone: lockTombstone(name, nextOwner), owner, nextOwner, leaseMs }
+  'lock.pass': ({ name, owner, nextOwner, leaseMs, waitedMs = EXEMPT }, runner, delivery) => {
+    const tombstone = lockTombstone(name, nextOwner)
+    const reservation = reservationKey('lock', name)
+    const args = { lock: name, tombstone, reservation, owner, nextOwner, leaseMs, waitedMs }
     return runner.send(scripts.lockPass, args, delivery)
   },
   'lock.release': ({ name, owner, keepMs, entombMs }, runner, delivery) => {
@@ -44,6 +55,18 @@ export const lockCommands: Handlers<LockOperation, [ScriptRunner, Delivery], tru
   'lock.force': ({ name, owners }, runner, delivery) => {
     const args = { lock: name, channel: lockChannel(name), publish: runner.publish, owners }
     return runner.send(scripts.lockForce, args, delivery)
+  },
+}
+
+/** The reservation of any object as a script. */
+export const reservationCommands: Handlers<ReservationSet, [ScriptRunner, Delivery], true> = {
+  'reservation.set': async ({ family, name, ...terms }, runner, delivery) => {
+    const script = family === 'mutex' || family === 'semaphore' ? scripts.mutexReserve : scripts.lockReserve
+    const on = { reservation: reservationKey(family, name), channel: channelOf({ family, name }) }
+    const reply = await runner
+      .beside(name)
+      .send(script, { ...on, ...terms, publish: runner.publish }, delivery)
+    return reply.outcome === 'foreign' ? { outcome: 'theirs' } : reply
   },
 }
 

@@ -1,8 +1,8 @@
 import { EngineError, type Delivery } from '../../engine.js'
 import type { Handlers, MultiOperation, MultiReleaseReply } from '../../operations.js'
-import { lockChannel, lockTombstone } from '../names.js'
+import { lockChannel, lockTombstone, reservationKey } from '../names.js'
 import * as scripts from '../scripts.js'
-import type { ScriptRunner } from './script-runner.js'
+import { EXEMPT, type ScriptRunner } from './script-runner.js'
 
 type Result = MultiReleaseReply['results'][number]
 
@@ -15,10 +15,12 @@ const RESULTS: Readonly<Record<number, Result>> = {
 
 /** The operations on several re-entrant locks as scripts. */
 export const multiCommands: Handlers<MultiOperation, [ScriptRunner, Delivery], true> = {
-  'multi.acquire': ({ names, owner, leaseMs }, runner, delivery) =>
-    runner
-      .send(scripts.multiAcquire, { keys: keysOf(names, owner), owner, leaseMs }, delivery)
-      .then((reply) => (reply.outcome === 'foreign' && !('index' in reply) ? neverForeign() : reply)),
+  'multi.acquire': ({ names, owner, leaseMs, waitedMs = EXEMPT }, runner, delivery) => {
+    const keys = [...keysOf(names, owner), ...names.map((name) => reservationKey('lock', name))]
+    return runner
+      .send(scripts.multiAcquire, { keys, owner, leaseMs, waitedMs }, delivery)
+      .then((reply) => (reply.outcome === 'foreign' && !('index' in reply) ? neverForeign() : reply))
+  },
   'multi.release': ({ names, owner, entombMs }, runner, delivery) => {
     const to = { publish: runner.publish, channels: names.map(lockChannel) }
     return runner

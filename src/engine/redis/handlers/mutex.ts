@@ -8,18 +8,20 @@ import type {
   Release,
   ReleaseReply,
 } from '../../operations.js'
-import { mutexChannel, mutexTombstone } from '../names.js'
+import { mutexChannel, mutexTombstone, reservationKey } from '../names.js'
 import type { Done } from '../natives.js'
 import * as scripts from '../scripts.js'
 import { ended, orBusy, type Grave } from './moving.js'
-import { nameOf, ownerOf, renewReply, type ScriptRunner } from './script-runner.js'
+import { EXEMPT, nameOf, ownerOf, renewReply, type ScriptRunner } from './script-runner.js'
 
 type MutexRelease = Release<'mutex.release'>
 
 /** The plain lock's operations as scripts, or as commands of the server's own. */
 export const mutexCommands: Handlers<MutexOperation, [ScriptRunner, Delivery], true> = {
-  'mutex.acquire': ({ name, owner, leaseMs }, runner, delivery) => {
-    const args = { mutex: name, tombstone: mutexTombstone(name, owner), owner, leaseMs }
+  'mutex.acquire': ({ name, owner, leaseMs, waitedMs = EXEMPT }, runner, delivery) => {
+    const tombstone = mutexTombstone(name, owner)
+    const reservation = reservationKey('mutex', name)
+    const args = { mutex: name, tombstone, reservation, owner, leaseMs, waitedMs }
     return orBusy(runner.send(scripts.mutexAcquire, args, delivery), runner, {
       owner,
       look: () => inspect(name, runner),

@@ -8,19 +8,20 @@ import type {
   PermitsRestReply,
   ReleaseReply,
 } from '../../operations.js'
-import { lockTombstone, permitLeases, requestKey, semaphoreChannel } from '../names.js'
+import { lockTombstone, permitLeases, requestKey, reservationKey, semaphoreChannel } from '../names.js'
 import * as scripts from '../scripts.js'
 import { ended, type Grave } from './moving.js'
-import { ownerOf, renewReply, type ScriptRunner } from './script-runner.js'
+import { EXEMPT, ownerOf, renewReply, type ScriptRunner } from './script-runner.js'
 
 /** How long the note of a change is kept, by which a late copy knows that it was applied. */
 const MARK_MS = 60_000
 
 /** The operations of the semaphore with leases as scripts. */
 export const permitsCommands: Handlers<PermitsOperation, [ScriptRunner, Delivery], true> = {
-  'permits.acquire': ({ name, owner, total = -1, leaseMs }, runner, delivery) => {
+  'permits.acquire': ({ name, owner, total = -1, leaseMs, waitedMs = EXEMPT }, runner, delivery) => {
     const args = { ...keysOf(name), tombstone: tombstoneOf(name, owner), ...to(name, runner) }
-    const terms = { nowMs: runner.now(), leaseMs, total, ids: owner.split(',') }
+    const reservation = reservationKey('semaphore', name)
+    const terms = { reservation, nowMs: runner.now(), leaseMs, total, waitedMs, ids: owner.split(',') }
     return runner.send(scripts.permitsAcquire, { ...args, ...terms }, delivery).then(acquireReply)
   },
   'permits.release': ({ name, owner, entombMs }, runner, delivery) => {

@@ -7,17 +7,19 @@ import type {
   ReadWriteOperation,
   ReleaseReply,
 } from '../../operations.js'
-import { lockTombstone, readWriteChannel } from '../names.js'
+import { lockTombstone, readWriteChannel, reservationKey } from '../names.js'
 import * as scripts from '../scripts.js'
 import { ended, graveOf, orBusy, type Grave } from './moving.js'
-import { nameOf, ownerOf, renewReply, type ScriptRunner } from './script-runner.js'
+import { EXEMPT, nameOf, ownerOf, renewReply, type ScriptRunner } from './script-runner.js'
 
 /** The read/write lock's operations as scripts. A writer's field leaves and is renewed as that of a lock. */
 export const readWriteCommands: Handlers<ReadWriteOperation, [ScriptRunner, Delivery], true> = {
-  'read.acquire': ({ name, owner, writer, count, leaseMs }, runner, delivery) => {
-    const args = { lock: name, owner, writer, count, leaseMs }
-    if (count > 1) return runner.send(scripts.readAcquire, { ...args, tombstone: name }, delivery)
-    const first = { ...args, tombstone: lockTombstone(name, owner) }
+  'read.acquire': ({ name, owner, writer, count, leaseMs, waitedMs = EXEMPT }, runner, delivery) => {
+    const args = { lock: name, owner, writer, count, leaseMs, waitedMs }
+    if (count > 1)
+      return runner.send(scripts.readAcquire, { ...args, tombstone: name, reservation: name }, delivery)
+    const reservation = reservationKey('read-write', name)
+    const first = { ...args, tombstone: lockTombstone(name, owner), reservation }
     // Beside other readers there is room.
     const look = (): Promise<InspectReply> => inspectWriter(name, runner)
     return orBusy(runner.send(scripts.readAcquire, first, delivery), runner, { owner, look })
@@ -37,10 +39,12 @@ export const readWriteCommands: Handlers<ReadWriteOperation, [ScriptRunner, Deli
   'read.inspect': ({ name }, runner, delivery) => inspectReaders(name, runner, delivery),
   'read.force': ({ name, owners }, runner, delivery) =>
     runner.send(scripts.readForce, { lock: name, ...to(name, runner), owners }, delivery),
-  'write.acquire': ({ name, owner, count, leaseMs }, runner, delivery) => {
-    const args = { lock: name, owner, count, leaseMs }
-    if (count > 1) return runner.send(scripts.writeAcquire, { ...args, tombstone: name }, delivery)
-    const first = { ...args, tombstone: lockTombstone(name, writerOf(owner)) }
+  'write.acquire': ({ name, owner, count, leaseMs, waitedMs = EXEMPT }, runner, delivery) => {
+    const args = { lock: name, owner, count, leaseMs, waitedMs }
+    if (count > 1)
+      return runner.send(scripts.writeAcquire, { ...args, tombstone: name, reservation: name }, delivery)
+    const reservation = reservationKey('read-write', name)
+    const first = { ...args, tombstone: lockTombstone(name, writerOf(owner)), reservation }
     const look = (): Promise<InspectReply> => inspectBoth(name, runner)
     return orBusy(runner.send(scripts.writeAcquire, first, delivery), runner, { owner, look })
   },

@@ -27,6 +27,9 @@ export interface ScriptRunner {
   beside(name: string): Pick<ScriptRunner, 'send'>
 }
 
+/** The `waitedMs` of a request that ignores reservations: no waiter has waited longer. */
+export const EXEMPT: number = Number.MAX_SAFE_INTEGER
+
 const RENEW_RESULTS: Readonly<Record<number, RenewResult>> = { 1: 'renewed', 0: 'gone' }
 
 /** Reads what a renewal script answers: 1 renewed, 0 gone, anything else taken. */

@@ -6,16 +6,17 @@ import type {
   SemaphoreAcquireReply,
   SemaphoreOperation,
 } from '../../operations.js'
-import { requestKey, semaphoreChannel } from '../names.js'
+import { requestKey, reservationKey, semaphoreChannel } from '../names.js'
 import * as scripts from '../scripts.js'
-import type { ScriptRunner } from './script-runner.js'
+import { EXEMPT, type ScriptRunner } from './script-runner.js'
 
 /** The semaphore's operations as scripts. */
 export const semaphoreCommands: Handlers<SemaphoreOperation, [ScriptRunner, Delivery], true> = {
-  'semaphore.acquire': ({ permits, initial, requestMs, ...on }, runner, delivery) =>
-    runner
-      .send(scripts.semaphoreAcquire, { ...keys(on, runner), permits, initial, requestMs }, delivery)
-      .then(acquireReply),
+  'semaphore.acquire': ({ permits, initial, requestMs, waitedMs = EXEMPT, ...on }, runner, delivery) => {
+    const reservation = reservationKey('semaphore', on.name)
+    const args = { ...keys(on, runner), reservation, permits, initial, requestMs, waitedMs }
+    return runner.send(scripts.semaphoreAcquire, args, delivery).then(acquireReply)
+  },
   'semaphore.end': ({ permits, requestMs, ...on }, runner, delivery) =>
     runner.send(scripts.semaphoreEnd, { ...keys(on, runner), permits, requestMs }, delivery),
   'semaphore.add': ({ permits, initial, requestMs, ...on }, runner, delivery) =>

@@ -7,6 +7,7 @@ import type { HeldLease } from '../../hold/lease.js'
 import { wrongType } from '../../acquire/holders.js'
 import type { Member } from '../member.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
+import { waitedMsOf } from '../../waiting/reserver.js'
 import { wallOffset } from '../../hold/hold.js'
 
 /** The result of one script over all members. */
@@ -57,7 +58,8 @@ export async function attemptTogether(
   }
   let reply: MultiAcquireReply
   try {
-    reply = await commands.send({ op: 'multi.acquire', names, owner, leaseMs }, delivery, send)
+    const waitedMs = waitedMsOf(call, clock.now())
+    reply = await commands.send({ op: 'multi.acquire', names, owner, leaseMs, waitedMs }, delivery, send)
   } catch (error) {
     if (delivery.sends > 0 && maybeApplied(error)) undoAll()
     throw error

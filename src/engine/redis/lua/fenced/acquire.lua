@@ -1,12 +1,14 @@
 -- Takes the lock for an owner with a new token, enters it once more, or repeats an attempt whose reply was lost.
--- KEYS: lock, tombstone, token
--- ARGV: owner:string, count:integer, leaseMs:integer
+-- KEYS: lock, tombstone, token, reservation
+-- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted token:string
 -- RETURNS 0: busy ttlMs:integer holder:string
 -- RETURNS -1: lost
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
 -- RETURNS -4: badToken
+-- RETURNS -5: reserved
+-- INCLUDE: reservation
 -- INCLUDE: owners
 -- INCLUDE: token-text
 -- INCLUDE: tokens
@@ -27,6 +29,9 @@ if not held and redis.call('exists', lock) == 1 then
     return -3
   end
   return {0, redis.call('pttl', lock), holder}
+end
+if not held and isHeldBack(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true) then
+  return -5
 end
 
 local last = lastToken(KEYS[3])

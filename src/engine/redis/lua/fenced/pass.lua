@@ -1,11 +1,13 @@
 -- Hands the lock from an owner that ends to another one, with a new token and for a time of its own, or repeats that.
--- KEYS: lock, tombstone, token
--- ARGV: owner:string, nextOwner:string, leaseMs:integer
+-- KEYS: lock, tombstone, token, reservation
+-- ARGV: owner:string, nextOwner:string, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted token:string
 -- RETURNS 0: gone
 -- RETURNS -1: taken
 -- RETURNS -2: dead
 -- RETURNS -4: badToken
+-- RETURNS -5: reserved
+-- INCLUDE: reservation
 -- INCLUDE: token-text
 -- INCLUDE: tokens
 local lock, nextOwner = KEYS[1], ARGV[2]
@@ -15,6 +17,9 @@ if not there and redis.call('exists', KEYS[2]) == 1 then
 end
 if not there and redis.call('hexists', lock, ARGV[1]) == 0 then
   return redis.call('exists', lock) == 1 and -1 or 0
+end
+if not there and isHeldBack(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true) then
+  return -5
 end
 local last = lastToken(KEYS[3])
 if not last or last == 9007199254740991 then

@@ -1,17 +1,24 @@
 -- Takes the lock for an owner, enters it once more, or repeats an attempt whose reply was lost.
--- KEYS: lock, tombstone
--- ARGV: owner:string, count:integer, leaseMs:integer
+-- KEYS: lock, tombstone, reservation
+-- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted
 -- RETURNS 0: busy ttlMs:integer holder:string
 -- RETURNS -1: lost
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
+-- RETURNS -5: reserved
+-- INCLUDE: reservation
 -- INCLUDE: owners
 -- BATCH: 32
 local lock, owner = KEYS[1], ARGV[1]
 
 -- A free lock is taken with strings alone, since converting numbers costs the server time.
-if ARGV[2] == '1' and redis.call('exists', lock, KEYS[2]) == 0 then
+local found = ARGV[2] == '1' and redis.call('exists', lock, KEYS[2], KEYS[3])
+local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
+if found == 0 or onlyReserved then
+  if onlyReserved and isHeldBack(onlyReserved, ARGV[4], 0, true) then
+    return -5
+  end
   redis.call('hset', lock, owner, '1')
   redis.call('pexpire', lock, ARGV[3])
   return 1

@@ -1,15 +1,17 @@
 -- Takes several locks for one owner, all or none, or repeats an attempt whose reply was lost.
 -- KEYS: keys...
--- ARGV: owner:string, leaseMs:integer
+-- ARGV: owner:string, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted
 -- RETURNS 0: busy index:integer ttlMs:integer holder:string
 -- RETURNS -2: dead index:integer
 -- RETURNS -3: foreign index:integer
+-- RETURNS -5: reserved index:integer
+-- INCLUDE: reservation
 -- INCLUDE: owners
 
--- The first half of the keys are the locks, the second half their tombstones.
+-- The keys are the locks, then their tombstones, then their reservations.
 local owner, leaseMs = ARGV[1], tonumber(ARGV[2])
-local size = #KEYS / 2
+local size = #KEYS / 3
 local held = {}
 
 for i = 1, size do
@@ -27,6 +29,9 @@ for i = 1, size do
       return {-3, i - 1}
     end
     return {0, i - 1, redis.call('pttl', lock), holder}
+  end
+  if not held[i] and isHeldBack(redis.call('hget', KEYS[2 * size + i], 'waiter'), ARGV[3], 0, true) then
+    return {-5, i - 1}
   end
 end
 

@@ -1,12 +1,19 @@
 -- Takes the mutex for a token (the classic SET NX PX), or repeats an attempt whose reply was lost.
--- KEYS: mutex, tombstone
--- ARGV: owner:string, leaseMs:integer
+-- KEYS: mutex, tombstone, reservation
+-- ARGV: owner:string, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted
 -- RETURNS 0: busy ttlMs:integer holder:string
 -- RETURNS -2: dead
+-- RETURNS -5: reserved
+-- INCLUDE: reservation
 -- BATCH: 32
 local mutex, owner = KEYS[1], ARGV[1]
-if redis.call('exists', mutex, KEYS[2]) == 0 then
+local found = redis.call('exists', mutex, KEYS[2], KEYS[3])
+local onlyReserved = found == 1 and redis.call('get', KEYS[3])
+if found == 0 or onlyReserved then
+  if onlyReserved and isHeldBack(onlyReserved, ARGV[3], 0, true) then
+    return -5
+  end
   redis.call('set', mutex, owner, 'px', ARGV[2])
   return 1
 end

@@ -1,27 +1,24 @@
 -- Takes permits under the ids that the caller chose, all or none, or repeats an attempt whose reply was lost.
--- KEYS: count, leases, tombstone
--- ARGV: channel:string, publish:string, nowMs:integer, leaseMs:integer, total:integer, ids:string...
+-- KEYS: count, leases, tombstone, reservation
+-- ARGV: channel:string, publish:string, nowMs:integer, leaseMs:integer, total:integer, waitedMs:integer, ids:string...
 -- RETURNS 1: granted left:string total:string ttlMs:integer
 -- RETURNS 0: busy available:string total:string ttlMs:integer
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
 -- RETURNS -4: uninitialised
+-- RETURNS -5: reserved
+-- INCLUDE: reservation
 -- INCLUDE: permits/values
 -- INCLUDE: whole
 -- INCLUDE: permits/count
 -- INCLUDE: permits/ids
 -- INCLUDE: permits/expiry
+-- INCLUDE: permits/entries
 local count, leases = KEYS[1], KEYS[2]
 local pastMs, aheadMs = times(tonumber(ARGV[3]))
-local untilMs = math.min(aheadMs + tonumber(ARGV[4]), ENDLESS_MS)
 local available = read(count)
-local wanted, held, words, told = #ARGV - 5, {}, {}
-for i, id in ipairs(rawIds(6)) do
-  local score = redis.call('zscore', leases, id)
-  held[#held + 1] = score and id or nil
-  words[2 * i - 1] = math.max(untilMs, tonumber(score or 0))
-  words[2 * i] = id
-end
+local wanted, told = #ARGV - 6, nil
+local held, words = entriesFor(leases, rawIds(7), math.min(aheadMs + tonumber(ARGV[4]), ENDLESS_MS))
 if available == nil then
   return -3
 end
@@ -48,7 +45,10 @@ for _, ids in ipairs({held, expired(leases, pastMs, most)}) do
   available, told = now or available, now or told
 end
 local reply = available < wanted and busy(leases, available, pastMs)
-if not reply then
+local reservation = not reply and redis.call('get', KEYS[4])
+if reservation and isHeldBack(reservation, ARGV[6], available - wanted, redis.call('zcard', leases) == 0) then
+  reply = -5
+elseif not reply then
   available = redis.call('decrby', count, wanted)
   redis.call('zadd', leases, unpack(words))
   liveAsLong(count, leases)

@@ -1,14 +1,17 @@
 -- Takes the lock for reading: alone, beside other readers, or inside the writer's own hold; enters once more, or
 -- repeats an attempt whose reply was lost. A read hold is there only with its field and its first hold key.
--- KEYS: lock, tombstone
--- ARGV: owner:string, writer:string, count:integer, leaseMs:integer
+-- KEYS: lock, tombstone, reservation
+-- ARGV: owner:string, writer:string, count:integer, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted
 -- RETURNS 0: busy ttlMs:integer holder:string
 -- RETURNS -1: lost
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
+-- RETURNS -5: reserved
+-- INCLUDE: reservation
 -- INCLUDE: owners
 -- INCLUDE: read-write/readers
+-- INCLUDE: read-write/write-holds
 -- BATCH: 32
 local lock, owner, count, leaseMs = KEYS[1], ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[4])
 
@@ -24,10 +27,14 @@ end
 if not held and redis.call('exists', KEYS[2]) == 1 then
   return -2
 end
+if not mode and redis.call('exists', lock) == 1 then
+  return -3
+end
+-- A reader leaves room for other readers. A read inside a write is a re-entry.
+if not held and mode ~= 'write' and isHeldBack(redis.call('hget', KEYS[3], 'waiter'), ARGV[5], 1, not mode) then
+  return -5
+end
 if not mode then
-  if redis.call('exists', lock) == 1 then
-    return -3
-  end
   redis.call('hset', lock, 'mode', 'read')
 end
 
@@ -45,15 +52,7 @@ end
 if not held or tonumber(held) < count then
   redis.call('hset', lock, owner, ARGV[3])
 end
-for _, i in ipairs(count > 1 and {1, count} or {1}) do
-  -- While the slot moves no key can be made for an inner hold; the outer one's lasts as long.
-  local try = i == 1 and redis.call or redis.pcall
-  -- What is left of an owner's former hold says nothing about a new one.
-  local rest = held and try('pttl', holdKey(lock, owner, i))
-  if type(rest) ~= 'number' or rest < leaseMs then
-    try('set', holdKey(lock, owner, i), '1', 'px', ARGV[4])
-  end
-end
+writeHolds(lock, owner, count, held, ARGV[4])
 if left < leaseMs then
   redis.call('pexpire', lock, ARGV[4])
 end

@@ -1,11 +1,13 @@
 -- Takes permits, or repeats an attempt whose reply was lost. A missing count begins with the initial one, if any.
--- KEYS: semaphore, request
--- ARGV: permits:integer, initial:integer, requestMs:integer, channel:string, publish:string
+-- KEYS: semaphore, request, reservation
+-- ARGV: permits:integer, initial:integer, requestMs:integer, channel:string, publish:string, waitedMs:integer
 -- RETURNS 1: granted left:string
 -- RETURNS 0: busy available:string
 -- RETURNS -1: uninitialised
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
+-- RETURNS -5: reserved
+-- INCLUDE: reservation
 -- INCLUDE: whole
 local semaphore, request = KEYS[1], KEYS[2]
 local permits = tonumber(ARGV[1])
@@ -32,6 +34,15 @@ if not value then
   redis.call('set', semaphore, ARGV[2])
 end
 local granted = count >= permits
+local reservation = granted and value and redis.call('get', KEYS[3])
+if reservation then
+  -- The number does not show whether permits are held. It counts as idle if it has its initial value, if that is unknown,
+  -- or if the waiter with the reservation could have taken its permits.
+  local idle = count >= math.min(tonumber(ARGV[2]), tonumber(string.match(reservation, ' (%d+) ') or 0))
+  if isHeldBack(reservation, ARGV[6], count - permits, idle) then
+    return -5
+  end
+end
 if granted then
   redis.call('decrby', semaphore, ARGV[1])
   redis.call('set', request, '-' .. ARGV[1], 'px', ARGV[3])

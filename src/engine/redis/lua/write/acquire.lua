@@ -1,17 +1,25 @@
 -- Takes the lock for writing, enters it once more, or repeats an attempt whose reply was lost.
--- KEYS: lock, tombstone
--- ARGV: owner:string, count:integer, leaseMs:integer
+-- KEYS: lock, tombstone, reservation
+-- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted
 -- RETURNS 0: busy ttlMs:integer holder:string
 -- RETURNS -1: lost
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
+-- RETURNS -5: reserved
+-- INCLUDE: reservation
 -- INCLUDE: owners
+-- INCLUDE: read-write/live-reader
 -- BATCH: 32
 local lock, writer = KEYS[1], ARGV[1] .. ':write'
 local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
 
-if count == 1 and redis.call('exists', lock, KEYS[2]) == 0 then
+local found = count == 1 and redis.call('exists', lock, KEYS[2], KEYS[3])
+local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
+if found == 0 or onlyReserved then
+  if onlyReserved and isHeldBack(onlyReserved, ARGV[4], 0, true) then
+    return -5
+  end
   redis.call('hset', lock, 'mode', 'write', writer, '1')
   redis.call('pexpire', lock, ARGV[3])
   return 1
@@ -36,8 +44,10 @@ if redis.call('exists', KEYS[2]) == 1 then
 end
 
 -- A hash without a mode is another lock's, or somebody's data.
-local holder = redis.call('hget', lock, 'mode') and firstOwner(lock, true)
+local mode = redis.call('hget', lock, 'mode')
+local holder = mode and firstOwner(lock, true)
 if not holder then
   return -3
 end
+holder = mode == 'read' and liveReader(lock) or holder
 return {0, redis.call('pttl', lock), (string.gsub(holder, ':write$', ''))}

@@ -1,0 +1,67 @@
+/**
+ * The reservation as a pure state machine. A waiter that is being overtaken writes how long it has waited, and
+ * callers that have waited less are refused what it needs. Only durations are compared, never two hosts' clocks.
+ *
+ *     none ──set──▶ reserved(id) ──set with TTL 0, expiry──▶ none
+ *                     │    ▲
+ *                     └────┘ set by the same id, or by a longer waiter
+ *
+ * It is advisory: it can only turn a grant into a refusal, so mutual exclusion never depends on it.
+ */
+import type { ReservationReplies, ReservationSet, Reservable, ReservedReply } from '../operations.js'
+import { at, unchanged, type KeyState, type Step, type Wake } from './state.js'
+
+/** The reply to a request that is held back. */
+export const RESERVED: ReservedReply = { outcome: 'reserved' }
+
+/** The stored wait is up to one refresh old. Without this margin, two waiters would keep replacing each other. */
+const MARGIN_MS = 300
+const WAKE: Wake = { hint: 'one', payload: '0' }
+
+/** What a grant would leave for the waiter that has the reservation. */
+export interface Availability {
+  /** The permits that would remain. */
+  readonly spare: number
+  /** Nothing is held now. */
+  readonly idle: boolean
+}
+
+/** A lock that one caller is about to get for itself. */
+export const FREE_LOCK: Availability = { spare: 0, idle: true }
+
+/**
+ * Whether a request that could be granted must wait for a longer waiter. A single attempt is not held back while
+ * nothing is held, so that a dead waiter cannot make a job be skipped.
+ */
+export function isHeldBack(
+  { reservation }: KeyState,
+  { waitedMs }: Reservable,
+  { spare, idle }: Availability,
+): boolean {
+  if (reservation === undefined || waitedMs === undefined) return false
+  if (waitedMs < 0 && idle) return false
+  return waitedMs < reservation.waitedMs && spare < reservation.permits
+}
+
+/** Makes, refreshes or ends a reservation. Wakes the waiters if it now holds back fewer of them. */
+export function reserve(
+  before: KeyState,
+  { id, waitedMs, permits, ttlMs }: ReservationSet,
+  nowMs: number,
+): Step<ReservationReplies['reservation.set']> {
+  const state = at(before, nowMs)
+  const current = state.reservation
+  const ours = current?.id === id
+  if (ttlMs === 0) {
+    if (!ours) return unchanged(state, { outcome: 'ended' })
+    return { state: { ...state, reservation: undefined }, reply: { outcome: 'ended' }, wake: WAKE }
+  }
+  if (current !== undefined && !ours && waitedMs <= current.waitedMs + MARGIN_MS)
+    return unchanged(state, { outcome: 'theirs' })
+  const weaker = current !== undefined && (waitedMs < current.waitedMs || permits < current.permits)
+  return {
+    state: { ...state, reservation: { id, waitedMs, permits, endMs: nowMs + ttlMs } },
+    reply: { outcome: 'ours' },
+    wake: weaker && WAKE,
+  }
+}

@@ -1,0 +1,22 @@
+-- Makes, refreshes or ends a reservation, and wakes the waiters if it now holds back fewer of them. `current` is the stored
+-- '<waitedMs> <permits> <id>', or false; `write` stores a new one. Returns 1 for ours, 0 for theirs and 2 for ended.
+local function reserve(current, write)
+  local id, waitedMs, permits = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
+  local theirMs, theirPermits, theirId = string.match(current or '', '^(%d+) (%d+) (.*)$')
+  if ARGV[4] == '0' then
+    if theirId == id then
+      redis.call('del', KEYS[1])
+      redis.pcall(ARGV[6], ARGV[5], '0')
+    end
+    return 2
+  end
+  -- The stored wait is up to one refresh old. Without this margin, two waiters would keep replacing each other.
+  if theirId and theirId ~= id and waitedMs <= tonumber(theirMs) + 300 then
+    return 0
+  end
+  write(ARGV[2] .. ' ' .. ARGV[3] .. ' ' .. id)
+  if theirId and (waitedMs < tonumber(theirMs) or permits < tonumber(theirPermits)) then
+    redis.pcall(ARGV[6], ARGV[5], '0')
+  end
+  return 1
+end

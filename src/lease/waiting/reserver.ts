@@ -1,0 +1,237 @@
+import type { Timer } from '../../clock.js'
+import { newDelivery, type Topic } from '../../engine/engine.js'
+import { ALL_PERMITS, SINGLE_ATTEMPT, type ReservationSet } from '../../engine/operations/reservation.js'
+import type { CallRuntime } from '../commands/call-runtime.js'
+import type { Call } from '../commands/call.js'
+import { CAP_MS } from './look-plan.js'
+
+/** An overtaken caller reserves once it has waited this long. */
+export const STARVING_MS = 1_000
+/** A caller that is held back retries after this time, because the expiry of a reservation sends no message. */
+export const HELD_BACK_MS = 500
+/** How long a reservation outlives a dead waiter. */
+const TTL_MS = 2_000
+const REFRESH_MS = 250
+/** How often a starving caller asks for a reservation that a longer waiter has. */
+const CHALLENGE_MS = 500
+/** The object is idle until the caller with the reservation notices a release, so it polls, quickly at first. */
+const FIRST_RETRY_MS = 20
+/** How long other callers are first held back if no holder leaves. */
+const FIRST_STALL_MS = 1_000
+
+/** The `waitedMs` of a call's attempt. */
+export function waitedMsOf({ options, parent, startedMs }: Call, nowMs: number): number {
+  if (options.waitTimeMs === 0) return SINGLE_ATTEMPT
+  return Math.floor(parent?.waitedMs ?? nowMs - startedMs)
+}
+
+/** The first caller of a local queue, and what it needs. */
+export interface Claimant {
+  readonly startedMs: number
+  readonly permits: number
+}
+
+/** What a {@link Reserver} works with. */
+export interface ReserverSetting {
+  readonly runtime: Pick<CallRuntime, 'clock' | 'settings' | 'commands' | 'compensations' | 'newOwner'>
+  readonly family: Topic['family']
+  readonly name: string
+  /** The queue's first caller; undefined if there is none, or if it never reserves. */
+  readonly head: () => Claimant | undefined
+  /** Makes the first caller try again. */
+  readonly retry: () => void
+}
+
+/**
+ * Keeps the [reservation](../../engine/model/reservation.ts) for the first caller of one local queue. A caller that
+ * only waits for a long holder is not starving, and sends nothing.
+ *
+ *     idle ──overtaken, and has waited 1 s──▶ challenging ◀──a longer waiter has it──▶ reserved
+ *       ▲                                          │                                      │
+ *       └───────────────granted, gave up, or an attempt failed────────────────────────────┘
+ */
+export class Reserver {
+  readonly #setting: ReserverSetting
+  #id: string | undefined
+  #overtakenAtMs = -Infinity
+  /** The last command; undefined while idle. */
+  #sent: { readonly operation: ReservationSet; readonly atMs: number; answered: boolean } | undefined
+  /** Since when the store has confirmed the reservation as ours. */
+  #reservedAtMs: number | undefined
+  #stalls: Stalls | undefined
+  #timer: Timer | undefined
+  #timerAtMs = Infinity
+
+  constructor(setting: ReserverSetting) {
+    this.#setting = setting
+  }
+
+  /** Whether the store currently keeps permits back for the first caller. */
+  get keepsPermits(): boolean {
+    return this.#reservedAtMs !== undefined && this.#sent?.operation.permits !== 0
+  }
+
+  /** Records that another caller was served while the queue waited. */
+  overtaken(): void {
+    this.#overtakenAtMs = this.#setting.runtime.clock.now()
+    // The previous reservation may have just ended, so challenge at once.
+    this.#update(this.#reservedAtMs === undefined)
+  }
+
+  /** Records that a holder has left. For a semaphore, `free` is the number of free permits. */
+  progressed(free?: number): void {
+    this.#stalls?.progressed(this.#setting.runtime.clock.now(), free)
+  }
+
+  /** Called when the queue has another first caller, or none. */
+  headChanged(): void {
+    this.#stalls = undefined
+    this.#update(false)
+  }
+
+  /** Ends the reservation after a failed attempt: a caller that cannot take the object must not block others. */
+  reset(): void {
+    this.#overtakenAtMs = -Infinity
+    this.headChanged()
+  }
+
+  #update(challenge: boolean): void {
+    const head = this.#setting.head()
+    if (head === undefined) {
+      this.#end()
+      this.#stopTimer()
+      return
+    }
+    const nowMs = this.#setting.runtime.clock.now()
+    const waitedMs = Math.floor(nowMs - head.startedMs)
+    const overtaken = this.#overtakenAtMs >= head.startedMs
+    if (overtaken && waitedMs >= STARVING_MS) {
+      this.#refresh({ waitedMs, permits: this.#permitsFor(head, nowMs) }, nowMs, challenge)
+      return
+    }
+    this.#end()
+    if (overtaken) this.#startTimer(nowMs, STARVING_MS - waitedMs)
+    // Overlapping readers publish no release, so a writer has to check whether it is being overtaken.
+    else if (head.permits === ALL_PERMITS && 2 * waitedMs < CAP_MS)
+      this.#startTimer(nowMs, Math.max(STARVING_MS - waitedMs, waitedMs))
+  }
+
+  /** While it gives way, a reservation stays in place, so that a later waiter's cannot close the gap. */
+  #permitsFor({ permits }: Claimant, nowMs: number): number {
+    if (permits === 1 || this.#reservedAtMs === undefined) return permits
+    this.#stalls ??= new Stalls(nowMs, this.#setting.runtime.settings.lockWatchdogTimeout)
+    if (!this.#stalls.givesWay(nowMs, this.#overtakenAtMs)) return permits
+    // A writer admits readers again, but stays ahead of later writers.
+    return permits === ALL_PERMITS ? 1 : 0
+  }
+
+  #refresh(terms: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number, challenge: boolean): void {
+    const sent = this.#sent
+    const sinceMs = this.#reservedAtMs
+    const intervalMs = sinceMs === undefined ? CHALLENGE_MS : REFRESH_MS
+    // The longer wait of the previous caller would hold back its own successor.
+    const outdated =
+      sent === undefined ||
+      terms.waitedMs < sent.operation.waitedMs ||
+      terms.permits !== sent.operation.permits
+    if (outdated || (sent.answered && (challenge || nowMs >= sent.atMs + intervalMs)))
+      this.#send(terms, nowMs)
+    const dueMs = (this.#sent?.atMs ?? nowMs) + intervalMs - nowMs
+    const retryMs = sinceMs === undefined ? Infinity : Math.max(FIRST_RETRY_MS, (nowMs - sinceMs) / 2)
+    this.#startTimer(nowMs, Math.min(dueMs > 0 ? dueMs : intervalMs, retryMs))
+  }
+
+  #send(terms: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number): void {
+    const { runtime, family, name } = this.#setting
+    const id = (this.#id ??= runtime.newOwner())
+    const operation: ReservationSet = { op: 'reservation.set', family, name, id, ...terms, ttlMs: TTL_MS }
+    const sent = { operation, atMs: nowMs, answered: false }
+    this.#sent = sent
+    const settle = (ours: boolean): void => {
+      sent.answered = true
+      if (this.#sent !== sent || ours === (this.#reservedAtMs !== undefined)) return
+      this.#reservedAtMs = ours ? runtime.clock.now() : undefined
+      this.headChanged()
+    }
+    const deadlineMs = nowMs + runtime.commands.timeoutMs
+    runtime.commands.send(operation, newDelivery(), { deadlineMs, keepAlive: false }).then(
+      ({ outcome }) => {
+        settle(outcome === 'ours')
+      },
+      // The reservation is advisory, and the caller's own attempts report any outage.
+      () => {
+        settle(false)
+      },
+    )
+  }
+
+  #end(): void {
+    if (this.#sent === undefined) return
+    this.#setting.runtime.compensations.abandon({ ...this.#sent.operation, ttlMs: 0 }, TTL_MS)
+    this.#sent = undefined
+    this.#reservedAtMs = undefined
+  }
+
+  /** Keeps a timer that fires earlier, so that a busy queue does not set one for each caller. */
+  #startTimer(nowMs: number, ms: number): void {
+    if (this.#timerAtMs <= nowMs + ms) return
+    this.#stopTimer()
+    this.#timerAtMs = nowMs + ms
+    this.#timer = this.#setting.runtime.clock.setTimer(this.#onTime, Math.ceil(ms), false)
+  }
+
+  #stopTimer(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#timerAtMs = Infinity
+  }
+
+  readonly #onTime = (): void => {
+    this.#stopTimer()
+    this.#update(false)
+    const checksReaders = this.#sent === undefined && this.#setting.head()?.permits === ALL_PERMITS
+    if (this.#reservedAtMs !== undefined || checksReaders) this.#setting.retry()
+  }
+}
+
+/**
+ * Decides when the reservation of a writer or a large request gives way. The remaining holders may be waiting for
+ * a caller that is held back, or may just be slow. So it gives way if none leaves within a limit, for just as long,
+ * and then doubles the limit.
+ *
+ *     holding back ──no holder has left──▶ giving way ──the time is over, and overtaken again──▶ holding back
+ */
+class Stalls {
+  readonly #longestMs: number
+  #limitMs = FIRST_STALL_MS
+  #untilMs: number
+  /** When giving way began; undefined while holding back. */
+  #stalledAtMs: number | undefined
+  #mostFree = 0
+
+  constructor(nowMs: number, longestMs: number) {
+    this.#longestMs = Math.max(longestMs, FIRST_STALL_MS)
+    this.#untilMs = nowMs + FIRST_STALL_MS
+  }
+
+  progressed(nowMs: number, free: number | undefined): void {
+    if (this.#stalledAtMs !== undefined) return
+    // Without a free permit nobody is held back. Programs that ignore reservations make the number go up and down.
+    if (free !== undefined && free > 0 && free <= this.#mostFree) return
+    this.#mostFree = Math.max(this.#mostFree, free ?? 0)
+    this.#untilMs = nowMs + this.#limitMs
+  }
+
+  givesWay(nowMs: number, overtakenAtMs: number): boolean {
+    if (nowMs < this.#untilMs) return this.#stalledAtMs !== undefined
+    if (this.#stalledAtMs === undefined) this.#stalledAtMs = nowMs
+    else if (overtakenAtMs < this.#stalledAtMs) return true
+    else {
+      this.#stalledAtMs = undefined
+      this.#mostFree = 0
+      this.#limitMs = Math.min(2 * this.#limitMs, this.#longestMs)
+    }
+    this.#untilMs = nowMs + this.#limitMs
+    return this.#stalledAtMs !== undefined
+  }
+}
