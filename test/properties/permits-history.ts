@@ -1,6 +1,6 @@
 /** Random histories of permits: what several owners, other programs and clocks do to one semaphore. */
 import fc from 'fast-check'
-import type { PermitsOperation } from '../../src/engine/operations.js'
+import type { PermitsOperation, ReservationSet } from '../../src/engine/operations.js'
 
 /** Leases and steps of time are multiples of this, so that the time a test takes does not blur what is due. */
 export const GRAIN_MS = 10_000
@@ -17,6 +17,7 @@ interface Passing {
 /** One step of a history. */
 export type PermitAct =
   | PermitsOperation
+  | ReservationSet
   | Passing
   /** The client's clock is so far ahead of the server's from now on. */
   | { readonly op: 'skew'; readonly ms: number }

@@ -1,6 +1,7 @@
 /** One history of permits on two sides: the Lua scripts in a real server, and the model. */
 import { systemClock } from '../../src/clock.js'
 import { newDelivery } from '../../src/engine/engine.js'
+import { reserve } from '../../src/engine/model/reservation.js'
 import * as model from '../../src/engine/model/permits.js'
 import { FREE, type KeyState, type Step } from '../../src/engine/model/state.js'
 import type { PermitsOperation } from '../../src/engine/operations.js'
@@ -9,6 +10,7 @@ import { RedisEngine } from '../../src/engine/redis/redis-engine.js'
 import type { Change } from './changed-port.js'
 import { GRAIN_MS, NAME, type PermitAct } from './permits-history.js'
 import { asReply, compare, END, nextTurn, ScriptServer, type Looked, type Outcome } from './script-server.js'
+import { reservationText } from './sides.js'
 
 const LEASES = `{${NAME}}:timeout`
 const CHANNEL = `redisson_sc:{${NAME}}`
@@ -198,6 +200,8 @@ export class PermitModel {
           ...(act.key === 'count' ? { value: undefined } : { permits: new Map() }),
         }
         return NOTHING
+      case 'reservation.set':
+        return this.#apply(reserve(this.state, act, this.#nowMs))
       case 'permits.renew': {
         const results = act.holds.map(
           ({ owner }) =>
@@ -221,7 +225,7 @@ export class PermitModel {
   }
 
   #keys(): Readonly<Record<string, unknown>> {
-    const { value, permits = new Map<string, number>(), tombstones, requests = [] } = this.state
+    const { value, permits = new Map<string, number>(), tombstones, requests = [], reservation } = this.state
     const left = (untilMs: number) => (untilMs === ENDLESS ? 'endless' : untilMs - this.#nowMs)
     const tombs = [...tombstones].map(
       ([id, endMs]) => [`redisson_unlock_latch:{${NAME}}:${id}`, { value: '1', endMs }] as const,
@@ -229,7 +233,14 @@ export class PermitModel {
     const notes = [...requests].map(
       ([id, { note, endMs }]) => [`holdfast_request:{${NAME}}:${id}`, { value: note, endMs }] as const,
     )
-    const marks = [...tombs, ...notes].flatMap(([key, { value, endMs }]) => {
+    const reserved = (reservation === undefined ? [] : [reservation]).map(
+      (each) =>
+        [
+          `holdfast_request:{${NAME}}:reservation`,
+          { value: reservationText(each), endMs: each.endMs },
+        ] as const,
+    )
+    const marks = [...tombs, ...notes, ...reserved].flatMap(([key, { value, endMs }]) => {
       const ttlMs = endMs - this.#nowMs
       return ttlMs > 0 ? [[key, { value, ttlMs }] as const] : []
     })

@@ -4,7 +4,7 @@ import { ManualClock, systemClock } from '../../src/clock.js'
 import { newDelivery, type Hint, type Topic } from '../../src/engine/engine.js'
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
 import { MemoryStore } from '../../src/engine/memory/memory-store.js'
-import type { KeyState } from '../../src/engine/model/state.js'
+import type { KeyState, Reservation } from '../../src/engine/model/state.js'
 import type { Operation, Replies } from '../../src/engine/operations.js'
 import { RedisEngine } from '../../src/engine/redis/redis-engine.js'
 import { nativeDeleter } from '../support/native-commands.js'
@@ -303,6 +303,11 @@ export function written(value: NonNullable<KeyState['value']>): {
     case 'foreign':
       return value.hash ? { type: 'hash', value: { colour: 'red' } } : { type: 'list', value: ['theirs'] }
   }
+}
+
+/** A reservation as Redis stores it. */
+export function reservationText({ waitedMs, permits, id }: Reservation): string {
+  return `${String(waitedMs)} ${String(permits)} ${id}`
 }
 
 /** Counts as Redis keeps them. */

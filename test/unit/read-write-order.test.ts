@@ -233,6 +233,6 @@ test('so does one whose last reader has gone while a writer let readers go first
   writing.end()
   const yielding = scene.order.yieldToReaders(scene.call('write'))
   reader.end()
-  await yielding
   expect(scene.idle).toBe(1)
+  await yielding
 })

@@ -18,6 +18,8 @@ const CHALLENGE_MS = 500
 const FIRST_RETRY_MS = 20
 /** How long other callers are first held back if no holder leaves. */
 const FIRST_STALL_MS = 1_000
+/** The limit for that while the same holders may be there all along. */
+const BLIND_STALL_MS = 5_000
 
 /** The `waitedMs` of a call's attempt. */
 export function waitedMsOf({ options, parent, startedMs }: Call, nowMs: number): number {
@@ -119,10 +121,11 @@ export class Reserver {
   /** While it gives way, a reservation stays in place, so that a later waiter's cannot close the gap. */
   #permitsFor({ permits }: Claimant, nowMs: number): number {
     if (permits === 1 || this.#reservedAtMs === undefined) return permits
-    this.#stalls ??= new Stalls(nowMs, this.#setting.runtime.settings.lockWatchdogTimeout)
+    const writes = permits === ALL_PERMITS
+    this.#stalls ??= new Stalls(nowMs, this.#setting.runtime.settings.lockWatchdogTimeout, writes)
     if (!this.#stalls.givesWay(nowMs, this.#overtakenAtMs)) return permits
     // A writer admits readers again, but stays ahead of later writers.
-    return permits === ALL_PERMITS ? 1 : 0
+    return writes ? 1 : 0
   }
 
   #refresh(terms: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number, challenge: boolean): void {
@@ -207,10 +210,16 @@ class Stalls {
   #untilMs: number
   /** When giving way began; undefined while holding back. */
   #stalledAtMs: number | undefined
+  #holdingSinceMs: number
   #mostFree = 0
+  /** Slow holders are known to leave. A count alone does not distinguish them from one long job. */
+  #turnover: boolean
 
-  constructor(nowMs: number, longestMs: number) {
-    this.#longestMs = Math.max(longestMs, FIRST_STALL_MS)
+  /** `namesHolders`: being overtaken proves that the previous holder has left. */
+  constructor(nowMs: number, longestMs: number, namesHolders: boolean) {
+    this.#longestMs = Math.max(longestMs, BLIND_STALL_MS)
+    this.#turnover = namesHolders
+    this.#holdingSinceMs = nowMs
     this.#untilMs = nowMs + FIRST_STALL_MS
   }
 
@@ -218,6 +227,7 @@ class Stalls {
     if (this.#stalledAtMs !== undefined) return
     // Without a free permit nobody is held back. Programs that ignore reservations make the number go up and down.
     if (free !== undefined && free > 0 && free <= this.#mostFree) return
+    this.#turnover ||= (free ?? 0) > 0 && nowMs - this.#holdingSinceMs > FIRST_STALL_MS
     this.#mostFree = Math.max(this.#mostFree, free ?? 0)
     this.#untilMs = nowMs + this.#limitMs
   }
@@ -228,8 +238,9 @@ class Stalls {
     else if (overtakenAtMs < this.#stalledAtMs) return true
     else {
       this.#stalledAtMs = undefined
+      this.#holdingSinceMs = nowMs
       this.#mostFree = 0
-      this.#limitMs = Math.min(2 * this.#limitMs, this.#longestMs)
+      this.#limitMs = Math.min(2 * this.#limitMs, this.#turnover ? this.#longestMs : BLIND_STALL_MS)
     }
     this.#untilMs = nowMs + this.#limitMs
     return this.#stalledAtMs !== undefined

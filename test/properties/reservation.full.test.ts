@@ -1,0 +1,138 @@
+/** The other histories again, with reservations among their steps and a waiting time in each request. */
+import fc from 'fast-check'
+import { describe } from 'vitest'
+import type { Topic } from '../../src/engine/engine.js'
+import { ALL_PERMITS, type ReservationSet } from '../../src/engine/operations/reservation.js'
+import type { Change } from './changed-port.js'
+import { COUNTS, semaphoreHistories } from './count-history.js'
+import { agree, disagree } from './drawn.js'
+import {
+  fencedHistories,
+  GRAIN_MS,
+  multiHistories,
+  mutexHistories,
+  NAMES,
+  passingHistories,
+  type Act,
+} from './history.js'
+import { onSides } from './on-sides.js'
+import { NAME, permitHistories } from './permits-history.js'
+import { PermitSides } from './permits-sides.js'
+import { READ_WRITE, readWriteHistories } from './read-write-history.js'
+import { LOCKS, reservationText, Sides, TOKENS, type Entry, type View } from './sides.js'
+
+type Family = Exclude<Topic['family'], 'latch'>
+
+const PREFIXES: Readonly<Record<Family, string>> = {
+  lock: 'redisson_unlock_latch',
+  'read-write': 'redisson_unlock_latch',
+  mutex: 'holdfast_mutex_tombstone',
+  semaphore: 'holdfast_request',
+}
+
+function reserving<A extends { readonly op: string }>(
+  histories: fc.Arbitrary<A[]>,
+  family: Family,
+  name: string = NAMES[0],
+): fc.Arbitrary<(A | ReservationSet)[]> {
+  const set: fc.Arbitrary<ReservationSet> = fc.record({
+    op: fc.constant('reservation.set' as const),
+    family: fc.constant(family),
+    name: fc.constant(name),
+    id: fc.constantFrom('queue:1', 'queue:2'),
+    waitedMs: fc.constantFrom(1_000, 1_300, 1_301, 5_000),
+    permits: fc.constantFrom(0, 1, 2, 3, ALL_PERMITS),
+    ttlMs: fc.constantFrom(0, GRAIN_MS, 3 * GRAIN_MS, 5 * GRAIN_MS),
+  })
+  const extra = fc.record({
+    before: fc.oneof({ weight: 3, arbitrary: fc.constant(undefined) }, { weight: 1, arbitrary: set }),
+    waitedMs: fc.constantFrom(undefined, -1, -1, 0, 0, 1_000, 1_300),
+  })
+  return fc.tuple(histories, fc.array(extra, { minLength: 35, maxLength: 35 })).map(([acts, extras]) =>
+    acts.flatMap((act, i) => {
+      const { before, waitedMs } = extras[i] ?? {}
+      const request = /\.(acquire|pass)$/.test(act.op) ? { ...act, waitedMs } : act
+      return before === undefined ? [request] : [before, request]
+    }),
+  )
+}
+
+function withReservation(view: View, family: Family): View {
+  const entries: View['entries'] = (name, state, nowMs) => {
+    const { reservation } = state
+    if (reservation === undefined) return view.entries(name, state, nowMs)
+    const [text, ttlMs] = [reservationText(reservation), reservation.endMs - nowMs]
+    const entry: Entry =
+      PREFIXES[family] === 'redisson_unlock_latch'
+        ? { type: 'hash', value: { waiter: text }, ttlMs }
+        : { type: 'string', value: text, ttlMs }
+    return [...view.entries(name, state, nowMs), [`${PREFIXES[family]}:{${name}}:reservation`, entry]]
+  }
+  return { ...view, entries }
+}
+
+const ignoring = (script: string): Change => ({ script, from: 'return -5', to: '' })
+
+const OBJECTS: readonly (readonly [string, fc.Arbitrary<Act[]>, Family, View, readonly Change[]])[] = [
+  [
+    'locks',
+    passingHistories,
+    'lock',
+    LOCKS,
+    [
+      ignoring('lock/acquire'),
+      ignoring('lock/pass'),
+      { script: 'lock/reserve', from: '+ 300', to: '+ 299' },
+      { script: 'lock/reserve', from: 'if theirId == id then', to: 'if theirId then' },
+      { script: 'lock/acquire', from: `waitedMs == '-1' and idle`, to: 'false' },
+    ],
+  ],
+  ['fenced locks', fencedHistories, 'lock', TOKENS, [ignoring('fenced/acquire'), ignoring('fenced/pass')]],
+  [
+    'multi-locks',
+    multiHistories,
+    'lock',
+    LOCKS,
+    [{ script: 'multi/acquire', from: 'return {-5, i - 1}', to: '' }],
+  ],
+  ['mutexes', mutexHistories, 'mutex', LOCKS, [ignoring('mutex/acquire')]],
+  [
+    'read/write locks',
+    readWriteHistories,
+    'read-write',
+    READ_WRITE,
+    [
+      ignoring('read/acquire'),
+      ignoring('write/acquire'),
+      { script: 'write/acquire', from: `mode == 'read' and liveReader(lock) or`, to: '' },
+    ],
+  ],
+  ['semaphores', semaphoreHistories, 'semaphore', COUNTS, [ignoring('semaphore/acquire')]],
+]
+
+describe.each(OBJECTS)('reservations of %s', (_, base, family, plain, changes) => {
+  const compared = onSides(() => Sides.open())
+  const histories = reserving(base, family)
+  const view = withReservation(plain, family)
+
+  compared('the scripts agree with the model', ({ sides }) =>
+    agree(histories, (history) => sides.send(history, { view }), { numRuns: 100 }),
+  )
+  for (const change of changes)
+    compared(`the comparison notices ${change.script} without "${change.from}"`, ({ sides }) =>
+      disagree(histories, (history) => sides.send(history, { view, change }), { numRuns: 1_000, seed: 1 }),
+    )
+})
+
+describe('reservations of permits with leases', () => {
+  const compared = onSides(() => PermitSides.open())
+  const histories = reserving(permitHistories, 'semaphore', NAME)
+
+  compared('the scripts agree with the model', ({ sides }) =>
+    agree(histories, (history) => sides.send(history), { numRuns: 100 }),
+  )
+  compared('the comparison notices a script that ignores the permits that are out', ({ sides }) => {
+    const change = { script: 'permits/acquire', from: `redis.call('zcard', leases) == 0`, to: 'true' }
+    return disagree(histories, (history) => sides.send(history, change), { numRuns: 1_000, seed: 1 })
+  })
+})

@@ -1,0 +1,311 @@
+/** Waiters that other processes overtake: when they reserve, what that achieves, and how the reservation ends. */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { ManualClock } from '../../src/clock.js'
+import { MemoryStore } from '../../src/engine/memory/memory-store.js'
+import { constantBackoff, Holdfast } from '../../src/index.js'
+import { PreparedBacking } from '../../src/stores/backing.js'
+import { noConnection, StagedEngine, unavailable, watched } from '../support/staged-engine.js'
+
+interface Held {
+  release(): Promise<unknown>
+}
+type Acquire = (holdfast: Holdfast, options?: { waitTime?: number; signal?: AbortSignal }) => Promise<Held>
+
+const lock: Acquire = (holdfast, options) => holdfast.lock('x').acquire(options)
+const read: Acquire = (holdfast, options) => holdfast.readWriteLock('x').read.acquire(options)
+const write: Acquire = (holdfast, options) => holdfast.readWriteLock('x').write.acquire(options)
+const bare =
+  (permits: number): Acquire =>
+  (holdfast, options) =>
+    holdfast.semaphore('x', { permits: 4 }).acquire(permits, options)
+const leased =
+  (permits: number): Acquire =>
+  (holdfast, options) =>
+    holdfast.permitSemaphore('x', { permits: 4 }).acquire(permits, options)
+
+const EXCLUSIVE: Readonly<Record<string, Acquire>> = {
+  lock,
+  'lock with a leaseTime': (holdfast) => holdfast.lock('x').acquire({ leaseTime: 60_000 }),
+  'fenced lock': (holdfast) => holdfast.fencedLock('x').acquire(),
+  'spin lock': (holdfast) => holdfast.spinLock('x', { backoff: constantBackoff(900) }).acquire(),
+  mutex: (holdfast) => holdfast.mutex('x').acquire(),
+  'write lock': write,
+  semaphore: bare(4),
+  'permit semaphore': leased(4),
+}
+/** What the other processes take, and what starves beside them. */
+const SHARED: Readonly<Record<string, readonly [Acquire, Acquire]>> = {
+  'a writer beside readers': [read, write],
+  'a large request beside small ones': [bare(1), bare(4)],
+  'a large request beside small leased ones': [leased(1), leased(4)],
+}
+
+function scene() {
+  const clock = new ManualClock()
+  const store = new MemoryStore(clock)
+  const unrelated = AsyncLocalStorage.snapshot()
+  const pause = (ms: number) => new Promise<void>((resolve) => clock.setTimer(resolve, ms))
+  const state = { running: true, turns: 0 }
+  onTestFinished(() => {
+    state.running = false
+  })
+  /** A process whose commands take `delayMs` to arrive. */
+  const start = (delayMs = 0, { messages = true } = {}) => {
+    const engine = new StagedEngine(store)
+    if (delayMs > 0) engine.direction = (_, run) => pause(delayMs).then(run)
+    if (!messages) engine.subscribe = () => ({ live: Promise.resolve(false), close: () => undefined })
+    const backing = new PreparedBacking(() => ({ engine, lent: false, close: () => Promise.resolve() }))
+    return { engine, holdfast: new Holdfast(backing, { clock, identity: false }) }
+  }
+  /** Acquires again directly after each release. */
+  const loop = (acquire: Acquire, holdMs: number, holdfast = start().holdfast): void => {
+    void unrelated(async () => {
+      while (state.running) {
+        const held = await acquire(holdfast)
+        state.turns += 1
+        await pause(holdMs)
+        await held.release()
+      }
+    })
+  }
+  /** Three loops whose holds overlap. */
+  const overlap = async (acquire: Acquire, holdMs: number): Promise<void> => {
+    for (let i = 0; i < 3; i++) {
+      loop(acquire, holdMs)
+      await clock.advance(holdMs / 3)
+    }
+  }
+  /** Advances the clock until the call has settled, and returns how long that took. */
+  const waitOf = async (call: Promise<unknown>, limitMs = 20_000): Promise<number> => {
+    const [seen, startMs] = [watched(call), clock.now()]
+    while (!seen.settled && clock.now() - startMs < limitMs) await clock.advance(limitMs / 400)
+    expect(seen.error).toBeUndefined()
+    return clock.now() - startMs
+  }
+  const reservation = () => store.read('x').reservation
+  return { clock, state, start, loop, overlap, waitOf, reservation, unrelated }
+}
+
+/** A distant waiter that has reserved the lock, which is held by the caller that overtook it. */
+async function reserved(options?: Parameters<Acquire>[1]) {
+  const s = scene()
+  const [near, far] = [s.start(), s.start(10)]
+  const first = await lock(near.holdfast)
+  const waiter = watched(lock(far.holdfast, options))
+  await s.clock.advance(100)
+  await first.release()
+  const holder = await lock(near.holdfast)
+  await s.clock.advance(800)
+  expect(s.reservation()).toBeUndefined()
+  await s.clock.advance(200)
+  expect(s.reservation()).toBeDefined()
+  return { ...s, near, far, waiter, holder }
+}
+
+describe.each([true, false])('with messages: %s', (messages) => {
+  it.each(Object.entries(EXCLUSIVE))(
+    'a distant waiter for a %s is served after about a second',
+    async (_, acquire) => {
+      const s = scene()
+      s.loop(acquire, 100)
+      await s.clock.advance(30)
+      const { holdfast } = s.start(10, { messages })
+      expect(await s.waitOf(acquire(holdfast))).toBeLessThan(2_000)
+      await s.clock.advance(20)
+      expect(s.reservation()).toBeUndefined()
+    },
+  )
+
+  it.each(Object.entries(SHARED))('%s is served after about a second', async (_, [small, large]) => {
+    const s = scene()
+    await s.overlap(small, 300)
+    expect(await s.waitOf(large(s.start(10, { messages }).holdfast))).toBeLessThan(2_200)
+  })
+})
+
+describe('the order', () => {
+  it('serves a distant reader beside a writer that loops', async () => {
+    const s = scene()
+    s.loop(write, 100)
+    await s.clock.advance(30)
+    expect(await s.waitOf(read(s.start(10).holdfast))).toBeLessThan(1_500)
+  })
+
+  it('serves a distant waiter beside a multi-lock that loops', async () => {
+    const s = scene()
+    s.loop((holdfast) => holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')]).acquire(), 100)
+    await s.clock.advance(30)
+    expect(await s.waitOf(lock(s.start(10).holdfast))).toBeLessThan(1_500)
+  })
+
+  it('serves a distant waiter beside two callers that hand the lock to each other', async () => {
+    const s = scene()
+    const { holdfast } = s.start()
+    // Each returns only after the other has left the queue.
+    const late: Acquire = async () => {
+      await new Promise<void>((resolve) => s.clock.setTimer(resolve, 2))
+      return holdfast.fencedLock('x').acquire()
+    }
+    s.loop(late, 6, holdfast)
+    s.loop(late, 6, holdfast)
+    await s.clock.advance(30)
+    expect(await s.waitOf(lock(s.start(10).holdfast))).toBeLessThan(1_500)
+  })
+
+  it('serves starving waiters by their waiting time, whatever their distance', async () => {
+    const s = scene()
+    s.loop(lock, 3_000)
+    const served: number[] = []
+    for (const delayMs of [40, 30, 20, 10]) {
+      await s.clock.advance(600)
+      void lock(s.start(delayMs).holdfast).then((held) => {
+        served.push(delayMs)
+        s.clock.setTimer(() => void held.release(), 200)
+      })
+    }
+    await s.clock.advance(6_000)
+    expect(served).toEqual([40, 30, 20, 10])
+  })
+
+  it('serves all starving callers of one distant process before a newcomer', async () => {
+    const s = scene()
+    s.loop(lock, 100)
+    await s.clock.advance(30)
+    const { holdfast } = s.start(10)
+    const calls = Array.from({ length: 5 }, () =>
+      holdfast.lock('x', { reentrant: false }).using(() => undefined),
+    )
+    expect(await s.waitOf(Promise.all(calls))).toBeLessThan(2_000)
+  })
+
+  it.each(Object.entries(SHARED))('%s is served although holds take 4.5 s', async (_, [small, large]) => {
+    const s = scene()
+    await s.overlap(small, 4_500)
+    expect(await s.waitOf(large(s.start().holdfast), 40_000)).toBeLessThan(25_000)
+  })
+
+  it('serves a writer although a dead reader is still listed first', async () => {
+    const s = scene()
+    await s.start().holdfast.readWriteLock('x').read.acquire({ leaseTime: 200 })
+    await s.overlap(read, 300)
+    expect(await s.waitOf(write(s.start().holdfast))).toBeLessThan(2_000)
+  })
+})
+
+describe('nothing is reserved', () => {
+  const reserves = ({ asked }: StagedEngine) => asked.some(({ op }) => op === 'reservation.set')
+
+  it.each(Object.entries(EXCLUSIVE))('behind one long holder of a %s', async (_, acquire) => {
+    const s = scene()
+    await acquire(s.start().holdfast)
+    const { holdfast, engine } = s.start()
+    watched(acquire(holdfast))
+    await s.clock.advance(12_000)
+    expect(reserves(engine)).toBe(false)
+  })
+
+  it.each<[string, (holdfast: Holdfast) => Promise<unknown>]>([
+    ['multi-lock', (holdfast) => holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')]).acquire()],
+    ['leader', (holdfast) => holdfast.leader('x').campaign()],
+  ])('by a %s', async (_, acquire) => {
+    const s = scene()
+    s.loop(lock, 100)
+    await s.clock.advance(30)
+    const { holdfast, engine } = s.start(10)
+    const waiter = watched(acquire(holdfast))
+    await s.clock.advance(4_000)
+    expect([waiter.settled, reserves(engine)]).toEqual([false, false])
+  })
+})
+
+describe('a reservation', () => {
+  it.each(['timeout', 'abort', 'close'] as const)('ends at once on %s', async (cause) => {
+    const abort = new AbortController()
+    const s = await reserved({ waitTime: cause === 'timeout' ? 1_101 : 60_000, signal: abort.signal })
+    if (cause === 'abort') abort.abort(new Error('enough'))
+    if (cause === 'close') void s.far.holdfast.close()
+    await s.clock.advance(20)
+    expect([s.waiter.settled, s.reservation()]).toEqual([true, undefined])
+    expect(s.far.holdfast.stats()).toMatchObject({ waiting: 0, queues: 0, compensating: 0 })
+  })
+
+  it('ends when its waiter can no longer acquire', async () => {
+    const s = await reserved()
+    s.far.engine.direction = ({ op }, run) => (op === 'lock.acquire' ? unavailable('not-applied') : run())
+    await s.clock.advance(500)
+    expect([s.waiter.settled, s.reservation()]).toEqual([false, undefined])
+  })
+
+  it('of a dead waiter delays others for at most 2.5 s, and they do not spin', async () => {
+    const s = await reserved()
+    await s.clock.advance(5_000)
+    s.far.engine.direction = noConnection
+    await s.clock.advance(10)
+    await s.holder.release()
+    s.near.engine.asked.length = 0
+    const waitedMs = await s.waitOf(lock(s.near.holdfast))
+    expect(waitedMs).toBeGreaterThan(1_500)
+    expect(waitedMs).toBeLessThanOrEqual(2_500)
+    expect(s.near.engine.asked.length).toBeLessThan(8)
+  })
+
+  it('does not hold back a re-entry, nor a single attempt on the free lock', async () => {
+    const s = await reserved()
+    s.far.engine.direction = noConnection
+    const nested = await s.near.holdfast.lock('x').acquire({ within: s.holder as never })
+    await Promise.all([nested.release(), s.holder.release()])
+    expect(await s.near.holdfast.lock('x').tryAcquire()).not.toBeNull()
+  })
+})
+
+describe.each(Object.entries(SHARED))('the reservation of %s', (_, [small, large]) => {
+  /** One small holder remains, which overtook the large waiters. */
+  async function blocked(waiters: number) {
+    const s = scene()
+    const { holdfast } = s.start()
+    const first = await s.unrelated(() => small(holdfast))
+    const processes = Array.from({ length: waiters }, () => s.start())
+    for (const each of processes) {
+      watched(large(each.holdfast))
+      await s.clock.advance(100)
+    }
+    const holder = await s.unrelated(() => small(holdfast))
+    await first.release()
+    await s.clock.advance(1_200 - 100 * waiters)
+    return { ...s, holdfast, holder, processes }
+  }
+
+  it.each([1, 3])('gives way to a caller that a holder may depend on (%i waiters)', async (waiters) => {
+    const s = await blocked(waiters)
+    const waitedMs = await s.waitOf(small(s.start().holdfast))
+    expect(waitedMs).toBeGreaterThan(500)
+    expect(waitedMs).toBeLessThan(1_500)
+  })
+
+  it('holds back a single attempt only while something is held', async () => {
+    const s = await blocked(1)
+    for (const { engine } of s.processes) engine.direction = noConnection
+    const other = s.start().holdfast
+    await expect(small(other, { waitTime: 0 })).rejects.toMatchObject({ code: 'HOLDFAST_WAIT_TIMEOUT' })
+    await s.holder.release()
+    expect(s.reservation()).toBeDefined()
+    await small(other, { waitTime: 0 })
+  })
+})
+
+it('a reader may read again while a writer has reserved and other readers are held back', async () => {
+  const s = scene()
+  const { holdfast } = s.start()
+  const first = await s.unrelated(() => read(s.start().holdfast))
+  watched(write(s.start().holdfast))
+  await s.clock.advance(100)
+  await read(holdfast)
+  await first.release()
+  await s.clock.advance(1_000)
+  const other = watched(s.unrelated(() => read(holdfast)))
+  await s.clock.advance(0)
+  const again = watched(read(holdfast))
+  await s.clock.advance(0)
+  expect([other.settled, again.settled]).toEqual([false, true])
+})
