@@ -5,8 +5,14 @@ import { unlessQuicker } from './connections/conflict.js'
 import type { Connections } from './connections/connections.js'
 import { codeOf, unapplied } from './connections/errors.js'
 import type { SqlDriver } from './connections/port.js'
-import type { Dialect } from './dialects/dialect.js'
-import { locateOnMysql, locateOnPostgres, TEMPORARY_SCHEMA, type Resolution } from './dialects/locate.js'
+import type { Dialect, Query } from './dialects/dialect.js'
+import {
+  locateOnMysql,
+  locateOnPostgres,
+  POSTGRES_DATABASE,
+  TEMPORARY_SCHEMA,
+  type Resolution,
+} from './dialects/locate.js'
 import { mysqlDialect } from './dialects/mysql.js'
 import { postgresDialect } from './dialects/postgres.js'
 
@@ -14,6 +20,8 @@ import { postgresDialect } from './dialects/postgres.js'
 export interface TableLocation {
   readonly table: TableName
   readonly dialect: Dialect
+  /** PostgreSQL: the database that has the table. On MySQL and MariaDB, the schema is the database. */
+  readonly database?: string | undefined
   /** Whether the catalog lists the table. Only checked on PostgreSQL, for a name without a schema. */
   readonly listed: boolean
   /** Tables of the same name in other schemas. Empty if the option `table` names a schema. */
@@ -48,10 +56,10 @@ export class TableLocator {
     this.#connections = connections
     this.#driver = driver
     this.#configured = table
-    if (table.schema !== undefined) this.#location = this.#locationOf(table)
+    if (table.schema !== undefined && driver.dialect === 'mysql') this.#location = this.#locationOf(table)
   }
 
-  /** The result of the last {@link resolve}; known from the start if the name has a schema. */
+  /** The result of the last {@link resolve}. On MySQL and MariaDB, a qualified name is known from the start. */
   get location(): TableLocation | undefined {
     return this.#location
   }
@@ -72,21 +80,30 @@ export class TableLocator {
 
   /** Locates the table without side effects. A schema that is in use is kept while it has the table. @throws EngineError */
   async inspect(): Promise<TableLocation> {
-    if (this.#configured.schema !== undefined) return this.#locationOf(this.#configured)
+    if (this.#configured.schema !== undefined) return this.#location ?? this.#qualified()
     const { name } = this.#configured
-    const { schema: first, candidates } = await this.#query()
+    const {
+      schema: first,
+      candidates,
+      database,
+    } = await this.#query(KINDS[this.#driver.dialect].locate(name))
     const schema = candidates.find((candidate) => candidate === this.#location?.table.schema) ?? first
     const others = candidates.filter((candidate) => candidate !== schema)
     return {
       ...this.#locationOf({ schema, name }),
+      database,
       listed: others.length < candidates.length,
       namesakes: others.map((other) => formatTableName({ schema: other, name })),
       skippedHooks: this.#driver.skippedHooks?.() ?? [],
     }
   }
 
-  async #query(): Promise<Resolution> {
-    const { text, values, read } = KINDS[this.#driver.dialect].locate(this.#configured.name)
+  async #qualified(): Promise<TableLocation> {
+    const { database } = await this.#query(POSTGRES_DATABASE)
+    return { ...this.#locationOf(this.#configured), database }
+  }
+
+  async #query({ text, values, read }: Query<Resolution>): Promise<Resolution> {
     for (;;) {
       const attempt = { sent: false }
       try {

@@ -40,6 +40,11 @@ export class Table {
     return (this.#locator.location ?? (await this.#locator.resolve())).dialect
   }
 
+  /** PostgreSQL: the database that has the table; undefined until the table is located. */
+  get database(): string | undefined {
+    return this.#locator.location?.database
+  }
+
   /** Locates the table without creating it or warning. @throws EngineError */
   inspect(): Promise<TableLocation> {
     return this.#locator.inspect()

@@ -6,6 +6,8 @@ export interface Resolution {
   readonly schema: string | undefined
   /** PostgreSQL: all schemas with a table of that name, including those that the user cannot access. */
   readonly candidates: readonly string[]
+  /** PostgreSQL: the server's name for the database. The address may have a pooler's alias instead. */
+  readonly database?: string | undefined
 }
 
 /** Names each session's own temporary schema, whose real name has a number that differs by session. */
@@ -22,15 +24,23 @@ export function locateOnPostgres(name: string): Query<Resolution> {
           SELECT n.nspname, c.relpersistence, array_position(current_schemas(false), n.nspname) AS rank
           FROM pg_catalog.pg_class AS c JOIN pg_catalog.pg_namespace AS n ON n.oid = c.relnamespace
           WHERE c.relname = $1::text::name AND c.relkind IN ('r', 'p', 'v', 'f'))
-        SELECT own.nspname::text, named.nspname::text
+        SELECT own.nspname::text, named.nspname::text, current_database()::text
         FROM (SELECT coalesce((SELECT nspname FROM named WHERE rank > 0 ORDER BY rank LIMIT 1), current_schema())) AS own (nspname)
         LEFT JOIN named ON named.relpersistence <> 't' ORDER BY named.nspname`,
     values: [name],
     read: ({ rows }) => ({
       schema: nameIn(rows[0]?.[0])?.replace(/^pg_temp_\d+$/, TEMPORARY_SCHEMA),
       candidates: rows.flatMap(([, schema]) => nameIn(schema) ?? []),
+      database: nameIn(rows[0]?.[2]),
     }),
   }
+}
+
+/** For a name with a schema, only PostgreSQL's database is left to determine. */
+export const POSTGRES_DATABASE: Query<Resolution> = {
+  text: 'SELECT current_database()::text',
+  values: [],
+  read: ({ rows }) => ({ schema: undefined, candidates: [], database: nameIn(rows[0]?.[0]) }),
 }
 
 /** MySQL and MariaDB have no search path. The name is read as bytes, because the server may convert text. */
