@@ -1,28 +1,81 @@
+/** Statements on the caller's own connection, through any driver or ORM. */
 import { describe } from './options/option-checks.js'
 
 /**
- * Runs one statement with the values of its placeholders `$1`, `$2` …, e.g. `(text, values) => client.query(text, values)`.
- * Gives the rows, by themselves or as a driver's result has them.
+ * Runs one statement with the values of its placeholders, e.g. `(text, values) => client.query(text, values)`.
+ * Returns the driver's result or its rows. Rows may be objects with any column names, or arrays.
  */
 export type SqlQuery = (text: string, values: unknown[]) => PromiseLike<SqlResult | readonly unknown[]>
 
-/** What a statement gives. */
+/** A driver's result. */
 export interface SqlResult {
-  /** The rows as objects, by the names of their columns. */
+  /** The rows, as objects or arrays. */
   readonly rows: readonly unknown[]
 }
 
-/** The first row of what a query has given; undefined: there is none. @throws TypeError for what no driver gives */
-export function firstRow(result: unknown): unknown {
-  const rows = Array.isArray(result) ? (result as readonly unknown[]) : fieldOf(result, 'rows')
-  if (!Array.isArray(rows))
-    throw new TypeError(`The query must give the rows, or { rows }, but gave ${describe(result)}`)
-  const [first] = rows as readonly unknown[]
-  // As mysql2 gives them: the rows, and their columns.
-  return rows === result && Array.isArray(first) ? (first as readonly unknown[])[0] : first
+/** Bounds the walk through nested results and wrapped errors, either of which may be cyclic. */
+const MAX_DEPTH = 6
+/** MySQL's `ER_CANT_CHANGE_TX_CHARACTERISTICS`. */
+const TRANSACTION_IN_PROGRESS = '1568'
+
+/**
+ * Extracts the value from the result of a statement with one column; undefined if there is no row. Clients may rename
+ * the column, nest it under its table, return rows as arrays or text as bytes, and pair the rows with metadata.
+ * @throws TypeError if the result has no list of rows
+ */
+export function singleValue(result: unknown, column: string): unknown {
+  let value: unknown = Array.isArray(result) ? result : fieldOf(result, 'rows')
+  if (!Array.isArray(value))
+    throw new TypeError(`The query must return the rows, or { rows }, but returned ${describe(result)}`)
+  for (let depth = 0; depth < MAX_DEPTH && typeof value === 'object' && value !== null; depth++) {
+    if (ArrayBuffer.isView(value))
+      return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString()
+    const fields: readonly unknown[] = Object.values(value)
+    value = Array.isArray(value) || fields.length === 1 ? fields[0] : fieldOf(value, column)
+  }
+  return value
 }
 
-/** A field of what may be no object. */
+/**
+ * Checks whether a MySQL or MariaDB connection has an open transaction. MySQL has no variable for that, but outside a
+ * transaction it discards a savepoint at once.
+ * @throws what the query rejects with
+ */
+export async function isInMysqlTransaction(query: SqlQuery): Promise<boolean> {
+  try {
+    await query('SAVEPOINT holdfast', [])
+    await query('RELEASE SAVEPOINT holdfast', [])
+    return true
+  } catch {
+    // This also fails in a transaction: if the client prepares its statements, or if a concurrent check released the savepoint.
+    return refusesTransactionOptions(query)
+  }
+}
+
+/** The second choice, because its positive answer is an error, which clients log. */
+async function refusesTransactionOptions(query: SqlQuery): Promise<boolean> {
+  try {
+    await query('SET TRANSACTION READ WRITE', [])
+    return false
+  } catch (error) {
+    if (hasErrorCode(error, TRANSACTION_IN_PROGRESS)) return true
+    throw error
+  }
+}
+
+/** Whether an error has this SQLSTATE (PostgreSQL) or number (MySQL), even if an ORM has wrapped it. */
+export function hasErrorCode(error: unknown, code: string): boolean {
+  for (let depth = 0, current = error; depth < MAX_DEPTH && current !== undefined; depth++) {
+    if (fieldOf(current, 'code') === code || fieldOf(current, 'errno') === Number(code)) return true
+    // Prisma has codes of its own, and quotes the server's.
+    if (String(fieldOf(current, 'message')).includes(`Code: \`${code}\``)) return true
+    // Sequelize calls the cause `parent`.
+    current = fieldOf(current, 'cause') ?? fieldOf(current, 'parent')
+  }
+  return false
+}
+
+/** Reads a property of a value that may not be an object. */
 export function fieldOf(value: unknown, name: string): unknown {
   return typeof value === 'object' && value !== null ? Reflect.get(value, name) : undefined
 }

@@ -1,6 +1,6 @@
 import { StaleTokenError } from '../errors.js'
 import { describe, refuseUnknown } from '../options/option-checks.js'
-import { fieldOf, firstRow, type SqlQuery } from '../sql-query.js'
+import { hasErrorCode, isInMysqlTransaction, singleValue, type SqlQuery } from '../sql-query.js'
 import { explainUnbound } from '../unbound.js'
 import { checkResource, checkToken } from './token-floor.js'
 
@@ -8,22 +8,22 @@ import { checkResource, checkToken } from './token-floor.js'
 export interface SqlGuardOptions {
   /** The table of the floors: a name, perhaps with a schema before it. @defaultValue `'holdfast_fence'` */
   readonly table?: string | undefined
-  /** Whose SQL it speaks; `mysql` is that of MariaDB, too. @defaultValue `'postgres'` */
+  /** The SQL dialect. Use `mysql` for MariaDB. @defaultValue `'postgres'` */
   readonly dialect?: 'postgres' | 'mysql' | undefined
 }
 
 const KEYS: ReadonlySet<string> = new Set<keyof SqlGuardOptions>(['table', 'dialect'])
 const NAME = /^[a-z_][a-z0-9_]*(\.[a-z_][a-z0-9_]*)?$/
-/** PostgreSQL has SQLSTATE `no_active_sql_transaction`; without a transaction MySQL forgets a savepoint at once. */
-const NO_TRANSACTION: readonly unknown[] = ['25P01', 'ER_SP_DOES_NOT_EXIST']
+/** PostgreSQL's `no_active_sql_transaction`. */
+const NO_TRANSACTION = '25P01'
 
 interface Statements {
   readonly schema: string
   readonly seal: string
-  /** Reads the floor, where `seal` does not tell it. */
+  /** Reads the floor, if `seal` does not return it. */
   readonly read?: string
-  /** They fail outside of a transaction. */
-  readonly inside: readonly string[]
+  /** Rejects with a TypeError outside a transaction. */
+  readonly requireTransaction: (query: SqlQuery) => Promise<void>
 }
 
 const DIALECTS: Readonly<Record<NonNullable<SqlGuardOptions['dialect']>, (table: string) => Statements>> = {
@@ -32,9 +32,7 @@ const DIALECTS: Readonly<Record<NonNullable<SqlGuardOptions['dialect']>, (table:
     seal:
       `INSERT INTO ${table} AS fence (resource, token) VALUES ($1, $2) ` +
       'ON CONFLICT (resource) DO UPDATE SET token = GREATEST(fence.token, EXCLUDED.token) RETURNING token',
-    // The mode that every write to the table takes. PostgreSQL refuses this statement outside of a transaction, and
-    // has no function that tells whether there is one.
-    inside: [`LOCK TABLE ${table} IN ROW EXCLUSIVE MODE`],
+    requireTransaction: (query) => lockTable(query, table),
   }),
   mysql: (table) => ({
     schema: `CREATE TABLE IF NOT EXISTS ${table} (resource varbinary(767) PRIMARY KEY, token bigint NOT NULL)`,
@@ -43,7 +41,9 @@ const DIALECTS: Readonly<Record<NonNullable<SqlGuardOptions['dialect']>, (table:
       'ON DUPLICATE KEY UPDATE token = GREATEST(token, VALUES(token))',
     // Locking, it sees the newest floor at every isolation level.
     read: `SELECT token FROM ${table} WHERE resource = ? FOR UPDATE`,
-    inside: ['SAVEPOINT holdfast_fence', 'RELEASE SAVEPOINT holdfast_fence'],
+    requireTransaction: async (query) => {
+      if (!(await isInMysqlTransaction(query))) throw new TypeError(OUTSIDE)
+    },
   }),
 }
 
@@ -56,7 +56,7 @@ export class SqlGuard {
   readonly schema: string
   readonly #seal: string
   readonly #read: string | undefined
-  readonly #inside: readonly string[]
+  readonly #requireTransaction: Statements['requireTransaction']
 
   static {
     explainUnbound(this, 'guard')
@@ -69,11 +69,11 @@ export class SqlGuard {
     const { dialect = 'postgres' } = options
     if (!Object.hasOwn(DIALECTS, dialect))
       throw new TypeError(`dialect must be 'postgres' or 'mysql', but is ${describe(dialect)}`)
-    const { schema, seal, read, inside } = DIALECTS[dialect](table)
+    const { schema, seal, read, requireTransaction } = DIALECTS[dialect](table)
     this.schema = schema
     this.#seal = seal
     this.#read = read
-    this.#inside = inside
+    this.#requireTransaction = requireTransaction
   }
 
   /**
@@ -96,11 +96,7 @@ export class SqlGuard {
   async check(query: SqlQuery, resource: string, token: number): Promise<void> {
     checkResource(resource)
     checkToken(token)
-    try {
-      for (const statement of this.#inside) await query(statement, [])
-    } catch (error) {
-      throw isOutside(error) ? new TypeError(OUTSIDE, { cause: error }) : error
-    }
+    await this.#requireTransaction(query)
     await this.seal(query, resource, token)
   }
 }
@@ -109,20 +105,22 @@ const OUTSIDE =
   'SqlGuard.check needs the connection of the transaction that writes, after its BEGIN: ' +
   'here no transaction is open, as with a query that goes to the pool'
 
-function isOutside(error: unknown): boolean {
-  return NO_TRANSACTION.includes(fieldOf(error, 'code'))
+/** PostgreSQL refuses this statement outside a transaction. The mode is the one that every write to the table takes. */
+async function lockTable(query: SqlQuery, table: string): Promise<void> {
+  try {
+    await query(`LOCK TABLE ${table} IN ROW EXCLUSIVE MODE`, [])
+  } catch (error) {
+    throw hasErrorCode(error, NO_TRANSACTION) ? new TypeError(OUTSIDE, { cause: error }) : error
+  }
 }
 
-/** The token in the only row; drivers give big integers as text. */
+/** The token in the only row. Drivers return big integers as numbers, text or bigints. */
 function floorIn(result: unknown): number {
-  const row = firstRow(result)
-  const value = fieldOf(row, 'token')
+  const value = singleValue(result, 'token')
   const floor = typeof value === 'string' || typeof value === 'bigint' ? Number(value) : value
   if (typeof floor === 'number' && Number.isSafeInteger(floor)) return floor
-  const given = row === undefined ? 'no row' : `a row whose token is ${describe(value)}`
-  throw new TypeError(
-    `The query must give { rows: [{ token }] } or [{ token }], and token a whole number, but gave ${given}`,
-  )
+  const returned = value === undefined ? 'no token' : `the token ${describe(value)}`
+  throw new TypeError(`The query must return one row with a whole-number token, but returned ${returned}`)
 }
 
 function tableName(table: unknown = 'holdfast_fence'): string {

@@ -1,3 +1,4 @@
+import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { SqlGuard, type SqlQuery } from '../../src/index.js'
 
@@ -22,16 +23,32 @@ test('a driver may give the rows by themselves', async () => {
 
 test.for([
   [],
-  [[{ token: 5 }]],
-  [{ Token: 5 }],
+  [{ first: 5, second: 6 }],
   [{ token: 'five' }],
   [{ token: null }],
   [null],
-  ['5'],
   [{ token: '9007199254740993' }],
 ])('an answer without a token is a TypeError: %j', async (rows) => {
   for (const method of ['seal', 'check'] as const)
     await expect(new SqlGuard()[method](answering(...rows), 'x', 5)).rejects.toThrow(TypeError)
+})
+
+test.for([
+  ['Drizzle', new Error('Failed query', { cause: { code: '25P01' } })],
+  ['Sequelize', Object.assign(new Error('failed'), { parent: { code: '25P01' } })],
+  ['Prisma', Object.assign(new Error('Raw query failed. Code: `25P01`. Message: …'), { code: 'P2010' })],
+] as const)('check reports a missing transaction from an error that %s has wrapped', async ([, error]) => {
+  const checking = new SqlGuard().check(() => Promise.reject(error), 'x', 1)
+  await expect(checking).rejects.toThrow(/no transaction is open/)
+})
+
+test('the token is found in any nesting of arrays and single-field objects', async () => {
+  const nesting = fc.array(fc.option(fc.string()), { maxLength: 3 })
+  const property = fc.asyncProperty(fc.integer({ min: 2 }), nesting, async (floor, keys) => {
+    const row = keys.reduce<unknown>((inner, key) => (key === null ? [inner] : { [key]: inner }), floor)
+    await expect(new SqlGuard().seal(answering(row), 'x', 1)).rejects.toMatchObject({ floor })
+  })
+  await fc.assert(property, { seed: 34 })
 })
 
 test('what the query rejects with is passed on', async () => {

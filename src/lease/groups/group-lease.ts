@@ -152,7 +152,7 @@ export abstract class GroupLease implements MemberLease {
   async extend(ms: number): Promise<void> {
     const ttlMs = extendTime(ms)
     this.assertLive()
-    await this.raise(ttlMs)
+    await this.#loss.throwing(() => this.raise(ttlMs))
     this.assertLive()
     // Stop every watchdog, including those of members that the extension did not reach.
     this.letExpire()
@@ -163,6 +163,7 @@ export abstract class GroupLease implements MemberLease {
       throw new TypeError(
         'confirm needs locks in one database, and those of a red lock are on several servers',
       )
+    this.#loss.observe()
     this.assertLive()
     this.confirmed = false
     for (const member of this.members) await member.confirm(query)

@@ -15,6 +15,8 @@ export class LeaseLoss {
   #muted = false
   #loss: Loss | undefined
   #observed = false
+  /** How many pending calls will throw a loss to the holder. */
+  #throwing = 0
   #signal: LossSignal | undefined
   #over = false
   #isHeeded: (() => boolean) | undefined
@@ -38,6 +40,16 @@ export class LeaseLoss {
   /** Records that the holder checks the lease, and so can notice a loss without a warning. */
   observe(): void {
     this.#observed = true
+  }
+
+  /** Runs a call that throws if the lease is lost meanwhile, so that such a loss needs no warning. */
+  async throwing(call: () => Promise<void>): Promise<void> {
+    this.#throwing += 1
+    try {
+      await call()
+    } finally {
+      this.#throwing -= 1
+    }
   }
 
   /** Whether the holder has checked the lease, or the group lease that it belongs to. */
@@ -72,7 +84,8 @@ export class LeaseLoss {
     if (loss === undefined) return
     this.#whenLost?.(loss.reason)
     if (this.#signal !== undefined) this.#signal.abort(new LeaseLostError(this.#lock, loss))
-    else if (!this.#observed && !this.#muted && loss.reason !== 'closed') warnOfLoss(this.#lock, loss, origin)
+    else if (!this.#observed && !this.#muted && this.#throwing === 0 && loss.reason !== 'closed')
+      warnOfLoss(this.#lock, loss, origin)
   }
 
   /** The lease was released. */

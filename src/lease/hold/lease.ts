@@ -297,7 +297,8 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   async extend(ms: number): Promise<void> {
-    await this.raise(extendTime(ms))
+    const ttlMs = extendTime(ms)
+    await this.#loss.throwing(() => this.raise(ttlMs))
     this.watched = false
     this.#runtime.watchdog.watch(this.hold)
   }
@@ -307,6 +308,7 @@ export class HeldLease implements Lease, HoldLease {
     if (typeof query !== 'function')
       throw new TypeError(`confirm needs a function that runs a statement, but got ${describe(query)}`)
     if (engine.confirm === undefined) throw new TypeError(NO_TRANSACTIONS)
+    this.#look()
     this.assertLive()
     const { hold } = this
     const { target, owner } = hold

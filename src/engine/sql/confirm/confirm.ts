@@ -1,4 +1,4 @@
-import { fieldOf, firstRow, type SqlQuery } from '../../../sql-query.js'
+import type { SqlQuery } from '../../../sql-query.js'
 import { objectHandlers } from '../../by-model/handlers.js'
 import { FREE } from '../../model/state.js'
 import type { Renew, RenewReply } from '../../operations.js'
@@ -8,7 +8,7 @@ import { decode } from '../rows/codec.js'
 import { Moment } from '../rows/moment.js'
 import type { SeenRow } from '../shared-looks.js'
 import type { Table } from '../table.js'
-import { STATEMENTS } from './statements.js'
+import { LOCK_ROW } from './lock-row.js'
 
 /** The lock table, and the kind of database that stores it. */
 export interface ConfirmTarget {
@@ -21,10 +21,14 @@ type RenewHandler = (renewal: Renew<string>, states: Moment) => RenewReply
 const HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
 const OUTSIDE =
   'confirm needs the connection of the transaction that writes, after its BEGIN: here no transaction is open, as with a query that goes to the pool'
-const ELSEWHERE =
-  'confirm needs a transaction on the database that has the locks: this one has another table of that name'
+const INVISIBLE =
+  "confirm cannot see the lock's row in this transaction. At REPEATABLE READ or SERIALIZABLE, acquire the lock before BEGIN; under row-level security, give the transaction's role access to all rows of the lock table"
 
-/** Locks the row of a hold in the caller's transaction, and resolves to whether the hold is still there. */
+/**
+ * Locks the row of a hold in the caller's transaction, and resolves to whether the hold exists. Uses no connection of
+ * the engine's: those may be waiting for that transaction, or for its place in a pooler.
+ * @throws TypeError if the transaction cannot prove either answer; what the query rejects with
+ */
 export async function confirm(
   renewal: Renew<string>,
   query: SqlQuery,
@@ -32,24 +36,17 @@ export async function confirm(
 ): Promise<boolean> {
   const [hold] = renewal.holds
   if (hold === undefined) return false
-  const id = rowOf(hold.name)
-  const statements = STATEMENTS[dialect]
-  const found = firstRow(await query(statements.lock((await table.dialect()).table, id), []))
-  const doc = fieldOf(found, 'doc')
-  // Some libraries parse every text that looks like JSON.
-  const text = typeof doc === 'string' ? doc : JSON.stringify(doc ?? '')
-  const row = found === undefined ? undefined : { untilMs: Number(fieldOf(found, 'until_ms')), text }
-  if (!isHeld(renewal, hold.name, { nowMs: Number(fieldOf(found, 'now_ms')), row })) {
-    if (isHeld(renewal, hold.name, await table.row(id))) throw new TypeError(ELSEWHERE)
-    return false
-  }
-  const isUnlocked = await table.look((current) => ({
-    text: `${statements.lock(current.table, id)} SKIP LOCKED`,
-    values: [],
-    read: ({ rows }) => rows.length > 0,
-  }))
-  if (isUnlocked) throw new TypeError(OUTSIDE)
-  return true
+  // The grant has located the table, so this sends nothing.
+  const { table: name } = await table.dialect()
+  const locked = await LOCK_ROW[dialect](query, name, rowOf(hold.name))
+  if (locked === undefined) throw new TypeError(OUTSIDE)
+  const { database } = table
+  if (database !== undefined && locked.database !== database)
+    throw new TypeError(
+      `confirm needs a transaction on the database that has the locks, ${JSON.stringify(database)}, but this one is on ${JSON.stringify(locked.database)}`,
+    )
+  if (locked.row === undefined && locked.filtered === true) throw new TypeError(INVISIBLE)
+  return isHeld(renewal, hold.name, locked)
 }
 
 /** Whether the model would renew the hold in this row. */
