@@ -37,22 +37,28 @@ export function singleValue(result: unknown, column: string): unknown {
 }
 
 /**
- * Checks whether a MySQL or MariaDB connection has an open transaction. MySQL has no variable for that, but outside a
- * transaction it discards a savepoint at once.
+ * Checks whether a MySQL or MariaDB connection has an open transaction. Prefers the methods that cause no error inside
+ * one: clients log errors, and Prisma skips the statements that it batched with a failed one.
  * @throws what the query rejects with
  */
 export async function isInMysqlTransaction(query: SqlQuery): Promise<boolean> {
-  try {
-    await query('SAVEPOINT holdfast', [])
-    await query('RELEASE SAVEPOINT holdfast', [])
-    return true
-  } catch {
-    // This also fails in a transaction: if the client prepares its statements, or if a concurrent check released the savepoint.
-    return refusesTransactionOptions(query)
-  }
+  // Only MariaDB has the variable, and only MariaDB executes this comment.
+  const state = await query("SELECT concat('open' /*M! , @@in_transaction */) AS state", [])
+  if (singleValue(state, 'state') === 'open1') return true
+  return (await keepsSavepoint(query)) || refusesTransactionOptions(query)
 }
 
-/** The second choice, because its positive answer is an error, which clients log. */
+/** Outside a transaction, a savepoint is discarded at once. Also false if the client prepares statements on MySQL. */
+async function keepsSavepoint(query: SqlQuery): Promise<boolean> {
+  // Queued together, so that a concurrent check in the same transaction cannot release the savepoint in between.
+  const [, released] = await Promise.allSettled([
+    query('SAVEPOINT holdfast', []),
+    query('RELEASE SAVEPOINT holdfast', []),
+  ])
+  return released.status === 'fulfilled'
+}
+
+/** Inside a transaction, this statement fails without aborting it. */
 async function refusesTransactionOptions(query: SqlQuery): Promise<boolean> {
   try {
     await query('SET TRANSACTION READ WRITE', [])
