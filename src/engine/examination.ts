@@ -157,6 +157,10 @@ export interface TableStorage {
   readonly bytes: number
   /** The number of rows, as the database estimates it. */
   readonly rows: number
+  /** The columns that an INSERT must set: NOT NULL, without a default or a trigger that could supply a value. */
+  readonly requiredColumns: readonly string[]
+  /** PostgreSQL: whether row-level security may hide or refuse rows for this user. */
+  readonly rowSecurity: boolean
 }
 
 /** The table of locks. */

@@ -6,7 +6,7 @@ import postgres from 'postgres'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, test } from 'vitest'
 import { Holdfast } from '../../src/index.js'
 import { POOLS, type OpenPool } from '../contract/over-database.js'
-import { consult, found, said, WELL, type Consultation } from '../sql/doctor.js'
+import { aboveNotes, consult, found, said, WELL, type Consultation } from '../sql/doctor.js'
 import { PASSWORD, USER } from '../support/databases/access.js'
 import { startPostgres } from '../support/databases/postgres.js'
 import type { DatabaseServer } from '../support/databases/server.js'
@@ -95,6 +95,66 @@ test.each(['DROP COLUMN wait_ms', 'DROP CONSTRAINT unfit_pkey'])(
     )
   },
 )
+
+test('reports extra columns that make every INSERT fail, and no others', async () => {
+  await ask({ used: true, table: 'wider' })
+  await admin.query(`TRUNCATE wider; ALTER TABLE wider ADD note text, ADD created date NOT NULL DEFAULT now(),
+    ADD serial int GENERATED ALWAYS AS IDENTITY`)
+  expect(found(await ask({ used: true, table: 'wider' }))).toEqual(WELL)
+  await admin.query('TRUNCATE wider; ALTER TABLE wider ADD tenant int NOT NULL')
+  const report = await ask({ table: 'wider' })
+  expect(aboveNotes(report)).toEqual(['table-unfit (error)'])
+  expect(said(report, 'table-unfit')).toContain('does not set: tenant.')
+  await admin.query(`CREATE FUNCTION fill() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.tenant = 1; RETURN NEW; END';
+    CREATE TRIGGER fill BEFORE INSERT ON wider FOR EACH ROW EXECUTE FUNCTION fill()`)
+  expect(found(await ask({ used: true, table: 'wider' }))).toEqual(WELL)
+})
+
+describe('row-level security', () => {
+  const table = 'secured'
+  const REPORTED = ['table-row-security (error)']
+  let url: string
+  beforeAll(async () => {
+    url = await newUser('tenant')
+    await ask({ used: true, table })
+    await admin.query('GRANT ALL ON secured TO tenant; ALTER TABLE secured ENABLE ROW LEVEL SECURITY')
+  })
+
+  test.each([
+    [[], REPORTED],
+    [["USING (name = 'mine')"], REPORTED],
+    [['USING (true) WITH CHECK (false)'], REPORTED],
+    [['WITH CHECK (true)'], REPORTED],
+    [['FOR SELECT USING (true)'], REPORTED],
+    [['TO pg_monitor USING (true)'], REPORTED],
+    [['USING (true)', "AS RESTRICTIVE USING (name = 'mine')"], REPORTED],
+    [['TO tenant USING (true)'], []],
+    [
+      [
+        'FOR INSERT WITH CHECK (true)',
+        ...['SELECT', 'UPDATE', 'DELETE'].map((command) => `FOR ${command} USING (true)`),
+      ],
+      [],
+    ],
+  ])('with the policies %j gives %j', async (policies, expected) => {
+    for (const [i, policy] of policies.entries()) {
+      await admin.query(`CREATE POLICY p${i} ON secured ${policy}`)
+      onTestFinished(async () => void (await admin.query(`DROP POLICY p${i} ON secured`)))
+    }
+    expect(aboveNotes(await ask({ table }, url))).toEqual(expected)
+  })
+
+  test("is not reported to the table's owner, who bypasses it", async () => {
+    expect(found(await ask({ table }))).toEqual(WELL)
+  })
+
+  test('does not let a second holder in', async () => {
+    await using owner = await Holdfast.connect(server.url, { table })
+    await using tenant = await Holdfast.connect(url, { table })
+    await using lease = await owner.lock('hidden').acquire()
+    await expect(tenant.lock(lease.lock).tryAcquire()).rejects.toThrow(/row-level security/)
+  })
+})
 
 test.each(['fsync', 'synchronous_commit'])('%s = off is found', async (setting) => {
   const report = await having(setting, 'off', () => ask())

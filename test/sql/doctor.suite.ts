@@ -16,10 +16,12 @@ export interface DoctorTerms {
   readonly product: RegExp
   /** Makes a replica of the server at this port, and begins. */
   readonly follow: (port: number) => readonly string[]
+  /** Turns on semi-synchronous replication at a primary. */
+  readonly semiSync: readonly string[]
 }
 
 /** Declares the tests. */
-export function doctorOn({ start, product, follow }: DoctorTerms): void {
+export function doctorOn({ start, product, follow, semiSync }: DoctorTerms): void {
   let server: DatabaseServer
   let admin: Connection
   beforeAll(async () => {
@@ -75,6 +77,18 @@ export function doctorOn({ start, product, follow }: DoctorTerms): void {
     expect(said(report, 'table-unfit')).toMatch(
       /Key 'PRIMARY' doesn't exist.*CREATE TABLE IF NOT EXISTS `\w+`\.`keyless`/,
     )
+  })
+
+  test('reports extra columns that make every INSERT fail, and no others', async () => {
+    await ask({ used: true, table: 'wider' })
+    await admin.query(`ALTER TABLE wider ADD note TEXT, ADD tries INT NOT NULL DEFAULT 0, ADD kind ENUM('a') NOT NULL,
+      ADD serial INT NOT NULL AUTO_INCREMENT UNIQUE`)
+    await admin.query('TRUNCATE wider')
+    expect(found(await ask({ used: true, table: 'wider' }))).toEqual(WELL)
+    await admin.query('ALTER TABLE wider ADD tenant INT NOT NULL')
+    const report = await ask({ table: 'wider' })
+    expect(aboveNotes(report)).toEqual(['table-unfit (error)'])
+    expect(said(report, 'table-unfit')).toContain('does not set: tenant.')
   })
 
   test('commits that do not wait for the disk are found', async () => {
@@ -136,6 +150,10 @@ export function doctorOn({ start, product, follow }: DoctorTerms): void {
     )
     const report = await ask({}, urlOf(replica))
     expect(said(report, 'not-primary')).toContain(`(of 127.0.0.1:${primary.port}) that accepts writes`)
+    const source = await createConnection(urlOf(primary))
+    for (const statement of semiSync) await source.query(statement)
+    await source.end()
+    expect(said(await ask({}, urlOf(primary)), 'replication-fallback')).toContain('after 10 s')
   })
 }
 

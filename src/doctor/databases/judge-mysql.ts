@@ -4,6 +4,13 @@ import type { Find, Finding } from '../finding.js'
 import { asyncReplication, noReplica } from './judge-replicas.js'
 
 const READ_ONLY = ['super_read_only', 'read_only', 'innodb_read_only']
+/** The names of semi-synchronous replication's variables: MySQL's, then those of MariaDB and older MySQL. */
+const SEMI_SYNC = [
+  { prefix: 'rpl_semi_sync_source', waits: 'wait_no_replica' },
+  { prefix: 'rpl_semi_sync_master', waits: 'wait_no_slave' },
+]
+/** A shorter timeout is likely to end during an outage of the replica. */
+const LONG_TIMEOUT_MS = 3_600_000
 
 /** Judges the server. */
 export function judgeMysql({ settings, follows, followers }: DatabaseFacts, find: Find): readonly Finding[] {
@@ -80,9 +87,28 @@ function judgeCommits(settings: Fields, inGroup: boolean, find: Find): readonly 
 
 function judgeFollowers(settings: Fields, count: number, find: Find): readonly Finding[] {
   if (count === 0) return [noReplica(find)]
-  const states = ['rpl_semi_sync_source_status', 'rpl_semi_sync_master_status']
-  if (states.some((name) => settings.get(name) === 'ON')) return []
+  const active = SEMI_SYNC.find(({ prefix }) => settings.get(`${prefix}_status`) === 'ON')
+  if (active !== undefined) return judgeFallback(settings, active, find)
   const what = 'semi-synchronous replication is not active'
   const remedy = 'turn it on at this server and its replicas (rpl_semi_sync_…_enabled)'
   return [asyncReplication({ count, what, remedy }, find)]
+}
+
+/** Semi-synchronous replication turns asynchronous when no replica answers, and commits then succeed without a warning. */
+function judgeFallback(
+  settings: Fields,
+  { prefix, waits }: (typeof SEMI_SYNC)[number],
+  find: Find,
+): readonly Finding[] {
+  const timeoutMs = Number(settings.get(`${prefix}_timeout`) ?? Infinity)
+  const immediate = settings.get(`${prefix}_${waits}`) === 'OFF'
+  if (!immediate && timeoutMs >= LONG_TIMEOUT_MS) return []
+  const when = immediate ? 'as soon as it disconnects' : `after ${String(timeoutMs / 1_000)} s`
+  return [
+    find('note', 'replication-fallback', {
+      what: `Semi-synchronous replication continues without its replica ${when}.`,
+      consequence: 'a failover after that forgets locks and repeats fencing tokens.',
+      remedy: `set ${prefix}_timeout above any outage, with ${prefix}_${waits} = ON. Writes then stop while no replica answers.`,
+    }),
+  ]
 }

@@ -7,6 +7,8 @@ const LARGE_BYTES = 64 * 2 ** 20
 const ROW_BYTES = 16 * 2 ** 10
 const LONG_MS = 600_000
 const MAX_LISTED = 10
+/** The columns that every INSERT of a lock sets. */
+const WRITTEN_COLUMNS = ['id', 'name', 'version', 'until_ms', 'gone_ms', 'doc']
 
 /** Checks the table. With `readOnly`, a missing table is not reported: the cause already was. */
 export function judgeTable(facts: DatabaseFacts, readOnly: boolean, find: Find): readonly Finding[] {
@@ -89,11 +91,30 @@ function unfit({ name, unfit: why, statement }: TableFacts, find: Find): Finding
 function judgeStorage(name: string, storage: TableStorage, find: Find): readonly Finding[] {
   const { kind, bytes, rows } = storage
   const isKnown = ['logged', 'unlogged', 'InnoDB'].includes(kind)
+  const unset = storage.requiredColumns.filter((column) => !WRITTEN_COLUMNS.includes(column))
   return [
+    ...(unset.length > 0 ? [columnsUnset(name, unset, find)] : []),
+    ...(storage.rowSecurity ? [rowSecurity(name, find)] : []),
     ...(kind === 'unlogged' ? [unlogged(name, find)] : []),
     ...(isKnown ? [] : [wrongEngine(name, kind, find)]),
     ...(bytes > LARGE_BYTES && bytes > ROW_BYTES * rows ? [grown(name, storage, find)] : []),
   ]
+}
+
+function columnsUnset(name: string, columns: readonly string[], find: Find): Finding {
+  return find('error', 'table-unfit', {
+    what: `${name} has NOT NULL columns without a default, which Holdfast does not set: ${columns.join(', ')}.`,
+    consequence: 'no lock with a new name can be acquired.',
+    remedy: 'give these columns a default, allow NULL in them, or drop them.',
+  })
+}
+
+function rowSecurity(name: string, find: Find): Finding {
+  return find('error', 'table-row-security', {
+    what: `Row-level security is active on ${name}, and its policies do not admit all rows for this user.`,
+    consequence: 'a held lock can look free, and acquiring, renewing or releasing it can fail.',
+    remedy: `ALTER TABLE ${name} DISABLE ROW LEVEL SECURITY; or CREATE POLICY holdfast ON ${name} TO … USING (true), without restrictive policies.`,
+  })
 }
 
 function unlogged(name: string, find: Find): Finding {

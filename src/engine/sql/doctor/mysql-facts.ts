@@ -5,6 +5,8 @@ import type { Questions } from './questions.js'
 const VARIABLES = [
   ...['read_only', 'super_read_only', 'innodb_read_only'],
   ...['innodb_flush_log_at_trx_commit', 'log_bin', 'sync_binlog'],
+  ...['rpl_semi_sync_source_timeout', 'rpl_semi_sync_source_wait_no_replica'],
+  ...['rpl_semi_sync_master_timeout', 'rpl_semi_sync_master_wait_no_slave'],
   ...['wsrep_on', 'group_replication_group_name', 'group_replication_single_primary_mode'],
 ]
 const IDENTITY = ['server_uuid', 'hostname', 'port', 'datadir', 'group_replication_group_name']
@@ -15,6 +17,14 @@ const STATES = [
   ...['rpl_semi_sync_master_status', 'rpl_semi_sync_master_clients'],
   ...['rpl_semi_sync_source_status', 'rpl_semi_sync_source_clients'],
 ]
+
+/** The first value of an ENUM is its implicit default. */
+const REQUIRED_COLUMNS = `SELECT COLUMN_NAME FROM information_schema.COLUMNS
+  WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND IS_NULLABLE = 'NO' AND COLUMN_DEFAULT IS NULL
+    AND DATA_TYPE <> 'enum' AND LOWER(EXTRA) NOT REGEXP 'auto_increment|generated'
+    AND NOT EXISTS (SELECT 1 FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = ? AND EVENT_OBJECT_TABLE = ?
+      AND EVENT_MANIPULATION = 'INSERT' AND ACTION_TIMING = 'BEFORE')
+  ORDER BY ORDINAL_POSITION`
 
 /** What MySQL and MariaDB are asked. */
 export const MYSQL_QUESTIONS: Questions = {
@@ -71,7 +81,10 @@ export const MYSQL_QUESTIONS: Questions = {
         [schema, name],
       ),
     )
-    return { kind, bytes: Number(bytes), rows: Number(rows) }
+    const required = await ask(REQUIRED_COLUMNS, [schema, name, schema, name])
+    // Column names are case-insensitive.
+    const requiredColumns = required.flat().map((column) => column.toLowerCase())
+    return { kind, bytes: Number(bytes), rows: Number(rows), requiredColumns, rowSecurity: false }
   },
 
   // The times of this table are in the time zone of the machine.

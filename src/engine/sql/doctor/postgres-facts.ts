@@ -3,6 +3,23 @@ import type { Questions } from './questions.js'
 
 const SETTINGS = ['fsync', 'synchronous_commit', 'synchronous_standby_names', 'default_transaction_read_only']
 
+/** The policies of table `c` for the current user. Role 0 is PUBLIC. */
+const POLICIES = `SELECT FROM pg_policy AS p WHERE p.polrelid = c.oid AND EXISTS (
+  SELECT FROM unnest(p.polroles) AS r (id) WHERE CASE r.id WHEN 0 THEN true ELSE pg_has_role(r.id, 'USAGE') END)`
+const UNCONDITIONAL = `concat(pg_get_expr(p.polqual, c.oid), pg_get_expr(p.polwithcheck, c.oid)) IN ('true', 'truetrue')`
+/** Row-level security is harmless if each command has a policy that admits all rows, and no policy restricts them. */
+const ROW_SECURITY = `row_security_active(c.oid) AND (
+  EXISTS (${POLICIES} AND NOT p.polpermissive AND NOT ${UNCONDITIONAL})
+  OR EXISTS (SELECT FROM unnest(ARRAY['r', 'a', 'w', 'd']) AS command WHERE NOT EXISTS (
+    ${POLICIES} AND p.polpermissive AND p.polcmd::text IN ('*', command) AND ${UNCONDITIONAL}
+      AND (p.polqual IS NOT NULL OR command = 'a'))))`
+/** The low three bits of `tgtype` mean BEFORE INSERT FOR EACH ROW. */
+const REQUIRED_COLUMNS = `SELECT a.attname::text FROM pg_attribute AS a JOIN pg_type AS t ON t.oid = a.atttypid
+  WHERE a.attrelid = to_regclass($1::text) AND a.attnum > 0 AND NOT a.attisdropped
+    AND (a.attnotnull OR t.typnotnull) AND NOT a.atthasdef AND t.typdefault IS NULL AND a.attidentity = ''
+    AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = a.attrelid AND tgtype & 7 = 7)
+  ORDER BY a.attnum`
+
 /** What PostgreSQL is asked. */
 export const POSTGRES_QUESTIONS: Questions = {
   time: 'SELECT extract(epoch FROM clock_timestamp()) * 1000',
@@ -43,15 +60,23 @@ export const POSTGRES_QUESTIONS: Questions = {
   },
 
   storage: async (ask, { table }) => {
-    const [persistence, bytes, rows] = first(
+    const [persistence, bytes, rows, rowSecurity] = first(
       await ask(
-        `SELECT c.relpersistence::text, pg_total_relation_size(c.oid), pg_stat_get_live_tuples(c.oid)
+        `SELECT c.relpersistence::text, pg_total_relation_size(c.oid), pg_stat_get_live_tuples(c.oid),
+            (${ROW_SECURITY})::text
           FROM pg_class AS c WHERE c.oid = to_regclass($1::text)`,
         [table],
       ),
     )
     const kind = persistence === 'u' ? 'unlogged' : 'logged'
-    return { kind, bytes: Number(bytes), rows: Number(rows) }
+    const requiredColumns = (await ask(REQUIRED_COLUMNS, [table])).flat()
+    return {
+      kind,
+      bytes: Number(bytes),
+      rows: Number(rows),
+      requiredColumns,
+      rowSecurity: rowSecurity === 'true',
+    }
   },
 
   oldestTransactionMs: async (ask) => {
