@@ -27,7 +27,9 @@ describe("a transaction that cannot see the lock's row", () => {
 
   async function session(url = server.url) {
     const user = await connect(url)
-    onTestFinished(async () => void (await user.end()))
+    onTestFinished(async () => {
+      await user.end()
+    })
     return (text: string) => user.run(text) as Promise<unknown[]>
   }
 

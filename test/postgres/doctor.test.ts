@@ -139,7 +139,9 @@ describe('row-level security', () => {
   ])('with the policies %j gives %j', async (policies, expected) => {
     for (const [i, policy] of policies.entries()) {
       await admin.query(`CREATE POLICY p${i} ON secured ${policy}`)
-      onTestFinished(async () => void (await admin.query(`DROP POLICY p${i} ON secured`)))
+      onTestFinished(async () => {
+        await admin.query(`DROP POLICY p${i} ON secured`)
+      })
     }
     expect(aboveNotes(await ask({ table }, url))).toEqual(expected)
   })

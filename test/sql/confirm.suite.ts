@@ -33,7 +33,9 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
     const inTransaction = (text: string) => user.run(text) as Promise<unknown[]>
     const begin = async (): Promise<void> => {
       await user.run('BEGIN')
-      onTestFinished(async () => void (await user.run('ROLLBACK')))
+      onTestFinished(async () => {
+        await user.run('ROLLBACK')
+      })
     }
     const holdfastOf = (url = server.url): Holdfast => {
       const { pool: settings, end } = open(url)
@@ -129,7 +131,9 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
     test('refuses every call through a busy pool, without waiting for a confirmed row', async () => {
       const lease = await holdfastOf().readWriteLock('pooled').read.acquire()
       const users = open(server.url)
-      onTestFinished(async () => void (await users.end()))
+      onTestFinished(async () => {
+        await users.end()
+      })
       const shared = users.pool as pg.Pool | Pool
       const query = (text: string) =>
         'promise' in shared ? shared.promise().query(text) : shared.query(text)
@@ -145,7 +149,9 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
       const holdfast = holdfastOf()
       const leases = await Promise.all(['x', 'y', 'z'].map((name) => holdfast.lock(name).acquire()))
       const { query, end } = await (Object.values(shapes)[0] as ConnectShaped)(server.url)
-      onTestFinished(async () => void (await end()))
+      onTestFinished(async () => {
+        await end()
+      })
       await query('BEGIN', [])
       await Promise.all(leases.map((lease) => lease.confirm(query)))
       await Promise.all(leases.map(({ lock }) => guard.check(query, lock, 1)))
@@ -153,7 +159,9 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
 
     test.each(Object.entries(shapes))('works over %s, and so does SqlGuard', async (name, connectShaped) => {
       const { query, end } = await connectShaped(server.url)
-      onTestFinished(async () => void (await end()))
+      onTestFinished(async () => {
+        await end()
+      })
       const holdfast = holdfastOf()
       const permit = await holdfast.permitSemaphore(name, { permits: 2 }).acquire()
       const lost = await holdfast.lock(`${name} lost`).acquire()
@@ -172,7 +180,9 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
       const lease = await holdfastOf().lock('expired').acquire()
       await user.run("UPDATE holdfast_locks SET until_ms = 1 WHERE name = 'expired'")
       const { query, end } = await (Object.values(shapes)[1] as ConnectShaped)(server.url)
-      onTestFinished(async () => void (await end()))
+      onTestFinished(async () => {
+        await end()
+      })
       await query('BEGIN', [])
       await expect(lease.confirm(query)).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
     })
