@@ -12,6 +12,8 @@ interface GrantsSetting {
   readonly replication: Replication
   /** Turns a port's error into the reply or the error that the runtime knows. */
   readonly failed: (error: unknown) => ForeignReply
+  /** Called before each grant that uses Holdfast's own connection. */
+  readonly onOwnConnection: () => void
   /** Runs a script that waits for nobody, in its place among the others of its turn. */
   readonly run: <A, R>(
     definition: ScriptDefinition<A, R>,
@@ -72,8 +74,9 @@ export class ConfirmedGrants {
     },
   ): Promise<Answered<R>> {
     const { definition, call, delivery } = sent
-    const { port, run, failed } = this.#setting
+    const { port, run, failed, onOwnConnection } = this.#setting
     if (demand === undefined) return { reply: await run(definition, call, delivery), acks: 0 }
+    onOwnConnection()
     const waited = await port.runAndWait(call, delivery, demand).catch(failed)
     if (!('acks' in waited)) return { reply: waited, acks: 0 }
     const reply = definition.decode(waited.reply)

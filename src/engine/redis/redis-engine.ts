@@ -108,7 +108,7 @@ export class RedisEngine implements Engine {
   /** Runs the scripts of grants, which replicas may have to confirm. */
   readonly #confirming: ScriptRunner
   readonly #replication: Replication | undefined
-  /** Set once the server has answered as a replica. */
+  /** Set once a grant has used Holdfast's own connection, or the server has answered as a replica. */
   #switchOver: SwitchOver | undefined
   readonly #patienceMs: number
   readonly #subscriptions: Subscriptions | undefined
@@ -136,6 +136,7 @@ export class RedisEngine implements Engine {
         port,
         replication: counted,
         failed: route.failed,
+        onOwnConnection: this.#expectSwitchOver,
         run: route.run,
       })
       this.#confirming = new ScriptSender(route, grants)
@@ -155,7 +156,7 @@ export class RedisEngine implements Engine {
     this.#route.topology.start()
     if (needsReplicas(operation)) return handler(operation, this.#confirming, delivery)
     if (this.#switchOver === undefined) return handler(operation, this.#runner, delivery)
-    return this.#switchOver.run((runner) => handler(operation, runner, delivery), delivery)
+    return this.#switchOver.run(operation, (runner, own) => handler(operation, runner, own), delivery)
   }
 
   get connected(): boolean {
@@ -255,7 +256,17 @@ export class RedisEngine implements Engine {
 
   readonly #onReadonly = (): void => {
     this.#replication?.doubtRole()
-    if (!this.#port.cluster) this.#switchOver ??= new SwitchOver(this.#route, this.#runner, this.#patienceMs)
+    this.#expectSwitchOver()
+  }
+
+  /** A cluster's old primary redirects the client instead. */
+  readonly #expectSwitchOver = (): void => {
+    if (this.#port.cluster) return
+    this.#switchOver ??= new SwitchOver(this.#route, {
+      overClient: this.#runner,
+      replication: this.#replication,
+      limitMs: this.#patienceMs,
+    })
   }
 
   /** Waits until the client takes commands; nothing is left in its offline queue. */

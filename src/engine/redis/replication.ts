@@ -103,6 +103,14 @@ export class Replication {
     this.#roleInDoubt = !this.#port.cluster
   }
 
+  /** Whether the client's server reports right now that it is a replica. Not for clusters. Never rejects. */
+  isOnReplica(): Promise<boolean> {
+    return this.learn('').then(
+      () => false,
+      (error: unknown) => error instanceof PortError && error.message === ON_REPLICA,
+    )
+  }
+
   async #ask(key: string, primary: string): Promise<void> {
     let replicas = 0
     let freshMs = FRESH_MS
