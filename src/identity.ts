@@ -39,6 +39,9 @@ export type ToldIdentity = Omit<Identity, 'client' | 'since'>
 const KEYS: ReadonlySet<string> = new Set<keyof IdentityOptions>(['name', 'version', 'host'])
 const CONTROL = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/u
 const EVERY_CONTROL = new RegExp(CONTROL, 'gu')
+/** The name of a single object is never longer. */
+const MAX_WHOLE_NAME = 1_024
+const ABBREVIATED_NAME = 200
 
 /** Validates the `identity` option; returns undefined if disabled. @throws TypeError or RangeError */
 export function identityOption(value: false | IdentityOptions | undefined): ToldIdentity | undefined {
@@ -70,9 +73,16 @@ export function asText(written: string): string {
 
 /**
  * Sanitises only `name` within a message: text from a server or callback may contain legitimate line breaks.
+ * Abbreviates the name of a large multi-lock or watch, which lists all its members.
  */
 export function aboutName(message: string, name = ''): string {
-  return message.split(name).join(asText(name))
+  return message.split(name).join(asText(abbreviated(name)))
+}
+
+function abbreviated(name: string): string {
+  if (name.length <= MAX_WHOLE_NAME) return name
+  const head = name.slice(0, ABBREVIATED_NAME).replace(/[\uD800-\uDBFF]$/, '')
+  return `${head}… (${String(name.length)} characters)`
 }
 
 /** Formats an identity, e.g. `billing@host-3, pid 412`. */

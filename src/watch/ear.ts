@@ -2,11 +2,6 @@ import type { Clock } from '../clock.js'
 import type { DataTopic, Engine, News, Subscription } from '../engine/engine.js'
 import { endedWithin } from '../within.js'
 
-interface OpenTopic {
-  readonly subscription: Subscription
-  live: boolean
-}
-
 /** What an ear tells. */
 export interface EarEvents {
   onNews(news: News): void
@@ -21,7 +16,9 @@ export class Ear {
   readonly #engine: Engine
   readonly #clock: Clock
   readonly #events: EarEvents
-  #listening: OpenTopic[] = []
+  #listening: readonly Subscription[] = []
+  /** The topics whose subscription is not live. A set, because `live` is read for every notification. */
+  #silent: ReadonlySet<DataTopic> = new Set()
 
   constructor(engine: Engine, clock: Clock, events: EarEvents) {
     this.#engine = engine
@@ -31,46 +28,46 @@ export class Ear {
 
   /** Whether writes to all of the keys are told. */
   get live(): boolean {
-    return this.#listening.length > 0 && this.#listening.every(({ live }) => live)
+    return this.#listening.length > 0 && this.#silent.size === 0
   }
 
   /** Listens anew. Resolves when it is known whether that worked, or after `limitMs`. */
   async open(topics: readonly DataTopic[], limitMs: number): Promise<void> {
     const before = this.#listening
-    this.#listening = topics.map((topic) => this.#listen(topic))
+    const silent = new Set(topics)
+    const opened = topics.map((topic) => ({ topic, subscription: this.#listen(topic, silent) }))
+    this.#listening = opened.map(({ subscription }) => subscription)
+    this.#silent = silent
     // After the new ones are there, so that what is subscribed stays so.
-    for (const { subscription } of before) subscription.close()
-    const opening = Promise.all(this.#listening.map(settle))
+    for (const subscription of before) subscription.close()
+    const opening = Promise.all(
+      opened.map(async ({ topic, subscription }) => {
+        if (await subscription.live) silent.delete(topic)
+      }),
+    )
     await endedWithin(limitMs, opening, { clock: this.#clock, keepAlive: false })
   }
 
   /** A write was not told: finds out whether anything can be. */
   check(): void {
-    for (const { subscription } of this.#listening) void subscription.check?.()
+    for (const subscription of this.#listening) void subscription.check?.()
   }
 
   /** Hears nothing any more. */
   close(): void {
-    for (const { subscription } of this.#listening) subscription.close()
+    for (const subscription of this.#listening) subscription.close()
     this.#listening = []
   }
 
-  #listen(topic: DataTopic): OpenTopic {
-    const entry: { live: boolean; subscription: Subscription | undefined } = {
-      live: false,
-      subscription: undefined,
-    }
-    const subscription = this.#engine.listenTo(topic, (news) => {
-      if (news === 'resync') entry.live = true
-      if (news === 'down') entry.live = false
-      if (news === 'resync') this.#events.onGap()
-      else if (news === 'down') this.#events.onDown()
-      else this.#events.onNews(news)
+  #listen(topic: DataTopic, silent: Set<DataTopic>): Subscription {
+    return this.#engine.listenTo(topic, (news) => {
+      if (news === 'resync') {
+        silent.delete(topic)
+        this.#events.onGap()
+      } else if (news === 'down') {
+        silent.add(topic)
+        this.#events.onDown()
+      } else this.#events.onNews(news)
     })
-    return Object.assign(entry, { subscription })
   }
-}
-
-async function settle(listening: OpenTopic): Promise<void> {
-  if (await listening.subscription.live) listening.live = true
 }

@@ -57,6 +57,16 @@ test.each<[string, Parameters<typeof readsBy>[1]]>([
   expect((await readsBy(400, work)) / (await readsBy(40, work))).toBeLessThan(11)
 })
 
+test('abbreviates its name in error messages, and keeps it whole in the field `lock`', async () => {
+  const { multi } = await open(2_000)
+  const lease = await multi.acquire()
+  await lease.release()
+  const error: unknown = await lease.extend(1_000).catch((reason: unknown) => reason)
+  expect(error).toMatchObject({ lock: multi.name })
+  expect(String(error)).toMatch(/'lock:0 \+ lock:1 \+ .*… \(\d+ characters\)'/)
+  expect(String(error).length).toBeLessThan(1_000)
+})
+
 test('has at most 100 commands in flight for its members', async () => {
   const { multi } = await open(250, 'fencedLock')
   let [inFlight, peak] = [0, 0]
