@@ -14,6 +14,7 @@ import {
   type Parts,
 } from './syntax.js'
 import { IOREDIS_PROFILES, readTls, refuseChannelBinding, type Tls } from './tls.js'
+import { serverNameOf } from './tls-options.js'
 
 /** The arguments of AUTH. */
 export interface Credentials {
@@ -112,10 +113,10 @@ export function redisAddress(parts: Parts): RedisAddress {
   }
 }
 
-/** The clients send no SNI unless it is configured, and some proxies route by it. SNI does not allow IP addresses. */
+/** The clients send no SNI unless it is configured, and some proxies route by it. */
 function withServerName(tls: Tls, parts: Parts): Tls {
-  const servername = hostsOf(parts)[0]?.host ?? ''
-  return /^[\d.]*$|:/.test(servername) ? tls : { ...tls, options: { servername, ...tls.options } }
+  const servername = serverNameOf(hostsOf(parts)[0]?.host ?? '')
+  return servername === undefined ? tls : { ...tls, options: { servername, ...tls.options } }
 }
 
 function kindOf(scheme: string): Kind {

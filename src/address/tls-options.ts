@@ -24,6 +24,11 @@ export function tlsOptions(tls: Tls | undefined): NodeTlsOptions | undefined {
   return options
 }
 
+/** The SNI name for a host, which Node.js sends only if it is configured. Undefined for an IP address, which SNI forbids. */
+export function serverNameOf(host: string): string | undefined {
+  return /^[\d.]*$|:/.test(host) ? undefined : host
+}
+
 /** Gives `prefer` and `require` libpq's meaning: the certificate is checked only against a CA that the address names. */
 export function asInLibpq(tls: Tls | undefined): Tls | undefined {
   if (tls?.mode !== 'prefer' && tls?.mode !== 'require') return tls

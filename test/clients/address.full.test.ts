@@ -1,7 +1,10 @@
 /** Addresses of Redis with each client, on a server with TLS and on one without. */
+import { once } from 'node:events'
+import { connect as connectTcp } from 'node:net'
 import { join } from 'node:path'
+import { createServer } from 'node:tls'
 import { inspect } from 'node:util'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { connectTo } from '../../src/engine/redis/clients/connect.js'
 import { Holdfast } from '../../src/index.js'
 import { ensureRelease } from '../../tools/release.mjs'
@@ -134,6 +137,31 @@ describe.each(LIBRARIES)('with %s', (library) => {
       await admin.send('CONFIG', 'SET', 'tls-auth-clients', 'no')
     }
   })
+})
+
+it('sends the host name for SNI on every connection to a cluster', async () => {
+  const port = await freePort()
+  const args = ['--cluster-enabled', 'yes', '--cluster-port', String(await freePort())]
+  await using node = await startRedis({ args: [...args, '--cluster-announce-port', String(port)] })
+  await node.send('CONFIG', 'SET', 'cluster-announce-hostname', 'localhost')
+  await node.send('CONFIG', 'SET', 'cluster-preferred-endpoint-type', 'hostname')
+  await node.send('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
+  const sent = new Set<unknown>()
+  const terminator = createServer({ key: files.pem.key, cert: files.pem.cert }, (socket) => {
+    sent.add(socket.servername)
+    const upstream = connectTcp(node.port, '127.0.0.1')
+    socket.pipe(upstream).pipe(socket)
+    for (const end of [socket, upstream]) end.on('error', () => undefined)
+  })
+  await once(terminator.listen(port, '127.0.0.1'), 'listening')
+  onTestFinished(() => void terminator.close())
+  await eventually(async () => /state:ok/.test(String(await node.send('CLUSTER', 'INFO'))), 'the node is up')
+  const url = `rediss+cluster://localhost:${port}?sslrootcert=${files.ca}&family=4`
+  for (const library of LIBRARIES) {
+    sent.clear()
+    await handOver(url, library, { send: () => node.send('PUBSUB', 'SHARDCHANNELS') })
+    expect([...sent], library).toEqual(['localhost'])
+  }
 })
 
 it('connects with ioredis to a cluster that is down at first', async () => {

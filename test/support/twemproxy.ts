@@ -14,12 +14,23 @@ export interface Twemproxy extends AsyncDisposable {
   readonly shards: readonly RedisServer[]
 }
 
-export async function startTwemproxy(): Promise<Twemproxy> {
+export async function startTwemproxy(password?: string): Promise<Twemproxy> {
   const program = await ensureTwemproxy()
-  const shards = [await startRedis(), await startRedis()] as const
+  const shards = [
+    await startRedis({ access: { password } }),
+    await startRedis({ access: { password } }),
+  ] as const
   const [port, statsPort] = [await freePort(), await freePort()]
   const config = join(shards[0].dir, 'nutcracker.yml')
-  const pool = [`listen: 127.0.0.1:${port}`, 'redis: true', 'hash: md5', 'distribution: modula', 'servers:']
+  const login = password === undefined ? [] : [`redis_auth: ${password}`]
+  const pool = [
+    `listen: 127.0.0.1:${port}`,
+    ...login,
+    'redis: true',
+    'hash: md5',
+    'distribution: modula',
+    'servers:',
+  ]
   const servers = shards.map((shard, index) => ` - 127.0.0.1:${shard.port}:1 shard${index}`)
   writeFileSync(config, `locks:\n${[...pool, ...servers].map((line) => `  ${line}\n`).join('')}`)
   const files = ['-c', config, '-o', join(shards[0].dir, 'nutcracker.log')]

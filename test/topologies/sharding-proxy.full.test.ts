@@ -4,12 +4,16 @@ import { Redis as Redis5 } from 'ioredis5'
 import { createClient as createClient6 } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
-import { Holdfast, type ExclusiveLock, type HoldfastOptions } from '../../src/index.js'
+import { connectTo } from '../../src/engine/redis/clients/connect.js'
+import { Holdfast, ManualClock, type ExclusiveLock, type HoldfastOptions } from '../../src/index.js'
 import { CLIENTS } from '../contract/clients.js'
 import { openScene } from '../faults/scene.js'
+import { only } from '../support/addresses.js'
 import { eventually } from '../support/eventually.js'
+import { freePort } from '../support/ports.js'
 import { startProxy } from '../support/proxy.js'
 import { startReplicas, type Replicas } from '../support/replicas.js'
+import { startRedis } from '../support/server.js'
 import { startTwemproxy, type Twemproxy } from '../support/twemproxy.js'
 
 const host = '127.0.0.1'
@@ -111,6 +115,93 @@ describe.each(Object.keys(LIBRARIES) as Library[])('over %s', (library) => {
   })
 })
 
+test.concurrent.for(['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const)(
+  'over %s, the subscriber stops connecting after SUBSCRIBE has closed three connections',
+  async (library, { expect }) => {
+    await using server = await startRedis()
+    using proxy = await startProxy({ port: server.port })
+    proxy.dropRequest('SUBSCRIBE', Infinity)
+    const client = await CLIENTS[library].open({ kind: 'server', port: proxy.port })
+    try {
+      await using holdfast = new Holdfast(client.raw, { identity: false })
+      await server.send('SET', 'job', 'another owner')
+      const waiting = holdfast.mutex('job').using({ pollInterval: 50 }, () => 'done')
+      await eventually(() => proxy.count('SUBSCRIBE') >= 3, 'the third attempt')
+      // Twenty polls outlast the next two reconnect pauses.
+      const polls = proxy.count('EVALSHA')
+      await eventually(() => proxy.count('EVALSHA') >= polls + 20, 'the waiter polls')
+      await server.send('DEL', 'job')
+      expect(await waiting).toBe('done')
+      expect(proxy.count('SUBSCRIBE')).toBe(3)
+    } finally {
+      client.destroy()
+    }
+  },
+)
+
+test('the subscriber recovers after an outage in which connections are accepted and then closed', async () => {
+  await using scene = await openScene()
+  const proxy = await scene.proxy()
+  const { holdfast } = await join('ioredis 6', {}, proxy.port)
+  await scene.command('SET', 'job', 'another owner')
+  proxy.dropRequest(({ name }) => name === 'SUBSCRIBE' || name === 'PING', 4)
+  const waiting = holdfast.mutex('job').using({ pollInterval: 50 }, () => 'done')
+  await eventually(
+    async () => String(await scene.command('PUBSUB', 'CHANNELS')).includes('job'),
+    'subscribed',
+  )
+  await scene.command('DEL', 'job')
+  expect(await waiting).toBe('done')
+})
+
+describe('connecting by address', () => {
+  test.each(['ioredis', 'ioredis5', 'iovalkey', 'redis', 'redis5', '@redis/client'])(
+    'passes the handshake of twemproxy with %s',
+    async (library) => {
+      const own = await connectTo(`redis://${host}:${twemproxy.port}`, 10_000, only(library))
+      onTestFinished(() => own.close())
+      await using holdfast = new Holdfast(own.client, { identity: false })
+      expect(await freeAmong(holdfast)).toEqual(NAMES)
+    },
+  )
+
+  test('lets the doctor report twemproxy', async () => {
+    const { findings } = await Holdfast.doctor(`redis://${host}:${twemproxy.port}`)
+    expect(findings[0]).toMatchObject({ code: 'sharding-proxy', severity: 'error' })
+  })
+
+  test.each(['ioredis', 'redis'])('still needs the right password for twemproxy with %s', async (library) => {
+    await using guarded = await startTwemproxy('right')
+    const connect = (login: string) =>
+      connectTo(`redis://${login}${host}:${guarded.port}`, 10_000, only(library))
+    await expect(connect(':wrong@')).rejects.toThrow(/invalid password/)
+    await expect(connect('')).rejects.toThrow(/NOAUTH/)
+    await (await connect(':right@')).close()
+  })
+
+  test.each([
+    ['ioredis', 'INFO'],
+    ['ioredis5', 'INFO'],
+    ['redis', 'HELLO'],
+  ])('works with %s on a server without %s', async (library, command) => {
+    await using server = await startRedis({ args: ['--rename-command', command, `HIDDEN${command}`] })
+    const own = await connectTo(`redis://${host}:${server.port}/2`, 10_000, only(library))
+    onTestFinished(() => own.close())
+    await using holdfast = new Holdfast(own.client, { identity: false })
+    expect(await holdfast.lock('job').using(() => 'done')).toBe('done')
+  })
+
+  test('keeps the full handshake if only its first connection was dropped', async () => {
+    await using scene = await openScene()
+    const proxy = await scene.proxy()
+    proxy.dropRequest('HELLO', 1)
+    const own = await connectTo(proxy.url, 10_000, only('ioredis'))
+    onTestFinished(() => own.close())
+    expect(own.client).toMatchObject({ options: { enableReadyCheck: true } })
+    await eventually(() => proxy.connections === 1, 'the other clients are closed')
+  })
+})
+
 test.each([{}, { replication: { acks: 0 } }])(
   'a multiLock as the first call takes all or none, with %j',
   async (options) => {
@@ -194,6 +285,34 @@ test('batching stops when a reconnect leads from a server to a proxy', async () 
   await Promise.all(NAMES.map((name) => holdfast.lock(name).acquire()))
   expect(await freeAmong(other)).toEqual([])
   expect(await client.get('mine')).toBeNull()
+})
+
+test.each([
+  { library: 'node-redis 5 pool', idleMs: 0 },
+  { library: 'node-redis 6 pool', idleMs: 0 },
+  { library: 'valkey-glide 2', idleMs: 5_000 },
+] as const)('over $library, batching stops when a reconnect leads to a cluster node', async (client) => {
+  await using scene = await openScene()
+  // Envoy reports the same mode. Unlike Envoy, the node counts each batch that it should not have received.
+  const clusterPort = String(await freePort())
+  await using node = await startRedis({ args: ['--cluster-enabled', 'yes', '--cluster-port', clusterPort] })
+  await node.send('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
+  const address = await scene.proxy()
+  const opened = await CLIENTS[client.library].open({ kind: 'server', port: address.port })
+  scene.atEnd(() => opened.destroy())
+  const clock = new ManualClock()
+  const holdfast = scene.holdfast({ clock, replication: { acks: 0 } }, opened.raw)
+  await holdfast.lock('first').using(() => undefined)
+  address.retarget(node.port)
+  address.cutAll()
+  const send = (raw: Record<string, (words: string[]) => Promise<unknown>>) =>
+    raw['customCommand']?.(['PING']) ?? raw['sendCommand']?.(['PING'])
+  await eventually(() => address.connections > 0, 'the client reconnects')
+  await eventually(async () => (await send(opened.raw as never)?.catch(String)) === 'PONG', 'it is ready')
+  await eventually(async () => /state:ok/.test(String(await node.send('CLUSTER', 'INFO'))), 'the node is up')
+  await clock.advance(client.idleMs)
+  await Promise.all(NAMES.map((name) => holdfast.lock(name).using(() => undefined)))
+  expect(await node.send('INFO', 'errorstats')).not.toMatch(/CROSSSLOT/)
 })
 
 test.each(['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const)(

@@ -20,6 +20,9 @@ type Endpoint = 'standalone' | 'cluster' | 'proxy' | 'hidden'
  * Tracks which names may share a script. A sharding proxy routes a script by its first key and reports no error, so
  * every other lock in the script would be taken on the wrong shard. Names therefore share a script only if the
  * address is known to be one server, or if the servers enforce hash slots and the names have the same slot.
+ *
+ * There is no second probe for users without INFO. A proxy passes on a backend's refusal of INFO, and if it forwards
+ * HELLO or ROLE, the reply describes one backend, which looks like a standalone server.
  */
 export class Topology {
   readonly #port: ClientPort
@@ -27,7 +30,7 @@ export class Topology {
   readonly #patienceMs: number
   #bySlot: boolean
   /** The last result of INFO. It holds for that connection only: the next one may lead to a proxy. */
-  #seen: { readonly endpoint: Endpoint; readonly epoch: number | undefined } | undefined
+  #seen: { readonly endpoint: Endpoint; readonly generation: number } | undefined
   #probing: Promise<void> | undefined
   #started = false
 
@@ -97,13 +100,17 @@ export class Topology {
   }
 
   #isCurrent(): boolean {
-    return this.#seen !== undefined && this.#seen.epoch === this.#port.epoch
+    return this.#seen !== undefined && this.#seen.generation === this.#generation()
+  }
+
+  #generation(): number {
+    return this.#port.generation ?? this.#port.epoch
   }
 
   async #readEndpoint(): Promise<void> {
-    const { epoch } = this.#port
+    const generation = this.#generation()
     const info = await this.#ask(['INFO', 'server'])
-    this.#seen = { endpoint: endpointOf(info), epoch }
+    this.#seen = { endpoint: endpointOf(info), generation }
   }
 
   /** Hosted clusters that present one shard also scan all keys. Envoy's backends refuse CLUSTER INFO. */

@@ -11,10 +11,10 @@ import {
 import { pause, systemClock } from '../../../clock.js'
 import { isError } from '../../../util/is-error.js'
 import { advised } from './shared/advice.js'
-import { isRefusal, UnknownToLibrary, type Troubles } from './shared/connect-errors.js'
-import { openGlide, type GlideModule } from './glide/connect-glide.js'
-import { openIoredis, type IoredisModule } from './ioredis/connect-ioredis.js'
-import { openNodeRedis, type NodeRedisModule } from './node-redis/connect-node-redis.js'
+import { isRefusal, UnknownToLibrary, type Handshake, type Troubles } from './shared/connect-errors.js'
+import { openGlide } from './glide/connect-glide.js'
+import { openIoredis } from './ioredis/connect-ioredis.js'
+import { openNodeRedis } from './node-redis/connect-node-redis.js'
 import { within } from '../../../within.js'
 import { whyNot } from './why-not.js'
 
@@ -43,13 +43,13 @@ export type Find = (name: string) => Promise<unknown>
 /** In the order of preference. New ones go last, so that an upgrade does not change which client is used. */
 const LIBRARIES: readonly {
   readonly name: keyof typeof PACKAGES
-  readonly open: (library: never, to: RedisAddress) => Opening
+  readonly open: (library: never, to: RedisAddress, handshake: Handshake) => Opening
 }[] = [
-  { name: 'ioredis', open: (library: IoredisModule, to) => openIoredis(library, to) },
-  { name: 'redis', open: (library: NodeRedisModule, to) => openNodeRedis(library, to) },
-  { name: '@valkey/valkey-glide', open: (library: GlideModule, to) => openGlide(library, to) },
-  { name: 'iovalkey', open: (library: IoredisModule, to) => openIoredis(library, to) },
-  { name: '@redis/client', open: (library: NodeRedisModule, to) => openNodeRedis(library, to) },
+  { name: 'ioredis', open: openIoredis },
+  { name: 'redis', open: openNodeRedis },
+  { name: '@valkey/valkey-glide', open: openGlide },
+  { name: 'iovalkey', open: openIoredis },
+  { name: '@redis/client', open: openNodeRedis },
 ]
 
 /** Loads each client library, or resolves to undefined. `client-library.ts` says why each is written out like this. */
@@ -131,7 +131,7 @@ export async function connectTo(url: string, limitMs: number, find: Find = insta
     })
     if (library === undefined) continue
     try {
-      return await whenReady(() => open(library as never, address), limitMs)
+      return await whenReady((handshake) => open(library as never, address, handshake), limitMs)
     } catch (error) {
       if (!(error instanceof UnknownToLibrary)) throw await explained(error, address)
       unable ??= error
@@ -153,24 +153,53 @@ async function explained(error: unknown, address: RedisAddress): Promise<Error> 
   return Object.assign(new Error(why, { cause: error }), code === undefined ? {} : { code })
 }
 
-async function whenReady(open: () => Opening, limitMs: number): Promise<OwnClient> {
+type Open = (handshake: Handshake) => Opening
+
+/** A failed attempt to connect. */
+interface Failure {
+  /** The client's last `error` event, which says more than `error`. */
+  readonly reported: unknown
+  readonly error: unknown
+  readonly blamesHandshake: boolean
+}
+
+async function whenReady(open: Open, limitMs: number): Promise<OwnClient> {
   const endMs = systemClock.now() + limitMs
   let reason: unknown
   for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
-    const opening = open()
-    const { client, troubles } = opening
-    try {
-      const leftMs = Math.max(Math.ceil(endMs - systemClock.now()), 1)
-      const answering = troubles === undefined ? client : Promise.race([client, troubles.refused])
-      return { client: await within(leftMs, answering, true), close: () => opening.close() }
-    } catch (error) {
-      // When time is over in the middle of an attempt, the one before has more to tell.
-      reason = troubles?.last() ?? reason ?? error
-      await opening.close()
-    }
+    const result = await negotiate(open, endMs)
+    if ('client' in result) return result
+    // If time runs out during an attempt, the previous attempt has the better reason.
+    reason = result.reported ?? reason ?? result.error
     if (reason instanceof UnknownToLibrary || isRefusal(reason) || systemClock.now() + pauseMs >= endMs)
       throw reason
     await pause(systemClock, pauseMs, true)
+  }
+}
+
+/** Connects with the full handshake, or with the minimal one if only that works. */
+async function negotiate(open: Open, endMs: number): Promise<OwnClient | Failure> {
+  const first = await attempt(open('full'), endMs)
+  if ('client' in first || !first.blamesHandshake) return first
+  const minimal = await attempt(open('minimal'), endMs)
+  if (!('client' in minimal)) return minimal
+  // A load balancer also hangs up until its server has started, so the first failure may have been a coincidence.
+  const second = await attempt(open('full'), endMs)
+  if (!('client' in second)) return minimal
+  await minimal.close()
+  return second
+}
+
+async function attempt(opening: Opening, endMs: number): Promise<OwnClient | Failure> {
+  const { client, troubles } = opening
+  try {
+    const remainingMs = Math.max(Math.ceil(endMs - systemClock.now()), 1)
+    const answering = troubles === undefined ? client : Promise.race([client, troubles.refused])
+    return { client: await within(remainingMs, answering, true), close: () => opening.close() }
+  } catch (error) {
+    const reported = troubles?.last()
+    await opening.close()
+    return { reported, error, blamesHandshake: troubles?.blamesHandshake(reported ?? error) === true }
   }
 }
 

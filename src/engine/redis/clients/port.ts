@@ -167,6 +167,11 @@ export interface ClientPort {
   readonly readiness: Readiness
   /** Changes when the client reconnects. It is constant for clients that do not report reconnects. */
   readonly epoch: number
+  /**
+   * Changes whenever the client may have reconnected, for clients whose `epoch` is constant. Facts about the server
+   * hold for one generation. Undefined: `epoch` serves.
+   */
+  readonly generation?: number | undefined
   /** What went wrong last between the client and its servers, if that is not long ago. */
   readonly obstacle?: Error | undefined
   /** Where the client connects to first, for messages. Empty: it does not tell. */

@@ -62,3 +62,9 @@ function fromOther(reply: unknown): RawReply {
   if (typeof reply === 'object') return normaliseList(Object.entries(reply as object).flat())
   throw new TypeError(`A reply of type ${typeof reply} is not known`)
 }
+
+/** Splits `host:port`, as servers announce it: an IPv6 address has no brackets. */
+export function hostAndPort(address: string): { readonly host: string; readonly port: number } {
+  const colon = address.lastIndexOf(':')
+  return { host: address.slice(0, colon), port: Number(address.slice(colon + 1)) }
+}

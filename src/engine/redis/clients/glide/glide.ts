@@ -28,10 +28,14 @@ import { normalise, normaliseRecords } from '../replies.js'
 import { runCommand, runScript, type CommandLink } from '../shared/script-run.js'
 import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
 import { redisSubscriber } from '../shared/redis-subscriber.js'
+import { unlessHangingUp } from '../shared/subscribe-hang-ups.js'
+import type { OpenLink } from '../../../messages/subscriber.js'
 
 const PROBE_AGAIN_MS = 100
 /** How long a question may take until a connection of our own asks why. */
 const PATIENCE_MS = 300
+/** The library reconnects silently, so facts about its server expire after this time. */
+const GENERATION_MS = 5_000
 const ANY_NODE = { decoder: BYTES } as const
 /** A script reaches the primary, whereas a replica may answer a PING. */
 const PROBE = ['EVAL', 'return 1', '0']
@@ -61,6 +65,8 @@ export class GlidePort implements ClientPort, CommandLink {
   readonly #trouble = new LastTrouble()
   /** A command has failed because of the link, and none has been answered since. */
   #inDoubt = false
+  #generation = 0
+  #generationEndMs = -Infinity
 
   constructor(client: GlideClient, now: () => number) {
     this.#user = client
@@ -86,6 +92,15 @@ export class GlidePort implements ClientPort, CommandLink {
 
   get database(): number {
     return this.#user.config?.databaseId ?? 0
+  }
+
+  get generation(): number {
+    const nowMs = this.now()
+    if (nowMs >= this.#generationEndMs) {
+      this.#generation += 1
+      this.#generationEndMs = nowMs + GENERATION_MS
+    }
+    return this.#generation
   }
 
   get obstacle(): Error | undefined {
@@ -222,6 +237,7 @@ export class GlidePort implements ClientPort, CommandLink {
   #replace(client: GlideClient): void {
     const previous = this.#user
     this.#user = client
+    this.#generationEndMs = -Infinity
     previous.close()
   }
 
@@ -294,6 +310,7 @@ export class GlidePort implements ClientPort, CommandLink {
   readonly #failed = (error: unknown): never => {
     if (isLinkTrouble(error)) {
       this.#inDoubt = true
+      this.#generationEndMs = -Infinity
       this.#trouble.note(error)
     }
     throw error
@@ -308,7 +325,8 @@ export class GlidePort implements ClientPort, CommandLink {
   }
 
   #openSubscriber(events: SubscriberEvents, address = ''): SubscriberPort {
-    return redisSubscriber((handlers) => new GlideSubscriberLink(() => this.#find(address), handlers), events)
+    const open: OpenLink = (handlers) => new GlideSubscriberLink(() => this.#find(address), handlers)
+    return redisSubscriber(this.cluster ? open : unlessHangingUp(this.#user, open), events)
   }
 
   /** Where to open a connection: to a node of a cluster or any of its nodes, or to the primary. */

@@ -1,7 +1,9 @@
 import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import type { RedisAddress } from '../../../../address/redis.js'
-import { tlsOptions } from '../../../../address/tls-options.js'
-import { troublesOf, UnknownToLibrary } from '../shared/connect-errors.js'
+import type { Host } from '../../../../address/syntax.js'
+import { serverNameOf, tlsOptions, type NodeTlsOptions } from '../../../../address/tls-options.js'
+import { troublesOf, UnknownToLibrary, type Handshake } from '../shared/connect-errors.js'
+import { hostAndPort } from '../replies.js'
 import type { Opening } from '../connect.js'
 
 interface Client {
@@ -22,9 +24,13 @@ const ONE_DATABASE =
   'ioredis uses database 0 only in a cluster: install redis or @valkey/valkey-glide to connect to another one'
 
 /** A client of ioredis for an address. @throws TypeError for a cluster's database other than 0, which that library does not know */
-export function openIoredis(library: IoredisModule, address: RedisAddress): Opening {
-  const client = clientFor(library, address)
-  const troubles = troublesOf(client)
+export function openIoredis(
+  library: IoredisModule,
+  address: RedisAddress,
+  handshake: Handshake = 'full',
+): Opening {
+  const client = clientFor(library, address, handshake)
+  const troubles = troublesOf(client, address)
   const close = (): Promise<void> => {
     client.disconnect()
     return Promise.resolve()
@@ -47,12 +53,16 @@ async function answering(client: Client, address: RedisAddress): Promise<object>
  * long: longer than any command of ours may take, but for a WAIT, which has connections of its own.
  */
 const LIVELY = { socketTimeout: 10_000 } as const
+const HANDSHAKES = {
+  full: {},
+  minimal: { protocol: 2, enableReadyCheck: false, disableClientInfo: true },
+} as const
 
-function clientFor({ Redis, Cluster }: IoredisModule, address: RedisAddress): Client {
+function clientFor({ Redis, Cluster }: IoredisModule, address: RedisAddress, handshake: Handshake): Client {
   const { hosts, username, password, database: db, family, tlsProfile: profile } = address
   const options = tlsOptions(address.tls)
   const tls = options && { ...options, ...(profile !== undefined && { profile }) }
-  const link = { ...LIVELY, tls, ...(family !== undefined && { family }) }
+  const link = { ...LIVELY, ...HANDSHAKES[handshake], tls, ...(family !== undefined && { family }) }
   switch (address.kind) {
     case 'server':
       return new Redis(address.url, { ...link, username, password, lazyConnect: true })
@@ -70,11 +80,26 @@ function clientFor({ Redis, Cluster }: IoredisModule, address: RedisAddress): Cl
     }
     case 'cluster': {
       if (address.database > 0) throw new UnknownToLibrary(ONE_DATABASE)
+      const redisOptions = { ...link, username, password }
+      if (tls === undefined) return new Cluster(hosts, { lazyConnect: true, redisOptions })
       const { dnsLookup, ...identity } = seedIdentity()
-      const redisOptions = { ...link, tls: tls && { ...identity, ...tls }, username, password }
-      return new Cluster(hosts, { lazyConnect: true, redisOptions, ...(tls && { dnsLookup }) })
+      const checked = { ...identity, ...tls }
+      return new Cluster(
+        hosts.map((host) => named(host, checked)),
+        {
+          lazyConnect: true,
+          redisOptions: { ...redisOptions, tls: checked },
+          dnsLookup,
+          natMap: (node: string) => named(hostAndPort(node), checked),
+        },
+      )
     }
   }
+}
+
+/** A node with its own SNI name. The options of a node override `redisOptions`. */
+function named(node: Host, tls: NodeTlsOptions): object {
+  return { ...node, tls: { servername: serverNameOf(node.host), ...tls } }
 }
 
 interface SeedIdentity {
@@ -96,10 +121,12 @@ function seedIdentity(): SeedIdentity {
       })
     },
     checkServerIdentity: (host: string, certificate: PeerCertificate) => {
-      const isNamed = [...resolved].some(
-        ([name, ip]) => ip === host && checkServerIdentity(name, certificate) === undefined,
+      // With SNI, Node.js passes the name instead of the IP address.
+      const isListed = [...resolved].some(
+        (seed) =>
+          seed.includes(host) && seed.some((one) => checkServerIdentity(one, certificate) === undefined),
       )
-      return isNamed ? undefined : checkServerIdentity(host, certificate)
+      return isListed ? undefined : checkServerIdentity(host, certificate)
     },
   }
 }

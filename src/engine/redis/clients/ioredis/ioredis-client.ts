@@ -23,7 +23,7 @@ export interface IoredisOptions {
   readonly natMap?: NatMap | undefined
 }
 
-type NatTarget = { readonly host: string; readonly port: number } | null | undefined
+type NatTarget = { readonly host: string; readonly port: number; readonly tls?: object } | null | undefined
 type NatMap = Readonly<Record<string, NatTarget>> | ((address: string) => NatTarget)
 
 /** What is used of an ioredis client, `Redis` or `Cluster`, of version 5 or 6. */

@@ -2,8 +2,9 @@ import { ONE_LINK, openOwn, type IoredisClient } from './ioredis-client.js'
 import { duplicateTo } from './ioredis-wait-link.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from '../port.js'
 import { untilState } from '../shared/ready-watch.js'
-import type { LinkHandlers, SubscriberLink } from '../../../messages/subscriber.js'
+import type { LinkHandlers, OpenLink, SubscriberLink } from '../../../messages/subscriber.js'
 import { redisSubscriber } from '../shared/redis-subscriber.js'
+import { unlessHangingUp } from '../shared/subscribe-hang-ups.js'
 
 /** A subscriber over connections of our own (in a cluster to any node, or to one), with the settings of the user's client. */
 export function ioredisSubscriber(
@@ -13,7 +14,8 @@ export function ioredisSubscriber(
 ): SubscriberPort {
   const open = (): IoredisClient =>
     address === undefined ? sourceOf(client).duplicate(ONE_LINK) : duplicateTo(client, address, ONE_LINK)
-  return redisSubscriber((handlers) => new OwnLink(open(), handlers), events)
+  const openLink: OpenLink = (handlers) => new OwnLink(open(), handlers)
+  return redisSubscriber(client.isCluster === true ? openLink : unlessHangingUp(client, openLink), events)
 }
 
 /** A subscriber over a client that the user keeps for messages. It is not closed. */

@@ -4,7 +4,7 @@ import { noLink } from '../errors.js'
 import { ONE_LINK, openOwn, type IoredisClient, type IoredisOptions } from './ioredis-client.js'
 import type { WaitLink, WaitLinkSource } from '../shared/wait-connections.js'
 import type { Primaries, RawReply, Readiness, ScriptCall, ServerLink } from '../port.js'
-import { normalise } from '../replies.js'
+import { hostAndPort, normalise } from '../replies.js'
 import { slotOf } from '../slot.js'
 
 const LOST: ReadonlySet<string> = new Set(['close', 'reconnecting', 'disconnecting', 'end'])
@@ -123,9 +123,10 @@ export function duplicateTo(client: IoredisClient, address: string, link: object
   if (node !== undefined) return node.duplicate({ ...link, readOnly: false })
   const [other] = client.nodes()
   if (other === undefined) throw new Error('No node of the cluster is known yet')
-  const colon = address.lastIndexOf(':')
-  const target = { host: address.slice(0, colon), port: Number(address.slice(colon + 1)) }
-  return other.duplicate({ ...link, ...target, readOnly: false })
+  // A node may have its own TLS settings, such as its name for SNI.
+  const { natMap } = client.options
+  const tls = typeof natMap === 'function' ? natMap(address)?.tls : undefined
+  return other.duplicate({ ...link, ...hostAndPort(address), ...(tls && { tls }), readOnly: false })
 }
 
 function nodeAt(client: IoredisClient, address: string): IoredisClient | undefined {
@@ -185,9 +186,7 @@ const LINK = { ...ONE_LINK, stringNumbers: false }
 
 function openAt(client: IoredisClient, address: string): IoredisClient {
   if (client.nodes !== undefined) return duplicateTo(client, address, LINK)
-  const colon = address.lastIndexOf(':')
-  const target = { host: address.slice(0, colon), port: Number(address.slice(colon + 1)) }
-  return client.duplicate({ ...LINK, ...target, path: null, sentinels: null })
+  return client.duplicate({ ...LINK, ...hostAndPort(address), path: null, sentinels: null })
 }
 
 function openTo(client: IoredisClient, address: string): IoredisClient {

@@ -1,7 +1,10 @@
 import type { Credentials, RedisAddress } from '../../../../address/redis.js'
-import { tlsOptions } from '../../../../address/tls-options.js'
-import { troublesOf } from '../shared/connect-errors.js'
+import type { Host } from '../../../../address/syntax.js'
+import { serverNameOf, tlsOptions } from '../../../../address/tls-options.js'
+import { hostAndPort } from '../replies.js'
+import { troublesOf, type Handshake } from '../shared/connect-errors.js'
 import type { Opening } from '../connect.js'
+import { defaultsToResp3 } from './node-redis-client.js'
 
 interface Client {
   connect(): Promise<unknown>
@@ -21,9 +24,13 @@ export interface NodeRedisModule {
 }
 
 /** A client of node-redis for an address. */
-export function openNodeRedis(library: NodeRedisModule, address: RedisAddress): Opening {
-  const { client, ping } = clientFor(library, address)
-  const troubles = troublesOf(client)
+export function openNodeRedis(
+  library: NodeRedisModule,
+  address: RedisAddress,
+  handshake: Handshake = 'full',
+): Opening {
+  const { client, ping } = clientFor(library, address, handshake === 'full' ? {} : minimalHandshake(library))
+  const troubles = troublesOf(client, address)
   const answering = async (): Promise<object> => {
     await client.connect()
     await ping()
@@ -32,29 +39,37 @@ export function openNodeRedis(library: NodeRedisModule, address: RedisAddress): 
   return { client: answering(), troubles, close: () => destroyed(client) }
 }
 
+/** Version 5 sends HELLO if `RESP` is set at all, and version 6 unless it is 2. */
+function minimalHandshake(library: NodeRedisModule): object {
+  const unconnected = library.createClient({})
+  void destroyed(unconnected)
+  return { disableClientInfo: true, ...(defaultsToResp3(unconnected) && { RESP: 2 }) }
+}
+
 interface Made {
   readonly client: Client
   readonly ping: () => Promise<unknown>
 }
 
-function clientFor(library: NodeRedisModule, address: RedisAddress): Made {
+function clientFor(library: NodeRedisModule, address: RedisAddress, handshake: object): Made {
   const { hosts, database, family } = address
   const tls = tlsOptions(address.tls)
   const socket = { ...(tls && { ...tls, tls: true }), ...(family !== undefined && { family }) }
   // node-redis writes into the object that it is given.
-  const options = (who: Credentials): object => ({ ...given(who), socket: { ...socket } })
+  const options = (who: Credentials): object => ({ ...handshake, ...given(who), socket: { ...socket } })
   switch (address.kind) {
     case 'server':
     case 'socket': {
       const client = library.createClient(
         address.kind === 'server'
-          ? serverOptions(address, socket)
-          : { ...given(address), database, socket: { path: address.path } },
+          ? { ...handshake, ...serverOptions(address, socket) }
+          : { ...handshake, ...given(address), database, socket: { path: address.path } },
       )
       return { client, ping: () => client.ping() }
     }
     case 'sentinel': {
       const client = library.createSentinel({
+        ...handshake,
         name: address.name,
         sentinelRootNodes: hosts,
         nodeClientOptions: { ...options(address), database },
@@ -65,8 +80,15 @@ function clientFor(library: NodeRedisModule, address: RedisAddress): Made {
       return { client, ping: () => client.sendCommand(false, ['PING']) }
     }
     case 'cluster': {
+      const socketTo = (node: Host): object => ({
+        ...(tls && { servername: serverNameOf(node.host) }),
+        ...socket,
+        ...node,
+      })
       const client = library.createCluster({
-        rootNodes: hosts.map((host) => ({ socket: { ...socket, ...host } })),
+        ...handshake,
+        rootNodes: hosts.map((host) => ({ socket: socketTo(host) })),
+        ...(tls && { nodeAddressMap: (node: string) => socketTo(hostAndPort(node)) }),
         defaults: { ...options(address), database },
       })
       return { client, ping: () => client.sendCommand(undefined, false, ['PING']) }

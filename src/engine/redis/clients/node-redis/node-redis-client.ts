@@ -150,3 +150,8 @@ export function isPool(client: AnyNodeRedis): client is NodeRedisPool {
 export function isSingle(client: AnyNodeRedis): client is NodeRedisClient {
   return !isCluster(client) && !isSentinel(client) && !isPool(client)
 }
+
+/** Whether a client is of version 6 or newer. No client reports its version, but version 5 lacks CLIENT UNBLOCK. */
+export function defaultsToResp3(client: object): boolean {
+  return hasMethods(client, ['clientUnblock'])
+}

@@ -1,3 +1,5 @@
+import { serverNameOf } from '../../../../address/tls-options.js'
+import { hostAndPort } from '../replies.js'
 import { isCluster, isPool, isSentinel, type AnyNodeRedis } from './node-redis-client.js'
 import type {
   NodeRedisClient,
@@ -61,6 +63,11 @@ const SENTINEL_HINT =
 function socketTo(source: AnyNodeRedis, original: NodeRedisClient, address: string): object {
   const socket = { ...original.options?.socket, reconnectStrategy: false }
   if (address === '' || (isCluster(source) && source.nodeByAddress.has(address))) return socket
-  const colon = address.lastIndexOf(':')
-  return { ...socket, host: address.slice(0, colon), port: Number(address.slice(colon + 1)) }
+  const target = hostAndPort(address)
+  // Another node's name for SNI would also be the name that the certificate is checked against.
+  const isNamed =
+    isCluster(source) &&
+    'servername' in socket &&
+    socket.servername === serverNameOf(String(Reflect.get(socket, 'host')))
+  return { ...socket, ...target, ...(isNamed && { servername: serverNameOf(target.host) }) }
 }

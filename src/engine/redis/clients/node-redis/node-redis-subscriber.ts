@@ -1,11 +1,17 @@
 import { errorMonitor } from 'node:events'
-import type { AnyNodeRedis, MessageListener, NodeRedisClient } from './node-redis-client.js'
+import {
+  isCluster,
+  type AnyNodeRedis,
+  type MessageListener,
+  type NodeRedisClient,
+} from './node-redis-client.js'
 import { onMove } from './node-redis-moves.js'
 import { duplicateOf } from './node-redis-original.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from '../port.js'
 import { untilState } from '../shared/ready-watch.js'
-import type { LinkHandlers, SubscriberLink } from '../../../messages/subscriber.js'
+import type { LinkHandlers, OpenLink, SubscriberLink } from '../../../messages/subscriber.js'
 import { redisSubscriber } from '../shared/redis-subscriber.js'
+import { unlessHangingUp } from '../shared/subscribe-hang-ups.js'
 
 const AS_IT_IS = { typeMapping: undefined } as const
 
@@ -15,7 +21,8 @@ export function nodeRedisSubscriber(
   events: SubscriberEvents,
   address?: string,
 ): SubscriberPort {
-  return redisSubscriber((handlers) => new OwnLink(client, handlers, address), events)
+  const open: OpenLink = (handlers) => new OwnLink(client, handlers, address)
+  return redisSubscriber(isCluster(client) ? open : unlessHangingUp(client, open), events)
 }
 
 /** A subscriber over a client that the user keeps for messages. It is not closed. */

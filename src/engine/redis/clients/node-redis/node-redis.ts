@@ -1,7 +1,7 @@
 import { errorMonitor } from 'node:events'
 import { toPortError } from '../errors.js'
 import { every } from './every.js'
-import { isCluster, isPool, isSentinel, isSingle } from './node-redis-client.js'
+import { defaultsToResp3, isCluster, isPool, isSentinel, isSingle } from './node-redis-client.js'
 import type { AnyNodeRedis, NodeRedisClient } from './node-redis-client.js'
 import { WaitConnections } from '../shared/wait-connections.js'
 import { lastTroubleOf, type LastTrouble } from '../shared/last-trouble.js'
@@ -38,7 +38,6 @@ import { Reconnects } from '../shared/reconnects.js'
 import { ReadyWatch } from '../shared/ready-watch.js'
 import { normalise } from '../replies.js'
 import { runCommand, runScript, type CommandLink } from '../shared/script-run.js'
-import { hasMethods } from '../../../../has-methods.js'
 
 /**
  * The events by which plain and Sentinel clients announce a new link. Cluster nodes are left out, since a dead one
@@ -63,6 +62,7 @@ export class NodeRedisPort implements ClientPort, CommandLink {
   readonly #user: AnyNodeRedis
   /** The one link that it is, if it is one plain client. */
   readonly #single: NodeRedisClient | undefined
+  readonly #pooled: boolean
   readonly #send: Send
   readonly #watch: ReadyWatch
   /** Opened with the first script that has to be waited for. */
@@ -80,15 +80,16 @@ export class NodeRedisPort implements ClientPort, CommandLink {
     // Commands that are sent as they are get no prefix from the client.
     this.keyPrefix = client._keyPrefix ?? client.options?.keyPrefix ?? ''
     this.#single = isSingle(client) ? client : undefined
+    this.#pooled = isPool(client)
     this.#trouble = lastTroubleOf(client, TROUBLES)
     // A pool counts as ready as soon as it is open, before any of its clients has logged in.
-    if (!isPool(client) && this.readiness === 'ready') this.#trouble.markReady()
+    if (!this.#pooled && this.readiness === 'ready') this.#trouble.markReady()
     if (this.cluster) client.on('node-error', this.#onNodeError)
     this.#send = senderOf(client)
     this.#reconnects = new Reconnects(now)
     this.#probes = probesOf(client, {
       // Otherwise it sends CLIENT SETINFO. A pool does not expose the options of its clients.
-      minimalHandshake: isPool(client) || client.options?.disableClientInfo === true,
+      minimalHandshake: this.#pooled || client.options?.disableClientInfo === true,
       openLink: () => nodeRedisWaitLinks(client, now).open(''),
     })
     this.#watch = new ReadyWatch(
@@ -112,6 +113,11 @@ export class NodeRedisPort implements ClientPort, CommandLink {
   get epoch(): number {
     const single = this.#single
     return single === undefined ? 0 : linkCount(single, single.socketEpoch, 'reconnecting')
+  }
+
+  /** A pool reports a lost connection only by passing on the error of its client. */
+  get generation(): number {
+    return this.#pooled ? linkCount(this.#user, undefined, errorMonitor) : this.epoch
   }
 
   get obstacle(): Error | undefined {
@@ -226,7 +232,7 @@ export class NodeRedisPort implements ClientPort, CommandLink {
 
   #ask(command: readonly string[], question: () => Promise<unknown>): Promise<RawReply> {
     const send = (): Promise<RawReply> => this.#answer(question)
-    return this.cluster ? send() : this.#probes.ask(command, this.epoch, send)
+    return this.cluster ? send() : this.#probes.ask(command, this.generation, send)
   }
 
   async #answer(question: () => Promise<unknown>): Promise<RawReply> {
@@ -270,12 +276,9 @@ function knowsSlots(client: AnyNodeRedis): boolean {
   return isCluster(client) && client.masters.length > 0
 }
 
-/**
- * Version 5 speaks RESP2 unless told otherwise, version 6 RESP3. No client tells its version; but either refuses
- * notifications of maintenance over RESP2, and only the commands of version 6 have CLIENT UNBLOCK.
- */
+/** Both versions refuse maintenance notifications over RESP2. */
 function speaksResp3(client: NodeRedisClient): boolean {
   const { RESP, maintNotifications = 'disabled' } = client.options ?? {}
   if (RESP !== undefined) return RESP === 3
-  return maintNotifications !== 'disabled' || hasMethods(client, ['clientUnblock'])
+  return maintNotifications !== 'disabled' || defaultsToResp3(client)
 }
