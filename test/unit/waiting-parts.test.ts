@@ -69,16 +69,13 @@ describe('the timer of looks', () => {
     return { clock, looks, fired }
   }
 
-  test('goes by the shortest pollInterval, and calls for no look when it is set to fire earlier', async () => {
+  test('goes by the shortest pollInterval, even if it is restarted', async () => {
     const { clock, looks, fired } = timer(undefined, 300, 900)
-    looks.start(0, 100)
+    looks.start(0)
     await clock.advance(100)
     looks.start(100)
     await clock.advance(10_000)
-    expect(fired).toEqual([
-      [100, undefined],
-      [300, 'poll'],
-    ])
+    expect(fired).toEqual([[300, 'poll']])
   })
 
   test('pauses once for looks that fail together, and no message shortens that', async () => {

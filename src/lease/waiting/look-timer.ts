@@ -78,14 +78,11 @@ export class LookTimer {
     if (!this.isQuiet(nowMs)) this.#quietUntilMs = nowMs + outage.nextPause()
   }
 
-  /**
-   * Sets the timer to the end of the back-off, if any. Otherwise sets it to the next planned check, at most
-   * `mostMs` ahead.
-   */
-  start(nowMs: number, mostMs: number = Infinity): void {
+  /** Sets the timer to the end of the back-off, if any, and otherwise to the next planned check. */
+  start(nowMs: number): void {
     const { clock, onTime } = this.#setting
     const quiet = this.isQuiet(nowMs)
-    const ms = quiet ? this.#quietUntilMs - nowMs : Math.min(this.#next(nowMs).atMs - nowMs, mostMs)
+    const ms = (quiet ? this.#quietUntilMs : this.#next(nowMs).atMs) - nowMs
     const fire = (): void => {
       if (!quiet) this.#due ??= this.#takePlanned(clock.now())
       onTime()
