@@ -9,6 +9,7 @@ const FAMILIES: Readonly<Record<PlaceKind, Topic['family']>> = {
   read: 'read-write',
   write: 'read-write',
   permit: 'semaphore',
+  reservation: 'semaphore',
 }
 
 /** Who wants what. */

@@ -5,7 +5,7 @@ import { EngineError } from '../engine.js'
 import type { Place, PlaceKind } from '../model/line.js'
 import { Claim, type Claimant } from './claim.js'
 import { MinHolds } from './min-holds.js'
-import type { LineSession } from './port.js'
+import type { LineSession, StoredPlace } from './port.js'
 
 /** The pause before a place that could not be ended is ended again. */
 const PAUSE_MS = 100
@@ -195,10 +195,7 @@ export class Claims {
 
   /** Finds out what became of a place when no answer came. */
   async findAgain(claim: Claim): Promise<void> {
-    const { name, kind, session } = claim
-    const places =
-      kind === 'permit' ? await session.permits.all(name) : (await session.look(name, true)).places
-    const place = places.find(({ id }) => id === claim.id)
+    const place = (await freshPlaces(claim)).find(({ id }) => id === claim.id)
     if (place === undefined) claim.renew()
     else claim.wait(place)
   }
@@ -211,6 +208,13 @@ export class Claims {
 /** The error for an operation whose session ended before it was complete. The next session can serve it. */
 export function sessionOver(outcome: EngineError['outcome'] = 'not-applied'): EngineError {
   return new EngineError('The session is over', { kind: 'unavailable', outcome })
+}
+
+/** The places of the claim's kind and name, including all that were written before this call. */
+async function freshPlaces({ name, kind, session }: Claim): Promise<readonly StoredPlace[]> {
+  if (kind === 'permit') return session.permits.all(name)
+  if (kind === 'reservation') return (await session.reservations.list(name, { fresh: true })).reservations
+  return (await session.look(name, true)).places
 }
 
 function keyOf({

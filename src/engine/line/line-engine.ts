@@ -16,6 +16,7 @@ import { Numbers } from './numbers.js'
 import { permitsHandlers } from './permits/permit-handlers.js'
 import { deleteTotal } from './permits/permit-totals.js'
 import { Permits } from './permits/permits.js'
+import { Reservations } from './permits/reservations.js'
 import type { LineSession, LineStore } from './port.js'
 import { Sessions } from './sessions.js'
 
@@ -77,6 +78,7 @@ export class LineEngine implements Engine {
   readonly #sessions: Sessions
   readonly #claims: Claims
   readonly #hints: Hints
+  readonly #reservations: Reservations
   readonly #parts: Lines & { readonly permits: Permits; readonly numbers: Numbers }
   readonly #lost = new Set<() => void>()
   readonly #linked = new Set<() => void>()
@@ -116,7 +118,8 @@ export class LineEngine implements Engine {
     )
     const setting = { clock, sessions: this.#sessions, claims: this.#claims, hints: this.#hints }
     const numbers = new Numbers(setting)
-    const permits = new Permits(setting, numbers)
+    this.#reservations = new Reservations(setting)
+    const permits = new Permits(setting, numbers, this.#reservations)
     this.#parts = { locks: new LineLocks(setting), view: new LineView(setting), permits, numbers }
   }
 
@@ -260,6 +263,9 @@ export class LineEngine implements Engine {
       // What was deleted has given nobody anything that could be taken back.
       case 'semaphore.end':
         return { outcome: 'marked' }
+      // Only semaphores reserve. The waiters of a lock already have places in its queue.
+      case 'reservation.set':
+        return this.#reservations.set(operation, delivery)
       case 'survey.look':
         return this.#parts.view.survey(operation.name, delivery)
       default: {

@@ -9,6 +9,7 @@ import type { Hints } from './hints.js'
 import { isForeign, proveAgain, restOf, UNKNOWN_MS, type LineSetting } from './line-setting.js'
 import type { Line, LineSession, Proven, StoredPlace } from './port.js'
 import type { Sessions } from './sessions.js'
+import { PATIENCE_MS, StalledReaders, type Passage } from './stalled-readers.js'
 
 /** How a lock is wanted. */
 export interface Wanted extends Claimant {
@@ -37,11 +38,17 @@ interface Attempt {
   readonly delivery: Delivery
 }
 
-/** After this time a reader goes in with another one of its process, which may wait for it. */
-const PATIENCE_MS = 5_000
+/** The place that a caller waits for, and when to check again without a notification. */
+interface Blocked {
+  readonly behind: StoredPlace
+  readonly line: Line
+  readonly afterMs: number
+}
+
 /** This part of a hold's time may have passed since its proof: to prove it anew would cost a write, and its caller that time. */
 const YOUNG = 1 / 20
 const FOREIGN = { outcome: 'foreign' } as const
+const NO_PASSAGE = { afterMs: Infinity } as const
 const LOST = { outcome: 'lost' } as const
 /** The lock cannot be had, and that is all that is known. */
 const NOBODY = { outcome: 'busy', ttlMs: UNKNOWN_MS, holder: '' } as const
@@ -52,12 +59,14 @@ export class LineLocks {
   readonly #sessions: Sessions
   readonly #claims: Claims
   readonly #hints: Hints
+  readonly #stalled: StalledReaders
 
   constructor({ clock, sessions, claims, hints }: LineSetting) {
     this.#clock = clock
     this.#sessions = sessions
     this.#claims = claims
     this.#hints = hints
+    this.#stalled = new StalledReaders(clock)
   }
 
   /** Takes a lock, or a place in its line, or looks whether the place that the owner has is the first by now. */
@@ -194,10 +203,10 @@ export class LineLocks {
           this.#youngProof(claim, wanted) ?? (await session.provePlace(place, { token: wanted.tokens }))
         if (proof !== undefined) return this.#grant(claim, { ...wanted, ...proof, sentAtMs }, delivery)
       } else {
-        const reader = this.#readerFor(claim, wanted, line)
-        const taken = await (reader === undefined
-          ? this.#wait(claim, { behind: standing.behind, line, wanted, delivery })
-          : this.#move(claim, { beside: reader, wanted, delivery }))
+        const passage = claim.kind === 'read' ? await this.#passage(claim, wanted, line) : NO_PASSAGE
+        const taken = await ('beside' in passage
+          ? this.#move(claim, { ...passage, wanted, delivery })
+          : this.#wait(claim, { ...passage, behind: standing.behind, line, wanted, delivery }))
         if (taken !== undefined) return taken
         // The reader has ended meanwhile: this one did not pass anybody.
         claim.notePatience(0)
@@ -244,19 +253,20 @@ export class LineLocks {
   }
 
   /**
-   * The place of a reader of this process whom this one goes in with, past writers that wait: because it is inside of that read, or
-   * may be what the other one waits for. Into a write only the writer lets others in.
+   * Whether a reader passes waiting writers to join an active reader, because it runs inside that read or the read may depend on
+   * it. Only a writer can admit readers into its write.
    */
-  #readerFor(claim: Claim, { reads }: Wanted, { places }: Line): StoredPlace | undefined {
-    const reader = claim.kind === 'read' ? this.#claims.readerOf(claim.name, places) : undefined
-    if (reader === undefined) return undefined
-    const standsMs = this.#clock.now() - claim.sinceMs
-    // Twice as long as that one has: else there would always be a reader to go in with, and writers would wait for ever.
-    if (reads !== true && standsMs < Math.max(PATIENCE_MS, 2 * reader.patienceMs)) return undefined
-    if (places.some((place) => place.kind === 'write' && place.number === reader.place?.number))
-      return undefined
-    claim.notePatience(reads === true ? reader.patienceMs : standsMs)
-    return reader.place
+  async #passage(claim: Claim, { reads }: Wanted, line: Line): Promise<Passage> {
+    const reader = this.#claims.readerOf(claim.name, line.places)
+    if (reader?.place === undefined) return this.#stalled.check(claim, line)
+    const { place: beside, patienceMs } = reader
+    const waitedMs = this.#clock.now() - claim.sinceMs
+    // Twice as long as that reader waited. Otherwise there would always be a reader to join, and writers would starve.
+    const early = reads !== true && waitedMs < Math.max(PATIENCE_MS, 2 * patienceMs)
+    const inWrite = line.places.some(({ kind, number }) => kind === 'write' && number === beside.number)
+    if (early || inWrite) return { afterMs: PATIENCE_MS }
+    claim.notePatience(reads === true ? patienceMs : waitedMs)
+    return { beside }
   }
 
   /** Leaves the place in the line for one beside a reader; undefined: that has ended meanwhile. */
@@ -271,7 +281,7 @@ export class LineLocks {
   /** Watches the place before; undefined: it has ended meanwhile. */
   async #wait(
     claim: Claim,
-    { behind, line, ...attempt }: Attempt & { readonly behind: StoredPlace; readonly line: Line },
+    { behind, line, afterMs, ...attempt }: Attempt & Blocked,
   ): Promise<Taken | undefined> {
     const { wanted } = attempt
     const first = firstOf(line.places.filter(({ number }) => !isExhausted(number))) ?? behind
@@ -280,8 +290,8 @@ export class LineLocks {
       claim.watches(behind) ?? (wanted.waits ? this.#watch(claim, behind) : claim.session.ownerOf(behind)),
     ])
     if (owner === undefined) return undefined
-    // Parts of one call may come to one lock over several sessions.
-    if (owner === claim.owner && first.id === behind.id)
+    // Parts of one call may come to one lock over several sessions. A writer never joins a reader, as other readers may.
+    if (owner === claim.owner && first.id === behind.id && behind.kind !== 'read')
       return this.#move(claim, { ...attempt, beside: behind })
     const held = this.#claims.find({ name: claim.name, kind: first.kind, owner: holder ?? owner })
     const seen = {
@@ -292,14 +302,7 @@ export class LineLocks {
       void this.#claims.dismiss(claim)
       return { outcome: 'busy', ...seen }
     }
-    const reads = claim.kind === 'read' && this.#claims.readerOf(claim.name, line.places) !== undefined
-    return {
-      outcome: 'queued',
-      untilMs: Infinity,
-      head: owner,
-      headMs: reads ? PATIENCE_MS : Infinity,
-      ...seen,
-    }
+    return { outcome: 'queued', untilMs: Infinity, head: owner, headMs: afterMs, ...seen }
   }
 
   #watch(claim: Claim, place: StoredPlace): Promise<string | undefined> {

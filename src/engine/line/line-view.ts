@@ -99,7 +99,8 @@ export class LineView {
     const { holding, waiting } = sharesOf(line.places)
     const [first] = holding
     if (line.strange) return permitsAmong(await session.permits.all(name))
-    if (first === undefined || first.kind === 'permit') return { outcome: 'none' }
+    if (first === undefined || first.kind === 'permit' || first.kind === 'reservation')
+      return { outcome: 'none' }
     const seen = await this.inspect(name, first.kind, delivery)
     if (seen.outcome !== 'held') return { outcome: 'none' }
     const owners = await Promise.all(waiting.slice(0, MOST).map((place) => session.ownerOf(place)))

@@ -5,7 +5,7 @@ import { at, type KeyState, type Step } from '../model/state.js'
 import type { Hints } from './hints.js'
 import type { LineSetting } from './line-setting.js'
 import type { Sessions } from './sessions.js'
-import { stateIn, textOf, type TextKind } from './texts.js'
+import { stateIn, textOf, type StoredText, type TextKind } from './texts.js'
 
 /** What notes of requests are kept beyond their time, so that clocks may differ. */
 const GRACE_MS = 5_000
@@ -15,7 +15,7 @@ export interface Change<R> {
   readonly name: string
   readonly kind: TextKind
   /** May run several times. */
-  readonly step: (state: KeyState, nowMs: number) => Step<R>
+  readonly step: (state: KeyState, nowMs: number, stored: StoredText) => Step<R>
 }
 
 /** Numbers that nobody owns, each a text of its own: a pure model says what becomes of it, and the store compares. */
@@ -41,7 +41,7 @@ export class Numbers {
       if (before.text !== undefined) watch?.begun()
       const state = stateIn(before)
       const nowMs = this.#clock.wall()
-      const next = step(state, nowMs)
+      const next = step(state, nowMs, before)
       if (next.state === state || next.state === at(state, nowMs)) return next.reply
       noteSending(delivery, this.#clock.now())
       const lasting = next.state.value !== undefined

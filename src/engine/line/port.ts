@@ -1,5 +1,6 @@
 import type { AnyExamination } from '../examination.js'
 import type { Place, PlaceKind } from '../model/line.js'
+import type { ReservationSet } from '../operations.js'
 import type { TextStore } from './texts.js'
 
 /** Opens sessions with a store that keeps places in order, and ends them with the session of their owner. */
@@ -76,6 +77,40 @@ export interface PermitStore {
   end(permits: readonly StoredPlace[]): Promise<boolean>
 }
 
+/** What a waiter reserves. See `ReservationSet`. */
+export type ReservationTerms = Pick<ReservationSet, 'id' | 'waitedMs' | 'permits' | 'ttlMs'>
+
+/** A reservation as it was read. */
+export interface StoredReservation extends ReservationTerms {
+  readonly place: StoredPlace
+  /** Changes with each update. */
+  readonly version: number
+}
+
+/** The queue of a semaphore, in order. */
+export interface PermitQueue {
+  readonly reservations: readonly StoredPlace[]
+  /** The waiters of other programs. The first of them also has a place among the permits while it waits. */
+  readonly others: readonly StoredPlace[]
+}
+
+/** Reservations, as places in the queue of a semaphore. One for no permits does not block that queue. */
+export interface ReservationStore {
+  /** With `fresh`, the list includes all earlier writes. `onChange` is called once when a place comes or goes. */
+  list(
+    name: string,
+    options?: { readonly fresh?: boolean; readonly onChange?: (() => void) | undefined },
+  ): Promise<PermitQueue>
+  /** Returns undefined if the place has ended. */
+  read(place: StoredPlace): Promise<StoredReservation | undefined>
+  /** Takes a place at the end of the queue. If the outcome is unknown, it can be found by the entrant's id. */
+  create(entrant: Entrant, terms: ReservationTerms): Promise<StoredPlace>
+  /** Returns false if the place has ended, or if these terms need a new one. */
+  update(place: StoredPlace, terms: ReservationTerms): Promise<boolean>
+  /** Deletes a reservation unless it has been updated since it was read. */
+  deleteIfUnchanged(reservation: StoredReservation): Promise<void>
+}
+
 /** What becomes of a session. */
 export interface LineSessionListener {
   onDown(): void
@@ -118,6 +153,8 @@ export interface LineSession {
   ): Promise<{ readonly owner: string; readonly stop: () => void } | undefined>
   /** Who has a place; undefined: it has ended. */
   ownerOf(place: StoredPlace): Promise<string | undefined>
+  /** When a place was created, in milliseconds of the store's clock; undefined if it has ended. */
+  createdAt(place: StoredPlace): Promise<number | undefined>
   /** Makes sure by a write that a place is there; undefined: it is not. `token`: 0, unless one was wanted. */
   provePlace(
     place: StoredPlace,
@@ -134,6 +171,7 @@ export interface LineSession {
   /** Stores the state that is not a place in a line. */
   readonly texts: TextStore
   readonly permits: PermitStore
+  readonly reservations: ReservationStore
   /** The number of a write that is made now. */
   countWrites(): Promise<number>
   /** All names under which there is anything. */

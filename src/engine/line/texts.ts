@@ -12,6 +12,8 @@ export interface StoredText {
   readonly version: number
   /** Something else is under the name. */
   readonly strange: boolean
+  /** The name has a queue for permits, which may be empty. */
+  readonly hasQueue: boolean
 }
 
 /** What is to stand there; undefined: nothing. */

@@ -4,7 +4,7 @@
  */
 
 /** What a place was taken for. */
-export type PlaceKind = 'lock' | 'read' | 'write' | 'permit'
+export type PlaceKind = 'lock' | 'read' | 'write' | 'permit' | 'reservation'
 
 /** A place, as a store shows it. */
 export interface Place {
@@ -24,6 +24,7 @@ const IN_THE_WAY: Readonly<Record<PlaceKind, (before: PlaceKind) => boolean>> = 
   write: () => true,
   read: (before) => before !== 'read',
   permit: () => false,
+  reservation: () => false,
 }
 
 /**
@@ -86,4 +87,18 @@ export function sharesOf<P extends Place>(
     ;(waits ? waiting : holding).push(place)
   }
   return { holding, waiting }
+}
+
+/** Measures for how long no holder of a shared object has left. */
+export class Stall {
+  #ids: readonly string[] | undefined
+  #sinceMs = 0
+
+  /** Records the current holders, and returns the time since one was last found missing. */
+  observe(holders: readonly Place[], nowMs: number): number {
+    const ids = new Set(holders.map(({ id }) => id))
+    if (this.#ids?.every((id) => ids.has(id)) !== true) this.#sinceMs = nowMs
+    this.#ids = [...ids]
+    return nowMs - this.#sinceMs
+  }
 }

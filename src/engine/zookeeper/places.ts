@@ -9,6 +9,7 @@ const MARKS: Readonly<Record<PlaceKind, string>> = {
   read: '__READ__',
   write: '__WRIT__',
   permit: 'lease-',
+  reservation: 'reserved-lock-',
 }
 const KINDS: Readonly<Record<string, PlaceKind>> = {
   'lock-': 'lock',

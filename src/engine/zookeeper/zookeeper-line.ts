@@ -17,6 +17,7 @@ import { afterWriting, engineErrorOf, engineErrors, unless } from './errors.js'
 import { Listings } from './listings.js'
 import { nameIn, partOf } from './names.js'
 import { newPermit, ZooKeeperPermits } from './zookeeper-permits.js'
+import { newReservation, ZooKeeperReservations } from './zookeeper-reservations.js'
 import { ZooKeeperTexts } from './zookeeper-texts.js'
 import { dataOf, describeChildren, newPlace, ownerIn, placeAt, placeBeside } from './places.js'
 
@@ -42,6 +43,7 @@ export class ZooKeeperLine implements LineSession {
   readonly trustMs: number
   readonly texts: ZooKeeperTexts
   readonly permits: ZooKeeperPermits
+  readonly reservations: ZooKeeperReservations
   readonly #session: Session
   readonly #listings: Listings
   /** Where this process is, for operators. */
@@ -59,6 +61,7 @@ export class ZooKeeperLine implements LineSession {
     this.texts = new ZooKeeperTexts(session, makeParent, this.#budget)
     const proven = (proof: Proof): Proven => this.#proven(proof)
     this.permits = new ZooKeeperPermits({ session, process, makeParent, proven })
+    this.reservations = new ZooKeeperReservations(session, makeParent)
     this.trustMs = session.timeoutMs * PROVEN
   }
 
@@ -75,9 +78,7 @@ export class ZooKeeperLine implements LineSession {
   }
 
   reserve(entrant: Entrant): Reservation {
-    const { name, kind, id } = entrant
-    const path = kind === 'permit' ? newPermit(name, id) : newPlace(lineOf(name), entrant)
-    return this.#budget.reserve(path + SEQUENCE)
+    return this.#budget.reserve(newPath(entrant) + SEQUENCE)
   }
 
   async enter(entrant: Entrant): Promise<Proven & { readonly place: StoredPlace; readonly line: Line }> {
@@ -136,6 +137,10 @@ export class ZooKeeperLine implements LineSession {
   async ownerOf(place: StoredPlace): Promise<string | undefined> {
     const found = await unless('NoNode', this.#session.getData(place.path))
     return found && ownerIn(found.data, place)
+  }
+
+  async createdAt({ path }: StoredPlace): Promise<number | undefined> {
+    return (await unless('NoNode', this.#session.getData(path)))?.stat.ctime
   }
 
   async provePlace(
@@ -272,6 +277,12 @@ export class ZooKeeperLine implements LineSession {
       else if (error.code !== 'NodeExists') throw engineErrorOf(error)
     }
   }
+}
+
+function newPath(entrant: Entrant): string {
+  const { name, kind, id } = entrant
+  if (kind === 'permit') return newPermit(name, id)
+  return kind === 'reservation' ? newReservation(entrant) : newPlace(lineOf(name), entrant)
 }
 
 function lineOf(name: string): string {

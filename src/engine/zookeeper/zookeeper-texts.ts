@@ -40,7 +40,8 @@ export class ZooKeeperTexts implements TextStore {
     ])
     if (text?.stat.ephemeralOwner !== this.#session.id) this.#free(`${path}/${kind}`, entry)
     const strange = above?.names.some((one) => one !== kind && !BESIDE[kind].includes(one)) ?? false
-    return { text: text?.data.toString(), version: above?.stat.version ?? -1, strange }
+    const hasQueue = above?.names.includes('locks') ?? false
+    return { text: text?.data.toString(), version: above?.stat.version ?? -1, strange, hasQueue }
   }
 
   async write(name: string, kind: TextKind, { text, lasting, before }: NewText): Promise<boolean> {

@@ -237,7 +237,7 @@ export class PermitQueue {
     const { runtime, topic } = this.#setting
     const overtaken = this.#released || (!this.#listening.live && head.waitedMs >= STARVING_MS)
     this.#reserver?.progressed(free)
-    if (!overtaken || runtime.commands.engine.ordered === true) return
+    if (!overtaken) return
     this.#reserver ??= new Reserver({
       runtime,
       family: topic.family,

@@ -11,23 +11,31 @@ import type {
   SemaphoreDelete,
   SemaphoreDeleteReply,
 } from '../../operations.js'
-import type { Numbers } from '../numbers.js'
+import type { Change, Numbers } from '../numbers.js'
 
 const kind = 'permits'
 /** How long the note of a change is kept, by which a repeated one knows that it was made. */
 const requestMs = 60_000
 
-/** How many permits there are in all; undefined: nobody has said so. `initial`: what it begins with then. */
+/** What one read shows of a semaphore. */
+export interface Total {
+  /** How many permits there are in all; undefined if that has not been set. */
+  readonly total: number | undefined | 'foreign'
+  /** Without a queue there are neither reservations nor waiters of other programs, which saves a request. */
+  readonly hasQueue: boolean
+}
+
+/** Reads the total. If there is none, it is set to `initial`. */
 export function totalOf(
   numbers: Numbers,
   { name, initial }: { readonly name: string; readonly initial: number | undefined },
   delivery: Delivery,
-): Promise<number | undefined | 'foreign'> {
-  const step = (state: KeyState): Step<number | undefined | 'foreign'> => {
-    if (foreign(state)) return unchanged(state, 'foreign')
+): Promise<Total> {
+  const step: Change<Total>['step'] = (state, _, { hasQueue }) => {
+    if (foreign(state)) return unchanged(state, { total: 'foreign', hasQueue })
     const total = countOf(state)
-    if (total !== undefined || initial === undefined) return unchanged(state, total)
-    return unchanged(counting(state, initial), initial)
+    if (total !== undefined || initial === undefined) return unchanged(state, { total, hasQueue })
+    return unchanged(counting(state, initial), { total: initial, hasQueue })
   }
   return numbers.apply({ name, kind, step }, delivery)
 }

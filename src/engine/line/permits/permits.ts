@@ -2,6 +2,7 @@ import type { Clock } from '../../../clock.js'
 import { noteProof, noteSending, type Delivery } from '../../delivery.js'
 import { EngineError, givenUp } from '../../engine.js'
 import { isBefore, isExhausted } from '../../model/line.js'
+import { RESERVED } from '../../model/reservation.js'
 import type {
   ForeignReply,
   PermitsAcquire,
@@ -22,6 +23,7 @@ import type { Hints } from '../hints.js'
 import { proveAgain, restOf, type LineSetting } from '../line-setting.js'
 import type { Numbers } from '../numbers.js'
 import { totalOf } from './permit-totals.js'
+import type { Reservations } from './reservations.js'
 import type { LineSession, StoredPlace } from '../port.js'
 import type { Sessions } from '../sessions.js'
 
@@ -37,13 +39,15 @@ export class Permits {
   readonly #claims: Claims
   readonly #hints: Hints
   readonly #numbers: Numbers
+  readonly #reservations: Reservations
 
-  constructor({ clock, sessions, claims, hints }: LineSetting, numbers: Numbers) {
+  constructor({ clock, sessions, claims, hints }: LineSetting, numbers: Numbers, reservations: Reservations) {
     this.#clock = clock
     this.#sessions = sessions
     this.#claims = claims
     this.#hints = hints
     this.#numbers = numbers
+    this.#reservations = reservations
   }
 
   async acquire(operation: PermitsAcquire, delivery: Delivery): Promise<PermitsAcquireReply> {
@@ -139,12 +143,15 @@ export class Permits {
 
   async count(name: string, delivery: Delivery): Promise<PermitsCountReply> {
     const session = await this.#sessions.ready(delivery)
-    const [total, { length: acquired }] = await Promise.all([
+    const [{ total, hasQueue }, { length: places }] = await Promise.all([
       totalOf(this.#numbers, { name, initial: undefined }, delivery),
       session.permits.all(name),
     ])
     if (total === 'foreign') return { outcome: 'foreign' }
-    if (total === undefined) return { outcome: 'uninitialised', acquired }
+    if (total === undefined) return { outcome: 'uninitialised', acquired: places }
+    // Curator's first waiter adds its permit in advance, and waits until the number is within the total.
+    const waits = hasQueue && places > total && (await session.reservations.list(name)).others.length > 0
+    const acquired = waits ? places - 1 : places
     return { outcome: 'counted', available: total - acquired, acquired }
   }
 
@@ -175,13 +182,14 @@ export class Permits {
 
   async #take(
     claims: readonly Claim[],
-    { name, total: initial, leaseMs }: PermitsAcquire,
+    operation: PermitsAcquire,
     delivery: Delivery,
   ): Promise<PermitsAcquireReply> {
+    const { name, total: initial, leaseMs } = operation
     refuseAbandoned(delivery)
     const [{ session }] = claims as readonly [Claim]
     for (const claim of claims) if (claim.state === 'unsure') await this.#claims.findAgain(claim)
-    const total = await totalOf(this.#numbers, { name, initial }, delivery)
+    const { total, hasQueue } = await totalOf(this.#numbers, { name, initial }, delivery)
     if (total === 'foreign') return { outcome: 'foreign' } satisfies ForeignReply
     if (total === undefined) return { outcome: 'uninitialised' }
     const watch = this.#hints.watchFor({ family: 'semaphore', name }, 'leases')
@@ -190,7 +198,11 @@ export class Permits {
     const ids = claims.map(({ owner }) => owner)
     const isThere = claims.every(({ place }) => place !== undefined)
     const busy = { outcome: 'busy', total, ttlMs: Infinity } as const
-    if (!isThere && total - out.length < ids.length) return { ...busy, available: total - out.length }
+    const room = { spare: total - out.length - ids.length, idle: out.length === 0 }
+    if (!isThere && room.spare < 0) return { ...busy, available: total - out.length }
+    const admission =
+      hasQueue && !isThere ? await this.#reservations.admit(session, operation, room) : undefined
+    if (admission === 'reserved') return RESERVED
     // Whoever gave up before this was told that nothing was sent, and undoes nothing.
     refuseAbandoned(delivery)
     for (const claim of claims) claim.reserve()
@@ -206,11 +218,12 @@ export class Permits {
     }
     for (const claim of claims) this.#claims.grant(claim, Math.max(sentAtMs, provenAtMs) + leaseMs)
     noteProof(delivery, provenAtMs)
+    admission?.onGrant()
     return { outcome: 'granted', left: total - all.length, total, ttlMs: Infinity }
   }
 
   async #isForeign(name: string, delivery: Delivery): Promise<boolean> {
-    return (await totalOf(this.#numbers, { name, initial: undefined }, delivery)) === 'foreign'
+    return (await totalOf(this.#numbers, { name, initial: undefined }, delivery)).total === 'foreign'
   }
 
   #claimsOf(name: string, owner: string): readonly Claim[] {

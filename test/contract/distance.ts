@@ -1,0 +1,141 @@
+/** Stores with near and distant clients, for the starvation contract. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterAll, beforeAll } from 'vitest'
+import { pause } from '../../src/clock.js'
+import type { Engine } from '../../src/engine/engine.js'
+import { Holdfast, ManualClock } from '../../src/index.js'
+import { HolderLock } from '../../src/locks/holder-lock.js'
+import { startProxy } from '../support/proxy.js'
+import { Watched } from './together.js'
+
+/** The latency of a distant client, in each direction. */
+const ONE_WAY_MS = 10
+/** Only limits how long a failing test runs on a manual clock. */
+const GIVE_UP_MS = 120_000
+
+/** A client that is far from the store. */
+export interface Distant {
+  readonly holdfast: Holdfast
+  /** Drops all its traffic from now on, as if its machine had failed. */
+  fail(): void
+}
+
+/** The clients and the time of one test. Each client stands for a process. */
+export interface Site extends AsyncDisposable {
+  near(): Promise<Holdfast>
+  distant(): Promise<Distant>
+  sleep(ms: number): Promise<void>
+  /** Lets time pass until the promise settles. */
+  run<T>(promise: Promise<T>): Promise<T>
+}
+
+/** The engine, through which a test can write what another process would. */
+export function engineOf(holdfast: Holdfast): Engine {
+  const lock = holdfast.lock('any')
+  if (!(lock instanceof HolderLock)) throw new TypeError('expected a HolderLock')
+  return lock.enrolment.runtime.commands.engine
+}
+
+interface Server {
+  readonly port: number
+  readonly url: string
+  stop(): Promise<void>
+}
+
+/**
+ * Sites on one real server. A distant client connects through a delaying proxy. Its address therefore differs,
+ * so it gets none of the turns that instances of one process give each other.
+ */
+export function sitesOn(start: () => Promise<Server>): () => Site {
+  let server: Server
+  beforeAll(async () => {
+    server = await start()
+  })
+  afterAll(() => server.stop())
+  return () => {
+    const endings: (() => unknown)[] = []
+    const connect = async (url: string): Promise<Holdfast> => {
+      const holdfast = await Holdfast.connect(url)
+      endings.push(() => holdfast.close({ drain: 0 }))
+      return holdfast
+    }
+    return {
+      near: () => connect(server.url),
+      distant: async () => {
+        const proxy = await startProxy({ port: server.port, foreign: true })
+        proxy.delayRequests(ONE_WAY_MS)
+        proxy.delayReplies(ONE_WAY_MS)
+        const url = new URL(server.url)
+        url.port = String(proxy.port)
+        const holdfast = await Holdfast.connect(url.href)
+        let failed = false
+        endings.push(async () => {
+          if (failed) proxy.cutAll()
+          await proxy.pass()
+          await holdfast.close({ drain: 0 })
+          proxy.close()
+        })
+        const fail = (): void => {
+          failed = true
+          proxy.blackHole()
+        }
+        return { holdfast, fail }
+      },
+      sleep: (ms) => sleep(ms),
+      run: (promise) => promise,
+      [Symbol.asyncDispose]: async () => {
+        await Promise.all(endings.map((end) => end()))
+      },
+    }
+  }
+}
+
+/** A site on the memory engine, with a manual clock. */
+export function memorySite(): Site {
+  const clock = new ManualClock()
+  const url = `memory:${crypto.randomUUID()}`
+  const all: Holdfast[] = []
+  const near = async (): Promise<Holdfast> => {
+    const holdfast = await Holdfast.connect(url, { clock })
+    all.push(holdfast)
+    return holdfast
+  }
+  const run = async <T>(promise: Promise<T>): Promise<T> => {
+    const watched = new Watched(promise)
+    for (let ms = 0; watched.state === 'pending'; ms += 50) {
+      if (ms > GIVE_UP_MS) throw new Error('the promise never settles')
+      await clock.advance(50)
+    }
+    return promise
+  }
+  return {
+    near,
+    distant: async () => {
+      const holdfast = await near()
+      return { holdfast, fail: delay(engineOf(holdfast), clock) }
+    },
+    sleep: (ms) => pause(clock, ms, true),
+    run,
+    [Symbol.asyncDispose]: async () => {
+      await run(Promise.all(all.map((holdfast) => holdfast.close({ drain: 0 }))))
+    },
+  }
+}
+
+/** Delays an engine's requests, replies and messages. Returns a function that drops all later requests. */
+function delay(engine: Engine, clock: ManualClock): () => void {
+  const [execute, subscribe] = [engine.execute.bind(engine), engine.subscribe.bind(engine)]
+  const travel = () => pause(clock, ONE_WAY_MS, true)
+  let failed = false
+  engine.execute = async (operation, delivery) => {
+    await travel()
+    if (failed) return new Promise(() => undefined)
+    const reply = await execute(operation, delivery)
+    await travel()
+    return reply
+  }
+  engine.subscribe = (topic, listener) => subscribe(topic, (hint) => void travel().then(() => listener(hint)))
+  return () => {
+    failed = true
+  }
+}

@@ -1,0 +1,340 @@
+/**
+ * No caller starves: a waiter that is being overtaken is served before later callers.
+ *
+ * The tests count grants instead of measuring time. Each grant has a minimum duration, so a slow machine can only
+ * lower the counts.
+ */
+import { describe, expect, test } from 'vitest'
+import { newDelivery, type Topic } from '../../src/engine/engine.js'
+import type { Holdfast, WaitOptions } from '../../src/index.js'
+import { engineOf, type Distant, type Site } from './distance.js'
+
+const HOLD_MS = 100
+/** The promised second, and an allowance for a busy machine. */
+const OVERTAKEN_MS = 4_000
+/** A reservation lasts 2 s. This many refusals, `HOLD_MS` apart, would mean that it had to expire. */
+const REFUSALS = 15
+/** Only limits how long a failing test takes. */
+const PATIENT = { waitTime: 25_000 }
+const TOTAL = { permits: 3 }
+
+interface Grant {
+  release(): Promise<unknown>
+}
+
+interface Acquirable {
+  acquire(options?: WaitOptions): Promise<Grant>
+  tryAcquire(options?: WaitOptions): Promise<Grant | null>
+}
+
+type Make = (holdfast: Holdfast, name: string) => Acquirable
+
+/** One way to ask for an object. */
+interface Request {
+  readonly make: Make
+  readonly family: Topic['family']
+  /** ZooKeeper does not offer the object. */
+  readonly unordered?: true
+}
+
+function permitsOf(type: 'semaphore' | 'permitSemaphore', count: number): Request {
+  const make: Make = (holdfast, name) => {
+    const semaphore = holdfast[type](name, TOTAL)
+    return {
+      acquire: (options) => semaphore.acquire(count, options),
+      tryAcquire: (options) => semaphore.tryAcquire(count, options),
+    }
+  }
+  return { make, family: 'semaphore', ...(type === 'semaphore' ? { unordered: true } : {}) }
+}
+
+const REQUESTS = {
+  lock: { make: (holdfast, name) => holdfast.lock(name), family: 'lock' },
+  'fair lock': { make: (holdfast, name) => holdfast.fairLock(name), family: 'lock' },
+  'fenced lock': { make: (holdfast, name) => holdfast.fencedLock(name), family: 'lock' },
+  'spin lock': { make: (holdfast, name) => holdfast.spinLock(name), family: 'lock', unordered: true },
+  mutex: { make: (holdfast, name) => holdfast.mutex(name), family: 'mutex', unordered: true },
+  read: { make: (holdfast, name) => holdfast.readWriteLock(name).read, family: 'read-write' },
+  write: { make: (holdfast, name) => holdfast.readWriteLock(name).write, family: 'read-write' },
+  'one permit': permitsOf('semaphore', 1),
+  'all permits': permitsOf('semaphore', 3),
+  'one leased permit': permitsOf('permitSemaphore', 1),
+  'all leased permits': permitsOf('permitSemaphore', 3),
+} satisfies Record<string, Request>
+
+type RequestName = keyof typeof REQUESTS
+
+const requestOf = (name: RequestName): Request => REQUESTS[name]
+
+/** A distant waiter beside rivals that acquire in a loop. */
+interface Contest {
+  readonly waiter: RequestName
+  readonly rival: RequestName
+  /** How many callers each rival process has. */
+  readonly callers: readonly number[]
+  /** How many rivals can hold at once. @defaultValue 1 */
+  readonly width?: number
+  /** Locks are handed over within a process only after short holds. @defaultValue `HOLD_MS` */
+  readonly holdMs?: number
+}
+
+const CONTESTS: readonly Contest[] = [
+  { waiter: 'lock', rival: 'lock', callers: [1] },
+  { waiter: 'lock', rival: 'lock', callers: [3], holdMs: 4 },
+  { waiter: 'fair lock', rival: 'fair lock', callers: [2] },
+  { waiter: 'fenced lock', rival: 'fenced lock', callers: [2], holdMs: 4 },
+  { waiter: 'fenced lock', rival: 'fenced lock', callers: [2, 1] },
+  { waiter: 'spin lock', rival: 'spin lock', callers: [1] },
+  { waiter: 'mutex', rival: 'mutex', callers: [1] },
+  { waiter: 'write', rival: 'write', callers: [2] },
+  { waiter: 'write', rival: 'read', callers: [2, 1], width: 3 },
+  { waiter: 'read', rival: 'write', callers: [2] },
+  { waiter: 'one permit', rival: 'all permits', callers: [2] },
+  { waiter: 'all permits', rival: 'one permit', callers: [2, 1], width: 3 },
+  { waiter: 'one leased permit', rival: 'all leased permits', callers: [2] },
+  { waiter: 'all leased permits', rival: 'one leased permit', callers: [2, 1], width: 3 },
+]
+
+/** A request for the whole object, and one for a share of it. */
+const SHARED = [
+  { large: 'write', small: 'read' },
+  { large: 'all permits', small: 'one permit' },
+  { large: 'all leased permits', small: 'one leased permit' },
+] as const
+
+/** What differs between the stores. */
+export interface StarvationTerms {
+  readonly open: () => Site
+  /** Rivals may overtake for as many grants as fit into this time. @defaultValue `OVERTAKEN_MS` */
+  readonly overtakenMs?: number
+  /** Locks are queues of nodes and have no reservation, as on ZooKeeper. */
+  readonly ordered?: boolean
+  /** Selects the tests by the request that waits. @defaultValue all */
+  readonly only?: (waiter: RequestName) => boolean
+}
+
+let names = 0
+const newName = () => `starvation:${(names += 1)}`
+
+/** Declares the tests. */
+export function starvationSuite(terms: StarvationTerms): void {
+  const { open, ordered = false, only = () => true } = terms
+  const applies = (name: RequestName) => only(name) && !(ordered && requestOf(name).unordered === true)
+  /** Runs the body on a site of its own. */
+  const scenario = (title: string, body: (site: Site) => Promise<void>): void => {
+    test(title, { timeout: 60_000 }, async () => {
+      await using site = open()
+      await site.run(body(site))
+    })
+  }
+  // The slowest tests start first.
+  describe.concurrent('no caller starves', () => {
+    for (const pair of SHARED.filter(({ large }) => applies(large))) declareShared(scenario, pair, ordered)
+    if (applies('write')) declareBacklog(scenario, terms)
+    for (const contest of CONTESTS.filter(({ waiter }) => applies(waiter)))
+      declareContest(scenario, contest, terms)
+    for (const name of ['lock', 'fenced lock', 'mutex', 'write', 'one permit', 'one leased permit'] as const)
+      if (applies(name) && (!ordered || name === 'one leased permit')) declareSingleAttempt(scenario, name)
+    if (!ordered) declareReentry(scenario, applies)
+  })
+}
+
+type Scenario = (title: string, body: (site: Site) => Promise<void>) => void
+
+function declareContest(
+  scenario: Scenario,
+  contest: Contest,
+  { overtakenMs = OVERTAKEN_MS }: StarvationTerms,
+): void {
+  const { waiter, rival, callers, width = 1, holdMs = HOLD_MS } = contest
+  const limit = (width * overtakenMs) / holdMs
+  const count = async (site: Site, own: boolean): Promise<number> => {
+    const name = newName()
+    const processes = await Promise.all(callers.map(() => site.near()))
+    const holdfast = (own ? processes[0] : undefined) ?? (await site.distant()).holdfast
+    const rivals = processes.flatMap((process, i) =>
+      Array.from({ length: callers[i] ?? 0 }, () => requestOf(rival).make(process, name)),
+    )
+    const object = requestOf(waiter).make(holdfast, name)
+    const warmUp = async () => (await object.acquire()).release()
+    return overtakings(site, { waiter: object, rivals, limit, holdMs, warmUp })
+  }
+  const beside = `beside loops of '${rival}' (callers: ${callers.join(' + ')}, ${holdMs} ms each)`
+  scenario(`a distant waiter for '${waiter}' is served ${beside}`, async (site) => {
+    expect(await count(site, false)).toBeLessThan(limit)
+  })
+  if (waiter === rival) return
+  scenario(`a waiter for '${waiter}' in their own process is served ${beside}`, async (site) => {
+    expect(await count(site, true)).toBeLessThan(limit)
+  })
+}
+
+function declareBacklog(
+  scenario: Scenario,
+  { ordered = false, overtakenMs = OVERTAKEN_MS }: StarvationTerms,
+): void {
+  const backlog = 25
+  // In a queue of nodes each process has one node at a time, so processes alternate.
+  const limit = ordered ? backlog + 3 : overtakenMs / HOLD_MS
+  scenario(`all of ${backlog} callers of a distant process are served beside a loop`, async (site) => {
+    const name = newName()
+    const [near, distant] = await Promise.all([site.near(), site.distant()])
+    const lock = distant.holdfast.lock(name)
+    // Too long for a hand-over within the process.
+    const turn = () => lock.using(PATIENT, () => site.sleep(15))
+    const all = {
+      acquire: async () => {
+        await Promise.all(Array.from({ length: backlog }, turn))
+        return { release: () => Promise.resolve() }
+      },
+    }
+    const race = { waiter: all, rivals: [near.lock(name)], limit, holdMs: HOLD_MS, warmUp: turn }
+    expect(await overtakings(site, race)).toBeLessThan(limit)
+  })
+}
+
+interface Race {
+  readonly waiter: Pick<Acquirable, 'acquire'>
+  readonly rivals: readonly Acquirable[]
+  readonly limit: number
+  readonly holdMs: number
+  /** Opens the waiter's connections, and creates what the object needs on the server. */
+  readonly warmUp: () => Promise<unknown>
+}
+
+/** Counts the rivals' grants while the waiter waits. The rivals stop at the limit. */
+async function overtakings(site: Site, { waiter, rivals, limit, holdMs, warmUp }: Race): Promise<number> {
+  await warmUp()
+  let [grants, served] = [0, false]
+  const loops = rivals.map(async (rival, i) => {
+    // Staggered, so that shared holds overlap.
+    await site.sleep((i * holdMs) / rivals.length)
+    while (!served && grants < limit) {
+      const grant = await rival.acquire(PATIENT)
+      grants += 1
+      await site.sleep(holdMs)
+      await grant.release()
+    }
+  })
+  const waiting = async (): Promise<number> => {
+    while (grants <= rivals.length) await site.sleep(holdMs / 3)
+    grants = 0
+    const grant = await waiter.acquire(PATIENT)
+    const overtaken = grants
+    served = true
+    await grant.release()
+    return overtaken
+  }
+  const [overtaken] = await Promise.all([waiting(), ...loops])
+  return overtaken
+}
+
+/** A large request that waits for a long hold, and has begun to hold back small ones. */
+interface Standoff {
+  readonly name: string
+  /** The process of the long hold. */
+  readonly holder: Holdfast
+  readonly hold: Grant
+  /** A small request in a third process. */
+  readonly newcomer: Acquirable
+  readonly distant: Distant
+  readonly waiting: Promise<Grant | undefined>
+  readonly giveUp: () => void
+}
+
+async function standoff(site: Site, { large, small }: (typeof SHARED)[number]): Promise<Standoff> {
+  const name = newName()
+  const [holder, other, distant] = await Promise.all([site.near(), site.near(), site.distant()])
+  const hold = await requestOf(small).make(holder, name).acquire()
+  const controller = new AbortController()
+  const waiting = requestOf(large)
+    .make(distant.holdfast, name)
+    .acquire({ signal: controller.signal })
+    .catch(() => undefined)
+  const newcomer = requestOf(small).make(other, name)
+  for (let overtaken = 0; ; overtaken++) {
+    expect(overtaken, 'grants that overtook the large request').toBeLessThan(100)
+    const grant = await newcomer.tryAcquire()
+    if (grant === null) break
+    await site.sleep(HOLD_MS)
+    await grant.release()
+  }
+  return { name, holder, hold, newcomer, distant, waiting, giveUp: () => controller.abort() }
+}
+
+function declareShared(scenario: Scenario, pair: (typeof SHARED)[number], ordered: boolean): void {
+  const { large, small } = pair
+  scenario(
+    `a waiter for '${large}' gives way if a holder depends on a held-back '${small}'`,
+    async (site) => {
+      const { hold, newcomer, waiting } = await standoff(site, pair)
+      await (await newcomer.acquire(PATIENT)).release()
+      await hold.release()
+      expect(await waiting).toBeDefined()
+    },
+  )
+
+  scenario(`a waiter for '${large}' that gives up holds back nobody`, async (site) => {
+    const { newcomer, waiting, giveUp } = await standoff(site, pair)
+    giveUp()
+    expect(await waiting).toBeUndefined()
+    for (let refusals = 0; (await newcomer.tryAcquire()) === null; refusals++) {
+      expect(refusals).toBeLessThan(REFUSALS)
+      await site.sleep(HOLD_MS)
+    }
+  })
+
+  // A dead writer's queue node lasts as long as its session.
+  if (!ordered || large !== 'write')
+    scenario(`a dead waiter for '${large}' stops holding back others`, async (site) => {
+      const { newcomer, distant } = await standoff(site, pair)
+      distant.fail()
+      expect(await newcomer.tryAcquire({ waitTime: 15_000 })).not.toBeNull()
+    })
+
+  if (large !== 'write') return
+  scenario('a reader re-enters while a writer holds back other readers', async (site) => {
+    const { name, holder, hold, waiting } = await standoff(site, pair)
+    const nested = await holder.readWriteLock(name).read.tryAcquire({ within: hold as never })
+    expect(nested).not.toBeNull()
+    await nested?.release()
+    await hold.release()
+    expect(await waiting).toBeDefined()
+  })
+}
+
+/** Writes the reservation of a waiter that then died. It lasts longer than the test. */
+async function reserveForDeadWaiter(site: Site, { family }: Request, name: string): Promise<void> {
+  const permits = Number.MAX_SAFE_INTEGER
+  const terms = { id: crypto.randomUUID(), waitedMs: 600_000, permits, ttlMs: 600_000 }
+  const engine = engineOf(await site.near())
+  const reply = await engine.execute({ op: 'reservation.set', family, name, ...terms }, newDelivery())
+  expect(reply.outcome).toBe('ours')
+}
+
+function declareSingleAttempt(scenario: Scenario, which: RequestName): void {
+  scenario(`a single attempt for '${which}' ignores a reservation while nothing is held`, async (site) => {
+    const [name, request] = [newName(), requestOf(which)]
+    const object = request.make(await site.near(), name)
+    await (await object.acquire()).release()
+    await reserveForDeadWaiter(site, request, name)
+    expect(await object.tryAcquire({ waitTime: 400 })).toBeNull()
+    expect(await object.tryAcquire({ waitTime: 0 })).not.toBeNull()
+  })
+}
+
+function declareReentry(scenario: Scenario, applies: (name: RequestName) => boolean): void {
+  for (const which of (['lock', 'fenced lock', 'read', 'write'] as const).filter(applies))
+    scenario(`a reservation does not hold back the re-entry of '${which}'`, async (site) => {
+      const name = newName()
+      const holdfast = await site.near()
+      const lock = REQUESTS[which].make(holdfast, name)
+      await lock.using(async () => {
+        await reserveForDeadWaiter(site, REQUESTS[which], name)
+        expect(await lock.using({ waitTime: 0 }, () => 'entered')).toBe('entered')
+        if (which !== 'write') return
+        const { read } = holdfast.readWriteLock(name)
+        expect(await read.using({ waitTime: 0 }, () => 'entered')).toBe('entered')
+      })
+    })
+}
