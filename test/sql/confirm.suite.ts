@@ -3,7 +3,7 @@ import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import type { Pool } from 'mysql2'
 import type pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { Holdfast, SqlGuard } from '../../src/index.js'
+import { Holdfast, SqlGuard, type HoldfastOptions } from '../../src/index.js'
 import { POOLS, type OpenPool } from '../contract/over-database.js'
 import { Watched } from '../contract/together.js'
 import { layCable } from '../support/databases/cable.js'
@@ -37,9 +37,9 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
         await user.run('ROLLBACK')
       })
     }
-    const holdfastOf = (url = server.url): Holdfast => {
+    const holdfastOf = (url = server.url, options?: HoldfastOptions): Holdfast => {
       const { pool: settings, end } = open(url)
-      const holdfast = new Holdfast(settings)
+      const holdfast = new Holdfast(settings, options)
       opened.push({ holdfast, end })
       return holdfast
     }
@@ -106,6 +106,16 @@ export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, conne
         expect(await released).toBe('released')
         await (await next.promise).release()
       }
+    })
+
+    test('lets `using` return inside the transaction, and frees the lock after COMMIT', async () => {
+      const holdfast = holdfastOf(server.url, { commandTimeout: 1_000 })
+      const other = holdfastOf().lock('inside')
+      await begin()
+      await holdfast.lock('inside').using({ leaseTime: 3_600_000 }, (lease) => lease.confirm(inTransaction))
+      expect(await other.isLocked()).toBe(true)
+      await user.run('COMMIT')
+      expect((await other.acquire()).held).toBe(true)
     })
 
     test('refuses a holder that was overtaken and does not know it yet', async () => {
