@@ -144,7 +144,11 @@ describe.concurrent("permits beside Curator's waiters", () => {
       () => ++javaTurns > 0 && javaTurnsSeen.length < 5,
     )
     await eventually(() => javaTurns > 4, 'Java takes turns')
-    const turn = () => semaphore.using(() => sleep(20).then(() => javaTurnsSeen.push(javaTurns)))
+    const turn = () =>
+      semaphore.using(async () => {
+        await eventually(async () => (await childrenOf('/crowded/leases')).length === 2, 'Java is next')
+        javaTurnsSeen.push(javaTurns)
+      })
     await Promise.all([loops, ...Array.from({ length: 5 }, turn)])
     expect(javaTurnsSeen[4]).toBeGreaterThan((javaTurnsSeen[0] ?? Infinity) + 1)
   })
