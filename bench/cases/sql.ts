@@ -36,7 +36,10 @@ const DATABASES: readonly Database[] = [
   { name: 'MariaDB', client: 'mysql2', start: () => started('mariadb', startMariadb) },
 ]
 
-const CALLERS = [1, 16]
+const MANY = 64
+const CALLERS = [1, 16, MANY]
+/** The aims on PostgreSQL, by the number of callers: `Lock` as a multiple of the bare statements. */
+const TIMES_BARE: Readonly<Record<number, number>> = { 1: 0.8, [MANY]: 4 }
 const MORE_ROUNDS = 3
 const WARM_UP_MS = 700
 const STATEMENTS = 2
@@ -95,14 +98,18 @@ interface Place {
 }
 
 async function pairs(bench: Bench, { database, url }: Place, callers: number): Promise<readonly Series[]> {
-  const list = onDatabases.filter(({ client }) => client === database.client).filter(bench.wanted)
+  const list = onDatabases
+    .filter(({ client }) => client === database.client)
+    // The others need a connection for each caller, and their pools have 16.
+    .filter((contender) => callers < MANY || isBare(contender) || isDefault(contender))
+    .filter(bench.wanted)
   await using worker = new Worker()
   await worker.call('pairs', 'prepare', { contenders: list, url })
   const run = async (contender: Contender, sliceMs: number): Promise<Slice> =>
     (await worker.call('pairs', 'slice', { index: list.indexOf(contender), callers, sliceMs })) as Slice
   for (const contender of list) {
     // A pool opens its connections one by one, which can take more than one warm-up.
-    const needed = contender.setting === 'wide' || contender.kind === 'peer' ? callers : 1
+    const needed = contender.kind === 'peer' ? callers : 1
     const isWarm = await becomesTrue(async () => (await run(contender, WARM_UP_MS)).connections >= needed)
     prove(isWarm, `${title(contender)} should use ${needed} connections`)
   }
@@ -111,25 +118,47 @@ async function pairs(bench: Bench, { database, url }: Place, callers: number): P
   return await interleave(list, { rounds, tell }, (contender) => run(contender, bench.sliceMs))
 }
 
+function isDefault({ kind, setting }: Contender): boolean {
+  return kind === 'ours' && setting === 'default'
+}
+
+function isBare({ file }: Contender): boolean {
+  return file === 'bare-statements'
+}
+
 function ours(all: readonly Series[]): Series | undefined {
-  return all.find(({ contender: { kind, setting } }) => kind === 'ours' && setting === 'default')
+  return all.find(({ contender }) => isDefault(contender))
+}
+
+function bare(all: readonly Series[]): Series | undefined {
+  return all.find(({ contender }) => isBare(contender))
 }
 
 function table(name: string, callers: number, all: readonly Series[]): Table {
-  const lock = ours(all)
+  const references = [ours(all), bare(all)]
   const rows = all.map((series): Table['rows'][number] => [
     title(series.contender),
     digits(median(series.rounds.map(({ perSecond }) => perSecond))),
-    lock === undefined ? '' : interval(ratio(series, lock, RATE.of)),
+    ...references.map((other) => (other === undefined ? '' : interval(ratio(series, other, RATE.of)))),
     digits(median(series.rounds.map(({ sent }) => sent)), 2),
   ])
   const who = callers === 1 ? 'one caller' : `${callers} callers at once, each on a lock of its own`
-  return { title: `${name}, ${who}`, columns: ['pairs/s', 'of Lock (95 %)', 'statements a pair'], rows }
+  return {
+    title: `${name}, ${who}`,
+    columns: ['pairs/s', 'of Lock (95 %)', 'of bare statements', 'statements a pair'],
+    rows,
+  }
 }
 
 function claims(name: string, callers: number, all: readonly Series[]): readonly Claim[] {
-  if (callers === 1) return [...fewStatements(name, all), ...aheadOfPeer(`${name}, 1 caller`, all)]
-  return aheadOfPeer(`${name}, ${callers} callers`, all)
+  const where = callers === 1 ? `${name}, 1 caller` : `${name}, ${callers} callers`
+  const times = name === 'PostgreSQL' ? TIMES_BARE[callers] : undefined
+  const [lock, floor] = [ours(all), bare(all)]
+  const nearBare =
+    times === undefined || lock === undefined || floor === undefined
+      ? []
+      : [atLeast(`${where}: Lock ≥ ${times} × ${floor.contender.name}`, ratio(lock, floor, RATE.of), times)]
+  return [...(callers === 1 ? fewStatements(name, all) : []), ...nearBare, ...aheadOfPeer(where, all)]
 }
 
 function fewStatements(name: string, all: readonly Series[]): readonly Claim[] {
@@ -168,7 +197,7 @@ async function notices(workers: Workers, url: string, sliceMs: number): Promise<
 
 async function handOvers(bench: Bench, { database, url }: Place): Promise<Findings> {
   const locks = onDatabases.filter(
-    ({ client, kind, setting }) => client === database.client && kind === 'ours' && setting === 'default',
+    (contender) => contender.client === database.client && isDefault(contender),
   )
   const everybody = [...(database.client === 'pg' ? [NOTICE] : []), ...locks.filter(bench.wanted)]
   await using workers = new Workers(2)
@@ -217,7 +246,7 @@ export const sql: Case = {
   name: 'sql',
   title: 'On a database',
   about:
-    'Locks on PostgreSQL and MariaDB with their default durability, beside the locks that a database has itself. Those keep a connection and end with it; a `Lock` is a row, and each grant waits for the disk. On PostgreSQL its release does not (`synchronous_commit = off`), while that of `@verrou/core` does. On MariaDB both libraries wait for both commits. Hand-overs are measured as on Redis, with one lock.',
+    'Locks on PostgreSQL and MariaDB with their default durability, beside the locks that a database has itself. Those keep a connection and end with it; a `Lock` is a row, and each grant waits for the disk. On PostgreSQL its release does not (`synchronous_commit = off`), while that of `@verrou/core` does. On MariaDB both libraries wait for both commits. The bare statements are one plain UPDATE each to take and to release a row, with the durability and the three connections of `Lock`. Hand-overs are measured as on Redis, with one lock.',
   async run(bench): Promise<Findings> {
     const found: Findings[] = []
     for (const database of DATABASES) found.push(await on(database, bench))

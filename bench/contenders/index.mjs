@@ -69,6 +69,7 @@ export const onDatabases = /** @type {const} */ (['pg', 'mysql2']).flatMap((clie
     client,
     setting: 'default',
   },
+  { name: 'bare one-row statements', kind: 'floor', file: 'bare-statements', client, setting: 'default' },
   { name: 'SELECT … FOR UPDATE, COMMIT', kind: 'floor', file: 'row-lock', client, setting: 'default' },
   { name: '@verrou/core', kind: 'peer', file: 'verrou', client, setting: 'default' },
 ])

@@ -25,8 +25,14 @@ export async function open({ url }) {
   // Of two who make it at a time one may be refused.
   await client.query(create).catch(() => client.query(create))
   listener.on('notification', async ({ payload }) => {
-    const row = { id: randomBytes(32).toString('hex'), name: 'bench', version: 1, text: 'owner' }
-    const { text, values } = take(row, LEASE_MS)
+    const row = {
+      id: randomBytes(32).toString('hex'),
+      name: 'bench',
+      version: 1,
+      text: 'owner',
+      leaseMs: LEASE_MS,
+    }
+    const { text, values } = take([row])
     await client.query(text, values)
     taken.push(now() - Number(payload))
   })

@@ -5,14 +5,15 @@ import { systemClock } from '../../src/clock.js'
 import { newDelivery } from '../../src/engine/engine.js'
 import type { KeyState } from '../../src/engine/model/state.js'
 import { sqlDriverOf } from '../../src/engine/sql/clients/detect.js'
-import { decode, encode, FOREVER_MS } from '../../src/engine/sql/rows/codec.js'
+import { decode, encode } from '../../src/engine/sql/rows/codec.js'
 import { Connections } from '../../src/engine/sql/connections/connections.js'
-import type { Dialect, Query } from '../../src/engine/sql/dialects/dialect.js'
+import { FOREVER_MS, type Dialect, type Query } from '../../src/engine/sql/dialects/dialect.js'
 import { mysqlDialect } from '../../src/engine/sql/dialects/mysql.js'
 import { newVersion, rowOf, shownName } from '../../src/engine/sql/dialects/names.js'
 import { postgresDialect } from '../../src/engine/sql/dialects/postgres.js'
 import { SqlEngine } from '../../src/engine/sql/sql-engine.js'
 import { Table } from '../../src/engine/sql/table.js'
+import { writeRow } from '../support/databases/write-row.js'
 import { eventually } from '../support/eventually.js'
 import { stored, taken } from './memory-world.js'
 import { atEnd, closeLater, type World } from './world.js'
@@ -111,7 +112,7 @@ class View {
       const before = rows.get(rowOf(name))
       const after = cells(decode(before ?? { untilMs: 0, text: '' }), nowMs)
       const row = { id: rowOf(name), name: shownName(name), version: newVersion(), ...after }
-      if (await this.#run(this.#dialect.write(row, before?.version))) return
+      if (await writeRow(this.#table, row, before?.version)) return
     }
   }
 

@@ -1,4 +1,4 @@
 import { MARIADB } from '../faults/databases/scene.js'
 import { costsOn } from '../sql/costs.suite.js'
 
-costsOn(MARIADB, { together: 10 })
+costsOn(MARIADB, { together: 8 })

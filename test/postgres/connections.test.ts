@@ -52,8 +52,9 @@ connectionsOn({
   tableOptions: '',
   placeholder: (index) => `$${String(index)}`,
   sleep: (seconds) => `SELECT pg_sleep(${String(seconds)})`,
+  self: 'SELECT pg_backend_pid()',
   count: 'SELECT count(*) FROM pg_stat_activity WHERE usename = current_user',
-  lockTable: ['BEGIN', 'LOCK TABLE thing IN SHARE MODE'],
+  idleLimit: { idle_session_timeout: 1_000 },
   locked: { kind: 'unavailable', outcome: 'unknown' },
 })
 
@@ -116,11 +117,11 @@ describe('connections to PostgreSQL', () => {
   })
 
   it('see a serialization failure as somebody who was quicker (S15)', async () => {
-    const connections = over(driverOf(new pg.Pool({ connectionString: server.url })))
+    const options = '-c default_transaction_isolation=serializable'
+    const connections = over(driverOf(new pg.Pool({ connectionString: server.url, options })))
     await connections.run({ text: 'CREATE TABLE n (v int)', values: [] })
     await connections.run({ text: 'INSERT INTO n VALUES (0)', values: [] })
     const late = connections.transaction(async (run) => {
-      await run('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE', [])
       await run('SELECT v FROM n', [])
       await connections.run({ text: 'UPDATE n SET v = 1', values: [] })
       await run('UPDATE n SET v = 2', [])

@@ -2,4 +2,4 @@ import { POSTGRES } from '../faults/databases/scene.js'
 import { costsOn } from '../sql/costs.suite.js'
 
 // Each transaction bounds the time for which it may stand still.
-costsOn(POSTGRES, { together: 12 })
+costsOn(POSTGRES, { together: 10 })

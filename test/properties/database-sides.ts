@@ -11,6 +11,7 @@ import { Table } from '../../src/engine/sql/table.js'
 import type { Operation } from '../../src/engine/operations.js'
 import type { OpenPool } from '../contract/over-database.js'
 import type { DatabaseServer } from '../support/databases/server.js'
+import { writeRow } from '../support/databases/write-row.js'
 import type { Act } from './history.js'
 import { lasting, PassingTime } from './passing-time.js'
 import { asReply, compare } from './script-server.js'
@@ -63,9 +64,11 @@ export class DatabaseSides implements AsyncDisposable {
     return new DatabaseSides(server, driver)
   }
 
-  /** Runs a history on both sides; what it gives throws if they disagreed after some step. */
-  async send(history: readonly Act[], view: View = LOCKS): Promise<() => Promise<void>> {
-    const running = this.#run(history, view)
+  /** Runs a history on both sides; what it gives throws if they disagreed after some step. `together`: consecutive operations are concurrent. */
+  async send(history: readonly Act[], view: View = LOCKS, together = false): Promise<() => Promise<void>> {
+    // Another program's data is no state that the two sides could share.
+    const acts = history.filter((act) => act.op !== 'other.write' || !['list', 'hash'].includes(act.value))
+    const running = this.#run(together ? stepsOf(acts) : acts.map((act) => [act]), view)
     await running.catch(() => undefined)
     return () => running
   }
@@ -77,7 +80,7 @@ export class DatabaseSides implements AsyncDisposable {
     await this.#server.stop()
   }
 
-  async #run(history: readonly Act[], view: View): Promise<void> {
+  async #run(steps: readonly (readonly Act[])[], view: View): Promise<void> {
     this.#histories += 1
     const prefix = `${String(this.#histories)} `
     const messages: string[] = []
@@ -86,24 +89,40 @@ export class DatabaseSides implements AsyncDisposable {
     const model = new Model(view)
     const seen = view.reply ?? comparable
     const startMs = performance.now()
-    for (const [i, act] of history.entries()) {
-      // What another program has stored is no state that the two could share.
-      if (act.op === 'other.write' && (act.value === 'list' || act.value === 'hash')) continue
-      const reply = await this.#act(renamed(act, prefix), listen).catch(asReply)
+    for (const [i, acts] of steps.entries()) {
+      const replies = await this.#step(
+        acts.map((act) => renamed(act, prefix)),
+        listen,
+      )
       const slackMs = SLACK_MS + performance.now() - startMs
       const found = {
-        reply: seen(reply, slackMs),
+        replies: replies.map((reply) => seen(reply, slackMs)),
         keys: await this.#keys(view, prefix, slackMs),
         messages: messages.splice(0).sort(),
       }
-      const expected = {
-        reply: seen(await model.act(act), 0),
-        keys: model.keys(),
-        messages: [...(await told(model))].sort(),
-      }
-      compare(found, expected, { number: i + 1, acts: [act] })
+      const wanted: unknown[] = []
+      for (const act of acts) wanted.push(seen(await model.act(act), 0))
+      const expected = { replies: wanted, keys: model.keys(), messages: [...(await told(model))].sort() }
+      compare(found, expected, { number: i + 1, acts })
     }
     for (const end of endings) end()
+  }
+
+  /** Several operations go to one engine in the same turn, which must apply them in this order. */
+  async #step(acts: readonly Act[], listen: (engine: SqlEngine) => () => void): Promise<unknown[]> {
+    if (acts.length === 1) return Promise.all(acts.map((act) => this.#act(act, listen).catch(asReply)))
+    const operations = acts as readonly Operation[]
+    const executeOn = async (engine: SqlEngine): Promise<unknown[]> => {
+      // While these are under way, all the operations queue up, and so share one write.
+      const names = new Set(operations.flatMap((operation) => ('name' in operation ? [operation.name] : [])))
+      const blockers = [...names].map((name): Operation => ({ op: 'lock.inspect', name }))
+      const all = [...blockers, ...operations].map((operation) =>
+        engine.execute(operation, newDelivery()).catch(asReply),
+      )
+      return (await Promise.all(all)).slice(blockers.length)
+    }
+    if (operations.some((operation) => 'request' in operation)) return this.#inNewProcess(executeOn, listen)
+    return executeOn(this.#engines[acts.length % 2 === 0 ? 1 : 0])
   }
 
   #act(act: Act, listen: (engine: SqlEngine) => () => void): Promise<unknown> {
@@ -121,7 +140,8 @@ export class DatabaseSides implements AsyncDisposable {
       case 'other.persist':
         return this.#change(act.name, () => ({ expiresAtMs: Infinity }))
       default: {
-        if ('request' in act) return this.#ask(act, listen)
+        if ('request' in act)
+          return this.#inNewProcess((engine) => engine.execute(act, newDelivery()), listen)
         const owner = 'owner' in act ? act.owner : ''
         return this.#engines[/[02468]$/.test(owner) ? 1 : 0].execute(act, newDelivery())
       }
@@ -129,11 +149,14 @@ export class DatabaseSides implements AsyncDisposable {
   }
 
   /** By a process of its own: one that has its answer asks no more, and a note of that may go. */
-  async #ask(act: Operation, listen: (engine: SqlEngine) => () => void): Promise<unknown> {
+  async #inNewProcess<T>(
+    work: (engine: SqlEngine) => Promise<T>,
+    listen: (engine: SqlEngine) => () => void,
+  ): Promise<T> {
     const engine = this.#open()
     const end = listen(engine)
     try {
-      return await engine.execute(act, newDelivery())
+      return await work(engine)
     } finally {
       end()
       await engine.close()
@@ -145,7 +168,7 @@ export class DatabaseSides implements AsyncDisposable {
     const { state, nowMs, version } = await this.#read(name)
     const row = { id: rowOf(name), name: shownName(name), version: newVersion() }
     const cells = encode({ ...state, ...part(nowMs) })
-    const isWritten = await this.#table.run((dialect) => dialect.write({ ...row, ...cells }, version))
+    const isWritten = await writeRow(this.#table, { ...row, ...cells }, version)
     if (!isWritten) throw new Error('somebody else has written the row')
     return null
   }
@@ -165,6 +188,18 @@ export class DatabaseSides implements AsyncDisposable {
     })
     return Object.fromEntries((await Promise.all(keys)).flat())
   }
+}
+
+/** Joins consecutive operations into steps. A renewal ends its step, because the engine applies renewals last. */
+function stepsOf(acts: readonly Act[]): Act[][] {
+  const isOperation = ({ op }: Act) => op !== 'time' && !op.startsWith('other.')
+  const steps: Act[][] = []
+  for (const act of acts) {
+    const step = steps.at(-1)
+    if (isOperation(act) && step?.every((other) => isOperation(other) && !('holds' in other))) step.push(act)
+    else steps.push([act])
+  }
+  return steps
 }
 
 interface Listening {

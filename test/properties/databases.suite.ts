@@ -54,5 +54,8 @@ export function historiesOnDatabase(title: string, { start, openPool, numRuns }:
     compared.for(HISTORIES)('%s', ([, histories, view], { sides }) =>
       agree(histories, (history) => sides.send(history, view), { numRuns }),
     )
+    compared.for(HISTORIES)('%s, in concurrent batches', ([, histories, view], { sides }) =>
+      agree(histories, (history) => sides.send(history, view, true), { numRuns: Math.ceil(numRuns / 2) }),
+    )
   })
 }

@@ -67,8 +67,14 @@ export function lasting(driver: SqlDriver): {
 } {
   const { name, dialect, address } = driver
   let opened: Promise<SqlConnection> | undefined
+  const open = async (limitMs?: number): Promise<SqlConnection> => {
+    const connection = await driver.connect(limitMs)
+    // MySQL ends it when it has been idle for long.
+    connection.onClosed(() => (opened = undefined))
+    return connection
+  }
   const connect = async (limitMs?: number): Promise<SqlConnection> => {
-    const connection = await (opened ??= driver.connect(limitMs))
+    const connection = await (opened ??= open(limitMs))
     const listeners: (() => void)[] = []
     const close = (): void => {
       for (const listener of listeners) listener()

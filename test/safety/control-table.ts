@@ -10,6 +10,7 @@ import { mysqlDialect } from '../../src/engine/sql/dialects/mysql.js'
 import { nameShown, newVersion, rowOf, shownName } from '../../src/engine/sql/dialects/names.js'
 import { postgresDialect } from '../../src/engine/sql/dialects/postgres.js'
 import { Table } from '../../src/engine/sql/table.js'
+import { writeRow } from '../support/databases/write-row.js'
 import type { View } from './control.js'
 import type { Holder, RemainingKey } from './history.js'
 import { insisting } from './insisting.js'
@@ -93,7 +94,7 @@ export class TableControl implements Overseer {
           version: newVersion(),
           ...encode(robbed(state)),
         }
-        if (await this.#run(this.#dialect.write(row, version))) return [...fields]
+        if (await writeRow(this.#table, row, version)) return [...fields]
       }
     })
   }
@@ -114,8 +115,9 @@ export class TableControl implements Overseer {
     const found: RemainingKey[] = []
     for (let after = FIRST; ;) {
       const rows = await insist(() => this.#run(this.#dialect.page(after)))
-      for (const row of rows) {
-        const name = nameShown(row.name) ?? row.name
+      for (const { name: shown } of rows) {
+        if (shown === undefined) continue
+        const name = nameShown(shown) ?? shown
         const { state, nowMs } = await insist(() => this.#find(name))
         found.push(...keysOf(name, { state, nowMs, isMutex: kinds.get(name) === 'mutex' }))
       }

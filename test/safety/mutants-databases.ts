@@ -27,8 +27,8 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'engine/sql/dialects/postgres.ts',
-        from: `AND version = $2::bigint RETURNING wait_ms`,
-        to: `AND version > 0 * $2::bigint RETURNING wait_ms`,
+        from: `lockedIf(table, 'version = v.expected')`,
+        to: `lockedIf(table, 'true')`,
       },
     ],
     faults: [],
@@ -53,10 +53,9 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
     shape: 'mariadb',
     edits: [
       {
-        file: 'engine/sql/rows/sending.ts',
-        from: `readonly #count = (): void => {`,
-        to: `readonly #count = (): void => {
-    this.#note()`,
+        file: 'engine/sql/rows/send-tracker.ts',
+        from: `if (this.#role !== 'write') for`,
+        to: `for`,
       },
     ],
     faults: [slowGrants],

@@ -13,6 +13,7 @@ import { Table } from '../../src/engine/sql/table.js'
 import { POOLS } from '../contract/over-database.js'
 import { layCable } from '../support/databases/cable.js'
 import type { DatabaseServer } from '../support/databases/server.js'
+import { writeRow } from '../support/databases/write-row.js'
 import { mysqlTableSuite } from './mysql-table.suite.js'
 
 const HOUR_MS = 3_600_000
@@ -88,6 +89,8 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
     test('loses the rows that have said nothing for an hour, and no others', async () => {
       await using holdfast = await Holdfast.connect(server.url)
       await holdfast.lock('held').acquire()
+      await holdfast.lock('released').using(() => undefined)
+      await holdfast.readWriteLock('left').read.using(() => undefined)
       const { connections, driver, end } = directly()
       const table = new Table(connections, driver, { table: { name: 'holdfast_locks' }, createTable: false })
       const manner = { delivery: newDelivery() }
@@ -95,14 +98,12 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       const ages = { old: HOUR_MS + 10_000, young: HOUR_MS - 60_000 }
       for (const [name, ageMs] of Object.entries(ages)) {
         const cells = { untilMs: 0, goneMs: nowMs - ageMs, text: '' }
-        await table.run(
-          (dialect) => dialect.write({ id: rowOf(name), name, version: newVersion(), ...cells }, undefined),
-          manner,
-        )
+        await writeRow(table, { id: rowOf(name), name, version: newVersion(), ...cells })
       }
       await new Sweeper(systemClock, table).sweep()
-      const { rows } = await table.rows(['old', 'young', 'held'].map(rowOf), manner)
-      expect([...rows.keys()].sort()).toEqual(['young', 'held'].map(rowOf).sort())
+      const kept = ['young', 'held', 'released', 'left']
+      const { rows } = await table.rows(['old', ...kept].map(rowOf), manner)
+      expect([...rows.keys()].sort()).toEqual(kept.map(rowOf).sort())
       await end()
     })
 

@@ -45,7 +45,7 @@ export class Processes {
       if (found !== undefined) return { runId: found.text, dataId: found.text }
       const endless = { untilMs: 0, goneMs: Number.MAX_SAFE_INTEGER }
       const row = { id: IDENTITY, name: 'holdfast', version: newVersion(), text: randomUUID(), ...endless }
-      await this.#table.run((dialect) => dialect.write(row, undefined), { delivery }).catch(unlessQuicker)
+      await this.#table.run((dialect) => dialect.insert([row]), { delivery }).catch(unlessQuicker)
     }
   }
 }

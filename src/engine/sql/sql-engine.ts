@@ -11,7 +11,7 @@ import {
   type Topic,
 } from '../engine.js'
 import type { DatabaseExamination, ExaminationOrder } from '../examination.js'
-import type { Operation, Renew, RenewReply, ReplyOf, SurveyOperation, SurveyReply } from '../operations.js'
+import type { Operation, Renew, ReplyOf, SurveyOperation, SurveyReply } from '../operations.js'
 import type { SqlQuery } from '../../sql-query.js'
 import { FREE } from '../model/state.js'
 import { AnsweredRequests } from './rows/answered-requests.js'
@@ -25,12 +25,12 @@ import { Moment } from './rows/moment.js'
 import { nameShown, rowOf } from './dialects/names.js'
 import { PostgresListeners } from './messages/postgres-listeners.js'
 import { Processes } from './processes.js'
+import type { Prepare } from './rows/request.js'
 import { Rows } from './rows/rows.js'
 import type { SeenRow } from './shared-looks.js'
 import { SignsOfLife } from './messages/signs-of-life.js'
 import { Sweeper } from './sweeper.js'
 import { Table, type TableOptions } from './table.js'
-import { Turns } from './turns.js'
 
 /** How the engine is set up. */
 export interface SqlEngineOptions extends TableOptions {
@@ -43,10 +43,6 @@ export interface SqlEngineOptions extends TableOptions {
   readonly listener: SqlDriver | undefined
 }
 
-type Handler<O extends ObjectOperation> = (operation: O, states: object) => ReplyOf<O>
-
-/** The handlers without their types, whose product is too large for the compiler. */
-const BY_NAME: Readonly<Record<string, unknown>> = objectHandlers
 const ZERO_ID = '0'.repeat(64)
 
 /**
@@ -58,7 +54,7 @@ export class SqlEngine implements Engine {
   readonly keyPrefix = ''
   readonly linked = true
   readonly unreferenced = true
-  /** Each name costs a round trip inside the transaction. */
+  /** Bounds the statements of a transaction, and how many rows it keeps locked. */
   readonly maxNames = 100
   readonly #connections: Connections
   readonly #table: Table
@@ -67,7 +63,6 @@ export class SqlEngine implements Engine {
   readonly #listeners: Listeners
   readonly #life: SignsOfLife
   readonly #sweeper: Sweeper
-  readonly #turns = new Turns()
   readonly #requests = new AnsweredRequests()
   readonly #clock: Clock
   readonly #examined: ExaminedDatabase
@@ -84,13 +79,15 @@ export class SqlEngine implements Engine {
     const shared = { clock, table: this.#table }
     this.#rows = new Rows({
       ...shared,
-      requests: this.#requests,
-      told: (news) => {
+      answered: this.#requests,
+      connections: options.connections,
+      patienceMs,
+      onNews: (news) => {
         this.#listeners.told(news)
       },
     })
     const onNews = (name: string): void => {
-      this.#rows.forget(name)
+      this.#rows.presumeFree(name)
     }
     this.#listeners =
       messages === undefined || listener === undefined
@@ -117,10 +114,6 @@ export class SqlEngine implements Engine {
 
   reopen(): void {
     this.#connections.reopen()
-  }
-
-  stayConnectedWhile(isNeeded: () => boolean): void {
-    this.#connections.stayConnectedWhile(isNeeded)
   }
 
   onLinkChange(listener: () => void): () => void {
@@ -163,9 +156,8 @@ export class SqlEngine implements Engine {
       const page = await this.#table.page(after)
       const last = page.at(-1)
       if (last === undefined) return
-      yield page
-        .map(({ name }) => nameShown(name))
-        .filter((name) => name !== undefined && fits(name)) as string[]
+      const names = page.flatMap(({ name }) => (name === undefined ? [] : (nameShown(name) ?? [])))
+      yield names.filter((name) => fits(name))
       after = last.id
     }
   }
@@ -227,41 +219,22 @@ export class SqlEngine implements Engine {
           new EngineError('a database is not watched', { kind: 'refused', outcome: 'not-applied' }),
         )
       default:
-        return 'holds' in operation ? this.#renew(operation, delivery) : this.#inTurn(operation, delivery)
+        if ('holds' in operation) return this.#rows.renew(operation, delivery)
+        return this.#rows.apply(operation, delivery, this.#preparationOf(operation))
     }
   }
 
-  /** Not in turn: it changes nothing. */
+  /** It changes nothing, so it need not wait in the row's queue. */
   async #survey(operation: SurveyOperation): Promise<SurveyReply> {
     const { name } = operation
     return objectHandlers[operation.op](operation, momentOf(name, await this.#table.row(rowOf(name))))
   }
 
-  #inTurn<O extends Exclude<ObjectOperation, Renew<string>>>(
-    operation: O,
-    delivery: Delivery,
-  ): Promise<ReplyOf<O>> {
-    const names = 'names' in operation ? operation.names : [operation.name]
-    // The compiler cannot see that handler and reply belong to this operation; the table pairs them.
-    const handler = BY_NAME[operation.op] as Handler<O>
-    const run = (states: object): ReplyOf<O> => handler(operation, states)
-    return this.#turns.take(names, async () => {
-      if (operation.op === 'fair.acquire' && operation.join) await this.#life.give(operation.owner)
-      const alive = operation.op !== 'fair.skip' || (await this.#life.has(operation.owner))
-      return this.#rows.apply<ReplyOf<O>>({ names, run, alive, delivery })
-    })
-  }
-
-  /** Out of turn: who waits for a row must not keep the others from being renewed. */
-  async #renew(operation: Extract<ObjectOperation, Renew<string>>, delivery: Delivery): Promise<RenewReply> {
-    const handler = BY_NAME[operation.op] as Handler<typeof operation>
-    const results = await this.#rows.renew({
-      holds: operation.holds,
-      ttlMs: operation.ttlMs,
-      run: (hold, states) => handler({ ...operation, holds: [hold] }, states).results[0] ?? 'gone',
-      delivery,
-    })
-    return { results }
+  /** A fair waiter writes its process's heartbeat before it joins the queue, and is skipped only if that has expired. */
+  #preparationOf(operation: ObjectOperation): Prepare | undefined {
+    if (operation.op === 'fair.skip') return () => this.#life.has(operation.owner)
+    if (operation.op !== 'fair.acquire' || !operation.join) return undefined
+    return () => this.#life.give(operation.owner).then(() => true)
   }
 }
 

@@ -1,9 +1,18 @@
 import { formatTableName, type TableName } from '../../options/database-options.js'
 import { EngineError, type LockTable } from '../engine.js'
 import { isTableMissing, SqlConflict, unlessQuicker } from './connections/conflict.js'
-import type { Connections, Errand, RunInside } from './connections/connections.js'
+import type { Connections, Errand } from './connections/connections.js'
 import { unapplied } from './connections/errors.js'
-import type { Dialect, Look, Messages, NamedRow, Query, RowId, Statement } from './dialects/dialect.js'
+import type {
+  CachedText,
+  Dialect,
+  Look,
+  Messages,
+  NamedRow,
+  Query,
+  RowId,
+  Statement,
+} from './dialects/dialect.js'
 import { rowOf } from './dialects/names.js'
 import { POSTGRES_MESSAGES } from './dialects/postgres.js'
 import { SharedLooks, type SeenRow } from './shared-looks.js'
@@ -11,6 +20,9 @@ import { TableLocator, type LocatorDriver, type TableLocation } from './table-lo
 
 /** How a statement is sent. */
 export type Manner = Omit<Errand, 'text' | 'values'>
+
+/** Runs a statement inside a transaction. */
+export type RunStatement = <R>(statement: Statement<R>) => Promise<R>
 
 /** Which table to use, and whether to create it if it is missing. */
 export interface TableOptions {
@@ -74,15 +86,15 @@ export class Table {
   }
 
   /** Reads rows and the database's time. With `createTable: false`, a missing table has no rows. */
-  rows(ids: readonly RowId[], manner: Manner = {}): Promise<Look> {
+  rows(ids: readonly RowId[], manner: Manner = {}, cached?: ReadonlyMap<RowId, CachedText>): Promise<Look> {
     return this.#lookOr(
-      (dialect) => dialect.look(ids),
+      (dialect) => dialect.look(ids, cached),
       (dialect) => this.#send(dialect.time(), manner),
       manner,
     )
   }
 
-  /** Lists the next rows that have a value. With `createTable: false`, a missing table has none. */
+  /** Lists the next rows. With `createTable: false`, a missing table has none. */
   page(after: RowId): Promise<readonly NamedRow[]> {
     return this.#lookOr(
       (dialect) => dialect.page(after),
@@ -107,30 +119,18 @@ export class Table {
     return this.#looks.at(id)
   }
 
-  /** Sends several writes in one transaction. Resolves to true if all took effect; otherwise none has. */
-  async together(writes: readonly Statement<boolean>[], manner: Manner): Promise<boolean> {
-    const writing = this.#withTable((dialect) =>
-      this.#connections.transaction((run) => writeAll(writes, dialect, run), manner),
-    )
-    return (await writing.then(() => true, unlessQuicker)) === true
-  }
-
-  /** Locks rows, reads them, and writes what `decide` returns, in one transaction. Undefined: a conflict rolled it back. */
-  alone<D extends { readonly queries: readonly Statement<boolean>[] }>(
-    ids: readonly RowId[],
-    decide: (look: Look) => D,
-    manner: Manner,
-  ): Promise<D | undefined> {
-    const work = async (dialect: Dialect, run: RunInside): Promise<D> => {
-      await ask(dialect.lock(ids), run)
-      // The read is a separate statement, so that its time is from after the wait for the row locks.
-      const decision = decide(await ask(dialect.look(ids), run))
-      await writeAll(decision.queries, dialect, run)
-      return decision
-    }
+  /** Runs `work` in one transaction, which is rolled back if it rejects. @throws SqlConflict after a write conflict; EngineError */
+  transaction<T>(work: (run: RunStatement) => Promise<T>, manner: Manner): Promise<T> {
     return this.#withTable((dialect) =>
-      this.#connections.transaction((run) => work(dialect, run), manner),
-    ).catch(unlessQuicker)
+      this.#connections.transaction(
+        (run) =>
+          work(async (statement) => {
+            const { text, values, read } = statement(dialect)
+            return read(await run(text, values))
+          }),
+        manner,
+      ),
+    )
   }
 
   async #send<R>({ text, values, read }: Query<R>, manner: Manner): Promise<R> {
@@ -196,19 +196,6 @@ async function retryRead<R>(attempt: () => Promise<R>): Promise<R> {
       throw error instanceof EngineError ? unapplied(error) : error
     }
   }
-}
-
-async function ask<R>({ text, values, read }: Query<R>, run: RunInside): Promise<R> {
-  return read(await run(text, values))
-}
-
-async function writeAll(
-  writes: readonly Statement<boolean>[],
-  dialect: Dialect,
-  run: RunInside,
-): Promise<void> {
-  for (const write of writes)
-    if (!(await ask(write(dialect), run))) throw new SqlConflict('quicker', undefined)
 }
 
 function missing({ create }: Dialect, cause: unknown, why = ''): EngineError {

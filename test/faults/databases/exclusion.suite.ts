@@ -62,7 +62,7 @@ export function exclusionFaults(brand: Brand): void {
       abort.abort(new Error('enough'))
       await expect(acquiring).rejects.toThrow('enough')
       cable.cutClients()
-      await eventually(async () => ((await scene.row('S18'))?.goneMs ?? 0) > 0, 'it was undone')
+      await eventually(async () => ((await scene.row('S18'))?.doc ?? '') !== '', 'it was undone')
       await sweep(scene)
       const before = await scene.row('S18')
       write.open()
@@ -103,8 +103,9 @@ export function exclusionFaults(brand: Brand): void {
       const console = await scene.console()
       await console.query('BEGIN')
       await console.query(`SELECT 1 FROM holdfast_locks ${scene.where('S13')} FOR UPDATE`)
-      const acquiring = scene.holdfast().lock('S13').acquire()
-      await eventually(async () => (await scene.number(brand.waiting)) > 0, 'it waits')
+      const { cable, url } = await scene.cable()
+      const acquiring = scene.holdfast({}, url).lock('S13').acquire()
+      await eventually(() => cable.count(/BEGIN/) > 0, 'it has found the row locked')
       const [beforeMs, before] = [await scene.now(), performance.now()]
       await eventually(() => performance.now() > before + 300, 'some time has passed')
       const freeMs = await scene.now()
@@ -114,8 +115,8 @@ export function exclusionFaults(brand: Brand): void {
       const leftMs = untilMs - (await scene.now())
       expect(lease.remaining).toBeLessThanOrEqual(leftMs)
       expect(freeMs).toBeGreaterThan(beforeMs)
-      // MySQL's time is that of the statement's beginning.
-      if (brand.name === 'PostgreSQL') expect(untilMs).toBeGreaterThanOrEqual(freeMs + 30_000)
+      // The lease counts from the last read, not from the first attempt.
+      expect(untilMs).toBeGreaterThan(beforeMs + 30_000)
     })
   })
 }
@@ -123,6 +124,6 @@ export function exclusionFaults(brand: Brand): void {
 /** What removes rows that have said nothing for long. */
 async function sweep(scene: Scene): Promise<void> {
   const { dialect } = scene.brand
-  const stale = await scene.ask(dialect.stale())
+  const stale = await scene.ask(dialect.stale(''))
   if (stale.length > 0) await scene.ask(dialect.remove(stale))
 }

@@ -55,19 +55,23 @@ export function innodbFaults(brand: Brand): void {
       const names = ['S15 a', 'S15 b'].sort((one, other) => (rowOf(one) < rowOf(other) ? -1 : 1))
       const holdfast = scene.holdfast()
       const locks = names.map((name) => holdfast.lock(name))
-      for (const lock of locks) await (await lock.acquire()).release()
-      const [first = '', second = ''] = names.map((name) => scene.where(name))
+      const [first = '', second = ''] = names.map(
+        (name) => `INSERT INTO holdfast_locks VALUES (${brand.bytes(rowOf(name))}, '', 1, 0, 0, '')`,
+      )
       const refusals = () => scene.number(brand.refusals ?? '')
       const before = await refusals()
       const console = await scene.console()
       await console.query('BEGIN')
-      for (const statement of brand.meeting(second)) await console.query(statement)
+      // InnoDB ends a deadlock by rolling back the transaction that has written less.
+      await console.query('INSERT INTO much SELECT id FROM information_schema.collations')
+      // Only new rows can deadlock: Holdfast waits for no row that exists.
+      await console.query(second)
       const acquiring = holdfast.multiLock(locks).acquire()
       await eventually(
         async () => (await scene.number(brand.waiting)) > 0,
         'it has one row and waits for the other',
       )
-      await console.query(`SELECT 1 FROM holdfast_locks ${first} FOR UPDATE`)
+      await console.query(first)
       await console.query('COMMIT')
       expect((await acquiring).held).toBe(true)
       expect(await refusals()).toBeGreaterThan(before)

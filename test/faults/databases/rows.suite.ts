@@ -2,7 +2,6 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
 import type { Holdfast, Lease } from '../../../src/index.js'
-import { Watched } from '../../contract/together.js'
 import type { Cable } from '../../support/databases/cable.js'
 import { eventually } from '../../support/eventually.js'
 import { type Brand, openScene, type Scene } from './scene.js'
@@ -19,11 +18,12 @@ export function rowFaults(brand: Brand): void {
 
   describe(`on ${brand.name}`, () => {
     test('S15: what the server refuses for a conflict is tried again, in acquire, renewal and release', async () => {
-      const lock = scene.holdfast({}, undefined, brand.conflicting).lock('S15')
+      const { cable, url } = await scene.cable()
+      const lock = scene.holdfast({}, url, brand.conflicting).lock('S15')
       await (await lock.acquire()).release()
-      const lease = await collide(scene, 'S15', () => lock.acquire())
-      await collide(scene, 'S15', () => lease.extend(HOUR_MS))
-      await collide(scene, 'S15', () => lease.release())
+      const lease = await collide(scene, cable, () => lock.acquire())
+      await collide(scene, cable, () => lease.extend(HOUR_MS))
+      await collide(scene, cable, () => lease.release())
       expect(await scene.holdfast().lock('S15').tryAcquire()).not.toBeNull()
     })
 
@@ -52,13 +52,37 @@ export function rowFaults(brand: Brand): void {
       const [near, far] = [of(scene.holdfast(patient)), of(scene.holdfast(patient, url))]
       await near.acquire()
       await (await far.acquire()).release()
-      const overtaken = overtaking(scene, cable, async () => (await near.acquire()).release())
+      const overtaken = overtaking(cable, async () => (await near.acquire()).release())
       const lease = await overtaken<Lease>(() => far.acquire())
       await overtaken(() => lease.extend(2 * HOUR_MS))
       expect((await scene.row(lease.lock))?.doc).toContain(lease.owner)
       expect(lease.held).toBe(true)
       expect(await overtaken(() => lease.release())).toBe('released')
       expect((await scene.row(lease.lock))?.doc).not.toContain(lease.owner)
+    })
+
+    test.each([
+      ['a semaphore', (holdfast: Holdfast) => holdfast.semaphore('far count', { permits: 5 })],
+      ["a fair lock's queue", (holdfast: Holdfast) => holdfast.fairLock('far queue')],
+    ])('S15: %s admits a distant caller although nearer ones win every write conflict', async (_, of) => {
+      const { cable, url } = await scene.cable()
+      const patient = { commandTimeout: 30_000, lockWatchdogTimeout: HOUR_MS }
+      const [near, far] = [of(scene.holdfast(patient)), of(scene.holdfast(patient, url))]
+      const first = await near.acquire()
+      const { name } = near
+      // Each rival leaves the row as it was, with a new version.
+      const rival = () => scene.query(`UPDATE holdfast_locks SET version = version + 1 ${scene.where(name)}`)
+      const before = (await scene.row(name))?.doc
+      let acquiring: Promise<{ release(): Promise<unknown> }> | undefined
+      await overtaking(
+        cable,
+        rival,
+      )(async () => {
+        acquiring = far.acquire()
+        await eventually(async () => (await scene.row(name))?.doc !== before, 'it is in the row')
+      })
+      await first.release()
+      await (await acquiring)?.release()
     })
 
     test('S21: one odd lock in a batch leaves the renewal of the others to one statement', async () => {
@@ -82,47 +106,39 @@ export function rowFaults(brand: Brand): void {
   })
 }
 
-/** Runs calls whose writes each stay on the cable until a rival has written the row, or has to wait for it. */
-function overtaking(scene: Scene, cable: Cable, rival: () => Promise<unknown>) {
-  // A statement that was prepared is sent without its text, but each write has its row in it.
-  const write = /UPDATE \S+ SET|\{"[a-z]+":/
-  let stop = cable.holdRequest(write)
+/** Runs calls whose writes each stay on the cable until a rival has written the row, unless the call has locked it. */
+function overtaking(cable: Cable, rival: () => Promise<unknown>) {
+  // A prepared statement is sent without its text, but each write has its row's JSON in it.
+  const write = /UPDATE \S+ FORCE|\{\\"[a-z]\\":/
   return async <T>(call: () => Promise<T>): Promise<T> => {
+    let stop = cable.holdRequest(write)
     const calling = call()
     for (let writes = 0; writes < 10; writes++) {
-      if (await Promise.race([calling.then(() => true), stop.reached.then(() => false)])) {
+      await stop.reached
+      if (cable.count(/BEGIN/) > cable.count(/COMMIT|ROLLBACK/)) {
         expect(writes).toBeGreaterThan(1)
+        stop.open()
         return calling
       }
-      const turn = new Watched(rival())
-      await eventually(
-        async () => turn.state !== 'pending' || (await scene.number(scene.brand.waiting)) > 0,
-        'the rival has written, or waits',
-      )
+      await rival()
       stop.open()
       stop = cable.holdRequest(write)
-      await turn.promise
     }
     throw new Error('It is overtaken again and again')
   }
 }
 
-/** Has a call meet another transaction at its row, so that the server refuses its first statement. */
-async function collide<T>(scene: Scene, name: string, call: () => Promise<T>): Promise<T> {
-  const { brand } = scene
+/** Runs a call while another transaction has locked the row of `S15`, and changes that row before it commits. */
+async function collide<T>(scene: Scene, cable: Cable, call: () => Promise<T>): Promise<T> {
   const console = await scene.console()
-  const where = scene.where(name)
-  const refusals = async () => (brand.refusals === undefined ? Infinity : scene.number(brand.refusals))
-  const before = await refusals()
-  const touch = `UPDATE holdfast_locks SET name = concat(name, '') ${where}`
+  const where = scene.where('S15')
   await console.query('BEGIN')
-  for (const statement of brand.meeting(where)) await console.query(statement)
+  await console.query(`SELECT 1 FROM holdfast_locks ${where} FOR UPDATE`)
+  const sent = cable.sent.length
   const calling = call()
   calling.catch(() => undefined)
-  await eventually(async () => (await scene.number(brand.waiting)) > 0, 'it waits for the row')
-  await console.query(touch)
+  await eventually(() => cable.sent.length > sent + 4, 'it has been refused')
+  await console.query(`UPDATE holdfast_locks SET version = version + 1 ${where}`)
   await console.query('COMMIT')
-  const result = await calling
-  if (before < Infinity) expect(await refusals()).toBeGreaterThan(before)
-  return result
+  return calling
 }

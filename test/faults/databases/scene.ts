@@ -66,15 +66,13 @@ export interface Brand {
   readonly conflicting: object
   /** What the scene needs besides locks. */
   readonly prepare: readonly string[]
-  /** What a transaction does first so that it will win against such a write. */
-  readonly meeting: (where: string) => readonly string[]
   /** Ends all connections but that of the console. */
   readonly endOthers: (console: Console) => Promise<unknown>
   /** How many deadlocks the server has met. */
   readonly deadlocks: string
   /** How many statements the server has refused since another transaction had their rows; undefined: it does not count them. */
   readonly refusals: string | undefined
-  /** How many updates are under way: where somebody has locked the row, they wait for it. */
+  /** How many locking statements are under way: where somebody has locked the row, they wait for it. */
   readonly waiting: string
 }
 
@@ -115,7 +113,6 @@ export const POSTGRES: Brand = {
   odd: { types: { getTypeParser: () => () => 'parsed' }, binary: true },
   conflicting: { options: '-c default_transaction_isolation=repeatable\\ read' },
   prepare: [],
-  meeting: (where) => [`SELECT 1 FROM holdfast_locks ${where} FOR UPDATE`],
   endOthers: (console) =>
     console.query(
       "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND backend_type = 'client backend'",
@@ -169,11 +166,6 @@ const MYSQL_LIKE = {
   },
   conflicting: {},
   prepare: ['CREATE TABLE much (id INT)'],
-  // Of two that wait for each other the one that has written less is refused.
-  meeting: (where) => [
-    'INSERT INTO much SELECT id FROM information_schema.collations',
-    `SELECT 1 FROM holdfast_locks ${where} LOCK IN SHARE MODE`,
-  ],
   endOthers: async (console) => {
     const others = await console.query(
       'SELECT id FROM information_schema.processlist WHERE id <> connection_id() AND user = substring_index(user(), "@", 1)',
@@ -183,7 +175,8 @@ const MYSQL_LIKE = {
   // Not all deadlocks: on a busy computer the one that waits may be refused for that before the other one comes.
   refusals:
     "SELECT sum(count) FROM information_schema.innodb_metrics WHERE name IN ('lock_deadlocks', 'lock_timeouts')",
-  waiting: "SELECT count(*) FROM information_schema.processlist WHERE info LIKE 'UPDATE%'",
+  waiting:
+    "SELECT count(*) FROM information_schema.processlist WHERE info REGEXP '^(INSERT|UPDATE)|FOR UPDATE$'",
 } satisfies Partial<Brand>
 
 /** Some end by themselves after they were looked for. */
@@ -258,7 +251,10 @@ export class Scene implements AsyncDisposable {
   }
 
   /** A Holdfast, and the engine below it. */
-  engine(url = this.server.url): { readonly holdfast: Holdfast; readonly engine: Engine } {
+  engine(
+    url = this.server.url,
+    options: HoldfastOptions = {},
+  ): { readonly holdfast: Holdfast; readonly engine: Engine } {
     const driver = driverOf(this.openPool(url))
     let engine: Engine | undefined
     const backing = new PreparedBacking((settings) => {
@@ -266,7 +262,7 @@ export class Scene implements AsyncDisposable {
       engine = made.engine
       return made
     })
-    const holdfast = this.holdfastOn(backing)
+    const holdfast = this.holdfastOn(backing, options)
     if (engine === undefined) throw new Error('no engine')
     return { holdfast, engine }
   }

@@ -37,6 +37,8 @@ export class Cable implements Disposable {
   readonly port: number
   /** All that clients have sent, also what was stopped. Statements are readable in it. */
   readonly sent: string[] = []
+  /** How many bytes have passed, in both directions. */
+  bytes = 0
   readonly #links = new Set<Link>()
   readonly #server: Server
   readonly #requests: Waiting[] = []
@@ -139,6 +141,7 @@ export class Cable implements Disposable {
       link.toServer.pass(bytes)
     })
     link.server.on('data', (bytes: Buffer) => link.toClient.pass(bytes))
+    for (const socket of [client, server]) socket.on('data', ({ length }: Buffer) => (this.bytes += length))
   }
 }
 

@@ -2,7 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { Notes } from '../../../src/engine/model/notes.js'
 import { at, FREE, type KeyState } from '../../../src/engine/model/state.js'
-import { decode, encode, FOREVER_MS } from '../../../src/engine/sql/rows/codec.js'
+import { FOREVER_MS } from '../../../src/engine/sql/dialects/dialect.js'
+import { decode, encode } from '../../../src/engine/sql/rows/codec.js'
 
 const text = fc.string({ unit: 'binary', maxLength: 8 })
 const timeMs = fc.integer({ min: 1, max: 1_000 })
@@ -34,6 +35,7 @@ const states: fc.Arbitrary<KeyState> = fc
       requests: notes,
       round: fc.record({ id: fc.option(text, { nil: undefined }), undone: fc.nat(3), endMs: timeMs }),
       permits: ends,
+      reservation: fc.record({ id: text, waitedMs: timeMs, permits: fc.nat(), endMs: timeMs }),
     },
     { requiredKeys: ['value', 'expiresAtMs', 'tombstones'] },
   )
@@ -67,6 +69,15 @@ describe('a state in a row', () => {
       }),
       { seed: 42, numRuns: 500 },
     )
+  })
+
+  test('keeps the longest lease finite', () => {
+    const state: KeyState = {
+      ...FREE,
+      value: { kind: 'mutex', owner: 'me' },
+      expiresAtMs: Date.now() + FOREVER_MS,
+    }
+    expect(decode(encode(state)).expiresAtMs).toBe(FOREVER_MS - 1)
   })
 
   test('that somebody else has written is no lock, and not free', () => {

@@ -1,5 +1,5 @@
-import { configureSession, rejectingLateReplies } from './mysql-session.js'
-import { OwnConnection, type Opening } from './own-connection.js'
+import { MYSQL_SESSION } from './mysql-session.js'
+import { OwnConnection } from './own-connection.js'
 import { PACKAGES } from './packages.js'
 import type { SqlAnswer, SqlConnection, SqlDriver, SqlValue } from '../connections/port.js'
 import { isObject, OPENING_MS, type Unknown, word, written } from './shape.js'
@@ -71,7 +71,7 @@ export function mysql2Driver(library: () => Promise<Mysql2Module>, settings: Unk
       port: word(port),
       database: word(database),
     }),
-    connect: async (limitMs = OPENING_MS, signal) => open(await library(), settings, { limitMs, signal }),
+    connect: async (limitMs = OPENING_MS) => open(await library(), settings, limitMs),
   }
 }
 
@@ -81,13 +81,12 @@ async function installed(): Promise<Mysql2Module> {
   return library as Mysql2Module
 }
 
-function open(library: Mysql2Module, settings: Unknown, opening: Opening): Promise<SqlConnection> {
-  const { limitMs } = opening
+function open(library: Mysql2Module, settings: Unknown, limitMs: number): Promise<SqlConnection> {
   const taken = TAKEN.filter((name) => settings[name] !== undefined)
   const own: Unknown = Object.fromEntries(taken.map((name) => [name, settings[name]]))
   const line = library.createConnection({ ...own, trace: false })
   const connection = new OwnConnection({
-    send: rejectingLateReplies((text, values) => send(line, text, values), limitMs),
+    send: (text, values) => send(line, text, values),
     quit: () => new Promise<void>((resolve) => line.end(resolve)),
     cut: () => line.stream.destroy(),
     keepAlive: (on) => (on ? line.stream.ref() : line.stream.unref()),
@@ -97,8 +96,8 @@ function open(library: Mysql2Module, settings: Unknown, opening: Opening): Promi
     line.connect((error) => (error ? reject(error) : resolve())),
   )
   return connection.opened(
-    ready.then(() => configureSession(connection, limitMs)),
-    opening,
+    limitMs,
+    ready.then(() => connection.run(MYSQL_SESSION, [])),
   )
 }
 

@@ -41,69 +41,99 @@ export interface NewRow extends Cells {
   readonly version: number
 }
 
-/** What those who wait for a row are told. */
+/** A notification for the waiters of a row. */
 export interface Message {
   readonly channel: string
   readonly payload: string
 }
 
-/** A row that is written without having been read, since its version is known. */
-export interface Ending extends Omit<NewRow, 'untilMs' | 'name'> {
-  readonly was: number
-  readonly message: Message | undefined
+/** One version of a row. */
+export interface RowVersion {
+  readonly id: RowId
+  readonly version: number
 }
+
+/** The grant of a lock that is presumed to be free. */
+export interface Grant extends Omit<NewRow, 'untilMs' | 'goneMs'> {
+  readonly leaseMs: number
+}
+
+/** A compare-and-set: the row gets `version` only if it still has the version `expected`. */
+export interface Swap extends RowVersion {
+  readonly expected: number
+}
+
+/** New contents for a row. The messages are sent with the commit if the row is marked as awaited. */
+export interface Update extends Swap, Cells {
+  readonly messages: readonly Message[]
+}
+
+/** The end of a row's lease. */
+export interface Release extends Omit<Update, 'untilMs'> {
+  /** False lets the commit return before it is on disk. */
+  readonly durable: boolean
+}
+
+/** Extends a row's lease to at least `leaseMs` from now. */
+export interface Renewal extends Swap {
+  readonly leaseMs: number
+}
+
+/**
+ * Builds one statement that writes several rows, given in the order of their ids, and returns the ids that it wrote.
+ * It never waits for a row that another transaction has locked. If it cannot write some of the rows, it either skips
+ * them, or writes none and fails with a write conflict or a lock error.
+ */
+export type Write<R> = (rows: readonly R[]) => Query<ReadonlySet<RowId>>
 
 /** A row that another program may want to list. */
 export interface NamedRow {
   readonly id: RowId
-  readonly name: string
+  /** Undefined if the row has no value, like that of a free fenced lock. */
+  readonly name: string | undefined
 }
 
-/** The statements of one kind of database. Each is made whole by itself, and none relies on what a session has set. */
+/** The statements of one kind of database. Each is atomic by itself. */
 export interface Dialect {
   /** The table's quoted name, as the statements have it. */
   readonly table: string
-  /** Makes the table; harmless where it is there. */
+  /** Creates the table if it does not exist. */
   readonly create: string
-  /** Reads rows, and the time. */
-  look(ids: readonly RowId[]): Query<Look>
+  /** Reads rows and the time. The text of a row that still has its cached version is not transferred. */
+  look(ids: readonly RowId[], cached?: ReadonlyMap<RowId, CachedText>): Query<Look>
   /** Reads only the time, which needs no table. */
   time(): Query<Look>
-  /**
-   * Writes a row if there is nothing in it any more; all ends count from now. Answers whether it did, or what is there instead;
-   * undefined: that must be looked for.
-   */
-  take(row: NewRow, leaseMs: number): Query<boolean | Look | undefined>
-  /** Writes a row if it is still the one that was read, or if there was none. Answers whether it did. */
-  write(row: NewRow, was: number | undefined, message?: Message): Query<boolean>
-  /** Ends the value of a row that is still the one we know. It need not reach the disk: what is lost of it ends by itself. */
-  end(row: Ending): Query<boolean>
-  /**
-   * Raises the ends of rows that are still those we know, and their versions by a step that is that of this statement. Answers
-   * which, and leaves out what somebody else has locked; undefined: some, and their versions tell which.
-   */
-  renew(
-    rows: readonly { readonly id: RowId; readonly version: number }[],
-    by: { readonly ttlMs: number; readonly step: number },
-  ): Query<ReadonlySet<RowId> | undefined>
-  /** Keeps others from writing these rows until our transaction ends. They are locked in the order of their ids. */
-  lock(ids: readonly RowId[]): Query<void>
+  /** Reads rows and locks them, in the order of their ids, until the transaction ends. Fails after waiting `waitMs` for one. */
+  lock(ids: readonly RowId[], waitMs: number): Query<Look>
+  /** Adds rows that do not exist. */
+  readonly insert: Write<NewRow>
+  readonly update: Write<Update>
+  /** Grants locks whose rows hold nothing any more and have no reservation. */
+  readonly take: Write<Grant>
+  /** Ends leases that have not expired. */
+  readonly release: Write<Release>
+  /** Extends leases that have not expired. */
+  readonly renew: Write<Renewal>
   /** Writes a row, whatever is in it. */
   put(row: Omit<NewRow, 'untilMs' | 'goneMs'>, ttlMs: number): Query<void>
-  /** Rows with a value, in the order of their ids. That leaves out free fenced locks, whose tokens stay for ever. */
+  /** The next rows in the order of their ids. Rows without a value count too, so that no statement scans the whole table. */
   page(after: RowId): Query<readonly NamedRow[]>
-  /** Rows that have said nothing for an hour, and how to remove them. */
-  stale(): Query<readonly { readonly id: RowId; readonly version: number }[]>
-  remove(rows: readonly { readonly id: RowId; readonly version: number }[]): Query<void>
+  /** The next rows that have been empty for an hour, in the order of their ids. */
+  stale(after: RowId): Query<readonly RowVersion[]>
+  /** Deletes rows that still have these versions. Treats locked rows as a {@link Write} does. */
+  remove(rows: readonly RowVersion[]): Query<void>
 }
+
+/** The text that a row had at one version. */
+export type CachedText = Pick<Row, 'version' | 'text'>
 
 /** A statement that is built when it is sent, because only then is the table's schema known. */
 export type Statement<R> = (dialect: Dialect) => Query<R>
 
 /** The statements of a database that has notifications. */
 export interface Messages {
-  /** Marks a row as awaited for the next minute, so that its writers notify. */
-  await(row: Pick<NewRow, 'id' | 'name' | 'version'>): Statement<void>
+  /** Marks a row as awaited for the next minute, so that its writers notify. Returns false if the row is locked. */
+  await(row: Pick<NewRow, 'id' | 'name' | 'version'>): Statement<boolean>
   tell(message: Message): Query<void>
 }
 
@@ -114,16 +144,31 @@ export const KEPT_MS = 3_600_000
 /** Where somebody waits, the row says so for this long. */
 export const AWAITED_MS = 60_000
 
-/** A driver gives numbers as it likes: as number, string or bigint. */
-export function lookIn({ rows }: SqlAnswer, decode: (text: unknown) => string = String): Look {
-  const found = rows.filter(([, id]) => id !== null)
-  return {
-    nowMs: rows.reduce((earliest, [nowMs]) => Math.min(earliest, Number(nowMs)), Infinity),
-    rows: new Map(
-      found.map(([, id, version, untilMs, text]) => [
-        String(id),
-        { version: Number(version), untilMs: Number(untilMs), text: decode(text) },
-      ]),
-    ),
+/** The end of a value that never expires. */
+export const FOREVER_MS: number = Number.MAX_SAFE_INTEGER
+/** The latest end of a lease. A longer lease is cut to this, so that it is not read back as one without expiry. */
+export const LATEST_MS: number = FOREVER_MS - 1
+
+/** Parses the columns time, id, version, end and text. Drivers return numbers as number, string or bigint. */
+export function lookIn({ rows }: SqlAnswer, cached?: ReadonlyMap<RowId, CachedText>): Look {
+  const found = new Map<RowId, Row>()
+  let nowMs = Infinity
+  for (const [time, hex, version, untilMs, doc] of rows) {
+    nowMs = Math.min(nowMs, Number(time))
+    if (hex === null) continue
+    const id = textIn(hex)
+    const text = (doc === null ? cached?.get(id)?.text : undefined) ?? textIn(doc)
+    found.set(id, { version: Number(version), untilMs: Number(untilMs), text })
   }
+  return { nowMs, rows: found }
+}
+
+/** Parses the columns id and name. */
+export function namesIn({ rows }: SqlAnswer): readonly NamedRow[] {
+  return rows.map(([id, name]) => ({ id: textIn(id), name: name === null ? undefined : textIn(name) }))
+}
+
+/** Drivers return a column as text or as UTF-8 bytes. */
+function textIn(cell: unknown): string {
+  return Buffer.isBuffer(cell) ? cell.toString() : String(cell)
 }

@@ -1,7 +1,23 @@
-import { KEPT_MS, lookIn, PAGE, type Dialect, type RowId } from './dialect.js'
+import { SqlConflict } from '../connections/conflict.js'
+import type { SqlValue } from '../connections/port.js'
+import {
+  KEPT_MS,
+  LATEST_MS,
+  lookIn,
+  namesIn,
+  PAGE,
+  type Dialect,
+  type Query,
+  type RowId,
+  type RowVersion,
+  type Swap,
+} from './dialect.js'
+import { reservationOf } from './names.js'
 
 /** Universal time, unlike UNIX_TIMESTAMP(NOW(3)), which jumps where summer time ends. It is that of the statement's beginning. */
 const NOW = `(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000)`
+/** Servers that are too old for NOWAIT skip both comments, and wait for `innodb_lock_wait_timeout`. */
+const NOWAIT = 'FOR UPDATE /*!80001 NOWAIT */ /*M!100300 NOWAIT */'
 
 /** The statements of MySQL and MariaDB. Ids and texts go as bytes, which every `sql_mode` reads alike. */
 export function mysqlDialect(table: string): Dialect {
@@ -26,63 +42,66 @@ class MysqlDialect implements Dialect {
 ) ENGINE = InnoDB`
   }
 
-  // Before a row is added it is looked for. Without a primary key two could add the same one, and both would have the lock: the
-  // server refuses the hint where the table has none.
-  readonly look: Dialect['look'] = (ids) => ({
-    text: `SELECT ${NOW}, LOWER(HEX(id)), version, until_ms, doc
-        FROM (SELECT 1) AS one LEFT JOIN ${this.table} FORCE INDEX (PRIMARY) ON id IN (${marks(ids)})`,
-    values: ids.map(bytes),
-    read: (answer) => lookIn(answer, textIn),
-  })
+  // A row is read before it is added. Without a primary key, two programs could add the same row and both hold the lock.
+  // The server refuses the hint if the table has none.
+  readonly look: Dialect['look'] = (ids, cached = new Map()) => {
+    const versions = Array.from(cached, ([id, { version }]) => sql`(${[bytes(id), version]})`)
+    const doc = versions.length === 0 ? 'doc' : sql`IF((id, version) IN (${versions}), NULL, doc)`
+    return { ...this.#select(ids, doc), read: (answer) => lookIn(answer, cached) }
+  }
 
   readonly time: Dialect['time'] = () => ({ text: `SELECT ${NOW}, NULL`, values: [], read: lookIn })
 
-  readonly take: Dialect['take'] = ({ id, version, text }, leaseMs) => ({
-    text: `UPDATE ${this.table} SET version = ?, until_ms = ${NOW} + ?, gone_ms = ${NOW} + ?, doc = ?
-        WHERE id = ? AND gone_ms <= ${NOW}`,
-    values: [version, leaseMs, leaseMs, Buffer.from(text), bytes(id)],
-    read: ({ count }) => count === 1 || undefined,
-  })
+  // `innodb_lock_wait_timeout` counts whole seconds, so the wait is limited as a statement timeout, which each server
+  // spells in its own way.
+  readonly lock: Dialect['lock'] = (ids, waitMs) => {
+    const { text, values } = this.#select(ids, 'doc')
+    if (waitMs === 0) return { text: `${text} ${NOWAIT}`, values, read: lookIn }
+    const limited = `/*M!100102 SET STATEMENT max_statement_time = ${String(waitMs / 1_000)} FOR */
+        SELECT /*+ MAX_EXECUTION_TIME(${String(waitMs)}) */`
+    return { text: `${text.replace('SELECT', limited)} FOR UPDATE`, values, read: lookIn }
+  }
 
-  readonly write: Dialect['write'] = ({ id, name, version, untilMs, goneMs, text }, was) =>
-    was === undefined
-      ? {
-          text: `INSERT INTO ${this.table} (id, name, version, until_ms, gone_ms, doc) VALUES (?, ?, ?, ?, ?, ?)`,
-          values: [bytes(id), Buffer.from(name), version, untilMs, goneMs, Buffer.from(text)],
-          read: ({ count }) => count === 1,
-        }
-      : {
-          text: `UPDATE ${this.table} SET version = ?, until_ms = ?, gone_ms = ?, doc = ? WHERE id = ? AND version = ?`,
-          values: [version, untilMs, goneMs, Buffer.from(text), bytes(id), was],
-          read: ({ count }) => count === 1,
-        }
+  readonly insert: Dialect['insert'] = (rows) => {
+    const tuples = rows.map(
+      ({ id, name, version, untilMs, goneMs, text }) =>
+        sql`(${[bytes(id), Buffer.from(name), version, untilMs, goneMs, Buffer.from(text)]})`,
+    )
+    return allOrNone(
+      rows,
+      sql`INSERT INTO ${this.table} (id, name, version, until_ms, gone_ms, doc) VALUES ${tuples}`,
+    )
+  }
 
-  readonly end: Dialect['end'] = ({ id, was, version, goneMs, text }) => ({
-    text: `UPDATE ${this.table} SET version = ?, until_ms = 0, gone_ms = ?, doc = ?
-        WHERE id = ? AND version = ? AND until_ms > ${NOW}`,
-    values: [version, goneMs, Buffer.from(text), bytes(id), was],
-    read: ({ count }) => count === 1,
-  })
+  readonly update: Dialect['update'] = (rows) =>
+    this.#updateAll(rows, {
+      set: sql`until_ms = ${byId(rows, (row) => row.untilMs)}, gone_ms = ${byId(rows, (row) => row.goneMs)},
+          doc = ${docs(rows)}`,
+      where: unchanged(rows),
+    })
 
-  // The version changes with each renewal: the time is that of the statement's beginning, and the statement may have had to wait
-  // for the row while somebody else found it expired. Without the hint it may wait for any other row, too.
-  readonly renew: Dialect['renew'] = (rows, { ttlMs, step }) => ({
-    text: `UPDATE ${this.table} FORCE INDEX (PRIMARY) SET version = version + ?,
-          until_ms = GREATEST(until_ms, ${NOW} + ?), gone_ms = GREATEST(gone_ms, ${NOW} + ?)
-        WHERE id IN (${marks(rows)}) AND version IN (${marks(rows)}) AND until_ms > ${NOW}`,
-    values: [step, ttlMs, ttlMs, ...rows.map(({ id }) => bytes(id)), ...rows.map(({ version }) => version)],
-    read: ({ count }) => {
-      const all = new Set(rows.map(({ id }) => id))
-      if (count === 0) return new Set()
-      return count === all.size ? all : undefined
-    },
-  })
+  // It adds no rows: a lock without one is granted by `insert`.
+  readonly take: Dialect['take'] = (rows) => {
+    const reservations = rows.map(({ id }) => bytes(reservationOf(id)))
+    return this.#updateAll(rows, {
+      set: sql`until_ms = ${leaseEnds(rows)}, gone_ms = ${leaseEnds(rows)}, doc = ${docs(rows)}`,
+      where: sql`id IN (${idsOf(rows)}) AND gone_ms <= ${NOW}`,
+      unless: sql`id IN (${reservations}) AND gone_ms > ${NOW}`,
+    })
+  }
 
-  readonly lock: Dialect['lock'] = (ids) => ({
-    text: `SELECT 1 FROM ${this.table} FORCE INDEX (PRIMARY) WHERE id IN (${marks(ids)}) ORDER BY id FOR UPDATE`,
-    values: ids.map(bytes),
-    read: () => undefined,
-  })
+  // InnoDB has no setting for the durability of a single transaction.
+  readonly release: Dialect['release'] = (rows) =>
+    this.#updateAll(rows, {
+      set: sql`until_ms = 0, gone_ms = GREATEST(${byId(rows, (row) => row.goneMs)}, ${NOW}), doc = ${docs(rows)}`,
+      where: sql`${unchanged(rows)} AND until_ms > ${NOW}`,
+    })
+
+  readonly renew: Dialect['renew'] = (rows) =>
+    this.#updateAll(rows, {
+      set: sql`until_ms = GREATEST(until_ms, ${leaseEnds(rows)}), gone_ms = GREATEST(gone_ms, ${leaseEnds(rows)})`,
+      where: sql`${unchanged(rows)} AND until_ms > ${NOW}`,
+    })
 
   readonly put: Dialect['put'] = ({ id, name, version, text }, ttlMs) => ({
     text: `INSERT INTO ${this.table} (id, name, version, until_ms, gone_ms, doc)
@@ -94,34 +113,128 @@ class MysqlDialect implements Dialect {
   })
 
   readonly page: Dialect['page'] = (after) => ({
-    text: `SELECT LOWER(HEX(id)), CAST(name AS BINARY) FROM ${this.table}
-        WHERE id > ? AND until_ms > ${NOW} ORDER BY id LIMIT ${String(PAGE)}`,
+    text: `SELECT LOWER(HEX(id)), IF(until_ms > ${NOW}, CAST(name AS BINARY), NULL) FROM ${this.table}
+        WHERE id > ? ORDER BY id LIMIT ${String(PAGE)}`,
     values: [bytes(after)],
-    read: ({ rows }) => rows.map(([id, name]) => ({ id: String(id), name: textIn(name) })),
+    read: namesIn,
   })
 
-  readonly stale: Dialect['stale'] = () => ({
+  readonly stale: Dialect['stale'] = (after) => ({
     text: `SELECT LOWER(HEX(id)), version FROM ${this.table}
-        WHERE gone_ms < ${NOW} - ${String(KEPT_MS)} LIMIT ${String(PAGE)}`,
-    values: [],
+        WHERE id > ? AND gone_ms < ${NOW} - ${String(KEPT_MS)} ORDER BY id LIMIT ${String(PAGE)}`,
+    values: [bytes(after)],
     read: ({ rows }) => rows.map(([id, version]) => ({ id: String(id), version: Number(version) })),
   })
 
-  readonly remove: Dialect['remove'] = (rows) => ({
-    text: `DELETE t FROM ${this.table} AS t FORCE INDEX (PRIMARY) WHERE id IN (${marks(rows)}) AND version IN (${marks(rows)})`,
-    values: [...rows.map(({ id }) => bytes(id)), ...rows.map(({ version }) => version)],
-    read: () => undefined,
-  })
+  // Only this form of DELETE takes an index hint.
+  readonly remove: Dialect['remove'] = (rows) => {
+    const where = sql`id IN (${idsOf(rows)}) AND version IN (${rows.map(({ version }) => version)})`
+    const statement = sql`DELETE t FROM ${this.table} AS t FORCE INDEX (PRIMARY) WHERE ${where} AND ${this.#lockedCount(where)} > 0`
+    return { ...statement, read: () => undefined }
+  }
+
+  #select(ids: readonly RowId[], doc: Sql | string): Sql {
+    return sql`SELECT ${NOW}, LOWER(HEX(id)), version, until_ms, ${doc}
+        FROM (SELECT 1) AS one LEFT JOIN ${this.table} FORCE INDEX (PRIMARY) ON id IN (${ids.map(bytes)})`
+  }
+
+  /**
+   * An UPDATE returns only a count, and another program may overwrite a row before we could read it back. So the
+   * statement first locks and counts the matching rows, and writes all of them or none.
+   */
+  #updateAll(rows: readonly RowVersion[], { set, where, unless }: Clauses): Query<ReadonlySet<RowId>> {
+    const veto = unless === undefined ? '' : sql`AND ${this.#lockedCount(unless)} = 0`
+    return allOrNone(
+      rows,
+      sql`UPDATE ${this.table} FORCE INDEX (PRIMARY) SET ${set}, version = ${byId(rows, (row) => row.version)}
+          WHERE ${this.#lockedCount(where)} = ${[rows.length]} ${veto} AND ${where}`,
+    )
+  }
+
+  /**
+   * Locks and counts rows before the outer statement reads any. MySQL allows a subquery on the updated table only as a
+   * derived table. Without the index hint, the server may scan and lock other rows.
+   */
+  #lockedCount(where: Sql): Sql {
+    return sql`(SELECT n FROM (SELECT COUNT(*) AS n FROM ${this.table} FORCE INDEX (PRIMARY) WHERE ${where} ${NOWAIT}) AS locked)`
+  }
+}
+
+/** Part of a statement, with the values of its placeholders. */
+interface Sql {
+  readonly text: string
+  readonly values: readonly SqlValue[]
+}
+
+interface Clauses {
+  readonly set: Sql
+  readonly where: Sql
+  /** No row is written if any row matches this. */
+  readonly unless?: Sql
+}
+
+/** Joins SQL text and fragments. An array becomes a comma-separated list, in which numbers and bytes are placeholders. */
+function sql(
+  literals: TemplateStringsArray,
+  ...parts: readonly (string | Sql | readonly (number | Buffer | Sql)[])[]
+): Sql {
+  const values: SqlValue[] = []
+  const render = (part: string | number | Buffer | Sql): string => {
+    if (typeof part === 'string') return part
+    const { text, values: own } =
+      typeof part === 'number' || Buffer.isBuffer(part) ? { text: '?', values: [part] } : part
+    values.push(...own)
+    return text
+  }
+  const texts = parts.map((part) =>
+    typeof part === 'string' || 'text' in part ? render(part) : part.map(render).join(', '),
+  )
+  return { text: String.raw({ raw: literals }, ...texts), values }
+}
+
+function allOrNone(rows: readonly RowVersion[], statement: Sql): Query<ReadonlySet<RowId>> {
+  return {
+    ...statement,
+    read: ({ count }) => {
+      if (count === 0) throw new SqlConflict('quicker', undefined)
+      if (count !== rows.length)
+        throw new Error(`The database wrote ${String(count)} of ${String(rows.length)} rows`)
+      return new Set(rows.map(({ id }) => id))
+    },
+  }
+}
+
+/** An expression with each row's own value. */
+function byId<R extends RowVersion>(rows: readonly R[], valueOf: (row: R) => number | string): Sql {
+  const cell = (row: R): SqlValue => {
+    const value = valueOf(row)
+    return typeof value === 'string' ? Buffer.from(value) : value
+  }
+  const [first] = rows
+  if (first !== undefined && rows.every((row) => valueOf(row) === valueOf(first)))
+    return { text: '?', values: [cell(first)] }
+  return {
+    text: `CASE id ${'WHEN ? THEN ? '.repeat(rows.length)}END`,
+    values: rows.flatMap((row) => [bytes(row.id), cell(row)]),
+  }
+}
+
+function unchanged(rows: readonly Swap[]): Sql {
+  return sql`id IN (${idsOf(rows)}) AND version = ${byId(rows, (row) => row.expected)}`
+}
+
+function leaseEnds(rows: readonly (RowVersion & { readonly leaseMs: number })[]): Sql {
+  return sql`LEAST(${NOW} + ${byId(rows, (row) => row.leaseMs)}, ${String(LATEST_MS)})`
+}
+
+function docs(rows: readonly (RowVersion & { readonly text: string })[]): Sql {
+  return byId(rows, (row) => row.text)
+}
+
+function idsOf(rows: readonly RowVersion[]): readonly Buffer[] {
+  return rows.map(({ id }) => bytes(id))
 }
 
 function bytes(id: RowId): Buffer {
   return Buffer.from(id, 'hex')
-}
-
-function marks({ length }: readonly unknown[]): string {
-  return Array.from({ length }, () => '?').join(', ')
-}
-
-function textIn(bytes: unknown): string {
-  return Buffer.isBuffer(bytes) ? bytes.toString() : String(bytes)
 }

@@ -1,16 +1,19 @@
-import { createHash, randomInt } from 'node:crypto'
+import { hash, randomInt } from 'node:crypto'
 import type { Topic } from '../../engine.js'
 import type { RowId } from './dialect.js'
 
 const VERSIONS = 2 ** 48 - 1
-/** Few enough that a version stays a number that every driver reads exactly, however often it is raised. */
-const STEPS = 2 ** 24
 /** PostgreSQL cuts the names of channels after 63 bytes. */
 const CHANNEL_DIGITS = 40
 
 /** The row of a name: of any length and characters, and no two names have the same. */
 export function rowOf(name: string): RowId {
-  return createHash('sha256').update(name).digest('hex')
+  return hash('sha256', name)
+}
+
+/** The row that holds the reservation of a row: its id with the last bit flipped. */
+export function reservationOf(id: RowId): RowId {
+  return id.slice(0, -1) + (Number.parseInt(id.slice(-1), 16) ^ 1).toString(16)
 }
 
 /** The name as the table shows it: control characters are written out, and so are quotes and backslashes. */
@@ -35,9 +38,4 @@ export function channelOf({ family, name, owner = '' }: Topic): string {
 /** Never the same as one that the row has had, so that a late write does not hit what was deleted and made anew. */
 export function newVersion(): number {
   return randomInt(1, VERSIONS)
-}
-
-/** By how much one renewal raises the versions of its rows: another one that raises the same row has another step. */
-export function newStep(): number {
-  return randomInt(1, STEPS)
 }

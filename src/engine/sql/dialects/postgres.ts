@@ -1,21 +1,85 @@
+import type { SqlAnswer } from '../connections/port.js'
 import {
   AWAITED_MS,
   KEPT_MS,
+  LATEST_MS,
   lookIn,
+  namesIn,
   PAGE,
   type Dialect,
-  type Look,
   type Messages,
+  type Query,
   type RowId,
+  type Swap,
+  type Update,
 } from './dialect.js'
+import { reservationOf } from './names.js'
 
-/** The time when it is asked for, not that of the transaction's beginning. Rounded down: nothing ends before its time. */
-const NOW = 'floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint'
+/** The current time, not that of the transaction's start. Rounded down, so that nothing expires early. */
+const NOW = "floor(date_part('epoch', clock_timestamp()) * 1000)::bigint"
+/** Values are sent as text and cast here, so that no driver has to know their types. */
+const ID = "decode($1::text, 'hex')"
+const ROW_ID = "decode(v.id, 'hex')"
+const LEASE_END = `least(${NOW} + v.lease_ms, ${String(LATEST_MS)})`
+/** Applies to this statement's transaction only. */
+const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)"
+/** Each message is a channel followed by a one-character payload. */
+const NOTIFY = `CASE WHEN t.wait_ms > ${NOW} THEN
+  (SELECT count(pg_notify(left(m, -1), right(m, 1))) FROM unnest(string_to_array(v.messages, ' ')) AS m) END`
 
-/** Values go as text and get their types here, so that no driver has to know them. */
-const ID = '$1::text::bytea'
-const IDS = '$1::text::bytea[]'
-const VERSIONS = '$2::text::bigint[]'
+/** The columns that a statement takes for each row: a name and how to get its value. */
+type Columns<R> = Readonly<Record<string, readonly ['text' | 'bigint', (row: R) => string | number]>>
+
+/** A statement's rows as the relation `v`. */
+interface Input<R> {
+  readonly text: string
+  readonly values: (rows: readonly R[]) => (string | number)[]
+}
+
+/**
+ * Sends each column as one array, so that a single prepared statement serves any number of rows. The LIMIT removes
+ * nothing. It makes the generic plan expect one row, and so use the primary key even if the table is still small.
+ */
+function input<R>(columns: Columns<R>): Input<R> {
+  const entries = Object.values(columns)
+  const arrays = entries.map(([type], index) => `$${String(index + 1)}::text::${type}[]`)
+  const limit = `$${String(entries.length + 1)}::bigint`
+  return {
+    text: `(SELECT * FROM unnest(${arrays.join(', ')}) LIMIT ${limit}) AS v (${Object.keys(columns).join(', ')})`,
+    values: (rows) => [...entries.map(([, valueOf]) => arrayOf(rows.map(valueOf))), rows.length],
+  }
+}
+
+const KEY = {
+  id: ['text', ({ id }: { readonly id: RowId }) => id],
+  version: ['bigint', ({ version }: { readonly version: number }) => version],
+} as const
+const SWAP = { ...KEY, expected: ['bigint', ({ expected }: Swap) => expected] } as const
+const NAME = ['text', ({ name }: { readonly name: string }) => name] as const
+const DOC = ['text', ({ text }: { readonly text: string }) => text] as const
+const UNTIL = ['bigint', ({ untilMs }: { readonly untilMs: number }) => untilMs] as const
+const GONE = ['bigint', ({ goneMs }: { readonly goneMs: number }) => goneMs] as const
+const LEASE = ['bigint', ({ leaseMs }: { readonly leaseMs: number }) => leaseMs] as const
+const MESSAGES = [
+  'text',
+  ({ messages }: Pick<Update, 'messages'>) => messages.map((m) => m.channel + m.payload).join(' '),
+] as const
+const RESERVATION = ['text', ({ id }: { readonly id: RowId }) => reservationOf(id)] as const
+
+type RowOf<K extends 'insert' | 'update' | 'take' | 'release' | 'renew'> = Parameters<Dialect[K]>[0][number]
+
+const VERSIONS = input<{ readonly id: RowId; readonly version: number }>(KEY)
+const INSERTS = input<RowOf<'insert'>>({ ...KEY, name: NAME, until_ms: UNTIL, gone_ms: GONE, doc: DOC })
+const UPDATES = input<Update>({ ...SWAP, until_ms: UNTIL, gone_ms: GONE, doc: DOC, messages: MESSAGES })
+const GRANTS = input<RowOf<'take'>>({
+  ...KEY,
+  name: NAME,
+  lease_ms: LEASE,
+  doc: DOC,
+  reservation: RESERVATION,
+})
+const RELEASES = input<RowOf<'release'>>({ ...SWAP, gone_ms: GONE, doc: DOC, messages: MESSAGES })
+const RENEWALS = input<RowOf<'renew'>>({ ...SWAP, lease_ms: LEASE })
 
 /** The statements of PostgreSQL. */
 export function postgresDialect(table: string): Dialect {
@@ -24,9 +88,21 @@ export function postgresDialect(table: string): Dialect {
 
 class PostgresDialect implements Dialect {
   readonly table: string
+  readonly insert: Dialect['insert']
+  readonly update: Dialect['update']
+  readonly take: Dialect['take']
+  readonly release: Dialect['release']
+  readonly renew: Dialect['renew']
 
   constructor(table: string) {
     this.table = table
+    this.insert = writer(INSERTS, insertText(table))
+    this.update = writer(UPDATES, updateText(table))
+    this.take = writer(GRANTS, takeText(table))
+    this.renew = writer(RENEWALS, renewText(table))
+    const durably = writer(RELEASES, releaseText(table))
+    const lazily = writer(RELEASES, `${releaseText(table)}, ${ASYNC_COMMIT}`)
+    this.release = (rows) => (rows.some(({ durable }) => durable) ? durably(rows) : lazily(rows))
   }
 
   get create(): string {
@@ -41,91 +117,23 @@ class PostgresDialect implements Dialect {
 ) WITH (fillfactor = 50, autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000)`
   }
 
-  readonly look: Dialect['look'] = (ids) => ({
-    text: `SELECT ${NOW}, encode(t.id, 'hex'), t.version, t.until_ms, t.doc
-        FROM (SELECT 1) AS one LEFT JOIN ${this.table} AS t ON t.id = ANY (${IDS})`,
-    values: [arrayOf(ids)],
-    read: lookIn,
+  readonly look: Dialect['look'] = (ids, cached) => ({
+    text: `SELECT ${NOW}, v.id, t.version, t.until_ms, CASE WHEN t.version = v.version THEN NULL ELSE t.doc END
+        FROM (SELECT 1) AS one LEFT JOIN (${VERSIONS.text} JOIN ${this.table} AS t ON t.id = ${ROW_ID}) ON true`,
+    values: VERSIONS.values(ids.map((id) => ({ id, version: cached?.get(id)?.version ?? -1 }))),
+    read: (answer) => lookIn(answer, cached),
   })
 
   readonly time: Dialect['time'] = () => ({ text: `SELECT ${NOW}, NULL`, values: [], read: lookIn })
 
-  // The ends are reckoned once more after SET: those of `excluded` are from before the statement may have had to wait for the row.
-  // What a release needs, too, is asked for here: in a table without that column nothing is taken that could not be given back.
-  // A row that is in use is only read: ON CONFLICT would wait for a transaction that has confirmed it.
-  readonly take: Dialect['take'] = ({ id, name, version, text }, leaseMs) => ({
-    text: `WITH put AS (
-        INSERT INTO ${this.table} AS t (id, name, version, until_ms, gone_ms, doc)
-        SELECT ${ID}, $2::text, $3::bigint, ${NOW} + $4::bigint, ${NOW} + $4::bigint, $5::text
-          WHERE NOT EXISTS (SELECT 1 FROM ${this.table} WHERE id = ${ID} AND gone_ms > ${NOW})
-        ON CONFLICT (id) DO UPDATE SET version = excluded.version,
-          until_ms = ${NOW} + $4::bigint, gone_ms = ${NOW} + $4::bigint, doc = excluded.doc
-          WHERE t.gone_ms <= ${NOW}
-        RETURNING wait_ms)
-        SELECT NULL::bigint, NULL::text, NULL::bigint, NULL::bigint, NULL::text FROM put
-        UNION ALL
-        SELECT ${NOW}, encode(id, 'hex'), version, until_ms, doc FROM ${this.table}
-          WHERE id = ${ID} AND NOT EXISTS (SELECT 1 FROM put)`,
-    values: [bytes(id), name, version, leaseMs, text],
-    read: (answer): boolean | Look | undefined => {
-      const [first] = answer.rows
-      if (first === undefined) return undefined
-      return first[0] === null || lookIn(answer)
-    },
-  })
-
-  readonly write: Dialect['write'] = (row, was, message) => {
-    const { id, name, version, untilMs, goneMs, text } = row
-    if (was === undefined)
-      return {
-        text: `INSERT INTO ${this.table} (id, name, version, until_ms, gone_ms, doc)
-            VALUES (${ID}, $2::text, $3::bigint, $4::bigint, $5::bigint, $6::text)
-            ON CONFLICT (id) DO NOTHING RETURNING wait_ms`,
-        values: [bytes(id), name, version, untilMs, goneMs, text],
-        read: ({ count }) => count === 1,
-      }
-    return {
-      text: `WITH w AS (
-          UPDATE ${this.table} SET version = $3::bigint, until_ms = $4::bigint, gone_ms = $5::bigint, doc = $6::text
-          WHERE id = ${ID} AND version = $2::bigint RETURNING wait_ms > ${NOW} AS waited),
-          n AS MATERIALIZED (SELECT pg_notify($7::text, $8::text) FROM w WHERE waited AND $7::text IS NOT NULL)
-          SELECT (SELECT count(*) FROM w), (SELECT count(*) FROM n)`,
-      values: [
-        ...[bytes(id), was, version, untilMs, goneMs, text],
-        ...[message?.channel ?? null, message?.payload ?? null],
-      ],
-      read: ({ rows }) => Number(rows[0]?.[0]) === 1,
-    }
-  }
-
-  // The setting is that of this statement's transaction alone. Waiting for the disk would only make the next one wait, too.
-  readonly end: Dialect['end'] = ({ id, was, version, goneMs, text, message }) => ({
-    text: `WITH s AS MATERIALIZED (SELECT set_config('synchronous_commit', 'off', true) AS c),
-        r AS (
-          UPDATE ${this.table} SET version = $3::bigint, until_ms = 0, gone_ms = $4::bigint, doc = $5::text FROM s
-          WHERE id = ${ID} AND version = $2::bigint AND until_ms > ${NOW} AND s.c = 'off'
-          RETURNING wait_ms > ${NOW} AS waited),
-        n AS MATERIALIZED (SELECT pg_notify($6::text, $7::text) FROM r WHERE waited AND $6::text IS NOT NULL)
-        SELECT (SELECT count(*) FROM r), (SELECT count(*) FROM n)`,
-    values: [bytes(id), was, version, goneMs, text, message?.channel ?? null, message?.payload ?? null],
-    read: ({ rows }) => Number(rows[0]?.[0]) === 1,
-  })
-
-  // A row that a transaction has confirmed is locked until its COMMIT: the others must not wait for that.
-  readonly renew: Dialect['renew'] = (rows, { ttlMs, step }) => ({
-    text: `UPDATE ${this.table} SET version = version + $4::bigint,
-          until_ms = greatest(until_ms, ${NOW} + $3::bigint), gone_ms = greatest(gone_ms, ${NOW} + $3::bigint)
-        WHERE id IN (SELECT id FROM ${this.table}
-          WHERE id = ANY (${IDS}) AND version = ANY (${VERSIONS}) AND until_ms > ${NOW} FOR UPDATE SKIP LOCKED)
-        RETURNING encode(id, 'hex')`,
-    values: [arrayOf(rows.map(({ id }) => id)), versionsOf(rows), ttlMs, step],
-    read: (answer) => new Set(answer.rows.map(([id]) => String(id))),
-  })
-
-  readonly lock: Dialect['lock'] = (ids) => ({
-    text: `SELECT 1 FROM ${this.table} WHERE id = ANY (${IDS}) ORDER BY id FOR UPDATE`,
-    values: [arrayOf(ids)],
-    read: () => undefined,
+  // The reference to `timeout` makes the server apply the setting before it locks. A timeout of 0 would mean none.
+  readonly lock: Dialect['lock'] = (ids, waitMs) => ({
+    text: `SELECT ${NOW}, encode(t.id, 'hex'), t.version, t.until_ms, t.doc
+        FROM set_config('lock_timeout', $2::text, true) AS timeout LEFT JOIN LATERAL (
+          SELECT * FROM ${this.table} WHERE timeout IS NOT NULL
+            AND id = ANY (ARRAY(SELECT decode(unnest($1::text::text[]), 'hex'))) ORDER BY id FOR UPDATE) AS t ON true`,
+    values: [arrayOf(ids), String(Math.max(1, waitMs))],
+    read: lookIn,
   })
 
   readonly put: Dialect['put'] = ({ id, name, version, text }, ttlMs) => ({
@@ -133,42 +141,100 @@ class PostgresDialect implements Dialect {
         VALUES (${ID}, $2::text, $3::bigint, ${NOW} + $4::bigint, ${NOW} + $4::bigint, $5::text)
         ON CONFLICT (id) DO UPDATE SET version = excluded.version,
           until_ms = excluded.until_ms, gone_ms = excluded.gone_ms, doc = excluded.doc`,
-    values: [bytes(id), name, version, ttlMs, text],
+    values: [id, name, version, ttlMs, text],
     read: () => undefined,
   })
 
   readonly page: Dialect['page'] = (after) => ({
-    text: `SELECT encode(id, 'hex'), name FROM ${this.table}
-        WHERE id > ${ID} AND until_ms > ${NOW} ORDER BY id LIMIT ${String(PAGE)}`,
-    values: [bytes(after)],
-    read: ({ rows }) => rows.map(([id, name]) => ({ id: String(id), name: String(name) })),
+    text: `SELECT encode(id, 'hex'), CASE WHEN until_ms > ${NOW} THEN name END FROM ${this.table}
+        WHERE id > ${ID} ORDER BY id LIMIT ${String(PAGE)}`,
+    values: [after],
+    read: namesIn,
   })
 
-  readonly stale: Dialect['stale'] = () => ({
+  readonly stale: Dialect['stale'] = (after) => ({
     text: `SELECT encode(id, 'hex'), version FROM ${this.table}
-        WHERE gone_ms < ${NOW} - ${String(KEPT_MS)} AND wait_ms < ${NOW} LIMIT ${String(PAGE)}`,
-    values: [],
+        WHERE id > ${ID} AND gone_ms < ${NOW} - ${String(KEPT_MS)} AND wait_ms < ${NOW} ORDER BY id LIMIT ${String(PAGE)}`,
+    values: [after],
     read: ({ rows }) => rows.map(([id, version]) => ({ id: String(id), version: Number(version) })),
   })
 
   readonly remove: Dialect['remove'] = (rows) => ({
-    text: `DELETE FROM ${this.table} WHERE id = ANY (${IDS}) AND version = ANY (${VERSIONS}) AND wait_ms < ${NOW}`,
-    values: [arrayOf(rows.map(({ id }) => id)), versionsOf(rows)],
+    text: `DELETE FROM ${this.table} AS t
+        USING ${VERSIONS.text}, ${lockedIf(this.table, `version = v.version AND wait_ms < ${NOW}`)} WHERE t.id = locked.id`,
+    values: VERSIONS.values(rows),
     read: () => undefined,
   })
 }
 
+/** Locks the row of `v` if it meets the condition. A row that a transaction has confirmed is skipped, not waited for. */
+function lockedIf(table: string, condition: string): string {
+  return `LATERAL (SELECT id FROM ${table} WHERE id = ${ROW_ID} AND ${condition} FOR UPDATE SKIP LOCKED) AS locked`
+}
+
+/** Returns `wait_ms`, as `take` does, so that a table without that column grants nothing that could not be released. */
+function insertText(table: string): string {
+  return `INSERT INTO ${table} (id, name, version, until_ms, gone_ms, doc)
+      SELECT ${ROW_ID}, v.name, v.version, v.until_ms, v.gone_ms, v.doc FROM ${INSERTS.text}
+      ON CONFLICT (id) DO NOTHING RETURNING encode(id, 'hex'), wait_ms`
+}
+
+function updateText(table: string): string {
+  return `UPDATE ${table} AS t SET version = v.version, until_ms = v.until_ms, gone_ms = v.gone_ms, doc = v.doc
+      FROM ${UPDATES.text}, ${lockedIf(table, 'version = v.expected')}
+      WHERE t.id = locked.id RETURNING v.id, ${NOTIFY}`
+}
+
+/** ON CONFLICT would wait for a locked row, so only rows that this statement has locked, or that are missing, get there. */
+function takeText(table: string): string {
+  return `INSERT INTO ${table} AS t (id, name, version, until_ms, gone_ms, doc)
+      SELECT ${ROW_ID}, v.name, v.version, ${LEASE_END}, ${LEASE_END}, v.doc FROM ${GRANTS.text}
+      WHERE CASE
+        WHEN (SELECT gone_ms > ${NOW} FROM ${table} WHERE id = decode(v.reservation, 'hex')) THEN false
+        WHEN (SELECT true FROM ${table} WHERE id = ${ROW_ID} AND gone_ms <= ${NOW} FOR UPDATE SKIP LOCKED) THEN true
+        ELSE (SELECT true FROM ${table} WHERE id = ${ROW_ID}) IS NULL END
+      ON CONFLICT (id) DO UPDATE SET version = excluded.version,
+        until_ms = excluded.until_ms, gone_ms = excluded.gone_ms, doc = excluded.doc WHERE t.gone_ms <= ${NOW}
+      RETURNING encode(id, 'hex'), wait_ms`
+}
+
+function releaseText(table: string): string {
+  return `UPDATE ${table} AS t SET version = v.version, until_ms = 0, gone_ms = greatest(v.gone_ms, ${NOW}), doc = v.doc
+      FROM ${RELEASES.text}, ${lockedIf(table, `version = v.expected AND until_ms > ${NOW}`)}
+      WHERE t.id = locked.id RETURNING v.id, ${NOTIFY}`
+}
+
+function renewText(table: string): string {
+  return `UPDATE ${table} AS t SET version = v.version,
+        until_ms = greatest(t.until_ms, ${LEASE_END}), gone_ms = greatest(t.gone_ms, ${LEASE_END})
+      FROM ${RENEWALS.text}, ${lockedIf(table, `version = v.expected AND until_ms > ${NOW}`)}
+      WHERE t.id = locked.id RETURNING v.id`
+}
+
+function writer<R>({ values }: Input<R>, text: string): (rows: readonly R[]) => Query<ReadonlySet<RowId>> {
+  return (rows) => ({ text, values: values(rows), read: idsIn })
+}
+
+function idsIn({ rows }: SqlAnswer): ReadonlySet<RowId> {
+  return new Set(rows.map(([id]) => String(id)))
+}
+
 /** The statements for LISTEN and NOTIFY. Channels do not depend on the table. */
 export const POSTGRES_MESSAGES: Messages = {
+  // The mark need not be durable: a listener sets it again after each reconnect.
   await:
     ({ id, name, version }) =>
     ({ table }) => ({
-      text: `INSERT INTO ${table} AS t (id, name, version, until_ms, gone_ms, wait_ms, doc)
-          VALUES (${ID}, $2::text, $3::bigint, 0, 0, ${NOW} + ${String(AWAITED_MS)}, '')
-          ON CONFLICT (id) DO UPDATE SET wait_ms = excluded.wait_ms
-            WHERE t.wait_ms < ${NOW} + ${String(AWAITED_MS / 2)}`,
-      values: [bytes(id), name, version],
-      read: () => undefined,
+      text: `WITH seen AS (SELECT wait_ms > ${NOW} + ${String(AWAITED_MS / 2)} AS fresh FROM ${table} WHERE id = ${ID}),
+          marked AS (
+            INSERT INTO ${table} (id, name, version, until_ms, gone_ms, wait_ms, doc)
+            SELECT ${ID}, $2::text, $3::bigint, 0, 0, ${NOW} + ${String(AWAITED_MS)}, ''
+            WHERE CASE (SELECT fresh FROM seen) WHEN true THEN false
+              WHEN false THEN EXISTS (SELECT 1 FROM ${table} WHERE id = ${ID} FOR UPDATE SKIP LOCKED) ELSE true END
+            ON CONFLICT (id) DO UPDATE SET wait_ms = excluded.wait_ms RETURNING ${ASYNC_COMMIT})
+          SELECT 1 FROM seen WHERE fresh UNION ALL SELECT 1 FROM marked`,
+      values: [id, name, version],
+      read: ({ rows }) => rows.length > 0,
     }),
   tell: ({ channel, payload }) => ({
     text: 'SELECT pg_notify($1::text, $2::text)',
@@ -177,15 +243,10 @@ export const POSTGRES_MESSAGES: Messages = {
   }),
 }
 
-function bytes(id: RowId): string {
-  return `\\x${id}`
-}
-
-/** As PostgreSQL writes an array of bytes; the backslash has to be said twice in it. */
-function arrayOf(ids: readonly RowId[]): string {
-  return `{${ids.map((id) => `"\\\\x${id}"`).join(',')}}`
-}
-
-function versionsOf(rows: readonly { readonly version: number }[]): string {
-  return `{${rows.map(({ version }) => String(version)).join(',')}}`
+/**
+ * An array literal. JSON quotes a string as PostgreSQL does unless it has control characters, and these have none: names
+ * and row texts are JSON-escaped already.
+ */
+function arrayOf(values: readonly (string | number)[]): string {
+  return `{${JSON.stringify(values).slice(1, -1)}}`
 }

@@ -53,7 +53,7 @@ export async function tryAccess(
 /** Whether locks could look for a row and add it: somebody may have made the table with other columns, or without its key. */
 async function tryFit(ask: Ask, dialect: Dialect): Promise<string> {
   const row = { id: rowOf(''), name: '', version: newVersion(), untilMs: 0, goneMs: 0, text: '' }
-  for (const { text, values } of [dialect.look([row.id]), dialect.write(row, undefined)]) {
+  for (const { text, values } of [dialect.look([row.id]), dialect.insert([row])]) {
     const error = await refusal(ask, `EXPLAIN ${text}`, values)
     if (error instanceof EngineError && error.kind === 'refused') return whyOf(error)
   }

@@ -1,4 +1,5 @@
-import type { Clock, Timer } from '../../../clock.js'
+import { pause, type Clock, type Timer } from '../../../clock.js'
+import { growingPause } from '../../../growing-pause.js'
 import type { Hint, Subscription, Topic } from '../../engine.js'
 import { Subscriber } from '../../messages/subscriber.js'
 import { Subscriptions } from '../../messages/subscriptions.js'
@@ -8,6 +9,9 @@ import type { Listeners } from './listeners.js'
 import { channelOf, newVersion, rowOf, shownName } from '../dialects/names.js'
 import { LINK_ERRORS, PostgresLink } from './postgres-link.js'
 import type { Table } from '../table.js'
+
+const FIRST_PAUSE_MS = 2
+const LONGEST_PAUSE_MS = 250
 
 /** What they need. */
 export interface PostgresListenersParts {
@@ -28,6 +32,7 @@ export class PostgresListeners implements Listeners {
   readonly #subscriptions: Subscriptions
   /** How many listen for each name. */
   readonly #awaited = new Map<string, number>()
+  readonly #marking = new Map<string, Promise<boolean>>()
   #timer: Timer | undefined
 
   constructor(parts: PostgresListenersParts) {
@@ -79,6 +84,7 @@ export class PostgresListeners implements Listeners {
 
   async close(): Promise<void> {
     this.#timer?.cancel()
+    this.#awaited.clear()
     await this.#subscriptions.close()
   }
 
@@ -88,14 +94,23 @@ export class PostgresListeners implements Listeners {
     else this.#awaited.delete(name)
   }
 
-  /** Resolves to whether the row says that somebody waits. */
-  async #await(name: string): Promise<boolean> {
-    const { table, messages } = this.#parts
+  /** Marks the row as awaited, and resolves to whether that worked. Waiters for one name share the statement. */
+  #await(name: string): Promise<boolean> {
+    const marking = this.#marking.get(name) ?? this.#mark(name).finally(() => this.#marking.delete(name))
+    this.#marking.set(name, marking)
+    return marking
+  }
+
+  /** Retries on a timer while another transaction has locked the row. A new waiter polls until then. */
+  async #mark(name: string): Promise<boolean> {
+    const { table, messages, clock } = this.#parts
     const row = { id: rowOf(name), name: shownName(name), version: newVersion() }
-    return table.run(messages.await(row)).then(
-      () => true,
-      () => false,
-    )
+    for (let pauses = 0; ; pauses++) {
+      const marked = await table.run(messages.await(row)).catch(() => undefined)
+      if (marked !== false) return marked === true
+      await pause(clock, growingPause(pauses, FIRST_PAUSE_MS, LONGEST_PAUSE_MS), false)
+      if (!this.#awaited.has(name)) return false
+    }
   }
 
   #awaitAgainLater(): void {

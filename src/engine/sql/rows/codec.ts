@@ -4,10 +4,7 @@
  */
 import { Notes } from '../../model/notes.js'
 import { FREE, isEmpty, type FairQueue, type KeyState, type Round } from '../../model/state.js'
-import type { Cells } from '../dialects/dialect.js'
-
-/** The end of what has none. */
-export const FOREVER_MS: number = Number.MAX_SAFE_INTEGER
+import { FOREVER_MS, LATEST_MS, type Cells } from '../dialects/dialect.js'
 
 type Pairs<T> = readonly (readonly [string, T])[]
 
@@ -36,6 +33,8 @@ interface Doc {
   readonly o?: readonly [string | null, number, number]
   /** Permits that are out. */
   readonly p?: Pairs<number>
+  /** A reservation, which has a row of its own: id, time waited, permits and end. */
+  readonly v?: readonly [string, number, number, number]
 }
 
 /** Somebody else's text, or that of a later layout: nobody writes over it. */
@@ -44,8 +43,8 @@ const FOREIGN: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
 /** The columns for a state. */
 export function encode(state: KeyState): Cells {
   const { value, expiresAtMs } = state
-  const untilMs = value === undefined ? 0 : Math.min(FOREVER_MS, Math.ceil(expiresAtMs))
   if (isEmpty(state)) return { untilMs: 0, goneMs: 0, text: '' }
+  const untilMs = value === undefined ? 0 : columnOf(expiresAtMs)
   return { untilMs, goneMs: Math.max(untilMs, endOfRest(state)), text: JSON.stringify(docOf(state)) }
 }
 
@@ -57,7 +56,7 @@ export function decode({ untilMs, text }: Omit<Cells, 'goneMs'>): KeyState {
   const value = valueIn(doc)
   return {
     value,
-    expiresAtMs: value === undefined || untilMs >= FOREVER_MS ? Infinity : untilMs,
+    expiresAtMs: value === undefined || untilMs === FOREVER_MS ? Infinity : Math.min(untilMs, LATEST_MS),
     tombstones: new Map(doc.t),
     ...(doc.f === undefined ? {} : { token: doc.f }),
     ...(doc.h === undefined ? {} : { holds: new Map(doc.h) }),
@@ -67,43 +66,61 @@ export function decode({ untilMs, text }: Omit<Cells, 'goneMs'>): KeyState {
       ? {}
       : { round: { id: doc.o[0] ?? undefined, undone: doc.o[1], endMs: doc.o[2] } }),
     ...(doc.p === undefined ? {} : { permits: new Map(doc.p) }),
+    ...(doc.v === undefined ? {} : { reservation: reservationIn(doc.v) }),
   }
 }
 
-function endOfRest({ tombstones, token, holds, fair, requests, round, permits }: KeyState): number {
+function columnOf(endMs: number): number {
+  return endMs === Infinity ? FOREVER_MS : Math.min(LATEST_MS, Math.ceil(endMs))
+}
+
+function reservationIn([id, waitedMs, permits, endMs]: NonNullable<Doc['v']>): KeyState['reservation'] {
+  return { id, waitedMs, permits, endMs }
+}
+
+function endOfRest(state: KeyState): number {
+  const { tombstones, token, holds, fair, requests, round, permits, reservation } = state
   if (token !== undefined || fair !== undefined || (permits?.size ?? 0) > 0) return FOREVER_MS
-  const noted = Array.from(requests ?? [], ([, { endMs }]) => endMs)
-  const ends = [...tombstones.values(), ...(holds?.values() ?? []), ...noted, round?.endMs ?? 0]
-  return Math.ceil(ends.reduce((latest, endMs) => Math.max(latest, endMs), 0))
+  let latestMs = Math.max(round?.endMs ?? 0, reservation?.endMs ?? 0)
+  for (const endMs of tombstones.values()) latestMs = Math.max(latestMs, endMs)
+  for (const endMs of holds?.values() ?? []) latestMs = Math.max(latestMs, endMs)
+  for (const [, { endMs }] of requests ?? []) latestMs = Math.max(latestMs, endMs)
+  return columnOf(latestMs)
 }
 
-function docOf({ value, tombstones, token, holds, fair, requests, round, permits }: KeyState): Doc {
-  const noted = Array.from(requests ?? [], ([request, { note, endMs }]) => [request, [note, endMs]] as const)
+/** `JSON.stringify` omits the parts that are undefined. */
+function docOf(state: KeyState): Record<keyof Doc, unknown> {
+  const { value, tombstones, token, holds, fair, requests, round, permits, reservation } = state
+  const mode = value?.kind === 'read-write' ? value.mode : undefined
+  const counts = value !== undefined && 'counts' in value ? [...value.counts] : undefined
   return {
-    ...valueParts(value),
-    ...(tombstones.size === 0 ? {} : { t: [...tombstones] }),
-    ...(typeof token === 'number' ? { f: token } : {}),
-    ...(holds === undefined || holds.size === 0 ? {} : { h: [...holds] }),
-    ...(fair === undefined ? {} : { q: queueParts(fair) }),
-    ...(noted.length === 0 ? {} : { n: noted }),
-    ...(round === undefined ? {} : { o: roundParts(round) }),
-    ...(permits === undefined || permits.size === 0 ? {} : { p: [...permits] }),
+    l: mode === undefined ? counts : undefined,
+    m: value?.kind === 'mutex' ? value.owner : undefined,
+    c: value?.kind === 'count' ? value.count : undefined,
+    r: mode === 'read' ? counts : undefined,
+    w: mode === 'write' ? counts : undefined,
+    t: pairsOf(tombstones),
+    f: typeof token === 'number' ? token : undefined,
+    h: pairsOf(holds),
+    q: fair && queueParts(fair),
+    n: requests && noteParts(requests),
+    o: round && roundParts(round),
+    p: pairsOf(permits),
+    v: reservation && reservationParts(reservation),
   }
 }
 
-function valueParts(value: KeyState['value']): Doc {
-  switch (value?.kind) {
-    case 'lock':
-      return { l: [...value.counts] }
-    case 'mutex':
-      return { m: value.owner }
-    case 'count':
-      return { c: value.count }
-    case 'read-write':
-      return value.mode === 'read' ? { r: [...value.counts] } : { w: [...value.counts] }
-    default:
-      return {}
-  }
+function pairsOf(map: ReadonlyMap<string, number> | undefined): Pairs<number> | undefined {
+  return map === undefined || map.size === 0 ? undefined : [...map]
+}
+
+function noteParts(requests: Notes): Doc['n'] {
+  const noted = Array.from(requests, ([request, { note, endMs }]) => [request, [note, endMs]] as const)
+  return noted.length === 0 ? undefined : noted
+}
+
+function reservationParts({ id, waitedMs, permits, endMs }: NonNullable<KeyState['reservation']>): Doc['v'] {
+  return [id, waitedMs, permits, endMs]
 }
 
 function valueIn({ l, m, c, r, w }: Doc): KeyState['value'] {

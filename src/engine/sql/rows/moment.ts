@@ -1,6 +1,8 @@
 import type { States } from '../../by-model/states.js'
 import type { Topic } from '../../engine.js'
 import { at, FREE, type KeyState, type Step, type Wake } from '../../model/state.js'
+import type { Message } from '../dialects/dialect.js'
+import { channelOf } from '../dialects/names.js'
 
 /** What an operation leaves of one name. */
 export interface Change {
@@ -18,7 +20,7 @@ export interface News {
 
 const ONE: Wake = { hint: 'one' }
 
-/** States at one moment of the database: models work on them, and what they change is written afterwards. */
+/** The states of some names at one time of the database's clock. One operation runs on them, and leaves its changes here. */
 export class Moment implements States {
   readonly clock: { now(): number; wall(): number }
   readonly #before: ReadonlyMap<string, KeyState>
@@ -45,18 +47,29 @@ export class Moment implements States {
     return reply
   }
 
-  /** Nobody can tell who listens elsewhere: a process that lives will find out by itself. */
+  /** The database does not know who listens, so a waiter counts as listening while its process is alive. */
   audience(): number {
     return this.#alive ? 1 : 0
   }
 
   /** What has become of each name. */
   get changes(): readonly Change[] {
-    return Array.from(this.#after, ([name, after]) => ({
+    return [...this.#after].map(([name, after]) => ({
       name,
       before: at(this.#before.get(name) ?? FREE, this.#nowMs),
       after,
       news: this.#news.get(name),
     }))
   }
+}
+
+/** The notifications for some news, without duplicates. */
+export function messagesOf(news: readonly News[]): readonly Message[] {
+  const messages = new Map<string, Message>()
+  for (const { topic, wake } of news) {
+    const channel = channelOf(wake.owner === undefined ? topic : { ...topic, owner: wake.owner })
+    const payload = wake.hint === 'all' ? '1' : '0'
+    messages.set(channel + payload, { channel, payload })
+  }
+  return [...messages.values()]
 }

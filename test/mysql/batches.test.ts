@@ -1,0 +1,4 @@
+import { MYSQL } from '../faults/databases/scene.js'
+import { batchesOn } from '../sql/batches.suite.js'
+
+batchesOn(MYSQL)

@@ -1,0 +1,16 @@
+import { isContended } from '../../../src/engine/sql/connections/errors.js'
+import type { NewRow } from '../../../src/engine/sql/dialects/dialect.js'
+import type { Table } from '../../../src/engine/sql/table.js'
+
+/** Writes a row as another program would: only if it has the expected version, or does not exist. Resolves to whether it did. */
+export async function writeRow(table: Table, row: NewRow, expected?: number): Promise<boolean> {
+  try {
+    const written = await table.run((dialect) =>
+      expected === undefined ? dialect.insert([row]) : dialect.update([{ ...row, expected, messages: [] }]),
+    )
+    return written.size === 1
+  } catch (error) {
+    if (isContended(error)) return false
+    throw error
+  }
+}
