@@ -38,6 +38,37 @@ test('S9: without waiters a release sends no message', async () => {
   await client.end()
 })
 
+test('a release succeeds when its notification does not fit into the queue', async () => {
+  // Before PostgreSQL 17 the queue has 8 GB, so a function in front of the real one raises the error of a full queue.
+  await scene.query('CREATE SCHEMA full_queue')
+  await scene.query(`CREATE FUNCTION full_queue.pg_notify(text, text) RETURNS void LANGUAGE plpgsql
+    AS 'BEGIN RAISE program_limit_exceeded; END'`)
+  const settings = { options: '-c search_path=full_queue,pg_catalog' }
+  const open = () => scene.holdfast({ table: 'public.holdfast_locks' }, undefined, settings)
+  const [single, several] = [open(), open()]
+  const locks = [single.lock('full'), several.multiLock([several.lock('full 1'), several.lock('full 2')])]
+  for (const lock of locks) {
+    const lease = await lock.acquire()
+    await scene.query("UPDATE holdfast_locks SET wait_ms = 2 * until_ms WHERE name LIKE 'full%'")
+    expect(await lease.release()).toBe('released')
+  }
+})
+
+test('a waiter marks a confirmed row after the commit, without waiting for it on a connection', async () => {
+  await scene.holdfast().lock('marked').acquire()
+  const console = await scene.console()
+  await console.query('BEGIN')
+  await console.query(`SELECT 1 FROM holdfast_locks ${scene.where('marked')} FOR UPDATE`)
+  const { cable, url } = await scene.cable()
+  const subscription = scene.engine(url).engine.subscribe({ family: 'lock', name: 'marked' }, () => undefined)
+  await eventually(() => cable.count(/marked/) > 3, 'it has tried several times')
+  expect(await scene.number(POSTGRES.waiting)).toBe(0)
+  await console.query('COMMIT')
+  expect(await subscription.live).toBe(true)
+  expect(await scene.number(`SELECT wait_ms FROM holdfast_locks ${scene.where('marked')}`)).toBeGreaterThan(0)
+  subscription.close()
+})
+
 test('a table that was made without the column for messages gives no lock, since none could be released', async () => {
   const { create } = scene.brand.dialect
   await scene.query(create.replace('holdfast_locks', 'older').replace(/.*wait_ms.*\n/, ''))

@@ -107,6 +107,23 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       await end()
     })
 
+    test('is swept page after page, also past a page with a locked row', async () => {
+      const { connections, driver, end } = directly()
+      const table = new Table(connections, driver, { table: { name: 'swept' }, createTable: true })
+      const ids = Array.from({ length: 1_100 }, (_, i) => rowOf(String(i))).sort()
+      const rows = ids.map((id) => ({ id, name: '', version: newVersion(), untilMs: 0, goneMs: 0, text: '' }))
+      await table.run((dialect) => dialect.insert(rows))
+      const other = directly('swept')
+      await other.connections.transaction(async (run) => {
+        const { text, values } = other.dialect.lock(ids.slice(0, 1), 0)
+        await run(text, values)
+        await new Sweeper(systemClock, table).sweep()
+      }, {})
+      expect((await table.rows(ids.slice(0, 1))).rows.size).toBe(1)
+      expect((await table.rows(ids.slice(500))).rows.size).toBe(0)
+      await Promise.all([end(), other.end()])
+    })
+
     test('reads a missing table as empty with createTable: false, until another program creates it', async () => {
       await using reader = await Holdfast.connect(server.url, { table: 'later', createTable: false })
       for await (const lock of reader.locks()) expect.unreachable(lock.name)
