@@ -104,7 +104,7 @@ const OBJECTS: readonly (readonly [string, fc.Arbitrary<Act[]>, Family, View, re
     [
       ignoring('read/acquire'),
       ignoring('write/acquire'),
-      { script: 'write/acquire', from: `mode == 'read' and liveReader(lock) or`, to: '' },
+      { script: 'write/acquire', from: 'liveReader(lock) or', to: '' },
     ],
   ],
   ['semaphores', semaphoreHistories, 'semaphore', COUNTS, [ignoring('semaphore/acquire')]],

@@ -472,7 +472,7 @@ describe('write/acquire', () => {
     expect((await write(OWNER)).reply).toEqual(busyWith(OTHER))
     await stage.clear()
     await read(OWNER)
-    expect((await write(OWNER)).reply).toEqual(busyWith(OWNER))
+    expect((await write(OWNER)).reply).toEqual({ ...busyWith(OWNER), outcome: 'reading' })
   })
 
   test('lost, and dead: the tombstone is that of the writer, not of a reader of that name', async () => {

@@ -39,7 +39,12 @@ describe('readers', () => {
       [`${A}:rwlock_timeout:1`, 5_000],
       [`${B}:rwlock_timeout:1`, 9_000],
     ])
-    expect(write(bothRead, { owner: 'client:3' }).reply).toEqual({ outcome: 'busy', ttlMs: 9_000, holder: A })
+    expect(write(bothRead, { owner: 'client:3' }).reply).toEqual({
+      outcome: 'busy',
+      ttlMs: 9_000,
+      holder: A,
+      readers: true,
+    })
   })
 
   test('leave the time that the others need; the last one frees the lock and wakes one', () => {
@@ -101,7 +106,7 @@ describe('a writer', () => {
   })
 
   test('is not let in beside a reader, even one of its own name', () => {
-    expect(write(read(FREE).state).reply).toEqual({ outcome: 'busy', ttlMs: 5_000, holder: A })
+    expect(write(read(FREE).state).reply).toEqual({ outcome: 'busy', ttlMs: 5_000, holder: A, readers: true })
   })
 
   test('that is dead is so as a writer, not as a reader', () => {

@@ -205,6 +205,15 @@ describe('nothing is reserved', () => {
     expect(reserves(engine)).toBe(false)
   })
 
+  it('for more permits than exist', async () => {
+    const s = scene()
+    await s.overlap(leased(1), 300)
+    const { holdfast, engine } = s.start()
+    watched(holdfast.permitSemaphore('x').acquire(5))
+    await s.clock.advance(3_000)
+    expect(reserves(engine)).toBe(false)
+  })
+
   it.each<[string, (holdfast: Holdfast) => Promise<unknown>]>([
     ['multi-lock', (holdfast) => holdfast.multiLock([holdfast.lock('x'), holdfast.lock('y')]).acquire()],
     ['leader', (holdfast) => holdfast.leader('x').campaign()],
@@ -292,6 +301,21 @@ describe.each(Object.entries(SHARED))('the reservation of %s', (_, [small, large
     expect(s.reservation()).toBeDefined()
     await small(other, { waitTime: 0 })
   })
+})
+
+it('a writer behind one long read holds other readers back once, and is served soon after that read', async () => {
+  const s = scene()
+  const long = await s.unrelated(() => read(s.start().holdfast))
+  s.loop(read, 100)
+  const writer = write(s.start().holdfast)
+  await s.clock.advance(1_200)
+  const turns = s.state.turns
+  await s.clock.advance(700)
+  expect(s.state.turns).toBe(turns)
+  await s.clock.advance(10_000)
+  expect(s.state.turns - turns).toBeGreaterThan(90)
+  await long.release()
+  expect(await s.waitOf(writer)).toBeLessThan(500)
 })
 
 it('a reader may read again while a writer has reserved and other readers are held back', async () => {

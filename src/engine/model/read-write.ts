@@ -293,9 +293,15 @@ function heldBy(state: KeyState, owner: string): number {
 /** Names a live reader if there is one: a waiting writer detects progress by a change of the holder. */
 function busy(state: KeyState, value: ReadWriteValue, nowMs: number): AcquireReply {
   const fields = [...value.counts.keys()]
-  const reader = value.mode === 'read' ? fields.find((field) => heldBy(state, field) > 0) : undefined
+  const readers = value.mode === 'read'
+  const reader = readers ? fields.find((field) => heldBy(state, field) > 0) : undefined
   const field = reader ?? fields[0] ?? ''
-  return { outcome: 'busy', ttlMs: ttlOf(state, nowMs), holder: ownerOf(field) }
+  return {
+    outcome: 'busy',
+    ttlMs: ttlOf(state, nowMs),
+    holder: ownerOf(field),
+    ...(readers ? { readers } : {}),
+  }
 }
 
 function held(state: KeyState, holders: ReadonlyMap<string, number>, nowMs: number): InspectReply {

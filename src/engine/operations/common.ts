@@ -96,8 +96,8 @@ export type AcquireReply =
   | GrantedReply
   | QueuedReply
   | ReservedReply
-  /** Somebody else holds it; a TTL of -1 means that the key has none. */
-  | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
+  /** Somebody else holds it; a TTL of -1 means that the key has none. `readers`: a writer found it held for reading. */
+  | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string; readonly readers?: true }
   /** A nested acquire whose owner is not there any more. */
   | { readonly outcome: 'lost' }
   /** A tombstone lies there: this owner was ended before. */

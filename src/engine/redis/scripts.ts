@@ -4430,6 +4430,7 @@ export interface WriteAcquireArgs {
 export type WriteAcquireReply =
   | { readonly outcome: 'granted' }
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
+  | { readonly outcome: 'reading'; readonly ttlMs: number; readonly holder: string }
   | { readonly outcome: 'lost' }
   | { readonly outcome: 'dead' }
   | { readonly outcome: 'foreign' }
@@ -4471,7 +4472,9 @@ local holder = mode and firstOwner(lock, true)
 if not holder then
 return -3
 end
-holder = mode == 'read' and liveReader(lock) or holder
+if mode == 'read' then
+return {2, redis.call('pttl', lock), liveReader(lock) or holder}
+end
 return {0, redis.call('pttl', lock), (string.gsub(holder, ':write$', ''))}`
 
 /**
@@ -4504,6 +4507,13 @@ return replies`,
     if (hasStatus(reply, 0, 3)) {
       return {
         outcome: 'busy',
+        ttlMs: integerAt('write/acquire', reply, 1),
+        holder: stringAt('write/acquire', reply, 2),
+      }
+    }
+    if (hasStatus(reply, 2, 3)) {
+      return {
+        outcome: 'reading',
         ttlMs: integerAt('write/acquire', reply, 1),
         holder: stringAt('write/acquire', reply, 2),
       }

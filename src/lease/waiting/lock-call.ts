@@ -11,11 +11,12 @@ import type { RetryPlan } from './look-plan.js'
 
 /** The lock was still busy at the end: what `tryAcquire` turns into null and `acquire` into an error. */
 export class Busy {
-  readonly seen: { readonly holder: string; readonly ttlMs: number } | undefined
+  /** `readers` is set if a writer found the lock held for reading. */
+  readonly seen: { readonly holder: string; readonly ttlMs: number; readonly readers?: true } | undefined
   /** When to retry; undefined means when the observed TTL runs out. */
   readonly retryPlan: RetryPlan | undefined
 
-  constructor(seen: { readonly holder: string; readonly ttlMs: number } | undefined, retryPlan?: RetryPlan) {
+  constructor(seen: Busy['seen'], retryPlan?: RetryPlan) {
     this.seen = seen
     this.retryPlan = retryPlan
   }

@@ -182,6 +182,7 @@ export class LockQueue {
   granted(leaseMs: number): void {
     this.answered()
     this.#lastHolder = this.#head?.owner
+    this.#reserver?.behindReaders(false)
     if (!this.#passing) this.#localTurns = undefined
     this.#passing = false
     this.#mustAsk = false
@@ -193,7 +194,7 @@ export class LockQueue {
     // A lock can be busy without a holder, for example when others are ahead in the engine's queue.
     if (seen !== undefined) this.found(seen)
     this.answered()
-    this.#noteHolder(seen?.holder ?? '')
+    this.#noteHolder(seen)
     const untilMs = retryPlan?.untilMs ?? seen?.ttlMs ?? -1
     this.#plan.answered(this.#setting.runtime.clock.now(), untilMs, retryPlan)
     if (untilMs >= 0 || this.#warnedOfTtl) return
@@ -305,7 +306,7 @@ export class LockQueue {
   }
 
   /** A change of the holder means that the queue was overtaken. */
-  #noteHolder(holder: string): void {
+  #noteHolder(seen: Busy['seen']): void {
     const { runtime } = this.#setting
     const { reserves } = typeOf(this.target)
     if (reserves === undefined || runtime.commands.engine.ordered === true) return
@@ -319,13 +320,15 @@ export class LockQueue {
         this.poke('poll')
       }
       this.#reserver = new Reserver({ runtime, family: reserves.family, name: this.target.name, head, retry })
-      this.#reserver.headChanged()
     }
+    const holder = seen?.holder ?? ''
     const before = this.#lastHolder
     this.#lastHolder = holder
-    if (before === undefined || before === holder) return
-    this.#reserver.progressed()
-    this.#reserver.overtaken()
+    if (before !== undefined && before !== holder) {
+      this.#reserver.progressed()
+      this.#reserver.overtaken()
+    }
+    this.#reserver.behindReaders(seen?.readers === true)
   }
 
   /** Ends the run of local turns and lets other processes go first. */

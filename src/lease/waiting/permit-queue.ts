@@ -23,6 +23,8 @@ export interface Free {
   readonly free: number
   /** The time until the next permit expires; `Infinity` if none will, undefined if not reported. */
   readonly nextMs: number | undefined
+  /** How many permits exist; undefined if not reported. */
+  readonly total?: number | undefined
   /** What was granted, if anything was. */
   readonly grant?: unknown
 }
@@ -130,10 +132,12 @@ export class PermitQueue {
   }
 
   /** Records a reply and the number of free permits that it reported. */
-  answered(waiter: Waiter, { free, nextMs, grant }: Free): void {
+  answered(waiter: Waiter, { free, total = Infinity, nextMs, grant }: Free): void {
     this.#stop(waiter)
     if (waiter === this.#head) {
-      if (grant === undefined) this.#noteRefusal(waiter, free)
+      // A request for more permits than exist would block the others in vain.
+      if (waiter.permits > total) this.#reserver?.reset()
+      else if (grant === undefined) this.#noteRefusal(waiter, free)
       this.#released = false
     }
     if (waiter === this.#untold && grant !== undefined) this.#listening.checkLink()

@@ -3,7 +3,6 @@ import { newDelivery, type Topic } from '../../engine/engine.js'
 import { ALL_PERMITS, SINGLE_ATTEMPT, type ReservationSet } from '../../engine/operations/reservation.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
-import { CAP_MS } from './look-plan.js'
 
 /** An overtaken caller reserves once it has waited this long. */
 export const STARVING_MS = 1_000
@@ -56,6 +55,7 @@ export class Reserver {
   readonly #setting: ReserverSetting
   #id: string | undefined
   #overtakenAtMs = -Infinity
+  #behindReaders = false
   /** The last command; undefined while idle. */
   #sent: { readonly operation: ReservationSet; readonly atMs: number; answered: boolean } | undefined
   /** Since when the store has confirmed the reservation as ours. */
@@ -80,6 +80,13 @@ export class Reserver {
     this.#update(this.#reservedAtMs === undefined)
   }
 
+  /** Records whether readers block a writer. It then counts as overtaken, because it cannot see new readers arrive. */
+  behindReaders(behind: boolean): void {
+    if (behind === this.#behindReaders) return
+    this.#behindReaders = behind
+    this.#update(false)
+  }
+
   /** Records that a holder has left. For a semaphore, `free` is the number of free permits. */
   progressed(free?: number): void {
     this.#stalls?.progressed(this.#setting.runtime.clock.now(), free)
@@ -94,6 +101,7 @@ export class Reserver {
   /** Ends the reservation after a failed attempt: a caller that cannot take the object must not block others. */
   reset(): void {
     this.#overtakenAtMs = -Infinity
+    this.#behindReaders = false
     this.headChanged()
   }
 
@@ -106,16 +114,13 @@ export class Reserver {
     }
     const nowMs = this.#setting.runtime.clock.now()
     const waitedMs = Math.floor(nowMs - head.startedMs)
-    const overtaken = this.#overtakenAtMs >= head.startedMs
+    const overtaken = this.#behindReaders || this.#overtakenAtMs >= head.startedMs
     if (overtaken && waitedMs >= STARVING_MS) {
       this.#refresh({ waitedMs, permits: this.#permitsFor(head, nowMs) }, nowMs, challenge)
       return
     }
     this.#end()
     if (overtaken) this.#startTimer(nowMs, STARVING_MS - waitedMs)
-    // Overlapping readers publish no release, so a writer has to check whether it is being overtaken.
-    else if (head.permits === ALL_PERMITS && 2 * waitedMs < CAP_MS)
-      this.#startTimer(nowMs, Math.max(STARVING_MS - waitedMs, waitedMs))
   }
 
   /** While it gives way, a reservation stays in place, so that a later waiter's cannot close the gap. */
@@ -192,8 +197,7 @@ export class Reserver {
   readonly #onTime = (): void => {
     this.#stopTimer()
     this.#update(false)
-    const checksReaders = this.#sent === undefined && this.#setting.head()?.permits === ALL_PERMITS
-    if (this.#reservedAtMs !== undefined || checksReaders) this.#setting.retry()
+    if (this.#reservedAtMs !== undefined) this.#setting.retry()
   }
 }
 

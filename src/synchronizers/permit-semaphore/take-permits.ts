@@ -21,8 +21,8 @@ export async function takePermits(runtime: LockRuntime, call: LockCall): Promise
 
 async function tried(runtime: LockRuntime, call: LockCall): Promise<Tried<HeldLease>> {
   const result = await tryPermits(runtime, call)
-  const { free, nextMs } = call.permitCount ?? { free: 0, nextMs: undefined }
-  return { grant: result instanceof Busy ? undefined : result, free, nextMs }
+  const count = call.permitCount ?? { free: 0, nextMs: undefined }
+  return { grant: result instanceof Busy ? undefined : result, ...count }
 }
 
 async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'again'> {

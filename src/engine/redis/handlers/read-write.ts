@@ -1,5 +1,6 @@
 import { newDelivery, type Delivery } from '../../engine.js'
 import type {
+  AcquireReply,
   ForeignReply,
   Handlers,
   HeldName,
@@ -42,11 +43,16 @@ export const readWriteCommands: Handlers<ReadWriteOperation, [ScriptRunner, Deli
   'write.acquire': ({ name, owner, count, leaseMs, waitedMs = EXEMPT }, runner, delivery) => {
     const args = { lock: name, owner, count, leaseMs, waitedMs }
     if (count > 1)
-      return runner.send(scripts.writeAcquire, { ...args, tombstone: name, reservation: name }, delivery)
+      return runner
+        .send(scripts.writeAcquire, { ...args, tombstone: name, reservation: name }, delivery)
+        .then(writeReply)
     const reservation = reservationKey('read-write', name)
     const first = { ...args, tombstone: lockTombstone(name, writerOf(owner)), reservation }
     const look = (): Promise<InspectReply> => inspectBoth(name, runner)
-    return orBusy(runner.send(scripts.writeAcquire, first, delivery), runner, { owner, look })
+    return orBusy(runner.send(scripts.writeAcquire, first, delivery).then(writeReply), runner, {
+      owner,
+      look,
+    })
   },
   'write.leave': ({ name, owner, count }, runner, delivery) =>
     runner.send(scripts.lockLeave, { lock: name, owner: writerOf(owner), count }, delivery),
@@ -63,6 +69,10 @@ export const readWriteCommands: Handlers<ReadWriteOperation, [ScriptRunner, Deli
   'write.inspect': ({ name }, runner, delivery) => inspectWriter(name, runner, delivery),
   'write.force': ({ name, owners }, runner, delivery) =>
     runner.send(scripts.writeForce, { lock: name, ...to(name, runner), owners }, delivery),
+}
+
+function writeReply(reply: scripts.WriteAcquireReply | ForeignReply): AcquireReply {
+  return reply.outcome === 'reading' ? { ...reply, outcome: 'busy', readers: true } : reply
 }
 
 function inspectReaders(name: string, runner: ScriptRunner, delivery = newDelivery()): Promise<InspectReply> {

@@ -3,6 +3,7 @@
 -- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted
 -- RETURNS 0: busy ttlMs:integer holder:string
+-- RETURNS 2: reading ttlMs:integer holder:string
 -- RETURNS -1: lost
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
@@ -49,5 +50,7 @@ local holder = mode and firstOwner(lock, true)
 if not holder then
   return -3
 end
-holder = mode == 'read' and liveReader(lock) or holder
+if mode == 'read' then
+  return {2, redis.call('pttl', lock), liveReader(lock) or holder}
+end
 return {0, redis.call('pttl', lock), (string.gsub(holder, ':write$', ''))}
