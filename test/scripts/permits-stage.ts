@@ -7,7 +7,6 @@ import { Recorder, type Step } from '../peer/snapshot.js'
 import { raw, type Raw } from '../support/raw.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 import { evaluate } from './stage.js'
-import { UNRESERVED } from './words.js'
 
 export const N = 'downloads'
 export const Z = '{downloads}:timeout'
@@ -71,7 +70,11 @@ export function acquire(
 ): Promise<Step<scripts.PermitsAcquireReply>> {
   const { nowMs = T, leaseMs = 30_000, total = -1, via } = taking
   const args = { ...on, tombstone: DEAD + String(ids[0]), nowMs, leaseMs, total, ids }
-  return run(scripts.permitsAcquire, { ...UNRESERVED, ...args }, via)
+  return run(
+    scripts.permitsAcquire,
+    { ...args, reservation: 'holdfast_request:{downloads}:reservation', waitedMs: 0 },
+    via,
+  )
 }
 
 export function release(

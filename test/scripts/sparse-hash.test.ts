@@ -64,7 +64,7 @@ test('the last of thousands of readers keeps a writer out, and both sides can be
   const holder = await left('mode', 'read')
   const terms = { lock: LOCK, tombstone: 'none', owner: OWNER, count: 1, leaseMs: 30_000 }
   expect(await reply(scripts.writeAcquire, { ...UNRESERVED, ...terms })).toEqual({
-    outcome: 'busy',
+    outcome: 'reading',
     ttlMs: -1,
     holder,
   })

@@ -22,7 +22,7 @@ export const MUTEX_CHANNEL = 'holdfast_mutex__channel:{report}'
 export const MUTEX_DEAD = `holdfast_mutex_tombstone:{report}:${OWNER}`
 
 /** The arguments of a first attempt on an object without a reservation. */
-export const UNRESERVED = { reservation: 'no-reservation', waitedMs: 0 }
+export const UNRESERVED = { reservation: 'redisson_unlock_latch:{orders:42}:reservation', waitedMs: 0 }
 
 /** What one release tells the waiters. */
 export const unlocked: Message = { channel: LOCK_CHANNEL, payload: '0' }
@@ -54,7 +54,8 @@ export const mutexes = {
   acquire(args: Partial<MutexAcquireArgs> = {}): MutexAcquireArgs {
     const { mutex = MUTEX, owner = OWNER } = args
     const tombstone = `holdfast_mutex_tombstone:{${mutex}}:${owner}`
-    return { mutex, tombstone, ...UNRESERVED, owner, leaseMs: 30_000, ...args }
+    const reservation = `holdfast_mutex_tombstone:{${mutex}}:reservation`
+    return { mutex, tombstone, reservation, waitedMs: 0, owner, leaseMs: 30_000, ...args }
   },
   release(args: Partial<MutexReleaseArgs> = {}): MutexReleaseArgs {
     const { mutex = MUTEX, owner = OWNER } = args
