@@ -17,7 +17,6 @@ interface Otherwise extends Partial<Omit<DatabaseFacts, 'settings' | 'table'>> {
 const POSTGRES = {
   pg_is_in_recovery: 'false',
   fsync: 'on',
-  synchronous_commit: 'on',
   synchronous_standby_names: '*',
 }
 /** A MySQL with a replica that each commit waits for. */
@@ -104,8 +103,8 @@ const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])
   [
     'replication-async',
     'warning',
-    { settings: { synchronous_commit: 'local' } },
-    /one replica, and synchronous_commit does not wait/,
+    { settings: { synchronous_standby_names: '' } },
+    /one replica, and synchronous_standby_names is empty/,
   ],
   [
     'replication-unmet',

@@ -8,12 +8,14 @@ import type { SqlDriver } from '../../src/engine/sql/connections/port.js'
 import { Connections } from '../../src/engine/sql/connections/connections.js'
 import { connectionsOn } from '../sql/connections.suite.js'
 import { allowed, driverOf, MYSQL } from '../sql/mysql-connections.js'
+import { MYSQL_DEFAULTS, mysqlSessionTests } from '../sql/mysql-sessions.js'
 import { startMysql } from '../support/databases/mysql.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 
 const LIMIT_MS = 5_000
 
-connectionsOn({ ...MYSQL, start: (settings) => startMysql({ settings }) })
+const shared = connectionsOn({ ...MYSQL, start: (settings) => startMysql({ settings }) })
+mysqlSessionTests(shared, MYSQL_DEFAULTS)
 
 describe('connections to MySQL', () => {
   let server: DatabaseServer

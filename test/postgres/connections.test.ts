@@ -52,9 +52,8 @@ connectionsOn({
   tableOptions: '',
   placeholder: (index) => `$${String(index)}`,
   sleep: (seconds) => `SELECT pg_sleep(${String(seconds)})`,
-  self: 'SELECT pg_backend_pid()',
   count: 'SELECT count(*) FROM pg_stat_activity WHERE usename = current_user',
-  idleLimit: { idle_session_timeout: 1_000 },
+  lockTable: ['BEGIN', 'LOCK TABLE thing IN SHARE MODE'],
   locked: { kind: 'unavailable', outcome: 'unknown' },
 })
 
@@ -117,11 +116,11 @@ describe('connections to PostgreSQL', () => {
   })
 
   it('see a serialization failure as somebody who was quicker (S15)', async () => {
-    const options = '-c default_transaction_isolation=serializable'
-    const connections = over(driverOf(new pg.Pool({ connectionString: server.url, options })))
+    const connections = over(driverOf(new pg.Pool({ connectionString: server.url })))
     await connections.run({ text: 'CREATE TABLE n (v int)', values: [] })
     await connections.run({ text: 'INSERT INTO n VALUES (0)', values: [] })
     const late = connections.transaction(async (run) => {
+      await run('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE', [])
       await run('SELECT v FROM n', [])
       await connections.run({ text: 'UPDATE n SET v = 1', values: [] })
       await run('UPDATE n SET v = 2', [])

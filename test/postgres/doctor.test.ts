@@ -158,10 +158,14 @@ describe('row-level security', () => {
   })
 })
 
-test.each(['fsync', 'synchronous_commit'])('%s = off is found', async (setting) => {
-  const report = await having(setting, 'off', () => ask())
+test('synchronous_commit = off is not reported, because Holdfast overrides it', async () => {
+  expect(found(await having('synchronous_commit', 'off', () => ask()))).toEqual(WELL)
+})
+
+test('fsync = off is found', async () => {
+  const report = await having('fsync', 'off', () => ask())
   expect(found(report)).toEqual(['commit-not-durable (warning)', ...WELL])
-  expect(said(report, 'commit-not-durable')).toContain(`${setting} is off`)
+  expect(said(report, 'commit-not-durable')).toContain('fsync is off')
 })
 
 test('an unlogged table is found', async () => {

@@ -24,12 +24,10 @@ export interface Database {
   /** For the value of this number. */
   readonly placeholder: (index: number) => string
   readonly sleep: (seconds: number) => string
-  /** The number of the connection that runs it. */
-  readonly self: string
   /** How many are connected with this user, the one who asks included. */
   readonly count: string
-  /** A setting by which the server ends connections that are idle for a second, if it has one. */
-  readonly idleLimit: Readonly<Record<string, number>> | undefined
+  /** Blocks writes to the table `thing` until the connection ends. */
+  readonly lockTable: readonly string[]
   /** For a row that somebody else has locked. */
   readonly locked: { readonly kind: string; readonly outcome: string }
 }
@@ -48,9 +46,12 @@ const PATIENCE_MS = 2_500
 /** Longer than a server takes to start on a busy computer. */
 const LONG_MS = 30_000
 
-/** Declares the tests. */
-export function connectionsOn(database: Database): void {
-  const { clients, placeholder, sleep, self, count } = database
+/** Counts the sockets that keep the process alive. */
+const sockets = () => process.getActiveResourcesInfo().filter((type) => type === 'TCPSocketWrap').length
+
+/** Declares the tests. Returns a getter of their server, which later tests of the file may use. */
+export function connectionsOn(database: Database): () => DatabaseServer {
+  const { clients, placeholder, sleep, count } = database
   const ends: (() => Promise<unknown>)[] = []
   const open = async (
     name: string,
@@ -138,7 +139,6 @@ export function connectionsOn(database: Database): void {
 
     it('lets the process end while nothing is asked, also over a connection that was never used', async () => {
       const client = await clients[name]?.(server.url)
-      const sockets = () => process.getActiveResourcesInfo().filter((type) => type === 'TCPSocketWrap').length
       const before = sockets()
       const connection = await client?.driver.connect()
       expect(sockets()).toBeLessThanOrEqual(before)
@@ -283,17 +283,39 @@ export function connectionsOn(database: Database): void {
     )
   })
 
-  const { idleLimit } = database
-  if (idleLimit !== undefined)
-    it('does not mind that the server ends idle connections (S5)', async () => {
-      await using strict = await database.start(idleLimit)
-      const connections = await open(usual, strict.url)
-      const first = await ask(connections, self)
-      await eventually(() => !connections.connected, 'the server has ended it')
-      const second = await ask(connections, self)
-      expect(second.rows).not.toEqual(first.rows)
-      for (const end of ends.splice(0)) await end()
-    })
+  const [last = ''] = Object.keys(clients).slice(-1)
+
+  it.each([usual, last])(
+    'over %s keeps no socket after close() although the server is silent',
+    async (name) => {
+      const running = await open(name, server.url, { patienceMs: LONG_MS })
+      // No handshake may time out by itself before the test gives up.
+      const connecting = await open(name, server.url, { patienceMs: 10 * LONG_MS })
+      await ask(running, 'SELECT 1')
+      const before = sockets()
+      server.pause()
+      try {
+        const calls = Promise.allSettled([ask(running, 'SELECT 1'), ask(connecting, 'SELECT 1')])
+        await eventually(() => sockets() >= before + 2, 'both are under way')
+        running.reopen()
+        await Promise.all([running.close(), connecting.close(), calls])
+        await eventually(() => sockets() <= before, 'no socket keeps the process alive')
+      } finally {
+        server.resume()
+      }
+    },
+  )
+
+  it('leaves no thread behind that waits for a locked table, as during a backup', async () => {
+    const connections = await open(usual, server.url)
+    const [backup, watcher] = [await other(server.url), await other(server.url)]
+    const connected = async () => Number((await watcher.query(count))[0]?.[0])
+    const before = await connected()
+    for (const statement of database.lockTable) await backup.query(statement)
+    await expect(ask(connections, 'UPDATE thing SET number = 6')).rejects.toMatchObject(database.locked)
+    await connections.close()
+    await eventually(async () => (await connected()) <= before, 'the thread has ended')
+  })
 
   it('says so if the server refuses who comes', async () => {
     const refused = { kind: 'refused', outcome: 'not-applied' }
@@ -303,4 +325,6 @@ export function connectionsOn(database: Database): void {
       await expect(ask(connections, 'SELECT 1')).rejects.toMatchObject(refused)
     }
   })
+
+  return () => server
 }

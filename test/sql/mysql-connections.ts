@@ -73,9 +73,7 @@ export const MYSQL: Omit<Database, 'start'> = {
   tableOptions: ' CHARACTER SET utf8mb4',
   placeholder: () => '?',
   sleep: (seconds) => `SELECT SLEEP(${String(seconds)})`,
-  self: 'SELECT CONNECTION_ID()',
   count: "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'holdfast'",
-  // Each session has a limit of our own, which is longer than we keep a connection idle.
-  idleLimit: undefined,
+  lockTable: ['LOCK TABLES thing READ LOCAL'],
   locked: { kind: 'unavailable', outcome: 'not-applied' },
 }

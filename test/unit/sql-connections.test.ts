@@ -242,8 +242,8 @@ describe('a server that cannot be reached', () => {
     expect(back).toHaveBeenCalledOnce()
   })
 
-  it('is not tried again if it refuses who comes', async () => {
-    driver.refusal = Object.assign(new Error('password'), { code: '28P01', severity: 'FATAL' })
+  it.each(['28P01', 'XX000'])('is not tried again if it refuses the login with %s', async (code) => {
+    driver.refusal = Object.assign(new Error('password'), { code, severity: 'FATAL' })
     const waiting = ask('one')
     await clock.advance(0)
     expect(waiting.end).toMatchObject({ kind: 'refused', outcome: 'not-applied' })
@@ -261,6 +261,74 @@ describe('a server that cannot be reached', () => {
     expect(stale.end).toMatchObject({ kind: 'unavailable', outcome: 'not-applied' })
     ask('next')
     await clock.advance(0)
+    expect(driver.made.map(({ isOpen }) => isOpen)).toEqual([false, true])
+  })
+})
+
+describe('while a lease is renewed', () => {
+  let isRenewed: boolean
+  beforeEach(async () => {
+    isRenewed = true
+    connections.stayConnectedWhile(() => isRenewed)
+    for (const text of ['a', 'b', 'c']) ask(text)
+    await clock.advance(0)
+  })
+
+  it('one idle connection stays open and is pinged, and closes afterwards', async () => {
+    await clock.advance(30_000)
+    expect([driver.made.length, driver.open.length]).toEqual([3, 1])
+    expect(driver.open[0]?.asked.filter(({ text }) => text === 'SELECT 1')).toHaveLength(3)
+    isRenewed = false
+    await clock.advance(10_000)
+    expect([driver.open.length, clock.pendingTimers]).toEqual([0, 0])
+  })
+
+  it('an expired connection stays in use until the server admits its replacement', async () => {
+    driver.refusal = Object.assign(new Error('too many clients'), { code: '53300', severity: 'FATAL' })
+    await clock.advance(120_000)
+    const [kept] = driver.open
+    const renewal = ask('renew')
+    await clock.advance(0)
+    expect([renewal.end, connections.connected]).toEqual(['answered', true])
+    driver.refusal = undefined
+    await clock.advance(5_000)
+    expect([kept?.isOpen, driver.made.length, driver.open.length]).toEqual([false, 4, 1])
+  })
+
+  it('a connection that the server closes is reopened, but not in a loop', async () => {
+    await clock.advance(10_000)
+    for (const expected of [1, 0]) {
+      driver.open[0]?.destroy()
+      await clock.advance(0)
+      expect(driver.open).toHaveLength(expected)
+    }
+  })
+})
+
+describe('the lifetime of a connection', () => {
+  it.each([
+    [undefined, 60_000],
+    [3_600_000, 60_000],
+    [2_000, 2_000],
+    [1, 1_000],
+  ])("is, with %s ms in the user's pool, %s ms", async (poolMs, expectedMs) => {
+    Object.assign(driver, { poolLifetimeMs: () => poolMs })
+    while (clock.now() < expectedMs) {
+      expect(driver.made[0]?.isOpen).not.toBe(false)
+      ask('busy')
+      await clock.advance(500)
+    }
+    expect(driver.made.map(({ isOpen }) => isOpen)).toEqual([false])
+  })
+
+  it('does not interrupt a statement, after which the replacement takes over', async () => {
+    Object.assign(driver, { poolLifetimeMs: () => 2_000 })
+    connections = new Connections(driver, { most: 1, patienceMs: PATIENCE_MS, clock })
+    const running = ask('later')
+    await clock.advance(2_000)
+    driver.made[0]?.asked[0]?.answer()
+    await clock.advance(0)
+    expect(running.end).toBe('answered')
     expect(driver.made.map(({ isOpen }) => isOpen)).toEqual([false, true])
   })
 })

@@ -22,15 +22,25 @@ function judged(error: unknown, dialect: Dialect, harmless = false): string {
 const postgres: Readonly<Record<string, readonly string[]>> = {
   'SqlConflict quicker': ['40001', '40P01', '23505', '42P07', '42710'],
   'SqlConflict no-table': ['42P01'],
-  'EngineError unavailable not-applied': ['25006', '57P01', '57P02', '57P03', '53300', '55P03', '57014'],
-  'EngineError unavailable unknown': ['08006', '08P01', '40003'],
-  'EngineError refused not-applied': ['42501', '28P01', '28000', '3D000', '42601', 'XX000'],
+  'EngineError unavailable not-applied': ['25006', '57P03', '53300', '55P03', '57014'],
+  'EngineError unavailable unknown': [
+    '08006',
+    '08P01',
+    '40003',
+    '57P01',
+    '57P02',
+    '25P04',
+    '53100',
+    '58030',
+    'XX000',
+  ],
+  'EngineError refused not-applied': ['42501', '28P01', '28000', '3D000', '42601'],
 }
 const mysql: Readonly<Record<string, readonly number[]>> = {
   'SqlConflict quicker': [1213, 1062, 3101, 1020],
   'SqlConflict no-table': [1146],
-  'EngineError unavailable not-applied': [1290, 1836, 1040, 1053, 1205, 1927, 4031, 1047],
-  'EngineError unavailable unknown': [1180, 2013],
+  'EngineError unavailable not-applied': [1290, 1836, 1040, 1205, 4031, 1047],
+  'EngineError unavailable unknown': [1180, 2013, 1053, 1317, 1927, 1021, 1598, 3100],
   'EngineError refused not-applied': [1044, 1045, 1142, 1049, 1064],
 }
 

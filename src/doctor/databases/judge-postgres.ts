@@ -35,29 +35,16 @@ function judgeWrites(settings: Fields, find: Find): readonly Finding[] {
   ]
 }
 
+/** `synchronous_commit` is not judged, because Holdfast turns it on for its own statements. */
 function judgeCommits(settings: Fields, find: Find): readonly Finding[] {
-  const isOff = (name: string): boolean => settings.get(name) === 'off'
+  if (settings.get('fsync') !== 'off') return []
   return [
-    ...(isOff('fsync')
-      ? [
-          find('warning', 'commit-not-durable', {
-            what: 'fsync is off.',
-            consequence:
-              'when the machine fails, the database may be damaged, and locks that were granted are forgotten: others get the same ones.',
-            remedy: 'set fsync = on.',
-          }),
-        ]
-      : []),
-    ...(isOff('synchronous_commit')
-      ? [
-          find('warning', 'commit-not-durable', {
-            what: 'synchronous_commit is off.',
-            consequence:
-              'when the database crashes, what was granted in the last half second or so is forgotten: others get the same locks.',
-            remedy: 'ALTER ROLE … SET synchronous_commit = on, for the user who takes locks.',
-          }),
-        ]
-      : []),
+    find('warning', 'commit-not-durable', {
+      what: 'fsync is off.',
+      consequence:
+        'when the machine fails, the database may be damaged, and locks that were granted are forgotten: others get the same ones.',
+      remedy: 'set fsync = on.',
+    }),
   ]
 }
 
@@ -67,17 +54,10 @@ function judgeStandbys(
   find: Find,
 ): readonly Finding[] {
   const names = settings.get('synchronous_standby_names') ?? ''
-  const waits = !['off', 'local'].includes(settings.get('synchronous_commit') ?? 'on')
-  if (names === '' || !waits) {
+  if (names === '') {
     if (count === 0) return [noReplica(find)]
-    const what =
-      names === '' ? 'synchronous_standby_names is empty' : 'synchronous_commit does not wait for them'
-    return [
-      asyncReplication(
-        { count, what, remedy: 'set synchronous_standby_names, and synchronous_commit = on' },
-        find,
-      ),
-    ]
+    const what = 'synchronous_standby_names is empty'
+    return [asyncReplication({ count, what, remedy: 'set synchronous_standby_names' }, find)]
   }
   const wanted = wantedStandbys(names)
   if (inStep >= wanted) return []

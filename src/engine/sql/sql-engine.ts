@@ -116,6 +116,10 @@ export class SqlEngine implements Engine {
     this.#connections.reopen()
   }
 
+  stayConnectedWhile(isNeeded: () => boolean): void {
+    this.#connections.stayConnectedWhile(isNeeded)
+  }
+
   onLinkChange(listener: () => void): () => void {
     return this.#connections.onLinkChange(listener)
   }

@@ -75,7 +75,8 @@ export function linkFaults(brand: Brand): void {
       process.on('uncaughtException', note)
       const { cable, url } = await scene.cable()
       const holdfast = scene.holdfast({}, url)
-      const lease = await holdfast.lock('S5').acquire()
+      // A renewed lease would reconnect at once, and the release would not meet an empty pool.
+      const lease = await holdfast.lock('S5').acquire({ leaseTime: 600_000 })
       await brand.endOthers(await scene.console())
       await eventually(() => cable.open === 0, 'they have ended')
       await lease.release()

@@ -1,7 +1,7 @@
 import { connect, type Socket } from 'node:net'
 import type { MysqlAddress } from '../../../address/sql.js'
-import { MYSQL_SESSION } from './mysql-session.js'
-import { OwnConnection } from './own-connection.js'
+import { configureSession, rejectingLateReplies } from './mysql-session.js'
+import { OwnConnection, type Opening } from './own-connection.js'
 import type { SqlAnswer, SqlConnection, SqlDriver } from '../connections/port.js'
 import { OPENING_MS, type Unknown, written } from './shape.js'
 import { hasMethods } from '../../../has-methods.js'
@@ -37,10 +37,11 @@ export function mariadbDriver(
     name: 'mariadb',
     dialect: 'mysql',
     address: written('mysql', address),
-    connect: async (limitMs = OPENING_MS) => {
+    connect: async (limitMs = OPENING_MS, signal) => {
       const given = settings()
       const socket = host.startsWith('/') ? connect(host) : connect({ host, port, noDelay: true })
-      return open(library.createConnection({ ...given, ...oursOver(socket, limitMs) }), socket, limitMs)
+      const connecting = library.createConnection({ ...given, ...oursOver(socket, limitMs) })
+      return open(connecting, socket, { limitMs, signal })
     },
   }
 }
@@ -62,18 +63,26 @@ function oursOver(socket: Socket, limitMs: number): object {
   }
 }
 
-async function open(opening: Promise<Connection>, socket: Socket, limitMs: number): Promise<SqlConnection> {
+async function open(
+  connecting: Promise<Connection>,
+  socket: Socket,
+  opening: Opening,
+): Promise<SqlConnection> {
+  const { limitMs } = opening
   const connection = new OwnConnection({
-    send: async (sql, values) => answerOf(await (await opening).query({ sql }, values)),
-    quit: async () => (await opening).end(),
+    send: rejectingLateReplies(
+      async (sql, values) => answerOf(await (await connecting).query({ sql }, values)),
+      limitMs,
+    ),
+    quit: async () => (await connecting).end(),
     cut: () => socket.destroy(),
     keepAlive: (on) => (on ? socket.ref() : socket.unref()),
   })
-  const ready = opening.then((line) => {
+  const ready = connecting.then((line) => {
     for (const event of ['error', 'end'] as const) line.on(event, (error) => connection.over(error))
-    return connection.run(MYSQL_SESSION, [])
+    return configureSession(connection, limitMs)
   })
-  return connection.opened(limitMs, ready)
+  return connection.opened(ready, opening)
 }
 
 function answerOf(answer: unknown): SqlAnswer {

@@ -1,5 +1,5 @@
-import { MYSQL_SESSION } from './mysql-session.js'
-import { OwnConnection } from './own-connection.js'
+import { configureSession, rejectingLateReplies } from './mysql-session.js'
+import { OwnConnection, type Opening } from './own-connection.js'
 import { PACKAGES } from './packages.js'
 import type { SqlAnswer, SqlConnection, SqlDriver, SqlValue } from '../connections/port.js'
 import { isObject, OPENING_MS, type Unknown, word, written } from './shape.js'
@@ -71,7 +71,7 @@ export function mysql2Driver(library: () => Promise<Mysql2Module>, settings: Unk
       port: word(port),
       database: word(database),
     }),
-    connect: async (limitMs = OPENING_MS) => open(await library(), settings, limitMs),
+    connect: async (limitMs = OPENING_MS, signal) => open(await library(), settings, { limitMs, signal }),
   }
 }
 
@@ -81,12 +81,13 @@ async function installed(): Promise<Mysql2Module> {
   return library as Mysql2Module
 }
 
-function open(library: Mysql2Module, settings: Unknown, limitMs: number): Promise<SqlConnection> {
+function open(library: Mysql2Module, settings: Unknown, opening: Opening): Promise<SqlConnection> {
+  const { limitMs } = opening
   const taken = TAKEN.filter((name) => settings[name] !== undefined)
   const own: Unknown = Object.fromEntries(taken.map((name) => [name, settings[name]]))
   const line = library.createConnection({ ...own, trace: false })
   const connection = new OwnConnection({
-    send: (text, values) => send(line, text, values),
+    send: rejectingLateReplies((text, values) => send(line, text, values), limitMs),
     quit: () => new Promise<void>((resolve) => line.end(resolve)),
     cut: () => line.stream.destroy(),
     keepAlive: (on) => (on ? line.stream.ref() : line.stream.unref()),
@@ -96,8 +97,8 @@ function open(library: Mysql2Module, settings: Unknown, limitMs: number): Promis
     line.connect((error) => (error ? reject(error) : resolve())),
   )
   return connection.opened(
-    limitMs,
-    ready.then(() => connection.run(MYSQL_SESSION, [])),
+    ready.then(() => configureSession(connection, limitMs)),
+    opening,
   )
 }
 

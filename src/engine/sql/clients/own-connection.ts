@@ -6,16 +6,33 @@ export interface RawConnection {
   send(text: string, values: readonly SqlValue[]): Promise<SqlAnswer>
   /** Says goodbye, when nothing is under way. */
   quit(): Promise<unknown>
-  /** Asks the server to give up what is under way, where it would not notice by itself that nobody is there any more. */
+  /** Asks the server to cancel the running statement, which would otherwise outlive the connection. */
   cancel?(): Promise<unknown>
-  /** Cuts the link, also one that is only being made. */
+  /** Destroys the connection, even during its handshake, and that of a cancel request. */
   cut(): void
   /** Whether the link keeps the process alive. */
   keepAlive(on: boolean): void
 }
 
-/** A server that does not hear us any more is not waited for. */
-const GOODBYE_MS = 1_000
+/** How long a goodbye or a cancel request may take. */
+export const GOODBYE_MS = 1_000
+
+/** The server gives up a statement this much later than the client. */
+export const SERVER_MARGIN_MS = 1_000
+
+/** The largest time limit that every server accepts. */
+const MAX_SERVER_LIMIT_MS = 2 ** 31 - 1
+
+/** The server's time limit for a statement whose reply the client awaits for `limitMs`. */
+export function serverLimitMs(limitMs: number): number {
+  return Math.min(Math.ceil(limitMs) + SERVER_MARGIN_MS, MAX_SERVER_LIMIT_MS)
+}
+
+/** The arguments of `SqlDriver.connect`. */
+export interface Opening {
+  readonly limitMs: number
+  readonly signal: AbortSignal | undefined
+}
 
 /** What the connections of all libraries have in common. */
 export class OwnConnection implements SqlConnection {
@@ -23,6 +40,7 @@ export class OwnConnection implements SqlConnection {
   readonly #pending = new Set<(error: unknown) => void>()
   readonly #listeners: (() => void)[] = []
   #closed = false
+  #cancelling = false
   /** Answers come in the order of the statements. */
   #last: Promise<unknown> = Promise.resolve()
 
@@ -68,7 +86,10 @@ export class OwnConnection implements SqlConnection {
   }
 
   destroy(): void {
+    // A second call must not cut the cancel request short.
+    if (this.#cancelling) return
     const cancelled = this.#pending.size > 0 && !this.#closed ? this.#line.cancel?.() : undefined
+    this.#cancelling = cancelled !== undefined
     this.over()
     if (cancelled === undefined) this.#line.cut()
     else void this.#cutAfter(cancelled)
@@ -80,15 +101,23 @@ export class OwnConnection implements SqlConnection {
     this.#line.cut()
   }
 
-  /** For the adapter: cuts a link that is not there in time, or not as it should be. */
-  async opened(limitMs: number, opening: Promise<unknown>): Promise<this> {
+  /** For the adapter: awaits the handshake, and destroys the connection if that fails, times out or is aborted. */
+  async opened(handshake: Promise<unknown>, { limitMs, signal }: Opening): Promise<this> {
+    let abort = (): void => undefined
+    const aborted = new Promise<never>((_resolve, reject) => {
+      abort = () => reject(new Error('The connection is no longer needed'))
+    })
+    if (signal?.aborted) abort()
+    signal?.addEventListener('abort', abort)
     try {
-      await within(limitMs, opening, false)
+      await within(limitMs, Promise.race([handshake, aborted]), false)
       if (this.#pending.size === 0) this.#line.keepAlive(false)
       return this
     } catch (error) {
       this.destroy()
       throw error
+    } finally {
+      signal?.removeEventListener('abort', abort)
     }
   }
 }

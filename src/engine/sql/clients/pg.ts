@@ -1,8 +1,9 @@
 import { Socket } from 'node:net'
-import { OwnConnection, type RawConnection } from './own-connection.js'
+import { OwnConnection, type Opening } from './own-connection.js'
 import { PreparedStatements } from './pg-statements.js'
-import type { SqlAnswer, SqlConnection, SqlDriver, SqlValue } from '../connections/port.js'
-import { isObject, OPENING_MS, type Unknown, word, written } from './shape.js'
+import type { SqlAnswer, SqlDriver, SqlValue } from '../connections/port.js'
+import { PostgresSession, type Notice, type PostgresWire } from './postgres-session.js'
+import { isObject, limitInMs, OPENING_MS, type Unknown, word, written } from './shape.js'
 import { hasMethods } from '../../../has-methods.js'
 import { fieldOf } from '../../../sql-query.js'
 
@@ -10,6 +11,7 @@ import { fieldOf } from '../../../sql-query.js'
 interface Client {
   on(event: 'error' | 'end', listener: (error?: unknown) => void): unknown
   on(event: 'notification', listener: (message: { channel: string; payload?: string }) => void): unknown
+  on(event: 'notice', listener: (notice: Notice) => void): unknown
   connect(): Promise<unknown>
   query(query: object): Promise<{ readonly rows: unknown[][]; readonly rowCount: number | null }>
   end(): Promise<void>
@@ -81,28 +83,16 @@ export function pgDriver(Client: ClientClass, settings: Unknown): SqlDriver {
     name: 'pg',
     dialect: 'postgres',
     address: addressOf(settings),
-    connect: (limitMs = OPENING_MS) => open(Client, settings, { limitMs, statements }),
+    poolLifetimeMs: () => limitInMs(settings['maxLifetimeSeconds']),
+    connect: (limitMs = OPENING_MS, signal) => {
+      // A pool hides its password from the spread operator.
+      const make = (): Client => new Client({ ...settings, password: settings['password'], ...OURS })
+      return new PgConnection(make, statements).open({ limitMs, signal })
+    },
   }
 }
 
-interface Opening {
-  readonly limitMs: number
-  readonly statements: PreparedStatements
-}
-
-function open(
-  Client: ClientClass,
-  settings: Unknown,
-  { limitMs, statements }: Opening,
-): Promise<SqlConnection> {
-  // The password of a pool is hidden from those who copy its settings.
-  const make = (): Client => new Client({ ...settings, password: settings['password'], ...OURS })
-  const client = make()
-  const connection = new PgConnection(client, make, statements)
-  return connection.opened(limitMs, client.connect())
-}
-
-/** A statement that waits for a locked row keeps its place on the server, also when its client is gone. */
+/** A statement that waits for a locked row or a standby keeps its backend, even after its client has gone. */
 function cancel({ processID, secretKey }: Client, messenger: Client): Promise<void> {
   const query = {}
   const { connection } = messenger
@@ -114,18 +104,31 @@ function cancel({ processID, secretKey }: Client, messenger: Client): Promise<vo
 
 class PgConnection extends OwnConnection {
   readonly #client: Client
+  readonly #session: PostgresSession
 
-  constructor(client: Client, another: () => Client, statements: PreparedStatements) {
+  constructor(make: () => Client, statements: PreparedStatements) {
+    const client = make()
     if (!isObject(client.connection)) throw new TypeError(NATIVE)
+    const session = new PostgresSession(wireOf(client, statements))
+    let messenger: Client | undefined
     super({
-      send: senderOf(client, statements),
+      send: session.send,
       quit: () => client.end(),
-      cancel: () => cancel(client, another()),
-      cut: () => client.connection.stream.destroy(),
+      cancel: () => cancel(client, (messenger = make())),
+      cut: () => {
+        for (const each of [client, messenger]) each?.connection.stream.destroy()
+      },
       keepAlive: (on) => (on ? client.ref() : client.unref()),
     })
     this.#client = client
+    this.#session = session
+    client.on('notice', session.onNotice)
     for (const event of ['error', 'end'] as const) client.on(event, (error) => this.over(error))
+  }
+
+  open(opening: Opening): Promise<this> {
+    const ready = this.#client.connect().then(() => this.#session.configure(opening.limitMs))
+    return this.opened(ready, opening)
   }
 
   onMessage(listener: (channel: string, payload: string) => void): void {
@@ -133,9 +136,8 @@ class PgConnection extends OwnConnection {
   }
 }
 
-/** Planning takes the server longer than all the rest of a statement, so it is done once for each connection, where that holds. */
-function senderOf(client: Client, statements: PreparedStatements): RawConnection['send'] {
-  let inTransaction = false
+/** Prepares statements where it can, because planning takes the server longer than executing them. */
+function wireOf(client: Client, statements: PreparedStatements): PostgresWire {
   const send = async (text: string, values: readonly SqlValue[], name?: string): Promise<SqlAnswer> => {
     const { rows, rowCount } = await client.query({
       ...{ name, text, values, rowMode: 'array', queryMode: 'extended' },
@@ -143,17 +145,19 @@ function senderOf(client: Client, statements: PreparedStatements): RawConnection
     })
     return { rows, count: rowCount ?? 0 }
   }
-  return async (text, values) => {
-    // One that fails would end the whole transaction.
-    const name = inTransaction || values.length === 0 ? undefined : statements.nameOf(text)
-    if (text === 'BEGIN') inTransaction = true
-    else if (text === 'COMMIT' || text === 'ROLLBACK') inTransaction = false
-    try {
-      return await send(text, values, name)
-    } catch (error) {
-      if (name === undefined || !statements.areLost(error)) throw error
-      return send(text, values)
-    }
+  return {
+    send: async (text, values, inTransaction) => {
+      // A prepared statement that the server lacks would abort the whole transaction.
+      const name = inTransaction || values.length === 0 ? undefined : statements.nameOf(text)
+      try {
+        return await send(text, values, name)
+      } catch (error) {
+        if (name === undefined || !statements.areLost(error)) throw error
+        return send(text, values)
+      }
+    },
+    sendScript: (text) => client.query({ text }),
+    processId: () => client.processID,
   }
 }
 

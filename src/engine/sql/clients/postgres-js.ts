@@ -1,7 +1,8 @@
-import { OwnConnection } from './own-connection.js'
+import { GOODBYE_MS, OwnConnection, type Opening } from './own-connection.js'
 import { PACKAGES } from './packages.js'
 import type { SqlAnswer, SqlDriver, SqlValue } from '../connections/port.js'
-import { isObject, OPENING_MS, type Unknown, type Whereabouts, word, written } from './shape.js'
+import { PostgresSession } from './postgres-session.js'
+import { isObject, limitInMs, OPENING_MS, type Unknown, type Whereabouts, word, written } from './shape.js'
 import { hasMethods } from '../../../has-methods.js'
 
 type Rows = readonly unknown[][] & { readonly count: number | null }
@@ -9,6 +10,8 @@ type Rows = readonly unknown[][] & { readonly count: number | null }
 interface Query {
   values(): Promise<Rows>
   cancel(): Promise<unknown>
+  /** The backend's key data, once the query is sent. */
+  readonly state?: { readonly pid: number } | null
   /** Once it is sent. The library itself lets the process end only where a connection is not reserved. */
   readonly connection?: { unref?(): void }
 }
@@ -41,7 +44,7 @@ const TAKEN = [
 /** One connection, that never ends by itself, for statements without names. The socket lets the process end. */
 const OURS = {
   ...{ max: 1, idle_timeout: 0, max_lifetime: 0, unref_sockets: true, query_timeout: 0, queue_timeout: 0 },
-  ...{ prepare: false, fetch_types: false, onnotice: false },
+  ...{ prepare: false, fetch_types: false, cancel_timeout: GOODBYE_MS / 1_000 },
 }
 
 const OLD =
@@ -60,10 +63,14 @@ export function postgresDriverOf(client: Unknown): SqlDriver | undefined {
   const taken: Unknown = Object.fromEntries(TAKEN.map((name) => [name, options[name]]))
   const { path, host, port, database } = options
   const whereabouts = { host: first(path) ?? first(host), port: first(port), database: first(database) }
-  return postgresDriver(whereabouts, async () => {
+  const driver = postgresDriver(whereabouts, async () => {
     const library = await installed()
     return (ours) => library.default({ ...taken, ...ours })
   })
+  const lifetime = options['max_lifetime']
+  const poolLifetimeMs = (): number | undefined =>
+    limitInMs(typeof lifetime === 'function' ? Reflect.apply(lifetime, options, []) : lifetime)
+  return { ...driver, poolLifetimeMs }
 }
 
 /** A driver for where `make` connects to. */
@@ -72,7 +79,8 @@ export function postgresDriver(whereabouts: Whereabouts, make: () => Promise<Mak
     name: 'postgres',
     dialect: 'postgres',
     address: written('postgres', whereabouts),
-    connect: async (limitMs = OPENING_MS) => new PostgresJsConnection(await make()).ready(limitMs),
+    connect: async (limitMs = OPENING_MS, signal) =>
+      new PostgresJsConnection(await make()).open({ limitMs, signal }),
   }
 }
 
@@ -88,35 +96,42 @@ function first(value: unknown): string | undefined {
 }
 
 class PostgresJsConnection extends OwnConnection {
-  readonly #reserved: Promise<Reserved>
+  readonly #session: PostgresSession
   readonly #listeners: ((channel: string, payload: string) => void)[] = []
 
   constructor(make: Make) {
     let last: Query | undefined
+    const query = async (text: string, values: readonly SqlValue[], simple: boolean): Promise<Rows> => {
+      last = (await reserved).unsafe(text, values, { simple })
+      return last.values()
+    }
+    const session = new PostgresSession({
+      send: async (text, values) => answerOf(await query(text, values, false)),
+      sendScript: (text) => query(text, [], true),
+      processId: () => last?.state?.pid,
+    })
     const sql = make({
       ...OURS,
+      onnotice: session.onNotice,
       onclose: (_id: number, error: unknown) => this.over(error),
       onnotify: (channel: string, payload: string) => {
         for (const listener of this.#listeners) listener(channel, payload)
       },
     })
+    const reserved = sql.reserve()
     const end = (): Promise<void> => sql.end({ timeout: 0 })
     super({
-      send: async (text, values) => {
-        last = (await this.#reserved).unsafe(text, values, { simple: false })
-        return answerOf(await last.values())
-      },
+      send: session.send,
       quit: end,
       cancel: () => last?.cancel() ?? end(),
       cut: () => void end(),
       keepAlive: (on) => on || last?.connection?.unref?.(),
     })
-    this.#reserved = sql.reserve()
+    this.#session = session
   }
 
-  ready(limitMs: number): Promise<this> {
-    // After a statement it keeps no process alive.
-    return this.opened(limitMs, this.run('SELECT 1', []))
+  open(opening: Opening): Promise<this> {
+    return this.opened(this.#session.configure(opening.limitMs), opening)
   }
 
   onMessage(listener: (channel: string, payload: string) => void): void {

@@ -14,6 +14,12 @@ export function word(value: unknown): string | undefined {
   return typeof value === 'number' || (typeof value === 'string' && value !== '') ? String(value) : undefined
 }
 
+/** Converts a pool's setting in seconds; undefined unless it is positive, since pools take 0 for no limit. */
+export function limitInMs(seconds: unknown): number | undefined {
+  const ms = Number(seconds) * 1_000
+  return ms > 0 ? ms : undefined
+}
+
 /** Where a server is, as far as it is said. */
 export interface Whereabouts {
   readonly host?: string | undefined

@@ -1,6 +1,12 @@
 import type { Clock } from '../../../clock.js'
 import type { Delivery } from '../../engine.js'
-import type { SqlAnswer, SqlConnection, SqlDriver, SqlValue } from './port.js'
+import {
+  IDLE_IN_TRANSACTION_MS,
+  type SqlAnswer,
+  type SqlConnection,
+  type SqlDriver,
+  type SqlValue,
+} from './port.js'
 import { ConnectionPool } from './connection-pool.js'
 import { abandoned } from './connection-queue.js'
 import { isUsableAfter, toEngineError } from './errors.js'
@@ -29,11 +35,8 @@ export interface ConnectionLimits {
 /** Runs a statement within a transaction. */
 export type RunInside = (text: string, values: readonly SqlValue[]) => Promise<SqlAnswer>
 
-/**
- * If the link dies now, the server hears of it after hours, and keeps the rows locked until then. MySQL is told once per connection,
- * which PostgreSQL cannot be: a pooler would pass it on to others.
- */
-const ENDS_IF_SILENT = 'SET LOCAL idle_in_transaction_session_timeout = 5000'
+/** Set per transaction, because a pooler would pass a session's setting on to other clients. MySQL has `wait_timeout`. */
+const ENDS_IF_SILENT = `SET LOCAL idle_in_transaction_session_timeout = ${String(IDLE_IN_TRANSACTION_MS)}`
 
 interface Question {
   readonly text: string
@@ -51,7 +54,9 @@ export class Connections {
   readonly #limits: ConnectionLimits
 
   constructor(driver: SqlDriver, limits: ConnectionLimits) {
-    this.#pool = new ConnectionPool(driver, limits)
+    this.#pool = new ConnectionPool(driver, limits, (connection) =>
+      this.#ask(connection, { text: 'SELECT 1', values: [] }),
+    )
     this.#dialect = driver.dialect
     this.#limits = limits
   }
@@ -105,6 +110,11 @@ export class Connections {
   /** Calls back when a connection is back after all were lost. Returns how to stop. */
   onLinkChange(listener: () => void): () => void {
     return this.#pool.onLinkChange(listener)
+  }
+
+  /** Keeps one connection open whenever `isNeeded` returns true, because a full server would not give it back. */
+  stayConnectedWhile(isNeeded: () => boolean): void {
+    this.#pool.stayConnectedWhile(isNeeded)
   }
 
   /** Answers went missing: opens connections anew. */

@@ -26,16 +26,21 @@ const POSTGRES: Readonly<Record<string, Meaning>> = {
   '42710': 'quicker', // duplicate_object
   '42P01': 'no-table', // undefined_table
   '25006': 'elsewhere', // read_only_sql_transaction
-  '57P': 'elsewhere', // shut down, crashed, starting, database dropped, idle for too long
+  '57P': 'elsewhere', // starting, database dropped, idle for too long
   '57014': 'unavailable', // query_canceled
   '55P03': 'unavailable', // lock_not_available
-  '53': 'unavailable', // too many connections, disk or memory full
-  '58': 'unavailable', // errors of the system
+  '53': 'unavailable', // too many connections, out of memory
   '25P03': 'elsewhere', // idle_in_transaction_session_timeout
-  '25P04': 'elsewhere', // transaction_timeout
+  // These can also interrupt a commit, or follow it.
+  '57P01': 'unknown', // admin_shutdown
+  '57P02': 'unknown', // crash_shutdown
+  '25P04': 'unknown', // transaction_timeout
+  '53100': 'unknown', // disk_full
+  '58': 'unknown', // system_error
   '40003': 'unknown', // statement_completion_unknown
-  // PgBouncer says so, too, if the server is gone before it has answered.
-  '08': 'unknown',
+  // Poolers report a server that was lost before its reply with these.
+  '08': 'unknown', // connection_exception
+  XX000: 'unknown', // internal_error
 }
 
 /** https://dev.mysql.com/doc/mysql-errors/8.4/en/server-error-reference.html, https://mariadb.com/kb/en/mariadb-error-code-reference/ */
@@ -48,20 +53,23 @@ const MYSQL: Readonly<Record<string, Meaning>> = {
   1290: 'elsewhere', // ER_OPTION_PREVENTS_STATEMENT: --read-only
   1792: 'elsewhere', // ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION
   1836: 'elsewhere', // ER_READ_ONLY_MODE
-  1053: 'elsewhere', // ER_SERVER_SHUTDOWN
-  1927: 'elsewhere', // ER_CONNECTION_KILLED
   4031: 'elsewhere', // ER_CLIENT_INTERACTION_TIMEOUT
   1047: 'elsewhere', // ER_UNKNOWN_COM_ERROR: a node of Galera that is not in step
   1040: 'unavailable', // ER_CON_COUNT_ERROR
   1203: 'unavailable', // ER_TOO_MANY_USER_CONNECTIONS
   1226: 'unavailable', // ER_USER_LIMIT_REACHED
   1205: 'unavailable', // ER_LOCK_WAIT_TIMEOUT
-  1317: 'unavailable', // ER_QUERY_INTERRUPTED
   3024: 'unavailable', // ER_QUERY_TIMEOUT
   1969: 'unavailable', // ER_STATEMENT_TIMEOUT: MariaDB
-  1021: 'unavailable', // ER_DISK_FULL
   1041: 'unavailable', // ER_OUT_OF_RESOURCES
+  // These can also interrupt a commit, or follow it.
+  1053: 'unknown', // ER_SERVER_SHUTDOWN
+  1317: 'unknown', // ER_QUERY_INTERRUPTED
+  1927: 'unknown', // ER_CONNECTION_KILLED
+  1021: 'unknown', // ER_DISK_FULL
   1180: 'unknown', // ER_ERROR_DURING_COMMIT
+  1598: 'unknown', // ER_BINLOG_LOGGING_IMPOSSIBLE
+  3100: 'unknown', // ER_RUN_HOOK_ERROR: a replication plugin has failed
   // What a proxy says of a server behind it.
   2006: 'unknown', // CR_SERVER_GONE_ERROR
   2013: 'unknown', // CR_SERVER_LOST
@@ -109,6 +117,14 @@ export function toEngineError({ error, dialect, harmless }: Failure): EngineErro
 export function isContended(error: unknown): boolean {
   if (error instanceof SqlConflict) return error.reason === 'quicker'
   return error instanceof EngineError && error.outcome === 'not-applied' && ROW_LOCKED.has(codeOf(error))
+}
+
+/** The error for a failed connection attempt if another attempt would fail too, as with a wrong password. */
+export function loginRefusal(error: unknown, dialect: SqlDriver['dialect']): EngineError | undefined {
+  // Poolers also use internal_error for an unknown user or tenant.
+  if (fieldOf(error, 'code') === 'XX000') return engineError('refused', 'not-applied', error)
+  const failure = toEngineError({ error, dialect, harmless: true })
+  return failure instanceof EngineError && failure.kind === 'refused' ? failure : undefined
 }
 
 /** The code of the database's error; '': it has none. */

@@ -1,5 +1,8 @@
 /** What the engine needs of a driver. Everything else about a library for PostgreSQL or MySQL stays behind this port. */
 
+/** PostgreSQL ends a transaction of ours after this much silence, so that a dead connection does not keep rows locked. */
+export const IDLE_IN_TRANSACTION_MS = 5_000
+
 /** What a driver sends as it is: text and numbers, and bytes where they must not be taken for text. */
 export type SqlValue = string | number | Buffer | null
 
@@ -35,9 +38,11 @@ export interface SqlDriver {
   readonly address: string
   /** Lists the connection hooks that the user's pool has now. Holdfast's own connections do not run them. */
   readonly skippedHooks?: () => readonly string[]
+  /** The lifetime that the user's pool gives a new connection; undefined if it has no limit. */
+  readonly poolLifetimeMs?: () => number | undefined
   /**
-   * Opens one more connection, with a listener for its errors from the start. Rejects with the driver's error, or with one of
-   * ours if it is not there within `limitMs` (10 s); nothing is left of it then.
+   * Opens and configures a connection. `limitMs` (10 s) is how long the caller waits for it, and later for each reply.
+   * Rejects with the driver's error, at the limit or when `signal` aborts, and leaves nothing open then.
    */
-  connect(limitMs?: number): Promise<SqlConnection>
+  connect(limitMs?: number, signal?: AbortSignal): Promise<SqlConnection>
 }

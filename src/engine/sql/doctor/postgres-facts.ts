@@ -1,7 +1,7 @@
 import { first } from './ask.js'
 import type { Questions } from './questions.js'
 
-const SETTINGS = ['fsync', 'synchronous_commit', 'synchronous_standby_names', 'default_transaction_read_only']
+const SETTINGS = ['fsync', 'synchronous_standby_names', 'default_transaction_read_only']
 
 /** The policies of table `c` for the current user. Role 0 is PUBLIC. */
 const POLICIES = `SELECT FROM pg_policy AS p WHERE p.polrelid = c.oid AND EXISTS (

@@ -1,7 +1,9 @@
 import { randomUUID } from 'node:crypto'
+import { systemClock, type Timer } from '../../../clock.js'
 import { isError } from '../../../util/is-error.js'
 import type { LinkErrors, LinkHandlers, SubscriberLink } from '../../messages/subscriber.js'
 import { within } from '../../../within.js'
+import { lifetimeOf, REPLACE_RETRY_MS } from '../connections/lifetime.js'
 import type { SqlConnection, SqlDriver } from '../connections/port.js'
 
 /** Sends a message over another connection than that which listens. */
@@ -22,33 +24,43 @@ export const LINK_ERRORS: LinkErrors = {
   closed: () => new Error('The listener is closed'),
 }
 
-/** One connection that only listens. */
+/** How long a successor may take to subscribe to one channel. */
+const LISTEN_MS = 3_000
+
+/** A connection that only listens. At the end of its lifetime a successor takes over, without a gap. */
 export class PostgresLink implements SubscriberLink {
   readonly ready: Promise<unknown>
+  readonly #driver: SqlDriver
   readonly #handlers: LinkHandlers
   readonly #tell: Tell
   readonly #probe = `hf_${randomUUID().replaceAll('-', '')}`
+  readonly #channels = new Set<string>()
+  /** The current connection, and during a replacement its successor or predecessor. */
+  readonly #connections = new Set<SqlConnection>()
+  readonly #closing = new AbortController()
   #connection: SqlConnection | undefined
+  #expiry: Timer | undefined
   /** The newest statement: pg wants them one after the other. */
   #last: Promise<unknown> = Promise.resolve()
   #heard: (() => void) | undefined
   #hears: Promise<boolean> | undefined
-  #closed = false
 
   constructor(driver: SqlDriver, handlers: LinkHandlers, tell: Tell) {
+    this.#driver = driver
     this.#handlers = handlers
     this.#tell = tell
-    this.ready = this.#open(driver)
+    this.ready = this.#open().then((connection) => this.#adopt(connection))
   }
 
   async subscribe(channel: string): Promise<void> {
-    await this.#run(`LISTEN ${channel}`)
+    await this.#listen(channel)
     this.#hears ??= this.#prove()
     if (await this.#hears) return
     throw new DeafError('No message comes back over this connection: a pooler may stand in between')
   }
 
   unsubscribe(channel: string): Promise<unknown> {
+    this.#channels.delete(channel)
     return this.#run(`UNLISTEN ${channel}`)
   }
 
@@ -57,28 +69,65 @@ export class PostgresLink implements SubscriberLink {
   }
 
   close(): void {
-    this.#closed = true
-    this.#connection?.destroy()
+    this.#closing.abort()
+    this.#expiry?.cancel()
+    for (const connection of this.#connections) connection.destroy()
   }
 
-  async #open(driver: SqlDriver): Promise<void> {
-    const connection = await driver.connect()
-    this.#connection = connection
-    if (this.#closed) connection.destroy()
+  async #open(): Promise<SqlConnection> {
+    const { signal } = this.#closing
+    const connection = await this.#driver.connect(undefined, signal)
+    this.#connections.add(connection)
+    if (signal.aborted) connection.destroy()
     connection.onMessage?.((channel, payload) => {
       if (channel === this.#probe) this.#heard?.()
       else this.#handlers.onMessage(channel, payload)
     })
+    connection.onClosed(() => this.#connections.delete(connection))
+    return connection
+  }
+
+  #adopt(connection: SqlConnection): void {
+    this.#connection = connection
+    this.#replaceIn(lifetimeOf(this.#driver))
     connection.onClosed(() => {
-      this.#handlers.onDrop(new Error('The connection for messages was closed'))
+      if (this.#connection === connection)
+        this.#handlers.onDrop(new Error('The connection for messages was closed'))
     })
+  }
+
+  #replaceIn(ms: number): void {
+    if (!this.#closing.signal.aborted)
+      this.#expiry = systemClock.setTimer(() => void this.#replace(), ms, false)
+  }
+
+  /** If the successor fails, as on a full server, the current connection stays. */
+  async #replace(): Promise<void> {
+    const previous = this.#connection
+    let next: SqlConnection | undefined
+    try {
+      next = await this.#open()
+      // The iteration also visits channels that are added meanwhile.
+      for (const channel of this.#channels) await within(LISTEN_MS, next.run(`LISTEN ${channel}`, []), false)
+      this.#adopt(next)
+      // Notifications from before the successor's LISTEN may still be on their way.
+      systemClock.setTimer(() => void previous?.end(), PROOF_MS, false)
+    } catch {
+      next?.destroy()
+      this.#replaceIn(REPLACE_RETRY_MS)
+    }
+  }
+
+  #listen(channel: string): Promise<unknown> {
+    this.#channels.add(channel)
+    return this.#run(`LISTEN ${channel}`)
   }
 
   async #prove(): Promise<boolean> {
     const heard = new Promise<void>((resolve) => {
       this.#heard = resolve
     })
-    await this.#run(`LISTEN ${this.#probe}`)
+    await this.#listen(this.#probe)
     // Over this connection a pooler might hand it to the same process of the server, which would answer with the message.
     await this.#tell(this.#probe)
     return within(PROOF_MS, heard, false).then(

@@ -1,0 +1,148 @@
+import { IDLE_IN_TRANSACTION_MS, type SqlAnswer, type SqlValue } from '../connections/port.js'
+import { serverLimitMs } from './own-connection.js'
+
+/** What a session needs of a connection of pg or postgres.js. */
+export interface PostgresWire {
+  /** Sends one statement with the extended protocol. */
+  send(text: string, values: readonly SqlValue[], inTransaction: boolean): Promise<SqlAnswer>
+  /** Sends several statements in one round trip. */
+  sendScript(text: string): Promise<unknown>
+  /** The process id from the handshake. A pooler makes one up. */
+  processId(): number | undefined
+}
+
+/** The fields of a NoticeResponse that are used. pg has `severity` only in the server's language. */
+export interface Notice {
+  readonly severity?: string | undefined
+  readonly code?: string | undefined
+  readonly message?: string | undefined
+}
+
+/** A parameter that changes what our statements mean. */
+interface Parameter {
+  readonly name: string
+  readonly value: string
+  /** Matches the values that must be overridden, as `current_setting` shows them. */
+  readonly unfit: RegExp
+  /** It concerns the time between transactions, when a pooler owns the session. */
+  readonly directOnly?: true
+}
+
+const BELOW_A_SECOND = /^\d{1,3}ms$/
+
+/** `default_transaction_read_only` is left alone, because operators use it to fence a demoted primary. */
+const PARAMETERS: readonly Parameter[] = [
+  { name: 'synchronous_commit', value: 'on', unfit: /^(off|local)$/ },
+  // A warning is the only sign that a commit has stopped waiting for its standby.
+  { name: 'client_min_messages', value: 'warning', unfit: /^error$/ },
+  {
+    name: 'default_transaction_isolation',
+    value: 'read committed',
+    unfit: /^(repeatable read|serializable)$/,
+  },
+  { name: 'client_encoding', value: 'UTF8', unfit: /^(?!UTF8$)/ },
+  { name: 'array_nulls', value: 'on', unfit: /^off$/ },
+  { name: 'exit_on_error', value: 'off', unfit: /^on$/ },
+  { name: 'statement_timeout', value: '0', unfit: BELOW_A_SECOND },
+  { name: 'lock_timeout', value: '0', unfit: BELOW_A_SECOND },
+  { name: 'transaction_timeout', value: '0', unfit: BELOW_A_SECOND },
+  { name: 'idle_in_transaction_session_timeout', value: '0', unfit: BELOW_A_SECOND },
+  { name: 'idle_session_timeout', value: '0', unfit: /^(?!0$)/, directOnly: true },
+]
+
+/** A parameter that the server's version lacks is NULL. */
+const READ_PARAMETERS = `SELECT pg_backend_pid(), ${PARAMETERS.map(({ name }) => `current_setting('${name}', true)`).join(', ')}`
+
+const DONE: SqlAnswer = { rows: [], count: 0 }
+
+/**
+ * Runs statements independently of the server's defaults, and rejects those that raise a warning.
+ *
+ * A direct connection sets its parameters once. Behind a pooler they would reach other clients and miss our own later
+ * statements, so there each statement gets a transaction with `SET LOCAL`, but only if a default is unfit.
+ */
+export class PostgresSession {
+  readonly #wire: PostgresWire
+  /** Begins a transaction with our parameters; undefined if the session has them already. */
+  #begin: string | undefined
+  #inTransaction = false
+  #warning: Notice | undefined
+
+  constructor(wire: PostgresWire) {
+    this.#wire = wire
+  }
+
+  /** Must finish before the first statement. `limitMs` is how long the client waits for a reply. */
+  async configure(limitMs: number): Promise<void> {
+    const { rows } = await this.#wire.send(READ_PARAMETERS, [], false)
+    const [processId, ...current] = rows[0] ?? []
+    const parameters = PARAMETERS.flatMap(({ name, value, unfit, directOnly }, i) => {
+      const found = current[i]
+      if (typeof found !== 'string') return []
+      const isUnfit = unfit.test(found)
+      return [{ assignment: `${name} = '${isUnfit ? value : found}'`, isUnfit, directOnly }]
+    })
+    // This ends a statement that we gave up if our cancel request is lost.
+    const timeout = `statement_timeout = ${String(serverLimitMs(limitMs))}`
+    if (Number(processId) === this.#wire.processId()) {
+      // Fit values are set too, so that a reload of the server's configuration cannot change them.
+      await this.#wire.sendScript(script('SET', [...parameters.map(({ assignment }) => assignment), timeout]))
+      return
+    }
+    const overrides = parameters.flatMap(({ assignment, isUnfit, directOnly }) =>
+      isUnfit && !directOnly ? assignment : [],
+    )
+    const idle = `idle_in_transaction_session_timeout = ${String(IDLE_IN_TRANSACTION_MS)}`
+    if (overrides.length > 0)
+      this.#begin = `BEGIN ISOLATION LEVEL READ COMMITTED; ${script('SET LOCAL', [...overrides, timeout, idle])}`
+  }
+
+  /** The adapter passes every notice of the server here. */
+  readonly onNotice = (notice: Notice): void => {
+    // Class 01 identifies a warning in any language.
+    if (notice.severity === 'WARNING' || notice.code?.startsWith('01') === true) this.#warning = notice
+  }
+
+  /**
+   * Sends a statement. If a commit's wait for the standby is cancelled, PostgreSQL warns and then reports success.
+   * That warning has no code of its own and may be translated, so any warning makes the outcome unknown.
+   */
+  readonly send = async (text: string, values: readonly SqlValue[]): Promise<SqlAnswer> => {
+    this.#takeWarning()
+    const answer = await this.#send(text, values)
+    const warning = this.#takeWarning()
+    // After a failed COMMIT, ROLLBACK warns that there is no transaction.
+    if (warning === undefined || text === 'ROLLBACK') return answer
+    throw new Error(`A write may not be durable, because the database warned: ${warning.message ?? ''}`)
+  }
+
+  #takeWarning(): Notice | undefined {
+    const warning = this.#warning
+    this.#warning = undefined
+    return warning
+  }
+
+  #send(text: string, values: readonly SqlValue[]): Promise<SqlAnswer> {
+    const [begin, wasInTransaction] = [this.#begin, this.#inTransaction]
+    this.#inTransaction = text === 'BEGIN' || (wasInTransaction && text !== 'COMMIT' && text !== 'ROLLBACK')
+    if (begin === undefined || wasInTransaction) return this.#wire.send(text, values, wasInTransaction)
+    return text === 'BEGIN' ? this.#wire.sendScript(begin).then(() => DONE) : this.#wrap(begin, text, values)
+  }
+
+  async #wrap(begin: string, text: string, values: readonly SqlValue[]): Promise<SqlAnswer> {
+    try {
+      await this.#wire.sendScript(begin)
+      const answer = await this.#wire.send(text, values, true)
+      await this.#wire.send('COMMIT', [], true)
+      return answer
+    } catch (error) {
+      // This fails only on a broken connection, which the first error describes better.
+      await this.#wire.send('ROLLBACK', [], true).catch(() => undefined)
+      throw error
+    }
+  }
+}
+
+function script(command: string, assignments: readonly string[]): string {
+  return assignments.map((assignment) => `${command} ${assignment}`).join('; ')
+}

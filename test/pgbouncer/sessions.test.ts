@@ -1,0 +1,37 @@
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { LIBRARIES, POSTGRES_DEFAULTS, postgresSessionTests } from '../sql/postgres-sessions.js'
+import { driverAt, holdfastOver } from '../sql/sessions.suite.js'
+import { POSTGRES_CLIENTS } from '../support/databases/clients.js'
+import { startPgbouncer } from '../support/databases/pgbouncer.js'
+import { startPostgres } from '../support/databases/postgres.js'
+import type { DatabaseServer } from '../support/databases/server.js'
+
+let server: DatabaseServer
+let pooler: DatabaseServer
+beforeAll(async () => {
+  server = await startPostgres({ settings: { fsync: 'off' } })
+  pooler = await startPgbouncer({ server, settings: { default_pool_size: 1 } })
+})
+afterAll(() => Promise.all([pooler.stop(), server.stop()]))
+
+postgresSessionTests({
+  adminUrl: () => server.url,
+  url: () => pooler.url,
+  defaults: POSTGRES_DEFAULTS,
+  reconnect: () => pooler.restart(),
+})
+
+test.each(LIBRARIES)(
+  "over %s, Holdfast's settings do not reach the pooler's other clients",
+  async (library) => {
+    await POSTGRES_CLIENTS.pg(server.url, 'ALTER ROLE holdfast SET synchronous_commit = off')
+    await pooler.restart()
+    const settings = () =>
+      POSTGRES_CLIENTS.pg(pooler.url, 'SELECT pg_backend_pid(), name, setting FROM pg_settings')
+    const before = await settings()
+    const holdfast = holdfastOver(await driverAt(pooler.url, library), 'shared')
+    await holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]).using(async () => {
+      expect(await settings()).toEqual(before)
+    })
+  },
+)
