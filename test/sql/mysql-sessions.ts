@@ -8,7 +8,6 @@ import { sessionTests, type HostileDefault } from './sessions.suite.js'
 const COMMON: readonly HostileDefault[] = [
   ['SET autocommit = 0, completion_type = 1', '@@completion_type', 'NO_CHAIN'],
   ['SET completion_type = 2', '@@completion_type', 'NO_CHAIN'],
-  ['START TRANSACTION', '@@autocommit', '1'],
   ['SET timestamp = 1000000000', '@@timestamp > 1000000000', '1'],
   ['SET sql_select_limit = 0, sql_safe_updates = 1, max_join_size = 1', '@@sql_big_selects', '1'],
   ['SET NAMES latin1, character_set_results = utf16', '@@character_set_client', 'utf8mb4'],
@@ -25,6 +24,8 @@ export const MYSQL_DEFAULTS: readonly HostileDefault[] = [
 
 export const MARIADB_DEFAULTS: readonly HostileDefault[] = [
   ...COMMON,
+  // MySQL has no variable that shows an open transaction.
+  ['START TRANSACTION', '@@in_transaction', '0'],
   [READ_UNCOMMITTED, '@@tx_isolation', 'REPEATABLE-READ'],
   ["SET sql_mode = 'ORACLE,EMPTY_STRING_IS_NULL'", "'' IS NULL", '0'],
   ['SET max_statement_time = 0.5', '@@max_statement_time', '21'],
