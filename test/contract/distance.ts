@@ -12,6 +12,8 @@ import { Watched } from './together.js'
 const ONE_WAY_MS = 10
 /** Only limits how long a failing test runs on a manual clock. */
 const GIVE_UP_MS = 120_000
+/** A slow server is no outage in these tests. */
+const PATIENT = { commandTimeout: 20_000, unavailableAfter: 120_000 }
 
 /** A client that is far from the store. */
 export interface Distant {
@@ -50,12 +52,15 @@ export function sitesOn(start: () => Promise<Server>): () => Site {
   let server: Server
   beforeAll(async () => {
     server = await start()
+    // On a database, the first call creates the table.
+    await using holdfast = await Holdfast.connect(server.url, PATIENT)
+    await holdfast.lock('first').using(() => undefined)
   })
   afterAll(() => server.stop())
   return () => {
     const endings: (() => unknown)[] = []
     const connect = async (url: string): Promise<Holdfast> => {
-      const holdfast = await Holdfast.connect(url)
+      const holdfast = await Holdfast.connect(url, PATIENT)
       endings.push(() => holdfast.close({ drain: 0 }))
       return holdfast
     }
@@ -67,7 +72,7 @@ export function sitesOn(start: () => Promise<Server>): () => Site {
         proxy.delayReplies(ONE_WAY_MS)
         const url = new URL(server.url)
         url.port = String(proxy.port)
-        const holdfast = await Holdfast.connect(url.href)
+        const holdfast = await Holdfast.connect(url.href, PATIENT)
         let failed = false
         endings.push(async () => {
           if (failed) proxy.cutAll()

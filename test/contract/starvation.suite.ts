@@ -4,9 +4,10 @@
  * The tests count grants instead of measuring time. Each grant has a minimum duration, so a slow machine can only
  * lower the counts.
  */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { describe, expect, test } from 'vitest'
 import { newDelivery, type Topic } from '../../src/engine/engine.js'
-import type { Holdfast, WaitOptions } from '../../src/index.js'
+import type { AcquireWaitEvent, Holdfast, WaitOptions } from '../../src/index.js'
 import { engineOf, type Distant, type Site } from './distance.js'
 
 const HOLD_MS = 100
@@ -14,8 +15,6 @@ const HOLD_MS = 100
 const OVERTAKEN_MS = 4_000
 /** A reservation lasts 2 s. This many refusals, `HOLD_MS` apart, would mean that it had to expire. */
 const REFUSALS = 15
-/** Only limits how long a failing test takes. */
-const PATIENT = { waitTime: 25_000 }
 const TOTAL = { permits: 3 }
 
 interface Grant {
@@ -122,7 +121,7 @@ export function starvationSuite(terms: StarvationTerms): void {
   const applies = (name: RequestName) => only(name) && !(ordered && requestOf(name).unordered === true)
   /** Runs the body on a site of its own. */
   const scenario = (title: string, body: (site: Site) => Promise<void>): void => {
-    test(title, { timeout: 60_000 }, async () => {
+    test(title, { timeout: 120_000 }, async () => {
       await using site = open()
       await site.run(body(site))
     })
@@ -174,14 +173,15 @@ function declareBacklog(
   { ordered = false, overtakenMs = OVERTAKEN_MS }: StarvationTerms,
 ): void {
   const backlog = 25
-  // In a queue of nodes each process has one node at a time, so processes alternate.
-  const limit = ordered ? backlog + 3 : overtakenMs / HOLD_MS
+  // In a queue of nodes each process has one node at a time, so processes alternate. The rival is also served
+  // while the next node is being created, which the usual allowance covers.
+  const limit = (ordered ? backlog : 0) + overtakenMs / HOLD_MS
   scenario(`all of ${backlog} callers of a distant process are served beside a loop`, async (site) => {
     const name = newName()
     const [near, distant] = await Promise.all([site.near(), site.distant()])
     const lock = distant.holdfast.lock(name)
     // Too long for a hand-over within the process.
-    const turn = () => lock.using(PATIENT, () => site.sleep(15))
+    const turn = () => lock.using(() => site.sleep(15))
     const all = {
       acquire: async () => {
         await Promise.all(Array.from({ length: backlog }, turn))
@@ -210,7 +210,7 @@ async function overtakings(site: Site, { waiter, rivals, limit, holdMs, warmUp }
     // Staggered, so that shared holds overlap.
     await site.sleep((i * holdMs) / rivals.length)
     while (!served && grants < limit) {
-      const grant = await rival.acquire(PATIENT)
+      const grant = await rival.acquire()
       grants += 1
       await site.sleep(holdMs)
       await grant.release()
@@ -219,7 +219,7 @@ async function overtakings(site: Site, { waiter, rivals, limit, holdMs, warmUp }
   const waiting = async (): Promise<number> => {
     while (grants <= rivals.length) await site.sleep(holdMs / 3)
     grants = 0
-    const grant = await waiter.acquire(PATIENT)
+    const grant = await waiter.acquire()
     const overtaken = grants
     served = true
     await grant.release()
@@ -247,12 +247,17 @@ async function standoff(site: Site, { large, small }: (typeof SHARED)[number]): 
   const [holder, other, distant] = await Promise.all([site.near(), site.near(), site.distant()])
   const hold = await requestOf(small).make(holder, name).acquire()
   const controller = new AbortController()
+  let failure: unknown
   const waiting = requestOf(large)
     .make(distant.holdfast, name)
     .acquire({ signal: controller.signal })
-    .catch(() => undefined)
+    .catch((error: unknown) => {
+      failure = error
+      return undefined
+    })
   const newcomer = requestOf(small).make(other, name)
   for (let overtaken = 0; ; overtaken++) {
+    expect(failure).toBeUndefined()
     expect(overtaken, 'grants that overtook the large request').toBeLessThan(100)
     const grant = await newcomer.tryAcquire()
     if (grant === null) break
@@ -268,7 +273,7 @@ function declareShared(scenario: Scenario, pair: (typeof SHARED)[number], ordere
     `a waiter for '${large}' gives way if a holder depends on a held-back '${small}'`,
     async (site) => {
       const { hold, newcomer, waiting } = await standoff(site, pair)
-      await (await newcomer.acquire(PATIENT)).release()
+      await (await newcomer.acquire()).release()
       await hold.release()
       expect(await waiting).toBeDefined()
     },
@@ -289,7 +294,8 @@ function declareShared(scenario: Scenario, pair: (typeof SHARED)[number], ordere
     scenario(`a dead waiter for '${large}' stops holding back others`, async (site) => {
       const { newcomer, distant } = await standoff(site, pair)
       distant.fail()
-      expect(await newcomer.tryAcquire({ waitTime: 15_000 })).not.toBeNull()
+      // Shorter than a ZooKeeper session, whose end would also remove the reservation.
+      expect(await newcomer.tryAcquire({ waitTime: 25_000 })).not.toBeNull()
     })
 
   if (large !== 'write') return
@@ -312,13 +318,25 @@ async function reserveForDeadWaiter(site: Site, { family }: Request, name: strin
   expect(reply.outcome).toBe('ours')
 }
 
+/** Whether the first attempt of a waiting call is refused. The call is aborted then. */
+async function hasToWait(object: Acquirable, name: string): Promise<boolean> {
+  const controller = new AbortController()
+  const onWait = (event: unknown): void => {
+    if ((event as AcquireWaitEvent).lock === name) controller.abort()
+  }
+  subscribe('holdfast:acquire:wait', onWait)
+  await object.acquire({ signal: controller.signal }).catch(() => undefined)
+  unsubscribe('holdfast:acquire:wait', onWait)
+  return controller.signal.aborted
+}
+
 function declareSingleAttempt(scenario: Scenario, which: RequestName): void {
   scenario(`a single attempt for '${which}' ignores a reservation while nothing is held`, async (site) => {
     const [name, request] = [newName(), requestOf(which)]
     const object = request.make(await site.near(), name)
     await (await object.acquire()).release()
     await reserveForDeadWaiter(site, request, name)
-    expect(await object.tryAcquire({ waitTime: 400 })).toBeNull()
+    expect(await hasToWait(object, name)).toBe(true)
     expect(await object.tryAcquire({ waitTime: 0 })).not.toBeNull()
   })
 }
