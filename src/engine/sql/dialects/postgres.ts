@@ -7,11 +7,17 @@ import {
   namesIn,
   PAGE,
   type Dialect,
+  type Grant,
   type Messages,
+  type NewRow,
   type Query,
+  type Release,
+  type Renewal,
   type RowId,
+  type RowVersion,
   type Swap,
   type Update,
+  type Write,
 } from './dialect.js'
 import { reservationOf } from './names.js'
 
@@ -30,23 +36,30 @@ const NOTIFY = `CASE WHEN t.wait_ms > ${NOW} THEN
 /** The columns that a statement takes for each row: a name and how to get its value. */
 type Columns<R> = Readonly<Record<string, readonly ['text' | 'bigint', (row: R) => string | number]>>
 
-/** A statement's rows as the relation `v`. */
-interface Input<R> {
-  readonly text: string
-  readonly values: (rows: readonly R[]) => (string | number)[]
-}
+/** Builds the text and the values of a statement for some rows. */
+type Template<R> = (rows: readonly R[]) => Pick<Query<unknown>, 'text' | 'values'>
 
 /**
- * Sends each column as one array, so that a single prepared statement serves any number of rows. The LIMIT removes
- * nothing. It makes the generic plan expect one row, and so use the primary key even if the table is still small.
+ * A statement that reads its rows from the relation `v`, which `textFor` receives. Each column is sent as one array, so
+ * that one prepared statement serves any number of rows. A single row is sent as plain values, which is cheaper.
+ *
+ * The LIMIT removes nothing. It makes the generic plan expect one row, and so use the primary key even if the table
+ * was still small when the statement was prepared.
  */
-function input<R>(columns: Columns<R>): Input<R> {
+function template<R>(columns: Columns<R>, textFor: (v: string) => string): Template<R> {
   const entries = Object.values(columns)
-  const arrays = entries.map(([type], index) => `$${String(index + 1)}::text::${type}[]`)
-  const limit = `$${String(entries.length + 1)}::bigint`
-  return {
-    text: `(SELECT * FROM unnest(${arrays.join(', ')}) LIMIT ${limit}) AS v (${Object.keys(columns).join(', ')})`,
-    values: (rows) => [...entries.map(([, valueOf]) => arrayOf(rows.map(valueOf))), rows.length],
+  const alias = `v (${Object.keys(columns).join(', ')})`
+  const scalars = entries.map(([type], index) => `$${String(index + 1)}::${type}`).join(', ')
+  const arrays = entries.map(([type], index) => `$${String(index + 1)}::text::${type}[]`).join(', ')
+  const one = textFor(`(SELECT ${scalars}) AS ${alias}`)
+  const many = textFor(
+    `(SELECT * FROM unnest(${arrays}) LIMIT $${String(entries.length + 1)}::bigint) AS ${alias}`,
+  )
+  return (rows) => {
+    const [row] = rows
+    if (row !== undefined && rows.length === 1)
+      return { text: one, values: entries.map(([, valueOf]) => valueOf(row)) }
+    return { text: many, values: [...entries.map(([, valueOf]) => arrayOf(rows.map(valueOf))), rows.length] }
   }
 }
 
@@ -66,20 +79,11 @@ const MESSAGES = [
 ] as const
 const RESERVATION = ['text', ({ id }: { readonly id: RowId }) => reservationOf(id)] as const
 
-type RowOf<K extends 'insert' | 'update' | 'take' | 'release' | 'renew'> = Parameters<Dialect[K]>[0][number]
-
-const VERSIONS = input<{ readonly id: RowId; readonly version: number }>(KEY)
-const INSERTS = input<RowOf<'insert'>>({ ...KEY, name: NAME, until_ms: UNTIL, gone_ms: GONE, doc: DOC })
-const UPDATES = input<Update>({ ...SWAP, until_ms: UNTIL, gone_ms: GONE, doc: DOC, messages: MESSAGES })
-const GRANTS = input<RowOf<'take'>>({
-  ...KEY,
-  name: NAME,
-  lease_ms: LEASE,
-  doc: DOC,
-  reservation: RESERVATION,
-})
-const RELEASES = input<RowOf<'release'>>({ ...SWAP, gone_ms: GONE, doc: DOC, messages: MESSAGES })
-const RENEWALS = input<RowOf<'renew'>>({ ...SWAP, lease_ms: LEASE })
+const INSERTS: Columns<NewRow> = { ...KEY, name: NAME, until_ms: UNTIL, gone_ms: GONE, doc: DOC }
+const UPDATES: Columns<Update> = { ...SWAP, until_ms: UNTIL, gone_ms: GONE, doc: DOC, messages: MESSAGES }
+const GRANTS: Columns<Grant> = { ...KEY, name: NAME, lease_ms: LEASE, doc: DOC, reservation: RESERVATION }
+const RELEASES: Columns<Release> = { ...SWAP, gone_ms: GONE, doc: DOC, messages: MESSAGES }
+const RENEWALS: Columns<Renewal> = { ...SWAP, lease_ms: LEASE }
 
 /** The statements of PostgreSQL. */
 export function postgresDialect(table: string): Dialect {
@@ -93,16 +97,20 @@ class PostgresDialect implements Dialect {
   readonly take: Dialect['take']
   readonly release: Dialect['release']
   readonly renew: Dialect['renew']
+  readonly #look: Template<RowVersion>
+  readonly #remove: Template<RowVersion>
 
   constructor(table: string) {
     this.table = table
-    this.insert = writer(INSERTS, insertText(table))
-    this.update = writer(UPDATES, updateText(table))
-    this.take = writer(GRANTS, takeText(table))
-    this.renew = writer(RENEWALS, renewText(table))
-    const durably = writer(RELEASES, releaseText(table))
-    const lazily = writer(RELEASES, `${releaseText(table)}, ${ASYNC_COMMIT}`)
+    this.insert = writer(INSERTS, (v) => insertText(table, v))
+    this.update = writer(UPDATES, (v) => updateText(table, v))
+    this.take = writer(GRANTS, (v) => takeText(table, v))
+    this.renew = writer(RENEWALS, (v) => renewText(table, v))
+    const durably = writer(RELEASES, (v) => releaseText(table, v))
+    const lazily = writer(RELEASES, (v) => `${releaseText(table, v)}, ${ASYNC_COMMIT}`)
     this.release = (rows) => (rows.some(({ durable }) => durable) ? durably(rows) : lazily(rows))
+    this.#look = template<RowVersion>(KEY, (v) => lookText(table, v))
+    this.#remove = template<RowVersion>(KEY, (v) => removeText(table, v))
   }
 
   get create(): string {
@@ -118,9 +126,7 @@ class PostgresDialect implements Dialect {
   }
 
   readonly look: Dialect['look'] = (ids, cached) => ({
-    text: `SELECT ${NOW}, v.id, t.version, t.until_ms, CASE WHEN t.version = v.version THEN NULL ELSE t.doc END
-        FROM (SELECT 1) AS one LEFT JOIN (${VERSIONS.text} JOIN ${this.table} AS t ON t.id = ${ROW_ID}) ON true`,
-    values: VERSIONS.values(ids.map((id) => ({ id, version: cached?.get(id)?.version ?? -1 }))),
+    ...this.#look(ids.map((id) => ({ id, version: cached?.get(id)?.version ?? -1 }))),
     read: (answer) => lookIn(answer, cached),
   })
 
@@ -159,12 +165,17 @@ class PostgresDialect implements Dialect {
     read: ({ rows }) => rows.map(([id, version]) => ({ id: String(id), version: Number(version) })),
   })
 
-  readonly remove: Dialect['remove'] = (rows) => ({
-    text: `DELETE FROM ${this.table} AS t
-        USING ${VERSIONS.text}, ${lockedIf(this.table, `version = v.version AND wait_ms < ${NOW}`)} WHERE t.id = locked.id`,
-    values: VERSIONS.values(rows),
-    read: () => undefined,
-  })
+  readonly remove: Dialect['remove'] = (rows) => ({ ...this.#remove(rows), read: () => undefined })
+}
+
+function lookText(table: string, v: string): string {
+  return `SELECT ${NOW}, v.id, t.version, t.until_ms, CASE WHEN t.version = v.version THEN NULL ELSE t.doc END
+      FROM (SELECT 1) AS one LEFT JOIN (${v} JOIN ${table} AS t ON t.id = ${ROW_ID}) ON true`
+}
+
+function removeText(table: string, v: string): string {
+  return `DELETE FROM ${table} AS t USING ${v}, ${lockedIf(table, `version = v.version AND wait_ms < ${NOW}`)}
+      WHERE t.id = locked.id`
 }
 
 /** Locks the row of `v` if it meets the condition. A row that a transaction has confirmed is skipped, not waited for. */
@@ -173,22 +184,22 @@ function lockedIf(table: string, condition: string): string {
 }
 
 /** Returns `wait_ms`, as `take` does, so that a table without that column grants nothing that could not be released. */
-function insertText(table: string): string {
+function insertText(table: string, v: string): string {
   return `INSERT INTO ${table} (id, name, version, until_ms, gone_ms, doc)
-      SELECT ${ROW_ID}, v.name, v.version, v.until_ms, v.gone_ms, v.doc FROM ${INSERTS.text}
+      SELECT ${ROW_ID}, v.name, v.version, v.until_ms, v.gone_ms, v.doc FROM ${v}
       ON CONFLICT (id) DO NOTHING RETURNING encode(id, 'hex'), wait_ms`
 }
 
-function updateText(table: string): string {
+function updateText(table: string, v: string): string {
   return `UPDATE ${table} AS t SET version = v.version, until_ms = v.until_ms, gone_ms = v.gone_ms, doc = v.doc
-      FROM ${UPDATES.text}, ${lockedIf(table, 'version = v.expected')}
+      FROM ${v}, ${lockedIf(table, 'version = v.expected')}
       WHERE t.id = locked.id RETURNING v.id, ${NOTIFY}`
 }
 
 /** ON CONFLICT would wait for a locked row, so only rows that this statement has locked, or that are missing, get there. */
-function takeText(table: string): string {
+function takeText(table: string, v: string): string {
   return `INSERT INTO ${table} AS t (id, name, version, until_ms, gone_ms, doc)
-      SELECT ${ROW_ID}, v.name, v.version, ${LEASE_END}, ${LEASE_END}, v.doc FROM ${GRANTS.text}
+      SELECT ${ROW_ID}, v.name, v.version, ${LEASE_END}, ${LEASE_END}, v.doc FROM ${v}
       WHERE CASE
         WHEN (SELECT gone_ms > ${NOW} FROM ${table} WHERE id = decode(v.reservation, 'hex')) THEN false
         WHEN (SELECT true FROM ${table} WHERE id = ${ROW_ID} AND gone_ms <= ${NOW} FOR UPDATE SKIP LOCKED) THEN true
@@ -198,21 +209,25 @@ function takeText(table: string): string {
       RETURNING encode(id, 'hex'), wait_ms`
 }
 
-function releaseText(table: string): string {
+function releaseText(table: string, v: string): string {
   return `UPDATE ${table} AS t SET version = v.version, until_ms = 0, gone_ms = greatest(v.gone_ms, ${NOW}), doc = v.doc
-      FROM ${RELEASES.text}, ${lockedIf(table, `version = v.expected AND until_ms > ${NOW}`)}
+      FROM ${v}, ${lockedIf(table, `version = v.expected AND until_ms > ${NOW}`)}
       WHERE t.id = locked.id RETURNING v.id, ${NOTIFY}`
 }
 
-function renewText(table: string): string {
+function renewText(table: string, v: string): string {
   return `UPDATE ${table} AS t SET version = v.version,
         until_ms = greatest(t.until_ms, ${LEASE_END}), gone_ms = greatest(t.gone_ms, ${LEASE_END})
-      FROM ${RENEWALS.text}, ${lockedIf(table, `version = v.expected AND until_ms > ${NOW}`)}
+      FROM ${v}, ${lockedIf(table, `version = v.expected AND until_ms > ${NOW}`)}
       WHERE t.id = locked.id RETURNING v.id`
 }
 
-function writer<R>({ values }: Input<R>, text: string): (rows: readonly R[]) => Query<ReadonlySet<RowId>> {
-  return (rows) => ({ text, values: values(rows), read: idsIn })
+function writer<R>(columns: Columns<R>, textFor: (v: string) => string): Write<R> {
+  const build = template(columns, textFor)
+  return (rows) => {
+    const { text, values } = build(rows)
+    return { text, values, read: idsIn }
+  }
 }
 
 function idsIn({ rows }: SqlAnswer): ReadonlySet<RowId> {

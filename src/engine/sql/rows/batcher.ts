@@ -28,6 +28,8 @@ interface Batch {
 }
 
 const MAX_ITEMS = 100
+/** While connections are spare, a batch of this size is sent at once, so the database works while the next one fills. */
+const EARLY_ITEMS = 32
 /** A single larger item gets a statement of its own. */
 const MAX_BYTES = 128 * 1_024
 
@@ -55,10 +57,12 @@ export class Batcher {
   ): Promise<Result | undefined> {
     const batch = this.#batchFor(statement, statement.sizeOf(item))
     batch.urgent ||= senders.urgent
-    this.#schedule()
-    return new Promise((resolve, reject) => {
+    const result = new Promise<Result | undefined>((resolve, reject) => {
       batch.jobs.push({ item, senders, resolve: resolve as Job['resolve'], reject })
     })
+    if (batch.jobs.length === EARLY_ITEMS && this.#freeSlots > 1 && !batch.urgent) this.#dispatch()
+    else this.#schedule()
+    return result
   }
 
   #batchFor(statement: Batch['statement'], bytes: number): Batch {
