@@ -4,7 +4,13 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 
 const source = fileURLToPath(new URL('../../src/engine/sql/dialects/postgres.ts', import.meta.url))
-const { outputFiles } = await build({ entryPoints: [source], bundle: true, write: false, format: 'esm' })
+const { outputFiles } = await build({
+  entryPoints: [source],
+  bundle: true,
+  write: false,
+  format: 'esm',
+  platform: 'node',
+})
 const url = `data:text/javascript;base64,${Buffer.from(outputFiles[0].contents).toString('base64')}`
 
 export const { postgresDialect } = await import(url)

@@ -175,6 +175,19 @@ export function batchesOn(brand: Brand): void {
       await commit()
     })
 
+    test('reports a locked table', async () => {
+      const settings = brand.name === 'PostgreSQL' ? { options: '-c lock_timeout=50' } : {}
+      const lock = scene
+        .holdfast({ commandTimeout: 30_000, unavailableAfter: 0 }, undefined, settings)
+        .fencedLock('table')
+      await lock.isLocked()
+      const console = await scene.console()
+      await console.query(
+        brand.name === 'PostgreSQL' ? 'BEGIN; LOCK holdfast_locks' : 'LOCK TABLES holdfast_locks WRITE',
+      )
+      await expect(lock.acquire().finally(() => console.end())).rejects.toThrow('whole lock table locked')
+    })
+
     test('a renewal that meets a locked row holds up no operation that only reads', async () => {
       const { engine } = scene.engine(undefined, PATIENT)
       await all(engine, [acquire('confirmed')])

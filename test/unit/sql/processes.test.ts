@@ -32,7 +32,7 @@ test('a row of its own is written although others are quicker at first', async (
   }
   const table = new Table(
     connections as Connections,
-    { dialect: 'postgres' },
+    { dialect: 'mysql' },
     { table: { schema: 'public', name: 'locks' }, createTable: false },
   )
   await table.put({ id: 'a', name: 'a', version: 1, text: '{}' }, 1_000)

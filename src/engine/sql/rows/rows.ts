@@ -45,7 +45,8 @@ export interface RowsParts {
 const MAX_LOCKED_MS = 1_000
 /** The same for a renewal of several holds, whose reply the others need. The watchdog then renews each separately. */
 const MAX_BATCH_LOCKED_MS = 100
-const LOCKED =
+const TABLE_LOCKED = 'Another session keeps the whole lock table locked'
+const ROW_LOCKED =
   'Another transaction keeps the row in the lock table locked, as one does from confirm() until its COMMIT'
 
 /** The rows of the lock table. */
@@ -124,7 +125,8 @@ export class Rows {
   /** Reads, decides and writes once. Resolves to the pause before the next attempt. */
   async #attempt(group: Group): Promise<number> {
     const read = await this.#statements.read(this.#readsOf(group), new Senders(group.pending(), 'read'))
-    if (read === undefined) return 0
+    // A read waits for no row. If it was abandoned, no request is left to get this error.
+    if (read === undefined) throw locked(TABLE_LOCKED)
     // Renewals go last, so that one that waits for a confirmed row does not hold up requests that only read.
     const requests = [...group.pending()].sort(
       (one, other) => Number(one.isRenewal) - Number(other.isRenewal),
@@ -173,9 +175,7 @@ export class Rows {
       const { isBatch, startedMs } = request.tracker
       const limitMs = Math.min(isBatch ? MAX_BATCH_LOCKED_MS : MAX_LOCKED_MS, patienceMs / 2)
       if (writes && nowMs - Math.max(contention.lockedSinceMs, startedMs) >= limitMs)
-        request.reject(
-          new EngineError(LOCKED, { kind: 'unavailable', outcome: 'not-applied', cause: new Error(LOCKED) }),
-        )
+        request.reject(locked(ROW_LOCKED))
     }
     return pauseMs
   }
@@ -211,6 +211,11 @@ export class Rows {
       this.#known.set(key.id, { version, text, state, expiresMs, keptUntilMs }, nowMs)
     }
   }
+}
+
+/** With a cause, so that a call whose last attempt is cut short by its deadline still reports it. */
+function locked(message: string): EngineError {
+  return new EngineError(message, { kind: 'unavailable', outcome: 'not-applied', cause: new Error(message) })
 }
 
 /** Waiters mark the object's row, so only a write of that row can carry their message. */

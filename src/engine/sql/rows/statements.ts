@@ -48,7 +48,7 @@ export class RowStatements {
         return table.rows([...new Set(rows.map(({ id }) => id))], manner, new Map(cached))
       },
       sizeOf: (rows) => rows.length * ROW_BYTES,
-      splits: true,
+      splits: false,
     }
     // A shortcut that fails is followed by a shared read, which sorts out the rows faster than splitting would.
     this.#writes = {
