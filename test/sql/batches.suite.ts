@@ -176,7 +176,7 @@ export function batchesOn(brand: Brand): void {
     })
 
     test('reports a locked table', async () => {
-      const settings = brand.name === 'PostgreSQL' ? { options: '-c lock_timeout=50' } : {}
+      const settings = brand.name === 'PostgreSQL' ? { options: '-c lock_timeout=1000' } : {}
       const lock = scene
         .holdfast({ commandTimeout: 30_000, unavailableAfter: 0 }, undefined, settings)
         .fencedLock('table')
