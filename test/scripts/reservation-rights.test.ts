@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, test } from 'vitest'
 import { Holdfast } from '../../src/index.js'
+import { reservationKey } from '../../src/engine/redis/names.js'
 import { eventually } from '../support/eventually.js'
 import { startProxy } from '../support/proxy.js'
 import { startRedis, type RedisServer } from '../support/server.js'
@@ -30,6 +31,13 @@ beforeAll(async () => {
   server = await startRedis()
 })
 afterAll(() => server.stop())
+
+test.for(['lock', 'read-write', 'mutex', 'semaphore'] as const)(
+  'a name with and without braces has separate reservations: %s',
+  (family, { expect }) => {
+    expect(reservationKey(family, '{a}')).not.toBe(reservationKey(family, 'a'))
+  },
+)
 
 interface Held {
   release(): Promise<unknown>

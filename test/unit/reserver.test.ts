@@ -185,6 +185,16 @@ describe('the order', () => {
     expect(await s.waitOf(large(s.start().holdfast), 40_000)).toBeLessThan(25_000)
   })
 
+  it('serves a distant waiter behind a local request for more permits than exist', async () => {
+    const s = scene()
+    s.loop(leased(4), 100)
+    await s.clock.advance(30)
+    const { holdfast } = s.start(10)
+    watched(holdfast.permitSemaphore('x').acquire(5))
+    await s.clock.advance(100)
+    expect(await s.waitOf(leased(1)(holdfast))).toBeLessThan(1_500)
+  })
+
   it('serves a writer although a dead reader is still listed first', async () => {
     const s = scene()
     await s.start().holdfast.readWriteLock('x').read.acquire({ leaseTime: 200 })
@@ -242,13 +252,25 @@ describe('a reservation', () => {
   it('ends when its waiter can no longer acquire', async () => {
     const s = await reserved()
     s.far.engine.direction = ({ op }, run) => (op === 'lock.acquire' ? unavailable('not-applied') : run())
-    await s.clock.advance(500)
+    await s.holder.release()
+    await s.clock.advance(20)
     expect([s.waiter.settled, s.reservation()]).toEqual([false, undefined])
+  })
+
+  it('costs about one command a second behind a long holder, and still counts at its release', async () => {
+    const s = await reserved()
+    s.far.engine.asked.length = 0
+    await s.clock.advance(60_000)
+    expect(s.far.engine.asked.length).toBeLessThan(100)
+    await s.holder.release()
+    const newcomer = watched(lock(s.near.holdfast))
+    await s.clock.advance(20)
+    expect([s.waiter.settled, newcomer.settled]).toEqual([true, false])
   })
 
   it('of a dead waiter delays others for at most 2.5 s, and they do not spin', async () => {
     const s = await reserved()
-    await s.clock.advance(5_000)
+    await s.clock.advance(3_000)
     s.far.engine.direction = noConnection
     await s.clock.advance(10)
     await s.holder.release()
@@ -290,6 +312,21 @@ describe.each(Object.entries(SHARED))('the reservation of %s', (_, [small, large
     const waitedMs = await s.waitOf(small(s.start().holdfast))
     expect(waitedMs).toBeGreaterThan(500)
     expect(waitedMs).toBeLessThan(1_500)
+  })
+
+  it('gives way although very distant waiters keep replacing each other', async () => {
+    const s = scene()
+    const pause = () => new Promise<void>((resolve) => s.clock.setTimer(resolve, 175))
+    await s.unrelated(() => small(s.start().holdfast))
+    for (let i = 0; i < 3; i++) {
+      const { engine, holdfast } = s.start()
+      engine.direction = (_operation, run) => pause().then(run).finally(pause)
+      watched(large(holdfast))
+    }
+    await s.clock.advance(700)
+    await (await s.unrelated(() => small(s.start().holdfast))).release()
+    await s.clock.advance(1_850)
+    expect(await s.waitOf(small(s.start().holdfast))).toBeLessThan(5_000)
   })
 
   it('holds back a single attempt only while something is held', async () => {

@@ -81,8 +81,10 @@ export function requestKey(name: string, request: string): string {
 
 /** The reservation of an object. It shares the prefix of tombstones or requests, which ACL rules for the object allow. */
 export function reservationKey(family: Topic['family'], name: string): string {
-  if (family === 'mutex') return mutexTombstone(name, 'reservation')
-  return family === 'semaphore' ? requestKey(name, 'reservation') : lockTombstone(name, 'reservation')
+  // `a` and `{a}` are different objects with the same prefixed form.
+  const suffix = name.includes('{') ? 'reservation:tagged' : 'reservation'
+  if (family === 'mutex') return mutexTombstone(name, suffix)
+  return family === 'semaphore' ? requestKey(name, suffix) : lockTombstone(name, suffix)
 }
 
 /** Which round of a latch it is, among the notes of its requests, none of which has such a name. */

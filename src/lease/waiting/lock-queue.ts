@@ -319,7 +319,9 @@ export class LockQueue {
       const retry = (): void => {
         this.poke('poll')
       }
-      this.#reserver = new Reserver({ runtime, family: reserves.family, name: this.target.name, head, retry })
+      const subscribed = (): boolean => this.#listening.live
+      const { name } = this.target
+      this.#reserver = new Reserver({ runtime, family: reserves.family, name, head, subscribed, retry })
     }
     const holder = seen?.holder ?? ''
     const before = this.#lastHolder

@@ -74,6 +74,8 @@ export class PermitQueue {
   #reserver: Reserver | undefined
   /** A release was announced since the head's last reply. */
   #released = false
+  /** How many permits exist, as far as replies have shown. */
+  #total = Infinity
 
   constructor(setting: PermitQueueSetting) {
     const { runtime, title, topic } = setting
@@ -116,10 +118,10 @@ export class PermitQueue {
 
   /** Removes the caller, and unsubscribes if it was the last one. */
   leave(waiter: Waiter): void {
-    const wasHead = this.#reserver !== undefined && waiter === this.#head
+    const claimed = this.#reserver !== undefined && waiter === this.#claimant
     this.#callers.delete(waiter)
     this.#unsure.delete(waiter)
-    if (wasHead) this.#reserver?.headChanged()
+    if (claimed) this.#reserver?.headChanged()
     // The unanswered attempt may have consumed a hint, so the next caller must check.
     if (this.#stop(waiter)) this.#looks.request()
     if (this.#callers.size > 0) {
@@ -132,12 +134,14 @@ export class PermitQueue {
   }
 
   /** Records a reply and the number of free permits that it reported. */
-  answered(waiter: Waiter, { free, total = Infinity, nextMs, grant }: Free): void {
+  answered(waiter: Waiter, { free, total = this.#total, nextMs, grant }: Free): void {
+    if (total !== this.#total) {
+      this.#total = total
+      this.#reserver?.headChanged()
+    }
     this.#stop(waiter)
     if (waiter === this.#head) {
-      // A request for more permits than exist would block the others in vain.
-      if (waiter.permits > total) this.#reserver?.reset()
-      else if (grant === undefined) this.#noteRefusal(waiter, free)
+      if (grant === undefined) this.#noteRefusal(waiter, free)
       this.#released = false
     }
     if (waiter === this.#untold && grant !== undefined) this.#listening.checkLink()
@@ -160,7 +164,7 @@ export class PermitQueue {
 
   /** An attempt was not served. @throws as {@link Outage.judge} */
   notServed(failed: FailedAttempt & { readonly call: Waiter }): void {
-    if (failed.call === this.#head) this.#reserver?.reset()
+    if (failed.call === this.#head || failed.call === this.#claimant) this.#reserver?.reset()
     this.#outage.judge(failed, () => {
       this.#stop(failed.call)
       if (maybeApplied(failed.error)) this.#unsure.add(failed.call)
@@ -229,7 +233,7 @@ export class PermitQueue {
       if (this.#free < 1) return
       if (!this.#asleep.has(waiter)) continue
       if (waiter.permits <= this.#free) this.#wake(waiter)
-      else if (this.#reserver?.keepsPermits === true) return
+      else if (waiter.permits <= this.#total && this.#reserver?.keepsPermits === true) return
     }
   }
 
@@ -246,7 +250,8 @@ export class PermitQueue {
       runtime,
       family: topic.family,
       name: topic.name,
-      head: () => this.#head,
+      head: () => this.#claimant,
+      subscribed: () => this.#listening.live,
       retry: () => {
         this.#looks.request()
         this.#dispatch()
@@ -258,6 +263,12 @@ export class PermitQueue {
   get #head(): Waiter | undefined {
     const [head] = this.#callers
     return head
+  }
+
+  /** The first caller that can be served. A request for more permits than exist would block others in vain. */
+  get #claimant(): Waiter | undefined {
+    for (const waiter of this.#callers) if (waiter.permits <= this.#total) return waiter
+    return undefined
   }
 
   #first(): Waiter | undefined {

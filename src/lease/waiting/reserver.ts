@@ -13,7 +13,10 @@ const TTL_MS = 2_000
 const REFRESH_MS = 250
 /** How often a starving caller asks for a reservation that a longer waiter has. */
 const CHALLENGE_MS = 500
-/** The object is idle until the caller with the reservation notices a release, so it polls, quickly at first. */
+/** A caller that has reserved or challenged for this long is behind a long holder, and sends less often. */
+const SLOW_AFTER_MS = 5_000
+const SLOW_MS = 1_000
+/** The object is idle until the caller with the reservation notices a release, so any polling starts fast. */
 const FIRST_RETRY_MS = 20
 /** How long other callers are first held back if no holder leaves. */
 const FIRST_STALL_MS = 1_000
@@ -39,13 +42,15 @@ export interface ReserverSetting {
   readonly name: string
   /** The queue's first caller; undefined if there is none, or if it never reserves. */
   readonly head: () => Claimant | undefined
+  /** Whether releases are being announced to the queue. */
+  readonly subscribed: () => boolean
   /** Makes the first caller try again. */
   readonly retry: () => void
 }
 
 /**
  * Keeps the [reservation](../../engine/model/reservation.ts) for the first caller of one local queue. A caller that
- * only waits for a long holder is not starving, and sends nothing.
+ * was never overtaken sends nothing, unless it is a writer behind readers or has to poll for permits.
  *
  *     idle ──overtaken, and has waited 1 s──▶ challenging ◀──a longer waiter has it──▶ reserved
  *       ▲                                          │                                      │
@@ -60,6 +65,8 @@ export class Reserver {
   #sent: { readonly operation: ReservationSet; readonly atMs: number; answered: boolean } | undefined
   /** Since when the store has confirmed the reservation as ours. */
   #reservedAtMs: number | undefined
+  /** When the first caller began to reserve or challenge. */
+  #beganAtMs: number | undefined
   #stalls: Stalls | undefined
   #timer: Timer | undefined
   #timerAtMs = Infinity
@@ -95,6 +102,7 @@ export class Reserver {
   /** Called when the queue has another first caller, or none. */
   headChanged(): void {
     this.#stalls = undefined
+    this.#beganAtMs = undefined
     this.#update(false)
   }
 
@@ -136,7 +144,7 @@ export class Reserver {
   #refresh(terms: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number, challenge: boolean): void {
     const sent = this.#sent
     const sinceMs = this.#reservedAtMs
-    const intervalMs = sinceMs === undefined ? CHALLENGE_MS : REFRESH_MS
+    const intervalMs = this.#intervalMs(nowMs)
     // The longer wait of the previous caller would hold back its own successor.
     const outdated =
       sent === undefined ||
@@ -149,6 +157,12 @@ export class Reserver {
     this.#startTimer(nowMs, Math.min(dueMs > 0 ? dueMs : intervalMs, retryMs))
   }
 
+  #intervalMs(nowMs: number): number {
+    this.#beganAtMs ??= nowMs
+    if (nowMs - this.#beganAtMs >= SLOW_AFTER_MS) return SLOW_MS
+    return this.#reservedAtMs === undefined ? CHALLENGE_MS : REFRESH_MS
+  }
+
   #send(terms: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number): void {
     const { runtime, family, name } = this.#setting
     const id = (this.#id ??= runtime.newOwner())
@@ -159,7 +173,8 @@ export class Reserver {
       sent.answered = true
       if (this.#sent !== sent || ours === (this.#reservedAtMs !== undefined)) return
       this.#reservedAtMs = ours ? runtime.clock.now() : undefined
-      this.headChanged()
+      // The stalls are kept: very distant waiters keep replacing each other, and must still give way.
+      this.#update(false)
     }
     const deadlineMs = nowMs + runtime.commands.timeoutMs
     runtime.commands.send(operation, newDelivery(), { deadlineMs, keepAlive: false }).then(
@@ -197,7 +212,10 @@ export class Reserver {
   readonly #onTime = (): void => {
     this.#stopTimer()
     this.#update(false)
-    if (this.#reservedAtMs !== undefined) this.#setting.retry()
+    if (this.#reservedAtMs === undefined) return
+    const { head, subscribed, retry } = this.#setting
+    // Giving way depends on the progress of the holders, which no message shows.
+    if (!subscribed() || head()?.permits !== 1) retry()
   }
 }
 
