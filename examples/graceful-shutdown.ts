@@ -1,5 +1,5 @@
 // On SIGTERM: no new work, waiting calls end, a leader hands over, running work finishes under its lock, then the process exits
-// by itself. A second SIGTERM ends it sooner.
+// by itself.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Redis } from 'ioredis'
 import { ClosedError, Holdfast } from 'holdfast'
@@ -7,16 +7,16 @@ import { ClosedError, Holdfast } from 'holdfast'
 const redis = new Redis(process.env['REDIS_URL'] ?? 'redis://127.0.0.1:6379')
 const holdfast = new Holdfast(redis)
 
-process.once('SIGTERM', () => {
+// Not `once`: wrappers such as npm can deliver SIGTERM twice, and without a listener the second one kills the process.
+process.on('SIGTERM', () => {
   console.log('SIGTERM: closing')
-  process.once('SIGTERM', () => void holdfast.close({ drain: 0 }))
   void holdfast.close({ drain: 5_000 })
 })
 
-// Here the program ends itself, when both are at work.
+// Here the program sends itself SIGTERM twice, when both are at work.
 let atWork = 0
 function begun(): void {
-  if (++atWork === 2) setTimeout(() => process.kill(process.pid, 'SIGTERM'), 100)
+  if (++atWork === 2) for (const ms of [100, 150]) setTimeout(() => process.kill(process.pid, 'SIGTERM'), ms)
 }
 
 const work = holdfast.lock('shutdown:job').using(async (lease) => {

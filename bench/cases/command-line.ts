@@ -34,8 +34,9 @@ const CONTENDERS = {
 } as const
 const NAMES = ['node', 'minimal', 'run'] as const
 
-/** Prints the memory of the command's parent, which is the guardian, and of the guardian's parent. Linux only. */
-const MEMORY = 'read -r _ _ _ supervisor _ </proc/$PPID/stat; cat /proc/$PPID/status /proc/$supervisor/status'
+/** Prints the memory of the guardian, which is the parent of the command's shell, and of its parent. Linux only. */
+const MEMORY = `read -r _ _ _ guardian _ </proc/$PPID/stat; read -r _ _ _ supervisor _ </proc/$guardian/stat
+  cat /proc/$guardian/status /proc/$supervisor/status`
 
 /** Runs Node as cron would, without a terminal, and returns its output. */
 async function node(args: readonly string[], env: NodeJS.ProcessEnv): Promise<string> {

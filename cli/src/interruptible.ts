@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { exitBySignal } from './exit.js'
 
 /** The signals that end a wait. */
-export const ENDS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const
+export const ENDS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGALRM', 'SIGABRT', 'SIGPWR'] as const
 
 /** Runs `work` with an abort signal that fires on any of `ENDS`. Its reason is the matching `Exit`. */
 export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {

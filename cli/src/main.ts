@@ -6,6 +6,9 @@ import { CODES, Exit } from './exit.js'
 import { say } from './output/print.js'
 import { program } from './program.js'
 
+/** The time for the guardian to exit and for connections to close, once the work is done. */
+const EXIT_WITHIN_MS = 500
+
 /** Reports an error and returns its exit code. */
 function codeOf(error: unknown): number {
   if (error instanceof Exit) {
@@ -31,10 +34,13 @@ async function main(): Promise<void> {
 
 process.on('uncaughtException', (error) => process.exit(codeOf(error)))
 
-main().catch((error: unknown) => {
-  process.exitCode = codeOf(error)
-  if (error instanceof Exit && error.interrupted) {
-    process.removeAllListeners('SIGINT')
-    process.kill(process.pid, 'SIGINT')
-  }
-})
+void main()
+  .catch((error: unknown) => {
+    process.exitCode = codeOf(error)
+    if (error instanceof Exit && error.interrupted) {
+      process.removeAllListeners('SIGINT')
+      process.kill(process.pid, 'SIGINT')
+    }
+  })
+  // A preload from NODE_OPTIONS may keep the event loop alive. No output is lost, because all writes are blocking.
+  .then(() => setTimeout(() => process.exit(), EXIT_WITHIN_MS).unref())

@@ -8,6 +8,7 @@ import { enableCompileCache } from './compile-cache.js'
 import { codeOfSignal } from './exit.js'
 import { ENDS } from './interruptible.js'
 import { say } from './output/print.js'
+import { PASSED_ON } from './running/protocol.js'
 
 const FULL_PIPE_RETRY_MS = 5
 
@@ -50,6 +51,12 @@ function printWarning({ message }: Error): void {
       .replace(/call set\((\d+)\)(?= to change the total)/, 'run "holdfast semaphore set <name> $1"'),
   )
 }
+
+// NODE_OPTIONS is meant for the command. A preload's handler could exit before the lock is released.
+for (const signal of PASSED_ON) process.removeAllListeners(signal)
+// The command needs the debugger's port.
+if (process.features.inspector && process.env['NODE_OPTIONS']?.includes('--inspect') === true)
+  process.getBuiltinModule('node:inspector').close()
 
 // Without a listener, USR1 opens Node's debugger and USR2 ends a standby that has nothing to reload.
 for (const signal of ['SIGUSR1', 'SIGUSR2']) process.on(signal, () => undefined)

@@ -52,7 +52,8 @@ test('who has lost a term campaigns again, and runs its command anew', async () 
   const script =
     'trap "exit 0" TERM; trap "echo reloaded" HUP; echo "term $HOLDFAST_TOKEN"; [ "$HOLDFAST_TOKEN" = 2 ] && exit 4; while :; do sleep 0.05; done'
   const leader = begin(server.url, 'elect', 'again', '--lease', '3', '--', 'sh', '-c', script)
-  await leader.writes('term 1')
+  // The log on stderr names the term before the command has set its traps.
+  await eventually(() => leader.out.includes('term 1'), 'the command runs')
   // A reload is not a request to end.
   leader.kill('SIGHUP')
   await leader.writes('reloaded')

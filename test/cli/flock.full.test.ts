@@ -54,6 +54,29 @@ describe.for([
       locked bash -c 'printf "[%s]" "$@" "$NODE_EXTRA_CA_CERTS"; greet' bash "$@"`
     expect(await sameAsFlock(script, shell)).toBe('[\uFFFD][][a\nb][$HOME][-h][/dev/null]hello\n')
   })
+
+  test('variables that shells set or drop arrive unchanged, and are not listed by ps', async () => {
+    const only = 'env -i PATH="$PATH" HOLDFAST_URL="$HOLDFAST_URL" PWD=/old IFS=x OPTIND=7 db.password=secret'
+    const run = `${only} ${HOLDFAST} run variables --`
+    const { out } = await shell(`${run} env | grep -v -e ^HOLDFAST_ -e ^PATH= | LC_ALL=C sort
+      ${run} sh -c 'grep -c "s[e]cret" /proc/$PPID/cmdline'`)
+    expect(out.replaceAll('\r', '')).toBe('IFS=x\nOPTIND=7\nPWD=/old\ndb.password=secret\n0\n')
+  })
+
+  test('a command killed by a real-time signal has failed', async () => {
+    const script = `locked sh -c 'kill -40 $$' 2>/dev/null; echo $?`
+    expect(await sameAsFlock(script, shell)).toBe('168\n')
+    expect(await shell(`${HOLDFAST} run group -c 'kill -40 0'; exit $?`)).toMatchObject({ code: 168 })
+  })
+})
+
+test('no shell reports on stderr that the command was killed', async () => {
+  expect(await run('quiet', '-c', 'echo own >&2; kill -KILL $$')).toMatchObject({ code: 137, err: 'own\n' })
+})
+
+test('without a terminal, the command inherits all of the descriptors 3 to 9', async () => {
+  const script = `locked sh -c 'for fd in 3 4 5 6 7 8 9; do echo $fd >&$fd; done' 3>&1 4>&1 5>&1 6>&1 7>&1 8>&1 9>&1`
+  expect(await sameAsFlock(script)).toBe('3\n4\n5\n6\n7\n8\n9\n')
 })
 
 test.for([

@@ -59,7 +59,7 @@ describe('the command is gone before the next holder enters', () => {
     const shell = onTerminal(server.url, job)
     await shell.writes('pid')
     const pid = Number(/pid (\d+)/.exec(shell.out)?.[1])
-    const guardian = Number(await parentOf(pid))
+    const guardian = Number(await parentOf(Number(await parentOf(pid))))
     for (const signal of ['SIGTSTP', 'SIGTTIN', 'SIGTTOU'] as const) process.kill(guardian, signal)
     const renewing = Number(await parentOf(guardian))
     process.kill(renewing, 'SIGSTOP')
@@ -132,7 +132,7 @@ describe('the command is gone before the next holder enters', () => {
 
   test('when its guardian is killed', async () => {
     const { shell, pid } = await stubborn('guardian')
-    const guardian = Number(await parentOf(pid))
+    const guardian = Number(await parentOf(Number(await parentOf(pid))))
     process.kill(guardian, 'SIGKILL')
     expect(await shell.ended).toMatchObject({ code: 70 })
     expect(await meets('guardian', pid)).toBe(false)

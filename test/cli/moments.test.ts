@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import { startRedis, type RedisServer } from '../support/server.js'
-import { onTerminal } from './shell.js'
+import { importOption, onTerminal } from './shell.js'
 
 const CTRL_C = '\x03'
 const CTRL_Z = '\x1a'
@@ -14,16 +14,24 @@ beforeAll(async () => {
 })
 afterAll(() => server.stop())
 
-/** Has each process of `holdfast` do this before all else. */
+/** Makes `holdfast` run this code before its own. */
 function first(code: string): string {
-  return `export NODE_OPTIONS='--import=data:text/javascript,${encodeURIComponent(code).replaceAll("'", '%27')}'`
+  return `export NODE_OPTIONS='${importOption(code)}'`
 }
 
-/** Makes the moment last in which the guardian of the command does not listen yet. */
-const SLOW_START = first(`if (process.argv[1].endsWith('guardian.js')) {
-  process.stderr.write('starting')
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_000)
-}`)
+/** The same for the guardian, which does not get NODE_OPTIONS. */
+function firstInGuardian(code: string): string {
+  return first(`import { ChildProcess } from 'node:child_process'
+    const { spawn } = ChildProcess.prototype
+    ChildProcess.prototype.spawn = function (options) {
+      options.args.splice(1, 0, ${JSON.stringify(importOption(code))})
+      return spawn.call(this, options)
+    }`)
+}
+
+/** Prolongs the time before the guardian listens for signals. */
+const SLOW_START = firstInGuardian(`process.stderr.write('starting')
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_000)`)
 
 describe('while a command is started', () => {
   test('Ctrl-C ends that, and the script around it', async () => {
@@ -63,14 +71,15 @@ describe('while a command is started', () => {
 })
 
 test('a command is killed if its guardian dies before reporting it', async () => {
-  const stalled = first(`import { ChildProcess } from 'node:child_process'
+  const stalled = firstInGuardian(`import { ChildProcess } from 'node:child_process'
     const { spawn } = ChildProcess.prototype
     ChildProcess.prototype.spawn = function (options) {
       const result = spawn.call(this, options)
       if (options.args.join().includes('kill -KILL')) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
       return result
     }`)
-  const command = `-c 'kill -KILL $PPID; sleep 20; echo survived'`
+  // Without a free descriptor there is no shell that waits for the guardian before it starts the command.
+  const command = `-c 'kill -KILL $PPID; sleep 20; echo survived' 3>&1 4>&1 5>&1 6>&1 7>&1 8>&1 9>&1`
   const { out } = await onTerminal(
     server.url,
     `${stalled}\nholdfast run early ${command} | cat; echo "code $PIPESTATUS"`,

@@ -10,7 +10,7 @@ test('a number that belongs to another process by now is told from the first one
   expect(leader.began).toMatch(/^\d+$/)
   expect(isReplaced(leader)).toBe(false)
   expect(isReplaced({ ...leader, began: '1' })).toBe(true)
-  signalAll(leader.id, 'SIGKILL')
+  signalAll([leader.id], 'SIGKILL')
   expect(await once(child, 'exit')).toEqual([null, 'SIGKILL'])
   // Nobody has it now.
   expect(isReplaced(leader)).toBe(false)

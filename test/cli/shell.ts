@@ -91,6 +91,11 @@ export function watched(file: string, args: readonly string[], url: string): Run
   return new Running(child)
 }
 
+/** The option of Node that runs this code before the program. It has no spaces or quotes. */
+export function importOption(code: string): string {
+  return `--import=data:text/javascript,${encodeURIComponent(code).replaceAll("'", '%27')}`
+}
+
 /** Whether a process is there and not dead, as some stay whom nobody has asked for how they ended. */
 export function isThere(pid: number): boolean {
   try {

@@ -10,10 +10,13 @@ import { startRedis, type RedisServer } from '../support/server.js'
 import { begin, isThere, onTerminal, PROGRAM, watched, type Running } from './shell.js'
 
 const page = readFileSync(new URL('../../docs/command-line.md', import.meta.url), 'utf8')
-const [heads = [], , ...rows] = (/### Signals\n\n((?:\|.*\n)+)/.exec(page)?.[1] ?? '')
+const [heads = [], , ...allRows] = (/### Signals\n\n((?:\|.*\n)+)/.exec(page)?.[1] ?? '')
   .trim()
   .split('\n')
   .map((line) => line.split(/ *\| */).slice(1, -1))
+const rows = allRows.slice(0, -1)
+/** Stands for the last row, "any other". Node cannot listen for it. */
+const REAL_TIME = 40
 
 /** The signals for which the table gives this effect. */
 function documented(state: string, effect: string, asPid1: boolean): NodeJS.Signals[] {
@@ -146,7 +149,74 @@ describe.for([
     expect({ code, lines: out.trim().split('\n').sort() }).toEqual({ code: 0, lines: expected.sort() })
     expect(err).not.toMatch(/debugger|inspector/i)
   })
+
+  test('any other signal', async () => {
+    expect(allRows.at(-1)).toEqual(['any other', 'default', 'default', 'default', 'default', 'ignored'])
+    const command = start(asPid1, server.url, [
+      'run',
+      `other ${String(asPid1)}`,
+      '-c',
+      'echo in; exec sleep 600',
+    ])
+    const others = ['connecting', 'waiting', 'standing by'].map((state) => inState(state, asPid1))
+    await command.writes('in', 60_000)
+    for (const running of [command, ...(await Promise.all(others))]) {
+      const pid = holdfastIn(running)
+      process.kill(pid, REAL_TIME)
+      if (asPid1) process.kill(pid, 'SIGTERM')
+      // The output closes only when the command has ended too.
+      expect(await running.ended).toMatchObject({
+        code: 128 + (asPid1 ? constants.signals.SIGTERM : REAL_TIME),
+      })
+    }
+  })
 })
+
+describe('the command receives TERM once', () => {
+  const COUNTER = `process.on('SIGTERM', () => console.log('TERM')).on('SIGINT', () => console.log('INT'))
+    process.stdin.resume()
+    console.log('ready')`
+
+  const treeOf = (pid: number): number[] => [
+    pid,
+    ...(readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ?? [])
+      .map(Number)
+      .flatMap(treeOf),
+  ]
+
+  test.for([
+    ['every process, as under systemd', Infinity],
+    ['holdfast and its guardian, as by their name', 2],
+  ] as const)('if it is sent to %s', async ([name, count]) => {
+    const running = begin(server.url, 'run', name, '--', process.execPath, '-e', COUNTER)
+    await running.writes('ready', 60_000)
+    const pids = treeOf(running.pid).slice(0, count)
+    // Under load, this process may be suspended between two signals for longer than the guardian waits.
+    running.kill('SIGSTOP')
+    for (const pid of pids) process.kill(pid, 'SIGTERM')
+    running.kill('SIGCONT')
+    await running.writes('TERM')
+    // Signals are forwarded in order, so a duplicate would arrive before this one.
+    await eventually(() => /^ShdPnd:\s+0+$/m.test(statusOf(running.pid)), 'TERM is delivered')
+    running.kill('SIGINT')
+    await running.writes('INT')
+    running.kill('SIGTERM')
+    await running.writes('INT\nTERM')
+    running.child.stdin?.end()
+    expect(await running.ended).toMatchObject({ code: 0, out: 'ready\nTERM\nINT\nTERM\n' })
+  })
+})
+
+test.for([['timeout', '600'], ['setsid']])(
+  'TERM reaches a command that leaves the group: %s',
+  async (wrapper) => {
+    const script = 'trap "exit 5" TERM; echo in; while :; do sleep 0.1; done'
+    const running = begin(server.url, 'run', 'leaves', '--', ...wrapper, 'sh', '-c', script)
+    await running.writes('in')
+    running.kill('SIGTERM')
+    expect(await running.ended).toMatchObject({ code: 5 })
+  },
+)
 
 test('the rest of the group gets a HUP that has killed the command', async () => {
   const running = begin(server.url, 'run', 'hangup', '-c', '(echo in; exec sleep 600) & wait')

@@ -103,7 +103,13 @@ test('the leader in the documents ends quietly on SIGTERM, as standby and as lea
   if (program === undefined) throw new Error('the documents show no leader')
   expect(others).toEqual([])
   const file = join(folder, 'leader.mjs')
-  writeFileSync(file, `globalThis.scheduleNext = () => console.log('leads')\n${staged(program, true)}`)
+  // The leader's work lasts until SIGTERM, and then sends a duplicate, as wrappers may.
+  const work = `globalThis.scheduleNext = async () => {
+    console.log('leads')
+    await new Promise((resolve) => process.once('SIGTERM', resolve))
+    process.kill(process.pid, 'SIGTERM')
+  }`
+  writeFileSync(file, `${work}\n${staged(program, true)}`)
   await using server = await startRedis()
   const start = () => {
     const child = spawn(process.execPath, [file], { env: { ...process.env, REDIS_URL: server.url } })

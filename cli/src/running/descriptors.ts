@@ -9,14 +9,23 @@ interface Descriptor {
   readonly mode: number
 }
 
-/** The descriptors above 2 that this process was started with. Empty on systems without Linux's /proc. */
-export const INHERITED: readonly number[] = findInherited()
+const AT_START = findInherited()
+
+/**
+ * The descriptors above 2 that this process was started with. Empty on systems without Linux's /proc. Those of a
+ * preload or the debugger cannot be distinguished from inherited ones, until they are closed.
+ */
+export function inheritedDescriptors(): readonly number[] {
+  const isUnchanged = ({ fd, target }: Descriptor): boolean =>
+    orEmpty(() => [readlinkSync(`/proc/self/fd/${String(fd)}`)]).includes(target)
+  return AT_START.filter(isUnchanged).map(({ fd }) => fd)
+}
 
 /**
  * At start-up, Node has opened only anonymous inodes (epoll, eventfd) and pipes of which it holds both ends. The
  * jobserver of make is such a pipe too, but the parent process shares it.
  */
-function findInherited(): readonly number[] {
+function findInherited(): readonly Descriptor[] {
   const own = descriptorsOf('self')
   const shared = new Set(descriptorsOf(parentInProc()).map(({ target }) => target))
   const isInternal = ({ target, mode }: Descriptor): boolean =>
@@ -24,7 +33,7 @@ function findInherited(): readonly number[] {
     (target.startsWith('pipe:') &&
       !shared.has(target) &&
       own.some((other) => other.target === target && other.mode !== mode))
-  return own.filter((one) => one.fd > 2 && !isInternal(one)).map(({ fd }) => fd)
+  return own.filter((one) => one.fd > 2 && !isInternal(one))
 }
 
 function descriptorsOf(pid: string): readonly Descriptor[] {

@@ -1,9 +1,13 @@
 import { spawn, type ChildProcess, type IOType } from 'node:child_process'
 import { once } from 'node:events'
+import { accessSync, constants as fileModes, statSync } from 'node:fs'
+import { constants } from 'node:os'
+import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { isatty } from 'node:tty'
 import { codeOfSignal, CODES } from '../exit.js'
-import type { Order } from './protocol.js'
+import { PASSED_ON, type Order } from './protocol.js'
+import { ENV, shellEnvironment } from './shell-environment.js'
 import { extraStdio, firstFree } from './stdio.js'
 
 /** How a command has ended. */
@@ -25,26 +29,74 @@ type OnStart = (started: Started) => void
 const INTERRUPTED = codeOfSignal('SIGINT')
 /** The highest descriptor that every shell can redirect. */
 const MAX_SHELL_FD = 9
+const SHELL = '/bin/sh'
+/** Where `execvp` searches without a PATH. */
+const DEFAULT_PATH = '/usr/bin:/bin'
+/** The numbers of the real-time signals, from 34 to 64. */
+const REAL_TIME = process.platform === 'linux' ? Array.from({ length: 31 }, (_, index) => 34 + index) : []
 
 /**
- * Runs a command in its own process group, and resolves when the command itself has ended. Node cannot hand a terminal
- * to another group, so in the foreground a shell with job control does that.
+ * Runs a command in its own process group, and resolves when the command itself has ended. Its parent is a shell,
+ * because Node reports a child that was killed by a real-time signal as successful. Node cannot hand a terminal to
+ * another group either, so in the foreground a second shell with job control does that.
  * @throws what `spawn` does for a file that cannot be started
  */
 export function runInGroup(order: Order, onStart: OnStart): Promise<Ended> {
-  return order.foreground ? asForegroundJob(order, onStart) : inOwnSession(order, onStart)
+  // For a command that cannot be started, `spawn` gives the better error.
+  if (![SHELL, ENV].every(isExecutable) || !isCommand(order)) return withoutShell(order, onStart)
+  if (order.foreground) return asForegroundJob(order, onStart)
+  return firstFree(order.descriptors) > MAX_SHELL_FD
+    ? withoutShell(order, onStart)
+    : inOwnSession(order, onStart)
 }
 
-async function inOwnSession({ file, args, env, descriptors }: Order, onStart: OnStart): Promise<Ended> {
-  // In the background of a terminal, the command would consume input that is meant for the foreground job.
-  const stdin = isatty(0) ? 'ignore' : 'inherit'
+function isCommand({ file, env }: Order): boolean {
+  if (file.includes('/')) return isExecutable(file)
+  return (env['PATH'] ?? DEFAULT_PATH).split(':').some((folder) => isExecutable(join(folder, file)))
+}
+
+function isExecutable(path: string): boolean {
+  try {
+    accessSync(path, fileModes.X_OK)
+    return statSync(path).isFile()
+  } catch {
+    return false
+  }
+}
+
+/** In the background of a terminal, the command would consume input that is meant for the foreground job. */
+function backgroundInput(): IOType {
+  return isatty(0) ? 'ignore' : 'inherit'
+}
+
+async function withoutShell({ file, args, env, descriptors }: Order, onStart: OnStart): Promise<Ended> {
   const child = spawn(file, args, {
-    stdio: [stdin, 'inherit', 'inherit', ...extraStdio(descriptors)],
+    stdio: [backgroundInput(), 'inherit', 'inherit', ...extraStdio(descriptors)],
     env,
     detached: true,
   })
   if (child.pid !== undefined) onStart({ pid: child.pid, group: child.pid })
   return { code: await exitOf(child), interrupted: false }
+}
+
+/** The shell's stderr is the channel, which also swallows messages such as "Killed". The real one is on `spare`. */
+async function inOwnSession(
+  { file, args, env: wanted, descriptors }: Order,
+  onStart: OnStart,
+): Promise<Ended> {
+  const spare = firstFree(descriptors)
+  const stdio: (IOType | number)[] = [
+    backgroundInput(),
+    'inherit',
+    'pipe',
+    ...extraStdio([...descriptors, spare]),
+  ]
+  stdio[spare] = 2
+  const { env, launcher } = shellEnvironment(file, wanted)
+  const script = leaderScript('2', `${launcher} "$@" 2>&${String(spare)} ${String(spare)}>&-`)
+  const child = spawn(SHELL, ['-c', script, 'holdfast', file, ...args], { stdio, env, detached: true })
+  const [exitCode, report] = await Promise.all([exitOf(child), readReport(child.stdio[2] as Duplex, onStart)])
+  return { code: codeOf(report, exitCode), interrupted: false }
 }
 
 /**
@@ -70,30 +122,20 @@ exit "$holdfast_code"
 
 /**
  * Leads the job's process group. Its child reports the process ids on the channel, waits until the guardian has
- * recorded them, and becomes the command; `exec` keeps words such as `exit` from running as built-ins. The leader's
- * traps are not inherited, and let it outlive the command to report the exit code.
+ * recorded them, and becomes the command. The leader's traps are not inherited, and let it outlive the command to
+ * report the exit code.
  */
-function leaderScript(channel: string): string {
+function leaderScript(channel: string, command: string): string {
+  const named = PASSED_ON.filter((signal) => signal !== 'SIGINT').map((signal) => constants.signals[signal])
   return `
 holdfast_by=
 trap 'holdfast_by=INT' INT
-trap : TERM HUP QUIT USR1 USR2
-/bin/sh -c 'echo "$$ $PPID" >&${channel} && read -r holdfast_go <&${channel} && exec "$@" ${channel}>&-' holdfast "$@"
+trap : ${[...named, ...REAL_TIME].join(' ')} 2>/dev/null
+/bin/sh -c 'echo "pid $$ $PPID" >&${channel} && read -r holdfast_go <&${channel} && exec ${command}' holdfast "$@"
 holdfast_code=$?
-echo "$holdfast_code $holdfast_by" >&${channel}
+echo "code $holdfast_code $holdfast_by" >&${channel}
 exit "$holdfast_code"
 `
-}
-
-/** Shells drop variables whose names are not identifiers, such as bash's exported functions, and reset a few others. */
-function throughShell({ file, args, env }: Order): readonly string[] {
-  const fragile = Object.entries(env)
-    .filter(([name]) => !/^(?!(?:IFS|OPTIND|PPID)$)[A-Za-z_]\w*$/.test(name))
-    .map(([name, value = '']) => `${name}=${value}`)
-  if (fragile.length === 0) return [file, ...args]
-  // `env` would take a file name with `=` for one more variable.
-  const launcher = file.includes('=') ? ['nice', '-n', '0'] : []
-  return ['/usr/bin/env', '--', ...fragile, ...launcher, file, ...args]
 }
 
 async function asForegroundJob(order: Order, onStart: OnStart): Promise<Ended> {
@@ -107,32 +149,36 @@ async function asForegroundJob(order: Order, onStart: OnStart): Promise<Ended> {
     ...extraStdio([...order.descriptors, channel]),
   ]
   stdio[channel] = 'pipe'
-  const scripts = [jobScript(String(spare)), 'holdfast', leaderScript(String(channel)), 'holdfast']
-  const child = spawn('/bin/sh', ['-c', ...scripts, ...throughShell(order)], { stdio, env: order.env })
+  const { env, launcher } = shellEnvironment(order.file, order.env)
+  const leader = leaderScript(String(channel), `${launcher} "$@" ${String(channel)}>&-`)
+  const scripts = [jobScript(String(spare)), 'holdfast', leader, 'holdfast']
+  const child = spawn(SHELL, ['-c', ...scripts, order.file, ...order.args], { stdio, env })
   const [exitCode, report] = await Promise.all([
     exitOf(child),
     readReport(child.stdio[channel] as Duplex, onStart),
   ])
-  const [code = '', by] = report.split(' ')
   // Ctrl-C reached the outer shell, not the command.
-  if (exitCode === INTERRUPTED && code !== String(INTERRUPTED))
+  if (exitCode === INTERRUPTED && report?.code !== INTERRUPTED)
     return { code: INTERRUPTED, interrupted: true }
-  // There is no report if the leader was killed together with the command.
-  return { code: code === '' ? exitCode : Number(code), interrupted: by === 'INT' }
+  return { code: codeOf(report, exitCode), interrupted: report?.interrupted ?? false }
 }
 
-/** Acknowledges the line with the process ids, and resolves to the line with the exit code when the channel closes. */
-function readReport(channel: Duplex, onStart: OnStart): Promise<string> {
+/** There is no report if the leader was killed. A shell's exit code of 0 then stands for a signal unknown to Node. */
+function codeOf(report: Ended | undefined, exitCode: number): number {
+  return report?.code ?? (exitCode === 0 ? CODES.signal : exitCode)
+}
+
+/** Acknowledges the line with the process ids, and resolves to the leader's report when the channel closes. */
+function readReport(channel: Duplex, onStart: OnStart): Promise<Ended | undefined> {
   let text = ''
-  let report = ''
+  let report: Ended | undefined
   channel.on('data', (chunk: Buffer) => {
     const lines = (text + chunk.toString()).split('\n')
     text = lines.pop() ?? ''
-    for (const line of lines) {
-      const [, pid, group] = /^(\d+) (\d+)$/.exec(line) ?? []
-      if (pid === undefined) report = line
-      else {
-        onStart({ pid: Number(pid), group: Number(group) })
+    for (const [kind, first, second] of lines.map((line) => line.split(' '))) {
+      if (kind === 'code') report = { code: Number(first), interrupted: second === 'INT' }
+      else if (kind === 'pid') {
+        onStart({ pid: Number(first), group: Number(second) })
         channel.write('\n')
       }
     }

@@ -1,6 +1,6 @@
 import { fork, type ChildProcess, type IOType } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import { INHERITED } from './descriptors.js'
+import { inheritedDescriptors } from './descriptors.js'
 import { extraStdio, firstFree } from './stdio.js'
 import { isInForeground } from './terminal.js'
 
@@ -32,15 +32,17 @@ export function takeGuardian(foreground: boolean): ChildProcess {
   return guardian
 }
 
+/** Without NODE_OPTIONS, Node cannot read Yarn's archives, so package.json sets `preferUnplugged`. */
 function forkGuardian(foreground: boolean): ChildProcess {
-  const channel = firstFree(INHERITED)
-  const stdio: (IOType | 'ipc' | number)[] = ['inherit', 'inherit', 'inherit', ...extraStdio(INHERITED)]
+  const descriptors = inheritedDescriptors()
+  const channel = firstFree(descriptors)
+  const stdio: (IOType | 'ipc' | number)[] = ['inherit', 'inherit', 'inherit', ...extraStdio(descriptors)]
   stdio[channel] = 'ipc'
   return fork(fileURLToPath(new URL('guardian.js', import.meta.url)), [], {
     stdio,
     execArgv: [],
-    // Node parses these certificates at start-up, and the guardian opens no connection.
-    env: { ...process.env, NODE_EXTRA_CA_CERTS: undefined },
+    // Both are meant for the command, which gets its environment with the order. Parsing certificates takes time.
+    env: { ...process.env, NODE_OPTIONS: undefined, NODE_EXTRA_CA_CERTS: undefined },
     // Its own session protects it from a KILL or STOP to our process group, but has no terminal to hand over.
     detached: !foreground,
   })

@@ -4,14 +4,15 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { codeOfSignal } from '../exit.js'
+import { Broadcasts } from './broadcasts.js'
 import { runInGroup, type Ended, type Started } from './group.js'
 import { KillSwitch } from './kill-switch.js'
-import { isAnyAlive, signalAll, signalGroup, signalProcess } from './processes.js'
+import { isAnyAlive, sharesControlGroup, signalAll, signalGroup, signalProcess } from './processes.js'
 import {
   monotonicMs,
   PASSED_ON,
-  RELOADING,
   STOPS,
+  TERMINATING,
   type FromGuardian,
   type Order,
   type ToGuardian,
@@ -28,14 +29,12 @@ const LONGEST_TIMER_MS = 2 ** 31 - 1
 
 /** Ends a command in time: TERM when only the grace period is left, KILL before others can enter. */
 class Guard {
-  readonly #group: number
   readonly #graceMs: number
   #untilMs: number
   #timer: NodeJS.Timeout | undefined
   #ending = false
 
-  constructor(group: number, { graceMs, untilMs }: Pick<Order, 'graceMs' | 'untilMs'>) {
-    this.#group = group
+  constructor({ graceMs, untilMs }: Pick<Order, 'graceMs' | 'untilMs'>) {
     this.#graceMs = graceMs
     this.#untilMs = untilMs
     this.renewed(untilMs)
@@ -55,9 +54,9 @@ class Guard {
   end(): void {
     if (this.#ending) return
     this.#ending = true
-    signalAll(this.#group, 'SIGTERM')
+    signalAll(groups(), 'SIGTERM')
     // One that was stopped hears of it, too.
-    signalAll(this.#group, 'SIGCONT')
+    signalAll(groups(), 'SIGCONT')
     const nowMs = monotonicMs()
     const lastMs = this.#untilMs - this.#graceMs * MARGIN_SHARE
     // If the lock is lost already, nothing is gained by haste but what the command cannot clean up.
@@ -73,7 +72,7 @@ class Guard {
 
   /** Until nobody is left: one may have been started while the others were told. */
   readonly #kill = (): void => {
-    signalAll(this.#group, 'SIGKILL')
+    signalAll(groups(), 'SIGKILL')
     this.#at(monotonicMs() + LOOK_MS, this.#kill)
   }
 
@@ -103,13 +102,25 @@ let group = 0
 let commandPid: number | undefined
 /** The signals that only the command has received. */
 const reloads = new Set<NodeJS.Signals>()
+/** Keeps the signals in order while one of them is delayed. */
+let forwarding = Promise.resolve()
+let state: 'idle' | 'running' | 'finished' = 'idle'
+const broadcasts = new Broadcasts()
+// Started before the order arrives, so that it does not delay the command.
+const killSwitch = new KillSwitch((signal) => {
+  broadcasts.record('kill switch', signal)
+})
+
+/** The command's process group, and the one that the command may have started itself, as `timeout` and `setsid` do. */
+function groups(): readonly number[] {
+  return commandPid === undefined || commandPid === group ? [group] : [group, commandPid]
+}
 
 async function start(order: Order): Promise<void> {
-  const killSwitch = new KillSwitch()
+  state = 'running'
   let ended: Ended
   try {
     ended = await runInGroup(order, (started) => {
-      killSwitch.arm(started.group)
       begin(started, order)
     })
   } catch (error) {
@@ -120,29 +131,34 @@ async function start(order: Order): Promise<void> {
       found: code !== 'ENOENT',
       message: why === undefined ? message : `${order.file}: ${why}`,
     })
-    finish(killSwitch)
+    finish()
     return
   }
   commandPid = undefined
+  if (guard !== undefined) killSwitch.arm(groups())
   // A command that dies of the signal was not reloading, so the rest of its group should end too.
-  for (const signal of reloads) if (ended.code === codeOfSignal(signal)) signalGroup(group, signal)
+  for (const signal of reloads) if (ended.code === codeOfSignal(signal)) signalAll(groups(), signal)
   await allOthers()
   guard?.stop()
   tell({ tell: 'ended', ...ended })
-  finish(killSwitch)
+  finish()
 }
 
-function finish(killSwitch: KillSwitch): void {
-  killSwitch.disarm()
+function finish(): void {
+  state = 'finished'
+  killSwitch.close()
   if (process.connected) process.disconnect()
 }
 
 function begin(started: Started, order: Order): void {
   group = started.group
   commandPid = started.pid
+  killSwitch.arm(groups())
   // This comes first, so that the supervisor can end the command if this process is killed.
   tell({ tell: 'started', group })
-  guard = new Guard(group, order)
+  guard = new Guard(order)
+  // A signal that was sent before the command existed has not reached it.
+  forwarding = broadcasts.reset()
   early.forEach(hear)
   if (!process.connected) guard.end()
 }
@@ -160,24 +176,37 @@ async function allOthers(): Promise<void> {
   }
 }
 
-function forward(signal: NodeJS.Signals): void {
-  if (commandPid !== undefined && RELOADING.includes(signal)) {
+async function forward(signal: NodeJS.Signals): Promise<void> {
+  const terminates = TERMINATING.includes(signal)
+  // Many programs take a second TERM as the order to stop without cleaning up.
+  if (terminates && (await broadcasts.consume(signal)) && sharesControlGroup(commandPid ?? process.pid))
+    return
+  if (state === 'finished') return
+  if (commandPid === undefined) signalAll(groups(), signal)
+  else if (terminates) for (const id of groups()) signalGroup(id, signal)
+  else {
     reloads.add(signal)
     signalProcess(commandPid, signal)
-  } else signalGroup(group, signal)
+  }
 }
 
 function hear(message: ToGuardian): void {
   if (message.tell === 'start') void start(message.order)
   else if (guard === undefined) early.push(message)
   else if (message.tell === 'until') guard.renewed(message.untilMs)
-  else if (message.tell === 'signal') forward(message.signal)
+  else if (message.tell === 'signal') forwarding = forwarding.then(() => forward(message.signal))
   else guard.end()
 }
 
 process.on('message', hear)
 // The supervisor is gone, so the lock is no longer renewed.
-process.once('disconnect', () => guard?.end())
+process.once('disconnect', () => {
+  if (state === 'idle') finish()
+  else guard?.end()
+})
 // The supervisor forwards these signals to the command. A stopped guardian could not end the command in time.
-for (const signal of [...PASSED_ON, ...STOPS, 'SIGTTOU'] as const) process.on(signal, () => undefined)
+for (const signal of [...PASSED_ON, ...STOPS, 'SIGTTOU'] as const)
+  process.on(signal, () => {
+    broadcasts.record('guardian', signal)
+  })
 tell({ tell: 'ready' })

@@ -1,29 +1,51 @@
-import { spawn } from 'node:child_process'
+import { spawn, type ChildProcessByStdio } from 'node:child_process'
+import type { Writable } from 'node:stream'
+import { PASSED_ON } from './protocol.js'
 
-/** Reads the group, then waits for a second line. End of input without that line means that the guardian has died. */
-const SCRIPT = 'read -r group && [ -n "$group" ] && ! read -r _ && kill -s KILL -- "-$group"'
+/** Each line replaces the groups to kill. The input ends when the guardian dies. */
+const SCRIPT = 'while read -r line; do groups=$line; done; [ -n "$groups" ] && kill -s KILL -- $groups'
 
 /**
  * A shell in its own session that kills the command's process group if the guardian dies. On a terminal the guardian
  * has to stay in the supervisor's process group, so one KILL can hit both.
  */
 export class KillSwitch {
-  readonly #input = spawn('/bin/sh', ['-c', SCRIPT], {
-    stdio: ['pipe', 'ignore', 'ignore'],
-    env: {},
-    detached: true,
-  })
-    // An image without a shell still has the guardian and the supervisor, each of which covers the other's death.
-    .on('error', () => undefined)
-    .stdin.on('error', () => undefined)
+  readonly #onSignal: (signal: NodeJS.Signals) => void
+  #groups: readonly number[] = []
+  #shell = this.#start()
 
-  /** Sets the group to kill. */
-  arm(group: number): void {
-    this.#input.write(`${String(group)}\n`)
+  /** Calls `onSignal` when the shell has died of a signal that the supervisor forwards. The shell is then replaced. */
+  constructor(onSignal: (signal: NodeJS.Signals) => void) {
+    this.#onSignal = onSignal
+  }
+
+  /** Sets the process groups to kill. */
+  arm(groups: readonly number[]): void {
+    this.#groups = groups
+    this.#shell.stdin.write(`${groups.map((group) => -group).join(' ')}\n`)
   }
 
   /** Ends the shell without killing anything. */
-  disarm(): void {
-    this.#input.end('\n')
+  close(): void {
+    this.arm([])
+    this.#shell.stdin.end()
+    this.#shell.removeAllListeners('exit')
+  }
+
+  #start(): ChildProcessByStdio<Writable, null, null> {
+    const shell = spawn('/bin/sh', ['-c', SCRIPT], {
+      stdio: ['pipe', 'ignore', 'ignore'],
+      env: {},
+      detached: true,
+    })
+    // An image without a shell still has the guardian and the supervisor, each of which covers the other's death.
+    shell.on('error', () => undefined).stdin.on('error', () => undefined)
+    shell.once('exit', (_code, signal) => {
+      if (signal === null || !PASSED_ON.includes(signal)) return
+      this.#shell = this.#start()
+      this.arm(this.#groups)
+      this.#onSignal(signal)
+    })
+    return shell
   }
 }

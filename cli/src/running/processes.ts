@@ -58,13 +58,26 @@ export function signalGroup(id: number, signal: NodeJS.Signals | 0): boolean {
 }
 
 /**
- * Sends a signal to all that a command has started: those in its group, and others in its session if that was made for it, as
- * `timeout` works in a group of its own.
+ * Sends a signal once to each process in the groups with these ids, and in the sessions with these ids: `timeout`, for
+ * example, starts a group of its own.
  */
-export function signalAll(id: number, signal: NodeJS.Signals): void {
-  if (!isOurs(id)) return
-  signalGroup(id, signal)
-  for (const { pid, group } of membersOf(id)) if (group !== id) signalTo(pid, signal)
+export function signalAll(ids: readonly number[], signal: NodeJS.Signals): void {
+  const ours = ids.filter(isOurs)
+  for (const id of ours) signalGroup(id, signal)
+  for (const { pid, group, session = 0 } of processes())
+    if (ours.includes(session) && !ours.includes(group)) signalTo(pid, signal)
+}
+
+/** Whether the process is in our control group, whose members systemd signals together. True without control groups. */
+export function sharesControlGroup(pid: number): boolean {
+  const read = (id: string): string | undefined => {
+    try {
+      return readFileSync(`/proc/${id}/cgroup`, 'utf8')
+    } catch {
+      return undefined
+    }
+  }
+  return isProcForeign() || read(String(pid)) === read('self')
 }
 
 /** Whether anybody of these still works. In a container nobody may fetch the dead, who stay where they were. */

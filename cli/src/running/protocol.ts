@@ -1,4 +1,5 @@
 /** The messages between the supervisor and the guardian of its command. Times are those of `monotonicMs`. */
+import { constants } from 'node:os'
 
 /** The command, and what it runs with. */
 export interface Order {
@@ -42,11 +43,13 @@ export type FromGuardian =
 /** Forwarded to the command's process group. */
 export const TERMINATING: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT']
 
-/** Forwarded to the command alone: servers reload on these, while their workers would die. */
-export const RELOADING: readonly NodeJS.Signals[] = ['SIGHUP', 'SIGUSR1', 'SIGUSR2']
+/** Forwarded to the command alone: servers handle these, while their workers would die. Only Linux has PWR. */
+export const TO_COMMAND: readonly NodeJS.Signals[] = (
+  ['SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGABRT', 'SIGPWR', 'SIGWINCH'] as const
+).filter((signal) => signal in constants.signals)
 
 /** All forwarded signals. */
-export const PASSED_ON: readonly NodeJS.Signals[] = [...TERMINATING, ...RELOADING]
+export const PASSED_ON: readonly NodeJS.Signals[] = [...TERMINATING, ...TO_COMMAND]
 
 /** How a terminal stops a job: by Ctrl-Z, or when it reads in the background. A stopped supervisor cannot renew. */
 export const STOPS = ['SIGTSTP', 'SIGTTIN'] as const

@@ -6,7 +6,7 @@ import { CODES, Exit, exitBySignal } from '../exit.js'
 import { interruptible } from '../interruptible.js'
 import { note } from '../output/print.js'
 import { quoted } from '../output/text.js'
-import { INHERITED } from './descriptors.js'
+import { inheritedDescriptors } from './descriptors.js'
 import { takeGuardian } from './guardian-process.js'
 import { ownersWith } from './nesting.js'
 import { isReplaced, leaderOf, signalAll, startedUnder } from './processes.js'
@@ -122,7 +122,14 @@ async function runUnder(
     const signal = TERMINATING.find((one) => passedOn.has(one))
     if (signal !== undefined) return exitBySignal(signal)
     if (held.signal.aborted) return { code: 0, lost: true, interrupted: false }
-    const order = { file, args, env: environmentOf(held), descriptors: INHERITED, foreground, graceMs }
+    const order = {
+      file,
+      args,
+      env: environmentOf(held),
+      descriptors: inheritedDescriptors(),
+      foreground,
+      graceMs,
+    }
     send(guardian, { tell: 'start', order: { ...order, untilMs: untilMs() } })
     renewals = setInterval(reportRenewal, Math.min(TELL_MS, held.remaining * TELL_SHARE))
     if (maxHoldMs !== undefined)
@@ -200,8 +207,8 @@ async function endOf(
   const { signalCode: signal } = guardian
   if (signal !== null && PASSED_ON.includes(signal)) throw exitBySignal(signal)
   // Nobody else can see to it that the command ends in time. If we were stopped, its number may be that of others by now.
-  if (!isReplaced(leader)) signalAll(leader.id, 'SIGKILL')
+  if (!isReplaced(leader)) signalAll([leader.id], 'SIGKILL')
   // The guardian may have died between starting the command and reporting its group.
-  if (leader.id === 0) for (const pid of startedUnder(ids.at(-1) ?? owner)) signalAll(pid, 'SIGKILL')
+  if (leader.id === 0) signalAll(startedUnder(ids.at(-1) ?? owner), 'SIGKILL')
   throw new Exit(CODES.internal, `The guardian of the command was killed, so the command was, too`)
 }

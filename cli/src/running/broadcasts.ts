@@ -1,0 +1,45 @@
+import { setImmediate as afterPendingEvents, setTimeout as sleep } from 'node:timers/promises'
+import { monotonicMs } from './protocol.js'
+
+/** The time that a sender gets to go from the supervisor to the other processes. */
+const SENDER_MS = 50
+/** The time that the kill switch gets to die of the signal. */
+const KILL_SWITCH_MS = 1_000
+const POLL_MS = 10
+/** An older signal is unrelated to the one that the supervisor has received. */
+const MAX_AGE_MS = 2_000
+
+type Receiver = 'guardian' | 'kill switch'
+
+/**
+ * Detects a signal that was sent to every process, as systemd does, so that the command does not receive it twice.
+ * The guardian alone is no evidence: `pkill node` reaches it too. The kill switch shares neither a name nor a process
+ * group with the supervisor.
+ */
+export class Broadcasts {
+  readonly #receivedMs = new Map<`${Receiver} ${NodeJS.Signals}`, number>()
+
+  /** Records that one of our processes has received the signal. */
+  record(receiver: Receiver, signal: NodeJS.Signals): void {
+    this.#receivedMs.set(`${receiver} ${signal}`, monotonicMs())
+  }
+
+  /** Forgets the signals so far, including those that the event loop has yet to deliver. */
+  async reset(): Promise<void> {
+    await afterPendingEvents()
+    this.#receivedMs.clear()
+  }
+
+  /** Whether the signal that the supervisor has just reported was sent to every process. Each broadcast counts once. */
+  async consume(signal: NodeJS.Signals): Promise<boolean> {
+    const sinceMs = monotonicMs() - MAX_AGE_MS
+    const reached = (receiver: Receiver): boolean =>
+      (this.#receivedMs.get(`${receiver} ${signal}`) ?? -Infinity) > sinceMs
+    await sleep(SENDER_MS)
+    await afterPendingEvents()
+    if (!reached('guardian')) return false
+    for (let ms = 0; ms < KILL_SWITCH_MS && !reached('kill switch'); ms += POLL_MS) await sleep(POLL_MS)
+    this.#receivedMs.delete(`guardian ${signal}`)
+    return reached('kill switch')
+  }
+}

@@ -1,0 +1,45 @@
+/** Passes an environment through `/bin/sh` unchanged: the shells carry what they would alter, and `env` restores it. */
+
+/** The program that restores the environment. */
+export const ENV = '/usr/bin/env'
+
+/** Shells export these even if they were not set. */
+const ADDED = ['PWD', 'OLDPWD', 'SHLVL', '_']
+/** Shells reset, drop or obey these, and our scripts use the last. */
+const SPECIAL =
+  /^(?:IFS|OPT(?:IND|ARG|ERR)|P?PID|PS\d|LINENO|S?RANDOM|SECONDS|TMOUT|SHELLOPTS|POSIXLY_CORRECT|BASH\w*|holdfast_\w*)$/
+/** Shells may drop other names, such as `db.url` and the exported functions of bash. */
+const IDENTIFIER = /^[A-Za-z_]\w*$/
+
+/** How to start a command from a shell. */
+export interface ShellEnvironment {
+  /** The environment for the shell. */
+  readonly env: NodeJS.ProcessEnv
+  /** Shell words to put before the command. They contain no values, which `ps` would show while the shell runs. */
+  readonly launcher: string
+}
+
+/** Prepares the start of `file` with exactly the variables of `wanted`. */
+export function shellEnvironment(file: string, wanted: NodeJS.ProcessEnv): ShellEnvironment {
+  const entries = Object.entries(wanted)
+  const carriers = entries
+    .filter(([name]) => isFragile(name))
+    .map(([name, value = ''], index) => [`holdfast_${String(index)}`, `${name}=${value}`] as const)
+  const names = carriers.map(([name]) => name)
+  const words = [
+    ENV,
+    ...[...ADDED, ...names].map((name) => `-u ${name}`),
+    '--',
+    ...names.map((name) => `"$${name}"`),
+    // `env` would take a file name with `=` for one more variable.
+    ...(file.includes('=') ? ['nice -n 0'] : []),
+  ]
+  return {
+    env: Object.fromEntries([...entries.filter(([name]) => !isFragile(name)), ...carriers]),
+    launcher: words.join(' '),
+  }
+}
+
+function isFragile(name: string): boolean {
+  return !IDENTIFIER.test(name) || ADDED.includes(name) || SPECIAL.test(name)
+}
