@@ -3,11 +3,18 @@
  * lease expires, even if the supervisor, which renews the lock, is stopped or killed.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { codeOfSignal } from '../exit.js'
+import { codeOfSignal, CODES } from '../exit.js'
 import { Broadcasts } from './broadcasts.js'
 import { runInGroup, type Ended, type Started } from './group.js'
 import { KillSwitch } from './kill-switch.js'
-import { isAnyAlive, sharesControlGroup, signalAll, signalGroup, signalProcess } from './processes.js'
+import {
+  isAlive,
+  isAnyAlive,
+  sharesControlGroup,
+  signalAll,
+  signalGroup,
+  signalProcess,
+} from './processes.js'
 import {
   monotonicMs,
   PASSED_ON,
@@ -24,6 +31,8 @@ const LOOK_MS = 100
 /** The longer something lasts that the command has left, the rarer the looks for it: each one reads of all processes. */
 const LOOK_SHARE = 0.2
 const LONGEST_LOOK_MS = 1_000
+/** The time that a killed process gets to die. */
+const DYING_MS = 1_000
 /** Node ends longer timers at once. */
 const LONGEST_TIMER_MS = 2 ** 31 - 1
 
@@ -134,6 +143,11 @@ async function start(order: Order): Promise<void> {
     finish()
     return
   }
+  if (ended.code === codeOfSignal('SIGKILL') && (await isCommandOrphaned())) {
+    // Its exit code can no longer be known. The supervisor reports this as the death of the guardian.
+    signalAll(groups(), 'SIGKILL')
+    process.exit(CODES.internal)
+  }
   commandPid = undefined
   if (guard !== undefined) killSwitch.arm(groups())
   // A command that dies of the signal was not reloading, so the rest of its group should end too.
@@ -142,6 +156,15 @@ async function start(order: Order): Promise<void> {
   guard?.stop()
   tell({ tell: 'ended', ...ended })
   finish()
+}
+
+/** Whether a KILL has hit the command's parent shell but not the command. */
+async function isCommandOrphaned(): Promise<boolean> {
+  for (let ms = 0; commandPid !== undefined && isAlive(commandPid); ms += LOOK_MS) {
+    if (ms >= DYING_MS) return true
+    await sleep(LOOK_MS)
+  }
+  return false
 }
 
 function finish(): void {

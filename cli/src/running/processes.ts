@@ -80,6 +80,11 @@ export function sharesControlGroup(pid: number): boolean {
   return isProcForeign() || read(String(pid)) === read('self')
 }
 
+/** Whether the process exists and is not a zombie. */
+export function isAlive(id: number): boolean {
+  return processes().some(({ pid, isDead }) => pid === id && !isDead)
+}
+
 /** Whether anybody of these still works. In a container nobody may fetch the dead, who stay where they were. */
 export function isAnyAlive(id: number): boolean {
   const members = membersOf(id)
