@@ -1,6 +1,6 @@
 /** What grants wait for in shapes with replicas, as the command line says it. */
 import type { Replication } from './messages.js'
-import { DATABASES, REPLICAS, type ShapeName } from './shape.js'
+import { REPLICAS, type ShapeName } from './shape.js'
 
 /** `any`: the option is left out, and the library does as it does by default. */
 export type Acks = 'all' | 'any' | number
@@ -14,14 +14,13 @@ export interface Setting {
   readonly acks?: Acks | undefined
 }
 
-const WITHOUT_REPLICAS: readonly ShapeName[] = ['single', 'masters', 'zookeeper', ...DATABASES]
+/** The option applies only to the replicas of Redis. */
+const WITH_ACKS: readonly ShapeName[] = ['replicas', 'sentinel', 'cluster']
 
 /** Each shape with each of these, but for those without replicas. */
 export function settingsOf(shapes: readonly ShapeName[], acks: readonly Acks[]): Setting[] {
   return shapes.flatMap((shape): Setting[] =>
-    WITHOUT_REPLICAS.includes(shape)
-      ? [{ shape, acks: undefined }]
-      : acks.map((one) => ({ shape, acks: one })),
+    WITH_ACKS.includes(shape) ? acks.map((one) => ({ shape, acks: one })) : [{ shape, acks: undefined }],
   )
 }
 

@@ -42,7 +42,7 @@ const ALL_CLIENTS = [...CLIENTS, ...SQL_CLIENTS, OWN_CLIENT] as const
 export const HELP = `usage: npm run test:safety -- [options]
   --short              each fault of a single server, and of replicas with the default options, once (but for those
                        that take long), and a few locks that are broken on purpose: some three minutes and a half;
-                       with --shape postgres, mariadb or zookeeper that store alone, in a minute or two
+                       with --shape postgres, postgres-standby, mariadb or zookeeper that one alone, in a minute or two
   --shape NAME         only this one of ${SHAPES.join(', ')}; may be given more than once
   --seconds N          how long faults are made in each shape, with each of --acks (${String(USUAL_SECONDS)})
   --at-once N          so many of these, or broken locks, side by side, which takes as much less time, and a larger machine (1)

@@ -1,12 +1,11 @@
 /** What is done to a database, and to its answers. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { DatabaseServer } from '../support/databases/server.js'
+import { DatabaseServer } from '../support/databases/server.js'
 import type { Reply } from '../support/proxy.js'
 import { MESSAGES_LOST } from './hand-overs.js'
 import { now } from './journal.js'
 import { longSpan, span, type Fault, type Scene } from './scene.js'
 import type { LinkType } from './shape.js'
-import { DatabaseShape } from './shape-database.js'
 
 /** So old may a release of PostgreSQL be that has not reached the disk: three rounds of `wal_writer_delay`. */
 const UNWRITTEN_MS = 600
@@ -22,7 +21,7 @@ const killServer = onServer(
   async (server, { shape, random, tell }) => {
     const from = now() - UNWRITTEN_MS
     await server.kill()
-    if (shape.name === 'postgres') tell({ is: 'rolled-back', from, why: 'releases' })
+    if (shape.name.startsWith('postgres')) tell({ is: 'rolled-back', from, why: 'releases' })
     await sleep(random.between(0, 800))
     await server.start()
   },
@@ -35,7 +34,8 @@ function onServer(name: string, make: (server: DatabaseServer, scene: Scene) => 
     name,
     on: 'all',
     make: (scene) => {
-      if (scene.shape instanceof DatabaseShape) return make(scene.shape.server, scene)
+      if ('server' in scene.shape && scene.shape.server instanceof DatabaseServer)
+        return make(scene.shape.server, scene)
       throw new Error(`'${name}' is for databases only`)
     },
   }

@@ -52,7 +52,7 @@ export const EXPECTED = {
     ofGrants: false,
   },
   releases: {
-    what: 'releases that had not reached the disk when PostgreSQL was killed',
+    what: 'releases that had not reached the disk or the standby when PostgreSQL failed',
     why: 'the lock stays taken until it expires',
     closedBy: 'nothing: it costs time, and never gives a lock twice',
     ofGrants: false,

@@ -25,9 +25,7 @@ export class DatabaseShape implements Shape {
     this.name = name
     this.server = server
     this.#others = others
-    const driver = sqlDriverOf(poolOf(name, server.url))
-    if (driver === undefined) throw new Error(`no pool for ${name}`)
-    this.control = new TableControl(driver)
+    this.control = controlOf(name, server)
   }
 
   static async open(name: DatabaseName): Promise<DatabaseShape> {
@@ -49,9 +47,7 @@ export class DatabaseShape implements Shape {
   }
 
   entry([port = 0]: readonly number[]): Entry {
-    const url = new URL(this.server.url)
-    url.port = String(port)
-    return { kind: 'database', url: url.href }
+    return entryAt(this.server, port)
   }
 
   sight(): Promise<Sight> {
@@ -72,7 +68,17 @@ export class DatabaseShape implements Shape {
   }
 }
 
-/** Only its settings are read. */
-function poolOf(name: DatabaseName, url: string): object {
-  return name === 'postgres' ? new pg.Pool({ connectionString: url }) : createPool(url)
+/** The coordinator's own connection to a server. */
+export function controlOf(name: DatabaseName, { url }: DatabaseServer): TableControl {
+  // Only the pool's settings are read.
+  const driver = sqlDriverOf(name === 'postgres' ? new pg.Pool({ connectionString: url }) : createPool(url))
+  if (driver === undefined) throw new Error(`no pool for ${name}`)
+  return new TableControl(driver)
+}
+
+/** The address of a server behind the proxy on `port`. */
+export function entryAt(server: DatabaseServer, port: number): Entry {
+  const url = new URL(server.url)
+  url.port = String(port)
+  return { kind: 'database', url: url.href }
 }

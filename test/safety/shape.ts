@@ -13,6 +13,7 @@ export const SHAPES = [
   'cluster',
   'masters',
   ...DATABASES,
+  'postgres-standby',
   'zookeeper',
 ] as const
 
@@ -25,7 +26,7 @@ export type DatabaseName = (typeof DATABASES)[number]
 
 /** Whether its servers understand the commands of Redis. */
 export function speaksRedis(name: ShapeName): boolean {
-  return ![...DATABASES, 'zookeeper'].includes(name)
+  return ![...DATABASES, 'postgres-standby', 'zookeeper'].includes(name)
 }
 
 /** Of commands, or of those who wait for messages. */

@@ -7,6 +7,7 @@ import { MASTERS_FAULTS } from './faults-masters.js'
 import { REPLICAS_FAULTS } from './faults-replicas.js'
 import { SENTINEL_FAULTS } from './faults-sentinel.js'
 import { SINGLE_FAULTS } from './faults-single.js'
+import { STANDBY_FAULTS } from './faults-standby.js'
 import { ZOOKEEPER_FAULTS } from './faults-zookeeper.js'
 import { CLIENTS, OWN_CLIENT, type ClientName, type Replication } from './messages.js'
 import type { Fault } from './scene.js'
@@ -17,11 +18,19 @@ import { MastersShape } from './shape-masters.js'
 import { ReplicasShape } from './shape-replicas.js'
 import { SentinelShape } from './shape-sentinel.js'
 import { SingleShape } from './shape-single.js'
+import { StandbyShape } from './shape-standby.js'
 import { ZookeeperShape } from './shape-zookeeper.js'
 import { KINDS, type Kind } from './things.js'
 
 export type AnyShape =
-  SingleShape | ReplicasShape | SentinelShape | ClusterShape | MastersShape | DatabaseShape | ZookeeperShape
+  | SingleShape
+  | ReplicasShape
+  | SentinelShape
+  | ClusterShape
+  | MastersShape
+  | DatabaseShape
+  | StandbyShape
+  | ZookeeperShape
 
 /** How much is asked of the servers. */
 export interface Pace {
@@ -79,7 +88,7 @@ export interface ShapePlan {
   readonly what: string
   /** `replication` undefined: as by default. */
   open(replication: Replication | undefined, tell: Tell): Promise<AnyShape>
-  /** How many each primary has. */
+  /** How many replicas of Redis each primary has. */
   readonly replicas: number
   /** Made nowhere else. */
   readonly own: Readonly<Record<string, Fault>>
@@ -181,6 +190,17 @@ export const SHAPE_PLANS: Readonly<Record<ShapeName, ShapePlan>> = {
   postgres: databasePlan('postgres', { ...DATABASE_FAULTS, ...MESSAGE_FAULTS }, ['pg', 'postgres.js']),
   mariadb: databasePlan('mariadb', DATABASE_FAULTS, ['mysql2']),
   mysql: databasePlan('mysql', DATABASE_FAULTS, ['mysql2']),
+  'postgres-standby': {
+    what: 'a PostgreSQL primary and a synchronous standby; workers follow promotions',
+    open: () => StandbyShape.open(),
+    replicas: 0,
+    own: STANDBY_FAULTS,
+    shared: { ...WORKER_FAULTS, ...BYTE_FAULTS, ...DATABASE_FAULTS, force: COMMAND_FAULTS.force },
+    short: [STANDBY_FAULTS.cancelledWaits, STANDBY_FAULTS.terminatedFailover, STANDBY_FAULTS.splitBrain],
+    clients: ['pg', 'postgres.js'],
+    pace: { ...SLOW, restMs: 1_000 },
+    without: ['red'],
+  },
   zookeeper: {
     what: 'three servers of ZooKeeper',
     open: () => ZookeeperShape.open(),

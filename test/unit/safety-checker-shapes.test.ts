@@ -188,7 +188,7 @@ test('a release that a failover forgot leaves its lock until the TTL ends, also 
 
 test('the command line chooses shapes', () => {
   expect(parseArguments([])).toMatchObject({ shapes: SHAPES, acks: ['all', 'any'] })
-  const others = ['postgres', 'mariadb', 'mysql', 'zookeeper']
+  const others = ['postgres', 'mariadb', 'mysql', 'postgres-standby', 'zookeeper']
   expect(SHAPES).toEqual(['single', 'replicas', 'sentinel', 'cluster', 'masters', ...others])
   expect(parseArguments(['--short'])).toMatchObject({ shapes: ['single', 'replicas'] })
   const chosen = ['--shape', 'cluster', '--shape', 'sentinel', '--acks', '2', '--fault', 'slot']

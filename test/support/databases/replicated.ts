@@ -28,7 +28,7 @@ const INTERRUPT_EVERY_MS = 50
 
 export class ReplicatedDatabase implements AsyncDisposable {
   readonly #replication: Replication
-  /** Former primaries too: they run until they are stopped. */
+  /** Includes former primaries, which may still run. */
   readonly #servers: DatabaseServer[]
   #primary: DatabaseServer
   #standby: Standby | undefined
@@ -69,12 +69,14 @@ export class ReplicatedDatabase implements AsyncDisposable {
     return this.#attached.link.pass()
   }
 
-  /** Interrupts every commit that waits for the standby until `work` has settled, and resolves to their number. */
+  /** Interrupts the waiting commits of the current primary until `work` is done, and resolves to their number. */
   async interruptDuring(how: Interruption, work: Promise<unknown>): Promise<number> {
     const settled = Promise.allSettled([work]).then(() => true)
+    const primary = this.#primary
     let count = 0
     while (!(await Promise.race([settled, sleep(INTERRUPT_EVERY_MS, false)])))
-      count += await this.#replication.interrupt(this.#primary, how)
+      count += await this.#replication.interrupt(primary, how)
+    await work
     return count
   }
 
