@@ -93,13 +93,16 @@ export async function countTogether(gathering: Gathering, first: boolean): Promi
 /** Again and again, so that it opens also without those who are killed. */
 async function countDown({ random, tell }: Gathering, gate: CountDownLatch, latch: string): Promise<void> {
   const from = now()
-  // Nobody has begun it, or it is open already.
-  if ((await gate.getCount()) === 0) return
+  const step = (): Promise<number> => {
+    tell({ is: 'counted', latch })
+    return gate.countDown()
+  }
+  // At 0 the latch is unset or open. A read is not proof that it is set: it may show a write that a failover undoes.
+  if ((await gate.getCount()) === 0 || (await step()) === 0) return
   const opened = gate.tryWait({ waitTime: LASTS_MS }).then((isOpen) => (isOpen ? now() : undefined))
   const at = opened.catch(() => undefined)
   for (let isOpen = false; !isOpen;) {
-    tell({ is: 'counted', latch })
-    isOpen = (await gate.countDown()) === 0
+    isOpen = (await step()) === 0
     await sleep(random.between(0, 30))
   }
   const openedAt = await at
