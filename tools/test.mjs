@@ -25,10 +25,10 @@ const MAIN_PROJECTS = ['holdfast', 'cli', 'package'].flatMap((name) => ['--proje
 /** The first has DELIFEQ, the second DELEX. */
 const NATIVE_SERVERS = ['valkey-9', 'redis-8.6']
 const SQL_SERVERS = [
-  { title: 'PostgreSQL', project: 'postgres', needs: ['postgres'], safety: true },
+  { title: 'PostgreSQL', project: 'postgres', needs: ['postgres'], shapes: ['postgres', 'postgres-standby'] },
   { title: 'PgBouncer', project: 'pgbouncer', needs: ['postgres', 'pgbouncer'] },
   { title: 'MySQL', project: 'mysql', needs: ['mysql'] },
-  { title: 'MariaDB', project: 'mariadb', needs: ['mariadb'], safety: true },
+  { title: 'MariaDB', project: 'mariadb', needs: ['mariadb'], shapes: ['mariadb'] },
 ]
 /** All that depends on servers and clients. */
 const MATRIX_FOLDERS = [
@@ -126,8 +126,8 @@ async function sqlServers(args) {
   if (available.length === 0) return
   const projects = available.flatMap(({ project }) => ['--project', project])
   await vitest(available.map(({ title }) => title).join(', '), [...projects, ...args])
-  for (const { title, project } of available.filter(({ safety }) => safety))
-    await safetyRun(`safety run on ${title}, short form`, ['--shape', project])
+  for (const shape of available.flatMap(({ shapes = [] }) => shapes))
+    await safetyRun(`safety run on ${shape}, short form`, ['--shape', shape])
 }
 
 /** Without ZooKeeper 3.9, the tests on 3.8 still run. */

@@ -12,8 +12,9 @@ import { checkKept, checkLateness } from './lateness.js'
 import { checkFinal, checkRegrant, checkWaiting } from './liveness.js'
 import { checkOverlap, checkRevival, checkServer, checkTheft } from './ownership.js'
 import { checkOrder } from './queue.js'
+import { checkStarvation } from './starvation.js'
 import type { Story } from './story.js'
-import { seenOf, type Kind } from './things.js'
+import { boundedOf, seenOf, type Kind } from './things.js'
 import { checkCounts, checkExits, checkGhosts, checkRemains } from './tidiness.js'
 
 /** A run in which hardly anything happened proves nothing. */
@@ -35,6 +36,7 @@ const AT_ANY_TIME: Readonly<Partial<Record<Check, (story: Story) => Finding[]>>>
   token: checkTokens,
   fence: checkFence,
   order: checkOrder,
+  starvation: checkStarvation,
   latch: (story) => [...checkLatches(story), ...checkGates(story)],
   bare: (story) => [...checkBarePermits(story), ...checkShared(story)],
   wakeup: checkHandOvers,
@@ -55,6 +57,7 @@ const AT_THE_END: Readonly<Record<Check, (story: Story) => Finding[]>> = {
   token: checkTokens,
   fence: checkFence,
   order: checkOrder,
+  starvation: checkStarvation,
   latch: (story) => [...checkLatches(story), ...checkGates(story)],
   bare: (story) => [...checkBarePermits(story), ...checkShared(story)],
   wakeup: checkHandOvers,
@@ -90,6 +93,7 @@ export function inapplicable({ locks, acks, bare = true, counts = true }: Terms)
     token: has('fenced'),
     fence: has('fenced'),
     order: has('fair'),
+    starvation: boundedOf(locks).length > 0,
     bare,
     ghost: polled,
     count: polled && counts,

@@ -6,6 +6,7 @@ import { controlsIn } from './control.js'
 import { LATCH } from './latches.js'
 import { REMOVALS } from './reasons.js'
 import { longSpan, span, type Fault, type Scene } from './scene.js'
+import { DISTANT_WORKER } from './starvation.js'
 
 const stopWorker: Fault = {
   name: 'worker stopped (STOP, CONT)',
@@ -133,6 +134,21 @@ const slowRequests: Fault = {
   },
 }
 
+/** Long enough for the starvation check to see a waiter being overtaken past its grace period. */
+const COMPETITION_MS = 6_000
+
+const distantWorker: Fault = {
+  name: DISTANT_WORKER,
+  // Every worker gets extra load, which can saturate a database.
+  on: 'all',
+  make: async ({ seats }, victim) => {
+    victim.links.delayRequests(20)
+    for (const seat of seats) seat.order({ do: 'compete', ms: COMPETITION_MS, large: seat === victim })
+    await sleep(COMPETITION_MS)
+    await victim.links.pass()
+  },
+}
+
 const lostReplies: Fault = {
   name: 'applied, but the link cut before the reply',
   on: 'all',
@@ -238,6 +254,7 @@ export const BYTE_FAULTS = {
   heldRepliesToAll,
   slowReplies,
   slowRequests,
+  distantWorker,
 } as const satisfies Readonly<Record<string, Fault>>
 
 /** The same, and what looks into the commands of Redis. */

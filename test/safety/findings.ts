@@ -23,6 +23,7 @@ export const CHECKS = {
   token: 'tokens of a fenced lock grow in the order of grants',
   fence: 'a store behind a fence loses no update, whoever writes',
   order: 'a fair lock serves in the order of its queue',
+  starvation: 'the longest waiter is served before later callers once it has been overtaken for a second',
   latch: 'a latch opens when all have counted down, and not before',
   bare: 'permits without owners are all there in the end, and never more of them are out',
   wakeup: 'who waits is told of the release',

@@ -13,10 +13,7 @@ const REGRANT_SLACK_MS = 1_000
 const ANSWER_SLACK_MS = 5_000
 /** A wait without end must be over after so much time in which nothing was broken. */
 const PATIENCE_MS = 40_000
-/**
- * The same for read/write locks, in time in which nobody had them: between processes there is no order, and on a lively
- * one the writers with the slowest client come last again and again, as is documented.
- */
+/** The same for read/write locks, in time in which nobody held them. `starvation.ts` bounds the rest of the wait. */
 const FREE_MS = 10_000
 /** A multi-lock may keep a member for so long while it waits for the next, so a shorter wait for it proves nothing. */
 const STEP_MS = 2_000

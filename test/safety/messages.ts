@@ -81,7 +81,11 @@ export interface Task {
 }
 
 /** To a worker. */
-export type Order = { readonly do: 'block'; readonly ms: number } | { readonly do: 'finish' }
+export type Order =
+  | { readonly do: 'block'; readonly ms: number }
+  /** Takes turns without a pause for `ms`. `large`: as a writer, and with the most permits. */
+  | { readonly do: 'compete'; readonly ms: number; readonly large: boolean }
+  | { readonly do: 'finish' }
 
 /** From a worker. */
 export type Report = { readonly report: 'ready' } | { readonly report: 'client'; readonly id: string }

@@ -496,6 +496,21 @@ export const MUTANTS: readonly Mutant[] = [
     manners: USUAL,
     caughtBy: ['bare'],
   },
+  {
+    name: 'reservation-ignored',
+    what: 'a grant ignores the reservation of a starving waiter',
+    kind: 'read-write',
+    edits: [
+      {
+        file: `${LUA}/include/reservation.lua`,
+        from: `return tonumber(waitedMs) < tonumber(theirMs) and`,
+        to: `return false and`,
+      },
+    ],
+    faults: [FAULTS.distantWorker],
+    manners: BRISK,
+    caughtBy: ['starvation'],
+  },
   ...DEPLOYMENT_MUTANTS,
   ...DATABASE_MUTANTS,
   ...ZOOKEEPER_MUTANTS,

@@ -15,12 +15,13 @@ import { SHOWN } from './shown/shown.js'
 import type { Verdict } from './shown/stage.js'
 import { clientsOf, crashed, type Counts, type Outcome } from './trials.js'
 
-/** Those of the short form: a lock, readers and writers, permits, messages, replicas, each database. */
+/** Those of the short form: a lock, readers and writers, permits, messages, starvation, replicas, each database. */
 const SHORT_MUTANTS: readonly string[] = [
   'release-blind',
   'writer-unasked',
   'permit-short',
   'release-mute',
+  'reservation-ignored',
   'no-wait',
   'row-overwritten',
   'look-forgotten',

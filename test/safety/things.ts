@@ -74,6 +74,14 @@ export function keptOf(things: readonly Thing[]): Thing[] {
   return judgedOf(things).filter(({ members }) => members === undefined)
 }
 
+/** What the starvation bound is judged on. Fair locks have a stricter check; multi-locks and red locks are outside it. */
+export function boundedOf(things: readonly Thing[]): Thing[] {
+  const members = things.flatMap((thing) => thing.members ?? []).map(({ name }) => name)
+  return things.filter(
+    ({ kind, name }) => !['fair', 'multi', 'red'].includes(kind) && !members.includes(name),
+  )
+}
+
 /** Several may hold it at once. */
 export function isShared(thing: Thing | undefined): boolean {
   return thing?.kind === 'read-write' || (thing?.permits ?? 1) > 1

@@ -341,6 +341,8 @@ function toldOf({ key, ttlMs, value }: RemainingKey): string {
 
 /** Marks of ended owners for a time; the last token and the number of permits, all of them given back, for ever. */
 export function mayRemain(locks: readonly Thing[], { key, ttlMs, value }: RemainingKey): boolean {
+  // It is named like a tombstone or an idempotency record, but must end within seconds of its waiter.
+  if (key.endsWith(':reservation')) return false
   // Of a worker that was killed; the notes of requests go by themselves, and so do bare permits.
   if (key.startsWith(LATCH)) return true
   if ([LATCH, BARE].some((begin) => key.startsWith(begin) || key.includes(`{${begin}`)) && ttlMs >= 0)

@@ -15,7 +15,7 @@ import type { Order, Report, Task } from './messages.js'
 import { briefPlan, drawPlan } from './plan.js'
 import { Random } from './random.js'
 import { Store } from './store.js'
-import { judgedOf } from './things.js'
+import { boundedOf, judgedOf, type Thing } from './things.js'
 import { Leases, takeTurn, tellUntil, type Kit } from './turn.js'
 import { waysOf, type Way } from './ways.js'
 
@@ -24,12 +24,15 @@ const BEAT_MS = 5
 const TOLERATED_MS = 3
 const FINAL_WAIT_MS = 15_000
 const END_WITHIN_MS = 2_000
+const COMPETING_HOLD_MS = 50
 
 const task = JSON.parse(process.argv[2] ?? '') as Task
 const library = (await import(task.source)) as typeof Library
 const journal = new Journal(task.folder, task.process)
 const random = new Random(`${task.seed} ${task.process}`)
 const leases = new Leases()
+/** By the name of the thing. */
+const competitors = new Map<string, Promise<void>>()
 let calls = 0
 let finishing = false
 let clientTold = false
@@ -68,8 +71,17 @@ async function lane(kit: Kit, ways: readonly Way[]): Promise<void> {
   while (!finishing) {
     await sleep(random.between(0, task.manners.restMs))
     const way = random.pick(ways)
+    // Its long holds would leave a competition few grants to judge.
+    await competitors.get(way.name)
     await takeTurn(kit, way, drawPlan(random, way, task.manners, task.watchdogMs))
   }
+}
+
+/** A caller that asks again right after each release and so overtakes slower processes. */
+async function compete(thing: Thing, { ms, large }: Extract<Order, { do: 'compete' }>): Promise<void> {
+  const way = waysOf(holdfast, thing, others).at(large ? -1 : 0)
+  for (const endAt = now() + ms; way !== undefined && now() < endAt;)
+    await takeTurn(kit, way, briefPlan('acquire', Math.ceil(endAt - now()), COMPETING_HOLD_MS))
 }
 
 /** Without end, as long as there are faults. */
@@ -119,7 +131,8 @@ function listen(): void {
   process.on('message', (message) => {
     const order = message as Order
     if (order.do === 'finish') finishing = true
-    else block(order.ms)
+    else if (order.do === 'block') block(order.ms)
+    else for (const thing of boundedOf(task.things)) competitors.set(thing.name, compete(thing, order))
   })
   // Whoever is left alone would go on for ever.
   process.on('disconnect', () => process.exit(1))
@@ -168,6 +181,7 @@ await Promise.all([
   ...(task.bare ? [semaphores(holdfast), sharePermits(gathering)] : []),
   countTogether(gathering, task.process.startsWith('1.')),
 ])
+await Promise.all(competitors.values())
 await lastRound(kit, holdfast, others)
 const all = [holdfast, second, ...others]
 const leftOver = (): number =>

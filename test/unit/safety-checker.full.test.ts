@@ -302,7 +302,7 @@ describe('liveness', () => {
     expect(broken.release(12_010, '2.1#1').foundAtEnd).toEqual([])
   })
 
-  test('counts only the time in which a read/write lock is free, which may be overtaken for long', () => {
+  test('counts only the time in which a read/write lock is free', () => {
     const waiting = (heldUntil: number) =>
       new Chronicle([{ kind: 'read-write', name: LOCK }])
         .call(0, '1.1#1', { is: 'invoke', lock: LOCK, waitMs: null, side: 'write' })

@@ -151,7 +151,7 @@ test('the page names the deployments that did not finish', () => {
 test('the page names the checks that do not apply to a deployment', () => {
   const story = new Chronicle([{ kind: 'red', name: LOCK }]).story
   expect(pageOf([{ ...ran, shape: 'masters', story }], facts)).toContain(
-    'Checks that do not apply: `server`, `confirmed`, `token`, `fence`, `order`, `ghost`, `count`',
+    'Checks that do not apply: `server`, `confirmed`, `token`, `fence`, `order`, `starvation`, `ghost`, `count`',
   )
 })
 
