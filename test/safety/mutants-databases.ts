@@ -1,6 +1,7 @@
 /** Locks on databases that are broken on purpose. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DATABASE_FAULTS } from './faults-databases.js'
+import { STANDBY_FAULTS } from './faults-standby.js'
 import type { Manners } from './messages.js'
 import type { Mutant } from './mutants.js'
 import type { Fault } from './scene.js'
@@ -45,6 +46,22 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
     manners: USUAL,
     // Most leases are over before the server is back, but tokens outlive them.
     caughtBy: ['token'],
+  },
+  {
+    name: 'cancel-believed',
+    what: 'a commit counts as replicated although its wait for the standby was cancelled',
+    kind: 'fenced',
+    shape: 'postgres-standby',
+    edits: [
+      {
+        file: 'engine/sql/clients/postgres-session.ts',
+        from: `this.#warning = notice`,
+        to: `this.#warning = undefined`,
+      },
+    ],
+    faults: [STANDBY_FAULTS.splitBrain],
+    manners: USUAL,
+    caughtBy: ['overlap', 'token'],
   },
   {
     name: 'look-forgotten',

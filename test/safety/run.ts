@@ -24,6 +24,7 @@ const SHORT_MUTANTS: readonly string[] = [
   'reservation-ignored',
   'no-wait',
   'row-overwritten',
+  'cancel-believed',
   'look-forgotten',
   'gap-entered',
 ]
