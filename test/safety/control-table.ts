@@ -7,7 +7,13 @@ import { decode, encode } from '../../src/engine/sql/rows/codec.js'
 import { Connections } from '../../src/engine/sql/connections/connections.js'
 import type { Dialect, Query, RowId } from '../../src/engine/sql/dialects/dialect.js'
 import { mysqlDialect } from '../../src/engine/sql/dialects/mysql.js'
-import { nameShown, newVersion, rowOf, shownName } from '../../src/engine/sql/dialects/names.js'
+import {
+  nameShown,
+  newVersion,
+  reservationOf,
+  rowOf,
+  shownName,
+} from '../../src/engine/sql/dialects/names.js'
 import { postgresDialect } from '../../src/engine/sql/dialects/postgres.js'
 import { Table } from '../../src/engine/sql/table.js'
 import { writeRow } from '../support/databases/write-row.js'
@@ -19,7 +25,7 @@ import type { Thing } from './things.js'
 
 const insist = insisting(10_000)
 const LOOK_WITHIN_MS = 1_000
-const FIRST: RowId = '0'.repeat(64)
+const ALL_NAMES = 'SELECT name FROM holdfast_locks'
 
 /** Those of one type, but for our own. Who listens has nothing else to do. */
 const LINKS = {
@@ -39,6 +45,7 @@ const LINKS = {
 /** A row at one moment, with what it says then. */
 interface Found {
   readonly state: KeyState
+  readonly reservation: KeyState['reservation']
   readonly version: number | undefined
   readonly nowMs: number
 }
@@ -112,19 +119,15 @@ export class TableControl implements Overseer {
   /** The parts of all rows that say something, by the names that they have as keys on Redis: one rule judges both. */
   async keys(locks: readonly Thing[]): Promise<RemainingKey[]> {
     const kinds = new Map(locks.map(({ name, kind }) => [name, kind]))
+    // The library's own listing leaves out rows that nobody holds, and those can have leftovers too.
+    const { rows } = await insist(() => this.#connections.run({ text: ALL_NAMES, values: [] }))
     const found: RemainingKey[] = []
-    for (let after = FIRST; ;) {
-      const rows = await insist(() => this.#run(this.#dialect.page(after)))
-      for (const { name: shown } of rows) {
-        if (shown === undefined) continue
-        const name = nameShown(shown) ?? shown
-        const { state, nowMs } = await insist(() => this.#find(name))
-        found.push(...keysOf(name, { state, nowMs, isMutex: kinds.get(name) === 'mutex' }))
-      }
-      const last = rows.at(-1)
-      if (last === undefined) return found
-      after = last.id
+    for (const shown of new Set(rows.map(([name]) => String(name)))) {
+      const name = nameShown(shown) ?? shown
+      const row = await insist(() => this.#find(name))
+      found.push(...keysOf(name, { ...row, isMutex: kinds.get(name) === 'mutex' }))
     }
+    return found
   }
 
   /** Nobody listens without a connection, and those ended with their processes. */
@@ -139,9 +142,10 @@ export class TableControl implements Overseer {
 
   async #find(name: string): Promise<Found> {
     const id = rowOf(name)
-    const { nowMs, rows } = await this.#run(this.#dialect.look([id]))
-    const row = rows.get(id)
-    return { nowMs, version: row?.version, state: at(decode(row ?? { untilMs: 0, text: '' }), nowMs) }
+    const { nowMs, rows } = await this.#run(this.#dialect.look([id, reservationOf(id)]))
+    const stateOf = (row: RowId): KeyState => at(decode(rows.get(row) ?? { untilMs: 0, text: '' }), nowMs)
+    const { reservation } = stateOf(reservationOf(id))
+    return { nowMs, version: rows.get(id)?.version, state: stateOf(id), reservation }
   }
 
   #run<R>(query: Query<R>): Promise<R> {
@@ -176,7 +180,7 @@ function robbed(state: KeyState): KeyState {
 
 function keysOf(
   name: string,
-  { state, nowMs, isMutex }: Omit<Found, 'version'> & { readonly isMutex: boolean },
+  { state, reservation, nowMs, isMutex }: Found & { readonly isMutex: boolean },
 ): RemainingKey[] {
   const { value, tombstones, token, holds, fair, round, permits } = state
   const ttlUntil = (endMs: number): number => Math.ceil(endMs - nowMs)
@@ -188,6 +192,9 @@ function keysOf(
       key: `${tombstone}:{${name}}:${owner}`,
       ttlMs: ttlUntil(endMs),
     })),
+    ...(reservation === undefined
+      ? []
+      : [{ key: `{${name}}:reservation`, ttlMs: ttlUntil(reservation.endMs) }]),
     ...(token === undefined ? [] : [{ key: `redisson_lock_token:{${name}}`, ttlMs: -1 }]),
     ...[...(holds ?? [])].map(([hold, endMs]) => ({ key: `{${name}}:${hold}`, ttlMs: ttlUntil(endMs) })),
     ...(fair === undefined ? [] : [{ key: `redisson_lock_queue:{${name}}`, ttlMs: -1 }]),
