@@ -35,3 +35,32 @@ test.each(LIBRARIES)(
     })
   },
 )
+
+test.each(LIBRARIES)(
+  'over %s, grants and renewals stay durable after another client has changed the shared session',
+  async (library) => {
+    const admin = (statement: string) => POSTGRES_CLIENTS.pg(server.url, statement)
+    await admin('ALTER ROLE holdfast RESET ALL')
+    await pooler.restart()
+    const table = `leaked_${library}`
+    const holdfast = holdfastOver(await driverAt(pooler.url, library), table)
+    await holdfast.lock('first').using(() => undefined)
+    await admin(`CREATE TABLE ${table}_seen (settings text)`)
+    await admin(`CREATE FUNCTION ${table}_record() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+      INSERT INTO ${table}_seen
+        VALUES (current_setting('synchronous_commit') || ' ' || current_setting('client_min_messages'));
+      RETURN NULL; END $$`)
+    await admin(`CREATE TRIGGER record AFTER INSERT OR UPDATE ON ${table}
+      FOR EACH ROW WHEN (NEW.name LIKE 'durable%') EXECUTE FUNCTION ${table}_record()`)
+    await POSTGRES_CLIENTS.pg(pooler.url, 'SET synchronous_commit = off')
+    await POSTGRES_CLIENTS.pg(pooler.url, 'SET client_min_messages = error')
+
+    for (const lock of [holdfast.lock('durable'), holdfast.readWriteLock('durable reads').read]) {
+      const lease = await lock.acquire()
+      await lease.extend(600_000)
+    }
+    expect(await admin(`SELECT settings, count(*)::int FROM ${table}_seen GROUP BY settings`)).toEqual([
+      { settings: 'on warning', count: 4 },
+    ])
+  },
+)

@@ -6,7 +6,7 @@ import { Connections } from '../../src/engine/sql/connections/connections.js'
 import { PostgresLink } from '../../src/engine/sql/messages/postgres-link.js'
 import { driverOf } from '../sql/mysql-connections.js'
 import { LIBRARIES, POSTGRES_DEFAULTS, postgresSessionTests } from '../sql/postgres-sessions.js'
-import { driverAt } from '../sql/sessions.suite.js'
+import { driverAt, holdfastOver } from '../sql/sessions.suite.js'
 import { layCable } from '../support/databases/cable.js'
 import { POSTGRES_CLIENTS } from '../support/databases/clients.js'
 import { startPostgres } from '../support/databases/postgres.js'
@@ -103,6 +103,25 @@ describe.concurrent('connections', () => {
       }
     },
   )
+})
+
+test('statements that were prepared for a small table do not scan it when it grows', async ({ expect }) => {
+  const holdfast = holdfastOver(await driverAt(server.url, 'pg'), 'growing')
+  const useNames = async (count: number) => {
+    for (let i = 0; i < count; i++) await holdfast.lock(`name:${i}`).using(() => undefined)
+  }
+  await useNames(5)
+  await admin('VACUUM ANALYZE growing')
+  // The server switches to a generic plan after five executions.
+  for (let i = 0; i < 3; i++) await useNames(5)
+  await useNames(100)
+  await holdfast.close()
+  const statistics = async () =>
+    (await admin(
+      "SELECT seq_tup_read FROM pg_stat_user_tables WHERE relname = 'growing' AND n_tup_ins >= 100",
+    )) as { seq_tup_read: string }[]
+  await eventually(async () => (await statistics()).length > 0, 'the backend has reported its statistics')
+  expect(Number((await statistics())[0]?.seq_tup_read)).toBeLessThan(100)
 })
 
 describe('session defaults', () => {

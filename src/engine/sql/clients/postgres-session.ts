@@ -24,7 +24,7 @@ interface Parameter {
   readonly value: string
   /** Matches the values that must be overridden, as `current_setting` shows them. */
   readonly unfit: RegExp
-  /** It concerns the time between transactions, when a pooler owns the session. */
+  /** Not set behind a pooler: it concerns the time between transactions, or is not worth two more round trips. */
   readonly directOnly?: true
 }
 
@@ -48,6 +48,10 @@ const PARAMETERS: readonly Parameter[] = [
   { name: 'transaction_timeout', value: '0', unfit: BELOW_A_SECOND },
   { name: 'idle_in_transaction_session_timeout', value: '0', unfit: BELOW_A_SECOND },
   { name: 'idle_session_timeout', value: '0', unfit: /^(?!0$)/, directOnly: true },
+  // A plan that was prepared for a small table would keep scanning it, until the next automatic ANALYZE.
+  { name: 'enable_seqscan', value: 'off', unfit: /^on$/, directOnly: true },
+  // An unavoidable scan then has an estimated cost that would trigger JIT compilation.
+  { name: 'jit', value: 'off', unfit: /^on$/, directOnly: true },
 ]
 
 /** A parameter that the server's version lacks is NULL. */

@@ -29,6 +29,10 @@ const ROW_ID = "decode(v.id, 'hex')"
 const LEASE_END = `least(${NOW} + v.lease_ms, ${String(LATEST_MS)})`
 /** Applies to this statement's transaction only. */
 const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)"
+/** Overrides, for this transaction, what another client of a pooler may have left in the session. */
+const SYNC_COMMIT = `CASE WHEN current_setting('synchronous_commit') IN ('off', 'local')
+    THEN set_config('synchronous_commit', 'on', true) END,
+  CASE WHEN current_setting('client_min_messages') = 'error' THEN set_config('client_min_messages', 'warning', true) END`
 /** Each message is a channel followed by a one-character payload. */
 const NOTIFY = `CASE WHEN t.wait_ms > ${NOW} THEN
   (SELECT count(pg_notify(left(m, -1), right(m, 1))) FROM unnest(string_to_array(v.messages, ' ')) AS m) END`
@@ -102,11 +106,11 @@ class PostgresDialect implements Dialect {
 
   constructor(table: string) {
     this.table = table
-    this.insert = writer(INSERTS, (v) => insertText(table, v))
-    this.update = writer(UPDATES, (v) => updateText(table, v))
-    this.take = writer(GRANTS, (v) => takeText(table, v))
-    this.renew = writer(RENEWALS, (v) => renewText(table, v))
-    const durably = writer(RELEASES, (v) => releaseText(table, v))
+    this.insert = writer(INSERTS, (v) => `${insertText(table, v)}, ${SYNC_COMMIT}`)
+    this.update = writer(UPDATES, (v) => `${updateText(table, v)}, ${SYNC_COMMIT}`)
+    this.take = writer(GRANTS, (v) => `${takeText(table, v)}, ${SYNC_COMMIT}`)
+    this.renew = writer(RENEWALS, (v) => `${renewText(table, v)}, ${SYNC_COMMIT}`)
+    const durably = writer(RELEASES, (v) => `${releaseText(table, v)}, ${SYNC_COMMIT}`)
     const lazily = writer(RELEASES, (v) => `${releaseText(table, v)}, ${ASYNC_COMMIT}`)
     this.release = (rows) => (rows.some(({ durable }) => durable) ? durably(rows) : lazily(rows))
     this.#look = template<RowVersion>(KEY, (v) => lookText(table, v))
