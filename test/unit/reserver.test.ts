@@ -316,8 +316,9 @@ describe.each(Object.entries(SHARED))('the reservation of %s', (_, [small, large
 
   it('gives way although very distant waiters keep replacing each other', async () => {
     const s = scene()
-    const pause = () => new Promise<void>((resolve) => s.clock.setTimer(resolve, 175))
+    const pause = () => new Promise<void>((resolve) => s.clock.setTimer(resolve, 250))
     await s.unrelated(() => small(s.start().holdfast))
+    await s.clock.advance(100)
     for (let i = 0; i < 3; i++) {
       const { engine, holdfast } = s.start()
       engine.direction = (_operation, run) => pause().then(run).finally(pause)
@@ -325,7 +326,7 @@ describe.each(Object.entries(SHARED))('the reservation of %s', (_, [small, large
     }
     await s.clock.advance(700)
     await (await s.unrelated(() => small(s.start().holdfast))).release()
-    await s.clock.advance(1_850)
+    await s.clock.advance(2_000)
     expect(await s.waitOf(small(s.start().holdfast))).toBeLessThan(5_000)
   })
 
