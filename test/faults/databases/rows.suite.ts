@@ -109,7 +109,7 @@ export function rowFaults(brand: Brand): void {
 /** Runs calls whose writes each stay on the cable until a rival has written the row, unless the call has locked it. */
 function overtaking(cable: Cable, rival: () => Promise<unknown>) {
   // A prepared statement is sent without its text, but each write has its row's JSON in it.
-  const write = /UPDATE \S+ FORCE|\{\\"[a-z]\\":/
+  const write = /UPDATE \S+ FORCE|\{"[a-z]":/
   return async <T>(call: () => Promise<T>): Promise<T> => {
     let stop = cable.holdRequest(write)
     const calling = call()
