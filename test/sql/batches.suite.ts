@@ -4,6 +4,7 @@ import { abandon, newDelivery, type Engine } from '../../src/engine/engine.js'
 import type { Operation } from '../../src/engine/operations.js'
 import { reservationOf, rowOf } from '../../src/engine/sql/dialects/names.js'
 import type { Holdfast } from '../../src/index.js'
+import { hear } from '../faults/databases/hear.js'
 import { type Brand, openScene, type Scene } from '../faults/databases/scene.js'
 import { eventually } from '../support/eventually.js'
 
@@ -200,21 +201,59 @@ export function batchesOn(brand: Brand): void {
       expect(await renewal).toEqual([{ results: ['renewed'] }])
     })
 
-    test('a renewal gets its turn among transactions that keep the row locked without a gap', async () => {
-      const lease = await scene.holdfast(PATIENT).lock('busy row').acquire()
-      let renewed = false
-      const transactions = times(3, async () => {
-        const console = await scene.console()
-        while (!renewed) {
-          await console.query('BEGIN')
-          await console.query(`SELECT 1 FROM holdfast_locks ${scene.where('busy row')} FOR UPDATE`)
-          await console.query(brand.name === 'PostgreSQL' ? 'SELECT pg_sleep(0.01)' : 'SELECT sleep(0.01)')
-          await console.query('COMMIT')
-        }
+    test.each([
+      ['alone', 0],
+      ['beside waiters for stalled locks', 6],
+    ])(
+      'a renewal gets its turn among transactions that keep the row locked without a gap, %s',
+      async (name, count) => {
+        const holdfast = scene.holdfast(PATIENT)
+        const lease = await holdfast.readWriteLock(name).read.acquire()
+        const stalled = times(count, (i) => `${name} ${i}`)
+        for (const other of stalled) await holdfast.lock(other).using(() => undefined)
+        const commit = await lockRows(...stalled)
+        const waiters = stalled.map((other) => holdfast.lock(other).tryAcquire({ waitTime: 60_000 }))
+        let renewed = false
+        const transactions = times(3, async () => {
+          const console = await scene.console()
+          while (!renewed) {
+            await console.query('BEGIN')
+            await console.query(`SELECT 1 FROM holdfast_locks ${scene.where(name)} FOR UPDATE`)
+            await console.query(brand.name === 'PostgreSQL' ? 'SELECT pg_sleep(0.2)' : 'SELECT sleep(0.2)')
+            await console.query('COMMIT')
+          }
+        })
+        await eventually(async () => (await scene.number(brand.waiting)) > 1, 'they queue for the row')
+        await lease.extend(2 * HOUR_MS).finally(() => (renewed = true))
+        await commit()
+        await Promise.all([...transactions, ...waiters])
+      },
+    )
+
+    test('a locked row is left out of a renewal of several holds, and the watchdog renews it afterwards', async () => {
+      const { holdfast, engine } = scene.engine(undefined, {
+        commandTimeout: 30_000,
+        lockWatchdogTimeout: 9_000,
       })
-      await eventually(async () => (await scene.number(brand.waiting)) > 1, 'they queue for the row')
-      await lease.extend(2 * HOUR_MS).finally(() => (renewed = true))
-      await Promise.all(transactions)
+      const names = times(5, (i) => `deferred ${i}`)
+      const leases = await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
+      const [locked, free] = ['deferred 0', 'deferred 1']
+      const isRenewed = async (name: string) => {
+        const before = (await scene.row(name))?.untilMs ?? 0
+        return async () => ((await scene.row(name))?.untilMs ?? 0) > before
+      }
+      const commit = await lockRows(locked)
+      const holds = leases.map(({ lock: name, owner }) => ({ name, owner }))
+      expect(await all(engine, [{ op: 'lock.renew', holds, ttlMs: 1 }])).toEqual([
+        { results: names.map((name) => (name === locked ? 'deferred' : 'renewed')) },
+      ])
+      const failures = hear('holdfast:renew:failed')
+      const lockedIsRenewed = await isRenewed(locked)
+      await eventually(await isRenewed(free), 'the watchdog has renewed the others')
+      await commit()
+      await eventually(lockedIsRenewed, 'it has renewed this one too')
+      expect(failures.filter(({ lock }) => lock !== locked)).toEqual([])
+      expect(await Promise.all(leases.map((lease) => lease.release()))).toEqual(names.map(() => 'released'))
     })
 
     test('an operation that is abandoned while its write waits for a connection is left out', async () => {

@@ -137,7 +137,8 @@ export type RenewResult = 'renewed' | 'gone' | 'taken'
 
 /** What a renewal answers, in the order of the holds. */
 export interface RenewReply {
-  readonly results: readonly RenewResult[]
+  /** `deferred`: the hold would have delayed the others and was not renewed. Only for one of several holds. */
+  readonly results: readonly (RenewResult | 'deferred')[]
   /** The TTL that the engine gave, if it differs from the one requested. */
   readonly givenMs?: number
 }

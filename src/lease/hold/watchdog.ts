@@ -2,7 +2,7 @@ import { AsyncResource } from 'node:async_hooks'
 import { isReusable, type Clock, type Timer } from '../../clock.js'
 import { diagnose, events, serialisable, type LockEvent } from '../../diagnostics.js'
 import { newDelivery, type Delivery } from '../../engine/engine.js'
-import type { RenewReply, RenewResult } from '../../engine/operations.js'
+import type { RenewReply } from '../../engine/operations.js'
 import type { Commands } from '../commands/commands.js'
 import { Schedule } from './schedule.js'
 import { typeOf, type LockTypeName } from '../targets/target.js'
@@ -334,9 +334,16 @@ export class Watchdog {
   }
 
   /** Applies the engine's renewal result to a live hold. */
-  #judge(hold: Hold, result: RenewResult | undefined, proof: Proof): void {
+  #judge(hold: Hold, result: RenewReply['results'][number] | undefined, proof: Proof): void {
     if (result === 'renewed') this.#renewed(hold, proof, hold.deadlineMs - this.#clock.now())
+    else if (result === 'deferred') this.#renewAlone(hold)
     else hold.vanished()
+  }
+
+  #renewAlone(hold: Hold): void {
+    hold.renewal.alone = true
+    hold.renewal.atMs = this.#clock.now()
+    this.#plan(hold)
   }
 
   #renewed(hold: Hold, proof: Proof, slackMs: number): void {

@@ -1,6 +1,7 @@
 /** Two must never be in at once, whatever comes between the statements of one. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { systemClock } from '../../../src/clock.js'
+import { rowOf } from '../../../src/engine/sql/dialects/names.js'
 import { eventually } from '../../support/eventually.js'
 import { type Brand, openScene, type Scene } from './scene.js'
 
@@ -105,7 +106,7 @@ export function exclusionFaults(brand: Brand): void {
       await console.query(`SELECT 1 FROM holdfast_locks ${scene.where('S13')} FOR UPDATE`)
       const { cable, url } = await scene.cable()
       const acquiring = scene.holdfast({}, url).lock('S13').acquire()
-      await eventually(() => cable.count(/BEGIN/) > 0, 'it has found the row locked')
+      await eventually(() => cable.count(new RegExp(rowOf('S13'))) > 3, 'it has found the row locked')
       const [beforeMs, before] = [await scene.now(), performance.now()]
       await eventually(() => performance.now() > before + 300, 'some time has passed')
       const freeMs = await scene.now()

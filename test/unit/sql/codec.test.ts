@@ -80,6 +80,11 @@ describe('a state in a row', () => {
     expect(decode(encode(state)).expiresAtMs).toBe(FOREVER_MS - 1)
   })
 
+  test("reads the longest lease of c80bc81's reader as finite", () => {
+    const text = JSON.stringify({ r: [['me', 1]], h: [['me:rwlock_timeout:1', Date.now() + FOREVER_MS]] })
+    expect(decode({ untilMs: FOREVER_MS, text }).expiresAtMs).toBe(FOREVER_MS - 1)
+  })
+
   test('that somebody else has written is no lock, and not free', () => {
     for (const theirs of ['x', '[]', '2', 'null', '"lock"'])
       expect(decode({ untilMs: FOREVER_MS, text: theirs }).value).toEqual({ kind: 'foreign', hash: false })

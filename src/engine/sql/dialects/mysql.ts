@@ -53,11 +53,13 @@ class MysqlDialect implements Dialect {
   readonly time: Dialect['time'] = () => ({ text: `SELECT ${NOW}, NULL`, values: [], read: lookIn })
 
   // `innodb_lock_wait_timeout` counts whole seconds, so the wait is limited as a statement timeout, which each server
-  // spells in its own way.
+  // spells in its own way. MySQL cannot raise the former for one statement, and so waits for a second at most.
   readonly lock: Dialect['lock'] = (ids, waitMs) => {
     const { text, values } = this.#select(ids, 'doc')
     if (waitMs === 0) return { text: `${text} ${NOWAIT}`, values, read: lookIn }
-    const limited = `/*M!100102 SET STATEMENT max_statement_time = ${String(waitMs / 1_000)} FOR */
+    const seconds = waitMs / 1_000
+    const limited = `/*M!100102 SET STATEMENT max_statement_time = ${String(seconds)},
+          innodb_lock_wait_timeout = ${String(Math.ceil(seconds))} FOR */
         SELECT /*+ MAX_EXECUTION_TIME(${String(waitMs)}) */`
     return { text: `${text.replace('SELECT', limited)} FOR UPDATE`, values, read: lookIn }
   }

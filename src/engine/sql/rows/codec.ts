@@ -56,7 +56,7 @@ export function decode({ untilMs, text }: Omit<Cells, 'goneMs'>): KeyState {
   const value = valueIn(doc)
   return {
     value,
-    expiresAtMs: value === undefined || untilMs === FOREVER_MS ? Infinity : Math.min(untilMs, LATEST_MS),
+    expiresAtMs: value === undefined || isEndless(untilMs, doc) ? Infinity : Math.min(untilMs, LATEST_MS),
     tombstones: new Map(doc.t),
     ...(doc.f === undefined ? {} : { token: doc.f }),
     ...(doc.h === undefined ? {} : { holds: new Map(doc.h) }),
@@ -68,6 +68,11 @@ export function decode({ untilMs, text }: Omit<Cells, 'goneMs'>): KeyState {
     ...(doc.p === undefined ? {} : { permits: new Map(doc.p) }),
     ...(doc.v === undefined ? {} : { reservation: reservationIn(doc.v) }),
   }
+}
+
+/** Release c80bc81 writes the longest lease as `FOREVER_MS`. A reader's own end shows that, and other readers must not shorten it. */
+function isEndless(untilMs: number, { h: holds = [] }: Doc): boolean {
+  return untilMs === FOREVER_MS && holds.every(([, endMs]) => endMs < FOREVER_MS)
 }
 
 function columnOf(endMs: number): number {

@@ -21,6 +21,7 @@ import type { AnsweredRequests } from './answered-requests.js'
 import { encode } from './codec.js'
 import { decide, type Decision } from './decision.js'
 import { isLarge, KnownRows, LARGE_KEPT_MS, worthUntil } from './known-rows.js'
+import { LockWaits } from './lock-waits.js'
 import { messagesOf, type News } from './moment.js'
 import { Request, type Prepare } from './request.js'
 import { RowQueues, type Group } from './row-queues.js'
@@ -43,8 +44,8 @@ export interface RowsParts {
 
 /** How long a request retries a locked row before it fails. */
 const MAX_LOCKED_MS = 1_000
-/** The same for a renewal of several holds, whose reply the others need. The watchdog then renews each separately. */
-const MAX_BATCH_LOCKED_MS = 100
+/** The reply for one hold of a batch whose row is locked. The others must not wait for it. */
+const DEFERRED: RenewReply = { results: ['deferred'] }
 const TABLE_LOCKED = 'Another session keeps the whole lock table locked'
 const ROW_LOCKED =
   'Another transaction keeps the row in the lock table locked, as one does from confirm() until its COMMIT'
@@ -56,6 +57,7 @@ export class Rows {
   readonly #statements: RowStatements
   readonly #queues: RowQueues
   readonly #shortcuts: Shortcuts
+  readonly #waits: LockWaits
   readonly #writer: Writer
 
   constructor(parts: RowsParts) {
@@ -65,7 +67,8 @@ export class Rows {
     this.#statements = statements
     this.#queues = new RowQueues(clock, (group) => this.#serve(group))
     this.#shortcuts = new Shortcuts({ ...parts, statements, known: this.#known })
-    this.#writer = new Writer({ ...parts, statements })
+    this.#waits = new LockWaits(parts)
+    this.#writer = new Writer({ ...parts, statements, waits: this.#waits })
   }
 
   /** A lock is probably free now, so the next grant should try its shortcut. A large text stays cached. */
@@ -83,9 +86,11 @@ export class Rows {
   /** Renews each hold independently of the others. */
   async renew(operation: Extract<ObjectOperation, Renew<string>>, delivery: Delivery): Promise<RenewReply> {
     const tracker = new SendTracker(delivery, this.#parts.clock, operation.holds.length)
-    const renewals = operation.holds.map(
-      (hold) => this.#submit(new Request({ ...operation, holds: [hold] }, tracker)) as Promise<RenewReply>,
-    )
+    const renewals = operation.holds.map((hold) => {
+      const request = new Request({ ...operation, holds: [hold] }, tracker)
+      const isLocked = tracker.isBatch && request.rows.some(({ id }) => this.#waits.isWaitingFor(id))
+      return isLocked ? Promise.resolve(DEFERRED) : (this.#submit(request) as Promise<RenewReply>)
+    })
     await Promise.allSettled(renewals)
     try {
       return { results: (await Promise.all(renewals)).flatMap(({ results }) => results) }
@@ -104,6 +109,8 @@ export class Rows {
     try {
       const unprepared = group.pending().filter(({ needsPreparation }) => needsPreparation)
       if (unprepared.length > 0) await Promise.all(unprepared.map((request) => request.prepare()))
+      if (group.isRetry && group.contention.lockedSinceMs < Infinity)
+        for (const request of group.pending()) if (request.tracker.isBatch) request.resolve(DEFERRED)
       await this.#tryShortcut(group)
       while (group.pending().length > 0) {
         const pauseMs = await this.#attempt(group)
@@ -171,10 +178,10 @@ export class Rows {
     const { clock, patienceMs } = this.#parts
     const nowMs = clock.now()
     const pauseMs = contention.failed(decision, nowMs)
+    const limitMs = Math.min(MAX_LOCKED_MS, patienceMs / 2)
     for (const { request, writes } of decision.answers) {
       const { isBatch, startedMs } = request.tracker
-      const limitMs = Math.min(isBatch ? MAX_BATCH_LOCKED_MS : MAX_LOCKED_MS, patienceMs / 2)
-      if (writes && nowMs - Math.max(contention.lockedSinceMs, startedMs) >= limitMs)
+      if (writes && !isBatch && nowMs - Math.max(contention.lockedSinceMs, startedMs) >= limitMs)
         request.reject(locked(ROW_LOCKED))
     }
     return pauseMs

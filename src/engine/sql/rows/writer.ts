@@ -8,6 +8,7 @@ import type { RunStatement, Table } from '../table.js'
 import type { AnsweredRequests } from './answered-requests.js'
 import { encode } from './codec.js'
 import { decide, isShared, type Decision, type RowOutcome } from './decision.js'
+import type { LockWaits } from './lock-waits.js'
 import { messagesOf } from './moment.js'
 import type { Group } from './row-queues.js'
 import { Senders } from './send-tracker.js'
@@ -19,6 +20,7 @@ export interface WriterParts {
   readonly table: Table
   readonly statements: RowStatements
   readonly answered: AnsweredRequests
+  readonly waits: LockWaits
 }
 
 /** A decision that has been committed. */
@@ -31,14 +33,10 @@ export interface Commit {
 const MAX_CONFLICTS = 3
 /** After this long, a locked row is waited for. Overlapping transactions could otherwise keep it locked for ever. */
 const QUEUE_AFTER_MS = 50
-const LOCK_WAIT_MS = 200
-/** After a wait in vain, none follows for this long, so stalled transactions cost at most a tenth of one connection. */
-const NO_WAIT_MS = 2_000
 
 /** Writes decisions: by compare-and-set in a shared statement if possible, otherwise in a transaction. */
 export class Writer {
   readonly #parts: WriterParts
-  #mayWaitFromMs = -Infinity
 
   constructor(parts: WriterParts) {
     this.#parts = parts
@@ -48,10 +46,10 @@ export class Writer {
   async write(group: Group, decision: Decision, read: Look): Promise<Commit | undefined> {
     const { clock, statements } = this.#parts
     const { conflicts, lockedSinceMs } = group.contention
-    const nowMs = clock.now()
-    const isLocked = nowMs - lockedSinceMs >= QUEUE_AFTER_MS
+    const isLocked = clock.now() - lockedSinceMs >= QUEUE_AFTER_MS
     const isOutrun = conflicts >= MAX_CONFLICTS && decision.outcomes.some(isShared)
-    if ((isLocked || isOutrun) && nowMs >= this.#mayWaitFromMs) return this.#waitAndWrite(group, read)
+    const waiting = isLocked || isOutrun ? this.#waitAndWrite(group, decision, read) : undefined
+    if (waiting !== undefined) return waiting
     if (isOutrun && !isLocked) return this.#lockAndWrite(group, read, 0)
     const rows = this.#rowsOf(decision)
     const [row] = rows
@@ -63,16 +61,16 @@ export class Writer {
     return written ? { decision, rows } : undefined
   }
 
-  /** Joins the server's queue for the rows. Only one connection waits at a time. */
-  async #waitAndWrite(group: Group, read: Look): Promise<Commit | undefined> {
-    this.#mayWaitFromMs = Infinity
-    let commit: Commit | undefined
-    try {
-      commit = await this.#lockAndWrite(group, read, LOCK_WAIT_MS)
-      return commit
-    } finally {
-      this.#mayWaitFromMs = this.#parts.clock.now() + (commit === undefined ? NO_WAIT_MS : 0)
-    }
+  /** Joins the server's queue for the rows, if that can help and is allowed now. */
+  #waitAndWrite(group: Group, { outcomes }: Decision, read: Look): Promise<Commit | undefined> | undefined {
+    const { waits } = this.#parts
+    // Only a holder can confirm, so no new transactions join the queue of a row without one.
+    const held = outcomes.find(({ before }) => before.value !== undefined || before.fair !== undefined)
+    if (held === undefined) return undefined
+    const isRenewal = group.pending().some((request) => request.isRenewal)
+    return waits.tryWait({ id: held.key.id, isRenewal, isShared: isShared(held) }, () =>
+      this.#lockAndWrite(group, read, waits.waitMs),
+    )
   }
 
   /** Locks the rows and decides again, so that no other writer can come between the read and the write. */
