@@ -115,7 +115,8 @@ function overtaking(cable: Cable, rival: () => Promise<unknown>) {
     const calling = call()
     for (let writes = 0; writes < 10; writes++) {
       await stop.reached
-      if (cable.count(/BEGIN/) > cable.count(/COMMIT|ROLLBACK/)) {
+      const boundaries = cable.sent.filter((text) => /BEGIN|COMMIT|ROLLBACK/.test(text))
+      if (boundaries.at(-1)?.includes('BEGIN')) {
         expect(writes).toBeGreaterThan(1)
         stop.open()
         return calling
