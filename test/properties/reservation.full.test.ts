@@ -40,8 +40,8 @@ function reserving<A extends { readonly op: string }>(
     family: fc.constant(family),
     name: fc.constant(name),
     id: fc.constantFrom('queue:1', 'queue:2'),
-    waitedMs: fc.constantFrom(1_000, 1_300, 1_301, 5_000),
-    permits: fc.constantFrom(0, 1, 2, 3, ALL_PERMITS),
+    waitedMs: fc.constantFrom(1_000, 1_300, 1_301, 6_000, 7_300, 7_301),
+    permits: fc.constantFrom(-3, -2, 0, 1, 2, 3, ALL_PERMITS),
     ttlMs: fc.constantFrom(0, GRAIN_MS, 3 * GRAIN_MS, 5 * GRAIN_MS),
   })
   const extra = fc.record({
@@ -82,7 +82,7 @@ const OBJECTS: readonly (readonly [string, fc.Arbitrary<Act[]>, Family, View, re
     [
       ignoring('lock/acquire'),
       ignoring('lock/pass'),
-      { script: 'lock/reserve', from: '+ 300', to: '+ 299' },
+      { script: 'lock/reserve', from: 'or 1300', to: 'or 300' },
       { script: 'lock/reserve', from: 'if theirId == id then', to: 'if theirId then' },
       { script: 'lock/acquire', from: `waitedMs == '-1' and idle`, to: 'false' },
     ],
@@ -107,7 +107,17 @@ const OBJECTS: readonly (readonly [string, fc.Arbitrary<Act[]>, Family, View, re
       { script: 'write/acquire', from: 'liveReader(lock) or', to: '' },
     ],
   ],
-  ['semaphores', semaphoreHistories, 'semaphore', COUNTS, [ignoring('semaphore/acquire')]],
+  [
+    'semaphores',
+    semaphoreHistories,
+    'semaphore',
+    COUNTS,
+    [
+      ignoring('semaphore/acquire'),
+      { script: 'mutex/reserve', from: 'not borrows and', to: '' },
+      { script: 'mutex/reserve', from: 'lends or', to: '' },
+    ],
+  ],
 ]
 
 describe.each(OBJECTS)('reservations of %s', (_, base, family, plain, changes) => {

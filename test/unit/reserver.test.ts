@@ -341,6 +341,42 @@ describe.each(Object.entries(SHARED))('the reservation of %s', (_, [small, large
   })
 })
 
+describe.each([
+  ['semaphore', bare],
+  ['permit semaphore', leased],
+])('behind a request that a long job blocks, on a %s', (_, permits) => {
+  async function blocked() {
+    const s = scene()
+    await permits(1)(s.start().holdfast)
+    await s.overlap(permits(1), 300)
+    watched(permits(4)(s.start().holdfast))
+    await s.clock.advance(2_000)
+    return s
+  }
+
+  it('a distant request that fits is served', async () => {
+    const s = await blocked()
+    // The near callers never let the blocked request keep their permits.
+    for (let i = 0; i < 3; i++) s.loop(permits(1), 300)
+    expect(await s.waitOf(permits(3)(s.start(10).holdfast))).toBeLessThan(10_000)
+  })
+
+  it('a second blocked request gives way too', async () => {
+    const s = await blocked()
+    s.state.running = false
+    await s.clock.advance(6_000)
+    await s.waitOf(permits(1)(s.start().holdfast))
+    for (const wanted of [3, 3, 4]) watched(permits(wanted)(s.start().holdfast))
+    await s.clock.advance(30_000)
+    const { holdfast } = s.start(10, { messages: false })
+    for (let i = 0; i < 4; i++) {
+      const use = permits(1)(holdfast).then((held) => held.release())
+      expect(await s.waitOf(use)).toBeLessThan(12_000)
+      await s.clock.advance(3_000)
+    }
+  })
+})
+
 it('a writer behind one long read holds other readers back once, and is served soon after that read', async () => {
   const s = scene()
   const long = await s.unrelated(() => read(s.start().holdfast))

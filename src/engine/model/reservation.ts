@@ -4,18 +4,21 @@
  *
  *     none ──set──▶ reserved(id) ──set with TTL 0, expiry──▶ none
  *                     │    ▲
- *                     └────┘ set by the same id, or by a longer waiter
+ *                     └────┘ set by the same id, by a longer waiter, or by a smaller request while it gives way
  *
  * It is advisory: it can only turn a grant into a refusal, so mutual exclusion never depends on it.
  */
 import type { ReservationReplies, ReservationSet, Reservable, ReservedReply } from '../operations.js'
-import { at, unchanged, type KeyState, type Step, type Wake } from './state.js'
+import { at, unchanged, type KeyState, type Reservation, type Step, type Wake } from './state.js'
 
 /** The reply to a request that is held back. */
 export const RESERVED: ReservedReply = { outcome: 'reserved' }
 
 /** The stored wait is up to one refresh old. Without this margin, two waiters would keep replacing each other. */
 const MARGIN_MS = 300
+/** From this wait on, a reservation may be refreshed only once a second, and needs a wider margin. */
+const LONG_WAIT_MS = 6_000
+const LONG_MARGIN_MS = 1_300
 const WAKE: Wake = { hint: 'one', payload: '0' }
 
 /** What a grant would leave for the waiter that has the reservation. */
@@ -43,6 +46,18 @@ export function isHeldBack(
   return waitedMs < reservation.waitedMs && spare < reservation.permits
 }
 
+/**
+ * While a blocked request gives way, smaller ones may use its reservation until it resumes.
+ */
+function replaces(
+  { waitedMs, permits }: Pick<Reservation, 'waitedMs' | 'permits'>,
+  current: Reservation,
+): boolean {
+  if (permits > 0 && permits < -current.permits) return true
+  if (Math.abs(current.permits) < -permits) return false
+  return waitedMs > current.waitedMs + (current.waitedMs < LONG_WAIT_MS ? MARGIN_MS : LONG_MARGIN_MS)
+}
+
 /** Makes, refreshes or ends a reservation. Wakes the waiters if it now holds back fewer of them. */
 export function reserve(
   before: KeyState,
@@ -56,7 +71,7 @@ export function reserve(
     if (!ours) return unchanged(state, { outcome: 'ended' })
     return { state: { ...state, reservation: undefined }, reply: { outcome: 'ended' }, wake: WAKE }
   }
-  if (current !== undefined && !ours && waitedMs <= current.waitedMs + MARGIN_MS)
+  if (current !== undefined && !ours && !replaces({ waitedMs, permits }, current))
     return unchanged(state, { outcome: 'theirs' })
   const weaker = current !== undefined && (waitedMs < current.waitedMs || permits < current.permits)
   return {

@@ -15,7 +15,10 @@ export interface ReservationSet {
   readonly id: string
   /** How long the first caller of that queue has waited, in whole milliseconds. */
   readonly waitedMs: number
-  /** How many permits to keep back. A lock has one; a read/write lock has one for each reader, without limit. */
+  /**
+   * How many permits to keep back. A lock has one; a read/write lock has one for each reader, without limit.
+   * A request that gives way sends 0, or its negated number to let smaller requests reserve meanwhile.
+   */
   readonly permits: number
   /** 0 ends the reservation. */
   readonly ttlMs: number

@@ -448,7 +448,7 @@ return tonumber(waitedMs) < tonumber(theirMs) and spare < tonumber(permits)
 end`,
   reserve: `local function reserve(current, write)
 local id, waitedMs, permits = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
-local theirMs, theirPermits, theirId = string.match(current or '', '^(%d+) (%d+) (.*)$')
+local theirMs, theirPermits, theirId = string.match(current or '', '^(%d+) (%-?%d+) (.*)$')
 if ARGV[4] == '0' then
 if theirId == id then
 redis.call('del', KEYS[1])
@@ -456,8 +456,13 @@ redis.pcall(ARGV[6], ARGV[5], '0')
 end
 return 2
 end
-if theirId and theirId ~= id and waitedMs <= tonumber(theirMs) + 300 then
+if theirId and theirId ~= id then
+local borrows = permits > 0 and permits < -tonumber(theirPermits)
+local lends = math.abs(tonumber(theirPermits)) < -permits
+local marginMs = tonumber(theirMs) < 6000 and 300 or 1300
+if not borrows and (lends or waitedMs <= tonumber(theirMs) + marginMs) then
 return 0
+end
 end
 write(ARGV[2] .. ' ' .. ARGV[3] .. ' ' .. id)
 if theirId and (waitedMs < tonumber(theirMs) or permits < tonumber(theirPermits)) then

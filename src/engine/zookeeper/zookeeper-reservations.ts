@@ -74,7 +74,7 @@ export class ZooKeeperReservations implements ReservationStore {
   }
 
   async update({ path }: StoredPlace, terms: ReservationTerms): Promise<boolean> {
-    if (path.endsWith(LAST) !== (terms.permits === 0)) return false
+    if (path.endsWith(LAST) !== terms.permits <= 0) return false
     return (await unless('NoNode', this.#session.setData(path, dataOf(terms)))) !== undefined
   }
 

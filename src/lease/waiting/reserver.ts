@@ -77,7 +77,7 @@ export class Reserver {
 
   /** Whether the store currently keeps permits back for the first caller. */
   get keepsPermits(): boolean {
-    return this.#reservedAtMs !== undefined && this.#sent?.operation.permits !== 0
+    return this.#reservedAtMs !== undefined && (this.#sent?.operation.permits ?? 0) > 0
   }
 
   /** Records that another caller was served while the queue waited. */
@@ -131,14 +131,17 @@ export class Reserver {
     if (overtaken) this.#startTimer(nowMs, STARVING_MS - waitedMs)
   }
 
-  /** While it gives way, a reservation stays in place, so that a later waiter's cannot close the gap. */
+  /** While it gives way, a reservation stays in place, so that only a smaller request can use the gap. */
   #permitsFor({ permits }: Claimant, nowMs: number): number {
-    if (permits === 1 || this.#reservedAtMs === undefined) return permits
+    const ours = this.#reservedAtMs !== undefined
+    if (permits === 1 || (!ours && this.#stalls === undefined)) return permits
     const writes = permits === ALL_PERMITS
     this.#stalls ??= new Stalls(nowMs, this.#setting.runtime.settings.lockWatchdogTimeout, writes)
+    this.#stalls.count(nowMs, ours)
     if (!this.#stalls.givesWay(nowMs, this.#overtakenAtMs)) return permits
     // A writer admits readers again, but stays ahead of later writers.
-    return writes ? 1 : 0
+    if (writes) return 1
+    return this.#stalls.lends(nowMs) ? -permits : 0
   }
 
   #refresh(terms: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number, challenge: boolean): void {
@@ -233,6 +236,8 @@ class Stalls {
   /** When giving way began; undefined while holding back. */
   #stalledAtMs: number | undefined
   #holdingSinceMs: number
+  /** Since when another waiter has had the reservation. */
+  #displacedAtMs: number | undefined
   #mostFree = 0
   /** Slow holders are known to leave. A count alone does not distinguish them from one long job. */
   #turnover: boolean
@@ -246,12 +251,25 @@ class Stalls {
   }
 
   progressed(nowMs: number, free: number | undefined): void {
-    if (this.#stalledAtMs !== undefined) return
+    if (this.#stalledAtMs !== undefined || this.#displacedAtMs !== undefined) return
     // Without a free permit nobody is held back. Programs that ignore reservations make the number go up and down.
     if (free !== undefined && free > 0 && free <= this.#mostFree) return
     this.#turnover ||= (free ?? 0) > 0 && nowMs - this.#holdingSinceMs > FIRST_STALL_MS
     this.#mostFree = Math.max(this.#mostFree, free ?? 0)
     this.#untilMs = nowMs + this.#limitMs
+  }
+
+  /** Stops the clock of holding back while another waiter has the reservation. */
+  count(nowMs: number, ours: boolean): void {
+    const displacedMs = this.#stalledAtMs === undefined ? nowMs - (this.#displacedAtMs ?? nowMs) : 0
+    this.#untilMs += displacedMs
+    this.#holdingSinceMs += displacedMs
+    this.#displacedAtMs = ours ? undefined : nowMs
+  }
+
+  /** Whether smaller requests may reserve. The start of each gap is left to the callers that were held back. */
+  lends(nowMs: number): boolean {
+    return nowMs >= (this.#stalledAtMs ?? Infinity) + FIRST_STALL_MS
   }
 
   givesWay(nowMs: number, overtakenAtMs: number): boolean {

@@ -2,7 +2,7 @@
 -- '<waitedMs> <permits> <id>', or false; `write` stores a new one. Returns 1 for ours, 0 for theirs and 2 for ended.
 local function reserve(current, write)
   local id, waitedMs, permits = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
-  local theirMs, theirPermits, theirId = string.match(current or '', '^(%d+) (%d+) (.*)$')
+  local theirMs, theirPermits, theirId = string.match(current or '', '^(%d+) (%-?%d+) (.*)$')
   if ARGV[4] == '0' then
     if theirId == id then
       redis.call('del', KEYS[1])
@@ -10,9 +10,16 @@ local function reserve(current, write)
     end
     return 2
   end
-  -- The stored wait is up to one refresh old. Without this margin, two waiters would keep replacing each other.
-  if theirId and theirId ~= id and waitedMs <= tonumber(theirMs) + 300 then
-    return 0
+  if theirId and theirId ~= id then
+    -- Negative permits give way: a smaller request may use the reservation until the larger one resumes.
+    local borrows = permits > 0 and permits < -tonumber(theirPermits)
+    local lends = math.abs(tonumber(theirPermits)) < -permits
+    -- The stored wait is up to one refresh old. Without this margin, two waiters would keep replacing each other.
+    -- After 6 s, refreshes may be a second apart.
+    local marginMs = tonumber(theirMs) < 6000 and 300 or 1300
+    if not borrows and (lends or waitedMs <= tonumber(theirMs) + marginMs) then
+      return 0
+    end
   end
   write(ARGV[2] .. ' ' .. ARGV[3] .. ' ' .. id)
   if theirId and (waitedMs < tonumber(theirMs) or permits < tonumber(theirPermits)) then
