@@ -20,7 +20,7 @@ const SOURCE = new URL('../../src/index.ts', import.meta.url).href
 const MANNERS = { greed: 0.08, haste: 0.05, leased: 0.4 } as const satisfies Partial<Manners>
 const PROGRESS_EVERY_MS = 20_000
 const CAUGHT_WITHIN_MS = 120_000
-const ENOUGH_WITHIN_MS = 60_000
+const ENOUGH_WITHIN_MS = 20_000
 
 export interface Counts {
   passed: number
