@@ -1,7 +1,7 @@
 /** The pages of the bench: a new result replaces the section of its case, and no other one. */
 import { expect, test } from 'vitest'
 import type { Case, Findings } from '../../bench/support/case.js'
-import { aims, figures, renewed } from '../../bench/support/pages.js'
+import { aims, figures, pictures, renewed } from '../../bench/support/pages.js'
 
 const caseOf = (title: string): Case => ({
   name: title,
@@ -30,17 +30,11 @@ test('a case that was measured has a new section, another one keeps its own, and
 
 ## One
 
-What One is.
-
 | aim | found | met |
 | --- | --- | --- |
 | quick | 2 | yes |
 | ahead | 1 | tie |
 | small | 9 | **no** |
-
-A remark.
-
-![A picture](benchmarks/picture.svg)
 
 ## Other
 
@@ -54,6 +48,15 @@ Old.
 
 ## What is missed
 `)
+})
+
+test('the manual has the method and the charts of a case; without charts, the method is with the aims', () => {
+  expect(pictures(one, findings)).toBe(
+    '## One\n\nWhat One is.\n\nA remark.\n\n![A picture](benchmarks/picture.svg)',
+  )
+  const withoutCharts = { ...findings, charts: [] }
+  expect(pictures(one, withoutCharts)).toBeUndefined()
+  expect(aims(one, withoutCharts)).toMatch(/^## One\n\nWhat One is\.\n\nA remark\.\n\n\| aim /)
 })
 
 test('without a new result nothing changes', () => {
