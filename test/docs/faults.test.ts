@@ -33,7 +33,7 @@ const ROWS: Readonly<Record<string, readonly number[]>> = {
 }
 
 /** Those of databases have an S before their numbers. */
-const LAST_OF_DATABASES = 33
+const LAST_OF_DATABASES = 35
 
 function range(first: number, last: number): readonly number[] {
   return Array.from({ length: last - first + 1 }, (_, i) => first + i)

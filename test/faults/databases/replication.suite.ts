@@ -162,7 +162,7 @@ export function replicationFaults({ title, replication, pools, endings }: Replic
           await closeAll()
         })
 
-        test.each(Object.keys(CHANGES))('%s rejects', (what) => {
+        test.each(Object.keys(CHANGES))('S34: %s rejects', (what) => {
           expect(outcomes.get(what)).toBe('UnavailableError')
         })
       })
@@ -192,7 +192,7 @@ export function replicationFaults({ title, replication, pools, endings }: Replic
       })
 
       test.each(Object.keys(RIVALS))(
-        'the holder of a %s loses it before the new primary grants it',
+        'S35: the holder of a %s loses it before the new primary grants it',
         (name) => {
           expect(heldAtTakeover.get(name)).toBe(false)
         },
