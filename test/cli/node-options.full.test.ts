@@ -25,7 +25,9 @@ test('a preload with a timer skips the guardian, reaches the command and does no
 test('a slow reader gets all output before the exit', async () => {
   const name = 'n'.repeat(200)
   await Promise.all(
-    Array.from({ length: 500 }, (_, index) => server.send('HSET', `${name}${index}`, `${randomUUID()}:1`, '1')),
+    Array.from({ length: 500 }, (_, index) =>
+      server.send('HSET', `${name}${index}`, `${randomUUID()}:1`, '1'),
+    ),
   )
   const script = `NODE_OPTIONS=$1 "$2" "$3" ls 'nn*' --json | { head -c 1; sleep 1; cat; }`
   const args = [importOption('setInterval(() => {}, 1_000)'), process.execPath, PROGRAM]

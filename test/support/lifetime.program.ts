@@ -7,7 +7,10 @@ const holdfast = await Holdfast.connect(url)
 /** Waits on a timer that does not keep the process alive, so it resolves only if something else does. */
 function survive(what: string): Promise<void> {
   return new Promise((resolve) => {
-    setTimeout(() => resolve(console.log(what)), 100).unref()
+    setTimeout(() => {
+      console.log(what)
+      resolve()
+    }, 100).unref()
   })
 }
 
