@@ -298,7 +298,23 @@ function declareShared(scenario: Scenario, pair: (typeof SHARED)[number], ordere
       expect(await newcomer.tryAcquire({ waitTime: 25_000 })).not.toBeNull()
     })
 
-  if (large !== 'write') return
+  if (large !== 'write') {
+    scenario(`'${small}' passes a waiter for '${large}' only in the same process`, async (site) => {
+      const { name, hold, newcomer, distant, waiting } = await standoff(site, pair)
+      const local = requestOf(small).make(distant.holdfast, name)
+      // Without rounds, a local grant needs a gap, which also admits the other process.
+      for (let [turns, exclusive] = [0, 0]; exclusive < 3; turns++) {
+        expect(turns, 'local grants').toBeLessThan(150)
+        const grant = await local.acquire()
+        const other = await newcomer.tryAcquire()
+        exclusive = other === null ? exclusive + 1 : 0
+        await Promise.all([grant.release(), other?.release()])
+      }
+      await hold.release()
+      expect(await waiting).toBeDefined()
+    })
+    return
+  }
   scenario('a reader re-enters while a writer holds back other readers', async (site) => {
     const { name, holder, hold, waiting } = await standoff(site, pair)
     const nested = await holder.readWriteLock(name).read.tryAcquire({ within: hold as never })

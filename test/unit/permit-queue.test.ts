@@ -154,10 +154,8 @@ describe('large and small requests', () => {
       }
     })()
     await s.clock.advance(60_000)
-    // The reservation gives way half of the time, and never holds them back for more than five seconds.
-    const seconds = Array.from({ length: 60 }, (_, second) => (second in uses ? 'x' : ' ')).join('')
-    expect(seconds).not.toMatch(/ {6}/)
-    expect(uses.reduce((sum, count) => sum + count)).toBeGreaterThan(2_700)
+    // In each second, and not only in some.
+    expect(Math.min(...Array.from({ length: 60 }, (_, second) => uses[second] ?? 0))).toBeGreaterThan(50)
     expect(large.settled).toBe(false)
     await job.release()
     await s.clock.advance(10_000)

@@ -377,6 +377,103 @@ describe.each([
   })
 })
 
+describe.each([
+  ['semaphore', bare],
+  ['permit semaphore', leased],
+])('small callers in the process of a large request, on a %s', (_, permits) => {
+  /** A long job holds one permit, and a request for all four waits beside local loops. */
+  async function blocked({ loops = 1, ownJob = false, messages = true, delayMs = 0 } = {}) {
+    const s = scene()
+    const { holdfast } = s.start(delayMs, { messages })
+    const job = watched(permits(1)(ownJob ? holdfast : s.start().holdfast))
+    await s.clock.advance(100)
+    const large = watched(permits(4)(holdfast))
+    for (let i = 0; i < loops; i++) s.loop(permits(1), 10 + i, holdfast)
+    /** The fewest turns of the loops in any of the next seconds. */
+    const slowestSecond = async (seconds: number): Promise<number> => {
+      const counts: number[] = []
+      while (counts.length < seconds) {
+        const before = s.state.turns
+        await s.clock.advance(1_000)
+        counts.push(s.state.turns - before)
+      }
+      return Math.min(...counts)
+    }
+    return { ...s, holdfast, job, large, slowestSecond }
+  }
+
+  it.each([{ ownJob: true }, { ownJob: false }, { loops: 3 }, { delayMs: 1 }, { messages: false }])(
+    'keep running behind a long job, and delay the request by one hold (%o)',
+    async (terms) => {
+      const s = await blocked(terms)
+      expect(await s.slowestSecond(16)).toBeGreaterThan(50)
+      for (let i = 0; i < 60 && s.reservation()?.permits !== 4; i++) await s.clock.advance(100)
+      await s.clock.advance(100)
+      expect([s.large.settled, s.reservation()?.permits]).toEqual([false, 4])
+      await s.job.value?.release()
+      await s.clock.advance(30)
+      expect(s.large.value).toBeDefined()
+    },
+  )
+
+  it.each([1, 3])(
+    'leave other processes held back until the reservation gives way (%i loops)',
+    async (loops) => {
+      const s = await blocked({ loops, delayMs: 1 })
+      await s.clock.advance(1_200)
+      const waitedMs = await s.waitOf(permits(1)(s.start().holdfast))
+      expect(waitedMs).toBeGreaterThan(500)
+      expect(waitedMs).toBeLessThan(1_500)
+    },
+  )
+
+  it('resume for good when the reservation gives way, if one of them never releases', async () => {
+    const s = await blocked()
+    await s.clock.advance(1_200)
+    expect(await s.waitOf(permits(1)(s.holdfast))).toBeLessThan(100)
+    await s.clock.advance(1_000)
+    expect(await s.slowestSecond(8)).toBeGreaterThan(50)
+  })
+
+  it('are held back by a longer waiter in another process', async () => {
+    const s = scene()
+    await permits(1)(s.start().holdfast)
+    watched(permits(4)(s.start().holdfast))
+    await s.clock.advance(600)
+    const { holdfast } = s.start()
+    watched(permits(4)(holdfast))
+    s.loop(permits(1), 10, holdfast)
+    await s.clock.advance(500)
+    const turns = s.state.turns
+    await s.clock.advance(800)
+    expect(s.state.turns).toBe(turns)
+  })
+
+  it.each([300, 4_500])('do not starve it beside holds of %i ms in all processes', async (holdMs) => {
+    const s = scene()
+    const { holdfast } = s.start(1)
+    for (const each of [holdfast, undefined, holdfast, undefined]) {
+      s.loop(permits(1), holdMs, each)
+      await s.clock.advance(holdMs / 4)
+    }
+    const boundMs = Math.max(1_000, holdMs) + 2 * holdMs + 250 + (holdMs > 1_000 ? 5 * holdMs : 0)
+    expect(await s.waitOf(permits(4)(holdfast), 60_000)).toBeLessThan(boundMs)
+  })
+})
+
+it('a round of leases that expire does not keep the reservation from giving way', async () => {
+  const s = scene()
+  const { holdfast } = s.start(1)
+  await leased(1)(s.start().holdfast)
+  watched(leased(4)(holdfast))
+  const semaphore = holdfast.permitSemaphore('x')
+  for (let i = 0; i < 50; i++) watched(semaphore.acquire(3, { leaseTime: 200 }))
+  await s.clock.advance(1_500)
+  expect(s.reservation()?.permits).toBe(4)
+  await s.clock.advance(1_300)
+  expect(s.reservation()?.permits).toBeLessThan(1)
+})
+
 it('a writer behind one long read holds other readers back once, and is served soon after that read', async () => {
   const s = scene()
   const long = await s.unrelated(() => read(s.start().holdfast))

@@ -55,6 +55,21 @@ describe.concurrent('a reservation', () => {
     expect(await semaphore.tryAcquire()).toBeNull()
   })
 
+  test("stays ahead of Curator's waiters when a smaller request of its process passes", async () => {
+    const holdfast = await scene.holdfast()
+    await holdfast.permitSemaphore('round').trySet(2)
+    await reserve(holdfast, 'round')
+    const node = `/round/locks/_c_${crypto.randomUUID()}-lock-`
+    await scene.other.create(node, Buffer.alloc(0), 'ephemeral-sequential')
+    const before = await scene.places('round/locks')
+    const terms = { name: 'round', owner: 'a'.repeat(32), total: 2, leaseMs: LONG_MS, waitedMs: 60_200 }
+    const reply = await engineOf(holdfast).execute({ op: 'permits.acquire', ...terms }, newDelivery())
+    expect(reply.outcome).toBe('granted')
+    // A refresh runs after any deletion that the grant has started.
+    await reserve(holdfast, 'round')
+    expect(new Set(await scene.places('round/locks'))).toEqual(new Set(before))
+  })
+
   test('is deleted by its own process if it is not refreshed', async () => {
     expect(await reserve(await scene.holdfast(), 'forgotten', { ttlMs: 200 })).toBe('ours')
     await scene.untilPlaces('forgotten/locks', 0)

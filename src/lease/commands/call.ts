@@ -54,6 +54,8 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
   site: CallSite | undefined = undefined
   /** The call has ended, with or without success. */
   over = false
+  /** The wait that the next attempt reports at least, in order to pass its own process's reservation. */
+  inheritedWaitMs = 0
   readonly #clock: Clock
   readonly #signal: AbortSignal | undefined
   readonly #onAbort: (() => void) | undefined
@@ -96,6 +98,11 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
 
   /** Whether an attempt may have been applied without our knowing, or may still be on its way. */
   abstract get unsure(): boolean
+
+  /** Sets {@link Call.inheritedWaitMs}; 0 clears it. */
+  inheritWait(ms: number): void {
+    this.inheritedWaitMs = ms
+  }
 
   /** Identifies the call in events. The call itself has cycles and internal state, so it cannot be logged. */
   get handle(): object {

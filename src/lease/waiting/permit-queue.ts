@@ -1,5 +1,6 @@
 import type { Hint, Topic } from '../../engine/engine.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
+import { defer } from '../../util/defer.js'
 import { publishWakeup } from '../commands/call-events.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
@@ -7,11 +8,13 @@ import { Sleepers } from '../commands/sleep.js'
 import { maybeApplied } from '../commands/trouble.js'
 import { Listening } from './listening.js'
 import { Outage, type FailedAttempt, type Turn } from './outage.js'
-import { Reserver, STARVING_MS } from './reserver.js'
+import { Reserver, Rounds, STARVING_MS, type Releasable } from './reserver.js'
 import { LookTimer, type LookCause } from './look-timer.js'
 
 /** The maximum number of concurrent attempts while the number of free permits is unknown. */
 const BLIND = 64
+/** A refresh of the reservation can overtake an attempt that was sent up to this much earlier. */
+const REFRESH_LEAD_MS = 200
 
 /** One caller in the queue. */
 export interface Waiter extends Call<ResolvedWaitOptions> {
@@ -27,6 +30,8 @@ export interface Free {
   readonly total?: number | undefined
   /** What was granted, if anything was. */
   readonly grant?: unknown
+  /** Reports the end of the grant. */
+  readonly held?: Releasable | undefined
 }
 
 /** What a queue works with. */
@@ -72,6 +77,7 @@ export class PermitQueue {
   #untold: Waiter | undefined
   /** Reserves permits for a head that is being overtaken. Created on first use. */
   #reserver: Reserver | undefined
+  readonly #rounds = new Rounds<Waiter>()
   /** A release was announced since the head's last reply. */
   #released = false
   /** How many permits exist, as far as replies have shown. */
@@ -104,8 +110,10 @@ export class PermitQueue {
   join(waiter: Waiter): boolean {
     this.#callers.add(waiter)
     const calm = this.#asleep.size === 0 && this.#trying.size < BLIND && this.#outage.error === undefined
-    if (calm) this.#start(waiter)
-    return calm
+    // Under the queue's own reservation, a new caller waits for the next round.
+    if (!calm || this.#reserver?.keepsPermits === true) return false
+    this.#start(waiter)
+    return true
   }
 
   /** Sleeps until the caller may try (`mine`), or its waiting is over. */
@@ -121,7 +129,10 @@ export class PermitQueue {
     const claimed = this.#reserver !== undefined && waiter === this.#claimant
     this.#callers.delete(waiter)
     this.#unsure.delete(waiter)
-    if (claimed) this.#reserver?.headChanged()
+    if (claimed) {
+      this.#reserver?.headChanged()
+      this.#rounds.reset()
+    }
     // The unanswered attempt may have consumed a hint, so the next caller must check.
     if (this.#stop(waiter)) this.#looks.request()
     if (this.#callers.size > 0) {
@@ -134,16 +145,17 @@ export class PermitQueue {
   }
 
   /** Records a reply and the number of free permits that it reported. */
-  answered(waiter: Waiter, { free, total = this.#total, nextMs, grant }: Free): void {
+  answered(waiter: Waiter, { free, total = this.#total, nextMs, grant, held }: Free): void {
     if (total !== this.#total) {
       this.#total = total
       this.#reserver?.headChanged()
     }
+    if (held !== undefined && this.#rounds.granted(waiter)) this.#awaitRelease(waiter, held)
     this.#stop(waiter)
     if (waiter === this.#head) {
       if (grant === undefined) this.#noteRefusal(waiter, free)
       this.#released = false
-    }
+    } else if (grant !== undefined) this.#noteOvertaking()
     if (waiter === this.#untold && grant !== undefined) this.#listening.checkLink()
     this.#untold = undefined
     this.#outage.served()
@@ -179,6 +191,7 @@ export class PermitQueue {
   }
 
   #start(waiter: Waiter): void {
+    if (waiter === this.#head) this.#rounds.retrying()
     this.#trying.add(waiter)
     this.#unsure.delete(waiter)
     this.#wanted += waiter.permits
@@ -189,6 +202,8 @@ export class PermitQueue {
   #stop(waiter: Waiter): boolean {
     const tried = this.#trying.delete(waiter)
     if (tried) this.#wanted -= waiter.permits
+    this.#rounds.stopped(waiter)
+    waiter.inheritWait(0)
     return tried
   }
 
@@ -199,6 +214,7 @@ export class PermitQueue {
 
   #dispatch(): void {
     const nowMs = this.#clock.now()
+    if (this.#reserver?.keepsPermits === false) this.#rounds.reset()
     if (this.#asleep.size > 0 && !this.#looks.isQuiet(nowMs)) {
       if (this.#looks.due !== undefined && !this.#headTries()) this.#look(this.#looks.due)
       // During an outage a single caller probes the engine. The unsure callers retry once it has answered.
@@ -227,14 +243,35 @@ export class PermitQueue {
     this.#wake(first)
   }
 
-  /** Wakes the callers whose requests fit, in order. They overtake a larger request unless that has reserved. */
+  /** Wakes the callers whose requests fit, in order. They overtake a reserving request only in rounds. */
   #letIn(): void {
+    let overtaken: Waiter | undefined
     for (const waiter of this.#callers) {
       if (this.#free < 1) return
       if (!this.#asleep.has(waiter)) continue
-      if (waiter.permits <= this.#free) this.#wake(waiter)
-      else if (waiter.permits <= this.#total && this.#reserver?.keepsPermits === true) return
+      if (waiter.permits <= this.#free) {
+        if (overtaken !== undefined) {
+          this.#rounds.admit(waiter)
+          waiter.inheritWait(overtaken.waitedMs + REFRESH_LEAD_MS)
+        }
+        this.#wake(waiter)
+      } else if (overtaken === undefined && waiter.permits <= this.#total && this.#reserver?.keepsPermits) {
+        if (!this.#rounds.open) return
+        overtaken = waiter
+      }
     }
+  }
+
+  /** Makes the head retry when the last member of a round releases. */
+  #awaitRelease(member: Waiter, held: Releasable): void {
+    held.onceOver(() => {
+      // The attempt must follow the release, which is sent later in this turn.
+      defer(() => {
+        if (!this.#rounds.released(member)) return
+        this.#looks.request()
+        this.#dispatch()
+      })
+    })
   }
 
   /**
@@ -244,7 +281,8 @@ export class PermitQueue {
   #noteRefusal(head: Waiter, free: number): void {
     const { runtime, topic } = this.#setting
     const overtaken = this.#released || (!this.#listening.live && head.waitedMs >= STARVING_MS)
-    this.#reserver?.progressed(free)
+    const freeWithoutRound = this.#rounds.refused(free)
+    if (freeWithoutRound !== undefined) this.#reserver?.progressed(freeWithoutRound)
     if (!overtaken) return
     this.#reserver ??= new Reserver({
       runtime,
@@ -258,6 +296,12 @@ export class PermitQueue {
       },
     })
     this.#reserver.overtaken()
+  }
+
+  /** Each reply postpones the next poll, so without messages a stream of overtakers would keep the head asleep. */
+  #noteOvertaking(): void {
+    if (this.#listening.live || this.#reserver?.keepsPermits === true) return
+    if ((this.#head?.waitedMs ?? 0) >= STARVING_MS) this.#looks.request()
   }
 
   get #head(): Waiter | undefined {

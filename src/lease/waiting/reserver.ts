@@ -24,9 +24,9 @@ const FIRST_STALL_MS = 1_000
 const BLIND_STALL_MS = 5_000
 
 /** The `waitedMs` of a call's attempt. */
-export function waitedMsOf({ options, parent, startedMs }: Call, nowMs: number): number {
+export function waitedMsOf({ options, parent, startedMs, inheritedWaitMs }: Call, nowMs: number): number {
   if (options.waitTimeMs === 0) return SINGLE_ATTEMPT
-  return Math.floor(parent?.waitedMs ?? nowMs - startedMs)
+  return Math.floor(Math.max(inheritedWaitMs, parent?.waitedMs ?? nowMs - startedMs))
 }
 
 /** The first caller of a local queue, and what it needs. */
@@ -284,5 +284,84 @@ class Stalls {
     }
     this.#untilMs = nowMs + this.#limitMs
     return this.#stalledAtMs !== undefined
+  }
+}
+
+/** A granted request, seen from its queue. */
+export interface Releasable {
+  /** Calls back when the release begins, or the grant is lost. */
+  onceOver(listener: () => void): void
+}
+
+/**
+ * Lets smaller local callers use the permits that their process has reserved, so that a long job does not leave them
+ * idle. They go in rounds. Between two rounds the large request is refused while none of them holds permits, so they
+ * delay it by at most one hold.
+ *
+ *     closed ──refused while no member is left──▶ open ──callers are admitted, or the request retries──▶ closed
+ */
+export class Rounds<W extends { readonly permits: number }> {
+  /** The callers of the current round, until they are refused or release. */
+  readonly #members = new Map<W, 'trying' | 'holding'>()
+  #open = false
+  /** No member has tried or released since the large request's attempt began. */
+  #steady = true
+  /** A round has begun, so the reservation is known to hold back permits. */
+  #begun = false
+
+  /** Whether a round may begin. */
+  get open(): boolean {
+    return this.#open && this.#members.size === 0
+  }
+
+  /** Adds a caller to the round. */
+  admit(waiter: W): void {
+    this.#members.set(waiter, 'trying')
+    this.#open = this.#steady = false
+    this.#begun = true
+  }
+
+  /** Records a grant. Returns whether the caller is a member. */
+  granted(waiter: W): boolean {
+    if (!this.#members.has(waiter)) return false
+    this.#members.set(waiter, 'holding')
+    return true
+  }
+
+  /** Records the end of an attempt, which ends the membership unless it was granted. */
+  stopped(waiter: W): void {
+    if (this.#members.get(waiter) === 'trying') this.#members.delete(waiter)
+  }
+
+  /** Records that a member's grant is over. Returns whether that ends the round. */
+  released(waiter: W): boolean {
+    if (!this.#members.delete(waiter)) return false
+    this.#steady = false
+    return this.#members.size === 0
+  }
+
+  /** Records that the large request begins an attempt. */
+  retrying(): void {
+    this.#open = false
+    this.#steady = ![...this.#members.values()].includes('trying')
+  }
+
+  /**
+   * Records a refusal of the large request. Returns how many permits would be free without the round, or undefined
+   * if the reply does not show that. A round that counted as progress would keep the reservation from giving way.
+   */
+  refused(free: number): number | undefined {
+    if (!this.#steady) return undefined
+    this.#open = this.#members.size === 0
+    const total = [...this.#members.keys()].reduce((sum, { permits }) => sum + permits, free)
+    // A lease ends locally a little before the store frees its permits.
+    return this.#begun && total < 1 ? undefined : total
+  }
+
+  /** Turns the members into ordinary holders, so that one that never releases cannot prevent later rounds. */
+  reset(): void {
+    if (this.#members.size > 0) this.#steady = false
+    this.#members.clear()
+    this.#open = this.#begun = false
   }
 }

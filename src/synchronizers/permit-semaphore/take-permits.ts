@@ -22,7 +22,8 @@ export async function takePermits(runtime: LockRuntime, call: LockCall): Promise
 async function tried(runtime: LockRuntime, call: LockCall): Promise<Tried<HeldLease>> {
   const result = await tryPermits(runtime, call)
   const count = call.permitCount ?? { free: 0, nextMs: undefined }
-  return { grant: result instanceof Busy ? undefined : result, ...count }
+  const grant = result instanceof Busy ? undefined : result
+  return { grant, held: typeof grant === 'object' ? grant.hold : undefined, ...count }
 }
 
 async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'again'> {

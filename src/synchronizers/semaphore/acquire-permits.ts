@@ -112,7 +112,8 @@ async function tried(runtime: LockRuntime, call: PermitCall): Promise<Tried<Held
     }
     return { grant: undefined, free: call.available ?? 0, nextMs: Infinity }
   }
-  return { grant: granted(runtime, call), free: left, nextMs: Infinity }
+  const grant = granted(runtime, call)
+  return { grant, held: grant, free: left, nextMs: Infinity }
 }
 
 /**

@@ -44,6 +44,7 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
   readonly request: string
   /** The holder frame awaiting the callback, while one is running. */
   frame: HolderFrame | undefined = undefined
+  #onOver: (() => void) | undefined = undefined
   readonly #runtime: LockRuntime
   readonly #taken: Taken
   readonly grantedMs: number
@@ -102,7 +103,13 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
   readonly release = (): Promise<GiveBackOutcome> => {
     if (this.#release !== undefined) return this.#release
     this.#release = this.#giveBack().then((outcome) => this.#published(outcome))
+    this.#onOver?.()
     return this.#release
+  }
+
+  /** Calls back when the release begins. */
+  onceOver(listener: () => void): void {
+    this.#onOver = listener
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

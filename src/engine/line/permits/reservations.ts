@@ -73,7 +73,11 @@ export class Reservations {
     if (isHeldBack(stateOf(current), request, room)) return 'reserved'
     const onGrant = (): void => {
       // The next local waiter inherits the reservation, but must queue behind other programs' waiters.
-      const served = current !== undefined && (request.waitedMs ?? 0) >= current.waitedMs
+      // A smaller request that reports the same wait has only overtaken the waiter.
+      const served =
+        current !== undefined &&
+        (request.waitedMs ?? 0) >= current.waitedMs &&
+        request.owner.split(',').length >= current.permits
       const claim = served && queue.others.length > 0 && this.#claims.find({ name, kind, owner: current.id })
       if (claim) void this.#claims.dismiss(claim)
     }
