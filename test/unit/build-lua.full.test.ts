@@ -180,6 +180,16 @@ describe('bad headers', () => {
     expect(complaint(from, to)).toContain(expected)
   })
 
+  test('a batched script whose include reads the keys of the whole command', () => {
+    write('include/first', 'local function first()\n  return KEYS[1]\nend\n')
+    expect(
+      complaint(
+        'holder:string\nlocal lock = KEYS[1]',
+        'holder:string\n-- INCLUDE: first\n-- BATCH: 8\nlocal lock = first()',
+      ),
+    ).toContain('cannot have an include that reads KEYS or ARGV')
+  })
+
   test('no RETURNS at all', () => {
     expect(
       complaint('-- RETURNS 1: granted\n-- RETURNS 0: busy ttlMs:integer holder:string\n', ''),

@@ -45,16 +45,16 @@ function keyOf(include) {
   return include.replace(/[-/]([a-z])/g, (_, letter) => letter.toUpperCase())
 }
 
-/** The whole text of a script, as a template literal. */
-function textOf({ includes, texts }) {
-  const parts = includes.map((name) => `\${include.${keyOf(name)}}\n`)
-  return `\`${parts.join('')}${escape(texts.at(-1))}\``
+/** A script's includes, as the start of a template literal. */
+function includesOf({ includes }) {
+  return includes.map((name) => `\${include.${keyOf(name)}}\n`).join('')
 }
 
 function emitScript(script) {
   const name = script.name.replace(/[/-]([a-z])/g, (_, letter) => letter.toUpperCase())
   const type = name[0].toUpperCase() + name.slice(1)
-  const source = textOf(script)
+  const body = escape(script.texts.at(-1))
+  const source = `\`${includesOf(script)}${script.batch ? `\${${name}Body}` : body}\``
   return [
     `/** The arguments of {@link ${name}}. */`,
     `export interface ${type}Args {`,
@@ -64,12 +64,11 @@ function emitScript(script) {
     `/** What {@link ${name}} answers. */`,
     ...emitReply(type, script),
     '',
-    ...(script.batch ? [`const ${name}Source = ${source}`, ''] : []),
+    ...(script.batch ? [`const ${name}Body = \`${body}\``, ''] : []),
     ...emitDescription([...script.description, `Source: [lua/${script.name}.lua](./lua/${script.name}.lua)`]),
     `export const ${name}: ScriptDefinition<${type}Args, ${type}Reply> = {`,
-    ...(script.batch
-      ? [`  script: new LuaScript('${script.name}', ${name}Source),`, ...emitBatch(script, `${name}Source`)]
-      : emitScriptText(script.name, source)),
+    ...emitScriptText(script.name, source),
+    ...(script.batch ? emitBatch(script, `${name}Body`) : []),
     ...emitEncode(script),
     ...emitDecode(script),
     '}',
@@ -83,9 +82,16 @@ function emitScriptText(name, source) {
   return fits ? [line] : ['  script: new LuaScript(', `    '${name}',`, `    ${source},`, '  ),']
 }
 
-/** The same script as a function that is called again and again: the keys and arguments of all calls stand one after the other. */
-function emitBatch({ name, keys, args, batch }, constant) {
-  const source = `local function run(KEYS, ARGV)\n\${${constant}}\n${batchLoop(keys.length, args.length)}`
+/**
+ * The script's body as a function that runs once per call. The keys and arguments of all calls are concatenated.
+ * The includes stay outside the function, so that their closures are created once per command.
+ */
+function emitBatch(script, constant) {
+  const { name, keys, args, batch, texts } = script
+  if (texts.slice(0, -1).some((text) => /\b(KEYS|ARGV)\b/.test(text)))
+    throw new Error(`${name}: a script with BATCH cannot have an include that reads KEYS or ARGV`)
+  const run = `local function run(KEYS, ARGV)\n\${${constant}}\n`
+  const source = includesOf(script) + run + batchLoop(keys.length, args.length)
   return [
     '  batch: {',
     `    most: ${batch},`,

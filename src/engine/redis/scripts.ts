@@ -912,11 +912,7 @@ export type FencedAcquireReply =
   | { readonly outcome: 'badToken' }
   | { readonly outcome: 'reserved' }
 
-const fencedAcquireSource = `${include.reservation}
-${include.owners}
-${include.tokenText}
-${include.tokens}
-local lock, owner = KEYS[1], ARGV[1]
+const fencedAcquireBody = `local lock, owner = KEYS[1], ARGV[1]
 local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
 local held = redis.call('hget', lock, owner)
 if not held and count > 1 then
@@ -953,13 +949,24 @@ return {1, string.format('%.0f', token)}`
  * Source: [lua/fenced/acquire.lua](./lua/fenced/acquire.lua)
  */
 export const fencedAcquire: ScriptDefinition<FencedAcquireArgs, FencedAcquireReply> = {
-  script: new LuaScript('fenced/acquire', fencedAcquireSource),
+  script: new LuaScript(
+    'fenced/acquire',
+    `${include.reservation}
+${include.owners}
+${include.tokenText}
+${include.tokens}
+${fencedAcquireBody}`,
+  ),
   batch: {
     most: 32,
     script: new LuaScript(
       'fenced/acquire, many',
-      `local function run(KEYS, ARGV)
-${fencedAcquireSource}
+      `${include.reservation}
+${include.owners}
+${include.tokenText}
+${include.tokens}
+local function run(KEYS, ARGV)
+${fencedAcquireBody}
 end
 local replies = {}
 for i = 1, #KEYS / 4 do
@@ -1545,9 +1552,7 @@ export type LockAcquireReply =
   | { readonly outcome: 'foreign' }
   | { readonly outcome: 'reserved' }
 
-const lockAcquireSource = `${include.reservation}
-${include.owners}
-local lock, owner = KEYS[1], ARGV[1]
+const lockAcquireBody = `local lock, owner = KEYS[1], ARGV[1]
 local found = ARGV[2] == '1' and redis.call('exists', lock, KEYS[2], KEYS[3])
 local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
 if found == 0 or onlyReserved then
@@ -1586,13 +1591,20 @@ return {0, redis.call('pttl', lock), holder}`
  * Source: [lua/lock/acquire.lua](./lua/lock/acquire.lua)
  */
 export const lockAcquire: ScriptDefinition<LockAcquireArgs, LockAcquireReply> = {
-  script: new LuaScript('lock/acquire', lockAcquireSource),
+  script: new LuaScript(
+    'lock/acquire',
+    `${include.reservation}
+${include.owners}
+${lockAcquireBody}`,
+  ),
   batch: {
     most: 32,
     script: new LuaScript(
       'lock/acquire, many',
-      `local function run(KEYS, ARGV)
-${lockAcquireSource}
+      `${include.reservation}
+${include.owners}
+local function run(KEYS, ARGV)
+${lockAcquireBody}
 end
 local replies = {}
 for i = 1, #KEYS / 3 do
@@ -1868,9 +1880,7 @@ export type LockReleaseReply =
   | { readonly outcome: 'gone' }
   | { readonly outcome: 'taken' }
 
-const lockReleaseSource = `${include.endOwner}
-${include.entomb}
-local lock = KEYS[1]
+const lockReleaseBody = `local lock = KEYS[1]
 local found, told = endOwner(lock, ARGV[1], tonumber(ARGV[4]))
 entomb(KEYS[2], ARGV[5])
 if found == 0 then
@@ -1889,13 +1899,20 @@ return 1`
  * Source: [lua/lock/release.lua](./lua/lock/release.lua)
  */
 export const lockRelease: ScriptDefinition<LockReleaseArgs, LockReleaseReply> = {
-  script: new LuaScript('lock/release', lockReleaseSource),
+  script: new LuaScript(
+    'lock/release',
+    `${include.endOwner}
+${include.entomb}
+${lockReleaseBody}`,
+  ),
   batch: {
     most: 32,
     script: new LuaScript(
       'lock/release, many',
-      `local function run(KEYS, ARGV)
-${lockReleaseSource}
+      `${include.endOwner}
+${include.entomb}
+local function run(KEYS, ARGV)
+${lockReleaseBody}
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
@@ -2173,8 +2190,7 @@ export type MutexAcquireReply =
   | { readonly outcome: 'dead' }
   | { readonly outcome: 'reserved' }
 
-const mutexAcquireSource = `${include.reservation}
-local mutex, owner = KEYS[1], ARGV[1]
+const mutexAcquireBody = `local mutex, owner = KEYS[1], ARGV[1]
 local found = redis.call('exists', mutex, KEYS[2], KEYS[3])
 local onlyReserved = found == 1 and redis.call('get', KEYS[3])
 if found == 0 or onlyReserved then
@@ -2201,13 +2217,18 @@ return {0, redis.call('pttl', mutex), holder}`
  * Source: [lua/mutex/acquire.lua](./lua/mutex/acquire.lua)
  */
 export const mutexAcquire: ScriptDefinition<MutexAcquireArgs, MutexAcquireReply> = {
-  script: new LuaScript('mutex/acquire', mutexAcquireSource),
+  script: new LuaScript(
+    'mutex/acquire',
+    `${include.reservation}
+${mutexAcquireBody}`,
+  ),
   batch: {
     most: 32,
     script: new LuaScript(
       'mutex/acquire, many',
-      `local function run(KEYS, ARGV)
-${mutexAcquireSource}
+      `${include.reservation}
+local function run(KEYS, ARGV)
+${mutexAcquireBody}
 end
 local replies = {}
 for i = 1, #KEYS / 3 do
@@ -2334,8 +2355,7 @@ export type MutexReleaseReply =
   | { readonly outcome: 'gone' }
   | { readonly outcome: 'taken' }
 
-const mutexReleaseSource = `${include.entomb}
-local mutex, keepMs = KEYS[1], tonumber(ARGV[4])
+const mutexReleaseBody = `local mutex, keepMs = KEYS[1], tonumber(ARGV[4])
 local suffix = ':0'
 local holder = redis.call('get', mutex)
 local ours = holder == ARGV[1] or holder == ARGV[1] .. suffix
@@ -2365,13 +2385,18 @@ return 1`
  * Source: [lua/mutex/release.lua](./lua/mutex/release.lua)
  */
 export const mutexRelease: ScriptDefinition<MutexReleaseArgs, MutexReleaseReply> = {
-  script: new LuaScript('mutex/release', mutexReleaseSource),
+  script: new LuaScript(
+    'mutex/release',
+    `${include.entomb}
+${mutexReleaseBody}`,
+  ),
   batch: {
     most: 32,
     script: new LuaScript(
       'mutex/release, many',
-      `local function run(KEYS, ARGV)
-${mutexReleaseSource}
+      `${include.entomb}
+local function run(KEYS, ARGV)
+${mutexReleaseBody}
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
@@ -3132,11 +3157,7 @@ export type ReadAcquireReply =
   | { readonly outcome: 'foreign' }
   | { readonly outcome: 'reserved' }
 
-const readAcquireSource = `${include.reservation}
-${include.owners}
-${include.readWriteReaders}
-${include.readWriteWriteHolds}
-local lock, owner, count, leaseMs = KEYS[1], ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[4])
+const readAcquireBody = `local lock, owner, count, leaseMs = KEYS[1], ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[4])
 local seen = redis.call('hmget', lock, 'mode', owner)
 local mode = seen[1]
 local held = mode and seen[2]
@@ -3183,13 +3204,24 @@ return 1`
  * Source: [lua/read/acquire.lua](./lua/read/acquire.lua)
  */
 export const readAcquire: ScriptDefinition<ReadAcquireArgs, ReadAcquireReply> = {
-  script: new LuaScript('read/acquire', readAcquireSource),
+  script: new LuaScript(
+    'read/acquire',
+    `${include.reservation}
+${include.owners}
+${include.readWriteReaders}
+${include.readWriteWriteHolds}
+${readAcquireBody}`,
+  ),
   batch: {
     most: 32,
     script: new LuaScript(
       'read/acquire, many',
-      `local function run(KEYS, ARGV)
-${readAcquireSource}
+      `${include.reservation}
+${include.owners}
+${include.readWriteReaders}
+${include.readWriteWriteHolds}
+local function run(KEYS, ARGV)
+${readAcquireBody}
 end
 local replies = {}
 for i = 1, #KEYS / 3 do
@@ -3400,11 +3432,7 @@ export type ReadReleaseReply =
   | { readonly outcome: 'gone' }
   | { readonly outcome: 'taken' }
 
-const readReleaseSource = `${include.entomb}
-${include.readWriteReaders}
-${include.readWriteRestOfReader}
-${include.readWriteSettle}
-local lock, leaving = KEYS[1], ARGV[1]
+const readReleaseBody = `local lock, leaving = KEYS[1], ARGV[1]
 local keepMs = tonumber(ARGV[4])
 local rest = leaving .. ':0'
 local told, found = false, false
@@ -3441,13 +3469,24 @@ return 1`
  * Source: [lua/read/release.lua](./lua/read/release.lua)
  */
 export const readRelease: ScriptDefinition<ReadReleaseArgs, ReadReleaseReply> = {
-  script: new LuaScript('read/release', readReleaseSource),
+  script: new LuaScript(
+    'read/release',
+    `${include.entomb}
+${include.readWriteReaders}
+${include.readWriteRestOfReader}
+${include.readWriteSettle}
+${readReleaseBody}`,
+  ),
   batch: {
     most: 32,
     script: new LuaScript(
       'read/release, many',
-      `local function run(KEYS, ARGV)
-${readReleaseSource}
+      `${include.entomb}
+${include.readWriteReaders}
+${include.readWriteRestOfReader}
+${include.readWriteSettle}
+local function run(KEYS, ARGV)
+${readReleaseBody}
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
@@ -4085,9 +4124,7 @@ export interface SpinReleaseArgs {
 export type SpinReleaseReply =
   { readonly outcome: 'released' } | { readonly outcome: 'gone' } | { readonly outcome: 'taken' }
 
-const spinReleaseSource = `${include.endOwner}
-${include.entomb}
-local lock = KEYS[1]
+const spinReleaseBody = `local lock = KEYS[1]
 local found = endOwner(lock, ARGV[1], tonumber(ARGV[2]))
 entomb(KEYS[2], ARGV[3])
 if found == 0 then
@@ -4100,13 +4137,20 @@ return 1`
  * Source: [lua/spin/release.lua](./lua/spin/release.lua)
  */
 export const spinRelease: ScriptDefinition<SpinReleaseArgs, SpinReleaseReply> = {
-  script: new LuaScript('spin/release', spinReleaseSource),
+  script: new LuaScript(
+    'spin/release',
+    `${include.endOwner}
+${include.entomb}
+${spinReleaseBody}`,
+  ),
   batch: {
     most: 32,
     script: new LuaScript(
       'spin/release, many',
-      `local function run(KEYS, ARGV)
-${spinReleaseSource}
+      `${include.endOwner}
+${include.entomb}
+local function run(KEYS, ARGV)
+${spinReleaseBody}
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
@@ -4142,8 +4186,7 @@ export type SurveyKindReply =
   | { readonly outcome: 'number' }
   | { readonly outcome: 'other' }
 
-const surveyKindSource = `${include.owners}
-local name = KEYS[1]
+const surveyKindBody = `local name = KEYS[1]
 local kind = redis.call('type', name).ok
 if kind == 'hash' and firstOwner(name, true) then
 local mode = redis.call('hget', name, 'mode')
@@ -4159,13 +4202,18 @@ return 0`
  * Source: [lua/survey/kind.lua](./lua/survey/kind.lua)
  */
 export const surveyKind: ScriptDefinition<SurveyKindArgs, SurveyKindReply> = {
-  script: new LuaScript('survey/kind', surveyKindSource),
+  script: new LuaScript(
+    'survey/kind',
+    `${include.owners}
+${surveyKindBody}`,
+  ),
   batch: {
     most: 32,
     script: new LuaScript(
       'survey/kind, many',
-      `local function run(KEYS, ARGV)
-${surveyKindSource}
+      `${include.owners}
+local function run(KEYS, ARGV)
+${surveyKindBody}
 end
 local replies = {}
 for i = 1, #KEYS do
@@ -4441,10 +4489,7 @@ export type WriteAcquireReply =
   | { readonly outcome: 'foreign' }
   | { readonly outcome: 'reserved' }
 
-const writeAcquireSource = `${include.reservation}
-${include.owners}
-${include.readWriteLiveReader}
-local lock, writer = KEYS[1], ARGV[1] .. ':write'
+const writeAcquireBody = `local lock, writer = KEYS[1], ARGV[1] .. ':write'
 local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
 local found = count == 1 and redis.call('exists', lock, KEYS[2], KEYS[3])
 local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
@@ -4487,13 +4532,22 @@ return {0, redis.call('pttl', lock), (string.gsub(holder, ':write$', ''))}`
  * Source: [lua/write/acquire.lua](./lua/write/acquire.lua)
  */
 export const writeAcquire: ScriptDefinition<WriteAcquireArgs, WriteAcquireReply> = {
-  script: new LuaScript('write/acquire', writeAcquireSource),
+  script: new LuaScript(
+    'write/acquire',
+    `${include.reservation}
+${include.owners}
+${include.readWriteLiveReader}
+${writeAcquireBody}`,
+  ),
   batch: {
     most: 32,
     script: new LuaScript(
       'write/acquire, many',
-      `local function run(KEYS, ARGV)
-${writeAcquireSource}
+      `${include.reservation}
+${include.owners}
+${include.readWriteLiveReader}
+local function run(KEYS, ARGV)
+${writeAcquireBody}
 end
 local replies = {}
 for i = 1, #KEYS / 3 do
@@ -4660,11 +4714,7 @@ export type WriteReleaseReply =
   | { readonly outcome: 'gone' }
   | { readonly outcome: 'taken' }
 
-const writeReleaseSource = `${include.entomb}
-${include.readWriteReaders}
-${include.readWriteSettle}
-${include.readWriteWriters}
-local lock, keepMs = KEYS[1], tonumber(ARGV[4])
+const writeReleaseBody = `local lock, keepMs = KEYS[1], tonumber(ARGV[4])
 local rest = ARGV[1] .. ':00'
 local found = redis.call('hdel', lock, ARGV[1] .. ':write')
 local told = found
@@ -4705,13 +4755,24 @@ return 1`
  * Source: [lua/write/release.lua](./lua/write/release.lua)
  */
 export const writeRelease: ScriptDefinition<WriteReleaseArgs, WriteReleaseReply> = {
-  script: new LuaScript('write/release', writeReleaseSource),
+  script: new LuaScript(
+    'write/release',
+    `${include.entomb}
+${include.readWriteReaders}
+${include.readWriteSettle}
+${include.readWriteWriters}
+${writeReleaseBody}`,
+  ),
   batch: {
     most: 32,
     script: new LuaScript(
       'write/release, many',
-      `local function run(KEYS, ARGV)
-${writeReleaseSource}
+      `${include.entomb}
+${include.readWriteReaders}
+${include.readWriteSettle}
+${include.readWriteWriters}
+local function run(KEYS, ARGV)
+${writeReleaseBody}
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
