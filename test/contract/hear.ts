@@ -64,3 +64,15 @@ export function hearWarnings(lock: string): (Error & { readonly code?: string })
   })
   return heard
 }
+
+/**
+ * Runs a scenario that returns why its waiter last woke. On a store without messages, a poll that is sent just before an
+ * expiry may be executed after it and get the lock. That shows nothing, so the scenario runs again, at most twice.
+ */
+export async function causeBesidesPolls(
+  scenario: () => Promise<string | undefined>,
+): Promise<string | undefined> {
+  let cause = await scenario()
+  for (let repeats = 0; repeats < 2 && cause === 'poll'; repeats++) cause = await scenario()
+  return cause
+}

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, test } from 'vitest'
 import type { HoldfastOptions, Lease, ReadWriteLock } from '../../src/index.js'
-import { hear, sleeps, toldToWait } from './hear.js'
+import { causeBesidesPolls, hear, sleeps, toldToWait } from './hear.js'
 import { Door, Gauge, turns, Watched } from './together.js'
 import { BRIEF_MS, STRANGER, type Stage } from './world.js'
 
@@ -383,12 +383,15 @@ export function readersTogether(stage: Stage): void {
   )
 
   stage.slow('a stranger that writes keeps readers out until it expires', async () => {
-    const name = stage.name()
-    const { read } = await make(name)
-    await stage.world.take(name, STRANGER, { kind: 'write', ttlMs: 1_500 })
-    const wakeups = hear('holdfast:wakeup', name)
-    const reader = await stage.world.settled(read.acquire())
-    expect(reader.held).toBe(true)
-    expect(wakeups.at(-1)?.cause).toBe(stage.sessions ? 'message' : 'expiry')
+    const cause = await causeBesidesPolls(async () => {
+      const name = stage.name()
+      const { read } = await make(name)
+      await stage.world.take(name, STRANGER, { kind: 'write', ttlMs: 1_500 })
+      const wakeups = hear('holdfast:wakeup', name)
+      const reader = await stage.world.settled(read.acquire())
+      expect(reader.held).toBe(true)
+      return wakeups.at(-1)?.cause
+    })
+    expect(cause).toBe(stage.sessions ? 'message' : 'expiry')
   })
 }

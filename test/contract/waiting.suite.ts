@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { ExclusiveLock, Lease, WakeupEvent } from '../../src/index.js'
-import { hear, sleeps } from './hear.js'
+import { causeBesidesPolls, hear, sleeps } from './hear.js'
 import { turns, Watched } from './together.js'
 import { lockOf, TRAITS, type KindStage } from './world.js'
 import { wakeup } from './event-fields.js'
@@ -187,13 +187,17 @@ export function waiting(its: KindStage): void {
     stage.slow(
       "a waiter is woken by the end of the holder's TTL, when the holder is gone without a word",
       async () => {
-        const name = stage.name()
-        const lease = await (await lock(name)).acquire({ leaseTime: 1_500 })
-        const wakeups = hear('holdfast:wakeup', name)
-        const next = await stage.world.settled((await lock(name)).acquire())
-        expect(lease.held).toBe(false)
-        expect(next.held).toBe(true)
-        if (tells(its)) expect(wakeups.at(-1)?.cause).toBe(stage.sessions ? 'message' : 'expiry')
+        const outlast = async () => {
+          const name = stage.name()
+          const lease = await (await lock(name)).acquire({ leaseTime: 1_500 })
+          const wakeups = hear('holdfast:wakeup', name)
+          const next = await stage.world.settled((await lock(name)).acquire())
+          expect(lease.held).toBe(false)
+          expect(next.held).toBe(true)
+          return wakeups.at(-1)?.cause
+        }
+        if (tells(its)) expect(await causeBesidesPolls(outlast)).toBe(stage.sessions ? 'message' : 'expiry')
+        else await outlast()
       },
     )
 

@@ -138,6 +138,11 @@ test(
     await using server = await startRedis()
     const clients = [1, 2, 3].map(() => new Redis(server.port, '127.0.0.1'))
     const holdfasts = clients.map((client) => new Holdfast(client))
+    // Connecting and loading the scripts must not count against the first callers' patience.
+    for (const holdfast of holdfasts) {
+      const [one, other] = [holdfast.lock('warm-up:0'), holdfast.lock('warm-up:1')]
+      await holdfast.multiLock([one, other]).using(() => one.using(() => undefined))
+    }
     // The seed only says which trials these are: each of them must get through.
     const trials = fc.sample(fc.array(plans, { minLength: 5, maxLength: 7 }), { numRuns: 8 })
     // All at once, each with locks of its own: most of the time their callers pause, or wait for each other.

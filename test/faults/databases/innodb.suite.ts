@@ -67,9 +67,12 @@ export function innodbFaults(brand: Brand): void {
       // Only new rows can deadlock: Holdfast waits for no row that exists.
       await console.query(second)
       const acquiring = holdfast.multiLock(locks).acquire()
+      const observer = await scene.console()
+      await observer.query('SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED')
+      const inserted = `SELECT 1 FROM holdfast_locks ${scene.where(names[0] ?? '')}`
       await eventually(
-        async () => (await scene.number(brand.waiting)) > 0,
-        'it has one row and waits for the other',
+        async () => (await observer.query(inserted)).length > 0,
+        'it has inserted the first row',
       )
       await console.query(first)
       await console.query('COMMIT')
