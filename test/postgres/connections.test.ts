@@ -53,6 +53,7 @@ connectionsOn({
   placeholder: (index) => `$${String(index)}`,
   sleep: (seconds) => `SELECT pg_sleep(${String(seconds)})`,
   count: 'SELECT count(*) FROM pg_stat_activity WHERE usename = current_user',
+  ids: 'SELECT pid FROM pg_stat_activity WHERE usename = current_user',
   lockTable: ['BEGIN', 'LOCK TABLE thing IN SHARE MODE'],
   locked: { kind: 'unavailable', outcome: 'unknown' },
 })

@@ -26,6 +26,8 @@ export interface Database {
   readonly sleep: (seconds: number) => string
   /** How many are connected with this user, the one who asks included. */
   readonly count: string
+  /** The ids of those connections. */
+  readonly ids: string
   /** Blocks writes to the table `thing` until the connection ends. */
   readonly lockTable: readonly string[]
   /** For a row that somebody else has locked. */
@@ -167,12 +169,14 @@ export function connectionsOn(database: Database): () => DatabaseServer {
       const clock = new ManualClock()
       const connections = await open(name, server.url, { clock })
       const watcher = await other(server.url)
-      const connected = async () => Number((await watcher.query(count))[0]?.[0])
-      await eventually(async () => (await connected()) === 1, 'the connections of earlier tests have ended')
+      // By id, because connections of the previous test may still be ending.
+      const ids = async () => (await watcher.query(database.ids)).map(([id]) => String(id))
+      const before = new Set(await ids())
+      const opened = async () => (await ids()).filter((id) => !before.has(id)).length
       await Promise.all([1, 2, 3].map(() => ask(connections, sleep(0.2))))
-      expect(await connected()).toBe(4)
+      expect(await opened()).toBe(3)
       await clock.advance(10_000)
-      await eventually(async () => (await connected()) === 1, 'all connections ended')
+      await eventually(async () => (await opened()) === 0, 'all connections ended')
     })
   })
 

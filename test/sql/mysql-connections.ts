@@ -74,6 +74,7 @@ export const MYSQL: Omit<Database, 'start'> = {
   placeholder: () => '?',
   sleep: (seconds) => `SELECT SLEEP(${String(seconds)})`,
   count: "SELECT COUNT(*) FROM information_schema.processlist WHERE user = 'holdfast'",
+  ids: "SELECT id FROM information_schema.processlist WHERE user = 'holdfast'",
   lockTable: ['LOCK TABLES thing READ LOCAL'],
   locked: { kind: 'unavailable', outcome: 'not-applied' },
 }
