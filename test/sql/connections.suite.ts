@@ -293,7 +293,7 @@ export function connectionsOn(database: Database): () => DatabaseServer {
     'over %s keeps no socket after close() although the server is silent',
     async (name) => {
       const running = await open(name, server.url, { patienceMs: LONG_MS })
-      // No handshake may time out by itself before the test gives up.
+      // The handshake timeout must outlast the test, so that only close() can end the attempt.
       const connecting = await open(name, server.url, { patienceMs: 10 * LONG_MS })
       await ask(running, 'SELECT 1')
       const before = sockets()

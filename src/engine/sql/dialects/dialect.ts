@@ -93,7 +93,7 @@ export interface NamedRow {
   readonly name: string | undefined
 }
 
-/** The statements of one kind of database. Each is atomic by itself. */
+/** The statements of one kind of database. Each statement is atomic. */
 export interface Dialect {
   /** The table's quoted name, as the statements have it. */
   readonly table: string
