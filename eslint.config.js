@@ -100,7 +100,7 @@ function clientLibraries(files, own) {
   return { files, rules: { '@typescript-eslint/no-restricted-imports': ['error', { paths }] } }
 }
 
-const adapters = 'src/engine/redis/clients/**'
+const adapters = 'src/stores/redis/clients/**'
 
 export default defineConfig(
   globalIgnores(['dist/', 'cli/dist/', 'docs/', 'build/', 'coverage/', '.cache/', 'bench/results/']),
@@ -144,7 +144,7 @@ export default defineConfig(
   { files: ['src/**/*.ts'], rules: { 'holdfast/layers': 'error', 'holdfast/one-owner': 'error' } },
   {
     files: ['src/**/*.ts'],
-    ignores: ['src/clock.ts'],
+    ignores: ['src/util/clock.ts'],
     rules: {
       'no-restricted-globals': ['error', 'setTimeout', 'setInterval', 'performance'],
       'no-restricted-properties': [
@@ -153,13 +153,13 @@ export default defineConfig(
       ],
     },
   },
-  // Optional client libraries are required where there is no import(): see src/client-library.ts.
+  // Optional client libraries are required where there is no import(): see src/util/client-library.ts.
   {
-    files: ['src/engine/redis/clients/connect.ts', 'src/engine/sql/clients/packages.ts'],
+    files: ['src/stores/redis/clients/connect.ts', 'src/stores/sql/clients/packages.ts'],
     rules: { '@typescript-eslint/no-require-imports': 'off' },
   },
   // Generated.
-  { files: ['src/engine/redis/scripts.ts'], rules: { 'max-lines': 'off' } },
+  { files: ['src/stores/redis/scripts.ts'], rules: { 'max-lines': 'off' } },
   clientLibraries(['src/**/*.ts'], []),
   clientLibraries([`${adapters}/ioredis*.ts`], ['ioredis']),
   clientLibraries([`${adapters}/node-redis*.ts`], ['redis', '@redis/client']),

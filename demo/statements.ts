@@ -1,8 +1,8 @@
 /** The demo's own statements, over a connection that is opened anew when the server has ended it: most of the time it rests. */
-import { systemClock } from '../src/clock.js'
-import { openSql } from '../src/engine/sql/clients/connect.js'
-import type { SqlConnection } from '../src/engine/sql/connections/port.js'
-import { Connections } from '../src/engine/sql/connections/connections.js'
+import { systemClock } from '../src/util/clock.js'
+import { openSql } from '../src/stores/sql/clients/connect.js'
+import type { SqlConnection } from '../src/stores/sql/connections/port.js'
+import { Connections } from '../src/stores/sql/connections/connections.js'
 
 export type Statements = Pick<SqlConnection, 'run' | 'end'>
 

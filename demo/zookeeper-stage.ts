@@ -1,9 +1,9 @@
 /** The user's ZooKeeper: the demo has nodes of its own there, and removes them. */
 import { randomBytes } from 'node:crypto'
 import { Holdfast } from '../src/index.js'
-import { systemClock } from '../src/clock.js'
-import { parseZooKeeperAddress } from '../src/engine/zookeeper/client/address.js'
-import { openSession } from '../src/engine/zookeeper/client/open-session.js'
+import { systemClock } from '../src/util/clock.js'
+import { parseZooKeeperAddress } from '../src/stores/zookeeper/client/address.js'
+import { openSession } from '../src/stores/zookeeper/client/open-session.js'
 import type { Counter } from './counter.js'
 import { NoServerError, oneLine, type Stage } from './stage.js'
 

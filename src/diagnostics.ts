@@ -1,5 +1,5 @@
 import { channel, type Channel } from 'node:diagnostics_channel'
-import { toJsonValue } from './error-json.js'
+import { toJsonValue } from './util/error-json.js'
 import type { LossReason } from './errors.js'
 import { aboutName } from './identity.js'
 

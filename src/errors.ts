@@ -1,4 +1,4 @@
-import { errorToJson, isFromHoldfast } from './error-json.js'
+import { errorToJson, isFromHoldfast } from './util/error-json.js'
 import { aboutName, asText } from './identity.js'
 import { isError } from './util/is-error.js'
 

@@ -45,13 +45,13 @@ import {
   type NestingOptions,
   type ResolvedHoldfastOptions,
 } from './options/options.js'
-import { allLocks, resolvePattern, type LockInUse, type LocksOptions } from './look/all-locks.js'
-import { lockTable } from './look/lock-table.js'
-import { ownLocks, type OwnLock } from './look/own-locks.js'
-import { PreparedBacking, type Backing } from './stores/backing.js'
-import { backingAt } from './stores/by-address.js'
+import { allLocks, resolvePattern, type LockInUse, type LocksOptions } from './inspect/all-locks.js'
+import { lockTable } from './inspect/lock-table.js'
+import { ownLocks, type OwnLock } from './inspect/own-locks.js'
+import { PreparedBacking, type Backing } from './engine/backend.js'
+import { backingAt } from './stores/connect.js'
 import { onClient } from './stores/on-client.js'
-import { examineZooKeeper } from './stores/on-zookeeper.js'
+import { examineZooKeeper } from './stores/zookeeper/backend.js'
 import { explainUnbound } from './unbound.js'
 import {
   resolveWatchKeys,

@@ -1,5 +1,5 @@
-export { describeAddress, type AddressDescription } from './address/address.js'
-export { ManualClock, type Clock, type Timer } from './clock.js'
+export { describeAddress, type AddressDescription } from './stores/address/address.js'
+export { ManualClock, type Clock, type Timer } from './util/clock.js'
 export type {
   AcquireAbortedEvent,
   AcquireFailedEvent,
@@ -65,8 +65,8 @@ export {
 export type { FencedLease, Term } from './lease/hold/fenced-lease.js'
 export type { Lease } from './lease/hold/lease.js'
 export type { MultiLease } from './lease/groups/multi/multi-lease.js'
-export type { LockInUse, LocksOptions, Waiter } from './look/all-locks.js'
-export type { OwnLock } from './look/own-locks.js'
+export type { LockInUse, LocksOptions, Waiter } from './inspect/all-locks.js'
+export type { OwnLock } from './inspect/own-locks.js'
 export type { FairLock, FairLockOptions } from './locks/fair-lock.js'
 export type { FencedLock } from './locks/fenced-lock.js'
 export type { Holder } from './locks/holder.js'
@@ -109,5 +109,5 @@ export type {
 export type { Change, WatchCallback, WatchErrorCallback, WatchEvent } from './watch/change.js'
 export type { WatchKeys, WatchOptions, WatchPattern } from './watch/watch-options.js'
 export type { Watch, WatchMode } from './watch/watch.js'
-export type { SqlQuery, SqlResult } from './sql-query.js'
+export type { SqlQuery, SqlResult } from './util/sql-query.js'
 export type { Pem, TlsOptions, ZooKeeperOptions } from './options/zookeeper-options.js'

@@ -1,4 +1,4 @@
-// Writes src/engine/redis/scripts.ts: every Lua script as a typed value, checked against its own header.
+// Writes src/stores/redis/scripts.ts: every Lua script as a typed value, checked against its own header.
 //
 //   node tools/build-lua.mjs            writes
 //   node tools/build-lua.mjs --check    fails when the committed file is stale
@@ -61,7 +61,7 @@ function fail(lines) {
 }
 
 const { values: options } = parseArgs({ options: { check: { type: 'boolean' }, root: { type: 'string' } } })
-const engine = `${options.root ?? fileURLToPath(new URL('..', import.meta.url))}/src/engine/redis`
+const engine = `${options.root ?? fileURLToPath(new URL('..', import.meta.url))}/src/stores/redis`
 const problems = []
 const scripts = readScripts(`${engine}/lua`, problems)
 if (problems.length > 0) fail(new Set(problems))
@@ -70,7 +70,7 @@ const output = `${engine}/scripts.ts`
 const text = emit(scripts)
 if (options.check) {
   const current = existsSync(output) ? readFileSync(output, 'utf8') : ''
-  if (current !== text) fail(['src/engine/redis/scripts.ts is stale: run node tools/build-lua.mjs'])
+  if (current !== text) fail(['src/stores/redis/scripts.ts is stale: run node tools/build-lua.mjs'])
 } else {
   writeFileSync(output, text)
 }

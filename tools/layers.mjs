@@ -17,11 +17,10 @@ const lease = rooms.map((room) => `lease/${room}`)
 /** For each layer those that it may import from; those after `types:` only as types. */
 const allowed = {
   ...Object.fromEntries(lease.map((room, i) => [room, `${lease.slice(0, i + 1).join(' ')} contract base`])),
-  index: `holdfast look locks synchronizers guards watch doctor ${lease.join(' ')} contract stores base`,
-  cli: 'cli index holdfast base',
-  holdfast: `holdfast stores look locks synchronizers watch doctor ${lease.join(' ')} contract base`,
-  stores: 'stores memory redis clients sql zookeeper zookeeper-client line contract base',
-  look: `look locks ${lease.join(' ')} contract base`,
+  index: `holdfast inspect locks synchronizers guards watch doctor ${lease.join(' ')} contract stores base`,
+  holdfast: `holdfast stores inspect locks synchronizers watch doctor ${lease.join(' ')} contract base`,
+  stores: 'stores memory redis clients sql zookeeper zookeeper-client sequential contract base',
+  inspect: `inspect locks ${lease.join(' ')} contract base`,
   otel: 'otel base',
   locks: `locks ${lease.join(' ')} base`,
   synchronizers: `synchronizers locks ${lease.join(' ')} contract base`,
@@ -30,15 +29,15 @@ const allowed = {
   doctor: 'doctor contract base',
   contract: 'contract base',
   model: 'model types: contract',
-  'by-model': 'by-model model contract base',
-  memory: 'memory by-model model contract base',
-  sql: 'sql by-model model messages contract base',
-  line: 'line model contract base',
-  zookeeper: 'zookeeper zookeeper-client line model contract base',
+  'model-handlers': 'model-handlers model contract base',
+  memory: 'memory model-handlers model contract base',
+  sql: 'sql model-handlers model subscriptions contract base',
+  sequential: 'sequential model contract base',
+  zookeeper: 'zookeeper zookeeper-client sequential model contract base',
   'zookeeper-client': 'zookeeper-client base',
-  messages: 'messages contract base',
-  redis: 'redis clients messages contract base',
-  clients: 'clients messages base types: contract',
+  subscriptions: 'subscriptions contract base',
+  redis: 'redis clients subscriptions contract base',
+  clients: 'clients subscriptions base types: contract',
   base: 'base',
 }
 
@@ -51,14 +50,19 @@ export function layerOf(file) {
 function layerNamed(file) {
   if (file === 'index.ts' || file === 'holdfast.ts') return file.slice(0, -3)
   const [top, second, third] = file.split('/')
-  if (second === undefined || ['options', 'util', 'address'].includes(top)) return 'base'
+  if (second === undefined || top === 'options' || top === 'util') return 'base'
   // It imports nothing, and client adapters and guards need it without the rest of the contract.
   if (file === 'engine/delivery.ts') return 'base'
   if (top === 'lease') return `lease/${second.replace('.ts', '')}`
-  if (top !== 'engine') return top
-  if (third === undefined || second === 'operations') return 'contract'
-  if (second === 'zookeeper' && third === 'client') return 'zookeeper-client'
-  return second === 'redis' && third === 'clients' ? 'clients' : second
+  if (top === 'engine') return third === undefined || second === 'operations' ? 'contract' : second
+  return top === 'stores' && third !== undefined ? storeLayer(second, third) : top
+}
+
+function storeLayer(store, folder) {
+  if (store === 'address') return 'base'
+  if (store === 'zookeeper' && folder === 'client') return 'zookeeper-client'
+  if (store === 'zookeeper' && folder === 'sequential') return 'sequential'
+  return store === 'redis' && folder === 'clients' ? 'clients' : store
 }
 
 /** Whether one file may import from another. */

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { findRedisServer } from '../../tools/redis-server.mjs'
-import { lockAcquire } from '../../src/engine/redis/scripts.js'
+import { lockAcquire } from '../../src/stores/redis/scripts.js'
 import type { RedisServer } from '../../test/support/server.js'
 
 const REQUESTS = 50_000

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url'
 import { Buffer } from 'node:buffer'
 import { build } from 'esbuild'
 
-const source = fileURLToPath(new URL('../../src/engine/redis/scripts.ts', import.meta.url))
+const source = fileURLToPath(new URL('../../src/stores/redis/scripts.ts', import.meta.url))
 const { outputFiles } = await build({
   entryPoints: [source],
   bundle: true,

@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 
-const source = fileURLToPath(new URL('../../src/engine/sql/dialects/postgres.ts', import.meta.url))
+const source = fileURLToPath(new URL('../../src/stores/sql/dialects/postgres.ts', import.meta.url))
 const { outputFiles } = await build({
   entryPoints: [source],
   bundle: true,

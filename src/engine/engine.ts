@@ -2,8 +2,8 @@ import type { Delivery } from './delivery.js'
 import type { AnyExamination, ExaminationOrder } from './examination.js'
 import type { Operation, Renew, ReplyOf } from './operations.js'
 import type { ObjectType } from '../diagnostics.js'
-import { errorToJson } from '../error-json.js'
-import type { SqlQuery } from '../sql-query.js'
+import { errorToJson } from '../util/error-json.js'
+import type { SqlQuery } from '../util/sql-query.js'
 
 export { abandon, newDelivery, type Delivery } from './delivery.js'
 

@@ -1,6 +1,6 @@
 import { StaleTokenError } from '../errors.js'
 import { describe, refuseUnknown } from '../options/option-checks.js'
-import { hasErrorCode, isInMysqlTransaction, singleValue, type SqlQuery } from '../sql-query.js'
+import { hasErrorCode, isInMysqlTransaction, singleValue, type SqlQuery } from '../util/sql-query.js'
 import { explainUnbound } from '../unbound.js'
 import { checkResource, checkToken } from './token-floor.js'
 

@@ -1,4 +1,4 @@
-import { abortReason } from '../abort-reason.js'
+import { abortReason } from '../util/abort-reason.js'
 import { UnavailableError } from '../errors.js'
 import { highestToken } from '../lease/acquire/holders.js'
 import { Interrupt } from '../lease/commands/interrupt.js'

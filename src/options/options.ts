@@ -4,7 +4,7 @@ import {
   type DatabaseOptions,
   type ResolvedDatabase,
 } from './database-options.js'
-import { systemClock, type Clock } from '../clock.js'
+import { systemClock, type Clock } from '../util/clock.js'
 import { identityOption, type IdentityOptions, type ToldIdentity } from '../identity.js'
 import {
   abortSignal,

@@ -1,10 +1,10 @@
-import { isRedisClient } from '../engine/redis/clients/detect.js'
-import { sqlDriverOf } from '../engine/sql/clients/detect.js'
+import { isRedisClient } from './redis/clients/detect.js'
+import { sqlDriverOf } from './sql/clients/detect.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
-import type { Backing } from './backing.js'
-import { onDatabase } from './on-database.js'
-import { onRedis } from './on-redis.js'
-import { refuseMisplaced } from './misplaced.js'
+import type { Backing } from '../engine/backend.js'
+import { onDatabase } from './sql/backend.js'
+import { onRedis } from './redis/backend.js'
+import { refuseMisplaced } from '../options/store-options.js'
 
 /** An engine on a client or a pool of the user's, which stays theirs. @throws TypeError for what is none */
 export function onClient(client: unknown, settings: ResolvedHoldfastOptions): Backing {

@@ -1,4 +1,4 @@
-import { systemClock, type Timer } from '../clock.js'
+import { systemClock, type Timer } from './clock.js'
 
 /** Keeps the process alive while its count is above zero. */
 export class ProcessRef {

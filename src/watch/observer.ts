@@ -1,4 +1,4 @@
-import type { Timer } from '../clock.js'
+import type { Timer } from '../util/clock.js'
 import { diagnose } from '../diagnostics.js'
 import { EngineError, newDelivery, type DataTopic, type News } from '../engine/engine.js'
 import type { Look, Operation, ReplyOf, WatchNoticesReply } from '../engine/operations.js'

@@ -1,4 +1,4 @@
-import { globMistake } from '../glob.js'
+import { globMistake } from '../util/glob.js'
 import type { ExclusiveLock } from '../locks/holder-lock.js'
 import { abortSignal, describe, duration, refuseUnknown } from '../options/option-checks.js'
 import type { WatchCallback, WatchErrorCallback } from './change.js'

@@ -1,6 +1,6 @@
-import { abortReason } from '../abort-reason.js'
+import { abortReason } from '../util/abort-reason.js'
 import { diagnose } from '../diagnostics.js'
-import { globEscape } from '../glob.js'
+import { globEscape } from '../util/glob.js'
 import { ClosedError, HoldfastError, UnavailableError } from '../errors.js'
 import { aboutName } from '../identity.js'
 import { isError } from '../util/is-error.js'

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { createServer } from 'node:tls'
 import { inspect } from 'node:util'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { connectTo } from '../../src/engine/redis/clients/connect.js'
+import { connectTo } from '../../src/stores/redis/clients/connect.js'
 import { Holdfast } from '../../src/index.js'
 import { ensureRelease } from '../../tools/release.mjs'
 import { ASKS_FOR_TLS, makeCertificateFiles, only, type CertificateFiles } from '../support/addresses.js'
@@ -97,7 +97,7 @@ it.each(['ioredis', 'redis'])('%s uses TLS for every spelling', async (library) 
 })
 
 it.each(['ioredis', 'redis'])('%s reaches the same database as c80bc81', async (library) => {
-  const path = join(ensureRelease('c80bc81'), 'src/engine/redis/clients/connect.ts')
+  const path = join(ensureRelease('c80bc81'), 'src/stores/redis/clients/connect.ts')
   const released = ((await import(path)) as { connectTo: typeof connectTo }).connectTo
   const host = `127.0.0.1:${plain.port}`
   const urls = [

@@ -1,6 +1,6 @@
 /** Connecting by address to a server that is not there yet, and to one that refuses. */
 import { describe, expect, it } from 'vitest'
-import { connectTo } from '../../src/engine/redis/clients/connect.js'
+import { connectTo } from '../../src/stores/redis/clients/connect.js'
 import { eventually } from '../support/eventually.js'
 import '../support/glide.js'
 import { startProxy } from '../support/proxy.js'

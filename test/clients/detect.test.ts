@@ -8,7 +8,7 @@ import {
   createMultiDbSentinel,
 } from 'redis'
 import { describe, expect, it } from 'vitest'
-import { createPort, subscriberFrom } from '../../src/engine/redis/clients/detect.js'
+import { createPort, subscriberFrom } from '../../src/stores/redis/clients/detect.js'
 import { GlideClient, GlideClusterClient } from '../support/glide.js'
 import { hiding } from '../support/hidden.js'
 

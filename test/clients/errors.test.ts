@@ -7,8 +7,8 @@ import {
   TimeoutError,
 } from '@valkey/valkey-glide'
 import { describe, expect, it } from 'vitest'
-import { replyCode, toPortError, toWaitError } from '../../src/engine/redis/clients/errors.js'
-import { normalise, normaliseRecords, normaliseTyped } from '../../src/engine/redis/clients/replies.js'
+import { replyCode, toPortError, toWaitError } from '../../src/stores/redis/clients/errors.js'
+import { normalise, normaliseRecords, normaliseTyped } from '../../src/stores/redis/clients/replies.js'
 
 const IN_REDIS_6 =
   'ERR Error running script (call to f_6b1bf486c81ceb7edf3c093f4c48582e38c0e791): @user_script:1: '

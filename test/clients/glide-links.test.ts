@@ -1,9 +1,9 @@
 /** Where the connections go that are made with the settings of a client of valkey-glide, and as whom. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { Holdfast } from '../../src/index.js'
-import { createPort } from '../../src/engine/redis/clients/detect.js'
-import type { GlideConfig } from '../../src/engine/redis/clients/glide/glide-client.js'
-import type { SubscriberPort } from '../../src/engine/redis/clients/port.js'
+import { createPort } from '../../src/stores/redis/clients/detect.js'
+import type { GlideConfig } from '../../src/stores/redis/clients/glide/glide-client.js'
+import type { SubscriberPort } from '../../src/stores/redis/clients/port.js'
 import { countOf, startReplicated, type Replicated } from '../replication/stage.js'
 import { makeCertificates, type Certificates } from '../support/access.js'
 import { GlideClient, NodeDiscoveryMode } from '../support/glide.js'

@@ -1,8 +1,8 @@
 /** How an adapter receives messages; the same for every client library. */
 import { execFile } from 'node:child_process'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createPort, subscriberFrom } from '../../src/engine/redis/clients/detect.js'
-import type { SubscriberEvents, SubscriberPort } from '../../src/engine/redis/clients/port.js'
+import { createPort, subscriberFrom } from '../../src/stores/redis/clients/detect.js'
+import type { SubscriberEvents, SubscriberPort } from '../../src/stores/redis/clients/port.js'
 import { eventually } from '../support/eventually.js'
 import { freePort } from '../support/ports.js'
 import { startProxy, type Proxy } from '../support/proxy.js'
@@ -527,7 +527,7 @@ export function describeMessages(variant: Variant): void {
     it('neither keeps a process alive nor brings it down', async () => {
       const unused = await freePort()
       const program = `
-        import { createPort } from ${JSON.stringify(new URL('../../src/engine/redis/clients/detect.ts', import.meta.url).href)}
+        import { createPort } from ${JSON.stringify(new URL('../../src/stores/redis/clients/detect.ts', import.meta.url).href)}
         import { open, ${exportOf(variant)} as variant } from ${JSON.stringify(new URL('./variants.ts', import.meta.url).href)}
         const client = await open(variant, ${String(proxy.port)})
         let resyncs = 0

@@ -1,7 +1,7 @@
 /** What `Holdfast.connect` says when it gets to no server: the reason at each address, in the same words over every library, and what to do. */
 import { createServer, type Server, type Socket } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { connectTo } from '../../src/engine/redis/clients/connect.js'
+import { connectTo } from '../../src/stores/redis/clients/connect.js'
 import '../support/glide.js'
 import { freePort } from '../support/ports.js'
 import { startRedis, type RedisServer } from '../support/server.js'

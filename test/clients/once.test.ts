@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createPort } from '../../src/engine/redis/clients/detect.js'
-import { slotOf } from '../../src/engine/redis/clients/slot.js'
+import { createPort } from '../../src/stores/redis/clients/detect.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import { CLIENTS } from '../contract/clients.js'
 import type { Entry } from '../contract/topologies.js'
 import { startCluster, type TestCluster } from '../support/cluster.js'
@@ -9,7 +9,7 @@ import type { Proxy } from '../support/proxy.js'
 import { PRIMARY_NAME, startWatched, type Watched } from '../support/sentinel.js'
 import type { RedisServer } from '../support/server.js'
 import { failure, INCR, delivery, run } from './calls.js'
-import { plainRun } from '../../src/engine/redis/clients/port.js'
+import { plainRun } from '../../src/stores/redis/clients/port.js'
 
 const LIBRARIES = ['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const
 const LONG = 60_000

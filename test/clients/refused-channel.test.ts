@@ -1,9 +1,9 @@
 /** What listeners are told when their link comes back, and the server refuses one of its channels. */
 import { expect, onTestFinished, test } from 'vitest'
-import { systemClock } from '../../src/clock.js'
-import type { ChannelKind } from '../../src/engine/messages/subscriber-port.js'
-import { Subscriptions } from '../../src/engine/messages/subscriptions.js'
-import { createPort } from '../../src/engine/redis/clients/detect.js'
+import { systemClock } from '../../src/util/clock.js'
+import type { ChannelKind } from '../../src/engine/subscriptions/subscriber-port.js'
+import { Subscriptions } from '../../src/engine/subscriptions/subscriptions.js'
+import { createPort } from '../../src/stores/redis/clients/detect.js'
 import { eventually } from '../support/eventually.js'
 import { startRedis } from '../support/server.js'
 import { IOREDIS_6, NODE_REDIS_6, open, VALKEY_GLIDE_2 } from './variants.js'

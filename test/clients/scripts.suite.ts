@@ -1,7 +1,7 @@
 /** How an adapter runs scripts; the same for every client library. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createPort } from '../../src/engine/redis/clients/detect.js'
-import { type ClientPort, plainRun } from '../../src/engine/redis/clients/port.js'
+import { createPort } from '../../src/stores/redis/clients/detect.js'
+import { type ClientPort, plainRun } from '../../src/stores/redis/clients/port.js'
 import { startProxy, type Proxy } from '../support/proxy.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 import { commandCounts, ECHO, failure, INCR, delivery, run, script } from './calls.js'
@@ -76,7 +76,7 @@ export function describeScripts(variant: Variant): void {
     })
 
     it('stamps deliveries with the clock that it is given', async () => {
-      const { ManualClock } = await import('../../src/clock.js')
+      const { ManualClock } = await import('../../src/util/clock.js')
       const clock = new ManualClock()
       clock.block(12_345)
       const stamped = delivery()

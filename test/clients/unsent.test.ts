@@ -2,7 +2,7 @@
 import { createClient } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import { expect, test } from 'vitest'
-import { createPort } from '../../src/engine/redis/clients/detect.js'
+import { createPort } from '../../src/stores/redis/clients/detect.js'
 import { startRedis } from '../support/server.js'
 import { failure, INCR, run } from './calls.js'
 

@@ -2,7 +2,7 @@
 import { createClient } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createPort } from '../../src/engine/redis/clients/detect.js'
+import { createPort } from '../../src/stores/redis/clients/detect.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 import { INCR, run } from './calls.js'
 

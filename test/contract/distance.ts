@@ -1,7 +1,7 @@
 /** Stores with near and distant clients, for the starvation contract. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll } from 'vitest'
-import { pause } from '../../src/clock.js'
+import { pause } from '../../src/util/clock.js'
 import type { Engine } from '../../src/engine/engine.js'
 import { Holdfast, ManualClock } from '../../src/index.js'
 import { HolderLock } from '../../src/locks/holder-lock.js'

@@ -1,6 +1,6 @@
 import { Holdfast, ManualClock, type HoldfastOptions } from '../../src/index.js'
 import { FREE, type KeyState } from '../../src/engine/model/state.js'
-import { sharedStore, type MemoryStore } from '../../src/engine/memory/memory-store.js'
+import { sharedStore, type MemoryStore } from '../../src/stores/memory/store.js'
 import { closeLater, TRAITS, type Kind, type Stored, type World } from './world.js'
 
 const STEP_MS = 10

@@ -1,7 +1,7 @@
 /** Several independent servers, or engines, for locks over all of them. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { FREE } from '../../src/engine/model/state.js'
-import { sharedStore } from '../../src/engine/memory/memory-store.js'
+import { sharedStore } from '../../src/stores/memory/store.js'
 import { Holdfast, ManualClock, type HoldfastOptions } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import { startRedis, type RedisServer } from '../support/server.js'

@@ -1,5 +1,5 @@
 /** The topologies that contracts are tried on. None of them changes while they are. */
-import { slotOf } from '../../src/engine/redis/clients/slot.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import { makeCertificates } from '../support/access.js'
 import { startCluster } from '../support/cluster.js'
 import { startReplicas } from '../support/replicas.js'

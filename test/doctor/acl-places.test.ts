@@ -1,7 +1,7 @@
 /** What docs/deploy.md says of rights beside the line of each object: in a cluster, on the members of a red lock, for a watch. */
 import { Redis } from 'ioredis'
 import { afterEach, describe, expect, it } from 'vitest'
-import { connectTo } from '../../src/engine/redis/clients/connect.js'
+import { connectTo } from '../../src/stores/redis/clients/connect.js'
 import { Holdfast } from '../../src/index.js'
 import { startCluster } from '../support/cluster.js'
 import { eventually } from '../support/eventually.js'

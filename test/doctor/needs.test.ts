@@ -3,11 +3,11 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
 import { OBJECT_KINDS, type ObjectKind } from '../../src/engine/examination.js'
-import { NEEDS } from '../../src/engine/redis/doctor/needs.js'
-import { isMaker, trialOf } from '../../src/engine/redis/doctor/trials.js'
+import { NEEDS } from '../../src/stores/redis/doctor/needs.js'
+import { isMaker, trialOf } from '../../src/stores/redis/doctor/trials.js'
 
-const LUA = fileURLToPath(new URL('../../src/engine/redis/lua/', import.meta.url))
-const FAMILIES = fileURLToPath(new URL('../../src/engine/redis/handlers/', import.meta.url))
+const LUA = fileURLToPath(new URL('../../src/stores/redis/lua/', import.meta.url))
+const FAMILIES = fileURLToPath(new URL('../../src/stores/redis/handlers/', import.meta.url))
 
 /** The scripts of each object, as folders or single ones. */
 const SCRIPTS: Readonly<Record<ObjectKind, readonly string[]>> = {
@@ -88,7 +88,7 @@ describe('what an object needs', () => {
           .filter(Boolean),
       )
     const needs = readFileSync(
-      fileURLToPath(new URL('../../src/engine/redis/doctor/needs.ts', import.meta.url)),
+      fileURLToPath(new URL('../../src/stores/redis/doctor/needs.ts', import.meta.url)),
       'utf8',
     )
     expect(derived.length).toBeGreaterThan(8)

@@ -1,7 +1,7 @@
 /** Faults of groups A, D and E, and guesses, that need a cluster. */
 import { Cluster } from 'ioredis'
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest'
-import { slotOf } from '../../src/engine/redis/clients/slot.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import { Holdfast, type HoldfastOptions } from '../../src/index.js'
 import type { ClientName } from '../contract/plan.js'
 import { startCluster, type TestCluster } from '../support/cluster.js'

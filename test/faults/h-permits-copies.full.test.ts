@@ -1,6 +1,6 @@
 /** Permits with leases, group H: commands that run twice, late, or for nobody. */
 import { describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import type { Holdfast, HoldfastOptions, PermitSemaphore } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import type { Proxy, Reply, Request } from '../support/proxy.js'

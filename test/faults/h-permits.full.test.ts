@@ -1,7 +1,7 @@
 /** Permits with leases, group H: what is lost, counted twice, never given, or taken from its holder. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import { systemClock } from '../../src/clock.js'
+import { systemClock } from '../../src/util/clock.js'
 import type { PermitSemaphore } from '../../src/index.js'
 import { PeerPermits, permitId } from '../peer/permit-semaphore.js'
 import { eventually } from '../support/eventually.js'

@@ -1,6 +1,6 @@
 /** Permits and counts without owners: commands that run twice, late, or for nobody, and what they cost. */
 import { describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import type { CountDownLatch, Holdfast, HoldfastOptions, Semaphore } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import type { Proxy, Reply, Request } from '../support/proxy.js'

@@ -1,6 +1,6 @@
 /** The count-down latch, group I: who is told, and what happens in the gaps. */
 import { expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import { eventually } from '../support/eventually.js'
 import { openScene, watch } from './scene.js'
 import { about, IDLE, untilHeard } from './support/around.js'

@@ -1,6 +1,6 @@
 /** Several locks as one, group J: nothing is left of an attempt that came to nothing. */
 import { describe, expect, test } from 'vitest'
-import { multiAcquire } from '../../src/engine/redis/scripts.js'
+import { multiAcquire } from '../../src/stores/redis/scripts.js'
 import { eventually } from '../support/eventually.js'
 import type { Request } from '../support/proxy.js'
 import { openScene } from './scene.js'

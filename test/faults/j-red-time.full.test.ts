@@ -1,8 +1,8 @@
 /** Several servers, group J: what is left of a lease when it is handed over, and how long it lasts. */
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
-import { MemoryStore } from '../../src/engine/memory/memory-store.js'
+import { ManualClock } from '../../src/util/clock.js'
+import { MemoryStore } from '../../src/stores/memory/store.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { quorumLockOf, RedLockObject } from '../../src/locks/red-lock.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'

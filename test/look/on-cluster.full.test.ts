@@ -1,7 +1,7 @@
 /** `holdfast.locks()` where each primary has some of the locks, and a process tells of itself on one of them only. */
 import type { LockInUse } from 'holdfast'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { slotOf } from '../../src/engine/redis/clients/slot.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import { CLUSTER_CLIENTS, member } from '../cluster/clients.js'
 import { startCluster, type TestCluster } from '../support/cluster.js'
 

@@ -1,6 +1,6 @@
 /** A cluster's databases: Valkey 9 may have several, and others say themselves that they have one. */
 import { expect, test } from 'vitest'
-import { connectTo } from '../../src/engine/redis/clients/connect.js'
+import { connectTo } from '../../src/stores/redis/clients/connect.js'
 import { Holdfast } from '../../src/index.js'
 import { eventually } from '../support/eventually.js'
 import '../support/glide.js'

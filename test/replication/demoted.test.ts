@@ -1,8 +1,8 @@
 /** After a switch-over, new connections reach the new primary while the client stays connected to the old one. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast, type HoldfastOptions } from '../../src/index.js'
-import { PreparedBacking } from '../../src/stores/backing.js'
-import { onRedis } from '../../src/stores/on-redis.js'
+import { PreparedBacking } from '../../src/engine/backend.js'
+import { onRedis } from '../../src/stores/redis/backend.js'
 import { CLIENTS } from '../contract/clients.js'
 import type { ClientName } from '../contract/plan.js'
 import { eventually } from '../support/eventually.js'

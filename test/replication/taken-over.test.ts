@@ -2,9 +2,9 @@ import { Redis } from 'ioredis'
 import { expect, test } from 'vitest'
 import { ManualClock } from '../../src/index.js'
 import { newDelivery } from '../../src/engine/engine.js'
-import { createPort } from '../../src/engine/redis/clients/detect.js'
-import { PortError, type ClientPort } from '../../src/engine/redis/clients/port.js'
-import { RedisEngine } from '../../src/engine/redis/redis-engine.js'
+import { createPort } from '../../src/stores/redis/clients/detect.js'
+import { PortError, type ClientPort } from '../../src/stores/redis/clients/port.js'
+import { RedisEngine } from '../../src/stores/redis/engine.js'
 import { startRedis } from '../support/server.js'
 
 const AN_HOUR_MS = 3_600_000

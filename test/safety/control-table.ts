@@ -1,21 +1,21 @@
 /** The coordinator's own way to a database: past all proxies, with a connection of its own. */
-import { systemClock } from '../../src/clock.js'
+import { systemClock } from '../../src/util/clock.js'
 import { newDelivery } from '../../src/engine/engine.js'
 import { at, freed, ttlOf, type KeyState } from '../../src/engine/model/state.js'
-import type { SqlDriver } from '../../src/engine/sql/connections/port.js'
-import { decode, encode } from '../../src/engine/sql/rows/codec.js'
-import { Connections } from '../../src/engine/sql/connections/connections.js'
-import type { Dialect, Query, RowId } from '../../src/engine/sql/dialects/dialect.js'
-import { mysqlDialect } from '../../src/engine/sql/dialects/mysql.js'
+import type { SqlDriver } from '../../src/stores/sql/connections/port.js'
+import { decode, encode } from '../../src/stores/sql/rows/codec.js'
+import { Connections } from '../../src/stores/sql/connections/connections.js'
+import type { Dialect, Query, RowId } from '../../src/stores/sql/dialects/dialect.js'
+import { mysqlDialect } from '../../src/stores/sql/dialects/mysql.js'
 import {
   nameShown,
   newVersion,
   reservationOf,
   rowOf,
   shownName,
-} from '../../src/engine/sql/dialects/names.js'
-import { postgresDialect } from '../../src/engine/sql/dialects/postgres.js'
-import { Table } from '../../src/engine/sql/table.js'
+} from '../../src/stores/sql/dialects/names.js'
+import { postgresDialect } from '../../src/stores/sql/dialects/postgres.js'
+import { Table } from '../../src/stores/sql/table.js'
 import { writeRow } from '../support/databases/write-row.js'
 import type { View } from './control.js'
 import type { Holder, RemainingKey } from './history.js'

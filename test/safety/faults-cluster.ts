@@ -1,6 +1,6 @@
 /** What is done to the nodes of a cluster, and to its slots. */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { slotOf } from '../../src/engine/redis/clients/slot.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import type { Migration } from '../support/migration.js'
 import { quickCopies, slowCopies } from './copies.js'
 import { now } from './journal.js'

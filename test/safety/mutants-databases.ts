@@ -27,7 +27,7 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
     shape: 'postgres',
     edits: [
       {
-        file: 'engine/sql/dialects/postgres.ts',
+        file: 'stores/sql/dialects/postgres.ts',
         from: `lockedIf(table, 'version = v.expected')`,
         to: `lockedIf(table, 'true')`,
       },
@@ -41,7 +41,7 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
     what: 'the table is one that PostgreSQL empties after a crash',
     kind: 'fenced',
     shape: 'postgres',
-    edits: [{ file: 'engine/sql/dialects/postgres.ts', from: `CREATE TABLE`, to: `CREATE UNLOGGED TABLE` }],
+    edits: [{ file: 'stores/sql/dialects/postgres.ts', from: `CREATE TABLE`, to: `CREATE UNLOGGED TABLE` }],
     faults: [DATABASE_FAULTS.killServer],
     manners: USUAL,
     // Most leases are over before the server is back, but tokens outlive them.
@@ -54,7 +54,7 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
     shape: 'postgres-standby',
     edits: [
       {
-        file: 'engine/sql/clients/postgres-session.ts',
+        file: 'stores/sql/clients/postgres-session.ts',
         from: `this.#warning = notice`,
         to: `this.#warning = undefined`,
       },
@@ -70,7 +70,7 @@ export const DATABASE_MUTANTS: readonly Mutant[] = [
     shape: 'mariadb',
     edits: [
       {
-        file: 'engine/sql/rows/send-tracker.ts',
+        file: 'stores/sql/rows/send-tracker.ts',
         from: `if (this.#role !== 'write') for`,
         to: `for`,
       },

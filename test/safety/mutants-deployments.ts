@@ -15,7 +15,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
     acks: REPLICAS,
     edits: [
       {
-        file: 'engine/redis/replication.ts',
+        file: 'stores/redis/replication.ts',
         from: `return acks === 0 ? undefined :`,
         to: `return acks >= 0 ? undefined :`,
       },
@@ -35,7 +35,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       { file: 'lease/hold/watchdog.ts', from: `this.#periodMs = timeoutMs / 3`, to: `this.#periodMs = 250` },
       {
-        file: 'engine/redis/lua/lock/renew.lua',
+        file: 'stores/redis/lua/lock/renew.lua',
         from: `redis.call('pexpire', lock, ARGV[1])`,
         to: `redis.call('pexpire', lock, 500)`,
       },
@@ -53,7 +53,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
     acks: REPLICAS,
     edits: [
       {
-        file: 'engine/redis/replication.ts',
+        file: 'stores/redis/replication.ts',
         from: `undefined : { acks, timeoutMs,`,
         to: `undefined : { acks: Math.min(acks, 1), timeoutMs,`,
       },
@@ -70,7 +70,7 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
     acks: 'any',
     edits: [
       {
-        file: 'engine/redis/clients/errors.ts',
+        file: 'stores/redis/clients/errors.ts',
         from: `if (kind !== 'refused' || isForbidden(message) || isUnknown(message) || UNSUPPORTED.test(message))`,
         to: `if (kind.length > 0)`,
       },

@@ -43,7 +43,7 @@ interface Edit {
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url))
 const FAULTS = { ...WORKER_FAULTS, ...LINK_FAULTS, ...COMMAND_FAULTS }
-const LUA = 'engine/redis/lua'
+const LUA = 'stores/redis/lua'
 
 /**
  * Among them are the classic ones: a release that does not look whose lock it is (`release-blind`), nor a renewal
@@ -89,7 +89,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
       { file: `${LUA}/lock/release.lua`, from: `if told == 1 then`, to: `if told == 2 then` },
       {
-        file: 'engine/redis/handlers/lock.ts',
+        file: 'stores/redis/handlers/lock.ts',
         from: `runner.send(scripts.lockRelease, args, delivery)`,
         to: `runner
         .send(scripts.lockRelease, { ...args, owner: '' }, delivery)
@@ -106,7 +106,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'lock',
     edits: [
       {
-        file: 'engine/redis/handlers/lock.ts',
+        file: 'stores/redis/handlers/lock.ts',
         from: `return orBusy(runner.send(scripts.lockAcquire, args, delivery), runner, {`,
         to: `const asked = ((globalThis as any).asked ??= new Set())
     if (asked.has(owner)) {

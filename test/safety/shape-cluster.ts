@@ -1,5 +1,5 @@
 /** Three primaries, each with a replica; every node knows by itself whether it has a slot, and refuses if not. */
-import { slotOf } from '../../src/engine/redis/clients/slot.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import { startCluster, type SlotRange, type TestCluster } from '../support/cluster.js'
 import type { RedisServer } from '../support/server.js'
 import { Control } from './control.js'

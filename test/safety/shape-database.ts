@@ -2,7 +2,7 @@
 import { createPool } from 'mysql2'
 import pg from 'pg'
 import { ensureDatabase } from '../../tools/databases.mjs'
-import { sqlDriverOf } from '../../src/engine/sql/clients/detect.js'
+import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
 import { startMariadb, startMysql } from '../support/databases/mysql.js'
 import { startPostgres } from '../support/databases/postgres.js'
 import type { DatabaseServer } from '../support/databases/server.js'

@@ -1,5 +1,5 @@
 /** A history put in order: calls with what came of them, faults, and looks at the server. */
-import { slotOf } from '../../src/engine/redis/clients/slot.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import { EXPECTED, REMOVALS, type Why } from './reasons.js'
 import type {
   Entry,

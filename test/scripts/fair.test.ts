@@ -1,6 +1,6 @@
 /** The state that each script of the fair lock leaves: hash, queue, deadlines, messages, on a clock that the test holds. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import { PeerFairLock } from '../peer/fair-lock.js'
 import { evaluate, hash, Stage, text, type Entry, type Step } from './stage.js'
 

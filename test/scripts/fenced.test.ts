@@ -1,6 +1,6 @@
 /** The state that the fenced lock's scripts leave: what is not as with a plain lock, whose scripts do the rest. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import { raw } from '../support/raw.js'
 import { evaluate, hash, Stage, text, type Step } from './stage.js'
 import { DEAD, LOCK as lock, OTHER, OWNER, dead, locks, unlocked } from './words.js'

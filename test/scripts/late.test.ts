@@ -1,7 +1,7 @@
 /** Copies of a script that come twice, late, or both: clients send again, old links deliver after new ones. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
-import type { ScriptDefinition } from '../../src/engine/redis/script.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
+import type { ScriptDefinition } from '../../src/stores/redis/script.js'
 import { hash, Stage, text, type Step } from './stage.js'
 import {
   DEAD,

@@ -1,6 +1,6 @@
 /** The state that each lock script leaves: keys, fields, TTLs, messages, for every outcome that it declares. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import { hash, Stage, text } from './stage.js'
 import { DEAD, LOCK as lock, OTHER, OWNER, dead, locks, unlocked } from './words.js'
 

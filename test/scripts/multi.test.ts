@@ -1,6 +1,6 @@
 /** The state that the scripts on several locks leave: keys, fields, TTLs, messages, for every outcome that they declare. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import { hash, Stage } from './stage.js'
 import { OTHER, OWNER, dead, locks } from './words.js'
 

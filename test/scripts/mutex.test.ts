@@ -1,6 +1,6 @@
 /** The state that each mutex script leaves: keys, values, TTLs, messages, for every outcome that it declares. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import { hash, Stage, text } from './stage.js'
 import { MUTEX as mutex, MUTEX_DEAD, OTHER, OWNER, dead, mutexUnlocked, mutexes } from './words.js'
 

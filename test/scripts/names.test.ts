@@ -6,8 +6,8 @@ import {
   lockTombstone,
   mutexChannel,
   mutexTombstone,
-} from '../../src/engine/redis/names.js'
-import * as scripts from '../../src/engine/redis/scripts.js'
+} from '../../src/stores/redis/names.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import { PeerLock } from '../peer/lock.js'
 import { hash, Stage, text } from './stage.js'
 import { OTHER, OWNER, UNRESERVED } from './words.js'

@@ -1,6 +1,6 @@
 /** Our scripts and a stand-in for Redisson take turns on one lock. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import { eventually } from '../support/eventually.js'
 import { PeerLock } from '../peer/lock.js'
 import { hash, Stage, text } from './stage.js'

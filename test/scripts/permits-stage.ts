@@ -1,7 +1,7 @@
 /** A server on which the scripts of the permit semaphore run one at a time, and what each of them leaves. */
 import { afterAll, beforeAll, beforeEach } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
-import type { ScriptDefinition } from '../../src/engine/redis/script.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
+import type { ScriptDefinition } from '../../src/stores/redis/script.js'
 import { PeerPermits } from '../peer/permit-semaphore.js'
 import { Recorder, type Step } from '../peer/snapshot.js'
 import { raw, type Raw } from '../support/raw.js'

@@ -1,6 +1,6 @@
 /** The state that each script of the permit semaphore leaves: keys, scores, TTLs, messages. */
 import { describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import { permitId } from '../peer/permit-semaphore.js'
 import { serverTime, text, zset } from '../peer/snapshot.js'
 import { raw } from '../support/raw.js'

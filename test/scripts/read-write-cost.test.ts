@@ -1,7 +1,7 @@
 /** A reader costs the same however many others there are: counted in the commands that its scripts run. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
-import type { ScriptDefinition } from '../../src/engine/redis/script.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
+import type { ScriptDefinition } from '../../src/stores/redis/script.js'
 import { raw, type Raw } from '../support/raw.js'
 import { startRedis, type RedisServer } from '../support/server.js'
 import { evaluate } from './stage.js'

@@ -1,6 +1,6 @@
 /** Copies of the read/write lock's scripts that come twice, late, or both. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import { hash, Stage, text } from './stage.js'
 import { OTHER, OWNER, UNRESERVED } from './words.js'
 

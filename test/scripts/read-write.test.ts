@@ -1,6 +1,6 @@
 /** The state that each script of the read/write lock leaves: keys, fields, TTLs, messages, for every outcome that it declares. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import { hash, Stage, text, type Entry } from './stage.js'
 import { OTHER, OWNER, UNRESERVED } from './words.js'
 

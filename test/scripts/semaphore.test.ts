@@ -1,7 +1,7 @@
 /** The state that each script of the semaphore leaves: keys, values, TTLs, messages, for every outcome that it declares. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
-import type { ScriptDefinition } from '../../src/engine/redis/script.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
+import type { ScriptDefinition } from '../../src/stores/redis/script.js'
 import { Recorder, text, type Step } from '../peer/snapshot.js'
 import { raw, type Raw } from '../support/raw.js'
 import { startRedis, type RedisServer } from '../support/server.js'

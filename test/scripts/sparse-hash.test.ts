@@ -1,7 +1,7 @@
 /** Hashes that thousands have left while the server took a copy of its data: their table is nearly empty, and so is a page of it. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
-import type { ScriptDefinition } from '../../src/engine/redis/script.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
+import type { ScriptDefinition } from '../../src/stores/redis/script.js'
 import { eventually } from '../support/eventually.js'
 import { raw, type Raw } from '../support/raw.js'
 import { startRedis, type RedisServer } from '../support/server.js'

@@ -1,6 +1,6 @@
 /** The state that the spin lock's scripts leave: as a plain lock's, without a message. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import * as scripts from '../../src/engine/redis/scripts.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import { hash, Stage } from './stage.js'
 import { DEAD, LOCK as lock, OTHER, OWNER, dead, locks } from './words.js'
 

@@ -1,7 +1,7 @@
 /** Other data under the name, a full server, a refused message, the longest TTL. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import type { ScriptDefinition } from '../../src/engine/redis/script.js'
-import * as scripts from '../../src/engine/redis/scripts.js'
+import type { ScriptDefinition } from '../../src/stores/redis/script.js'
+import * as scripts from '../../src/stores/redis/scripts.js'
 import { raw, type Raw } from '../support/raw.js'
 import { evaluate, hash, Stage, text, type Step } from './stage.js'
 import {

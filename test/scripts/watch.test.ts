@@ -1,6 +1,6 @@
 /** Looks at real values of every type. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { watchLook, watchMark, watchMarks, watchScan } from '../../src/engine/redis/scripts.js'
+import { watchLook, watchMark, watchMarks, watchScan } from '../../src/stores/redis/scripts.js'
 import { Stage } from './stage.js'
 
 const BUDGET = 262_144

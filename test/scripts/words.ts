@@ -6,7 +6,7 @@ import type {
   MutexAcquireArgs,
   MutexForceArgs,
   MutexReleaseArgs,
-} from '../../src/engine/redis/scripts.js'
+} from '../../src/stores/redis/scripts.js'
 import type { Message } from '../support/raw.js'
 import { text, type Entry } from './stage.js'
 

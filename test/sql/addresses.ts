@@ -1,14 +1,14 @@
 /** Opens addresses of databases with one driver, as today's version or the release c80bc81 does. */
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import { openSql } from '../../src/engine/sql/clients/connect.js'
+import { openSql } from '../../src/stores/sql/clients/connect.js'
 import { ensureRelease } from '../../tools/release.mjs'
 import { only } from '../support/addresses.js'
 
 const LIMIT_MS = 20_000
 
 export async function releasedOpenSql(): Promise<typeof openSql> {
-  const path = join(ensureRelease('c80bc81'), 'src/engine/sql/clients/connect.ts')
+  const path = join(ensureRelease('c80bc81'), 'src/stores/sql/clients/connect.ts')
   return ((await import(path)) as { openSql: typeof openSql }).openSql
 }
 

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { abandon, newDelivery, type Engine } from '../../src/engine/engine.js'
 import type { Operation } from '../../src/engine/operations.js'
-import { reservationOf, rowOf } from '../../src/engine/sql/dialects/names.js'
+import { reservationOf, rowOf } from '../../src/stores/sql/dialects/names.js'
 import type { Holdfast } from '../../src/index.js'
 import { hear } from '../faults/databases/hear.js'
 import { type Brand, openScene, type Scene } from '../faults/databases/scene.js'

@@ -1,8 +1,8 @@
 /** Our own connections on a real server, over every library: what becomes of them when something goes wrong. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { type Clock, ManualClock, systemClock } from '../../src/clock.js'
-import type { SqlDriver, SqlValue } from '../../src/engine/sql/connections/port.js'
-import { Connections } from '../../src/engine/sql/connections/connections.js'
+import { type Clock, ManualClock, systemClock } from '../../src/util/clock.js'
+import type { SqlDriver, SqlValue } from '../../src/stores/sql/connections/port.js'
+import { Connections } from '../../src/stores/sql/connections/connections.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { eventually } from '../support/eventually.js'
 

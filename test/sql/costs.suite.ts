@@ -2,10 +2,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import type { Holdfast } from '../../src/index.js'
-import { sqlDriverOf } from '../../src/engine/sql/clients/detect.js'
-import type { SqlDriver } from '../../src/engine/sql/connections/port.js'
-import { PreparedBacking } from '../../src/stores/backing.js'
-import { onDatabase } from '../../src/stores/on-database.js'
+import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
+import type { SqlDriver } from '../../src/stores/sql/connections/port.js'
+import { PreparedBacking } from '../../src/engine/backend.js'
+import { onDatabase } from '../../src/stores/sql/backend.js'
 import { type Brand, openScene, type Scene } from '../faults/databases/scene.js'
 
 const nothing = () => undefined

@@ -1,8 +1,8 @@
 import mysql, { type PoolOptions } from 'mysql2'
 import mysqlPromised from 'mysql2/promise'
-import { openSql } from '../../src/engine/sql/clients/connect.js'
-import { sqlDriverOf } from '../../src/engine/sql/clients/detect.js'
-import type { SqlDriver } from '../../src/engine/sql/connections/port.js'
+import { openSql } from '../../src/stores/sql/clients/connect.js'
+import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
+import type { SqlDriver } from '../../src/stores/sql/connections/port.js'
 import type { Database, UsersClient } from './connections.suite.js'
 
 const LIMIT_MS = 5_000

@@ -1,7 +1,7 @@
 /** The session parameters of PostgreSQL, directly and behind a pooler. */
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { systemClock } from '../../src/clock.js'
-import { Connections } from '../../src/engine/sql/connections/connections.js'
+import { systemClock } from '../../src/util/clock.js'
+import { Connections } from '../../src/stores/sql/connections/connections.js'
 import { POSTGRES_CLIENTS } from '../support/databases/clients.js'
 import { eventually } from '../support/eventually.js'
 import { driverAt, sessionTests, type HostileDefault } from './sessions.suite.js'

@@ -1,10 +1,10 @@
 /** Locks work whatever session defaults the server gives to their user. */
 import { expect, onTestFinished, test } from 'vitest'
-import { openSql } from '../../src/engine/sql/clients/connect.js'
-import type { SqlDriver } from '../../src/engine/sql/connections/port.js'
+import { openSql } from '../../src/stores/sql/clients/connect.js'
+import type { SqlDriver } from '../../src/stores/sql/connections/port.js'
 import { Holdfast } from '../../src/index.js'
-import { PreparedBacking } from '../../src/stores/backing.js'
-import { onDatabase } from '../../src/stores/on-database.js'
+import { PreparedBacking } from '../../src/engine/backend.js'
+import { onDatabase } from '../../src/stores/sql/backend.js'
 import { only } from '../support/addresses.js'
 
 /** An assignment for new sessions, an expression, and what that must give on Holdfast's connections. */

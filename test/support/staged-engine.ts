@@ -1,11 +1,11 @@
 /** The memory engine with a stage manager: a test sees every operation and decides what becomes of it. */
-import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
-import { MemoryStore } from '../../src/engine/memory/memory-store.js'
+import { MemoryEngine } from '../../src/stores/memory/engine.js'
+import { MemoryStore } from '../../src/stores/memory/store.js'
 import { EngineError, type Delivery } from '../../src/engine/engine.js'
 import type { Operation, ReplyOf } from '../../src/engine/operations.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { HolderLock } from '../../src/locks/holder-lock.js'
-import { ManualClock } from '../../src/clock.js'
+import { ManualClock } from '../../src/util/clock.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
 
 /** What becomes of one operation; `run` executes it. */

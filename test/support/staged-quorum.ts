@@ -1,6 +1,6 @@
 /** A lock over three servers whose engines a test directs. */
-import { ManualClock } from '../../src/clock.js'
-import { MemoryStore } from '../../src/engine/memory/memory-store.js'
+import { ManualClock } from '../../src/util/clock.js'
+import { MemoryStore } from '../../src/stores/memory/store.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { quorumLockOf, RedLockObject } from '../../src/locks/red-lock.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { slotOf } from '../../src/engine/redis/clients/slot.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import { makeCertificates, type Access } from '../support/access.js'
 import { startCluster } from '../support/cluster.js'
 import { Link } from '../support/link.js'

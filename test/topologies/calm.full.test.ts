@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { slotOf } from '../../src/engine/redis/clients/slot.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import { startCluster } from '../support/cluster.js'
 import { startWatched } from '../support/sentinel.js'
 import type { RedisServer } from '../support/server.js'

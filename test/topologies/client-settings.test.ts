@@ -3,7 +3,7 @@ import { Cluster, Redis } from 'ioredis'
 import { createCluster, createSentinel } from 'redis'
 import { Holdfast } from 'holdfast'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { slotOf } from '../../src/engine/redis/clients/slot.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import { startCluster, type TestCluster } from '../support/cluster.js'
 import { PRIMARY_NAME, startWatched, type Watched } from '../support/sentinel.js'
 

@@ -1,5 +1,5 @@
 /** Connects to addresses with one client library, and takes a lock that is handed over by message. Prints what came of each. */
-import { connectTo } from '../../src/engine/redis/clients/connect.js'
+import { connectTo } from '../../src/stores/redis/clients/connect.js'
 import { Holdfast } from '../../src/index.js'
 
 const [library = '', ...urls] = process.argv.slice(2)

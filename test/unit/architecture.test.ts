@@ -132,7 +132,7 @@ describe('the sources', () => {
     const naming = imports.filter(({ to }) => libraries.test(to))
     expect(naming.filter(({ from }) => layerOf(from) !== 'clients').map(show)).toEqual([])
     const namingSql = imports.filter(({ to }) => sqlLibraries.test(to))
-    expect(namingSql.filter(({ from }) => !from.startsWith('engine/sql/clients/')).map(show)).toEqual([])
+    expect(namingSql.filter(({ from }) => !from.startsWith('stores/sql/clients/')).map(show)).toEqual([])
   })
 
   it('need no package at run time but the client library that is asked for', () => {

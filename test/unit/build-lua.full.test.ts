@@ -33,10 +33,10 @@ afterEach(() => {
   rmSync(root, { recursive: true, force: true })
 })
 
-const output = (): string => join(root, 'src/engine/redis/scripts.ts')
+const output = (): string => join(root, 'src/stores/redis/scripts.ts')
 
 function write(name: string, source: string): void {
-  const path = join(root, `src/engine/redis/lua/${name}.lua`)
+  const path = join(root, `src/stores/redis/lua/${name}.lua`)
   mkdirSync(dirname(path), { recursive: true })
   writeFileSync(path, source)
 }

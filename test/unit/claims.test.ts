@@ -1,10 +1,10 @@
 /** What a process has in the lines of a store that orders and ends places itself. */
 import { expect, it } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
+import { ManualClock } from '../../src/util/clock.js'
 import { EngineError, newDelivery } from '../../src/engine/engine.js'
-import { Claims } from '../../src/engine/line/claims.js'
-import type { LineSession, LineStore, StoredPlace } from '../../src/engine/line/port.js'
-import { Sessions } from '../../src/engine/line/sessions.js'
+import { Claims } from '../../src/stores/zookeeper/sequential/claims.js'
+import type { LineSession, LineStore, StoredPlace } from '../../src/stores/zookeeper/sequential/port.js'
+import { Sessions } from '../../src/stores/zookeeper/sequential/sessions.js'
 import { watched } from '../support/staged-engine.js'
 
 const LOCK = { name: 'x', kind: 'lock', owner: 'a:1' } as const

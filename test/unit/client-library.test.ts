@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module'
 import { runInNewContext } from 'node:vm'
 import { expect, it } from 'vitest'
-import { isMissing, unlessStub } from '../../src/client-library.js'
+import { isMissing, unlessStub } from '../../src/util/client-library.js'
 
 it('recognises a missing package by an error from another realm, as under Jest', () => {
   expect(isMissing(runInNewContext("Object.assign(new Error(), { code: 'MODULE_NOT_FOUND' })"))).toBe(true)

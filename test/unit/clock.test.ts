@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { ManualClock, systemClock } from '../../src/clock.js'
+import { ManualClock, systemClock } from '../../src/util/clock.js'
 
 describe('timers of the machine', () => {
   beforeEach(() => {

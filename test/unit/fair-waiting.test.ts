@@ -1,7 +1,7 @@
 /** How callers of a fair lock wait: when they look by themselves, and what of them is left. */
 import { expect, test } from 'vitest'
-import { pause } from '../../src/clock.js'
-import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
+import { pause } from '../../src/util/clock.js'
+import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { FREE } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
 import { Runtime } from '../../src/lease/runtime.js'

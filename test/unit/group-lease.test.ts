@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { expect, test } from 'vitest'
-import { ManualClock, type Timer } from '../../src/clock.js'
+import { ManualClock, type Timer } from '../../src/util/clock.js'
 import { Holdfast } from '../../src/index.js'
 
 /** Timers come a part of a millisecond too early, as those of Node may. */

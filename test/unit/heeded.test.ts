@@ -1,7 +1,7 @@
 /** Closing waits a little longer for work that has looked at its lease, since that may end because it is told of the loss. */
 import { expect, test } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
-import { MemoryStore } from '../../src/engine/memory/memory-store.js'
+import { ManualClock } from '../../src/util/clock.js'
+import { MemoryStore } from '../../src/stores/memory/store.js'
 import type { Lease } from '../../src/index.js'
 import { HeldLease } from '../../src/lease/hold/lease.js'
 import { Runtime } from '../../src/lease/runtime.js'

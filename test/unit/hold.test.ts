@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
+import { ManualClock } from '../../src/util/clock.js'
 import type { LossReason } from '../../src/errors.js'
 import { driftAllowance, Hold, wallOffset, type HoldLease } from '../../src/lease/hold/hold.js'
 

@@ -1,8 +1,8 @@
 /** Under Jest, the errors of Node's sockets come from another realm. */
 import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
-import { reasonOf } from '../../src/engine/sql/connections/errors.js'
-import { unloadable } from '../../src/client-library.js'
+import { reasonOf } from '../../src/stores/sql/connections/errors.js'
+import { unloadable } from '../../src/util/client-library.js'
 
 const foreign = runInNewContext("new Error('connect ECONNREFUSED')") as Error
 

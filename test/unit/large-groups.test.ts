@@ -1,7 +1,7 @@
 /** Multi-locks with thousands of members: no deep stack, no quadratic work, no flood of commands. */
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Holdfast, ManualClock, type MultiLock } from '../../src/index.js'
-import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
+import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Pacer } from '../../src/lease/groups/pacer.js'
 import { HeldLease } from '../../src/lease/hold/lease.js'
 

@@ -1,6 +1,6 @@
 /** Waiting for a latch in one process: one subscription and one look for all. */
 import { describe, expect, it } from 'vitest'
-import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
+import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
 import { CountedLatch } from '../../src/synchronizers/count-down-latch.js'

@@ -1,7 +1,7 @@
 /** Who leads, when terms are lost and servers are away. */
 import { expect, it } from 'vitest'
 import { EngineError } from '../../src/engine/engine.js'
-import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
+import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { Candidate } from '../../src/locks/leader.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { ManualClock, type Clock, type Timer } from '../../src/clock.js'
+import { ManualClock, type Clock, type Timer } from '../../src/util/clock.js'
 import { Deadlines, type Waiting } from '../../src/lease/commands/deadlines.js'
 
 class Command implements Waiting {

@@ -1,7 +1,7 @@
 /** A lock that goes from one caller of a process to the next without being free in between. */
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { AcquireOptions, HoldfastOptions, Lease } from '../../src/index.js'
-import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
+import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { HolderLock } from '../../src/locks/holder-lock.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
+import { ManualClock } from '../../src/util/clock.js'
 import { Hold, wallOffset } from '../../src/lease/hold/hold.js'
 
 const target = { type: 'read', name: 'catalogue', title: 'catalogue' } as const

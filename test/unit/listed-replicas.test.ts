@@ -1,6 +1,6 @@
 /** What servers say of their replicas in INFO, as seen on Redis 7.0 and 8.6 and on Valkey 9. */
 import { describe, expect, it } from 'vitest'
-import { fieldsIn } from '../../src/engine/redis/clients/replies.js'
+import { fieldsIn } from '../../src/stores/redis/clients/replies.js'
 import { listedReplicas } from '../../src/engine/replicas.js'
 
 const listed = (...lines: readonly string[]) =>

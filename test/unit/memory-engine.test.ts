@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest'
-import { ManualClock, type Clock, type Timer } from '../../src/clock.js'
+import { ManualClock, type Clock, type Timer } from '../../src/util/clock.js'
 import { newDelivery, type Hint } from '../../src/engine/engine.js'
-import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
-import { MemoryStore, sharedStore } from '../../src/engine/memory/memory-store.js'
+import { MemoryEngine } from '../../src/stores/memory/engine.js'
+import { MemoryStore, sharedStore } from '../../src/stores/memory/store.js'
 import type { Operation } from '../../src/engine/operations.js'
 
 const A = 'client:1'

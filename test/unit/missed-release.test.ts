@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { Runtime } from '../../src/lease/runtime.js'
 import { HolderLock } from '../../src/locks/holder-lock.js'
-import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
+import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'
 import { elsewhere, stage, watched, type Stage } from '../support/staged-engine.js'
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
-import { MemoryStore } from '../../src/engine/memory/memory-store.js'
+import { ManualClock } from '../../src/util/clock.js'
+import { MemoryStore } from '../../src/stores/memory/store.js'
 import { FREE } from '../../src/engine/model/state.js'
 import type { Lease } from '../../src/index.js'
 import { Runtime } from '../../src/lease/runtime.js'

@@ -1,10 +1,10 @@
 /** The notes of requests: a value, whatever their number, at a price that hardly grows with it. */
 import fc from 'fast-check'
 import { afterEach, describe, expect, test } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
+import { ManualClock } from '../../src/util/clock.js'
 import { newDelivery } from '../../src/engine/engine.js'
-import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
-import { MemoryStore } from '../../src/engine/memory/memory-store.js'
+import { MemoryEngine } from '../../src/stores/memory/engine.js'
+import { MemoryStore } from '../../src/stores/memory/store.js'
 import { Notes } from '../../src/engine/model/notes.js'
 import type { Operation } from '../../src/engine/operations.js'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
+import { ManualClock } from '../../src/util/clock.js'
 import { Interrupt } from '../../src/lease/commands/interrupt.js'
 import { NestedQueue } from '../../src/lease/hold/nested-queue.js'
 

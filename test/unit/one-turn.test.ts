@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
+import { ManualClock } from '../../src/util/clock.js'
 import { Holdfast, type ExclusiveLock } from '../../src/index.js'
 
 /** What excludes each other under one name. */

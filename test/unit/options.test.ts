@@ -1,7 +1,7 @@
 import { hostname } from 'node:os'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { systemClock } from '../../src/clock.js'
+import { systemClock } from '../../src/util/clock.js'
 import { checkName, describe as inWords, duration, refuseUnknown } from '../../src/options/option-checks.js'
 import { resolveAcquireOptions, resolveHoldfastOptions } from '../../src/options/options.js'
 

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
+import { ManualClock } from '../../src/util/clock.js'
 import { newDelivery } from '../../src/engine/engine.js'
-import type { ClientPort } from '../../src/engine/redis/clients/port.js'
-import { RedisEngine } from '../../src/engine/redis/redis-engine.js'
+import type { ClientPort } from '../../src/stores/redis/clients/port.js'
+import { RedisEngine } from '../../src/stores/redis/engine.js'
 
 /** A client on a server without replicas, which answers every script with 1. */
 function listeningPort(sent: string[]): ClientPort {

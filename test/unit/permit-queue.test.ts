@@ -1,6 +1,6 @@
 /** Waiting for permits in one process: who tries when, and what that costs. */
 import { describe, expect, it } from 'vitest'
-import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
+import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
 import { CountedSemaphore, type SemaphoreOptions } from '../../src/synchronizers/semaphore/semaphore.js'

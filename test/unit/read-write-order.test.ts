@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
+import { ManualClock } from '../../src/util/clock.js'
 import { LockCall } from '../../src/lease/waiting/lock-call.js'
 import { ReadWriteOrder } from '../../src/lease/waiting/read-write-order.js'
 import { Hold, wallOffset } from '../../src/lease/hold/hold.js'

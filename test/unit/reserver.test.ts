@@ -1,10 +1,10 @@
 /** Waiters that other processes overtake: when they reserve, what that achieves, and how the reservation ends. */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
-import { MemoryStore } from '../../src/engine/memory/memory-store.js'
+import { ManualClock } from '../../src/util/clock.js'
+import { MemoryStore } from '../../src/stores/memory/store.js'
 import { constantBackoff, Holdfast } from '../../src/index.js'
-import { PreparedBacking } from '../../src/stores/backing.js'
+import { PreparedBacking } from '../../src/engine/backend.js'
 import { noConnection, StagedEngine, unavailable, watched } from '../support/staged-engine.js'
 
 interface Held {

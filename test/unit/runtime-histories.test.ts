@@ -3,10 +3,10 @@
  * do two of them believe to hold one lock, every call ends, and nothing is left behind.
  */
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
+import { ManualClock } from '../../src/util/clock.js'
 import { EngineError, newDelivery, type Delivery } from '../../src/engine/engine.js'
-import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
-import { MemoryStore } from '../../src/engine/memory/memory-store.js'
+import { MemoryEngine } from '../../src/stores/memory/engine.js'
+import { MemoryStore } from '../../src/stores/memory/store.js'
 import type { Operation, ReplyOf } from '../../src/engine/operations.js'
 import type { Lease } from '../../src/lease/hold/lease.js'
 import { Runtime } from '../../src/lease/runtime.js'

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Operation } from '../../src/engine/operations.js'
 import { UnavailableError } from '../../src/errors.js'
-import { MemoryEngine } from '../../src/engine/memory/memory-engine.js'
+import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'
 import { LeasedSemaphore } from '../../src/synchronizers/permit-semaphore/permit-semaphore.js'

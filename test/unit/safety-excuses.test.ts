@@ -1,6 +1,6 @@
 /** The safety checker excuses only what an injected fault can have caused: on that key, afterwards, and briefly. */
 import { describe, expect, test } from 'vitest'
-import { slotOf } from '../../src/engine/redis/clients/slot.js'
+import { slotOf } from '../../src/stores/redis/clients/slot.js'
 import type { Votes } from '../safety/history.js'
 import type { Why } from '../safety/reasons.js'
 import { A, B, Chronicle, LOCK } from './safety-chronicle.js'

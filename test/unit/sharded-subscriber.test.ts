@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, describe, expect, test } from 'vitest'
-import { PortError, type SubscriberEvents, type SubscriberPort } from '../../src/engine/redis/clients/port.js'
+import { PortError, type SubscriberEvents, type SubscriberPort } from '../../src/stores/redis/clients/port.js'
 import {
   ShardedSubscriber,
   type ShardSource,
-} from '../../src/engine/redis/clients/shared/sharded-subscriber.js'
+} from '../../src/stores/redis/clients/shared/sharded-subscriber.js'
 import { eventually } from '../support/eventually.js'
 
 /** What the nodes of a cluster hear, and where its slots are; connections are made up. */

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { openSql } from '../../src/engine/sql/clients/connect.js'
+import { openSql } from '../../src/stores/sql/clients/connect.js'
 
 it('says which package is missing', async () => {
   const nothing = () => Promise.resolve(undefined)

@@ -1,9 +1,9 @@
 /** How our own connections to a SQL database are opened, used and given up, with a driver that does what a test says. */
 import { beforeEach, describe, expect, it, vi } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
+import { ManualClock } from '../../src/util/clock.js'
 import { abandon, newDelivery } from '../../src/engine/engine.js'
-import type { SqlAnswer, SqlConnection, SqlDriver } from '../../src/engine/sql/connections/port.js'
-import { Connections } from '../../src/engine/sql/connections/connections.js'
+import type { SqlAnswer, SqlConnection, SqlDriver } from '../../src/stores/sql/connections/port.js'
+import { Connections } from '../../src/stores/sql/connections/connections.js'
 
 const PATIENCE_MS = 5_000
 const DONE: SqlAnswer = { rows: [], count: 1 }

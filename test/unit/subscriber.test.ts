@@ -1,7 +1,7 @@
 /** Channels over links that come and go. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { Subscriber, type LinkHandlers } from '../../src/engine/messages/subscriber.js'
+import { Subscriber, type LinkHandlers } from '../../src/engine/subscriptions/subscriber.js'
 
 it('tells of an outage also where nobody wanted anything while the one before ended', async () => {
   const news: string[] = []

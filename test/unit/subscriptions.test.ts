@@ -1,7 +1,7 @@
 /** The channels of one process on one link. */
 import { expect, it } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
-import { Subscriptions } from '../../src/engine/messages/subscriptions.js'
+import { ManualClock } from '../../src/util/clock.js'
+import { Subscriptions } from '../../src/engine/subscriptions/subscriptions.js'
 
 it('a listener that comes after the end does not open the link again', async () => {
   let opened = 0

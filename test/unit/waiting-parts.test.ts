@@ -1,6 +1,6 @@
 /** What all queues of waiting callers are made of. */
 import { describe, expect, test } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
+import { ManualClock } from '../../src/util/clock.js'
 import { EngineError } from '../../src/engine/engine.js'
 import { Interrupt } from '../../src/lease/commands/interrupt.js'
 import { sleep, Sleepers } from '../../src/lease/commands/sleep.js'

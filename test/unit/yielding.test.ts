@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { ManualClock } from '../../src/clock.js'
+import { ManualClock } from '../../src/util/clock.js'
 import { Yielding } from '../../src/lease/waiting/yielding.js'
 
 const make = (answersAfterMs: number, others = 1) => {

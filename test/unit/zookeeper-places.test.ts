@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { isWithin } from '../../src/engine/line/permits/permits.js'
+import { isWithin } from '../../src/stores/zookeeper/sequential/permits/permits.js'
 import { isExhausted } from '../../src/engine/model/line.js'
-import { placeAt } from '../../src/engine/zookeeper/places.js'
+import { placeAt } from '../../src/stores/zookeeper/places.js'
 
 const hex = fc.uuid().map((uuid) => uuid.replaceAll('-', ''))
 const prefixes = fc.oneof(

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { globEscape, globMatcher, globMistake } from '../../src/glob.js'
+import { globEscape, globMatcher, globMistake } from '../../src/util/glob.js'
 import { raw } from '../support/raw.js'
 import { startRedis } from '../support/server.js'
 

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import { systemClock, type Clock } from '../../src/clock.js'
+import { systemClock, type Clock } from '../../src/util/clock.js'
 import { Holdfast } from '../../src/index.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { startZookeeper } from '../support/zookeeper/server.js'

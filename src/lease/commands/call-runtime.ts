@@ -1,4 +1,4 @@
-import type { Clock } from '../../clock.js'
+import type { Clock } from '../../util/clock.js'
 import type { Operation } from '../../engine/operations.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'
 import type { CallSites } from './call-sites.js'

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events'
-import { abortReason } from '../../abort-reason.js'
-import type { Clock } from '../../clock.js'
+import { abortReason } from '../../util/abort-reason.js'
+import type { Clock } from '../../util/clock.js'
 import type { ObjectType } from '../../diagnostics.js'
 import { EngineError, type Shortfall } from '../../engine/engine.js'
 import type { CallRuntime } from './call-runtime.js'

@@ -1,4 +1,4 @@
-import { pause, type Clock, type Timer } from '../../clock.js'
+import { pause, type Clock, type Timer } from '../../util/clock.js'
 import {
   abandon,
   EngineError,

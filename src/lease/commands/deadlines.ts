@@ -1,4 +1,4 @@
-import { isReusable, type Clock, type Timer } from '../../clock.js'
+import { isReusable, type Clock, type Timer } from '../../util/clock.js'
 import { Chain, type Linked } from './chain.js'
 
 /** A command that waits for its reply. */

@@ -1,5 +1,5 @@
 import type { Commands } from './commands.js'
-import { growingPause } from '../../growing-pause.js'
+import { growingPause } from '../../util/growing-pause.js'
 
 const FIRST_MS = 50
 const LONGEST_MS = 1_000

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../clock.js'
+import type { Clock, Timer } from '../../util/clock.js'
 import { Interrupt } from './interrupt.js'
 
 /** How long to sleep, and how to be woken early. */

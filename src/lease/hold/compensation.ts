@@ -1,4 +1,4 @@
-import type { Clock } from '../../clock.js'
+import type { Clock } from '../../util/clock.js'
 import { diagnose } from '../../diagnostics.js'
 import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
 import type { Operation } from '../../engine/operations.js'

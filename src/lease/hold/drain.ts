@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../clock.js'
+import type { Clock, Timer } from '../../util/clock.js'
 
 /** The default time that running work gets to finish after closing begins. */
 const DRAIN_MS = 10_000

@@ -1,4 +1,4 @@
-import type { Clock } from '../../clock.js'
+import type { Clock } from '../../util/clock.js'
 import { events } from '../../diagnostics.js'
 import type { Loss, LossReason } from '../../errors.js'
 import type { Scheduled } from './schedule.js'

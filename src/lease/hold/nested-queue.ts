@@ -1,4 +1,4 @@
-import type { Clock } from '../../clock.js'
+import type { Clock } from '../../util/clock.js'
 import type { Interrupt } from '../commands/interrupt.js'
 import { Sleepers } from '../commands/sleep.js'
 

@@ -1,4 +1,4 @@
-import type { Clock } from '../../clock.js'
+import type { Clock } from '../../util/clock.js'
 import { Lookout } from '../commands/lookout.js'
 import type { CallSite } from '../commands/call-sites.js'
 

@@ -1,5 +1,5 @@
 import { AsyncResource } from 'node:async_hooks'
-import { isReusable, type Clock, type Timer } from '../../clock.js'
+import { isReusable, type Clock, type Timer } from '../../util/clock.js'
 import { diagnose, events, serialisable, type LockEvent } from '../../diagnostics.js'
 import { newDelivery, type Delivery } from '../../engine/engine.js'
 import type { RenewReply } from '../../engine/operations.js'

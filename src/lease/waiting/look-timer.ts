@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../clock.js'
+import type { Clock, Timer } from '../../util/clock.js'
 import type { WakeupEvent } from '../../diagnostics.js'
 import type { Hint } from '../../engine/engine.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'

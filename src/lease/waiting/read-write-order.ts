@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../clock.js'
+import type { Clock, Timer } from '../../util/clock.js'
 import { defer } from '../../util/defer.js'
 import type { LockCall } from './lock-call.js'
 import { Sleepers } from '../commands/sleep.js'

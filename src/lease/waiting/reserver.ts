@@ -1,4 +1,4 @@
-import type { Timer } from '../../clock.js'
+import type { Timer } from '../../util/clock.js'
 import { newDelivery, type Topic } from '../../engine/engine.js'
 import { ALL_PERMITS, SINGLE_ATTEMPT, type ReservationSet } from '../../engine/operations/reservation.js'
 import type { CallRuntime } from '../commands/call-runtime.js'

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../clock.js'
+import type { Clock, Timer } from '../../util/clock.js'
 import { afterTurns } from '../../util/defer.js'
 
 /** What a {@link Yielding} works with. */

@@ -1,4 +1,4 @@
-import { systemClock, type Timer } from '../../clock.js'
+import { systemClock, type Timer } from '../../util/clock.js'
 import { warn } from '../../diagnostics.js'
 import { asText } from '../../identity.js'
 import { HeldLease } from '../hold/lease.js'

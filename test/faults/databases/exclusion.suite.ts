@@ -1,7 +1,7 @@
 /** Two must never be in at once, whatever comes between the statements of one. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
-import { systemClock } from '../../../src/clock.js'
-import { rowOf } from '../../../src/engine/sql/dialects/names.js'
+import { systemClock } from '../../../src/util/clock.js'
+import { rowOf } from '../../../src/stores/sql/dialects/names.js'
 import { eventually } from '../../support/eventually.js'
 import { type Brand, openScene, type Scene } from './scene.js'
 

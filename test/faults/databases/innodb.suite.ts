@@ -1,7 +1,7 @@
 /** What happens on MySQL and MariaDB only. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
-import { rowOf } from '../../../src/engine/sql/dialects/names.js'
+import { rowOf } from '../../../src/stores/sql/dialects/names.js'
 import { eventually } from '../../support/eventually.js'
 import { hear } from './hear.js'
 import { Room } from './room.js'

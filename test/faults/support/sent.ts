@@ -1,7 +1,7 @@
 /** Which step of a lock a request on the wire is. */
-import type { Script } from '../../../src/engine/redis/clients/port.js'
-import type { ScriptDefinition } from '../../../src/engine/redis/script.js'
-import * as scripts from '../../../src/engine/redis/scripts.js'
+import type { Script } from '../../../src/stores/redis/clients/port.js'
+import type { ScriptDefinition } from '../../../src/stores/redis/script.js'
+import * as scripts from '../../../src/stores/redis/scripts.js'
 import type { Reply, Request } from '../../support/proxy.js'
 import type { Scene } from '../scene.js'
 

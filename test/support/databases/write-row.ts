@@ -1,6 +1,6 @@
-import { isContended } from '../../../src/engine/sql/connections/errors.js'
-import type { NewRow } from '../../../src/engine/sql/dialects/dialect.js'
-import type { Table } from '../../../src/engine/sql/table.js'
+import { isContended } from '../../../src/stores/sql/connections/errors.js'
+import type { NewRow } from '../../../src/stores/sql/dialects/dialect.js'
+import type { Table } from '../../../src/stores/sql/table.js'
 
 /** Writes a row as another program would: only if it has the expected version, or does not exist. Resolves to whether it did. */
 export async function writeRow(table: Table, row: NewRow, expected?: number): Promise<boolean> {

@@ -1,8 +1,8 @@
 /** The forms of addresses, clean and as people paste them. Nothing here connects. */
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { parseAddress } from '../../../src/address/address.js'
-import { formatHost } from '../../../src/address/syntax.js'
+import { parseAddress } from '../../../src/stores/address/address.js'
+import { formatHost } from '../../../src/stores/address/syntax.js'
 import { describeAddress } from '../../../src/index.js'
 
 const parse = (text: string) => parseAddress(text, {})

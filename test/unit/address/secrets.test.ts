@@ -2,10 +2,10 @@
 import { inspect } from 'node:util'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { parseAddress } from '../../../src/address/address.js'
-import { removeSecrets } from '../../../src/address/secrets.js'
-import { checkCertificates } from '../../../src/address/tls-options.js'
-import { withoutSecrets } from '../../../src/without-secrets.js'
+import { parseAddress } from '../../../src/stores/address/address.js'
+import { removeSecrets } from '../../../src/stores/address/secrets.js'
+import { checkCertificates } from '../../../src/stores/address/tls-options.js'
+import { withoutSecrets } from '../../../src/util/without-secrets.js'
 
 const scheme = fc.constantFrom(
   ...['redis://', 'redis+sentinel://', 'rediss+cluster://', 'unix://', 'postgres://', 'jdbc:mysql://'],

@@ -2,12 +2,12 @@
 import { promisify } from 'node:util'
 import { Redis } from 'ioredis'
 import { describe, expect, it } from 'vitest'
-import { parseAddress, parseAddressOf } from '../../../src/address/address.js'
-import type { PostgresAddress } from '../../../src/address/sql.js'
-import { connectTo } from '../../../src/engine/redis/clients/connect.js'
-import { openIoredis } from '../../../src/engine/redis/clients/ioredis/connect-ioredis.js'
-import { openNodeRedis } from '../../../src/engine/redis/clients/node-redis/connect-node-redis.js'
-import { mysql2Settings, pgSettings } from '../../../src/engine/sql/clients/address-settings.js'
+import { parseAddress, parseAddressOf } from '../../../src/stores/address/address.js'
+import type { PostgresAddress } from '../../../src/stores/address/sql.js'
+import { connectTo } from '../../../src/stores/redis/clients/connect.js'
+import { openIoredis } from '../../../src/stores/redis/clients/ioredis/connect-ioredis.js'
+import { openNodeRedis } from '../../../src/stores/redis/clients/node-redis/connect-node-redis.js'
+import { mysql2Settings, pgSettings } from '../../../src/stores/sql/clients/address-settings.js'
 
 /** The settings only need a file that can be read. */
 const CA = encodeURIComponent(import.meta.filename)

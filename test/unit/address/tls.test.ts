@@ -1,7 +1,7 @@
 /** What the spellings of TLS mean. The `address.test.ts` of each store tries them on real servers. */
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { parseAddress } from '../../../src/address/address.js'
+import { parseAddress } from '../../../src/stores/address/address.js'
 import { ASKS_FOR_TLS } from '../../support/addresses.js'
 
 function modeOf(text: string, env = {}) {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { Notes } from '../../../src/engine/model/notes.js'
 import { FREE, type KeyState } from '../../../src/engine/model/state.js'
-import { AnsweredRequests } from '../../../src/engine/sql/rows/answered-requests.js'
+import { AnsweredRequests } from '../../../src/stores/sql/rows/answered-requests.js'
 
 const NAME = 'permits'
 

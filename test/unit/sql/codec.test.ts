@@ -2,8 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { Notes } from '../../../src/engine/model/notes.js'
 import { at, FREE, type KeyState } from '../../../src/engine/model/state.js'
-import { FOREVER_MS } from '../../../src/engine/sql/dialects/dialect.js'
-import { decode, encode } from '../../../src/engine/sql/rows/codec.js'
+import { FOREVER_MS } from '../../../src/stores/sql/dialects/dialect.js'
+import { decode, encode } from '../../../src/stores/sql/rows/codec.js'
 
 const text = fc.string({ unit: 'binary', maxLength: 8 })
 const timeMs = fc.integer({ min: 1, max: 1_000 })

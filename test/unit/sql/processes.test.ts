@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
 import { EngineError, newDelivery } from '../../../src/engine/engine.js'
-import { Processes } from '../../../src/engine/sql/processes.js'
-import { Table } from '../../../src/engine/sql/table.js'
-import { SqlConflict } from '../../../src/engine/sql/connections/conflict.js'
-import type { Connections } from '../../../src/engine/sql/connections/connections.js'
+import { Processes } from '../../../src/stores/sql/processes.js'
+import { Table } from '../../../src/stores/sql/table.js'
+import { SqlConflict } from '../../../src/stores/sql/connections/conflict.js'
+import type { Connections } from '../../../src/stores/sql/connections/connections.js'
 
 test('who may not write is told so, and does not ask again and again which data these are', async () => {
   const refusal = new EngineError('permission denied', { kind: 'refused', outcome: 'not-applied' })

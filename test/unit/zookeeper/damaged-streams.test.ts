@@ -1,11 +1,11 @@
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { systemClock } from '../../../src/clock.js'
-import { Connection } from '../../../src/engine/zookeeper/client/connection.js'
-import { ZooKeeperError } from '../../../src/engine/zookeeper/client/errors.js'
-import { JuteWriter } from '../../../src/engine/zookeeper/client/jute.js'
-import { NodeRequests } from '../../../src/engine/zookeeper/client/requests.js'
+import { systemClock } from '../../../src/util/clock.js'
+import { Connection } from '../../../src/stores/zookeeper/client/connection.js'
+import { ZooKeeperError } from '../../../src/stores/zookeeper/client/errors.js'
+import { JuteWriter } from '../../../src/stores/zookeeper/client/jute.js'
+import { NodeRequests } from '../../../src/stores/zookeeper/client/requests.js'
 
 const data = Buffer.from('data')
 const nodes = new NodeRequests('/base', 'open')

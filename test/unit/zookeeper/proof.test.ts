@@ -7,7 +7,7 @@ import {
   proofOf,
   type Heard,
   type Moment,
-} from '../../../src/engine/zookeeper/client/proof.js'
+} from '../../../src/stores/zookeeper/client/proof.js'
 
 const T = 30_000
 const WALL = 1_700_000_000_000

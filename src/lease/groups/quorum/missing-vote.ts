@@ -1,4 +1,4 @@
-import type { Timer } from '../../../clock.js'
+import type { Timer } from '../../../util/clock.js'
 import { attempt, leaseMsOf } from '../../acquire/attempt.js'
 import { LockCall } from '../../waiting/lock-call.js'
 import { HeldLease } from '../../hold/lease.js'

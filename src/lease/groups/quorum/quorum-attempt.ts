@@ -1,6 +1,6 @@
 import { EngineError } from '../../../engine/engine.js'
 import { ClosedError, UnavailableError } from '../../../errors.js'
-import type { Timer } from '../../../clock.js'
+import type { Timer } from '../../../util/clock.js'
 import type { ResolvedAcquireOptions } from '../../../options/options.js'
 import { acquire } from '../../acquire/acquire.js'
 import { Busy, type LockCall } from '../../waiting/lock-call.js'

@@ -1,0 +1,94 @@
+// The parser for the addresses of all stores. It does no I/O.
+import { describe } from '../../options/option-checks.js'
+import type { AddressWarning } from './parameters.js'
+import { redisAddress, type RedisAddress } from './redis.js'
+import { mysqlAddress, postgresAddress, type MysqlAddress, type PostgresAddress } from './sql.js'
+import { invalid, split, trimEnd, unwrap } from './syntax.js'
+import { zooKeeperAddress, type ZooKeeperAddress } from './zookeeper.js'
+
+/** What {@link describeAddress} returns. */
+export interface AddressDescription {
+  /** The kind of store. Valkey counts as `redis`, and MariaDB as `mysql`. */
+  readonly store: 'redis' | 'postgres' | 'mysql' | 'zookeeper' | 'memory'
+  /** The servers and the database or root, without credentials: `postgres://db:5432/app`. Safe to log. */
+  readonly display: string
+}
+
+/** The address of a store in this process. */
+export interface MemoryAddress {
+  readonly store: 'memory'
+  readonly display: string
+  readonly warnings: readonly AddressWarning[]
+  /** Empty for a private store. */
+  readonly name: string
+}
+
+/** A parsed address. */
+export type Address = RedisAddress | PostgresAddress | MysqlAddress | ZooKeeperAddress | MemoryAddress
+
+const SCHEMES =
+  'redis://, rediss://, valkey://, valkeys://, redis+sentinel://, redis+cluster://, unix://, ' +
+  'postgres://, mysql://, mariadb://, zookeeper://, zookeepers:// or memory:'
+
+/** Likely causes of an unknown scheme. The first match counts. */
+const MISTAKES: readonly (readonly [RegExp, string])[] = [
+  [/^$/, 'is empty'],
+  [/^["'`\u201C\u2018].*\s#/s, 'ends with a comment: put the comment on a line of its own'],
+  [/^["'`\u201C\u2018]/, 'has a quote without a matching one at its end'],
+  [/^(\$|%\w+%)/, 'is a reference to a variable that was not expanded'],
+  [/^prisma[+:]/i, "is for Prisma's own protocol: use the direct address of the database, postgres://…"],
+  [
+    /^[^:]*[\s=]["']?[\w+:]+:\/\//,
+    'has a command or a variable name before its scheme: give only the address',
+  ],
+  [/^\//, 'is a path: the socket of Redis is written as unix:///path/to/redis.sock'],
+]
+
+/**
+ * Returns the kind of store that an address names, and a form of the address that is safe to log. It does not connect.
+ * @throws TypeError for an address that `Holdfast.connect` would refuse as malformed
+ * @example
+ * ```ts
+ * const { store, display } = describeAddress('postgres://app:secret@db/shop?sslmode=require')
+ * console.log(store, display) // postgres postgres://db:5432/shop
+ * ```
+ */
+export function describeAddress(address: string): AddressDescription {
+  const { store, display } = parseAddress(address)
+  return { store, display }
+}
+
+/** Parses an address of any store. `env` supplies PostgreSQL's variables. @throws TypeError that contains no secret */
+export function parseAddress(given: string, env: NodeJS.ProcessEnv = process.env): Address {
+  if (typeof given !== 'string') throw invalid(`must be a string, but is ${describe(given)}`)
+  const text = unwrap(given).replace(/^jdbc:/i, '')
+  const scheme = /^([^:]*):/.exec(text)?.[1]?.toLowerCase() ?? ''
+  if (scheme === 'memory') return memoryAddress(trimEnd(text).slice('memory:'.length))
+  if (/^((redis|valkey)(s?(\+sentinel|\+cluster)?|\+unix|\+socket)|unix)$/.test(scheme))
+    return redisAddress(split(text))
+  if (/^(postgres|postgresql|postgis)$/.test(scheme)) return postgresAddress(split(text), env)
+  if (/^(mysql2?|mariadb|trilogy)$/.test(scheme)) return mysqlAddress(split(text))
+  if (/^zookeepers?$/.test(scheme)) return zooKeeperAddress(split(text))
+  const [, mistake] = MISTAKES.find(([pattern]) => pattern.test(text)) ?? []
+  throw invalid(
+    mistake ?? `must begin with ${SCHEMES}. For another kind of connection use new Holdfast(client)`,
+  )
+}
+
+/** Parses an address that must be for one of `stores`. @throws TypeError */
+export function parseAddressOf<Store extends Address['store']>(
+  text: string,
+  ...stores: readonly Store[]
+): Extract<Address, { readonly store: Store }> {
+  const address = parseAddress(text)
+  if (stores.some((store) => store === address.store)) return address as Extract<Address, { store: Store }>
+  throw invalid(`is for ${address.store}, but must be for ${stores.join(' or ')}`)
+}
+
+function memoryAddress(name: string): MemoryAddress {
+  const looksLikePath = /[/\\]|^[.~]|\.(db|sqlite3?|json|lock|pid)$/i.test(name)
+  const message =
+    'The name after memory: looks like a path, but no file is used and other processes do not see these locks. ' +
+    'To share locks, connect to Redis, a database or ZooKeeper'
+  return { store: 'memory', display: `memory:${name}`, name, warnings: looksLikePath ? [{ message }] : [] }
+}

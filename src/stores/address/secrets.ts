@@ -1,0 +1,51 @@
+import { isError } from '../../util/is-error.js'
+import { SECRET_NAME, trimEnd } from './syntax.js'
+
+/** A shorter password may be an ordinary word, so it is removed only where it is quoted or follows `:` or `=`. */
+const DISTINCTIVE_LENGTH = 12
+
+/**
+ * Removes the passwords, keys and tokens of an address from an error and its causes, in place. Servers quote the
+ * arguments of commands that they refuse, and clients attach the failed AUTH command to their errors.
+ */
+export function removeSecrets(error: unknown, address: string): void {
+  const secrets = secretsOf(address)
+  const seen = new Set<object>()
+  const visit = (value: unknown): void => {
+    if (!isData(value) || seen.has(value)) return
+    seen.add(value)
+    for (const key of Object.getOwnPropertyNames(value)) {
+      const field: unknown = Reflect.get(value, key)
+      if (typeof field === 'string') Reflect.set(value, key, secrets.reduce(without, field))
+      else visit(field)
+    }
+  }
+  visit(error)
+}
+
+/** Excludes instances such as sockets and clients, which are still in use. */
+function isData(value: unknown): value is object {
+  if (typeof value !== 'object' || value === null) return false
+  const prototype: unknown = Object.getPrototypeOf(value)
+  return (
+    isError(value) || Array.isArray(value) || prototype === null || Object.getPrototypeOf(prototype) === null
+  )
+}
+
+/** Each secret as it was written and decoded, longest first. */
+function secretsOf(address: string): string[] {
+  const password = /:\/\/[^:/?]*:([^/?]*)@/.exec(address)?.[1] ?? ''
+  const query = trimEnd(address).replace(/^[^?]*|["']$/g, '')
+  const pairs = [...query.matchAll(/(?=[?&;]([\w.-]+)=([^&]*))/g)]
+  const values = pairs.filter(([, name = '']) => SECRET_NAME.test(name)).map(([, , value = '']) => value)
+  const decoded = [password.replaceAll('+', '%2B').replaceAll('&', '%26'), ...values].map(
+    (text) => new URLSearchParams(`v=${text}`).get('v') ?? '',
+  )
+  return [password, ...values, ...decoded].filter((text) => text !== '').sort((a, b) => b.length - a.length)
+}
+
+function without(text: string, secret: string): string {
+  if (text === secret || secret.length >= DISTINCTIVE_LENGTH) return text.replaceAll(secret, '…')
+  const escaped = secret.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
+  return text.replace(new RegExp(`(?<=['"\`:=])${escaped}(?![\\w.])`, 'g'), '…')
+}

@@ -1,0 +1,64 @@
+import { readFileSync } from 'node:fs'
+import { createSecureContext } from 'node:tls'
+import { isError } from '../../util/is-error.js'
+import type { Parameter } from './syntax.js'
+import type { Tls } from './tls.js'
+
+/** Options for `tls.connect`. */
+export type NodeTlsOptions = Readonly<Record<string, unknown>>
+
+/**
+ * The options for `tls.connect`, or undefined for plain text. The server's certificate is checked unless the address
+ * says otherwise. Each call reads the files, so that it sees renewed certificates.
+ */
+export function tlsOptions(tls: Tls | undefined): NodeTlsOptions | undefined {
+  if (tls === undefined || tls.mode === 'disable' || tls.mode === 'allow') return undefined
+  const files = Object.entries(tls.files).map(([option, parameter]) => [option, read(parameter)] as const)
+  const options = { ...tls.options, ...Object.fromEntries(files) }
+  if (tls.mode === 'no-verify') return { ...options, rejectUnauthorized: false }
+  if (tls.mode.startsWith('verify-') && 'rejectUnauthorized' in options)
+    Object.assign(options, { rejectUnauthorized: true })
+  // Anyone can get a certificate from a public CA, so without a CA of the user's the host name is checked too.
+  if (tls.mode === 'verify-ca' && tls.files.ca !== undefined)
+    return { ...options, checkServerIdentity: () => undefined }
+  return options
+}
+
+/** The SNI name for a host, which Node.js sends only if it is configured. Undefined for an IP address, which SNI forbids. */
+export function serverNameOf(host: string): string | undefined {
+  return /^[\d.]*$|:/.test(host) ? undefined : host
+}
+
+/** Gives `prefer` and `require` libpq's meaning: the certificate is checked only against a CA that the address names. */
+export function asInLibpq(tls: Tls | undefined): Tls | undefined {
+  if (tls?.mode !== 'prefer' && tls?.mode !== 'require') return tls
+  if (tls.options['rejectUnauthorized'] === true) return tls
+  return { ...tls, mode: tls.files.ca === undefined ? 'no-verify' : 'verify-ca' }
+}
+
+/**
+ * Loads the certificates once before connecting. Some drivers load them in a socket listener, where an error would end
+ * the process.
+ * @throws TypeError
+ */
+export function checkCertificates(tls: Tls | undefined): void {
+  try {
+    const options = tlsOptions(tls) ?? {}
+    if (Object.keys(options).length > 0) createSecureContext(options)
+  } catch (error) {
+    // Node's argument errors quote the value after "Received", and the value may be a key.
+    const [reason = ''] = (isError(error) ? error.message : '').split('. Received')
+    // eslint-disable-next-line preserve-caught-error -- the cause may quote a private key
+    throw new TypeError(`The TLS settings of the address cannot be used: ${reason}`)
+  }
+}
+
+function read({ value, label }: Parameter): Buffer {
+  try {
+    return readFileSync(value)
+  } catch (error) {
+    const { code } = error as { readonly code?: unknown }
+    // eslint-disable-next-line preserve-caught-error -- it quotes the path, and users paste keys in its place
+    throw new Error(`cannot read the file named by ${label} (${String(code)})`)
+  }
+}

@@ -1,0 +1,75 @@
+import { parseAddress, type Address } from './address/address.js'
+import { removeSecrets } from './address/secrets.js'
+import { packagesFrom } from '../util/client-library.js'
+import { warn } from '../diagnostics.js'
+import { advised } from './redis/clients/shared/advice.js'
+import { connectTo } from './redis/clients/connect.js'
+import { openSql } from './sql/clients/connect.js'
+import { UnavailableError } from '../errors.js'
+import { isError } from '../util/is-error.js'
+import type { ResolvedHoldfastOptions } from '../options/options.js'
+import { PreparedBacking } from '../engine/backend.js'
+import { inMemory } from './memory/backend.js'
+import { onDatabase } from './sql/backend.js'
+import { onRedis } from './redis/backend.js'
+import { reachZooKeeper } from './zookeeper/backend.js'
+import { refuseMisplaced } from '../options/store-options.js'
+
+/** A store that answers, and how to leave it if it is not used after all. */
+export interface Reached {
+  readonly backing: PreparedBacking
+  abandon(): Promise<void>
+}
+
+const nothing = (): Promise<void> => Promise.resolve()
+
+/** Connects to the store of an address. @throws TypeError for a bad address or option; UnavailableError */
+export async function backingAt(url: string, settings: ResolvedHoldfastOptions): Promise<Reached> {
+  const address = parseAddress(url)
+  const namesSchema = settings.database.table.schema !== undefined
+  const warnings = address.warnings
+    .filter(({ aboutSchema }) => !(namesSchema && aboutSchema === true))
+    .map(({ message }) => message)
+  for (const message of warnings) warn('HOLDFAST_ADDRESS', `${address.display}: ${message}`)
+  try {
+    return await reach(url, address, settings)
+  } catch (error) {
+    removeSecrets(error, url)
+    if (error instanceof TypeError) throw error
+    const reason = advised(isError(error) ? error.message : String(error))
+    // An ignored parameter is a likely cause, and process warnings are often not shown.
+    const message = [`Cannot connect to ${address.display}: ${reason}`, ...warnings].join('. ')
+    throw new UnavailableError(message, undefined, { outcome: 'not-applied', cause: error })
+  }
+}
+
+async function reach(url: string, address: Address, settings: ResolvedHoldfastOptions): Promise<Reached> {
+  const limitMs = Math.max(settings.commandTimeout, settings.unavailableAfter)
+  switch (address.store) {
+    case 'memory': {
+      const clock = settings.given.has('clock') ? settings.clock : undefined
+      return { backing: inMemory(address.name, clock), abandon: nothing }
+    }
+    case 'postgres':
+    case 'mysql': {
+      refuseMisplaced(settings, 'database')
+      const driver = await openSql(url, limitMs, packagesFrom(settings.resolveFrom))
+      return { backing: new PreparedBacking((own) => onDatabase(driver, own, false)), abandon: nothing }
+    }
+    case 'zookeeper':
+      refuseMisplaced(settings, 'zookeeper')
+      return reachZooKeeper(url, settings, limitMs)
+    case 'redis': {
+      refuseMisplaced(settings, 'redis')
+      const own = await connectTo(url, limitMs, packagesFrom(settings.resolveFrom))
+      const close = (): Promise<void> => own.close()
+      return {
+        backing: new PreparedBacking((resolved) => ({
+          ...onRedis(own.client, resolved, false),
+          close,
+        })),
+        abandon: close,
+      }
+    }
+  }
+}

@@ -1,0 +1,78 @@
+import { systemClock, type Clock } from '../../../util/clock.js'
+import { isGlide } from './glide/glide-client.js'
+import { GlidePort } from './glide/glide.js'
+import { isIoredis } from './ioredis/ioredis-client.js'
+import { ioredisSubscriberFrom } from './ioredis/ioredis-subscriber.js'
+import { IoredisPort } from './ioredis/ioredis.js'
+import { isNodeRedis, isNodeRedis4, isSingle, type AnyNodeRedis } from './node-redis/node-redis-client.js'
+import { describeSeveralDatabases, hasSeveralDatabases } from './node-redis/node-redis-databases.js'
+import { nodeRedisSubscriberFrom } from './node-redis/node-redis-subscriber.js'
+import { NodeRedisPort } from './node-redis/node-redis.js'
+import type { ClientPort, SubscriberEvents, SubscriberPort } from './port.js'
+
+const EXPECTED =
+  'a client of ioredis 5 or 6, of node-redis (the package redis) 5 or 6, of valkey-glide 2, iovalkey or @redis/client, or a pool of pg, postgres or mysql2'
+const EXPECTED_SUBSCRIBER = 'a client of ioredis 5 or 6, or of node-redis (the package redis) 5 or 6'
+const GLIDE_HINT =
+  "A client of valkey-glide gives its messages to whoever made it: leave `subscriber` at 'auto', or give a client of another library"
+
+const MOCK_HINT =
+  ", which does not run the scripts of locks: for tests without a server use Holdfast.connect('memory:')"
+
+/**
+ * Recognises a client by its shape and makes the port over it. No I/O: a client that is closed or in
+ * subscriber mode shows in the port's `readiness`.
+ *
+ * @param clock - what deliveries are stamped with
+ * @throws TypeError for anything that is not a client that is known
+ */
+export function createPort(client: unknown, clock: Clock = systemClock): ClientPort {
+  const now = clock.now.bind(clock)
+  if (isObject(client)) {
+    if (isIoredis(client)) return new IoredisPort(client, now)
+    if (isOneOfNodeRedis(client)) return new NodeRedisPort(client, now)
+    if (isGlide(client)) return new GlidePort(client, now)
+  }
+  throw new TypeError(`Expected ${EXPECTED}, got ${describe(client)}`)
+}
+
+/** Whether this is a client that {@link createPort} knows. */
+export function isRedisClient(client: unknown): boolean {
+  return isObject(client) && (isIoredis(client) || isOneOfNodeRedis(client) || isGlide(client))
+}
+
+/**
+ * Makes a subscriber over a client that the user keeps for messages. The client is never closed; it
+ * reconnects by its own settings.
+ *
+ * @throws TypeError for anything that is not a client that is known
+ */
+export function subscriberFrom(client: unknown, events: SubscriberEvents): SubscriberPort {
+  if (isObject(client)) {
+    if (isIoredis(client)) return ioredisSubscriberFrom(client, events)
+    if (isOneOfNodeRedis(client) && isSingle(client)) return nodeRedisSubscriberFrom(client, events)
+  }
+  if (isObject(client) && isGlide(client)) throw new TypeError(GLIDE_HINT)
+  throw new TypeError(`Expected ${EXPECTED_SUBSCRIBER} as subscriber, got ${describe(client)}`)
+}
+
+function isOneOfNodeRedis(client: object): client is AnyNodeRedis {
+  return isNodeRedis(client) && !hasSeveralDatabases(client)
+}
+
+function isObject(value: unknown): value is object {
+  return (typeof value === 'object' && value !== null) || typeof value === 'function'
+}
+
+function describe(value: unknown): string {
+  if (value instanceof Promise) return 'a promise: await it first'
+  if (typeof value === 'string') return 'a string: to connect by address, use Holdfast.connect'
+  if (typeof value === 'function') return 'a function or class: give an instance'
+  if (!isObject(value)) return value === null ? 'null' : `a value of type ${typeof value}`
+  const several = describeSeveralDatabases(value)
+  if (several !== undefined) return several
+  if (isNodeRedis4(value)) return 'a client of node-redis 4: install version 5 or 6 of the package redis'
+  const made: unknown = Reflect.get(value, 'constructor')
+  if (typeof made !== 'function' || made === Object) return 'a plain object'
+  return `an object of class ${made.name}${/mock|fake/i.test(made.name) ? MOCK_HINT : ''}`
+}

@@ -1,0 +1,132 @@
+import { checkServerIdentity, type PeerCertificate } from 'node:tls'
+import type { RedisAddress } from '../../../address/redis.js'
+import type { Host } from '../../../address/syntax.js'
+import { serverNameOf, tlsOptions, type NodeTlsOptions } from '../../../address/tls-options.js'
+import { troublesOf, UnknownToLibrary, type Handshake } from '../shared/connect-errors.js'
+import { hostAndPort } from '../replies.js'
+import type { Opening } from '../connect.js'
+
+interface Client {
+  connect(): Promise<unknown>
+  ping(): Promise<unknown>
+  select(database: number): Promise<unknown>
+  on(event: 'error' | 'ready', listener: (error: unknown) => void): unknown
+  disconnect(): void
+}
+
+/** What is used of the package ioredis. */
+export interface IoredisModule {
+  readonly Redis: new (...args: readonly unknown[]) => Client
+  readonly Cluster: new (...args: readonly unknown[]) => Client
+}
+
+const ONE_DATABASE =
+  'ioredis uses database 0 only in a cluster: install redis or @valkey/valkey-glide to connect to another one'
+
+/** A client of ioredis for an address. @throws TypeError for a cluster's database other than 0, which that library does not know */
+export function openIoredis(
+  library: IoredisModule,
+  address: RedisAddress,
+  handshake: Handshake = 'full',
+): Opening {
+  const client = clientFor(library, address, handshake)
+  const troubles = troublesOf(client, address)
+  const close = (): Promise<void> => {
+    client.disconnect()
+    return Promise.resolve()
+  }
+  return { client: answering(client, address), troubles, close }
+}
+
+async function answering(client: Client, address: RedisAddress): Promise<object> {
+  // After a failed ready check a cluster client reconnects and emits 'ready', but its connect() never settles.
+  const ready = new Promise((resolve) => client.on('ready', resolve))
+  await Promise.race([client.connect(), ready])
+  await client.ping()
+  // The library stays in database 0 if the server refuses the other one, and says that it is ready.
+  if (address.kind !== 'cluster' && address.database > 0) await client.select(address.database)
+  return client
+}
+
+/**
+ * Nobody else can give a link up that died without a word. It is one on which something was asked and nothing answered for so
+ * long: longer than any command of ours may take, but for a WAIT, which has connections of its own.
+ */
+const LIVELY = { socketTimeout: 10_000 } as const
+const HANDSHAKES = {
+  full: {},
+  minimal: { protocol: 2, enableReadyCheck: false, disableClientInfo: true },
+} as const
+
+function clientFor({ Redis, Cluster }: IoredisModule, address: RedisAddress, handshake: Handshake): Client {
+  const { hosts, username, password, database: db, family, tlsProfile: profile } = address
+  const options = tlsOptions(address.tls)
+  const tls = options && { ...options, ...(profile !== undefined && { profile }) }
+  const link = { ...LIVELY, ...HANDSHAKES[handshake], tls, ...(family !== undefined && { family }) }
+  switch (address.kind) {
+    case 'server':
+      return new Redis(address.url, { ...link, username, password, lazyConnect: true })
+    case 'socket':
+      return new Redis({ ...link, path: address.path, db, username, password, lazyConnect: true })
+    case 'sentinel': {
+      const { name, sentinel } = address
+      const sentinels = { sentinels: hosts, sentinelUsername: sentinel.username, sentinelTLS: tls }
+      const passwords = { password, sentinelPassword: sentinel.password }
+      const security = { enableTLSForSentinelMode: tls !== undefined }
+      return new Redis({
+        ...{ ...sentinels, ...passwords, ...security, ...link },
+        ...{ name, db, username, lazyConnect: true },
+      })
+    }
+    case 'cluster': {
+      if (address.database > 0) throw new UnknownToLibrary(ONE_DATABASE)
+      const redisOptions = { ...link, username, password }
+      if (tls === undefined) return new Cluster(hosts, { lazyConnect: true, redisOptions })
+      const { dnsLookup, ...identity } = seedIdentity()
+      const checked = { ...identity, ...tls }
+      return new Cluster(
+        hosts.map((host) => named(host, checked)),
+        {
+          lazyConnect: true,
+          redisOptions: { ...redisOptions, tls: checked },
+          dnsLookup,
+          natMap: (node: string) => named(hostAndPort(node), checked),
+        },
+      )
+    }
+  }
+}
+
+/** A node with its own SNI name. The options of a node override `redisOptions`. */
+function named(node: Host, tls: NodeTlsOptions): object {
+  return { ...node, tls: { servername: serverNameOf(node.host), ...tls } }
+}
+
+interface SeedIdentity {
+  readonly dnsLookup: (name: string, done: (error: Error | null, ip: string) => void) => void
+  readonly checkServerIdentity: typeof checkServerIdentity
+}
+
+/**
+ * A cluster client replaces the names of its seeds with IP addresses, which few certificates list. This accepts a
+ * certificate for either the IP address or a name that was resolved to it.
+ */
+function seedIdentity(): SeedIdentity {
+  const resolved = new Map<string, string>()
+  return {
+    dnsLookup: (name, done) => {
+      process.getBuiltinModule('node:dns').lookup(name, (error, ip) => {
+        if (error === null) resolved.set(name, ip)
+        done(error, ip)
+      })
+    },
+    checkServerIdentity: (host: string, certificate: PeerCertificate) => {
+      // With SNI, Node.js passes the name instead of the IP address.
+      const isListed = [...resolved].some(
+        (seed) =>
+          seed.includes(host) && seed.some((one) => checkServerIdentity(one, certificate) === undefined),
+      )
+      return isListed ? undefined : checkServerIdentity(host, certificate)
+    },
+  }
+}

@@ -1,0 +1,147 @@
+import { hasMethods } from '../../../../util/has-methods.js'
+
+/** The options of an ioredis client that matter here. */
+export interface IoredisOptions {
+  readonly keyPrefix?: unknown
+  readonly db?: number | undefined
+  readonly stringNumbers?: boolean | undefined
+  readonly redisOptions?: IoredisOptions | undefined
+  readonly host?: string | undefined
+  readonly port?: number | undefined
+  readonly path?: string | null | undefined
+  readonly sentinels?: unknown
+  readonly sentinelUsername?: string | null | undefined
+  readonly sentinelPassword?: string | null | undefined
+  readonly sentinelTLS?: unknown
+  readonly retryStrategy?: unknown
+  readonly reconnectOnError?: unknown
+  readonly autoResendUnfulfilledCommands?: boolean | undefined
+  readonly enableReadyCheck?: boolean | undefined
+  readonly enableAutoPipelining?: boolean | undefined
+  readonly showFriendlyErrorStack?: boolean | undefined
+  /** Maps the addresses that a cluster's nodes announce to those by which they are reached. */
+  readonly natMap?: NatMap | undefined
+}
+
+type NatTarget = { readonly host: string; readonly port: number; readonly tls?: object } | null | undefined
+type NatMap = Readonly<Record<string, NatTarget>> | ((address: string) => NatTarget)
+
+/** What is used of an ioredis client, `Redis` or `Cluster`, of version 5 or 6. */
+export interface IoredisClient {
+  readonly status: string
+  readonly options: IoredisOptions
+  readonly isCluster?: boolean | undefined
+  readonly mode?: string | undefined
+  /** Counts the links. Private in the library's types. */
+  readonly connectionEpoch?: number | undefined
+  /** Set when the user closes the client. Private in the library's types. */
+  readonly manuallyClosing?: boolean | undefined
+  /** What the current link is set to. Private in the library's types. */
+  readonly condition?: { readonly select?: number | undefined } | null | undefined
+  readonly stream?:
+    | {
+        readonly writable?: boolean
+        readonly remoteAddress?: string | undefined
+        readonly remotePort?: number | undefined
+        unref?(): unknown
+        cork?(): void
+        uncork?(): void
+      }
+    | undefined
+  /** Commands that wait for the next automatic pipeline. */
+  readonly autoPipelineQueueSize?: number | undefined
+  /** Makes what could be a method of a client. */
+  createBuiltinCommand(command: string): {
+    readonly string: (this: object, ...args: readonly unknown[]) => unknown
+  }
+  /** Sends a command past automatic pipelining. */
+  sendCommand(command: object): Promise<unknown>
+  evalsha(sha: string, keyCount: number, keys: readonly string[], args: readonly string[]): Promise<unknown>
+  evalshaBuffer(
+    sha: string,
+    keyCount: number,
+    keys: readonly string[],
+    args: readonly string[],
+  ): Promise<unknown>
+  eval(source: string, keyCount: number, keys: readonly string[], args: readonly string[]): Promise<unknown>
+  evalBuffer(
+    source: string,
+    keyCount: number,
+    keys: readonly string[],
+    args: readonly string[],
+  ): Promise<unknown>
+  call(command: string, ...args: readonly string[]): Promise<unknown>
+  callBuffer(command: string, ...args: readonly string[]): Promise<unknown>
+  subscribe(channel: string): Promise<unknown>
+  unsubscribe(channel: string): Promise<unknown>
+  psubscribe(pattern: string): Promise<unknown>
+  punsubscribe(pattern: string): Promise<unknown>
+  ssubscribe(channel: string): Promise<unknown>
+  sunsubscribe(channel: string): Promise<unknown>
+  connect(): Promise<unknown>
+  disconnect(reconnect?: boolean): void
+  duplicate(options: object): IoredisClient
+  duplicate(startupNodes: readonly never[], options: object): IoredisClient
+  /** The addresses that a cluster client was given. The field is private in the library's types. */
+  readonly startupNodes?: readonly unknown[] | undefined
+  /** Lists the clients of a cluster's nodes. */
+  nodes?(): readonly IoredisClient[]
+  /** The addresses that serve each slot of a cluster, the primary's first. */
+  readonly slots?: readonly (readonly string[] | undefined)[] | undefined
+  refreshSlotsCache?(): void
+  on(event: string | symbol, listener: (...args: never[]) => void): unknown
+  off(event: string | symbol, listener: (...args: never[]) => void): unknown
+  listenerCount(event: string): number
+}
+
+/** For connections of our own: nothing queued, nothing sent again, every promise settled when the link drops. */
+export const OWN_LINK = {
+  lazyConnect: true,
+  keyPrefix: '',
+  monitor: false,
+  enableOfflineQueue: false,
+  maxRetriesPerRequest: 0,
+  autoResubscribe: false,
+  autoResendUnfulfilledCommands: false,
+} as const
+
+/**
+ * For a connection of our own that is used until it breaks. It asks for no notices of maintenance: with one the client would
+ * change its connection without a word, and WAIT on the new one counts replicas that have confirmed nothing. Whoever uses it
+ * notices that it is silent: only they know how long WAIT may take.
+ */
+export const ONE_LINK: typeof OWN_LINK & {
+  readonly retryStrategy: null
+  readonly maintNotifications: 'disabled'
+  readonly socketTimeout: undefined
+} = { ...OWN_LINK, retryStrategy: null, maintNotifications: 'disabled', socketTimeout: undefined }
+
+/** Opens a connection of our own, which does not keep the process alive. Rejects with what went wrong at last. */
+export async function openOwn(client: IoredisClient): Promise<void> {
+  let lastError: unknown
+  client.on('error', (error: unknown) => {
+    lastError = error
+  })
+  const unref = (): void => {
+    client.stream?.unref?.()
+  }
+  // The socket is made a little later; an address that does not answer shall not keep the process alive.
+  setImmediate(unref)
+  try {
+    await client.connect()
+  } catch (error) {
+    throw lastError ?? error
+  }
+  unref()
+}
+
+/** Whether something looks like a client of ioredis. */
+export function isIoredis(client: object): client is IoredisClient {
+  return (
+    'status' in client &&
+    typeof client.status === 'string' &&
+    'options' in client &&
+    typeof client.options === 'object' &&
+    hasMethods(client, ['evalsha', 'eval', 'duplicate', 'on', 'off'])
+  )
+}

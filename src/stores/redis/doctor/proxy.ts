@@ -1,0 +1,36 @@
+/** Detects a sharding proxy by its behaviour, since its INFO may be that of a backend. */
+import { newDelivery } from '../../../engine/delivery.js'
+import type { ExaminationOrder } from '../../../engine/examination.js'
+import { plainRun, type ClientPort } from '../clients/port.js'
+import { bounded } from '../replication.js'
+import { serverIdentify } from '../scripts.js'
+
+/** With two equal shards, all of these names land on the same one in 1 of 32,768 runs. */
+const SAMPLE_SIZE = 16
+
+/**
+ * Counts the servers behind a single address that accepts keys of different servers in one script. Resolves to
+ * undefined if the address is one server, enforces hash slots, or does not allow INFO in scripts.
+ */
+export async function countProxiedShards(
+  port: ClientPort,
+  { nameOf, limitMs }: ExaminationOrder,
+): Promise<number | undefined> {
+  if (port.cluster) return undefined
+  const serverOf = async (keys: readonly string[]): Promise<string> => {
+    const call = { script: serverIdentify.script, keys, args: [] }
+    return serverIdentify.decode(await bounded(limitMs, port.run(call, plainRun(newDelivery())))).runId
+  }
+  const names = Array.from({ length: SAMPLE_SIZE }, (_, index) => nameOf(index))
+  try {
+    // One call first, so that a refusal is logged by the server only once.
+    await serverOf(names)
+    return sizeIfSeveral(new Set(await Promise.all(names.map((name) => serverOf([name])))))
+  } catch {
+    return undefined
+  }
+}
+
+function sizeIfSeveral({ size }: ReadonlySet<string>): number | undefined {
+  return size > 1 ? size : undefined
+}

@@ -1,0 +1,51 @@
+import { abandon, EngineError, type Delivery } from '../../engine/engine.js'
+import { isLoginRefusal } from './clients/errors.js'
+import type { ClientPort } from './clients/port.js'
+
+/**
+ * Fails operations at once if the server refuses the password of a client that has never been ready, which
+ * indicates a mistake in the configuration. Later refusals are retried, since the password may be in rotation.
+ */
+export class FirstLogin {
+  readonly #port: ClientPort
+  readonly #watched = new Set<Delivery>()
+  /** Whether an operation has succeeded. */
+  #accepted = false
+
+  constructor(port: ClientPort) {
+    this.#port = port
+  }
+
+  /** Whether to pass an operation to {@link watch}: none has succeeded yet, and this one is not being watched. */
+  mustWatch(delivery: Delivery): boolean {
+    return !this.#accepted && !this.#watched.has(delivery)
+  }
+
+  /** Settles like `execute`, unless the password is refused first. */
+  async watch<R>(delivery: Delivery, execute: () => Promise<R>): Promise<R> {
+    this.#watched.add(delivery)
+    // Start first: some clients try to connect again only when an operation is waiting for them.
+    const execution = execute()
+    let stop: (() => void) | undefined
+    const refused = new Promise<never>((_resolve, reject) => {
+      stop = this.#port.onLoginRefused?.((error) => {
+        if (this.#accepted) return
+        const outcome = delivery.sends === 0 ? 'not-applied' : 'unknown'
+        reject(new EngineError(error.message, { kind: 'refused', outcome, cause: error.cause ?? error }))
+        abandon(delivery)
+      })
+    })
+    try {
+      const reply = await Promise.race([refused, execution])
+      this.#accepted = true
+      return reply
+    } catch (error) {
+      // Some clients report that they are ready without having logged in, and the command itself is refused.
+      if (this.#accepted || !(error instanceof EngineError) || !isLoginRefusal(error)) throw error
+      throw new EngineError(error.message, { kind: 'refused', outcome: error.outcome, cause: error.cause })
+    } finally {
+      this.#watched.delete(delivery)
+      stop?.()
+    }
+  }
+}

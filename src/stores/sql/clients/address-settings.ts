@@ -1,0 +1,72 @@
+// An address as the settings of each driver. Where `ssl` is a getter, each connection reads the certificate files.
+import type { MysqlAddress, PostgresAddress } from '../../address/sql.js'
+import { asInLibpq, tlsOptions } from '../../address/tls-options.js'
+import type { Tls } from '../../address/tls.js'
+import type { Unknown } from './shape.js'
+
+/** For pg, which checks the certificate and the host name in `prefer`, `require` and `verify-ca` too, unlike libpq. */
+export function pgSettings(address: PostgresAddress): Unknown {
+  const { url, channelBinding, sslNegotiation } = address
+  const tls = pgTls(address)
+  return {
+    connectionString: url,
+    enableChannelBinding: channelBinding === 'prefer' || channelBinding === 'require',
+    sslnegotiation: sslNegotiation,
+    get ssl() {
+      return tls && (tlsOptions(tls) ?? false)
+    },
+  }
+}
+
+function pgTls({ tls, libpqCompatible, verifiedByPg }: PostgresAddress): Tls | undefined {
+  if (libpqCompatible && !verifiedByPg) return asInLibpq(tls)
+  return tls && (verifiedByPg || tls.mode === 'verify-ca') ? { ...tls, mode: 'verify-full' } : tls
+}
+
+/** For postgres.js, in addition to the URL. It reads the modes as libpq does. */
+export function postgresSettings({ tls, channelBinding, sslNegotiation }: PostgresAddress): Unknown {
+  const mayFallBack = tls?.mode === 'prefer' || tls?.mode === 'allow'
+  return {
+    ssl: mayFallBack ? tls.mode : (tlsOptions(asInLibpq(tls)) ?? false),
+    channel_binding: channelBinding,
+    sslnegotiation: sslNegotiation,
+  }
+}
+
+/** For mysql2, which checks the host name in a certificate only with `verifyIdentity`. */
+export function mysql2Settings(address: MysqlAddress): Unknown {
+  const { tls, tlsProfile } = address
+  return {
+    ...mysqlSettings(address),
+    get ssl() {
+      const options = tlsOptions(tls)
+      const hasOwnCa = tlsProfile !== undefined || options?.['ca'] !== undefined
+      const checksName = tls?.mode === 'verify-full' || (tls?.mode === 'verify-ca' && !hasOwnCa)
+      return checksName ? { ...options, verifyIdentity: true } : (tlsProfile ?? options)
+    },
+  }
+}
+
+/** For the package mariadb. Without `host`, Node compares the certificate of an IP address with "localhost". */
+export function mariadbSettings(address: MysqlAddress): Unknown {
+  const { tls, host } = address
+  return {
+    ...mysqlSettings(address),
+    ssl: tls?.mode === 'verify-full' ? { ...tlsOptions(tls), host } : tlsOptions(tls),
+  }
+}
+
+function mysqlSettings({ host, port, user, password, database, parameters }: MysqlAddress): Unknown {
+  const others = Object.fromEntries(parameters.map(({ name, value }) => [name, jsonOrText(value)]))
+  const target = host?.startsWith('/') ? { socketPath: host } : { host, port }
+  return { ...others, ...target, user, password, database }
+}
+
+/** As mysql2 reads the value of a parameter. */
+function jsonOrText(text: string): unknown {
+  try {
+    return JSON.parse(text) as unknown
+  } catch {
+    return text
+  }
+}

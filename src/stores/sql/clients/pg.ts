@@ -1,0 +1,185 @@
+import { Socket } from 'node:net'
+import { OwnConnection, type Opening } from './own-connection.js'
+import { PreparedStatements } from './pg-statements.js'
+import type { SqlAnswer, SqlDriver, SqlValue } from '../connections/port.js'
+import { PostgresSession, type Notice, type PostgresWire } from './postgres-session.js'
+import { isObject, limitInMs, OPENING_MS, type Unknown, word, written } from './shape.js'
+import { hasMethods } from '../../../util/has-methods.js'
+import { fieldOf } from '../../../util/sql-query.js'
+
+/** What is used of a client of pg. */
+interface Client {
+  on(event: 'error' | 'end', listener: (error?: unknown) => void): unknown
+  on(event: 'notification', listener: (message: { channel: string; payload?: string }) => void): unknown
+  on(event: 'notice', listener: (notice: Notice) => void): unknown
+  connect(): Promise<unknown>
+  query(query: object): Promise<{ readonly rows: unknown[][]; readonly rowCount: number | null }>
+  end(): Promise<void>
+  ref(): void
+  unref(): void
+  /** Sends nothing but the wish, over a link of its own. */
+  cancel(client: object, query: object): void
+  readonly processID: number
+  readonly secretKey: number
+  readonly connection: {
+    on(event: 'error' | 'end', listener: () => void): unknown
+    readonly stream: { destroy(): void }
+  }
+}
+
+type ClientClass = new (settings: object) => Client
+
+/** What is used of the package pg. */
+export interface PgModule {
+  readonly Client: ClientClass
+}
+
+const NATIVE = 'pg.native cannot be used for locks: give Holdfast a pool of pg itself, or an address'
+const STREAM =
+  'Holdfast opens its own connections and cannot reuse the custom stream of this pg client. Pass a pg.Pool whose option stream is a function'
+const BOOL = 16
+const BYTEA = 17
+
+/** What the user's settings must not change, whatever they are for the user's own statements. */
+const OURS = {
+  types: undefined,
+  binary: false,
+  pipeline: false,
+  query_timeout: undefined,
+  Promise: undefined,
+}
+
+/** A driver with the settings of a pool or a client of pg; undefined: it is something else. No I/O. */
+export function pgDriverOf(client: Unknown): SqlDriver | undefined {
+  const { Client, options, connectionParameters, constructor } = client
+  if (!hasMethods(client, ['connect', 'query', 'end'])) return undefined
+  if (typeof Client === 'function' && isObject(options)) {
+    if (isObject(options['stream']) && typeof options['stream'] !== 'function') throw new TypeError(STREAM)
+    return pgDriver(Client as ClientClass, options)
+  }
+  if (!isObject(connectionParameters)) return undefined
+  const Own = constructor as ClientClass
+  // A subclass may supply the stream itself, and then does so for our connections too.
+  if (hasCustomStream(client) && !hasCustomStream(new Own(connectionParameters))) throw new TypeError(STREAM)
+  return pgDriver(Own, connectionParameters)
+}
+
+/**
+ * A client does not keep its `stream` option, so the stream itself is the only evidence. pg calls its `connect(port, host)`,
+ * so a stream that leads elsewhere must replace that method.
+ */
+function hasCustomStream(client: unknown): boolean {
+  const stream = fieldOf(fieldOf(client, 'connection'), 'stream')
+  // After the TLS handshake, Node keeps the original socket here, or a wrapper around a stream that is not a socket.
+  const wrapped = fieldOf(fieldOf(stream, '_handle'), '_parentWrap')
+  const layers = [stream, wrapped, fieldOf(wrapped, 'stream')].filter(isObject)
+  return layers.some((layer) => layer['connect'] !== fieldOf(Socket.prototype, 'connect'))
+}
+
+/** A driver with settings as pg knows them. They are read anew for each connection, as a pool does it. */
+export function pgDriver(Client: ClientClass, settings: Unknown): SqlDriver {
+  const statements = new PreparedStatements()
+  return {
+    name: 'pg',
+    dialect: 'postgres',
+    address: addressOf(settings),
+    poolLifetimeMs: () => limitInMs(settings['maxLifetimeSeconds']),
+    connect: (limitMs = OPENING_MS, signal) => {
+      // A pool hides its password from the spread operator.
+      const make = (): Client => new Client({ ...settings, password: settings['password'], ...OURS })
+      return new PgConnection(make, statements).open({ limitMs, signal })
+    },
+  }
+}
+
+/** A statement that waits for a locked row or a standby keeps its backend, even after its client has gone. */
+function cancel({ processID, secretKey }: Client, messenger: Client): Promise<void> {
+  const query = {}
+  const { connection } = messenger
+  return new Promise((resolve) => {
+    for (const event of ['error', 'end'] as const) connection.on(event, resolve)
+    messenger.cancel({ activeQuery: query, processID, secretKey }, query)
+  })
+}
+
+class PgConnection extends OwnConnection {
+  readonly #client: Client
+  readonly #session: PostgresSession
+
+  constructor(make: () => Client, statements: PreparedStatements) {
+    const client = make()
+    if (!isObject(client.connection)) throw new TypeError(NATIVE)
+    const session = new PostgresSession(wireOf(client, statements))
+    let messenger: Client | undefined
+    super({
+      send: session.send,
+      quit: () => client.end(),
+      cancel: () => cancel(client, (messenger = make())),
+      cut: () => {
+        for (const each of [client, messenger]) each?.connection.stream.destroy()
+      },
+      keepAlive: (on) => (on ? client.ref() : client.unref()),
+    })
+    this.#client = client
+    this.#session = session
+    client.on('notice', session.onNotice)
+    for (const event of ['error', 'end'] as const) client.on(event, (error) => this.over(error))
+  }
+
+  open(opening: Opening): Promise<this> {
+    const ready = this.#client.connect().then(() => this.#session.configure(opening.limitMs))
+    return this.opened(ready, opening)
+  }
+
+  onMessage(listener: (channel: string, payload: string) => void): void {
+    this.#client.on('notification', ({ channel, payload = '' }) => listener(channel, payload))
+  }
+}
+
+/** Prepares statements where it can, because planning takes the server longer than executing them. */
+function wireOf(client: Client, statements: PreparedStatements): PostgresWire {
+  const send = async (text: string, values: readonly SqlValue[], name?: string): Promise<SqlAnswer> => {
+    const { rows, rowCount } = await client.query({
+      ...{ name, text, values, rowMode: 'array', queryMode: 'extended' },
+      types: { getTypeParser },
+    })
+    return { rows, count: rowCount ?? 0 }
+  }
+  return {
+    send: async (text, values, inTransaction) => {
+      // A prepared statement that the server lacks would abort the whole transaction.
+      const name = inTransaction || values.length === 0 ? undefined : statements.nameOf(text)
+      try {
+        return await send(text, values, name)
+      } catch (error) {
+        if (name === undefined || !statements.areLost(error)) throw error
+        return send(text, values)
+      }
+    },
+    sendScript: (text) => client.query({ text }),
+    processId: () => client.processID,
+  }
+}
+
+/** Programs may change how pg reads a type everywhere. Numbers stay as they are written. */
+function getTypeParser(type: number): (text: string) => unknown {
+  if (type === BOOL) return (text) => text === 't'
+  return type === BYTEA ? bytes : (text) => text
+}
+
+/** Only in the form that servers use by default. */
+function bytes(text: string): unknown {
+  return text.startsWith('\\x') ? Buffer.from(text.slice(2), 'hex') : text
+}
+
+/** As pg finds it, the environment included. */
+function addressOf({ connectionString, ...settings }: Unknown): string {
+  const isUrl = typeof connectionString === 'string' && URL.canParse(connectionString)
+  const url = isUrl ? new URL(connectionString) : undefined
+  const { PGHOST, PGPORT, PGDATABASE } = process.env
+  return written('postgres', {
+    host: word(url?.hostname) ?? word(settings['host']) ?? PGHOST,
+    port: word(url?.port) ?? word(settings['port']) ?? PGPORT,
+    database: word(url?.pathname.slice(1)) ?? word(settings['database']) ?? PGDATABASE,
+  })
+}

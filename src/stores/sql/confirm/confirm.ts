@@ -1,0 +1,56 @@
+import type { SqlQuery } from '../../../util/sql-query.js'
+import { objectHandlers } from '../../../engine/model-handlers/handlers.js'
+import { FREE } from '../../../engine/model/state.js'
+import type { Renew, RenewReply } from '../../../engine/operations.js'
+import type { SqlDriver } from '../connections/port.js'
+import { rowOf } from '../dialects/names.js'
+import { decode } from '../rows/codec.js'
+import { Moment } from '../rows/moment.js'
+import type { SeenRow } from '../shared-looks.js'
+import type { Table } from '../table.js'
+import { LOCK_ROW } from './lock-row.js'
+
+/** The lock table, and the kind of database that stores it. */
+export interface ConfirmTarget {
+  readonly table: Table
+  readonly dialect: SqlDriver['dialect']
+}
+
+type RenewHandler = (renewal: Renew<string>, states: Moment) => RenewReply
+
+const HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
+const OUTSIDE =
+  'confirm needs the connection of the transaction that writes, after its BEGIN: here no transaction is open, as with a query that goes to the pool'
+const INVISIBLE =
+  "confirm cannot see the lock's row in this transaction. At REPEATABLE READ or SERIALIZABLE, acquire the lock before BEGIN; under row-level security, give the transaction's role access to all rows of the lock table"
+
+/**
+ * Locks the row of a hold in the caller's transaction, and resolves to whether the hold exists. Uses no connection of
+ * the engine's: those may be waiting for that transaction, or for its place in a pooler.
+ * @throws TypeError if the transaction cannot prove either answer; what the query rejects with
+ */
+export async function confirm(
+  renewal: Renew<string>,
+  query: SqlQuery,
+  { table, dialect }: ConfirmTarget,
+): Promise<boolean> {
+  const [hold] = renewal.holds
+  if (hold === undefined) return false
+  // The grant has located the table, so this sends nothing.
+  const { table: name } = await table.dialect()
+  const locked = await LOCK_ROW[dialect](query, name, rowOf(hold.name))
+  if (locked === undefined) throw new TypeError(OUTSIDE)
+  const { database } = table
+  if (database !== undefined && locked.database !== database)
+    throw new TypeError(
+      `confirm needs a transaction on the database that has the locks, ${JSON.stringify(database)}, but this one is on ${JSON.stringify(locked.database)}`,
+    )
+  if (locked.row === undefined && locked.filtered === true) throw new TypeError(INVISIBLE)
+  return isHeld(renewal, hold.name, locked)
+}
+
+/** Whether the model would renew the hold in this row. */
+function isHeld(renewal: Renew<string>, name: string, { nowMs, row }: SeenRow): boolean {
+  const states = new Moment(nowMs, new Map([[name, row === undefined ? FREE : decode(row)]]))
+  return (HANDLERS[renewal.op] as RenewHandler)(renewal, states).results[0] === 'renewed'
+}

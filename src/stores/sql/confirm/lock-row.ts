@@ -1,0 +1,75 @@
+/**
+ * Locks and reads a row in the caller's transaction. Each statement returns one text value, which no column-name mapping or
+ * type parser changes, and has no placeholders, whose syntax differs by library.
+ */
+import { describe } from '../../../options/option-checks.js'
+import { isInMysqlTransaction, singleValue, type SqlQuery } from '../../../util/sql-query.js'
+import type { SqlDriver } from '../connections/port.js'
+import type { RowId } from '../dialects/dialect.js'
+import type { SeenRow } from '../shared-looks.js'
+
+/** A row as the caller's transaction sees it. */
+export interface LockedRow extends SeenRow {
+  /** PostgreSQL: the transaction's database. */
+  readonly database?: string
+  /** PostgreSQL: whether the transaction's snapshot or row-level security could hide an existing row. */
+  readonly filtered?: boolean
+}
+
+/** Resolves to undefined, without locking or waiting for the row, if no transaction is open. */
+type LockRow = (query: SqlQuery, table: string, id: RowId) => Promise<LockedRow | undefined>
+
+/** The implementation for each kind of database. */
+export const LOCK_ROW: Readonly<Record<SqlDriver['dialect'], LockRow>> = {
+  postgres: lockOnPostgres,
+  mysql: lockOnMysql,
+}
+
+/** The column's name, and the first word of its value. */
+const MARKER = 'holdfast'
+
+/** Both statements have the same transaction id only if one transaction spans them, whatever pool or pooler is in between. */
+async function lockOnPostgres(query: SqlQuery, table: string, id: RowId): Promise<LockedRow | undefined> {
+  const [transaction] = await select(query, ['txid_current()'])
+  const [current, database = '', filtered, ...row] = await select(query, [
+    'coalesce(txid_current_if_assigned(), 0)',
+    "encode(convert_to(current_database(), 'UTF8'), 'hex')",
+    `current_setting('transaction_isolation') IN ('repeatable read', 'serializable')
+      OR row_security_active(convert_from(decode('${Buffer.from(table).toString('hex')}', 'hex'), 'UTF8'))`,
+    'CAST(floor(extract(epoch FROM clock_timestamp()) * 1000) AS bigint)',
+    `(SELECT concat_ws(' ', until_ms, encode(convert_to(doc, 'UTF8'), 'hex')) FROM ${table}
+      WHERE id = decode('${id}', 'hex') AND txid_current_if_assigned() IS NOT NULL FOR UPDATE)`,
+  ])
+  if (current !== transaction) return undefined
+  return { ...parseRow(row), database: fromHex(database), filtered: filtered === 't' }
+}
+
+async function lockOnMysql(query: SqlQuery, table: string, id: RowId): Promise<LockedRow | undefined> {
+  if (!(await isInMysqlTransaction(query))) return undefined
+  return parseRow(
+    await select(query, [
+      "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000",
+      `(SELECT concat_ws(' ', until_ms, HEX(doc)) FROM ${table} WHERE id = X'${id}' FOR UPDATE)`,
+    ]),
+  )
+}
+
+/** Evaluates expressions and returns the words of their values. NULL has none. */
+async function select(query: SqlQuery, expressions: readonly string[]): Promise<readonly string[]> {
+  const text = `SELECT concat_ws(' ', '${MARKER}', ${expressions.join(', ')}) AS ${MARKER}`
+  const value = singleValue(await query(text, []), MARKER)
+  if (typeof value === 'string' && value.startsWith(`${MARKER} `)) return value.split(' ').slice(1)
+  const returned = value === undefined ? 'no row' : describe(value)
+  throw new TypeError(
+    `confirm needs a function that runs its statement on the database that has the locks and returns the rows, but it returned ${returned}`,
+  )
+}
+
+function parseRow([nowMs, untilMs, doc = '']: readonly string[]): SeenRow {
+  const row = untilMs === undefined ? undefined : { untilMs: Number(untilMs), text: fromHex(doc) }
+  return { nowMs: Number(nowMs), row }
+}
+
+function fromHex(hex: string): string {
+  return Buffer.from(hex, 'hex').toString()
+}

@@ -1,0 +1,49 @@
+import type { Hint, Subscription, Topic } from '../../../engine/engine.js'
+import type { News } from '../rows/moment.js'
+import { channelOf } from '../dialects/names.js'
+
+/** Those of this process who wait for news of names. */
+export interface Listeners {
+  add(topic: Topic, listener: (hint: Hint) => void): Subscription
+  /** This process has made news. */
+  told(news: News): void
+  close(): Promise<void>
+}
+
+/**
+ * Where the database has no messages: waiters ask again and again, but of what this process does itself they hear at once. `down`
+ * behind each hint has them go on asking.
+ */
+export class LocalListeners implements Listeners {
+  readonly #channels = new Map<string, Set<(hint: Hint) => void>>()
+
+  add(topic: Topic, listener: (hint: Hint) => void): Subscription {
+    const { family, name, owner } = topic
+    const channels = [channelOf({ family, name }), ...(owner === undefined ? [] : [channelOf(topic)])]
+    for (const channel of channels)
+      this.#channels.set(channel, (this.#channels.get(channel) ?? new Set()).add(listener))
+    const close = (): void => {
+      for (const channel of channels) this.#remove(channel, listener)
+    }
+    return { live: Promise.resolve(false), silent: true, close }
+  }
+
+  told({ topic, wake: { hint, owner } }: News): void {
+    const channel = channelOf(owner === undefined ? topic : { ...topic, owner })
+    for (const listener of [...(this.#channels.get(channel) ?? [])]) {
+      listener(hint)
+      listener('down')
+    }
+  }
+
+  close(): Promise<void> {
+    this.#channels.clear()
+    return Promise.resolve()
+  }
+
+  #remove(channel: string, listener: (hint: Hint) => void): void {
+    const listeners = this.#channels.get(channel)
+    listeners?.delete(listener)
+    if (listeners?.size === 0) this.#channels.delete(channel)
+  }
+}

@@ -1,0 +1,143 @@
+import { afterTurns } from '../../../util/defer.js'
+import { EngineError, givenUp } from '../../../engine/engine.js'
+import { isContended } from '../connections/errors.js'
+import type { Manner } from '../table.js'
+import type { Senders } from './send-tracker.js'
+
+/** A statement that serves several items at once. */
+export interface SharedStatement<Item, Result> {
+  send(items: readonly Item[], manner: Manner): Promise<Result>
+  /** The approximate size of an item in bytes. */
+  sizeOf(item: Item): number
+  /** Whether a batch that fails because of contention is retried in halves, to isolate the contended rows. */
+  readonly splits: boolean
+}
+
+interface Job {
+  readonly item: unknown
+  readonly senders: Senders
+  readonly resolve: (result: unknown) => void
+  readonly reject: (error: unknown) => void
+}
+
+interface Batch {
+  readonly statement: SharedStatement<unknown, unknown>
+  readonly jobs: Job[]
+  bytes: number
+  urgent: boolean
+}
+
+const MAX_ITEMS = 100
+/** While connections are spare, a batch of this size is sent at once, so the database works while the next one fills. */
+const EARLY_ITEMS = 32
+/** A single larger item gets a statement of its own. */
+const MAX_BYTES = 128 * 1_024
+
+/**
+ * Combines the items that arrive in one turn of the event loop, or while all connections are busy, into shared
+ * statements. There is no timer: a lone item is sent in the next turn.
+ */
+export class Batcher {
+  readonly #waiting: Batch[] = []
+  /** The waiting batches that accept more items. */
+  readonly #open = new Map<object, Batch>()
+  #freeSlots: number
+  #scheduled = false
+
+  /** `connections` limits the statements in flight. */
+  constructor(connections: number) {
+    this.#freeSlots = connections
+  }
+
+  /** Resolves to the result of the item's statement, or to undefined if the item was abandoned or met contention. */
+  submit<Item, Result>(
+    statement: SharedStatement<Item, Result>,
+    item: Item,
+    senders: Senders,
+  ): Promise<Result | undefined> {
+    const batch = this.#batchFor(statement, statement.sizeOf(item))
+    batch.urgent ||= senders.urgent
+    const result = new Promise<Result | undefined>((resolve, reject) => {
+      batch.jobs.push({ item, senders, resolve: resolve as Job['resolve'], reject })
+    })
+    if (batch.jobs.length === EARLY_ITEMS && this.#freeSlots > 1 && !batch.urgent) this.#dispatch()
+    else this.#schedule()
+    return result
+  }
+
+  #batchFor(statement: Batch['statement'], bytes: number): Batch {
+    let batch = this.#open.get(statement)
+    if (batch === undefined || batch.jobs.length === MAX_ITEMS || batch.bytes + bytes > MAX_BYTES) {
+      batch = { statement, jobs: [], bytes: 0, urgent: false }
+      this.#open.set(statement, batch)
+      this.#waiting.push(batch)
+    }
+    batch.bytes += bytes
+    return batch
+  }
+
+  #schedule(): void {
+    if (this.#scheduled || this.#freeSlots === 0 || this.#waiting.length === 0) return
+    this.#scheduled = true
+    void afterTurns(1).then(() => {
+      this.#scheduled = false
+      this.#dispatch()
+    })
+  }
+
+  #dispatch(): void {
+    while (this.#freeSlots > 0) {
+      const urgent = this.#waiting.findIndex((batch) => batch.urgent)
+      const [batch] = this.#waiting.splice(Math.max(0, urgent), 1)
+      if (batch === undefined) return
+      if (this.#open.get(batch.statement) === batch) this.#open.delete(batch.statement)
+      void this.#send(batch)
+    }
+  }
+
+  async #send(batch: Batch): Promise<void> {
+    const jobs = withoutAbandoned(batch.jobs)
+    if (jobs.length === 0) return
+    const onSend = (): void => {
+      // The statement was built before it waited for a connection.
+      if (jobs.some(({ senders }) => senders.abandoned)) throw givenUp()
+      for (const { senders } of jobs) senders.sending()
+    }
+    this.#freeSlots--
+    try {
+      const items = jobs.map(({ item }) => item)
+      const result = await batch.statement.send(items, { urgent: batch.urgent, onSend })
+      for (const { resolve } of jobs) resolve(result)
+    } catch (error) {
+      this.#recover({ ...batch, jobs }, error)
+    }
+    this.#freeSlots++
+    this.#schedule()
+  }
+
+  #recover(batch: Batch, error: unknown): void {
+    const { jobs, statement } = batch
+    const contended = isContended(error)
+    const kind = error instanceof EngineError && error.outcome === 'not-applied' ? error.kind : undefined
+    if (contended || kind !== undefined) for (const { senders } of jobs) senders.wroteNothing()
+    // A refusal may be caused by one item, such as a name that the database's encoding cannot store.
+    const splits = jobs.length > 1 && (contended ? statement.splits : kind === 'refused')
+    if (kind === 'abandoned') this.#waiting.unshift(batch)
+    else if (splits) this.#waiting.unshift(...halvesOf(batch))
+    else if (contended) for (const { resolve } of jobs) resolve(undefined)
+    else for (const { reject } of jobs) reject(error)
+  }
+}
+
+/** Resolves the abandoned jobs, and returns the others. */
+function withoutAbandoned(jobs: readonly Job[]): Job[] {
+  return jobs.filter(({ senders: { abandoned }, resolve }) => {
+    if (abandoned) resolve(undefined)
+    return !abandoned
+  })
+}
+
+function halvesOf(batch: Batch): readonly Batch[] {
+  const middle = Math.ceil(batch.jobs.length / 2)
+  return [batch.jobs.slice(0, middle), batch.jobs.slice(middle)].map((jobs) => ({ ...batch, jobs }))
+}

@@ -1,0 +1,42 @@
+import { growingPause } from '../../../util/growing-pause.js'
+import type { Decision } from './decision.js'
+
+const FIRST_PAUSE_MS = 1
+const LONGEST_PAUSE_MS = 100
+
+/**
+ * The failed writes of one group of requests. A write fails for one of two reasons, which the next read tells apart:
+ *
+ * - The version has changed: a write conflict. Another writer made progress, and the group retries at once.
+ * - The version is the same: another transaction has locked the row. The group retries on a timer.
+ */
+export class Contention {
+  #versions: string | undefined
+  #conflicts = 0
+  #pauses = 0
+  #lockedSinceMs = Infinity
+
+  /** How many different versions of the rows the group has failed to replace. */
+  get conflicts(): number {
+    return this.#conflicts
+  }
+
+  /** The monotonic time since which the rows have been locked; `Infinity` if they do not seem to be. */
+  get lockedSinceMs(): number {
+    return this.#lockedSinceMs
+  }
+
+  /** Records a failed write. Returns how long to pause before the next attempt. */
+  failed({ outcomes }: Decision, nowMs: number): number {
+    const versions = outcomes.map(({ row }) => row?.version).join()
+    if (versions === this.#versions) {
+      this.#lockedSinceMs = Math.min(this.#lockedSinceMs, nowMs)
+      return growingPause(this.#pauses++, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
+    }
+    this.#versions = versions
+    this.#conflicts++
+    this.#pauses = 0
+    this.#lockedSinceMs = Infinity
+    return 0
+  }
+}

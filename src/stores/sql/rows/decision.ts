@@ -1,0 +1,130 @@
+/** Runs a group of requests, one after the other, on rows that were read, and works out what has to be written. */
+import { EngineError } from '../../../engine/engine.js'
+import { isGrant } from '../../../engine/granting.js'
+import { at, FREE, type KeyState } from '../../../engine/model/state.js'
+import type { Look, Row, RowId } from '../dialects/dialect.js'
+import { reservationOf } from '../dialects/names.js'
+import { decode, encode } from './codec.js'
+import { Moment, type Change, type News } from './moment.js'
+import type { Request, RowKey } from './request.js'
+
+/** What the model replied to one request. */
+export interface Answer {
+  readonly request: Request
+  readonly reply: object
+  readonly news: readonly News[]
+  /** The request may have changed a row, or its reply needs a write. */
+  readonly writes: boolean
+}
+
+/** One row before and after the requests. */
+export interface RowOutcome {
+  readonly key: RowKey
+  /** Undefined if the row does not exist. */
+  readonly row: Row | undefined
+  readonly before: KeyState
+  readonly after: KeyState
+  readonly isWritten: boolean
+}
+
+/** The replies to a group of requests, and the rows that they leave. */
+export interface Decision {
+  /** The database's time of the read. */
+  readonly nowMs: number
+  readonly answers: readonly Answer[]
+  readonly outcomes: readonly RowOutcome[]
+}
+
+/** The most holders, permits and waiters that one name may have. Every write sends all of them. */
+export const MAX_ENTRIES = 10_000
+
+/** Decides. A request that fails is rejected at once and leaves no trace, so the others go on. */
+export function decide(
+  keys: readonly RowKey[],
+  requests: readonly Request[],
+  { nowMs, rows }: Look,
+): Decision {
+  const before = new Map(keys.map(({ name, id }) => [name, at(stateOf(rows, id), nowMs)]))
+  const states = new Map(keys.map((key) => [key.name, withReservation(before, key, { nowMs, rows })]))
+  const answers: Answer[] = []
+  let forced = false
+  for (const request of requests) {
+    try {
+      const moment = new Moment(nowMs, states, request.alive)
+      const reply = request.run(moment)
+      const { changes } = moment
+      if (isGrant(request.operation)) changes.forEach(checkEntries)
+      for (const { name, after } of changes) states.set(name, after)
+      const mustWrite = request.mustWrite(reply)
+      forced ||= mustWrite
+      const news = changes.flatMap((change) => change.news ?? [])
+      answers.push({ request, reply, news, writes: mustWrite || changes.some(mayDiffer) })
+    } catch (error) {
+      request.reject(error)
+    }
+  }
+  const touched = answers.some(({ writes }) => writes)
+  const outcomes = keys.map((key) => {
+    const state = states.get(key.name) ?? FREE
+    const after = key.isReservation ? state : { ...state, reservation: undefined }
+    const outcome = { key, row: rows.get(key.id), before: before.get(key.name) ?? FREE, after }
+    return { ...outcome, isWritten: touched && needsWrite(outcome, forced) }
+  })
+  return { nowMs, answers, outcomes }
+}
+
+/**
+ * Whether a row is shared by several holders or waiters, who keep writing it. A write conflict on any other row means
+ * that the lock was taken or released, so the next read ends the retries.
+ */
+export function isShared({ before, after }: RowOutcome): boolean {
+  return [before, after].some(
+    ({ holds, permits, fair, value }) =>
+      (holds?.size ?? 0) + (permits?.size ?? 0) > 0 || fair !== undefined || value?.kind === 'count',
+  )
+}
+
+function stateOf(rows: ReadonlyMap<RowId, Row>, id: RowId): KeyState {
+  const row = rows.get(id)
+  return row === undefined ? FREE : decode(row)
+}
+
+/** The model expects the reservation in the object's state. Here it has a row of its own, which grants only read. */
+function withReservation(
+  states: ReadonlyMap<string, KeyState>,
+  key: RowKey,
+  { nowMs, rows }: Look,
+): KeyState {
+  const state = states.get(key.name) ?? FREE
+  if (key.isReservation) return state
+  const { reservation } = at(stateOf(rows, reservationOf(key.id)), nowMs)
+  return reservation === undefined ? state : { ...state, reservation }
+}
+
+/** A cheap test: states are immutable, so identical parts are unchanged. */
+function mayDiffer({ before, after }: Change): boolean {
+  if (before === after) return false
+  const parts = Object.keys({ ...before, ...after }) as (keyof KeyState)[]
+  return parts.some((part) => before[part] !== after[part])
+}
+
+function needsWrite({ before, after }: Pick<RowOutcome, 'before' | 'after'>, forced: boolean): boolean {
+  if (before.value?.kind === 'foreign') return false
+  if (forced) return true
+  const [old, next] = [encode(before), encode(after)]
+  return old.text !== next.text || old.untilMs !== next.untilMs
+}
+
+function checkEntries({ before, after }: Change): void {
+  const entries = entriesOf(after)
+  if (entries <= MAX_ENTRIES || entries <= entriesOf(before)) return
+  throw new EngineError(
+    `On a database, one name can have at most ${String(MAX_ENTRIES)} readers, permits in use or fair waiters. Spread them over several names`,
+    { kind: 'refused', outcome: 'not-applied' },
+  )
+}
+
+function entriesOf({ value, permits, fair }: KeyState): number {
+  const readers = value?.kind === 'read-write' ? value.counts.size : 0
+  return readers + (permits?.size ?? 0) + (fair?.owners.length ?? 0)
+}

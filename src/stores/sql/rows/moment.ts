@@ -1,0 +1,75 @@
+import type { States } from '../../../engine/model-handlers/states.js'
+import type { Topic } from '../../../engine/engine.js'
+import { at, FREE, type KeyState, type Step, type Wake } from '../../../engine/model/state.js'
+import type { Message } from '../dialects/dialect.js'
+import { channelOf } from '../dialects/names.js'
+
+/** What an operation leaves of one name. */
+export interface Change {
+  readonly name: string
+  readonly before: KeyState
+  readonly after: KeyState
+  readonly news: News | undefined
+}
+
+/** A message to waiters. */
+export interface News {
+  readonly topic: Topic
+  readonly wake: Wake
+}
+
+const ONE: Wake = { hint: 'one' }
+
+/** The states of some names at one time of the database's clock. One operation runs on them, and leaves its changes here. */
+export class Moment implements States {
+  readonly clock: { now(): number; wall(): number }
+  readonly #before: ReadonlyMap<string, KeyState>
+  readonly #after = new Map<string, KeyState>()
+  readonly #news = new Map<string, News>()
+  readonly #nowMs: number
+  readonly #alive: boolean
+
+  constructor(nowMs: number, states: ReadonlyMap<string, KeyState>, alive = true) {
+    this.#alive = alive
+    this.#nowMs = nowMs
+    this.#before = states
+    this.clock = { now: () => nowMs, wall: () => nowMs }
+  }
+
+  read(name: string): KeyState {
+    return at(this.#after.get(name) ?? this.#before.get(name) ?? FREE, this.#nowMs)
+  }
+
+  apply<Reply>(topic: Topic, step: (state: KeyState, nowMs: number) => Step<Reply>): Reply {
+    const { state, reply, wake } = step(this.read(topic.name), this.#nowMs)
+    this.#after.set(topic.name, state)
+    if (wake !== false) this.#news.set(topic.name, { topic, wake: wake === true ? ONE : wake })
+    return reply
+  }
+
+  /** The database does not know who listens, so a waiter counts as listening while its process is alive. */
+  audience(): number {
+    return this.#alive ? 1 : 0
+  }
+
+  /** What has become of each name. */
+  get changes(): readonly Change[] {
+    return [...this.#after].map(([name, after]) => ({
+      name,
+      before: at(this.#before.get(name) ?? FREE, this.#nowMs),
+      after,
+      news: this.#news.get(name),
+    }))
+  }
+}
+
+/** The notifications for some news, without duplicates. */
+export function messagesOf(news: readonly News[]): readonly Message[] {
+  const messages = new Map<string, Message>()
+  for (const { topic, wake } of news) {
+    const channel = channelOf(wake.owner === undefined ? topic : { ...topic, owner: wake.owner })
+    const payload = wake.hint === 'all' ? '1' : '0'
+    messages.set(channel + payload, { channel, payload })
+  }
+  return [...messages.values()]
+}

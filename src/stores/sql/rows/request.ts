@@ -1,0 +1,125 @@
+import { objectHandlers, type ObjectOperation } from '../../../engine/model-handlers/handlers.js'
+import type { States } from '../../../engine/model-handlers/states.js'
+import type { RowId } from '../dialects/dialect.js'
+import { reservationOf, rowOf } from '../dialects/names.js'
+import type { SendTracker } from './send-tracker.js'
+
+/** A row that an operation works on. */
+export interface RowKey {
+  readonly name: string
+  readonly id: RowId
+  /** The row holds the reservation of the name instead of the object itself. */
+  readonly isReservation: boolean
+}
+
+/** Runs when the operation's turn comes. Resolves to whether the process of the waiter that it asks about is alive. */
+export type Prepare = () => Promise<boolean>
+
+type Handler = (operation: ObjectOperation, states: States) => object
+
+/** The handlers without their types, whose product is too large for the compiler. */
+const HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
+
+/** Operations that only report a state. Of the reservation, which is advisory, nothing has to be durable. */
+const UNCONFIRMED = /\.inspect$|^(fenced\.token|permits\.(count|rest)|fair\.skip|reservation\.set)$/
+/** Replies that grant nothing and confirm no change. */
+const REFUSALS: ReadonlySet<unknown> = new Set([
+  ...['busy', 'queued', 'reserved', 'lost', 'dead', 'gone', 'taken', 'none'],
+  ...['foreign', 'badToken', 'uninitialised'],
+])
+
+/** One operation on its way to its rows. A renewal of several holds is one request for each. */
+export class Request {
+  readonly operation: ObjectOperation
+  readonly rows: readonly RowKey[]
+  readonly tracker: SendTracker
+  readonly reply: Promise<unknown>
+  #prepare: Prepare | undefined
+  #alive = true
+  #settled = false
+  #resolve: (reply: unknown) => void = () => undefined
+  #reject: (error: unknown) => void = () => undefined
+
+  constructor(operation: ObjectOperation, tracker: SendTracker, prepare?: Prepare) {
+    this.operation = operation
+    this.rows = rowsOf(operation)
+    this.tracker = tracker
+    this.#prepare = prepare
+    this.reply = new Promise((resolve, reject) => {
+      this.#resolve = resolve
+      this.#reject = reject
+    })
+  }
+
+  get settled(): boolean {
+    return this.#settled
+  }
+
+  get isRenewal(): boolean {
+    return 'holds' in this.operation
+  }
+
+  /** The result of {@link Prepare}. */
+  get alive(): boolean {
+    return this.#alive
+  }
+
+  get needsPreparation(): boolean {
+    return this.#prepare !== undefined
+  }
+
+  /** Runs the preparation, once. Its failure rejects the request. */
+  async prepare(): Promise<void> {
+    const prepare = this.#prepare
+    this.#prepare = undefined
+    try {
+      if (prepare !== undefined) this.#alive = await prepare()
+    } catch (error) {
+      this.reject(error)
+    }
+  }
+
+  /** Runs the operation's model and returns its reply. */
+  run(states: States): object {
+    return (HANDLERS[this.operation.op] as Handler)(this.operation, states)
+  }
+
+  /**
+   * Whether a reply may be given only after a write, even if the state is unchanged. The state may come from an earlier
+   * attempt that committed on the primary but never reached the standby. A new write waits for the standby.
+   */
+  mustWrite(reply: object): boolean {
+    const { op } = this.operation
+    if (UNCONFIRMED.test(op)) return false
+    const outcomes: unknown[] =
+      'results' in reply && Array.isArray(reply.results)
+        ? reply.results
+        : ['outcome' in reply && reply.outcome]
+    // A first release changes the state anyway. The caller takes a repeated one that finds nothing for a success.
+    if (op.endsWith('.release')) return this.tracker.isRepeat && !outcomes.includes('taken')
+    return !outcomes.every((outcome) => REFUSALS.has(outcome))
+  }
+
+  resolve(reply: unknown): void {
+    this.#settled = true
+    this.#resolve(reply)
+  }
+
+  reject(error: unknown): void {
+    this.#settled = true
+    this.#reject(error)
+  }
+}
+
+function rowsOf(operation: ObjectOperation): readonly RowKey[] {
+  if ('holds' in operation) return operation.holds.map(({ name }) => keyOf(name))
+  if ('names' in operation) return Array.from(new Set(operation.names), keyOf)
+  const { name, op } = operation
+  return [
+    op === 'reservation.set' ? { name, id: reservationOf(rowOf(name)), isReservation: true } : keyOf(name),
+  ]
+}
+
+function keyOf(name: string): RowKey {
+  return { name, id: rowOf(name), isReservation: false }
+}

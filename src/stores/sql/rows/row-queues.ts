@@ -1,0 +1,130 @@
+import type { Clock, Timer } from '../../../util/clock.js'
+import { givenUp } from '../../../engine/engine.js'
+import type { RowId } from '../dialects/dialect.js'
+import { Contention } from './contention.js'
+import type { Request, RowKey } from './request.js'
+
+/** The models take time in proportion to a row's size, so this bounds how long one group blocks the event loop. */
+const MAX_GROUP = 1_000
+
+/** Requests for the same rows, which are decided on one read and applied in one write. */
+export class Group {
+  readonly rows: readonly RowKey[]
+  #requests: Request[]
+  #contention: Contention | undefined
+
+  constructor(rows: readonly RowKey[], requests: Request[]) {
+    this.rows = rows
+    this.#requests = requests
+  }
+
+  get size(): number {
+    return this.#requests.length
+  }
+
+  get contention(): Contention {
+    return (this.#contention ??= new Contention())
+  }
+
+  /** Whether a write of the group has failed. */
+  get isRetry(): boolean {
+    return this.#contention !== undefined && this.#contention.conflicts > 0
+  }
+
+  add(request: Request): void {
+    this.#requests.push(request)
+  }
+
+  /** Puts the requests of an earlier group in front, and continues its retries. */
+  resume(earlier: Group): void {
+    this.#requests = [...earlier.#requests, ...this.#requests]
+    this.#contention = earlier.#contention
+  }
+
+  /** Rejects the requests that were abandoned, and returns those that still need a reply. */
+  pending(): readonly Request[] {
+    for (const request of this.#requests)
+      if (request.tracker.abandoned && !request.settled) request.reject(givenUp())
+    this.#requests = this.#requests.filter(({ settled }) => !settled)
+    return this.#requests
+  }
+}
+
+/** Serves a group. Resolves to a pause if its rows are locked and requests remain. Never rejects. */
+export type Serve = (group: Group) => Promise<number | undefined>
+
+/**
+ * A FIFO queue for each row. Only one group works on a row at a time, because statements on different connections would
+ * overtake each other. Requests that arrive meanwhile form the next group. A request for several rows is its own group.
+ *
+ * A group whose row is locked leaves the queue while it pauses, so that nothing that shares a row with it is held up.
+ */
+export class RowQueues {
+  readonly #clock: Clock
+  readonly #serve: Serve
+  readonly #queues = new Map<RowId, Group[]>()
+  readonly #running = new Set<Group>()
+  /** Paused groups of one row. The row's next group takes over their requests, which keeps the order. */
+  readonly #paused = new Map<RowId, { readonly group: Group; readonly timer: Timer }>()
+
+  constructor(clock: Clock, serve: Serve) {
+    this.#clock = clock
+    this.#serve = serve
+  }
+
+  add(request: Request): void {
+    const id = onlyRowOf(request)
+    const last = id === undefined ? undefined : this.#queues.get(id)?.at(-1)
+    if (last?.rows.length === 1 && last.size < MAX_GROUP && !this.#running.has(last)) last.add(request)
+    else this.#enqueue(new Group(request.rows, [request]))
+  }
+
+  #enqueue(group: Group): void {
+    for (const { id } of group.rows) {
+      const queue = this.#queues.get(id)
+      if (queue === undefined) this.#queues.set(id, [group])
+      else queue.push(group)
+    }
+    this.#startIfFirst(group)
+  }
+
+  #startIfFirst(group: Group): void {
+    if (this.#running.has(group) || group.rows.some(({ id }) => this.#queues.get(id)?.[0] !== group)) return
+    this.#running.add(group)
+    const id = onlyRowOf(group)
+    const paused = id === undefined ? undefined : this.#paused.get(id)
+    if (id !== undefined && paused !== undefined) {
+      paused.timer.cancel()
+      this.#paused.delete(id)
+      group.resume(paused.group)
+    }
+    void this.#serve(group).then((pauseMs) => {
+      if (pauseMs !== undefined) this.#pause(group, pauseMs)
+      this.#leave(group)
+    })
+  }
+
+  #leave(group: Group): void {
+    this.#running.delete(group)
+    for (const { id } of group.rows) {
+      const queue = this.#queues.get(id)
+      queue?.shift()
+      const next = queue?.[0]
+      if (next === undefined) this.#queues.delete(id)
+      else this.#startIfFirst(next)
+    }
+  }
+
+  #pause(group: Group, pauseMs: number): void {
+    const id = onlyRowOf(group)
+    const retry = (): void => {
+      this.#enqueue(id === undefined ? group : new Group(group.rows, []))
+    }
+    const timer = this.#clock.setTimer(retry, pauseMs, false)
+    if (id !== undefined) this.#paused.set(id, { group, timer })
+  }
+}
+
+function onlyRowOf({ rows }: { readonly rows: readonly RowKey[] }): RowId | undefined {
+  return rows.length === 1 ? rows[0]?.id : undefined
+}

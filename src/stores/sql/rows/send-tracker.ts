@@ -1,0 +1,99 @@
+import type { Clock } from '../../../util/clock.js'
+import { countSendings, noteSendTimes, type Delivery } from '../../../engine/delivery.js'
+
+/**
+ * Keeps the delivery of one operation truthful while its statements are shared and retried. The operation counts as
+ * sent while a write of it is in flight or may have taken effect.
+ */
+export class SendTracker {
+  /** An earlier attempt with this delivery may have taken effect. */
+  readonly isRepeat: boolean
+  /** The operation renews holds, and goes before others that wait for a connection. */
+  readonly urgent: boolean
+  /** The operation renews several holds, which share one reply. */
+  readonly isBatch: boolean
+  readonly startedMs: number
+  readonly #delivery: Delivery
+  readonly #clock: Clock
+  #timed = false
+  #writes = 0
+
+  /** `holds` is the number of holds if the operation is a renewal. */
+  constructor(delivery: Delivery, clock: Clock, holds = 0) {
+    this.#delivery = delivery
+    this.#clock = clock
+    this.isRepeat = delivery.sends > 0
+    this.urgent = holds > 0
+    this.isBatch = holds > 1
+    this.startedMs = clock.now()
+  }
+
+  get abandoned(): boolean {
+    return this.#delivery.abandoned
+  }
+
+  /** Whether a write of this attempt is in flight or may have taken effect. */
+  get hasWritten(): boolean {
+    return this.#writes > 0
+  }
+
+  /**
+   * A statement that reads the database's clock is being sent. Leases end relative to that reading, so the holder's
+   * deadline counts from here. The holds of a batch may be decided by different statements, so it keeps the earliest.
+   */
+  readsClock(): void {
+    const nowMs = this.#clock.now()
+    const keep = this.isRepeat || (this.isBatch && this.#timed)
+    noteSendTimes(this.#delivery, keep ? this.#delivery.firstSentAtMs : nowMs, nowMs)
+    this.#timed = true
+  }
+
+  /** A write is being sent. */
+  writes(): void {
+    if (this.#writes++ === 0) countSendings(this.#delivery, 1)
+  }
+
+  /** A write that was sent has certainly had no effect. */
+  wroteNothing(): void {
+    if (--this.#writes === 0) countSendings(this.#delivery, -1)
+  }
+}
+
+/** What a statement does: read the rows and the clock, write what was decided from such a read, or both at once. */
+export type StatementRole = 'read' | 'write' | 'both'
+
+/** The operations for which one row is put into one statement. */
+export class Senders {
+  readonly #trackers: readonly SendTracker[]
+  readonly #role: StatementRole
+  #counted = false
+
+  constructor(requests: readonly { readonly tracker: SendTracker }[], role: StatementRole) {
+    this.#trackers = requests.map(({ tracker }) => tracker)
+    this.#role = role
+  }
+
+  get urgent(): boolean {
+    return this.#trackers.some(({ urgent }) => urgent)
+  }
+
+  /** Whether the row must be left out. A write must not carry the change of any abandoned operation. */
+  get abandoned(): boolean {
+    if (this.#role === 'read') return this.#trackers.every(({ abandoned }) => abandoned)
+    return this.#trackers.some(({ abandoned }) => abandoned)
+  }
+
+  /** Called right before the statement is sent. */
+  sending(): void {
+    if (this.#role !== 'write') for (const tracker of this.#trackers) tracker.readsClock()
+    if (this.#role === 'read' || this.#counted) return
+    this.#counted = true
+    for (const tracker of this.#trackers) tracker.writes()
+  }
+
+  /** Called when the statement has certainly not written the row. */
+  wroteNothing(): void {
+    if (this.#counted) for (const tracker of this.#trackers) tracker.wroteNothing()
+    this.#counted = false
+  }
+}

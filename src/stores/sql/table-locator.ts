@@ -1,0 +1,163 @@
+import { warn } from '../../diagnostics.js'
+import { formatTableName, type TableName } from '../../options/database-options.js'
+import { EngineError } from '../../engine/engine.js'
+import { unlessQuicker } from './connections/conflict.js'
+import type { Connections } from './connections/connections.js'
+import { codeOf, unapplied } from './connections/errors.js'
+import type { SqlDriver } from './connections/port.js'
+import type { Dialect, Query } from './dialects/dialect.js'
+import {
+  locateOnMysql,
+  locateOnPostgres,
+  POSTGRES_DATABASE,
+  TEMPORARY_SCHEMA,
+  type Resolution,
+} from './dialects/locate.js'
+import { mysqlDialect } from './dialects/mysql.js'
+import { postgresDialect } from './dialects/postgres.js'
+
+/** The lock table, with the statements that name it. */
+export interface TableLocation {
+  readonly table: TableName
+  readonly dialect: Dialect
+  /** PostgreSQL: the database that has the table. On MySQL and MariaDB, the schema is the database. */
+  readonly database?: string | undefined
+  /** Whether the catalog lists the table. Only checked on PostgreSQL, for a name without a schema. */
+  readonly listed: boolean
+  /** Tables of the same name in other schemas. Empty if the option `table` names a schema. */
+  readonly namesakes: readonly string[]
+  /** Pool hooks that could have selected another schema. Empty if the option `table` names a schema. */
+  readonly skippedHooks: readonly string[]
+}
+
+/** What the locator uses of a driver. */
+export type LocatorDriver = Pick<SqlDriver, 'dialect' | 'skippedHooks'>
+
+const KINDS = {
+  postgres: { quote: '"', dialectFor: postgresDialect, locate: locateOnPostgres },
+  mysql: { quote: '`', dialectFor: mysqlDialect, locate: locateOnMysql },
+}
+const INSUFFICIENT_PRIVILEGE = '42501'
+const MAX_LISTED = 3
+
+/**
+ * Finds the schema of the lock table and keeps it, so that neither a pooler's nor a transaction's search path can move
+ * the locks. The table is the one that the server would choose for the unqualified name.
+ */
+export class TableLocator {
+  readonly #connections: Connections
+  readonly #driver: LocatorDriver
+  readonly #configured: TableName
+  readonly #warned = new Set<string>()
+  #location: TableLocation | undefined
+  #resolving: Promise<TableLocation> | undefined
+
+  constructor(connections: Connections, driver: LocatorDriver, table: TableName) {
+    this.#connections = connections
+    this.#driver = driver
+    this.#configured = table
+    if (table.schema !== undefined && driver.dialect === 'mysql') this.#location = this.#locationOf(table)
+  }
+
+  /** The result of the last {@link resolve}. On MySQL and MariaDB, a qualified name is known from the start. */
+  get location(): TableLocation | undefined {
+    return this.#location
+  }
+
+  /** Locates the table for all further statements, and warns if other programs may use another one. @throws EngineError */
+  resolve(): Promise<TableLocation> {
+    this.#resolving ??= this.inspect()
+      .then((location) => {
+        this.#location = location
+        this.#warnAbout(location)
+        return location
+      })
+      .finally(() => {
+        this.#resolving = undefined
+      })
+    return this.#resolving
+  }
+
+  /** Locates the table without side effects. A schema that is in use is kept while it has the table. @throws EngineError */
+  async inspect(): Promise<TableLocation> {
+    if (this.#configured.schema !== undefined) return this.#location ?? this.#qualified()
+    const { name } = this.#configured
+    const {
+      schema: first,
+      candidates,
+      database,
+    } = await this.#query(KINDS[this.#driver.dialect].locate(name))
+    const schema = candidates.find((candidate) => candidate === this.#location?.table.schema) ?? first
+    const others = candidates.filter((candidate) => candidate !== schema)
+    return {
+      ...this.#locationOf({ schema, name }),
+      database,
+      listed: others.length < candidates.length,
+      namesakes: others.map((other) => formatTableName({ schema: other, name })),
+      skippedHooks: this.#driver.skippedHooks?.() ?? [],
+    }
+  }
+
+  async #qualified(): Promise<TableLocation> {
+    const { database } = await this.#query(POSTGRES_DATABASE)
+    return { ...this.#locationOf(this.#configured), database }
+  }
+
+  async #query({ text, values, read }: Query<Resolution>): Promise<Resolution> {
+    for (;;) {
+      const attempt = { sent: false }
+      try {
+        return read(await this.#connections.run({ text, values, onSend: () => (attempt.sent = true) }))
+      } catch (error) {
+        // Some shared servers hide their catalogs. Locks still work there, by the unqualified name.
+        if (attempt.sent && codeOf(error) === INSUFFICIENT_PRIVILEGE)
+          return { schema: undefined, candidates: [] }
+        if (error instanceof EngineError) throw unapplied(error)
+        unlessQuicker(error)
+      }
+    }
+  }
+
+  #locationOf(table: TableName): TableLocation {
+    const { quote, dialectFor } = KINDS[this.#driver.dialect]
+    const parts = table.schema === undefined ? [table.name] : [table.schema, table.name]
+    const quoted = parts.map((part) => quote + part.replaceAll(quote, quote + quote) + quote)
+    return { table, dialect: dialectFor(quoted.join('.')), listed: false, namesakes: [], skippedHooks: [] }
+  }
+
+  #warnAbout({ table, namesakes, skippedHooks }: TableLocation): void {
+    const own = formatTableName(table)
+    if (table.schema === TEMPORARY_SCHEMA && this.#driver.dialect === 'postgres')
+      this.#warnOnce(
+        'HOLDFAST_AMBIGUOUS_TABLE',
+        `search_path begins with pg_temp, so each connection gets its own temporary lock table, and no lock excludes anybody. Name a schema: table: 'public.${table.name}'.`,
+      )
+    if (table.schema === undefined && this.#driver.dialect === 'postgres')
+      this.#warnOnce(
+        'HOLDFAST_AMBIGUOUS_TABLE',
+        `The schema of the lock table ${own} cannot be determined, so each statement follows search_path. Name the schema, as in table: 'public.${table.name}'.`,
+      )
+    else if (namesakes.length > 0) this.#warnOnce('HOLDFAST_AMBIGUOUS_TABLE', ambiguous(own, namesakes))
+    if (skippedHooks.length > 0)
+      this.#warnOnce(
+        'HOLDFAST_POOL_HOOK',
+        `Holdfast opens its own connections and does not run the pool's hooks (${skippedHooks.join(', ')}), so it uses the lock table ${own} even if a hook selects another schema or database. ` +
+          `To keep this table, set table: '${own}'; to use another one, name it with its schema.`,
+      )
+  }
+
+  #warnOnce(code: string, message: string): void {
+    if (!this.#warned.has(code)) warn(code, message)
+    this.#warned.add(code)
+  }
+}
+
+function ambiguous(own: string, namesakes: readonly string[]): string {
+  const more = namesakes.length - MAX_LISTED
+  const listed = namesakes.slice(0, MAX_LISTED).join(', ') + (more > 0 ? ` and ${String(more)} more` : '')
+  return (
+    `This program uses the lock table ${own}, but the database also has ${listed}. Programs with different tables do not exclude each other. ` +
+    `To share one table, stop the programs that must move, grant them access, and give all the same qualified name, such as table: '${namesakes[0] ?? own}'. ` +
+    `To keep the tables apart, set table: '${own}' here.`
+  )
+}

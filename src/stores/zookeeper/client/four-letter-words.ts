@@ -1,0 +1,56 @@
+/** ZooKeeper's four-letter commands, which need no session and work without a quorum. */
+import type { ConnectionOptions } from 'node:tls'
+import { within } from '../../../util/within.js'
+import { dial, isReset, type Endpoint } from './endpoints.js'
+
+/** Far more than `srvr` and `conf` return. */
+const LONGEST_REPLY = 64 * 2 ** 10
+
+/** Where to send a command, and how long to wait for the reply. */
+export interface Probe {
+  readonly endpoint: Endpoint
+  /** Undefined without TLS. */
+  readonly tls: ConnectionOptions | undefined
+  readonly limitMs: number
+}
+
+/** What `srvr` shows. `rejecting`: the server closed the connection without a reply. */
+export interface ServerStatus {
+  readonly state: 'serving' | 'no-quorum' | 'read-only' | 'rejecting'
+  readonly version: string | undefined
+}
+
+/** Reads a server's status. Rejects if the server is unreachable or is not ZooKeeper. */
+export async function readStatus(probe: Probe): Promise<ServerStatus> {
+  const reply = await sendCommand('srvr', probe)
+  return { state: stateOf(reply), version: /^Zookeeper version: ([\d.]+)/m.exec(reply)?.[1] }
+}
+
+function stateOf(reply: string): ServerStatus['state'] {
+  if (reply === '') return 'rejecting'
+  if (reply.includes('not currently serving requests')) return 'no-quorum'
+  if (/^Mode: read-only/m.test(reply)) return 'read-only'
+  if (/^Mode: |not in the whitelist/m.test(reply)) return 'serving'
+  throw new Error('the reply is not from ZooKeeper')
+}
+
+/** Sends a command, and returns the reply. It is empty if the server closes the connection without one. */
+export async function sendCommand(command: string, { endpoint, tls, limitMs }: Probe): Promise<string> {
+  const socket = dial(endpoint, tls).setEncoding('utf8')
+  const reply = new Promise<string>((resolve, reject) => {
+    let text = ''
+    socket.once(tls === undefined ? 'connect' : 'secureConnect', () => socket.write(command))
+    socket.on('data', (piece: string) => {
+      text += piece
+      if (text.length > LONGEST_REPLY) reject(new Error('the reply is too long to be from ZooKeeper'))
+    })
+    // Some servers reset the connection right after their reply.
+    socket.on('error', (error: Error) => (text === '' && !isReset(error) ? reject(error) : resolve(text)))
+    socket.once('close', () => resolve(text))
+  })
+  try {
+    return await within(limitMs, reply, true)
+  } finally {
+    socket.destroy()
+  }
+}

@@ -1,0 +1,78 @@
+import type { Clock } from '../../../util/clock.js'
+import { warn } from '../../../diagnostics.js'
+import { aboutName } from '../../../identity.js'
+import type { Claim } from './claim.js'
+
+const CODE = 'HOLDFAST_MIN_HOLD'
+
+/** The instances with pending claims. They share one `exit` listener, so that many of them do not trip Node's leak warning. */
+const active = new Set<MinHolds>()
+
+/** `process.emitWarning` waits for the next tick, which never comes during `exit`. */
+function warnNow(code: string, message: string, lock?: string): void {
+  process.emit(
+    'warning',
+    Object.assign(new Error(aboutName(message, lock)), { name: 'HoldfastWarning', code }),
+  )
+}
+
+function onExit(): void {
+  for (const minHolds of [...active]) minHolds.warnOfExit(warnNow)
+}
+
+/**
+ * Tracks released locks that stay taken for the rest of their `minHold`, and warns when that time may not be kept. The
+ * store knows no expiry: only this process can delete the node on time, and the node cannot outlive the session.
+ */
+export class MinHolds {
+  readonly #clock: Clock
+  readonly #pending = new Set<Claim>()
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  add(claim: Claim): void {
+    if (active.size === 0) process.on('exit', onExit)
+    active.add(this)
+    this.#pending.add(claim)
+  }
+
+  delete(claim: Claim): void {
+    if (this.#pending.delete(claim) && this.#pending.size === 0) this.#clear()
+  }
+
+  /** Warns that the process is exiting, or probably about to. */
+  warnOfExit(emit: typeof warn = warn): void {
+    this.#warn(
+      emit,
+      'If the process exits before that, the lock ends with its ZooKeeper session instead, which may be earlier or later. ' +
+        'Keep the process running until minHold is over',
+    )
+  }
+
+  /** Warns that the session has ended. */
+  warnOfLoss(): void {
+    this.#warn(warn, 'The ZooKeeper session has ended, so the lock is free already')
+  }
+
+  /** Emits one warning for all pending claims, and none for them later. */
+  #warn(emit: typeof warn, consequence: string): void {
+    const nowMs = this.#clock.now()
+    const [first, ...others] = [...this.#pending].filter(({ untilMs }) => untilMs > nowMs)
+    this.#clear()
+    if (first === undefined) return
+    const more = others.length === 0 ? '' : ` (and ${String(others.length)} more)`
+    const remainingMs = String(Math.ceil(first.untilMs - nowMs))
+    emit(
+      CODE,
+      `Lock '${first.name}'${more} has ${remainingMs} ms of its minHold left. ${consequence}`,
+      first.name,
+    )
+  }
+
+  #clear(): void {
+    this.#pending.clear()
+    if (active.delete(this) && active.size === 0) process.off('exit', onExit)
+  }
+}

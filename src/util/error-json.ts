@@ -1,0 +1,148 @@
+/** Converts errors to plain data for logs, without cycles, BigInt or the internals of a client. */
+import { EventEmitter } from 'node:events'
+import { isError } from './is-error.js'
+import { withoutSecrets } from './without-secrets.js'
+
+/** Bounds the output for a long cause chain or a large callback result. */
+const MAX_DEPTH = 16
+const MAX_VALUES = 10_000
+
+/**
+ * The fields that are copied from another library's error. Clients also attach sockets, connection options and
+ * command arguments, which may contain a password, so this is an allowlist.
+ */
+const CAUSE_FIELDS = [
+  'code',
+  'errno',
+  'syscall',
+  'address',
+  'port',
+  'sqlState',
+  'severity',
+  'kind',
+  'outcome',
+]
+
+/** Whether a value is a `HoldfastError` of any copy of the package. Process warnings have no `lock`. */
+export function isFromHoldfast(value: unknown): value is Error & { readonly code: string } {
+  if (!isError(value) || !('lock' in value) || !('code' in value)) return false
+  return typeof value.code === 'string' && value.code.startsWith('HOLDFAST_')
+}
+
+/** Returns an error's name, code, message, own fields and causes. */
+export function errorToJson(error: Error): unknown {
+  return new JsonCopy().ofOwnError(error)
+}
+
+/** Returns a copy of any value that `JSON.stringify` accepts. Errors in it keep their message and causes. */
+export function toJsonValue(value: unknown): unknown {
+  return new JsonCopy().of(value)
+}
+
+/** One conversion, with the state that detects cycles and limits the size. */
+class JsonCopy {
+  readonly #ancestors = new Set<object>()
+  #values = 0
+
+  ofOwnError(error: Error): unknown {
+    return this.#inside(error, () => this.#error(error, Object.keys(error)))
+  }
+
+  of(value: unknown): unknown {
+    this.#values += 1
+    if (typeof value === 'bigint' || typeof value === 'symbol') return value.toString()
+    if (typeof value === 'function') return undefined
+    if (typeof value !== 'object' || value === null) return value
+    return this.#inside(value, () => this.#object(value))
+  }
+
+  #inside(value: object, copy: () => unknown): unknown {
+    if (this.#ancestors.has(value)) return '[Circular]'
+    if (this.#ancestors.size >= MAX_DEPTH || this.#values > MAX_VALUES) return '[Truncated]'
+    this.#ancestors.add(value)
+    try {
+      return copy()
+    } catch {
+      // A getter or proxy threw. Logging an error must not raise another one.
+      return '[Unreadable]'
+    } finally {
+      this.#ancestors.delete(value)
+    }
+  }
+
+  #object(value: object): unknown {
+    if (isFromHoldfast(value)) return this.#error(value, Object.keys(value))
+    if (isError(value)) return this.#foreignError(value)
+    if (Array.isArray(value)) return value.map((item) => this.of(item))
+    // What remains is the user's data, such as a callback's result. Its `toJSON` may be there to omit secrets.
+    const json: unknown = hasToJson(value) ? value.toJSON() : value
+    if (json !== value) return this.of(json)
+    // Sockets and most clients are event emitters.
+    return value instanceof EventEmitter ? placeholderFor(value) : this.#fields(value, Object.keys(value))
+  }
+
+  #error(error: object, fields: readonly string[]): object {
+    const { name, code, message, stack, cause, errors } = error as Readonly<Record<string, unknown>>
+    const others = fields.filter((field) => !['message', 'cause', 'errors', 'stack'].includes(field))
+    const json = {
+      name: this.of(name),
+      code: this.of(code),
+      message: typeof message === 'string' ? redact(message) : undefined,
+      ...this.#fields(error, others),
+      ...(errors === undefined ? {} : { errors: this.#cause(errors) }),
+      ...(cause === undefined ? {} : { cause: this.#cause(cause) }),
+    }
+    return typeof stack === 'string' ? withStack(json, redact(stack)) : json
+  }
+
+  #foreignError(error: object): object {
+    const isScalar = (field: string): boolean =>
+      ['string', 'number'].includes(typeof Reflect.get(error, field))
+    return this.#error(error, CAUSE_FIELDS.filter(isScalar))
+  }
+
+  /** A cause that is not an error gets the same allowlist: it may be a client's options. */
+  #cause(cause: unknown): unknown {
+    if (typeof cause === 'string') return redact(cause)
+    if (Array.isArray(cause)) return this.#inside(cause, () => cause.map((item) => this.#cause(item)))
+    if (typeof cause !== 'object' || cause === null || isError(cause)) return this.of(cause)
+    this.#values += 1
+    return this.#inside(cause, () => (isPlain(cause) ? this.#foreignError(cause) : placeholderFor(cause)))
+  }
+
+  #fields(value: object, fields: readonly string[]): object {
+    return Object.fromEntries(fields.map((field) => [field, this.of(Reflect.get(value, field))]))
+  }
+}
+
+/**
+ * Error reporters such as Sentry and Vitest read `toJSON()` in place of the error, and need the stack. It is not
+ * enumerable, as on any error, so serialisers that write HTTP responses omit it.
+ */
+function withStack(json: object, stack: string): object {
+  Object.setPrototypeOf(json, Error.prototype)
+  return Object.defineProperty(json, 'stack', { value: stack, configurable: true, writable: true })
+}
+
+function hasToJson(value: object): value is { toJSON(): unknown } {
+  return 'toJSON' in value && typeof value.toJSON === 'function'
+}
+
+function placeholderFor(instance: object): string {
+  return `[${instance.constructor.name}]`
+}
+
+/** Compares no prototypes by identity, so that it also works across realms. */
+function isPlain(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value)
+  return prototype === null || Object.getPrototypeOf(prototype) === null
+}
+
+/** Removes passwords in URLs, and the arguments that Redis quotes when it rejects a command such as `HELLO`. */
+function redact(message: string): string {
+  return message
+    .replace(/\S+/g, (word) =>
+      /:\/\/[^/:]*:.*@|password=|:\/\/.*\?.*=/i.test(word) ? withoutSecrets(word) : word,
+    )
+    .replace(/(with args beginning with:).*/g, '$1 …')
+}
