@@ -2,7 +2,7 @@ import { dirname, join, relative, sep } from 'node:path'
 import js from '@eslint/js'
 import { defineConfig, globalIgnores } from 'eslint/config'
 import tseslint from 'typescript-eslint'
-import { mayImport } from './tools/layers.mjs'
+import { mayImport } from './tools/check/layers.mjs'
 
 /** Every exported name needs a doc comment, not only those that the package exports. */
 const documentedExports = {
@@ -29,7 +29,7 @@ function isOverload(node) {
   return node?.declaration?.type === 'TSDeclareFunction'
 }
 
-/** Imports point down the layers only: see tools/layers.mjs and docs/architecture.md. */
+/** Imports point down the layers only: see tools/check/layers.mjs and docs/architecture.md. */
 const layers = {
   meta: {
     type: 'problem',
@@ -164,7 +164,14 @@ export default defineConfig(
   clientLibraries([`${adapters}/ioredis*.ts`], ['ioredis']),
   clientLibraries([`${adapters}/node-redis*.ts`], ['redis', '@redis/client']),
   {
-    files: ['test/**/*.ts', 'bench/**/*.ts', 'demo/**/*.ts', 'examples/**/*.ts', '*.config.ts'],
+    files: [
+      'test/**/*.ts',
+      'safety/**/*.ts',
+      'bench/**/*.ts',
+      'demo/**/*.ts',
+      'examples/**/*.ts',
+      '*.config.ts',
+    ],
     rules: {
       'max-lines': ['error', { max: 600, skipBlankLines: true, skipComments: true }],
       '@typescript-eslint/explicit-function-return-type': 'off',

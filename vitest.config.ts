@@ -1,9 +1,9 @@
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
-import { todaysSources } from './test/releases/todays-sources.js'
+import { todaysSources } from './test/compat/releases/todays-sources.js'
 
-/** Other releases of the clients than those installed here, by the names under which tests import them: see tools/clients.mjs. */
+/** Other releases of the clients than those installed here, by the names under which tests import them: see tools/test/clients.mjs. */
 const clients = JSON.parse(process.env['HOLDFAST_CLIENTS'] ?? '{}') as Record<string, string>
 const sources = {
   alias: {
@@ -13,8 +13,14 @@ const sources = {
   },
 }
 
-/** Each has tests of its own, in a folder of its name: see tools/databases.mjs. */
-const databases = ['postgres', 'mysql', 'mariadb', 'pgbouncer', 'zookeeper']
+/** The projects that need a server other than Redis, with the folder of each. */
+const serverProjects = {
+  postgres: 'test/stores/sql/postgres',
+  mysql: 'test/stores/sql/mysql',
+  mariadb: 'test/stores/sql/mariadb',
+  pgbouncer: 'test/stores/sql/pgbouncer',
+  zookeeper: 'test/stores/zookeeper',
+}
 
 /** In the quick run a file of this name waits for the full one: see CONTRIBUTING.md. */
 const later = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] : []
@@ -52,24 +58,25 @@ export default defineConfig({
           name: 'holdfast',
           include: ['test/**/*.test.ts'],
           exclude: [
-            ...['package', 'cli', 'interop', 'native', 'releases', ...databases].map(
-              (name) => `test/${name}/**`,
-            ),
+            'test/e2e/{package,cli}/**',
+            'test/compat/{redisson,releases}/**',
+            'test/stores/redis/native/**',
+            ...Object.values(serverProjects).map((folder) => `${folder}/**`),
             ...later,
           ],
         },
       },
       // Real ones, where they can be had. The first start of each takes some seconds.
-      ...databases.map((name) => ({
+      ...Object.entries(serverProjects).map(([name, folder]) => ({
         extends: true as const,
-        test: { name, include: [`test/${name}/**/*.test.ts`], testTimeout: 60_000, hookTimeout: 120_000 },
+        test: { name, include: [`${folder}/**/*.test.ts`], testTimeout: 60_000, hookTimeout: 120_000 },
       })),
       // A server that has commands of its own for what scripts do, where one can be had.
       {
         extends: true,
         test: {
           name: 'native',
-          include: ['test/native/**/*.test.ts', 'test/properties/model-and-lua.test.ts'],
+          include: ['test/stores/redis/native/**/*.test.ts', 'test/properties/model-and-lua.test.ts'],
         },
       },
       // Redisson itself, where Java and Maven are there.
@@ -77,7 +84,7 @@ export default defineConfig({
         extends: true,
         test: {
           name: 'interop',
-          include: ['test/interop/**/*.test.ts'],
+          include: ['test/compat/redisson/**/*.test.ts'],
           testTimeout: 60_000,
           maxConcurrency: 8,
         },
@@ -89,8 +96,8 @@ export default defineConfig({
         plugins: [todaysSources()],
         test: {
           name: 'releases',
-          include: ['test/releases/**/*.test.ts'],
-          globalSetup: 'test/package/build.ts',
+          include: ['test/compat/releases/**/*.test.ts'],
+          globalSetup: 'test/e2e/package/build.ts',
           testTimeout: 120_000,
         },
       },
@@ -100,9 +107,9 @@ export default defineConfig({
         resolve: sources,
         test: {
           name: 'cli',
-          include: ['test/cli/**/*.test.ts'],
+          include: ['test/e2e/cli/**/*.test.ts'],
           exclude: later,
-          globalSetup: 'test/package/build.ts',
+          globalSetup: 'test/e2e/package/build.ts',
           testTimeout: 60_000,
         },
       },
@@ -111,9 +118,9 @@ export default defineConfig({
         extends: true,
         test: {
           name: 'package',
-          include: ['test/package/**/*.test.ts'],
+          include: ['test/e2e/package/**/*.test.ts'],
           exclude: later,
-          globalSetup: 'test/package/build.ts',
+          globalSetup: 'test/e2e/package/build.ts',
           testTimeout: 180_000,
         },
       },

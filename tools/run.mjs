@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { ensureDependencies } from './dependencies.mjs'
-import { ensureRedisServer } from './redis-server.mjs'
+import { ensureRedisServer } from './servers/redis-server.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
@@ -10,12 +10,12 @@ const commands = {
   demo: { run: ['demo/main.ts'], needsServer: (args) => !bringsOwnServer(args), withoutServer: demoInMemory },
   bench: { run: ['bench/run.ts'], needsServer: (args) => !asksForHelp(args), needsBuild: true },
   sizing: { run: ['bench/sizing.ts'], needsServer: () => true },
-  safety: { run: ['test/safety/run.ts'], needsServer: (args) => !asksForHelp(args) },
-  examples: { run: ['tools/examples.mjs'], needsServer: () => true },
-  interop: { run: ['tools/test.mjs', '--interop'], needsServer: () => true },
-  matrix: { run: ['tools/test.mjs', '--matrix'], needsServer: () => false },
-  clients: { run: ['tools/clients.mjs'], needsServer: () => true },
-  test: { run: ['tools/test.mjs'], needsServer: () => true, withoutServer: testsWithoutRedis },
+  safety: { run: ['safety/run.ts'], needsServer: (args) => !asksForHelp(args) },
+  examples: { run: ['tools/test/examples.mjs'], needsServer: () => true },
+  interop: { run: ['tools/test/test.mjs', '--interop'], needsServer: () => true },
+  matrix: { run: ['tools/test/test.mjs', '--matrix'], needsServer: () => false },
+  clients: { run: ['tools/test/clients.mjs'], needsServer: () => true },
+  test: { run: ['tools/test/test.mjs'], needsServer: () => true, withoutServer: testsWithoutRedis },
 }
 
 function asksForHelp(args) {
@@ -74,7 +74,11 @@ async function main([name = '', ...args]) {
   if (!ensureDependencies()) return 1
   const more = command.needsServer(args) ? await provideServer(command, args) : []
   if (more === undefined) return 1
-  if (command.needsBuild && !asksForHelp(args) && (await start(['tools/build.mjs', '--if-stale'])) !== 0)
+  if (
+    command.needsBuild &&
+    !asksForHelp(args) &&
+    (await start(['tools/build/build.mjs', '--if-stale'])) !== 0
+  )
     return 1
   return start([...command.run, ...args, ...more])
 }

@@ -4,7 +4,7 @@ import pg from 'pg'
 import { startMariadb } from '../../test/support/databases/mysql.js'
 import { startPostgres } from '../../test/support/databases/postgres.js'
 import type { DatabaseServer } from '../../test/support/databases/server.js'
-import { ensureDatabase } from '../../tools/databases.mjs'
+import { ensureDatabase } from '../../tools/servers/databases.mjs'
 import { onDatabases, type Contender } from '../contenders/index.mjs'
 import {
   type Bench,

@@ -1,6 +1,6 @@
 /** Locks on ZooKeeper: what they ask of the server, how one goes from process to process beside Curator's, and how many wake up. */
 import { startZookeeper } from '../../test/support/zookeeper/server.js'
-import { ensureZookeeper } from '../../tools/zookeeper.mjs'
+import { ensureZookeeper } from '../../tools/servers/zookeeper.mjs'
 import { onZooKeeper, type Contender } from '../contenders/index.mjs'
 import {
   type Bench,

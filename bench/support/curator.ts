@@ -1,6 +1,6 @@
 /** Apache Curator, whose locks on ZooKeeper have the same nodes. */
 import { Curator } from '../../test/support/zookeeper/curator.js'
-import { ensureCurator } from '../../tools/curator.mjs'
+import { ensureCurator } from '../../tools/servers/curator.mjs'
 import type { Contender } from '../contenders/index.mjs'
 import { JavaProcesses, withoutHaste, type JavaProcess } from './java.js'
 

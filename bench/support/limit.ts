@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { findRedisServer } from '../../tools/redis-server.mjs'
+import { findRedisServer } from '../../tools/servers/redis-server.mjs'
 import { lockAcquire } from '../../src/stores/redis/scripts.js'
 import type { RedisServer } from '../../test/support/server.js'
 

@@ -1,7 +1,7 @@
 /** Redisson itself. */
 import type { RedisServer } from '../../test/support/server.js'
-import { JavaPeer } from '../../test/interop/support/java-peer.js'
-import { ensureRedissonPeer, PeerMissing, REDISSON_VERSIONS } from '../../tools/redisson-peer.mjs'
+import { JavaPeer } from '../../test/compat/redisson/support/java-peer.js'
+import { ensureRedissonPeer, PeerMissing, REDISSON_VERSIONS } from '../../tools/servers/redisson-peer.mjs'
 import type { Contender } from '../contenders/index.mjs'
 import type { Participants } from './contest.js'
 import { JavaProcesses, withoutHaste, type JavaProcess } from './java.js'

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { format, resolveConfig } from 'prettier'
-import { findRedisServer } from '../../tools/redis-server.mjs'
+import { findRedisServer } from '../../tools/servers/redis-server.mjs'
 import type { Case, Findings } from './case.js'
 import { aims, figures, pictures, renewed, type Circumstances, type Result } from './pages.js'
 

@@ -1,7 +1,7 @@
 /** Ownership and release, group B: users with few rights. */
 import { describe, expect, test } from 'vitest'
 import type { Holdfast } from '../../src/index.js'
-import { IOREDIS_6, NODE_REDIS_6, open, type Variant } from '../clients/variants.js'
+import { IOREDIS_6, NODE_REDIS_6, open, type Variant } from '../stores/redis/clients/variants.js'
 import { eventually } from '../support/eventually.js'
 import { documentedRights } from '../support/rights.js'
 import { openScene, type Scene } from './scene.js'

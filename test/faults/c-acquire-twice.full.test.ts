@@ -1,7 +1,7 @@
 /** Acquiring, group C: commands that run twice, or for nobody. */
 import { describe, expect, test } from 'vitest'
 import { UnavailableError } from '../../src/index.js'
-import { NODE_REDIS_5, NODE_REDIS_6, IOREDIS_5, IOREDIS_6, open } from '../clients/variants.js'
+import { NODE_REDIS_5, NODE_REDIS_6, IOREDIS_5, IOREDIS_6, open } from '../stores/redis/clients/variants.js'
 import { eventually } from '../support/eventually.js'
 import type { Reply, Request } from '../support/proxy.js'
 import { openScene, type Scene } from './scene.js'

@@ -1,7 +1,7 @@
 /** Many calls of one turn of the event loop share commands: none may suffer from another, nor from what it shares. */
 import { describe, expect, test } from 'vitest'
 import { UnavailableError, type Holdfast, type Lease } from '../../src/index.js'
-import { IOREDIS_6, NODE_REDIS_6, open } from '../clients/variants.js'
+import { IOREDIS_6, NODE_REDIS_6, open } from '../stores/redis/clients/variants.js'
 import { eventually } from '../support/eventually.js'
 import { openScene, type Scene } from './scene.js'
 import { expected, OTHER } from './support/around.js'

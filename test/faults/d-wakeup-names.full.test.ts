@@ -1,7 +1,7 @@
 /** Wake-up by messages, group D: many names, prefixes, and connections that only take messages. */
 import { describe, expect, test } from 'vitest'
 import { Holdfast } from '../../src/index.js'
-import { IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, open } from '../clients/variants.js'
+import { IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, open } from '../stores/redis/clients/variants.js'
 import { eventually } from '../support/eventually.js'
 import { raw } from '../support/raw.js'
 import { Child } from './child.js'

@@ -9,7 +9,7 @@ import {
   open,
   VALKEY_GLIDE_2,
   type Variant,
-} from '../clients/variants.js'
+} from '../stores/redis/clients/variants.js'
 import { eventually } from '../support/eventually.js'
 import type { Proxy } from '../support/proxy.js'
 import { openScene } from './scene.js'

@@ -9,7 +9,7 @@ import {
   NODE_REDIS_6,
   open,
   VALKEY_GLIDE_2,
-} from '../clients/variants.js'
+} from '../stores/redis/clients/variants.js'
 import { eventually } from '../support/eventually.js'
 import type { Proxy, Request } from '../support/proxy.js'
 import { channelOf, openScene, type Scene } from './scene.js'

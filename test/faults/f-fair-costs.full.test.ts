@@ -1,7 +1,7 @@
 /** What waiting for a fair lock costs: commands that clients send, and who sends them. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import { IOREDIS_6, NODE_REDIS_6, open } from '../clients/variants.js'
+import { IOREDIS_6, NODE_REDIS_6, open } from '../stores/redis/clients/variants.js'
 import { eventually } from '../support/eventually.js'
 import { openScene, type Scene } from './scene.js'
 import { OTHER } from './support/around.js'

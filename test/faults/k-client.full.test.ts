@@ -10,7 +10,7 @@ import {
   NODE_REDIS_6,
   open,
   VALKEY_GLIDE_2,
-} from '../clients/variants.js'
+} from '../stores/redis/clients/variants.js'
 import { eventually } from '../support/eventually.js'
 import { raw } from '../support/raw.js'
 import { openScene } from './scene.js'

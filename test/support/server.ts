@@ -14,8 +14,8 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { findRedisServer, HOW_TO_INSTALL } from '../../tools/redis-server.mjs'
-import { findServer, type ServerName } from '../../tools/servers.mjs'
+import { findRedisServer, HOW_TO_INSTALL } from '../../tools/servers/redis-server.mjs'
+import { findServer, type ServerName } from '../../tools/servers/redis-versions.mjs'
 import { accessArgs, type Access } from './access.js'
 import { Link } from './link.js'
 import { freePort } from './ports.js'
@@ -49,7 +49,7 @@ process.on('exit', () => {
 
 /** Starts a server and resolves when it answers PING. */
 export async function startRedis(options: RedisOptions = {}): Promise<RedisServer> {
-  // The runner sets this also if the installed server is too old, and recognises the message: tools/test-record.mjs.
+  // The runner sets this also if the installed server is too old, and recognises the message: tools/test/test-record.mjs.
   if (process.env['HOLDFAST_MISSING'] === 'redis-server')
     throw new Error(`no redis-server here: ${HOW_TO_INSTALL}`)
   for (let tries = 1; ; tries++) {
@@ -211,7 +211,8 @@ export class RedisServer implements AsyncDisposable {
   #program(): string {
     const name = this.#name
     const found = name === undefined ? findRedisServer() : findServer(name)
-    const tool = name === undefined ? 'tools/redis-server.mjs' : `tools/servers.mjs ${name}`
+    const tool =
+      name === undefined ? 'tools/servers/redis-server.mjs' : `tools/servers/redis-versions.mjs ${name}`
     if (found === undefined) throw new Error(`no ${name ?? 'redis-server'} here: run \`node ${tool}\``)
     return found
   }

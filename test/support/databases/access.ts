@@ -1,5 +1,5 @@
 /** What the servers of tests have in common for those who connect. */
-import { findDatabase } from '../../../tools/databases.mjs'
+import { findDatabase } from '../../../tools/servers/databases.mjs'
 
 /** The user of every server, who may do everything. */
 export const USER = 'holdfast'
@@ -14,6 +14,7 @@ export function urlOf(scheme: string, port: number, database: string): string {
 export function programsOf(kind: string, version: string | undefined): string {
   const name = version === undefined ? kind : `${kind}-${version}`
   const found = findDatabase(name)
-  if (found === undefined) throw new Error(`no ${name} here: run \`node tools/databases.mjs ${name}\``)
+  if (found === undefined)
+    throw new Error(`no ${name} here: run \`node tools/servers/databases.mjs ${name}\``)
   return found
 }

@@ -15,7 +15,7 @@ import { rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { cached } from '../../../tools/debian.mjs'
+import { cached } from '../../../tools/servers/debian.mjs'
 import { launch, SERVER_USER } from './processes.js'
 
 /** How a program makes them. */

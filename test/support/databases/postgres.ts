@@ -4,7 +4,7 @@ import { PASSWORD, programsOf, urlOf, USER } from './access.js'
 import { newData } from './data.js'
 import { type DatabaseOptions, type DatabaseServer, startServer } from './server.js'
 
-// Without the compiler, which `tools/databases.mjs` leaves out.
+// Without the compiler, which `tools/servers/databases.mjs` leaves out.
 const USUAL = { jit: 'off', listen_addresses: '127.0.0.1', unix_socket_directories: '' }
 const FAST = { fsync: 'off', synchronous_commit: 'off', full_page_writes: 'off' }
 

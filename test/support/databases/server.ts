@@ -17,7 +17,7 @@ export interface ServerOptions {
 }
 
 export interface DatabaseOptions extends ServerOptions {
-  /** Another version than the usual one, as `tools/databases.mjs` names it after the dash. */
+  /** Another version than the usual one, as `tools/servers/databases.mjs` names it after the dash. */
   readonly version?: string | undefined
   /** Nothing waits for the disk: for tests that lose no server. By default everything is as durable as users have it. */
   readonly fast?: boolean | undefined

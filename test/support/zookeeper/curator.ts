@@ -3,7 +3,7 @@ import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
-import { ensureCurator } from '../../../tools/curator.mjs'
+import { ensureCurator } from '../../../tools/servers/curator.mjs'
 import { turnOf, type Turn, type TurnsPlan } from '../java-turns.js'
 import { javaOf } from './server.js'
 

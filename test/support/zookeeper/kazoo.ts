@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { ensureKazoo } from '../../../tools/kazoo.mjs'
+import { ensureKazoo } from '../../../tools/servers/kazoo.mjs'
 
 const PROGRAM = fileURLToPath(new URL('../../../interop/kazoo/peer.py', import.meta.url))
 

@@ -1,12 +1,12 @@
 import { existsSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { findZookeeper } from '../../../tools/zookeeper.mjs'
+import { findZookeeper } from '../../../tools/servers/zookeeper.mjs'
 import { type DatabaseServer, type Recipe, type ServerOptions, startServer } from '../databases/server.js'
 import { writeForServer } from './files.js'
 
 export interface ZookeeperOptions extends ServerOptions {
-  /** Another version than the usual one, as `tools/zookeeper.mjs` names it. */
+  /** Another version than the usual one, as `tools/servers/zookeeper.mjs` names it. */
   readonly version?: string | undefined
   /** Properties of Java by name: some settings are read from nowhere else. */
   readonly properties?: Readonly<Record<string, string | number>> | undefined
@@ -75,7 +75,9 @@ export function ask(port: number, question: string): Promise<string> {
 function filesOf(version: string | undefined): string {
   const found = findZookeeper(version)
   if (found !== undefined) return found
-  throw new Error(`no ZooKeeper ${version ?? ''} here: run \`node tools/zookeeper.mjs ${version ?? ''}\``)
+  throw new Error(
+    `no ZooKeeper ${version ?? ''} here: run \`node tools/servers/zookeeper.mjs ${version ?? ''}\``,
+  )
 }
 
 /** The program of Java that there is. */

@@ -1,0 +1,155 @@
+/** The clients of a worker. All of them reconnect quickly and for ever; the rest is as by default. */
+import { Cluster, Redis } from 'ioredis'
+import { createClient, createCluster, createSentinel } from 'redis'
+import { createPool } from 'mysql2'
+import pg from 'pg'
+import postgres from 'postgres'
+import { GLIDE_TIMEOUT_MS, type ClientName, type Entry } from './messages.js'
+
+export interface Connection {
+  readonly client: object
+  close(): void
+}
+
+const HOST = '127.0.0.1'
+
+/** What a client of the user's is for. */
+export type ClientEntry = Exclude<Entry, { readonly kind: 'address' }>
+
+type RedisEntry = Exclude<Entry, { readonly kind: 'database' | 'address' }>
+
+/** Resolves when it is connected. Whoever works on a database reaches other servers by ioredis. */
+export function connect(client: ClientName, entry: ClientEntry): Promise<Connection> {
+  if (entry.kind === 'database') return Promise.resolve(poolOf(client, entry.url))
+  switch (client) {
+    case 'node-redis':
+      return connectNodeRedis(entry)
+    case 'valkey-glide':
+      return connectGlide(entry)
+    default:
+      return connectIoredis(entry)
+  }
+}
+
+/** Holdfast has connections of its own, with the settings of these. */
+function poolOf(client: ClientName, url: string): Connection {
+  switch (client) {
+    case 'pg': {
+      const pool = new pg.Pool({ connectionString: url })
+      return { client: pool, close: () => void pool.end() }
+    }
+    case 'postgres.js': {
+      const sql = postgres(url)
+      return { client: sql, close: () => void sql.end() }
+    }
+    case 'mysql2': {
+      const pool = createPool(url.replace(/^mariadb/, 'mysql'))
+      return {
+        client: pool,
+        close: () => {
+          pool.end()
+        },
+      }
+    }
+    default:
+      throw new Error(`${client} is not for databases`)
+  }
+}
+
+async function connectIoredis(entry: RedisEntry): Promise<Connection> {
+  const client = ioredis(entry)
+  let closing = false
+  client.on('error', () => undefined)
+  // With its detector of switches it may end by itself.
+  client.on('end', () => {
+    if (!closing) client.connect().catch(() => undefined)
+  })
+  await client.connect()
+  return {
+    client,
+    close: () => {
+      closing = true
+      client.disconnect()
+    },
+  }
+}
+
+function ioredis(entry: RedisEntry): Redis | Cluster {
+  // By itself it waits for as long as a server that reads its data thinks it will take, which may be many seconds more.
+  const loading = { maxLoadingRetryTime: 100 }
+  const usual = { retryStrategy: reconnectAfter, lazyConnect: true, ...loading }
+  switch (entry.kind) {
+    case 'server':
+      return new Redis({ port: entry.port, host: HOST, ...usual })
+    case 'sentinel':
+      // Without the detector it would stay with a primary that was replaced, and without a strategy of its own that one
+      // hears nothing more when the Sentinels were restarted.
+      return new Redis({
+        ...{ sentinels: addresses(entry.ports), name: entry.name, natMap: entry.map, ...usual },
+        ...{
+          failoverDetector: true,
+          sentinelRetryStrategy: reconnectAfter,
+          sentinelReconnectStrategy: reconnectAfter,
+        },
+      })
+    case 'cluster':
+      return new Cluster(addresses(entry.ports), {
+        ...{ lazyConnect: true, clusterRetryStrategy: reconnectAfter, natMap: entry.map },
+        redisOptions: loading,
+      })
+  }
+}
+
+async function connectNodeRedis(entry: RedisEntry): Promise<Connection> {
+  const client = nodeRedis(entry)
+  client.on('error', () => undefined)
+  await client.connect()
+  return {
+    client,
+    close: () => {
+      void client.destroy()
+    },
+  }
+}
+
+function nodeRedis(entry: RedisEntry) {
+  const socket = { reconnectStrategy: reconnectAfter }
+  switch (entry.kind) {
+    case 'server':
+      return createClient({ socket: { host: HOST, port: entry.port, ...socket } })
+    case 'sentinel':
+      return createSentinel({
+        ...{ name: entry.name, sentinelRootNodes: addresses(entry.ports) },
+        ...{ nodeClientOptions: { socket }, nodeAddressMap: entry.map },
+      })
+    case 'cluster': {
+      const rootNodes = addresses(entry.ports).map((address) => ({ socket: address }))
+      return createCluster({ rootNodes, defaults: { socket }, nodeAddressMap: entry.map })
+    }
+  }
+}
+
+/** It has no map of addresses, so that in other shapes than those of one address it would pass by the proxies. */
+async function connectGlide(entry: RedisEntry): Promise<Connection> {
+  if (entry.kind !== 'server') throw new Error('valkey-glide cannot be led to the proxies')
+  // Loaded here, since its library is large.
+  const { GlideClient } = await import('../test/support/glide.js')
+  const client = await GlideClient.createClient({
+    addresses: addresses([entry.port]),
+    requestTimeout: GLIDE_TIMEOUT_MS,
+  })
+  return {
+    client,
+    close: () => {
+      client.close()
+    },
+  }
+}
+
+function addresses(ports: readonly number[]): { host: string; port: number }[] {
+  return ports.map((port) => ({ host: HOST, port }))
+}
+
+function reconnectAfter(times: number): number {
+  return Math.min(50 * (times + 1), 300)
+}

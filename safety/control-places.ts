@@ -1,0 +1,151 @@
+/** The coordinator's own way to ZooKeeper: past all proxies, in a session of its own. */
+import type { StoredPlace } from '../src/stores/zookeeper/sequential/port.js'
+import { stateIn } from '../src/stores/zookeeper/sequential/texts.js'
+import { sharesOf } from '../src/engine/model/line.js'
+import type { Session } from '../src/stores/zookeeper/client/session.js'
+import { unless } from '../src/stores/zookeeper/errors.js'
+import { ZooKeeperLine } from '../src/stores/zookeeper/zookeeper-line.js'
+import { ask } from '../test/support/zookeeper/server.js'
+import { openAt } from '../test/support/zookeeper/session.js'
+import type { View } from './control.js'
+import type { Holder, RemainingKey } from './history.js'
+import { insisting } from './insisting.js'
+import type { Overseer } from './shape.js'
+import type { Thing } from './things.js'
+
+const insist = insisting(20_000)
+const SESSION_MS = 30_000
+/** A place has no time of its own. */
+const FOREVER_MS = -1
+
+interface Server {
+  readonly port: number
+}
+
+interface Opened {
+  readonly session: Session
+  readonly line: ZooKeeperLine
+}
+
+export class PlacesControl implements Overseer {
+  readonly #url: string
+  readonly #servers: readonly Server[]
+  #opened: Promise<Opened> | undefined
+
+  constructor(url: string, servers: readonly Server[]) {
+    this.#url = url
+    this.#servers = servers
+  }
+
+  async version(): Promise<string> {
+    const [server] = this.#servers
+    return insist(async () => {
+      const reply = await ask(server?.port ?? 0, 'envi')
+      const version = /^zookeeper\.version=([\d.]+)/m.exec(reply)?.[1]
+      if (version === undefined) throw new Error(`ZooKeeper reports no version: ${reply}`)
+      return `ZooKeeper ${version}`
+    })
+  }
+
+  /** It opens a session whenever it needs one. */
+  revive(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  async look(thing: Thing): Promise<View> {
+    // A leader that was stopped, and goes on, answers reads and `sync` until it hears that there is another. It commits nothing.
+    const { session } = await this.#open()
+    await unless('NoNode', session.multi([{ op: 'check', path: '/' }]))
+    const { holding, waiting } = await this.#find(thing)
+    const queue = thing.kind === 'fair' ? await this.#fieldsOf(waiting) : []
+    const fields = thing.kind === 'permits' ? holding.map(({ id }) => id) : await this.#fieldsOf(holding)
+    return { holders: fields.map((field): Holder => ({ field, count: 1 })), queue }
+  }
+
+  takeAway(thing: Thing): Promise<readonly string[]> {
+    // What got no answer may have been done: then it was done to these.
+    const fields = new Set<string>()
+    return insist(async () => {
+      const { holders } = await this.look(thing)
+      for (const { field } of holders) fields.add(field)
+      const { line } = await this.#open()
+      const { holding } = await this.#find(thing)
+      for (const place of holding) {
+        const [field] = thing.kind === 'permits' ? [place.id] : await this.#fieldsOf([place])
+        // Who came since then is left alone.
+        if (field !== undefined && fields.has(field)) await line.leave(place)
+      }
+      return [...fields]
+    })
+  }
+
+  /** Connections are cut by the proxies. */
+  killLinks(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  /** Whatever is under a name, by what it would be called on Redis: one rule judges both. */
+  async keys(): Promise<RemainingKey[]> {
+    return insist(async () => {
+      const { line } = await this.#open()
+      const names = (await line.names()).filter((name) => !name.startsWith('~'))
+      const found: RemainingKey[] = []
+      for (const name of names) {
+        const { places } = await line.look(name, true)
+        for (const { path } of places) found.push({ key: path.slice(1), ttlMs: FOREVER_MS })
+        for (const { id } of await line.permits.all(name))
+          found.push({ key: `permit ${id} of ${name}`, ttlMs: FOREVER_MS })
+        for (const kind of ['latch', 'permits'] as const) {
+          const { value } = stateIn({ ...(await line.texts.read(name, kind)), strange: false })
+          if (value?.kind === 'count')
+            found.push({ key: name, ttlMs: FOREVER_MS, value: String(value.count) })
+        }
+      }
+      return found
+    })
+  }
+
+  /** What is watched ends with its session. */
+  channels(): Promise<readonly string[]> {
+    return Promise.resolve([])
+  }
+
+  async close(): Promise<void> {
+    const opened = await this.#opened?.catch(() => undefined)
+    await opened?.line.close()
+  }
+
+  /** Of permits that were added at once, only the first have them, and the others are taken back. */
+  async #find({
+    kind,
+    name,
+    permits,
+  }: Thing): Promise<{ readonly holding: readonly StoredPlace[]; readonly waiting: readonly StoredPlace[] }> {
+    const { line } = await this.#open()
+    if (kind === 'permits') {
+      const all = [...(await line.permits.all(name))].sort((a, b) => (a.number - b.number) | 0)
+      return { holding: all.slice(0, permits), waiting: all.slice(permits) }
+    }
+    return sharesOf((await line.look(name, true)).places)
+  }
+
+  /** As the checks know them. Those whose places have ended meanwhile are left out. */
+  async #fieldsOf(places: readonly StoredPlace[]): Promise<readonly string[]> {
+    const { line } = await this.#open()
+    const owners = await Promise.all(places.map((place) => line.ownerOf(place)))
+    return owners.flatMap((owner, i) => {
+      if (owner === undefined) return []
+      return places[i]?.kind === 'write' ? `${owner}:write` : owner
+    })
+  }
+
+  async #open(): Promise<Opened> {
+    const opened = await this.#opened?.catch(() => undefined)
+    if (opened !== undefined && opened.session.state !== 'over') return opened
+    this.#opened = openAt(this.#url, { timeoutMs: SESSION_MS }).then((session) => ({
+      session,
+      line: new ZooKeeperLine(session, ''),
+    }))
+    return this.#opened
+  }
+}

@@ -1,0 +1,198 @@
+/** The coordinator's own way to a database: past all proxies, with a connection of its own. */
+import { systemClock } from '../src/util/clock.js'
+import { newDelivery } from '../src/engine/engine.js'
+import { at, freed, ttlOf, type KeyState } from '../src/engine/model/state.js'
+import type { SqlDriver } from '../src/stores/sql/connections/port.js'
+import { decode, encode } from '../src/stores/sql/rows/codec.js'
+import { Connections } from '../src/stores/sql/connections/connections.js'
+import type { Dialect, Query, RowId } from '../src/stores/sql/dialects/dialect.js'
+import { mysqlDialect } from '../src/stores/sql/dialects/mysql.js'
+import { nameShown, newVersion, reservationOf, rowOf, shownName } from '../src/stores/sql/dialects/names.js'
+import { postgresDialect } from '../src/stores/sql/dialects/postgres.js'
+import { Table } from '../src/stores/sql/table.js'
+import { writeRow } from '../test/support/databases/write-row.js'
+import type { View } from './control.js'
+import type { Holder, RemainingKey } from './history.js'
+import { insisting } from './insisting.js'
+import type { LinkType, Overseer } from './shape.js'
+import type { Thing } from './things.js'
+
+const insist = insisting(10_000)
+const LOOK_WITHIN_MS = 1_000
+const ALL_NAMES = 'SELECT name FROM holdfast_locks'
+
+/** Those of one type, but for our own. Who listens has nothing else to do. */
+const LINKS = {
+  postgres: {
+    normal: `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+      WHERE backend_type = 'client backend' AND pid <> pg_backend_pid() AND query !~ 'LISTEN'`,
+    pubsub: `SELECT pg_terminate_backend(pid) FROM pg_stat_activity
+      WHERE backend_type = 'client backend' AND pid <> pg_backend_pid() AND query ~ '^(UN)?LISTEN'`,
+  },
+  mysql: {
+    normal: `SELECT CONCAT('KILL ', id) FROM information_schema.processlist
+      WHERE id <> CONNECTION_ID() AND user = SUBSTRING_INDEX(CURRENT_USER(), '@', 1)`,
+    pubsub: undefined,
+  },
+} as const
+
+/** A row at one moment, with what it says then. */
+interface Found {
+  readonly state: KeyState
+  readonly reservation: KeyState['reservation']
+  readonly version: number | undefined
+  readonly nowMs: number
+}
+
+export class TableControl implements Overseer {
+  readonly #connections: Connections
+  readonly #dialect: Dialect
+  readonly #kind: SqlDriver['dialect']
+  readonly #table: Table
+
+  constructor(driver: SqlDriver) {
+    this.#kind = driver.dialect
+    this.#connections = new Connections(driver, { most: 1, patienceMs: LOOK_WITHIN_MS, clock: systemClock })
+    this.#dialect =
+      driver.dialect === 'postgres' ? postgresDialect('"holdfast_locks"') : mysqlDialect('`holdfast_locks`')
+    // The workers make it.
+    this.#table = new Table(this.#connections, driver, {
+      table: { name: 'holdfast_locks' },
+      createTable: false,
+    })
+  }
+
+  async version(): Promise<string> {
+    const text = this.#kind === 'postgres' ? `SELECT split_part(version(), ' (', 1)` : 'SELECT VERSION()'
+    const { rows } = await insist(() => this.#connections.run({ text, values: [] }))
+    const told = String(rows[0]?.[0])
+    if (this.#kind === 'postgres') return told
+    return told.includes('MariaDB') ? `MariaDB ${told.split('-')[0] ?? ''}` : `MySQL ${told}`
+  }
+
+  /** It opens a connection whenever it needs one. */
+  revive(): Promise<void> {
+    return Promise.resolve()
+  }
+
+  async look(thing: Thing): Promise<View> {
+    const { state, nowMs } = await this.#find(thing.name)
+    return { holders: holdersIn(state, nowMs), queue: state.fair?.owners ?? [] }
+  }
+
+  /** The value goes, and what is beside it stays: queues, tokens, tombstones. Permits are given back. */
+  takeAway({ name }: Thing): Promise<readonly string[]> {
+    // A write that got no answer may have been done: then it was done to these.
+    const fields = new Set<string>()
+    return insist(async () => {
+      for (;;) {
+        const { state, version, nowMs } = await this.#find(name)
+        for (const { field } of holdersIn(state, nowMs)) fields.add(field)
+        if (version === undefined) return [...fields]
+        const row = {
+          id: rowOf(name),
+          name: shownName(name),
+          version: newVersion(),
+          ...encode(robbed(state)),
+        }
+        if (await writeRow(this.#table, row, version)) return [...fields]
+      }
+    })
+  }
+
+  async killLinks(type: LinkType): Promise<void> {
+    const text = LINKS[this.#kind][type]
+    if (text === undefined) return
+    const { rows } = await insist(() => this.#connections.run({ text, values: [] }))
+    if (this.#kind === 'postgres') return
+    for (const [kill] of rows)
+      // It may have ended by itself.
+      await this.#connections.run({ text: String(kill), values: [] }).catch(() => undefined)
+  }
+
+  /** The parts of all rows that say something, by the names that they have as keys on Redis: one rule judges both. */
+  async keys(locks: readonly Thing[]): Promise<RemainingKey[]> {
+    const kinds = new Map(locks.map(({ name, kind }) => [name, kind]))
+    // The library's own listing leaves out rows that nobody holds, and those can have leftovers too.
+    const { rows } = await insist(() => this.#connections.run({ text: ALL_NAMES, values: [] }))
+    const found: RemainingKey[] = []
+    for (const shown of new Set(rows.map(([name]) => String(name)))) {
+      const name = nameShown(shown) ?? shown
+      const row = await insist(() => this.#find(name))
+      found.push(...keysOf(name, { ...row, isMutex: kinds.get(name) === 'mutex' }))
+    }
+    return found
+  }
+
+  /** Nobody listens without a connection, and those ended with their processes. */
+  channels(): Promise<readonly string[]> {
+    return Promise.resolve([])
+  }
+
+  close(): void {
+    void this.#connections.close()
+    this.#connections.reopen()
+  }
+
+  async #find(name: string): Promise<Found> {
+    const id = rowOf(name)
+    const { nowMs, rows } = await this.#run(this.#dialect.look([id, reservationOf(id)]))
+    const stateOf = (row: RowId): KeyState => at(decode(rows.get(row) ?? { untilMs: 0, text: '' }), nowMs)
+    const { reservation } = stateOf(reservationOf(id))
+    return { nowMs, version: rows.get(id)?.version, state: stateOf(id), reservation }
+  }
+
+  #run<R>(query: Query<R>): Promise<R> {
+    return this.#table.run(() => query, { delivery: newDelivery() })
+  }
+}
+
+/** A reader without its first hold counts as nobody. */
+function holdersIn({ value, permits, holds }: KeyState, nowMs: number): Holder[] {
+  const out = [...(permits ?? [])].filter(([, endMs]) => endMs > nowMs)
+  if (out.length > 0) return out.map(([field]) => ({ field, count: 1 }))
+  switch (value?.kind) {
+    case 'mutex':
+      return [{ field: value.owner, count: 1 }]
+    case 'lock':
+      return [...value.counts].map(([field, count]) => ({ field, count }))
+    case 'read-write':
+      return [...value.counts].map(([field, count]) => {
+        const isThere = field.endsWith(':write') || holds?.has(`${field}:rwlock_timeout:1`) === true
+        return { field, count: isThere ? count : 0 }
+      })
+    default:
+      return []
+  }
+}
+
+function robbed(state: KeyState): KeyState {
+  const { value, permits } = state
+  if (value?.kind !== 'count') return freed(state)
+  return { ...state, value: { ...value, count: value.count + (permits?.size ?? 0) }, permits: new Map() }
+}
+
+function keysOf(
+  name: string,
+  { state, reservation, nowMs, isMutex }: Found & { readonly isMutex: boolean },
+): RemainingKey[] {
+  const { value, tombstones, token, holds, fair, round, permits } = state
+  const ttlUntil = (endMs: number): number => Math.ceil(endMs - nowMs)
+  const tombstone = isMutex ? 'holdfast_mutex_tombstone' : 'redisson_unlock_latch'
+  const count = value?.kind === 'count' ? String(value.count) : undefined
+  return [
+    ...(value === undefined ? [] : [{ key: name, ttlMs: ttlOf(state, nowMs), value: count }]),
+    ...[...tombstones].map(([owner, endMs]) => ({
+      key: `${tombstone}:{${name}}:${owner}`,
+      ttlMs: ttlUntil(endMs),
+    })),
+    ...(reservation === undefined
+      ? []
+      : [{ key: `{${name}}:reservation`, ttlMs: ttlUntil(reservation.endMs) }]),
+    ...(token === undefined ? [] : [{ key: `redisson_lock_token:{${name}}`, ttlMs: -1 }]),
+    ...[...(holds ?? [])].map(([hold, endMs]) => ({ key: `{${name}}:${hold}`, ttlMs: ttlUntil(endMs) })),
+    ...(fair === undefined ? [] : [{ key: `redisson_lock_queue:{${name}}`, ttlMs: -1 }]),
+    ...(round === undefined ? [] : [{ key: `holdfast_round:{${name}}`, ttlMs: ttlUntil(round.endMs) }]),
+    ...((permits?.size ?? 0) === 0 ? [] : [{ key: `{${name}}:timeout`, ttlMs: -1 }]),
+  ]
+}

@@ -1,0 +1,56 @@
+/** One server, and two more for red locks, which bear no faults, so that a majority is always there. */
+import { startRedis, type RedisServer } from '../test/support/server.js'
+import { Control } from './control.js'
+import type { Entry } from './messages.js'
+import type { Shape, Sight } from './shape.js'
+
+const FURTHER = 2
+
+export class SingleShape implements Shape {
+  readonly name = 'single'
+  readonly replication = undefined
+  readonly server: RedisServer
+  readonly control: Control
+  readonly #others: readonly RedisServer[]
+
+  private constructor(server: RedisServer, others: readonly RedisServer[]) {
+    this.server = server
+    this.control = new Control(server.port)
+    this.#others = others
+  }
+
+  static async open(): Promise<SingleShape> {
+    // Without fsync, but written before any reply: whatever was answered survives kill -9.
+    const server = await startRedis({ args: ['--appendonly', 'yes', '--appendfsync', 'no'] })
+    return new SingleShape(server, await Promise.all(Array.from({ length: FURTHER }, () => startRedis())))
+  }
+
+  get targets(): readonly number[] {
+    return [this.server.port]
+  }
+
+  others(): readonly number[] {
+    return this.#others.map(({ port }) => port)
+  }
+
+  entry([port = 0]: readonly number[]): Entry {
+    return { kind: 'server', port }
+  }
+
+  sight(): Promise<Sight> {
+    return Promise.resolve({ controlOf: () => this.control, stands: () => Promise.resolve(true) })
+  }
+
+  primaries(): Promise<readonly Control[]> {
+    return Promise.resolve([this.control])
+  }
+
+  everybody(): readonly Control[] {
+    return [this.control]
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.control.close()
+    await Promise.all([this.server, ...this.#others].map((server) => server.stop()))
+  }
+}

@@ -1,0 +1,58 @@
+/** An ensemble of three servers, each of which may fail at a time. */
+import { ensureZookeeper } from '../tools/servers/zookeeper.mjs'
+import { startEnsemble, type Ensemble } from '../test/support/zookeeper/ensemble.js'
+import { PlacesControl } from './control-places.js'
+import type { Entry } from './messages.js'
+import type { Shape, Sight } from './shape.js'
+
+/** A killed process loses nothing that it has written, so nobody waits for the disk. Empty parents are removed soon. */
+const PROPERTIES = { 'zookeeper.forceSync': 'no', 'znode.container.checkIntervalMs': 500 }
+
+export class ZookeeperShape implements Shape {
+  readonly name = 'zookeeper'
+  readonly replication = undefined
+  readonly ensemble: Ensemble
+  readonly control: PlacesControl
+
+  private constructor(ensemble: Ensemble) {
+    this.ensemble = ensemble
+    this.control = new PlacesControl(ensemble.url, ensemble.servers)
+  }
+
+  static async open(): Promise<ZookeeperShape> {
+    await ensureZookeeper('3.8')
+    return new ZookeeperShape(await startEnsemble({ properties: PROPERTIES }))
+  }
+
+  get targets(): readonly number[] {
+    return this.ensemble.servers.map(({ port }) => port)
+  }
+
+  others(): readonly number[] {
+    return []
+  }
+
+  entry(ports: readonly number[]): Entry {
+    return {
+      kind: 'address',
+      url: `zookeeper://${ports.map((port) => `127.0.0.1:${String(port)}`).join(',')}`,
+    }
+  }
+
+  sight(): Promise<Sight> {
+    return Promise.resolve({ controlOf: () => this.control, stands: () => Promise.resolve(true) })
+  }
+
+  primaries(): Promise<readonly PlacesControl[]> {
+    return Promise.resolve([this.control])
+  }
+
+  everybody(): readonly PlacesControl[] {
+    return [this.control]
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.control.close()
+    await this.ensemble.stop()
+  }
+}

@@ -1,0 +1,111 @@
+/** Scripts written for the command of c80bc81 keep working with today's built command. */
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import { begin, holdfast, PROGRAM } from '../../e2e/cli/shell.js'
+import { freePort } from '../../support/ports.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { surfaceOf, type Surface } from './cli-surface.js'
+
+const RECORDED = JSON.parse(readFileSync(join(import.meta.dirname, 'c80bc81.cli.json'), 'utf8')) as Surface
+
+describe('commands, arguments and flags', () => {
+  let today: Surface
+  beforeAll(async () => {
+    today = await surfaceOf(PROGRAM)
+  }, 120_000)
+
+  test.for(Object.entries(RECORDED))('%s', ([command, recorded]) => {
+    expect(today[command]).toMatchObject({ flags: recorded.flags })
+    const all = today[command]?.arguments ?? []
+    expect(all.slice(0, recorded.arguments.length)).toEqual(recorded.arguments)
+    const added = all.slice(recorded.arguments.length)
+    expect(
+      added.filter((argument) => argument.startsWith('<')),
+      'new required arguments',
+    ).toEqual([])
+  })
+})
+
+/** The exit code of c80bc81, the arguments, and a line for `-c`. The locks `busy` and `abandoned` are held. */
+const EXITS: readonly (readonly [code: number, args: string, line?: string])[] = [
+  [0, 'help run'],
+  [0, 'run a -- true'],
+  [
+    0,
+    'run b --fenced',
+    'test "$HOLDFAST_LOCK_NAME $HOLDFAST_TOKEN" = "b 1" -a "$HOLDFAST_VALID_UNTIL" -gt 0',
+  ],
+  [0, 'run busy -n --prefix other: -- true'],
+  [0, 'elect c', 'test "$HOLDFAST_TOKEN" = 1'],
+  [0, 'ls'],
+  [0, 'show busy'],
+  [0, 'wait nothing'],
+  [0, 'free abandoned -y'],
+  [0, 'latch set d 2 --ttl 600'],
+  [0, 'latch down nothing'],
+  [0, 'latch show closed'],
+  [0, 'latch wait nothing'],
+  [0, 'semaphore set e 2'],
+  [0, 'semaphore show nothing'],
+  [0, 'completion bash'],
+  [0, 'completion zsh'],
+  [0, 'completion fish'],
+  [1, 'run busy -n -- true'],
+  [1, 'show nothing'],
+  [1, 'wait busy -w 0'],
+  [1, 'free nothing -y'],
+  [1, 'latch set closed 2'],
+  [1, 'latch wait closed -w 0'],
+  [1, 'latch delete nothing'],
+  // The server evicts keys.
+  [1, 'doctor --objects lock,mutex'],
+  [7, 'run f', 'exit 7'],
+  [9, 'run busy -w 0 -E 9 -- true'],
+  [64, 'run g --no-such-flag -- true'],
+  [64, 'run g'],
+  [64, 'free busy'],
+  // The command's parent is its guardian.
+  [70, 'run h', 'kill -KILL $PPID; exec sleep 600'],
+  [76, 'run i', `"${process.execPath}" "${PROGRAM}" --url "$HOLDFAST_URL" free i -y`],
+  [126, 'run j -- /dev/null'],
+  [127, 'run k -- no-such-command'],
+  [143, 'run l', 'kill -TERM $$'],
+]
+
+describe('exit codes', () => {
+  let server: RedisServer
+  let holder: Holdfast
+  beforeAll(async () => {
+    server = await startRedis()
+    await server.send('CONFIG', 'SET', 'maxmemory', '1gb')
+    await server.send('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-lru')
+    holder = await Holdfast.connect(server.url)
+    for (const name of ['busy', 'abandoned']) await holder.lock(name).acquire({ leaseTime: 600_000 })
+    await holder.countDownLatch('closed').trySetCount(1)
+  })
+  afterAll(async () => {
+    await holder.close({ drain: 0 })
+    await server.stop()
+  })
+
+  // Each call has the address twice, so that it never falls back to the default server if one way breaks.
+  test.for(EXITS)('%i: holdfast %s', async ([code, args, line]) => {
+    const shell = line === undefined ? [] : ['-c', line]
+    const answer = await holdfast(server.url, '--url', server.url, ...args.split(' '), ...shell)
+    expect(answer.code, answer.err).toBe(code)
+  })
+
+  test('69: the server is unreachable', async () => {
+    const url = `redis://127.0.0.1:${await freePort()}`
+    expect(await holdfast(url, '--url', url, 'ls')).toMatchObject({ code: 69 })
+  })
+
+  test.for(['observe', 'top'])('143: holdfast %s is terminated', async (command) => {
+    const running = begin(server.url, '--url', server.url, '--json', command, 'nothing')
+    await running.writes('\n', 60_000)
+    running.kill('SIGTERM')
+    expect(await running.ended).toMatchObject({ code: 143 })
+  })
+})

@@ -1,0 +1,27 @@
+/** A program that uses what c80bc81 added. test/stores/sql/postgres runs it on a database, too. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { complaintsAbout } from '../../e2e/package/compiler.js'
+import { startRedis } from '../../support/server.js'
+import { programFolder, runProgram, SOURCE } from './run-program.js'
+
+test("a program written for c80bc81 compiles against today's declarations", () => {
+  const folder = programFolder()
+  writeFileSync(join(folder, 'program.ts'), SOURCE)
+  expect(
+    complaintsAbout(folder, ['program.ts'], { module: 'nodenext', moduleResolution: 'nodenext' }),
+  ).toEqual([])
+})
+
+test("a program written for c80bc81 runs on today's build", async () => {
+  await using server = await startRedis()
+  expect(await runProgram(server.url)).toEqual([
+    'leaders',
+    'inspection',
+    'stored values',
+    'options',
+    'otel',
+    'closing',
+  ])
+})

@@ -1,0 +1,362 @@
+/**
+ * A release and today's version share every object of a store, as in a rolling deployment. No lock expires during a
+ * test, and waiters depend on the other version's message. Only those of spin locks, of mutexes and on MariaDB poll.
+ */
+import { createConnection } from 'mysql2/promise'
+import pg from 'pg'
+import { assert, describe, expect, onTestFinished, test } from 'vitest'
+import type { ExclusiveLock, Holdfast, LockInUse, SqlQuery } from '../../../src/index.js'
+import { libraryOf, TODAY, type Library } from './libraries.js'
+import { RedisStore, ServerStore, type Store } from './stores.js'
+
+const AGES_MS = 600_000
+const HELD = { leaseTime: AGES_MS }
+const WAITING = { leaseTime: AGES_MS, pollInterval: AGES_MS }
+
+const LOCKS: Readonly<Record<string, (holdfast: Holdfast, name: string) => ExclusiveLock>> = {
+  lock: (holdfast, name) => holdfast.lock(name),
+  'lock without re-entry': (holdfast, name) => holdfast.lock(name, { reentrant: false }),
+  'fair lock': (holdfast, name) => holdfast.fairLock(name),
+  'fenced lock': (holdfast, name) => holdfast.fencedLock(name),
+  'spin lock': (holdfast, name) => holdfast.spinLock(name),
+  'write lock': (holdfast, name) => holdfast.readWriteLock(name).write,
+  mutex: (holdfast, name) => holdfast.mutex(name),
+  'multi-lock': (holdfast, name) => holdfast.multiLock([holdfast.lock(name), holdfast.lock(`${name}:too`)]),
+}
+
+/** The table of objects and stores: a store has every object but these. */
+const MISSING: Readonly<Record<Store['kind'], readonly string[]>> = {
+  redis: ['SQL guard'],
+  postgres: ['watch', 'guarded value'],
+  mysql: ['watch', 'guarded value'],
+  zookeeper: ['mutex', 'spin lock', 'semaphore', 'red lock', 'watch', 'guarded value', 'SQL guard'],
+}
+
+/** Objects that a release does not have yet. */
+const ADDED_AFTER: Readonly<Record<string, readonly string[]>> = {
+  c336cac: ['leader', 'inspection', 'latch with a TTL'],
+}
+
+let names = 0
+
+/** Unique, and with characters that ZooKeeper's layout escapes. */
+function newName(): string {
+  names += 1
+  return `shared/ü:${names}.`
+}
+
+/** Declares the tests in both orders, because a deployment rolls forward and sometimes back. */
+export async function sharedObjectsSuite(commit: string, store: Store): Promise<void> {
+  const release = await libraryOf(commit)
+  const missing = [...MISSING[store.kind], ...(ADDED_AFTER[commit] ?? [])]
+  describe(`${commit} first, then today`, () => {
+    declareTests(store, missing, [release, TODAY])
+  })
+  describe(`today first, then ${commit}`, () => {
+    declareTests(store, missing, [TODAY, release])
+  })
+}
+
+function declareTests(
+  store: Store,
+  missing: readonly string[],
+  [first, second]: readonly [Library, Library],
+): void {
+  const shared = (object: string, behaviour: string, body: () => Promise<void>): void => {
+    if (!missing.includes(object)) test(`${object}: ${behaviour}`, body)
+  }
+  const both = async (): Promise<readonly [Holdfast, Holdfast]> => [
+    await store.holdfast(first),
+    await store.holdfast(second),
+  ]
+  /** Writes with the first version, closes it, and only then opens the second. */
+  const afterClosing = async (write: (holdfast: Holdfast) => Promise<unknown>): Promise<Holdfast> => {
+    const writer = await store.holdfast(first)
+    await write(writer)
+    await writer.close()
+    return store.holdfast(second)
+  }
+
+  for (const [kind, lockOf] of Object.entries(LOCKS))
+    shared(kind, 'excludes, wakes a waiter, and can be released by force', async () => {
+      const name = newName()
+      const [mine, theirs] = [
+        lockOf(await store.holdfast(first), name),
+        lockOf(await store.holdfast(second), name),
+      ]
+      const lease = await mine.acquire(HELD)
+      expect(await theirs.tryAcquire()).toBeNull()
+      expect(await theirs.isHeldBy(lease.owner)).toBe(true)
+      expect(await theirs.remainingTime()).toBeGreaterThan(AGES_MS / 2)
+      const waiting = theirs.acquire(WAITING)
+      if (kind !== 'spin lock') await store.waitedFor(name)
+      expect(await lease.release()).toBe('released')
+      const next = await waiting
+      expect(await mine.isHeldBy(next.owner)).toBe(true)
+      expect(await mine.forceRelease()).toBe(true)
+      expect(await next.release()).toBe('stolen')
+    })
+
+  shared('fair lock', 'both wait in one queue, in order of arrival', async () => {
+    const name = newName()
+    const lease = await (await store.holdfast(first)).fairLock(name).acquire(HELD)
+    const order: number[] = []
+    const waiting: Promise<unknown>[] = []
+    for (const [i, library] of [second, first, second, first].entries()) {
+      const lock = (await store.holdfast(library)).fairLock(name)
+      waiting.push(lock.using(WAITING, () => order.push(i)))
+      await store.waitedFor(name, i + 1)
+    }
+    await lease.release()
+    await Promise.all(waiting)
+    expect(order).toEqual([0, 1, 2, 3])
+  })
+
+  shared('fenced lock', 'both draw from one sequence of tokens', async () => {
+    const name = newName()
+    const locks = (await both()).map((holdfast) => holdfast.fencedLock(name))
+    const tokens: number[] = []
+    for (const lock of [...locks, ...locks]) await lock.using(({ token }) => tokens.push(token))
+    // ZooKeeper's tokens have gaps.
+    const ascending = [...new Set(tokens)].sort((a, b) => a - b)
+    expect(tokens).toEqual(store.kind === 'zookeeper' ? ascending : [1, 2, 3, 4])
+    expect(await Promise.all(locks.map((lock) => lock.token()))).toEqual([tokens[3], tokens[3]])
+  })
+
+  shared('fenced lock', 'the stored token outlives its writer', async () => {
+    const name = newName()
+    let last = 0
+    const reader = await afterClosing((writer) =>
+      writer.fencedLock(name).using(({ token }) => (last = token)),
+    )
+    expect(await reader.fencedLock(name).token()).toBe(last)
+    expect(await reader.fencedLock(name).using(({ token }) => token)).toBeGreaterThan(last)
+  })
+
+  shared('leader', 'one leads, and the other succeeds it with a higher token', async () => {
+    const name = newName()
+    const [mine, theirs] = await both()
+    const term = await mine.leader(name).campaign()
+    expect(await theirs.leader(name).current()).toMatchObject({ owner: term.owner, token: term.token })
+    const campaign = theirs.leader(name).campaign({ pollInterval: AGES_MS })
+    await store.waitedFor(name)
+    expect(await term.resign()).toBe('released')
+    expect((await campaign).token).toBeGreaterThan(term.token)
+  })
+
+  shared('inspection', '`holder` and `locks` show the holder and its process', async () => {
+    const name = newName()
+    const [mine, theirs] = await both()
+    const { owner } = await mine.lock(name).acquire(HELD)
+    const holder = { owner, holdCount: 1, process: { pid: process.pid } }
+    // The identity of a process is published in the background.
+    await expect.poll(() => theirs.lock(name).holder(), { timeout: 45_000 }).toMatchObject(holder)
+    const found: LockInUse[] = []
+    for await (const lock of theirs.locks({ pattern: `${name}*` })) found.push(lock)
+    expect(found).toMatchObject([{ type: 'lock', holders: [holder] }])
+  })
+
+  shared('lock', 'nested holds are counted', async () => {
+    const name = newName()
+    const [mine, theirs] = (await both()).map((holdfast) => holdfast.lock(name))
+    const lease = await mine?.acquire(HELD)
+    const nested = await mine?.acquire({ ...HELD, within: lease })
+    // On ZooKeeper a holder has one node, and only its own process counts the holds.
+    expect(await theirs?.holdCount(lease?.owner)).toBe(store.kind === 'zookeeper' ? 1 : 2)
+    expect(await nested?.release()).toBe('still-held')
+    expect(await theirs?.tryAcquire()).toBeNull()
+    expect(await lease?.release()).toBe('released')
+    expect(await theirs?.isLocked()).toBe(false)
+  })
+
+  shared('read/write lock', 'readers together, and the writer after the last of them', async () => {
+    const name = newName()
+    const [mine, theirs] = (await both()).map((holdfast) => holdfast.readWriteLock(name))
+    const readers = [await mine?.read.acquire(HELD), await theirs?.read.acquire(HELD)]
+    expect(await mine?.write.tryAcquire()).toBeNull()
+    const waiting = theirs?.write.acquire(WAITING)
+    await store.waitedFor(name)
+    await readers[1]?.release()
+    expect(await theirs?.write.isLocked()).toBe(false)
+    await readers[0]?.release()
+    expect((await waiting)?.held).toBe(true)
+  })
+
+  shared('read/write lock', 'readers after the writer', async () => {
+    const name = newName()
+    const [mine, theirs] = (await both()).map((holdfast) => holdfast.readWriteLock(name))
+    const writer = await theirs?.write.acquire(HELD)
+    expect(await mine?.read.tryAcquire()).toBeNull()
+    const reading = mine?.read.acquire(WAITING)
+    await store.waitedFor(name)
+    await writer?.release()
+    expect((await reading)?.held).toBe(true)
+  })
+
+  shared('multi-lock', 'its members are the locks that others take one by one', async () => {
+    const names = [newName(), newName(), newName()] as const
+    const [mine, theirs] = await both()
+    const members = (holdfast: Holdfast): readonly ExclusiveLock[] => [
+      holdfast.lock(names[0]),
+      holdfast.fencedLock(names[1]),
+      missing.includes('mutex') ? holdfast.fairLock(names[2]) : holdfast.mutex(names[2]),
+    ]
+    const lease = await mine.multiLock(members(mine)).acquire(HELD)
+    expect(await Promise.all(members(theirs).map((lock) => lock.tryAcquire()))).toEqual([null, null, null])
+    await lease.release()
+    await members(theirs)[1]?.acquire(HELD)
+    expect(await mine.multiLock(members(mine)).tryAcquire()).toBeNull()
+    expect(await members(theirs)[0]?.isLocked()).toBe(false)
+  })
+
+  shared('red lock', 'one majority at a time', async () => {
+    const name = newName()
+    const members = await Promise.all(
+      [first, second].map((library) =>
+        Promise.all([0, 1, 2].map((member) => store.holdfast(library, member))),
+      ),
+    )
+    const [mine, theirs] = members.map((all) => all[0]?.redLock(name, all))
+    const lease = await mine?.acquire(HELD)
+    expect(await theirs?.tryAcquire()).toBeNull()
+    const waiting = theirs?.acquire(WAITING)
+    await store.waitedFor(name)
+    expect(await lease?.release()).toBe('released')
+    expect(await mine?.isHeldBy((await waiting)?.owner ?? '')).toBe(true)
+  })
+
+  shared('semaphore', 'one number of permits', async () => {
+    const name = newName()
+    const [mine, theirs] = (await both()).map((holdfast) => holdfast.semaphore(name, { permits: 3 }))
+    const taken = await mine?.acquire(2)
+    expect(await theirs?.available()).toBe(1)
+    expect(await theirs?.tryAcquire(2)).toBeNull()
+    const waiting = theirs?.acquire(2, { pollInterval: AGES_MS })
+    await store.waitedFor(name)
+    expect(await taken?.release()).toBe('released')
+    expect((await waiting)?.permits).toBe(2)
+    expect(await mine?.drain()).toBe(1)
+    expect(await theirs?.available()).toBe(0)
+  })
+
+  shared('semaphore', 'the stored count outlives its writer', async () => {
+    const name = newName()
+    const reader = await afterClosing((writer) => writer.semaphore(name).trySet(5))
+    expect(await reader.semaphore(name).trySet(9)).toBe(false)
+    expect(await reader.semaphore(name).available()).toBe(5)
+  })
+
+  shared('permit semaphore', 'the stored total outlives its writer', async () => {
+    const name = newName()
+    const reader = await afterClosing((writer) => writer.permitSemaphore(name).set(5))
+    expect(await reader.permitSemaphore(name).trySet(9)).toBe(false)
+    expect(await reader.permitSemaphore(name).total()).toBe(5)
+  })
+
+  shared('permit semaphore', 'permits with ids that both know', async () => {
+    const name = newName()
+    const [mine, theirs] = (await both()).map((holdfast) => holdfast.permitSemaphore(name, { permits: 2 }))
+    const taken = await mine?.acquire(2, HELD)
+    const [id = '', other = ''] = taken?.ids ?? []
+    expect(await theirs?.acquired()).toBe(2)
+    // On ZooKeeper only the holding process can change the time of a permit.
+    if (store.kind !== 'zookeeper') {
+      expect(await theirs?.updateLeaseTime(id, 3 * AGES_MS)).toBe(true)
+      expect(await mine?.remainingTime(id)).toBeGreaterThan(2 * AGES_MS)
+    }
+    const waiting = theirs?.acquire(WAITING)
+    await store.waitedFor(name)
+    await mine?.release(other)
+    expect((await waiting)?.ids).toHaveLength(1)
+    await theirs?.release(id)
+    expect([await mine?.available(), await theirs?.total()]).toEqual([1, 2])
+  })
+
+  shared('count-down latch', 'both count down, and both are woken', async () => {
+    const name = newName()
+    const [mine, theirs] = (await both()).map((holdfast) => holdfast.countDownLatch(name))
+    expect(await mine?.trySetCount(2)).toBe(true)
+    expect(await theirs?.trySetCount(3)).toBe(false)
+    const waiting = [mine, theirs].map((latch) => latch?.wait({ pollInterval: AGES_MS }))
+    await store.waitedFor(name, 2)
+    expect([await theirs?.countDown(), await mine?.countDown()]).toEqual([1, 0])
+    await Promise.all(waiting)
+    expect(await theirs?.getCount()).toBe(0)
+  })
+
+  shared('count-down latch', 'the stored count outlives its writer', async () => {
+    const name = newName()
+    const reader = await afterClosing(async (writer) => {
+      await writer.countDownLatch(name).trySetCount(3)
+      await writer.countDownLatch(name).countDown()
+    })
+    expect(await reader.countDownLatch(name).trySetCount(9)).toBe(false)
+    expect(await reader.countDownLatch(name).countDown()).toBe(1)
+  })
+
+  shared('latch with a TTL', 'expires after its writer has closed', async () => {
+    const name = newName()
+    const reader = await afterClosing((writer) => writer.countDownLatch(name).trySetCount(3, { ttl: 200 }))
+    await expect.poll(() => reader.countDownLatch(name).getCount(), { timeout: 45_000 }).toBe(0)
+  })
+
+  shared('watch', 'what happens between two handlers is handled by the next one', async () => {
+    assert(store instanceof RedisStore)
+    const [name, key] = [newName(), newName()]
+    const [mine, theirs] = await both()
+    const changes: string[] = []
+    const handle = (holdfast: Holdfast, who: string) =>
+      holdfast.watch(key, {
+        under: holdfast.lock(name),
+        onChange: (change) => changes.push(`${who}: ${change.key}`),
+      })
+    await store.server().send('SET', key, 'one')
+    const before = handle(mine, 'first')
+    await before.ready
+    await before.close()
+    await store.server().send('SET', key, 'two')
+    const after = handle(theirs, 'second')
+    await after.ready
+    await expect.poll(() => changes, { timeout: 60_000 }).toEqual([`second: ${key}`])
+  })
+
+  shared('guarded value', 'one floor for the tokens of both', async () => {
+    assert(store instanceof RedisStore)
+    const key = newName()
+    const values = [first, second].map(async ({ RedisGuard }) =>
+      new RedisGuard(await store.client()).value(key),
+    )
+    const [mine, theirs] = await Promise.all(values)
+    await mine?.write(5, 'mine')
+    expect(await theirs?.read(6)).toBe('mine')
+    await expect(mine?.write(5, 'late')).rejects.toMatchObject({ code: 'HOLDFAST_STALE_TOKEN', floor: 6 })
+    await theirs?.write(6, 'theirs')
+    expect(await mine?.read(7)).toBe('theirs')
+  })
+
+  shared('SQL guard', 'each refuses a token below the one that the other stored', async () => {
+    assert(store instanceof ServerStore)
+    const [resource, query] = [newName(), await connect(store)]
+    const options = { dialect: store.kind === 'mysql' ? 'mysql' : 'postgres' } as const
+    const [mine, theirs] = [new first.SqlGuard(options), new second.SqlGuard(options)]
+    await query(mine.schema, [])
+    await mine.seal(query, resource, 6)
+    await expect(theirs.seal(query, resource, 5)).rejects.toMatchObject({
+      code: 'HOLDFAST_STALE_TOKEN',
+      floor: 6,
+    })
+  })
+}
+
+/** A connection of the application, closed when the test ends. */
+async function connect({ kind, url }: ServerStore): Promise<SqlQuery> {
+  if (kind === 'mysql') {
+    const connection = await createConnection(url)
+    onTestFinished(() => connection.end())
+    return (text, values) => connection.query(text, values)
+  }
+  const client = new pg.Client(url)
+  await client.connect()
+  onTestFinished(() => client.end())
+  return (text, values) => client.query(text, values)
+}

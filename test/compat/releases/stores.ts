@@ -1,0 +1,117 @@
+/** Real stores that a release and today's version share, each through its own connections. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { afterAll, beforeAll, onTestFinished } from 'vitest'
+import type { AcquireWaitEvent, Holdfast, HoldfastOptions } from '../../../src/index.js'
+import { IOREDIS_6, open } from '../../stores/redis/clients/variants.js'
+import { POSTGRES_CLIENTS } from '../../support/databases/clients.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { eventually } from '../../support/eventually.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import type { Library } from './libraries.js'
+
+/** Creating one registers the hooks that start and stop its servers. */
+export interface Store {
+  readonly kind: 'redis' | 'postgres' | 'mysql' | 'zookeeper'
+  /** Closed when the test ends. Each `member`, from 0 to 2, has its own data, for red locks. */
+  holdfast(library: Library, member?: number): Promise<Holdfast>
+  /** Resolves when this many instances wait for the object. */
+  waitedFor(name: string, count?: number): Promise<void>
+}
+
+/** Every option that changes stored names. */
+const OPTIONS: HoldfastOptions = { keyPrefix: 'app:', nameMapper: (name) => `${name}:mapped` }
+/** Only limits how long a failing test takes. */
+const GIVE_UP_MS = 45_000
+
+function closedAfterTest(holdfast: Holdfast): Holdfast {
+  onTestFinished(() => holdfast.close({ drain: 0 }))
+  return holdfast
+}
+
+export class RedisStore implements Store {
+  readonly kind = 'redis'
+  #servers: readonly RedisServer[] = []
+
+  constructor() {
+    beforeAll(async () => {
+      this.#servers = await Promise.all([startRedis(), startRedis(), startRedis()])
+    })
+    afterAll(() => Promise.all(this.#servers.map((server) => server.stop())))
+  }
+
+  server(member = 0): RedisServer {
+    const server = this.#servers[member]
+    if (server === undefined) throw new Error(`server ${member} is not running`)
+    return server
+  }
+
+  /** A connected client, closed when the test ends. */
+  async client(member = 0): Promise<object> {
+    const client = await open(IOREDIS_6, this.server(member).port)
+    onTestFinished(() => {
+      client.destroy()
+    })
+    return client.raw as object
+  }
+
+  async holdfast(library: Library, member = 0): Promise<Holdfast> {
+    return closedAfterTest(new library.Holdfast(await this.client(member), OPTIONS))
+  }
+
+  /** Counts the subscribers of the object's channels, whatever those are called. */
+  async waitedFor(name: string, count = 1): Promise<void> {
+    const subscribed = async (): Promise<boolean> => {
+      const channels = (await this.server().send('PUBSUB', 'CHANNELS', `*${name}:*`)) as readonly string[]
+      const counts = (await this.server().send('PUBSUB', 'NUMSUB', ...channels)) as readonly unknown[]
+      const sum = counts.reduce<number>((all, word, i) => (i % 2 === 0 ? all : all + Number(word)), 0)
+      return sum >= count
+    }
+    await eventually(subscribed, `${count} subscribe to ${name}`, GIVE_UP_MS)
+  }
+}
+
+/** A SQL database or ZooKeeper, which programs reach by its address. */
+export class ServerStore implements Store {
+  readonly kind: Store['kind']
+  readonly #waits: string[] = []
+  #server: DatabaseServer | undefined
+
+  constructor(kind: Exclude<Store['kind'], 'redis'>, start: () => Promise<DatabaseServer>) {
+    this.kind = kind
+    const record = (event: unknown) => this.#waits.push((event as AcquireWaitEvent).lock)
+    beforeAll(async () => {
+      subscribe('holdfast:acquire:wait', record)
+      this.#server = await start()
+    })
+    afterAll(async () => {
+      unsubscribe('holdfast:acquire:wait', record)
+      await this.#server?.stop()
+    })
+  }
+
+  get url(): string {
+    if (this.#server === undefined) throw new Error('the server is not running')
+    return this.#server.url
+  }
+
+  async holdfast(library: Library, member = 0): Promise<Holdfast> {
+    const table = member === 0 ? {} : { table: `member_${member}` }
+    return closedAfterTest(await library.Holdfast.connect(this.url, { ...OPTIONS, ...table }))
+  }
+
+  /** Counts the calls whose first attempt found the object busy. */
+  async waitedFor(name: string, count = 1): Promise<void> {
+    const waiting = () => this.#waits.filter((lock) => lock.includes(name)).length >= count
+    await eventually(waiting, `${count} wait for ${name}`, GIVE_UP_MS)
+    if (this.kind === 'postgres') await this.#listening(name)
+  }
+
+  /** A waiter marks the row once it listens, and then retries. A release before that retry would need no message. */
+  async #listening(name: string): Promise<void> {
+    const query = `SELECT 1 FROM holdfast_locks WHERE name LIKE '%${name}%' AND wait_ms > 0`
+    const marked = async () => (await POSTGRES_CLIENTS.pg(this.url, query)).length > 0
+    await eventually(marked, `the row of ${name} is marked as awaited`, GIVE_UP_MS)
+    // A new connection usually takes longer than the retry. If not, the test checks less but still passes.
+    await marked()
+  }
+}

@@ -1,0 +1,48 @@
+/** Sixty shells add one to a number in a file, each by a read and a write; some are killed on the way. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { begin } from './shell.js'
+
+const SHELLS = 60
+const EVERY = 7
+const AT_ONCE = 12
+const PATIENCE_MS = 200_000
+
+let server: RedisServer
+let folder: string
+beforeAll(async () => {
+  server = await startRedis()
+  folder = mkdtempSync(join(tmpdir(), 'holdfast-counter-'))
+})
+afterAll(async () => {
+  await server.stop()
+  rmSync(folder, { recursive: true })
+})
+
+test('the sum is right', { timeout: 300_000 }, async () => {
+  const [number, journal] = [join(folder, 'number'), join(folder, 'journal')]
+  writeFileSync(number, '0')
+  writeFileSync(journal, '')
+  // What was written counts, and is noted in the same breath: whoever is killed before has done nothing.
+  const add = `n=$(cat ${number}); sleep 0.05; echo $((n + 1)) >${number}.$$; mv ${number}.$$ ${number}; echo "$((n + 1))" >>${journal}`
+  const one = async (i: number): Promise<void> => {
+    const shell = begin(server.url, 'run', '--lease', '3', 'sum', '--', 'sh', '-c', `echo in; ${add}`)
+    if (i % EVERY === 0) {
+      await shell.writes('in', PATIENCE_MS)
+      shell.kill('SIGKILL')
+    }
+    await shell.ended
+  }
+  const lanes = Array.from({ length: AT_ONCE }, async (_, lane) => {
+    for (let i = lane; i < SHELLS; i += AT_ONCE) await one(i)
+  })
+  await Promise.all(lanes)
+  const steps = readFileSync(journal, 'utf8').trimEnd().split('\n').map(Number)
+  expect(steps.length).toBeGreaterThanOrEqual(Math.floor(SHELLS - SHELLS / EVERY) - 1)
+  // Between the move and the note a killed one may have ended: then a number is missing, but none comes twice.
+  expect(steps).toEqual([...new Set(steps)].sort((a, b) => a - b))
+  expect(Number(readFileSync(number, 'utf8'))).toBe(Math.max(...steps))
+})

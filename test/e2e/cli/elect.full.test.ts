@@ -1,0 +1,101 @@
+/** Leaders in processes of their own: how one follows another. */
+import { randomUUID } from 'node:crypto'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { eventually } from '../../support/eventually.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { begin, type Running } from './shell.js'
+
+let server: RedisServer
+beforeAll(async () => {
+  server = await startRedis()
+})
+afterAll(() => server.stop())
+
+const LEADS = /term (\d+)/
+
+function candidates(name: string, lease: string): readonly Running[] {
+  const script = 'trap "exit 0" TERM; echo "term $HOLDFAST_TOKEN"; while :; do sleep 0.05; done'
+  return [1, 2, 3].map(() => begin(server.url, 'elect', name, '--lease', lease, '--', 'sh', '-c', script))
+}
+
+/** The one that leads, of those that have not led. */
+async function next(all: readonly Running[], before: readonly Running[]): Promise<Running> {
+  const leading = () => all.find((one) => !before.includes(one) && LEADS.test(one.out))
+  await eventually(() => leading() !== undefined, 'another one leads')
+  const found = leading()
+  if (found === undefined) throw new Error('nobody leads')
+  return found
+}
+
+test.for([
+  // Long enough that only a resignation can let the next one in.
+  ['SIGTERM', '60'],
+  ['SIGKILL', '3'],
+] as const)('after %s another process leads, with a higher token', async ([signal, lease]) => {
+  const all = candidates(signal, lease)
+  const observer = begin(server.url, 'observe', signal, '--json')
+  const led: Running[] = []
+  while (led.length < all.length) {
+    const leader = await next(all, led)
+    expect(all.filter((one) => !led.includes(one) && LEADS.test(one.out))).toEqual([leader])
+    led.push(leader)
+    leader.kill(signal)
+    await leader.ended
+  }
+  expect(led.map(({ out }) => Number(LEADS.exec(out)?.[1]))).toEqual([1, 2, 3])
+  await observer.writes('"token":3')
+  observer.kill('SIGTERM')
+  expect(await observer.ended).toMatchObject({ code: 143 })
+})
+
+test('who has lost a term campaigns again, and runs its command anew', async () => {
+  const script =
+    'trap "exit 0" TERM; trap "echo reloaded" HUP; echo "term $HOLDFAST_TOKEN"; [ "$HOLDFAST_TOKEN" = 2 ] && exit 4; while :; do sleep 0.05; done'
+  const leader = begin(server.url, 'elect', 'again', '--lease', '3', '--', 'sh', '-c', script)
+  // The log on stderr names the term before the command has set its traps.
+  await eventually(() => leader.out.includes('term 1'), 'the command runs')
+  // A reload is not a request to end.
+  leader.kill('SIGHUP')
+  await leader.writes('reloaded')
+  const freed = begin(server.url, 'free', '--yes', 'again')
+  expect(await freed.ended).toMatchObject({ code: 0 })
+  expect(await leader.ended).toMatchObject({ code: 4, out: 'term 1\nreloaded\nterm 2\n' })
+  expect(leader.err.match(/^holdfast: .*/gm)).toEqual([
+    "holdfast: Elected leader of 'again', term 1",
+    "holdfast: Lost leadership of 'again'; campaigning again",
+    "holdfast: Elected leader of 'again', term 2",
+  ])
+})
+
+test('a standby that has never led waits through an outage that ends a waiting run', async () => {
+  await using store = await startRedis()
+  await store.send('HSET', 'outage', `${randomUUID()}:1`, '1')
+  const standby = begin(store.url, 'elect', '-v', 'outage', '--', 'echo', 'leads')
+  await standby.writes('Campaigning')
+  const waiter = begin(store.url, 'run', '-v', 'outage', '--', 'true')
+  await waiter.writes('Waiting')
+  await store.stop()
+  expect(await waiter.ended).toMatchObject({ code: 69 })
+  await using restarted = await startRedis({ port: store.port })
+  await standby.writes('leads', 60_000)
+  expect(await standby.ended).toMatchObject({ code: 0 })
+  expect(await restarted.send('EXISTS', 'outage')).toBe(0)
+}, 120_000)
+
+test('a standby without the permission to lead exits', async () => {
+  await server.send('ACL', 'SETUSER', 'other', 'on', '>pw', '~other:*', '&*', '+@all')
+  const standby = begin(server.url.replace('//', '//other:pw@'), 'elect', 'forbidden', '--', 'true')
+  expect(await standby.ended).toMatchObject({ code: 69 })
+})
+
+test('who is told to end while a term is lost does not campaign again', async () => {
+  const script =
+    'n=0; trap "n=\\$((n + 1)); echo asked \\$n; [ \\$n = 2 ] && exit 0" TERM; echo "term $HOLDFAST_TOKEN"; while :; do sleep 0.05; done'
+  const lease = ['--lease', '12', '--grace', '5'] as const
+  const leader = begin(server.url, 'elect', 'leaving', ...lease, '--', 'sh', '-c', script)
+  await leader.writes('term 1')
+  expect(await begin(server.url, 'free', '--yes', 'leaving').ended).toMatchObject({ code: 0 })
+  await leader.writes('asked 1')
+  leader.kill('SIGTERM')
+  expect(await leader.ended).toMatchObject({ code: 76, out: 'term 1\nasked 1\nasked 2\n' })
+})

@@ -1,0 +1,233 @@
+/** A command under `holdfast run` behaves as it does under `flock`, and the options that go beyond it. */
+import { randomUUID } from 'node:crypto'
+import { constants, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import { rulesFor } from '../../support/acl-page.js'
+import { eventually } from '../../support/eventually.js'
+import { startProxy } from '../../support/proxy.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { begin, holdfast, onTerminal, PROGRAM, watched, type Answer } from './shell.js'
+
+const HOLDFAST = `"${process.execPath}" "${PROGRAM}"`
+
+let server: RedisServer
+let folder: string
+beforeAll(async () => {
+  server = await startRedis()
+  folder = mkdtempSync(join(tmpdir(), 'holdfast-flock-'))
+})
+afterAll(async () => {
+  rmSync(folder, { recursive: true })
+  await server.stop()
+})
+
+const withoutTerminal = (script: string): Promise<Answer> => watched('bash', ['-c', script], server.url).ended
+const withTerminal = (script: string): Promise<Answer> => onTerminal(server.url, script).ended
+const run = (...words: readonly string[]) => holdfast(server.url, 'run', ...words)
+
+/** Runs a script with each of the two programs as its function `locked`, and returns their common output. */
+async function sameAsFlock(script: string, shell = withoutTerminal): Promise<string> {
+  const under = (locked: string) => shell(`cd "${folder}"; locked() { ${locked} "$@"; }\n${script}`)
+  const { code, out, err } = await under('flock -o lock')
+  expect(await under(`${HOLDFAST} run same --`)).toMatchObject({ code, out, err })
+  return out.replaceAll('\r', '')
+}
+
+describe.for([
+  ['without a terminal', withoutTerminal],
+  ['on a terminal', withTerminal],
+] as const)('%s, as under flock', ([, shell]) => {
+  test('the command has the inherited descriptors and no others', async () => {
+    // 5 and 6 are the two ends of one pipe, like the jobserver of make.
+    const script = `exec 5< <(:); exec 6>/proc/self/fd/5
+      locked bash -c 'echo a >&3; echo b >&9; echo c >&40; echo d >&6; head -1 <&5; ls -m /proc/$$/fd; :' 3>a 9>b 40>c
+      cat a b c`
+    expect(await sameAsFlock(script, shell)).toMatch(/^d\n0, 1, .*\na\nb\nc\n$/)
+  })
+
+  test('arguments and variables arrive byte for byte', async () => {
+    const script = `set -- $'\\xef\\xbf\\xbd' '' $'a\\nb' '$HOME' -h
+      greet() { echo hello; }; export -f greet; export NODE_EXTRA_CA_CERTS=/dev/null
+      locked bash -c 'printf "[%s]" "$@" "$NODE_EXTRA_CA_CERTS"; greet' bash "$@"`
+    expect(await sameAsFlock(script, shell)).toBe('[\uFFFD][][a\nb][$HOME][-h][/dev/null]hello\n')
+  })
+
+  test('variables that shells set or drop arrive unchanged, and are not listed by ps', async () => {
+    const only = 'env -i PATH="$PATH" HOLDFAST_URL="$HOLDFAST_URL" PWD=/old IFS=x OPTIND=7 db.password=secret'
+    const run = `${only} ${HOLDFAST} run variables --`
+    const { out } = await shell(`${run} env | grep -v -e ^HOLDFAST_ -e ^PATH= | LC_ALL=C sort
+      ${run} sh -c 'grep -c "s[e]cret" /proc/$PPID/cmdline'`)
+    expect(out.replaceAll('\r', '')).toBe('IFS=x\nOPTIND=7\nPWD=/old\ndb.password=secret\n0\n')
+  })
+
+  test('a command killed by a real-time signal has failed', async () => {
+    const script = `locked sh -c 'kill -40 $$' 2>/dev/null; echo $?`
+    expect(await sameAsFlock(script, shell)).toBe('168\n')
+    expect(await shell(`${HOLDFAST} run group -c 'kill -40 0'; exit $?`)).toMatchObject({ code: 168 })
+  })
+})
+
+test('no shell reports on stderr that the command was killed', async () => {
+  expect(await run('quiet', '-c', 'echo own >&2; kill -KILL $$')).toMatchObject({ code: 137, err: 'own\n' })
+})
+
+test('without a terminal, the command inherits all of the descriptors 3 to 9', async () => {
+  const script = `locked sh -c 'for fd in 3 4 5 6 7 8 9; do echo $fd >&$fd; done' 3>&1 4>&1 5>&1 6>&1 7>&1 8>&1 9>&1`
+  expect(await sameAsFlock(script)).toBe('3\n4\n5\n6\n7\n8\n9\n')
+})
+
+test.for([
+  ['run -v pipe -- true', 'Waiting'],
+  ['observe unused', 'nobody'],
+] as const)('shared pipes stay blocking under holdfast %s', async ([args, output]) => {
+  await server.send('HSET', 'pipe', `${randomUUID()}:1`, '1')
+  const script = `exec < <(:) > >(cat) 2> >(cat >&2); exec ${HOLDFAST} ${args}`
+  const waiter = watched('bash', ['-c', script], server.url)
+  await waiter.writes(output)
+  for (const fd of [0, 1, 2]) {
+    const [, flags] = /^flags:\s*(\d+)/m.exec(readFileSync(`/proc/${waiter.pid}/fdinfo/${fd}`, 'utf8')) ?? []
+    expect(flags).toBeDefined()
+    expect(Number.parseInt(String(flags), 8) & constants.O_NONBLOCK, `descriptor ${fd}`).toBe(0)
+  }
+})
+
+test.for([
+  [`run x -- echo $'caf\\xe9'`, '', "The argument 'caf\uFFFD' is not valid UTF-8"],
+  [`elect x --command=$'echo caf\\xe9'`, '', "The argument 'echo caf\uFFFD' is not valid UTF-8"],
+  ['run x -- echo ran', `OLD=$'caf\\xe9'`, 'The environment variable OLD is not valid UTF-8'],
+])('bytes that are not UTF-8 are refused: %s %s', async ([args, variable, message]) => {
+  const answer = await withoutTerminal(`${variable} ${HOLDFAST} ${args}`)
+  expect(answer).toMatchObject({ code: 64, out: '', err: expect.stringContaining(String(message)) as string })
+})
+
+test("flock's spellings give flock's exit codes", async () => {
+  const tries = ['--shared --nb', '-x --timeout 0.1', '--exclusive --nonblocking -E 9']
+  const codes = (program: string, target: string) =>
+    `${program} -s ${target} sh -c '${tries.map((flags) => `${program} ${flags} ${target} true; echo $?`).join('; ')}'`
+  expect((await withoutTerminal(codes('flock', `${folder}/lock`))).out).toBe('0\n1\n9\n')
+  const unrelated = `env -u HOLDFAST_OWNERS ${HOLDFAST} run`
+  expect((await withoutTerminal(codes(unrelated, 'spelled --'))).out).toBe('0\n1\n9\n')
+})
+
+describe('a nested holdfast', () => {
+  test.for([
+    ['run a', 'run a'],
+    ['elect b', 'run between -- holdfast run b'],
+    ['run c --permits 1', 'run c --permits 1'],
+    ['run d -s', 'run d -x'],
+    ['run e', 'elect e'],
+  ] as const)('fails at once instead of waiting for its parent: %s, %s', async ([outer, inner]) => {
+    const { code, out, err } = await withoutTerminal(
+      `${HOLDFAST} ${outer} -- ${HOLDFAST} ${inner.replace('holdfast', HOLDFAST)} -- echo ran`,
+    )
+    expect({ code, out }).toEqual({ code: 1, out: '' })
+    expect(err).toContain('is held by the holdfast that started this command')
+  })
+
+  test.for([
+    ['lock', 'run app:a', 'run app:a'],
+    ['lock', 'run app:b', 'elect app:b'],
+    ['readWriteLock', 'run app:c -s', 'run app:c -x'],
+    ['readWriteLock', 'run app:d -x', 'run app:d -s'],
+    ['permitSemaphore', 'run app:e --permits 1', 'run app:e --permits 1'],
+  ] as const)('fails at once with only the ACL rules for %s: %s, %s', async ([object, outer, inner]) => {
+    await server.send('ACL', 'SETUSER', object, 'on', '>secret', ...rulesFor(object))
+    const url = server.url.replace('//', `//${object}:secret@`)
+    const { code, err } = await holdfast(url, ...outer.split(' '), '-c', `exec ${HOLDFAST} ${inner} -- true`)
+    expect(err).toContain('is held by the holdfast that started this command')
+    expect(code).toBe(1)
+  })
+
+  test('waits for the same name under another prefix', async () => {
+    await run('f', '--prefix', 'other:', '--min-hold', '10m', '--', 'true')
+    const outer = begin(server.url, 'run', 'f', '-c', `exec ${HOLDFAST} run -v f --prefix other: -- echo ran`)
+    await outer.writes("Waiting for 'f'")
+    await holdfast(server.url, 'free', '-y', 'other:f')
+    expect(await outer.ended).toMatchObject({ code: 0, out: 'ran\n' })
+  })
+})
+
+test('a busy lock names the --holder, its host and its pid, even without waiting', async () => {
+  const holder = begin(server.url, 'run', 'named', '--holder', 'backup', '-c', 'echo in; read -r line')
+  await holder.writes('in')
+  expect((await run('-nv', 'named', '--', 'true')).err).toMatch(
+    new RegExp(`held by backup@\\S+, pid ${holder.pid}\n$`),
+  )
+  holder.type('\n')
+  await holder.ended
+})
+
+test('busy permits name up to three processes, once each', async () => {
+  // One letter per permit. The holder `-` publishes no identity.
+  const semaphores = { 'all[1]*': 'aab', unknown: 'a-', many: 'dcba' }
+  await Promise.all(
+    ['a', 'b', 'c', 'd', '-'].map(async (letter) => {
+      const identity = letter !== '-' && { name: letter, host: 'host' }
+      const holder = await Holdfast.connect(server.url, { identity })
+      onTestFinished(() => holder.close({ drain: 0 }))
+      for (const [name, letters] of Object.entries(semaphores))
+        for (const one of letters)
+          if (one === letter) await holder.permitSemaphore(name, { permits: letters.length }).acquire()
+    }),
+  )
+  const published = async () =>
+    (await holdfast(server.url, 'ls', '--json')).out.match(/"host":"host"/g)?.length
+  await eventually(async () => (await published()) === 8, 'the permits are published', 50_000)
+  const answers = await Promise.all(
+    Object.entries(semaphores).map(([name, { length }]) =>
+      run('-nv', name, `--permits=${length}`, '--', 'true'),
+    ),
+  )
+  const [a, b, c] = ['a', 'b', 'c'].map((letter) => `${letter}@host, pid ${process.pid}`)
+  expect(answers).toMatchObject([
+    { code: 1, err: `holdfast: 'all[1]*' is still held by ${a}; ${b}\n` },
+    { code: 1, err: `holdfast: 'unknown' is still held by ${a} and others\n` },
+    { code: 1, err: `holdfast: 'many' is still held by ${a}; ${b}; ${c} and others\n` },
+  ])
+})
+
+test('busy permits are reported without holders if the scan for them gets no answer', async () => {
+  const holder = await Holdfast.connect(server.url)
+  onTestFinished(() => holder.close({ drain: 0 }))
+  await holder.permitSemaphore('crowded', { permits: 1 }).acquire()
+  using proxy = await startProxy({ port: server.port })
+  const scan = proxy.holdRequests(/^SCAN /i)
+  const busy = begin(proxy.url, 'run', '-nv', '-E', '75', 'crowded', '--permits', '1', '--', 'true')
+  await scan.caught()
+  expect(await busy.ended).toMatchObject({ code: 75, err: "holdfast: 'crowded' is busy\n" })
+})
+
+test('reading the holder of a busy lock does not scan, and TERM ends it', async () => {
+  await server.send('HSET', 'slow', `${randomUUID()}:1`, '1')
+  using proxy = await startProxy({ port: server.port })
+  const lookup = proxy.holdRequests(/^(SCAN|GET) /i)
+  const busy = begin(proxy.url, 'run', '-nv', 'slow', '--', 'true')
+  await lookup.caught()
+  busy.kill('SIGTERM')
+  expect.soft(await busy.ended).toMatchObject({ code: 143, err: '' })
+  expect(proxy.count('SCAN')).toBe(0)
+})
+
+test('--max-hold ends even a command that ignores TERM, and releases the lock', async () => {
+  const answer = await run('long', '--max-hold', '500ms', '--grace', '0.1', '-c', 'trap "" TERM; sleep 600')
+  expect(answer).toMatchObject({ code: 76, err: expect.stringContaining('--max-hold') as string })
+  expect(await server.send('EXISTS', 'long')).toBe(0)
+})
+
+test('a different --permits names the command that changes the total', async () => {
+  await run('seats', '--permits', '1', '--', 'true')
+  const { err } = await run('seats', '--permits', '3', '--', 'true')
+  expect(err).toMatch(/^holdfast: .* in --permits.*"holdfast semaphore set <name> 3".*\n$/)
+})
+
+test('run loads only the client of its address, and no code for tables', async () => {
+  const list = `process.on('exit', () => console.log(Object.keys(module.constructor._cache).join('\\n')))`
+  const { out } = await withoutTerminal(
+    `cat >"${folder}/list.cjs" <<'END'\n${list}\nEND\n"${process.execPath}" -r "${folder}/list.cjs" "${PROGRAM}" run light -- true`,
+  )
+  expect(out).toContain('/node_modules/ioredis/')
+  expect(out).not.toMatch(/\/node_modules\/(pg|mysql2|cli-table3|picocolors)\//)
+})

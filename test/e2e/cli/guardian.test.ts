@@ -1,0 +1,211 @@
+/** The work ends before the lock does: whatever happens to the command, to the processes around it, and to the server. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import { eventually } from '../../support/eventually.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { begin, holdfast, isThere, onTerminal, PROGRAM, Running } from './shell.js'
+
+const LEASE = ['--lease', '3', '--grace', '1'] as const
+
+let server: RedisServer
+let observer: Holdfast
+beforeAll(async () => {
+  server = await startRedis()
+  observer = await Holdfast.connect(server.url)
+})
+afterAll(async () => {
+  await observer.close()
+  await server.stop()
+})
+
+interface Stubborn {
+  readonly url: string
+  readonly lease: readonly string[]
+  readonly script: string
+}
+
+const STUBBORN = 'trap "echo asked" TERM; echo "pid $$"; while :; do sleep 0.1; done'
+
+/** A command that tells its process id, and does not care for TERM. */
+async function stubborn(
+  name: string,
+  { url = server.url, lease = LEASE, script = STUBBORN }: Partial<Stubborn> = {},
+): Promise<{ readonly shell: Running; readonly pid: number }> {
+  const shell = begin(url, 'run', ...lease, name, '--', 'sh', '-c', script)
+  await shell.writes('pid')
+  return { shell, pid: Number(/pid (\d+)/.exec(shell.out)?.[1]) }
+}
+
+/** Takes the lock as soon as it can be had, and tells whether the command is still there then. */
+async function meets(name: string, pid: number): Promise<boolean> {
+  return observer.lock(name).using(() => isThere(pid))
+}
+
+describe('the command is gone before the next holder enters', () => {
+  test.for(['SIGKILL', 'SIGSTOP'] as const)('when %s hits whoever renews the lock', async (signal) => {
+    const { shell, pid } = await stubborn(signal)
+    shell.kill(signal)
+    expect(await meets(signal, pid)).toBe(false)
+    shell.kill('SIGKILL')
+  })
+
+  test('when a terminal stops its guardian, and whoever renews the lock', async () => {
+    // Only jobs of a shell are stopped.
+    const job = `set -m; holdfast run --lease 3 job -- sh -c '${STUBBORN}' & wait`
+    const shell = onTerminal(server.url, job)
+    await shell.writes('pid')
+    const pid = Number(/pid (\d+)/.exec(shell.out)?.[1])
+    const guardian = Number(await parentOf(Number(await parentOf(pid))))
+    for (const signal of ['SIGTSTP', 'SIGTTIN', 'SIGTTOU'] as const) process.kill(guardian, signal)
+    const renewing = Number(await parentOf(guardian))
+    process.kill(renewing, 'SIGSTOP')
+    expect(await meets('job', pid)).toBe(false)
+    process.kill(renewing, 'SIGKILL')
+  })
+
+  test.for([
+    ['timeout', `timeout 60 sh -c '${STUBBORN}'; true`],
+    // Its command is in a session of its own, and is asked to end by way of both.
+    [
+      'another holdfast',
+      `"${process.execPath}" "${PROGRAM}" run inner -- sh -c 'echo "pid $$"; sleep 60'; true`,
+    ],
+  ] as const)('when it works in a group that %s has made', async ([name, script]) => {
+    const { shell, pid } = await stubborn(name, { script, lease: ['--lease', '6'] })
+    shell.kill('SIGKILL')
+    expect(await meets(name, pid)).toBe(false)
+  })
+
+  test('when whoever renews the lock is killed before it has heard that the command runs', async () => {
+    const guardian = JSON.stringify(join(dirname(PROGRAM), 'guardian.js'))
+    const untilMs = Number(process.hrtime.bigint()) / 1e6 + 60_000
+    const order = {
+      file: 'sh',
+      args: ['-c', STUBBORN],
+      env: { PATH: process.env['PATH'] },
+      descriptors: [],
+      foreground: false,
+      graceMs: 500,
+      untilMs,
+    }
+    // The guardian is held up with the order in its hands until nobody is there any more.
+    const parent = `const child = require('node:child_process').fork(${guardian})
+      setTimeout(() => {
+        process.kill(child.pid, 'SIGSTOP')
+        console.log('stopped ' + child.pid)
+        child.send(${JSON.stringify({ tell: 'start', order })}, () => process.kill(process.pid, 'SIGKILL'))
+      }, 1_000)`
+    const child = new Running(spawn(process.execPath, ['-e', parent], { stdio: 'pipe' }))
+    await once(child.child, 'exit')
+    await child.writes('stopped')
+    process.kill(Number(/stopped (\d+)/.exec(child.out)?.[1]), 'SIGCONT')
+    // Its output ends with the last who can write there.
+    const { out } = await child.ended
+    const [, pid] = /pid (\d+)/.exec(out) ?? []
+    expect(pid === undefined || !isThere(Number(pid))).toBe(true)
+  })
+
+  test.for(['SIGKILL', 'SIGSTOP'] as const)('when %s hits the process group of holdfast', async (signal) => {
+    const { shell, pid } = await stubborn(`group ${signal}`)
+    process.kill(-shell.pid, signal)
+    expect(await meets(`group ${signal}`, pid)).toBe(false)
+    shell.kill('SIGKILL')
+  })
+
+  test('when KILL hits that group in the foreground of a terminal', async () => {
+    // The shell outlives the job, so that no hangup ends the command.
+    const job = `set -m; holdfast run --lease 3 foreground -- sh -c '${STUBBORN}'; sleep 60`
+    const shell = onTerminal(server.url, job)
+    await shell.writes('pid')
+    const pid = Number(/pid (\d+)/.exec(shell.out)?.[1])
+    // Two shells are between the command and its guardian.
+    let guardian = pid
+    for (let level = 0; level < 3; level++) guardian = Number(await parentOf(guardian))
+    const [, , group] = readFileSync(`/proc/${guardian}/stat`, 'utf8').split(') ').at(-1)?.split(' ') ?? []
+    process.kill(-Number(group), 'SIGKILL')
+    expect(await meets('foreground', pid)).toBe(false)
+  })
+
+  test('when its guardian is killed', async () => {
+    const { shell, pid } = await stubborn('guardian')
+    const guardian = Number(await parentOf(Number(await parentOf(pid))))
+    process.kill(guardian, 'SIGKILL')
+    expect(await shell.ended).toMatchObject({ code: 70 })
+    expect(await meets('guardian', pid)).toBe(false)
+  })
+
+  test('when the server is away for too long, and the code tells of the loss', async () => {
+    await using away = await startRedis()
+    const { shell, pid } = await stubborn('away', {
+      url: away.url,
+      lease: ['--lease', '8', '--grace', '3'],
+    })
+    away.pause()
+    await eventually(() => !isThere(pid), 'it is gone')
+    away.resume()
+    expect(await away.send('PTTL', 'away')).toBeGreaterThan(0)
+    const { code, out, err } = await shell.ended
+    expect({ code, asked: out.includes('asked') }).toEqual({ code: 76, asked: true })
+    expect(err).toMatch(/'away' was lost before the command had ended/)
+  })
+})
+
+test('a guardian that is killed while the lock is awaited is replaced', async () => {
+  const lease = await observer.lock('awaited').acquire()
+  const waiter = begin(server.url, 'run', '-v', 'awaited', '--', 'echo', 'ran')
+  await waiter.writes('Waiting')
+  const children = () => readFileSync(`/proc/${waiter.pid}/task/${waiter.pid}/children`, 'utf8')
+  expect(children()).toMatch(/^\d+ $/)
+  process.kill(Number(children()), 'SIGKILL')
+  await eventually(() => children() === '', 'it is reaped')
+  await lease.release()
+  expect(await waiter.ended).toMatchObject({ code: 0, out: 'ran\n' })
+})
+
+test('a command that ends in order after a loss is told of as lost all the same', async () => {
+  const script = 'trap "exit 0" TERM; echo in; while :; do sleep 0.1; done'
+  const shell = begin(server.url, 'run', ...LEASE, 'forced', '--', 'sh', '-c', script)
+  await shell.writes('in')
+  await observer.lock('forced').forceRelease()
+  expect(await shell.ended).toMatchObject({ code: 76 })
+})
+
+test('all that the command has started gets the signal that was sent to us', async () => {
+  const script =
+    '(trap "echo child; exit" TERM; echo "c $$"; while :; do sleep 0.1; done) & trap "wait; exit 5" TERM; wait'
+  const shell = begin(server.url, 'run', 'tree', '--', 'sh', '-c', script)
+  await shell.writes('c ')
+  shell.kill('SIGTERM')
+  const { code, out } = await shell.ended
+  expect(code).toBe(5)
+  expect(out).toContain('child')
+})
+
+test('what a command leaves behind is its work, too; what has left its group is not', async () => {
+  const script = 'exec 3<&0; (read -r line <&3; echo last) & echo first'
+  const left = begin(server.url, 'run', 'left', '--', 'sh', '-c', script)
+  await left.writes('first')
+  expect(await holdfast(server.url, 'run', '-n', 'left', '--', 'true')).toMatchObject({ code: 1 })
+  left.type('\n')
+  expect(await left.ended).toMatchObject({ code: 0, out: 'first\nlast\n' })
+  const away = begin(
+    server.url,
+    'run',
+    'gone',
+    '--',
+    'sh',
+    '-c',
+    'setsid sleep 5 >/dev/null 2>&1 & echo first',
+  )
+  expect(await away.ended).toMatchObject({ code: 0 })
+  await eventually(async () => (await server.send('EXISTS', 'gone')) === 0, 'it is free')
+})
+
+async function parentOf(pid: number): Promise<string | undefined> {
+  const { readFile } = await import('node:fs/promises')
+  return (await readFile(`/proc/${String(pid)}/stat`, 'utf8')).split(') ').at(-1)?.split(' ')[1]
+}

@@ -1,0 +1,118 @@
+/** What the inspection commands show an operator at a terminal, and their help. */
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { program } from '../../../cli/src/program.js'
+import { Holdfast } from '../../../src/index.js'
+import { eventually } from '../../support/eventually.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { begin, holdfast, onTerminal } from './shell.js'
+
+const CTRL_Z = '\x1a'
+
+let server: RedisServer
+let holder: Holdfast
+beforeAll(async () => {
+  server = await startRedis()
+  holder = await Holdfast.connect(server.url, { identity: { name: 'billing', host: 'host-3' } })
+  await holder.lock('orders:42').acquire()
+  await holder.leader('former').run(() => undefined)
+  await holder.lock('former').acquire()
+  await holder.leader('scheduler').campaign()
+  await using reader = await Holdfast.connect(server.url)
+  const isPublished = async () => (await reader.leader('scheduler').current())?.acquiredAs === 'leader'
+  await eventually(isPublished, 'the holds are published')
+})
+afterAll(async () => {
+  await holder.close({ drain: 0 })
+  await server.stop()
+})
+
+const screenOf = async (script: string) => (await onTerminal(server.url, script).ended).out
+
+test('an empty ls names the store and prefix and suggests a pattern, on a terminal only', async () => {
+  const screen = await screenOf('holdfast ls orders --prefix app:')
+  expect(screen).toContain(`Using ${server.url}`)
+  expect(screen).toContain("prefix 'app:'")
+  expect(screen).toContain("try 'orders*'")
+  expect(await holdfast(server.url, 'ls', 'orders')).toMatchObject({ code: 0, out: '', err: '' })
+})
+
+test('"Nobody holds" names the store and prefix without the password', async () => {
+  await server.send('ACL', 'SETUSER', 'ops', 'on', '>hunter2', '~*', '&*', '+@all')
+  const { err } = await holdfast(server.url.replace('//', '//ops:hunter2@'), 'show', 'x', '--prefix', 'app:')
+  expect(err).toBe(`holdfast: Nobody holds 'x' (${server.url}, prefix 'app:')\n`)
+})
+
+test('ls lists a leader as such on a terminal, and keeps its piped columns', async () => {
+  expect(await screenOf('holdfast ls')).toMatch(/FOR +TTL +WAITING[^]*former +lock [^]*scheduler +leader /)
+  const { out } = await holdfast(server.url, 'ls', 'scheduler')
+  expect(out).toMatch(/^scheduler\tlock\tbilling@host-3, pid \d+\t\d[^\t]+\t\d+ s\t0\n$/)
+})
+
+test('show prints the term of a leader but not of a former one, within 80 columns', async () => {
+  const screen = await screenOf('holdfast show scheduler; holdfast show former')
+  expect(screen).toMatch(/^scheduler \(leader\), term 1, TTL \d+ s unless renewed/m)
+  expect(screen).toMatch(/^former \(lock\), TTL/m)
+  expect(screen).toContain((await holder.leader('scheduler').current())?.owner)
+  expect(screen.split('\r\n').filter((line) => line.length > 80)).toEqual([])
+})
+
+test('piped show keeps its released first line, without the term', async () => {
+  const { out } = await holdfast(server.url, 'show', 'scheduler')
+  expect(out).toMatch(/^scheduler \(lock\), free in \d+ s if nobody renews it\nholds\t/)
+})
+
+test.for([
+  ['scheduler', 'leads, term 1'],
+  ['orders:42', 'is not a leader'],
+  ['former', 'is not a leader'],
+] as const)('observe %s prints "%s"', async ([name, text]) => {
+  const observer = begin(server.url, 'observe', name)
+  await observer.writes('\n')
+  expect(observer.out).toContain(text)
+})
+
+test('observe names the type of a lock that cannot be an election', async () => {
+  await holder.mutex('mutex').acquire()
+  const { code, err } = await holdfast(server.url, 'observe', 'mutex')
+  expect({ code, err }).toEqual({
+    code: 69,
+    err: "holdfast: 'mutex' is not an election: it is stored as mutex\n",
+  })
+})
+
+test('show points out a number with a TTL, which may be a SET NX lock', async () => {
+  await server.send('SET', 'theirs', '1', 'NX', 'EX', '600')
+  expect(await screenOf('holdfast show theirs')).toMatch(/a number that expires in \d.*SET NX lock/)
+})
+
+test('latch wait succeeds on a missing latch, with a hint on a terminal only', async () => {
+  expect(await screenOf('holdfast latch wait typo; echo "code $?"')).toMatch(/no latch 'typo'[^]*code 0/)
+  expect(await holdfast(server.url, 'latch', 'wait', 'typo')).toMatchObject({ code: 0, out: '', err: '' })
+})
+
+test('top is suspended by Ctrl-Z, quits on q, and restores the terminal', async () => {
+  const top = 'holdfast top -d 600; echo "suspended $?"; fg >/dev/null; echo "code $?"'
+  const running = onTerminal(
+    server.url,
+    `set -m; old=$(stty -g); ${top}; [ "$old" = "$(stty -g)" ] && echo same`,
+  )
+  await running.writes('q quits')
+  running.type(CTRL_Z)
+  await running.writes('suspended 148')
+  running.type('q')
+  expect((await running.ended).out).toMatch(/code 0\s+same/)
+})
+
+test('the help of each command has exit codes and an example of that command', () => {
+  const visit = (command: ReturnType<typeof program>, path: string): void => {
+    let help = ''
+    command.configureOutput({ writeOut: (text) => (help += text) }).outputHelp()
+    expect(help).toMatch(new RegExp(`^Examples?:\\n +${path} [^]*^Exit codes:\\n[^]*^ +64 `, 'm'))
+    for (const child of command.commands) visit(child, `${path} ${child.name()}`)
+  }
+  const commands = program().commands.filter(
+    (command) => !['run', 'elect', 'completion'].includes(command.name()),
+  )
+  expect(commands).not.toEqual([])
+  for (const command of commands) visit(command, `holdfast ${command.name()}`)
+})

@@ -1,0 +1,204 @@
+/** What operators type: who holds what, latches, semaphores, the doctor. */
+import { spawnSync } from 'node:child_process'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { Holdfast as Built } from 'holdfast'
+import { findLock } from '../../../cli/src/find-lock.js'
+import { Holdfast } from '../../../src/index.js'
+import { raw } from '../../support/raw.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { begin, holdfast, PROGRAM } from './shell.js'
+
+let server: RedisServer
+let holder: Holdfast
+beforeAll(async () => {
+  server = await startRedis()
+  holder = await Holdfast.connect(server.url, { identity: { name: 'billing', host: 'host-3' } })
+})
+afterAll(async () => {
+  await holder.close()
+  await server.stop()
+})
+
+const type = (...words: readonly string[]) => holdfast(server.url, ...words)
+
+describe('ls and show', () => {
+  test('tell who holds what, in lines for other programs', async () => {
+    await holder.lock('list:a').acquire()
+    await holder.readWriteLock('list:b').read.acquire()
+    await holder.lock('other').acquire()
+    const { code, out } = await type('ls', 'list:*')
+    expect(code).toBe(0)
+    const rows = out
+      .trimEnd()
+      .split('\n')
+      .map((line) => line.split('\t'))
+    expect(rows.map(([name, kind, who]) => [name, kind, who])).toEqual([
+      ['list:a', 'lock', `billing@host-3, pid ${String(process.pid)}`],
+      ['list:b', 'readLock', `billing@host-3, pid ${String(process.pid)}`],
+    ])
+    const lines = (await type('ls', 'list:*', '--json')).out.trimEnd().split('\n')
+    expect(lines.map((line) => JSON.parse(line) as object)).toMatchObject([
+      { name: 'list:a' },
+      { name: 'list:b' },
+    ])
+    const { owner } = await holder.lock('list:c').acquire()
+    expect((await type('show', 'list:c')).out).toContain(owner)
+    expect(JSON.parse((await type('--json', 'show', 'list:c')).out)).toMatchObject({ holders: [{ owner }] })
+    expect(await type('show', 'list:*')).toMatchObject({ code: 1, out: '' })
+    await using redis = await raw(server.port)
+    await redis.command('PERSIST', 'list:c')
+    expect((await type('show', 'list:c')).out).toMatch(/^list:c \(lock\), held without a time limit$/m)
+  })
+
+  test('show text that others wrote as text', async () => {
+    const name = 'evil\x1b[2J\u202e\n$(touch x)`'
+    await holder.lock(name).acquire()
+    const { out } = await type('ls', 'evil*')
+    expect(out).toMatch(/^evil\\u\{1b\}\[2J\\u\{202e\}\\u\{a\}\$\(touch x\)`\tlock/)
+    const told = (await type('ls', 'evil*', '--json')).out
+    expect(told).toMatch(/^[\x20-\x7e]+\n$/)
+    expect((JSON.parse(told) as { readonly name: string }).name).toBe(name)
+  })
+
+  test('do not mind a reader that has seen enough', async () => {
+    await Promise.all(
+      Array.from({ length: 300 }, (_, i) => holder.lock(`many:${String(i)}:${'x'.repeat(500)}`).acquire()),
+    )
+    const line = `"${process.execPath}" "${PROGRAM}" ls 'many:*' | head -c 10; echo " \${PIPESTATUS[0]}"`
+    const { stdout, stderr } = spawnSync('bash', ['-c', line], {
+      encoding: 'utf8',
+      env: { ...process.env, HOLDFAST_URL: server.url },
+    })
+    expect({ stdout, stderr }).toEqual({ stdout: 'many:0:xxx 141\n', stderr: '' })
+  })
+})
+
+test('wait ends when nobody holds the lock, and does not take it', async () => {
+  const lease = await holder.lock('awaited').acquire()
+  expect(await type('wait', 'awaited', '-w', '0.2')).toMatchObject({ code: 1 })
+  const waiting = begin(server.url, 'wait', 'awaited')
+  await lease.release()
+  expect(await waiting.ended).toMatchObject({ code: 0 })
+  expect(await type('wait', 'awaited')).toMatchObject({ code: 0 })
+})
+
+test('free takes every kind of lock away, and asks nobody with --yes', async () => {
+  const kinds = {
+    lock: holder.lock('free:lock'),
+    fair: holder.fairLock('free:fair'),
+    mutex: holder.mutex('free:mutex'),
+    read: holder.readWriteLock('free:read').read,
+    write: holder.readWriteLock('free:write').write,
+  }
+  for (const lock of Object.values(kinds)) await lock.acquire()
+  await holder.permitSemaphore('free:permits', { permits: 1 }).acquire()
+  expect(await type('free', 'free:lock')).toMatchObject({ code: 64 })
+  for (const name of [...Object.keys(kinds), 'permits'])
+    expect(await type('free', '--yes', `free:${name}`)).toMatchObject({ code: 0 })
+  for (const lock of Object.values(kinds)) expect(await lock.isLocked()).toBe(false)
+  expect(await holder.permitSemaphore('free:permits').available()).toBe(1)
+  expect(await type('free', '--yes', 'free:lock')).toMatchObject({ code: 1 })
+})
+
+test('what is no lock of ours is not called free', async () => {
+  await server.send('SET', 'theirs', 'cron on host-3', 'NX', 'EX', '60')
+  const refused = {
+    code: 69,
+    out: '',
+    err: expect.stringMatching(/'theirs' does not hold a lock.* expires in \d.*SET NX lock\n$/) as string,
+  }
+  expect(await type('wait', 'theirs')).toMatchObject(refused)
+  expect(await type('show', 'theirs')).toMatchObject(refused)
+  await holder.permitSemaphore('idle', { permits: 2 }).using(() => 'done')
+  expect(await type('wait', 'idle')).toMatchObject({ code: 0 })
+  expect(await type('wait', 'nothing')).toMatchObject({ code: 0 })
+})
+
+test('a mutex that is taken right behind a look is no data of others', async () => {
+  const looker = await Built.connect(server.url)
+  const locks = looker.locks.bind(looker)
+  let taken = 0
+  looker.locks = async function* (options) {
+    yield* locks(options)
+    if (taken++ === 0) await holder.mutex('taken').acquire()
+  }
+  expect(await findLock(looker, 'taken')).toMatchObject({ type: 'mutex' })
+  await looker.close()
+})
+
+test('latches and semaphores', async () => {
+  expect(await type('latch', 'set', 'parts', '2')).toMatchObject({ code: 0, out: '2\n' })
+  expect(await type('latch', 'set', 'parts', '3')).toMatchObject({ code: 1 })
+  const waiting = begin(server.url, 'latch', 'wait', 'parts')
+  expect(await type('latch', 'wait', 'parts', '-w', '0.1')).toMatchObject({ code: 1 })
+  expect(await type('latch', 'down', 'parts')).toMatchObject({ out: '1\n' })
+  expect(await type('latch', 'down', 'parts', '--json')).toMatchObject({
+    out: '{"name":"parts","count":0}\n',
+  })
+  expect(await waiting.ended).toMatchObject({ code: 0 })
+  expect(await type('semaphore', 'set', 'seats', '3')).toMatchObject({
+    code: 0,
+    out: '3 of 3 permits available\n',
+  })
+  expect(await type('semaphore', 'set', 'seats', 'many')).toMatchObject({ code: 64 })
+  expect(JSON.parse((await type('semaphore', 'show', 'seats', '--json')).out)).toMatchObject({ total: 3 })
+})
+
+test('the doctor tells what to mend, and by its code that there is something', async () => {
+  const { code, out } = await type('doctor')
+  expect(code).toBe(1)
+  expect(out).toContain('Do: ')
+  expect(JSON.parse((await type('doctor', '--json')).out)).toMatchObject({ ok: false })
+})
+
+test('the doctor looks at what is in use only, under the names that a user may use', async () => {
+  await server.send(
+    'ACL',
+    'SETUSER',
+    'few',
+    'on',
+    '>secret',
+    '~app:*',
+    '~redisson_*',
+    '~holdfast_*',
+    '&*',
+    '+@all',
+  )
+  const few = `redis://few:secret@127.0.0.1:${String(server.port)}`
+  const findings = async (...options: readonly string[]) => {
+    const { out } = await holdfast(few, '--json', 'doctor', '--objects', 'lock,mutex', ...options)
+    return (JSON.parse(out) as { readonly findings: readonly { readonly code: string }[] }).findings
+  }
+  expect(await findings()).toContainEqual(expect.objectContaining({ code: 'acl-object' }))
+  expect(await findings('--name', 'app:')).not.toContainEqual(expect.objectContaining({ code: 'acl-object' }))
+  expect(await type('doctor', '--objects', 'latch')).toMatchObject({
+    code: 64,
+    err: expect.stringMatching(/objects must hold some of .* but holds the string "latch"/) as string,
+  })
+})
+
+test('a user without rights is told what is missing', async () => {
+  await server.send('ACL', 'SETUSER', 'poor', 'on', '>secret', '~other:*', '&*', '+@all')
+  const poor = `redis://poor:secret@127.0.0.1:${String(server.port)}`
+  const { code, err } = await holdfast(poor, 'run', 'mine', '--', 'echo', 'no')
+  expect(code).toBe(69)
+  expect(err).toMatch(/NOPERM/)
+  expect(err).not.toContain('secret')
+})
+
+test('shells complete commands and options, and leave what stands behind -- alone', async () => {
+  const { out } = await type('completion', 'bash')
+  const completed = (...words: readonly string[]): string => {
+    const line = `${out}\nCOMP_WORDS=(holdfast ${words.map((word) => `'${word}'`).join(' ')})
+COMP_CWORD=${String(words.length)}; _holdfast; echo "\${COMPREPLY[*]}"`
+    return spawnSync('bash', ['-c', line], { encoding: 'utf8' }).stdout.trim()
+  }
+  expect(completed('la')).toBe('latch')
+  expect(completed('latch', 's')).toBe('set show')
+  expect(completed('run', '--min')).toBe('--min-hold')
+  expect(completed('--json', 'semaphore', 'set', 'seats', '--u')).toBe('--url --url-file')
+  expect(completed('run', 'x', '--', 'l')).toBe('')
+  expect((await type('completion', 'zsh')).out).toMatch(/^#compdef holdfast\n/)
+  expect((await type('completion', 'fish')).out).toMatch(/^complete -c holdfast -n /)
+  expect(await type('completion', 'tcsh')).toMatchObject({ code: 64, out: '' })
+})

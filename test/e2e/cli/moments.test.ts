@@ -1,0 +1,98 @@
+/** What a terminal sends at moments that are over at once: while a command is started, and while its lock is given back. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import { eventually } from '../../support/eventually.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { importOption, onTerminal } from './shell.js'
+
+const CTRL_C = '\x03'
+const CTRL_Z = '\x1a'
+
+let server: RedisServer
+beforeAll(async () => {
+  server = await startRedis()
+})
+afterAll(() => server.stop())
+
+/** Makes `holdfast` run this code before its own. */
+function first(code: string): string {
+  return `export NODE_OPTIONS='${importOption(code)}'`
+}
+
+/** The same for the guardian, which does not get NODE_OPTIONS. */
+function firstInGuardian(code: string): string {
+  return first(`import { ChildProcess } from 'node:child_process'
+    const { spawn } = ChildProcess.prototype
+    ChildProcess.prototype.spawn = function (options) {
+      options.args.splice(1, 0, ${JSON.stringify(importOption(code))})
+      return spawn.call(this, options)
+    }`)
+}
+
+/** Prolongs the time before the guardian listens for signals. */
+const SLOW_START = firstInGuardian(`process.stderr.write('starting')
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 2_000)`)
+
+describe('while a command is started', () => {
+  test('Ctrl-C ends that, and the script around it', async () => {
+    const loop = 'for i in 1 2; do holdfast run c -- echo begun; echo "after $i"; done'
+    const running = onTerminal(server.url, `${SLOW_START}\n${loop}`)
+    await running.writes('starting')
+    running.type(CTRL_C)
+    const { code, out } = await running.ended
+    expect(code).toBe(130)
+    expect(out).not.toMatch(/begun|after|holdfast:/)
+    expect(await server.send('EXISTS', 'c')).toBe(0)
+  })
+
+  test('Ctrl-Z does not leave the lock with a command that never begins', async () => {
+    // Only jobs of a shell are stopped.
+    const running = onTerminal(
+      server.url,
+      `${SLOW_START}\nset -m; holdfast run z -- echo begun; echo "code $?"`,
+    )
+    await running.writes('starting')
+    running.type(CTRL_Z)
+    expect((await running.ended).out).toMatch(/begun\s+code 0/)
+  })
+
+  test('a lock that is lost meanwhile lets it not begin', async () => {
+    const running = onTerminal(
+      server.url,
+      `${SLOW_START}\nholdfast run lost --lease 2 -- echo begun; echo "code $?"`,
+    )
+    await running.writes('starting')
+    await using other = await Holdfast.connect(server.url)
+    await other.lock('lost').forceRelease()
+    const { out } = await running.ended
+    expect(out).toContain('code 76')
+    expect(out).not.toContain('begun')
+  })
+})
+
+test('a command is killed if its guardian dies before reporting it', async () => {
+  const stalled = firstInGuardian(`import { ChildProcess } from 'node:child_process'
+    const { spawn } = ChildProcess.prototype
+    ChildProcess.prototype.spawn = function (options) {
+      const result = spawn.call(this, options)
+      if (options.args.join().includes('kill -KILL')) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
+      return result
+    }`)
+  // Without a free descriptor there is no shell that waits for the guardian before it starts the command.
+  const command = `-c 'kill -KILL $PPID; sleep 20; echo survived' 3>&1 4>&1 5>&1 6>&1 7>&1 8>&1 9>&1`
+  const { out } = await onTerminal(
+    server.url,
+    `${stalled}\nholdfast run early ${command} | cat; echo "code $PIPESTATUS"`,
+  ).ended
+  expect(out).toContain('code 70')
+  expect(out).not.toContain('survived')
+})
+
+test('a signal that nobody listens to any more leaves no lock behind', async () => {
+  const struck = first(`process.on('removeListener', (name) => {
+    if (name === 'SIGINT' && process.listenerCount(name) === 0) process.kill(process.pid, name)
+  })`)
+  const running = onTerminal(server.url, `${struck}\nholdfast run given -- echo begun`)
+  expect(await running.ended).toMatchObject({ code: 130, out: 'begun\r\n' })
+  await eventually(async () => (await server.send('EXISTS', 'given')) === 0, 'it is free', 1_000)
+})

@@ -1,0 +1,31 @@
+/** What users of the command install. */
+import { spawnSync } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+import { isBuiltin } from 'node:module'
+import { fileURLToPath } from 'node:url'
+import { expect, test } from 'vitest'
+
+const folder = fileURLToPath(new URL('../../../cli/', import.meta.url))
+
+interface Manifest {
+  readonly dependencies: Readonly<Record<string, string>>
+}
+
+test('the package holds its two programs with their chunks, and needs what they import', () => {
+  const args = ['pack', '--dry-run', '--json', '--ignore-scripts']
+  const { stdout } = spawnSync('npm', args, { cwd: folder, encoding: 'utf8' })
+  const [{ files }] = JSON.parse(stdout) as [{ files: readonly { readonly path: string }[] }]
+  const built = readdirSync(`${folder}dist`)
+    .map((file) => `dist/${file}`)
+    .sort()
+  const programs = built.filter((file) => file.endsWith('.js'))
+  expect(programs).toEqual(expect.arrayContaining(['dist/guardian.js', 'dist/holdfast.js']))
+  expect(built.filter((file) => !/\.js(\.map)?$/.test(file))).toEqual(['dist/package.json'])
+  expect(files.map(({ path }) => path).sort()).toEqual(['LICENSE', 'README.md', ...built, 'package.json'])
+  const code = programs.map((file) => readFileSync(`${folder}${file}`, 'utf8')).join('\n')
+  const imported = [...code.matchAll(/\b(?:require|import)\("([^"]+)"\)/g)].map(([, name]) => String(name))
+  const packages = new Set(imported.filter((name) => !isBuiltin(name) && !name.startsWith('./')))
+  const { dependencies } = JSON.parse(readFileSync(`${folder}package.json`, 'utf8')) as Manifest
+  // Clients are loaded by the library, by the address.
+  expect([...packages, 'ioredis', 'mysql2', 'pg'].sort()).toEqual(Object.keys(dependencies).sort())
+})

@@ -1,0 +1,102 @@
+/** The recipes of docs/command-line.md, as they stand there, on three hosts each. */
+import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { spawn } from 'node:child_process'
+import { tmpdir } from 'node:os'
+import { delimiter, join } from 'node:path'
+import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest'
+import { parse } from 'yaml'
+import { eventually } from '../../support/eventually.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { PROGRAM, Running } from './shell.js'
+
+const page = readFileSync(new URL('../../../docs/command-line.md', import.meta.url), 'utf8')
+const HOSTS = [1, 2, 3]
+
+let server: RedisServer
+let folder: string
+beforeAll(async () => {
+  server = await startRedis()
+})
+afterAll(() => server.stop())
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'holdfast-recipes-'))
+  put('holdfast', `exec "${process.execPath}" "${PROGRAM}" "$@"`)
+})
+afterEach(() => {
+  rmSync(folder, { recursive: true })
+})
+
+/** The block of code under a heading. */
+function recipe(heading: string): string {
+  return /```\w+\n([^]*?)```/.exec(page.split(`\n## ${heading}\n`)[1] ?? '')?.[1] ?? ''
+}
+
+/** A program that the recipe finds by its name. */
+function put(name: string, script: string): void {
+  writeFileSync(join(folder, name), `#!/bin/sh\n${script}\n`)
+  chmodSync(join(folder, name), 0o755)
+}
+
+function start(file: string, ...args: readonly string[]): Running {
+  const PATH = `${folder}${delimiter}${process.env['PATH'] ?? ''}`
+  const env = { ...process.env, PATH, HOLDFAST_URL: server.url }
+  return new Running(spawn(file, args, { cwd: folder, env, stdio: 'pipe' }))
+}
+
+const journal = (): string => readFileSync(join(folder, 'journal'), 'utf8')
+
+test('a crontab on three hosts', async () => {
+  put('report.sh', 'echo ran >>journal')
+  const [path = '', setting = '', job = ''] = recipe('A crontab on three hosts').split('\n')
+  expect(path).toMatch(/^PATH=/)
+  expect(setting).toMatch(/^HOLDFAST_URL=redis:/)
+  const line = job.replace(/^(\S+ ){5}/, '')
+  expect(line).toContain('/srv/app/')
+  const hosts = HOSTS.map(() => start('sh', '-c', line.replace('/srv/app', folder)))
+  const codes = (await Promise.all(hosts.map(({ ended }) => ended))).map(({ code }) => code)
+  expect(codes.sort()).toEqual([0, 1, 1])
+  expect(journal()).toBe('ran\n')
+})
+
+test('a migration when containers start', async () => {
+  put('entry', recipe('A migration when containers start').replace(/^#!.*\n/, ''))
+  put('npm', 'echo "begin $*" >>journal; sleep 0.2; echo "end $*" >>journal')
+  const containers = HOSTS.map(() => start(join(folder, 'entry')))
+  for (const { ended } of containers) expect(await ended).toMatchObject({ code: 0 })
+  const migrations = journal()
+    .split('\n')
+    .filter((line) => line.includes('migrate'))
+  expect(migrations).toEqual(HOSTS.flatMap(() => ['begin run migrate', 'end run migrate']))
+  expect(journal().match(/end start/g)).toHaveLength(3)
+})
+
+interface Deployment {
+  readonly spec: {
+    readonly replicas: number
+    readonly template: {
+      readonly spec: {
+        readonly shareProcessNamespace: boolean
+        readonly containers: readonly [{ readonly command: readonly string[] }]
+      }
+    }
+  }
+}
+
+test('a leader in Kubernetes', async () => {
+  writeFileSync(join(folder, 'scheduler.js'), "console.log('leads'); setInterval(() => undefined, 1_000)")
+  const { spec } = parse(recipe('A leader in Kubernetes')) as Deployment
+  expect(spec.template.spec.shareProcessNamespace, 'the pod has an init').toBe(true)
+  const [file = '', ...args] = spec.template.spec.containers[0].command
+  const pods = Array.from({ length: spec.replicas }, () => start(join(folder, file), ...args))
+  const left = new Set(pods)
+  while (left.size > 0) {
+    await eventually(() => [...left].some(({ out }) => out.includes('leads')), 'one leads')
+    const leading = [...left].filter(({ out }) => out.includes('leads'))
+    expect(leading).toHaveLength(1)
+    for (const pod of leading) {
+      pod.kill('SIGTERM')
+      expect(await pod.ended).toMatchObject({ code: 143 })
+      left.delete(pod)
+    }
+  }
+})

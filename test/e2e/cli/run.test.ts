@@ -1,0 +1,173 @@
+/** `holdfast run`: what it answers its shell, and what the command sees. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { begin, holdfast, PROGRAM } from './shell.js'
+
+let server: RedisServer
+let url: string
+beforeAll(async () => {
+  server = await startRedis()
+  url = server.url
+})
+afterAll(() => server.stop())
+
+const run = (...words: readonly string[]) => holdfast(url, 'run', ...words)
+
+describe('run', () => {
+  test('gives what the command gave, and frees the lock', async () => {
+    expect(await run('code', '--', 'sh', '-c', 'exit 7')).toMatchObject({ code: 7, out: '', err: '' })
+    expect(await run('code', '--', 'sh', '-c', 'kill -TERM $$')).toMatchObject({ code: 143 })
+    expect(await run('code', '-c', 'echo "$0 $((1 + 1))"')).toMatchObject({ code: 0, out: '/bin/sh 2\n' })
+    expect(await server.send('EXISTS', 'code')).toBe(0)
+  })
+
+  test('tells the command its lock, and until when it is ours at least', async () => {
+    const before = Math.floor(Date.now() / 1_000)
+    const words = '"$HOLDFAST_LOCK_NAME" "$HOLDFAST_VALID_UNTIL" "${HOLDFAST_TOKEN-none}"'
+    const { out } = await run('told', '--', 'sh', '-c', `printf "%s|" ${words}`)
+    const [name, until, token] = out.split('|')
+    expect([name, token]).toEqual(['told', 'none'])
+    expect(Number(until) - before).toBeGreaterThan(20)
+    const tokens = [
+      await run('told', '--fenced', '-c', 'echo $HOLDFAST_TOKEN'),
+      await run('told', '--fenced', '-c', 'echo $HOLDFAST_TOKEN'),
+    ]
+    expect(tokens.map((answer) => answer.out)).toEqual(['1\n', '2\n'])
+    const inner = `"${process.execPath}" "${PROGRAM}" run inner -c 'echo "\${HOLDFAST_TOKEN-none}"'`
+    expect(await run('outer', '--fenced', '-c', inner)).toMatchObject({ out: 'none\n' })
+  })
+
+  test('a lease may last longer than any timer', async () => {
+    expect(await run('month', '--lease', '2592000', '--', 'echo', 'done')).toMatchObject({
+      code: 0,
+      out: 'done\n',
+      err: '',
+    })
+  })
+
+  test('passes its input and its arguments on as they are', async () => {
+    const copying = begin(url, 'run', 'copy', '--', 'cat', '-')
+    copying.type('line\n')
+    copying.child.stdin?.end()
+    expect(await copying.ended).toMatchObject({ code: 0, out: 'line\n' })
+    expect(await run('copy', '--', 'printf', '%s|', '-n', '--wait', 'a b', '$HOME')).toMatchObject({
+      out: '-n|--wait|a b|$HOME|',
+    })
+  })
+
+  test('says by its code that somebody else has the lock, and by words only where it is asked to', async () => {
+    const holder = begin(url, 'run', 'busy', '--', 'sh', '-c', 'echo in; read -r line')
+    await holder.writes('in')
+    expect(await run('-n', 'busy', '--', 'echo', 'no')).toMatchObject({ code: 1, out: '', err: '' })
+    const patient = await run('busy', '-w', '0.2', '-E', '75', '-v', '--', 'echo', 'no')
+    expect(patient).toMatchObject({ code: 75, out: '' })
+    expect(patient.err).toMatch(/'busy' is still held by sh@\S+, pid \d+/)
+    const next = begin(url, 'run', 'busy', '--', 'echo', 'next')
+    holder.type('\n')
+    expect(await next.ended).toMatchObject({ code: 0, out: 'next\n' })
+  })
+
+  test('takes the other objects, too', async () => {
+    const reading = begin(url, 'run', 'books', '--read', '--', 'sh', '-c', 'echo in; read -r line')
+    await reading.writes('in')
+    expect(await run('books', '--read', '-n', '--', 'true')).toMatchObject({ code: 0 })
+    expect(await run('books', '--write', '-n', '--', 'true')).toMatchObject({ code: 1 })
+    const two = [1, 2].map(() =>
+      begin(url, 'run', 'seats', '--permits', '2', '--', 'sh', '-c', 'echo in; read -r line'),
+    )
+    for (const one of two) await one.writes('in')
+    expect(await run('seats', '--permits', '2', '-n', '--', 'true')).toMatchObject({ code: 1 })
+    for (const one of [reading, ...two]) one.type('\n')
+    for (const one of [reading, ...two]) expect(await one.ended).toMatchObject({ code: 0 })
+    expect(await run('books', '--fair', '--', 'true')).toMatchObject({ code: 0 })
+  })
+
+  test('keeps the lock for --min-hold, however short the command was', async () => {
+    expect(await run('cron', '--min-hold', '60', '--', 'true')).toMatchObject({ code: 0 })
+    expect(await run('cron', '-n', '--', 'true')).toMatchObject({ code: 1 })
+  })
+
+  test.for([
+    ['no command', ['x'], /Put the command after --/],
+    ['no name', ['--', 'ls', '-l'], /Put the name of the lock before --/],
+    ['a command without dashes', ['x', 'ls'], /Put the command after --/],
+    ['a command and a line', ['x', '-c', 'ls', '--', 'ls'], /Either -c LINE or a command/],
+    ['an option that is none', ['x', '--bogus', '--', 'ls'], /unknown option '--bogus'/],
+    [
+      'a time that is none',
+      ['x', '-w', 'soon', '--', 'ls'],
+      /'soon' is invalid. It must be a number of seconds/,
+    ],
+    [
+      'a code that is none',
+      ['x', '-E', '256', '--', 'ls'],
+      /'256' is invalid. It must be a whole number from 0 to 255/,
+    ],
+    [
+      'two kinds of lock',
+      ['x', '--fair', '--read', '--', 'ls'],
+      /'--fair' cannot be used with option '-s, --read'/,
+    ],
+    [
+      'a minimum for permits',
+      ['x', '--permits', '2', '--min-hold', '1', '--', 'ls'],
+      /'--permits <n>' cannot be used with option '--min-hold/,
+    ],
+    [
+      'a lease that is too short',
+      ['x', '--lease', '1', '--', 'ls'],
+      /--lease must be at least 2 seconds, but is 1/,
+    ],
+    [
+      'a grace period that is too long',
+      ['x', '--grace', '15', '--', 'ls'],
+      /--grace must be shorter than half of --lease \(30\), but is 15/,
+    ],
+    ['a command with -h and no dashes', ['x', 'pg_dump', '-h', 'db'], /Unexpected argument 'pg_dump'/],
+    ['a command with -V and no dashes', ['-nw', '5', 'x', 'psql', '-V'], /Unexpected argument 'psql'/],
+    ['a --max-hold of zero', ['x', '--max-hold', '0s', '--', 'ls'], /more than 0 and at most 24 days/],
+    ['an empty holder name', ['x', '--holder', '', '--', 'ls'], /1 to 64 printable characters/],
+    ['--stay without --min-hold', ['x', '--stay', '--', 'ls'], /--stay needs --min-hold/],
+    ['a bad name', ['', '--', 'ls'], /name must not be empty/],
+  ] as const)('%s is bad usage', async ([, words, message]) => {
+    const { code, out, err } = await run(...words)
+    expect({ code, out }).toEqual({ code: 64, out: '' })
+    expect(err).toMatch(message)
+  })
+
+  test('says what is wrong with the server or its address', async () => {
+    expect(await holdfast('redis://127.0.0.1:1', 'run', 'x', '--', 'echo', 'no')).toMatchObject({
+      code: 69,
+      out: '',
+    })
+    const wrong = await holdfast('http://127.0.0.1:1', 'run', 'x', '--', 'echo', 'no')
+    expect(wrong).toMatchObject({ code: 64, out: '' })
+    expect(wrong.err).toMatch(/redis:\/\//)
+  })
+
+  test('does not take data of others for a lock that somebody has', async () => {
+    await server.send('SET', 'text', 'theirs')
+    const { code, out, err } = await run('text', '--', 'echo', 'no')
+    expect({ code, out }).toEqual({ code: 69, out: '' })
+    expect(err).toMatch(/^holdfast: Key 'text' does not hold a lock .*\n$/)
+  })
+
+  test('says as shells do that a command is not there, or cannot be run', async () => {
+    expect(await run('x', '--', 'no-such-command')).toMatchObject({ code: 127 })
+    expect(await run('x', '--', '/etc/passwd')).toMatchObject({ code: 126 })
+    expect(await server.send('EXISTS', 'x')).toBe(0)
+  })
+
+  test('a signal ends the waiting, and leaves nothing behind', async () => {
+    const holder = begin(url, 'run', 'wait', '--fair', '--', 'sh', '-c', 'echo in; read -r line')
+    await holder.writes('in')
+    const waiter = begin(url, 'run', '-v', 'wait', '--fair', '--', 'echo', 'no')
+    await waiter.writes("Waiting for 'wait'")
+    waiter.kill('SIGTERM')
+    expect(await waiter.ended).toMatchObject({ code: 143, out: '' })
+    holder.type('\n')
+    await holder.ended
+    expect(await server.send('DBSIZE')).toBeLessThan(20)
+    expect(await run('wait', '-n', '--', 'true')).toMatchObject({ code: 0 })
+  })
+})

@@ -1,0 +1,159 @@
+/** The global options and their environment variables, as they come out of env files. */
+import { spawn } from 'node:child_process'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import fc from 'fast-check'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { cleanTable, nameWarnings, prefixWarning } from '../../../cli/src/env-files.js'
+import { readUrlFile } from '../../../cli/src/url-file.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { holdfast, PROGRAM, Running } from './shell.js'
+
+const SECRET = 'hunter2'
+const ADDRESS = `redis://:${SECRET}@redis.invalid:6379`
+
+let server: RedisServer
+let folder: string
+beforeAll(async () => {
+  server = await startRedis()
+  folder = mkdtempSync(join(tmpdir(), 'holdfast-settings-'))
+})
+afterAll(async () => {
+  await server.stop()
+  rmSync(folder, { recursive: true })
+})
+
+function fileWith(content: string | Buffer): string {
+  const path = join(folder, 'address')
+  writeFileSync(path, content)
+  return path
+}
+
+function withEnv(env: NodeJS.ProcessEnv, ...args: readonly string[]) {
+  const options = { env: { ...process.env, HOLDFAST_URL: server.url, ...env } }
+  return new Running(spawn(process.execPath, [PROGRAM, ...args], options)).ended
+}
+
+describe('--url-file', () => {
+  test('reads the address in any encoding and line ending that editors save', () => {
+    const encodings = [
+      (text: string) => Buffer.from(text),
+      (text: string) => Buffer.from(`\ufeff${text}`),
+      (text: string) => Buffer.from(`\ufeff${text}`, 'utf16le'),
+      (text: string) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16(),
+    ]
+    const filler = fc.array(fc.constantFrom('', ' \t', '# production'), { maxLength: 2 })
+    const file = fc.record({
+      password: fc.stringMatching(/^[\w#=é€-]{1,12}$/),
+      before: filler,
+      after: filler,
+      ending: fc.constantFrom('\n', '\r\n', '\r'),
+      encode: fc.constantFrom(...encodings),
+    })
+    fc.assert(
+      fc.property(file, ({ password, before, after, ending, encode }) => {
+        const address = `redis://:${password}@redis.invalid`
+        expect(readUrlFile(fileWith(encode([...before, address, ...after].join(ending))))).toBe(address)
+      }),
+    )
+  })
+
+  test.for<[string, string | Buffer]>([
+    ['is empty', '\r\n'],
+    ['has 2 lines', `${ADDRESS}\n${ADDRESS}\n`],
+    ['without NAME=', `export HOLDFAST_URL=${ADDRESS}\n`],
+    ['must contain an address', `${SECRET}\n`],
+    ['is not text', Buffer.from(ADDRESS, 'utf16le')],
+    ['is not text', Buffer.from(`${ADDRESS}é`, 'latin1')],
+  ])('reports "%s" without quoting the file', ([problem, content]) => {
+    const read = () => readUrlFile(fileWith(content))
+    expect(read).toThrow(problem)
+    expect(read).not.toThrow(SECRET)
+  })
+
+  test('reports a missing file, and an address in place of a file', () => {
+    expect(() => readUrlFile(join(folder, 'missing'))).toThrow(/missing' cannot be read: ENOENT/)
+    expect(() => readUrlFile(ADDRESS)).toThrow(/^--url-file takes a file name, not an address$/)
+  })
+
+  test('overrides HOLDFAST_URL, and keeps the address from the command', async () => {
+    const file = fileWith(`${server.url}\r\n`)
+    const { code, out } = await holdfast('memory:', '--url-file', file, 'run', 'a', '--', 'env')
+    expect(code).toBe(0)
+    expect(out).toContain('HOLDFAST_LOCK_NAME=a')
+    expect(out).not.toContain(server.url)
+  })
+
+  test('conflicts with --url', async () => {
+    const answer = await holdfast(server.url, '--url-file', fileWith(server.url), '--url', server.url, 'ls')
+    expect(answer).toMatchObject({ code: 64, err: expect.stringContaining('not both') as string })
+  })
+})
+
+describe('HOLDFAST_PREFIX', () => {
+  test.for([
+    ['app:\r', 'a carriage return'],
+    ['"app:"', 'quotes'],
+    ['“app:”', 'quotes'],
+    ['app: ', 'white space'],
+    ['\u00a0app:', 'white space'],
+    ['app:\u200b', 'an invisible character'],
+    ['app: # production', 'a comment'],
+  ] as const)('%j causes a warning about %s', ([prefix, leftover]) => {
+    expect(prefixWarning(prefix, true)).toContain(leftover)
+  })
+
+  test('ordinary prefixes and visible characters in --prefix cause no warning', () => {
+    for (const prefix of ['', 'app:', '{app}#1:', "joe's app:", 'größe/'])
+      expect(prefixWarning(prefix, true)).toBeUndefined()
+    expect(prefixWarning('app ', false)).toBeUndefined()
+    expect(prefixWarning('app:\r', false)).toContain('--prefix contains')
+  })
+
+  test('keeps a carriage return, so that the locks do not move', async () => {
+    const { code, err } = await withEnv({ HOLDFAST_PREFIX: 'app:\r' }, 'latch', 'set', 'parts', '1')
+    expect(code).toBe(0)
+    expect(err).toContain("HOLDFAST_PREFIX contains a carriage return (Windows line ending): 'app:\\u{d}'")
+    expect(await server.send('KEYS', '*app:\rparts*')).not.toEqual([])
+  })
+})
+
+test('a variable with a damaged name is ignored with a warning that omits its value', async () => {
+  const { code, err } = await withEnv({ '\ufeffHOLDFAST_PREFIX': SECRET }, 'show', 'free')
+  expect(code).toBe(1)
+  expect(err).toMatch(/HOLDFAST_PREFIX is not set.*byte order mark\n.*no prefix/)
+  expect(err).not.toContain(SECRET)
+  expect(nameWarnings({ 'HOLDFAST_URL ': ADDRESS, 'export HOLDFAST_TABLE': 'a' })).toHaveLength(2)
+  expect(String(nameWarnings({ '\ufffd\ufffdH': '' }))).toContain('UTF-16')
+  expect(nameWarnings({ 'HOLDFAST_URL ': ADDRESS, HOLDFAST_URL: ADDRESS })).toEqual([])
+})
+
+test('HOLDFAST_TABLE loses white space and quotes, and is unset if empty', () => {
+  for (const value of ['app.locks', 'app.locks\r', ' "app.locks"\r', "'app.locks'"])
+    expect(cleanTable(value)).toBe('app.locks')
+  for (const value of ['"my-app"."locks"', '"my-locks"']) expect(cleanTable(value)).toBe(value)
+  for (const value of ['', '\r', '""']) expect(cleanTable(value)).toBeUndefined()
+})
+
+test('on Redis, HOLDFAST_TABLE is ignored and --table is refused', async () => {
+  const env = { HOLDFAST_URL: `"${server.url}"\r`, HOLDFAST_TABLE: 'locks' }
+  expect(await withEnv(env, 'ls')).toMatchObject({ code: 0, err: '' })
+  const refused = await withEnv(env, 'ls', '--table', 'locks')
+  expect(refused).toMatchObject({ code: 64, err: expect.stringContaining('only to SQL') as string })
+})
+
+test.for([
+  ['memory:', 'run a -- echo ran'],
+  [' "MEMORY:shared"\r', 'ls'],
+] as const)('the address %j is refused by %s', async ([url, args]) => {
+  const answer = await holdfast(url, ...args.split(' '))
+  expect(answer).toMatchObject({ code: 64, out: '', err: expect.stringContaining('memory: store') as string })
+})
+
+test.for([`--ulr=${ADDRESS}`, ADDRESS])('the usage error for %s hides the password', async (argument) => {
+  const { code, err } = await holdfast(server.url, argument, 'ls')
+  expect(code).toBe(64)
+  expect(err).toMatch(/unknown (option '--ulr=…'|command 'redis:\/\/…')/)
+  expect(err).not.toContain(SECRET)
+})

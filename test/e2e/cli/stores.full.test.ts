@@ -1,0 +1,151 @@
+/** The packed command, installed globally, on every store. */
+import { spawn } from 'node:child_process'
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import mysql from 'mysql2/promise'
+import pg from 'pg'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import { ensureDatabase } from '../../../tools/servers/databases.mjs'
+import { ensureZookeeper } from '../../../tools/servers/zookeeper.mjs'
+import { root } from '../package/consumer.js'
+import { PASSWORD } from '../../support/databases/access.js'
+import { startMariadb } from '../../support/databases/mysql.js'
+import { startPostgres } from '../../support/databases/postgres.js'
+import { startRedis } from '../../support/server.js'
+import { startZookeeper } from '../../support/zookeeper/server.js'
+import { openAt } from '../../support/zookeeper/session.js'
+import { Running, type Answer } from './shell.js'
+
+const TIMEOUT_MS = 240_000
+
+/** Arguments, and the exit codes that they may have on an empty store. The doctor's depends on the server. */
+const INSPECTIONS = [
+  ['ls', [0]],
+  ['wait a', [0]],
+  ['free a --yes', [1]],
+  ['latch wait a', [0]],
+  ['semaphore show a', [0]],
+  ['doctor', [0, 1]],
+] as const
+
+let folder: string
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'holdfast-global-'))
+  const npm = async (cwd: string, ...args: readonly string[]) => {
+    const { code, err } = await new Running(spawn('npm', args, { cwd })).ended
+    expect(code, err).toBe(0)
+  }
+  for (const cwd of [root, join(root, 'cli')])
+    await npm(cwd, 'pack', '--ignore-scripts', '--pack-destination', folder)
+  const tarballs = readdirSync(folder).map((name) => join(folder, name))
+  await npm(
+    folder,
+    'install',
+    '-g',
+    '--prefix',
+    folder,
+    '--prefer-offline',
+    '--no-audit',
+    '--no-fund',
+    ...tarballs,
+  )
+}, TIMEOUT_MS)
+afterAll(() => {
+  rmSync(folder, { recursive: true })
+})
+
+/** The environment has no NODE_PATH, through which the library could find this repository's clients. */
+function start(url: string, args: string, env: NodeJS.ProcessEnv = {}): Running {
+  const options = { cwd: folder, env: { PATH: process.env['PATH'], HOLDFAST_URL: url, ...env } }
+  return new Running(spawn(join(folder, 'bin', 'holdfast'), args.split(' '), options))
+}
+
+/** Runs the inspection commands, and returns the answer of `show`. */
+async function inspect(url: string): Promise<Answer> {
+  for (const [args, codes] of INSPECTIONS) {
+    const { code, err } = await start(url, args).ended
+    expect(codes, `${args}: ${err}`).toContain(code)
+  }
+  await observe(url)
+  return start(url, 'show a').ended
+}
+
+async function observe(url: string): Promise<void> {
+  const observer = start(url, 'observe a')
+  try {
+    await observer.writes('nobody leads')
+  } finally {
+    observer.kill('SIGTERM')
+    await observer.ended
+  }
+}
+
+async function expectRuns(url: string): Promise<void> {
+  expect(await start(url, 'run b -- echo ran').ended).toMatchObject({ code: 0, out: 'ran\n', err: '' })
+}
+
+test('Redis: inspection writes no key, and a command runs', { timeout: TIMEOUT_MS }, async () => {
+  await using server = await startRedis()
+  expect(await inspect(server.url)).toMatchObject({ code: 1 })
+  expect(await server.send('KEYS', '*')).toEqual([])
+  await expectRuns(server.url)
+})
+
+const DATABASES = {
+  PostgreSQL: {
+    startServer: () => ensureDatabase('postgres').then(() => startPostgres()),
+    query: async (url: string, sql: string): Promise<unknown> => {
+      const client = new pg.Client(url)
+      await client.connect()
+      return (await client.query(sql).finally(() => client.end())).rows
+    },
+  },
+  MariaDB: {
+    startServer: () => ensureDatabase('mariadb').then(() => startMariadb()),
+    query: async (url: string, sql: string): Promise<unknown> => {
+      const connection = await mysql.createConnection(url)
+      return (await connection.query(sql).finally(() => connection.end()))[0]
+    },
+  },
+}
+
+test.for(Object.entries(DATABASES))(
+  '%s: inspection creates no table or row, and commands use the given table',
+  { timeout: TIMEOUT_MS },
+  async ([, { startServer, query }]) => {
+    await using server = await startServer()
+    const { url } = server
+    const { err } = await inspect(url)
+    expect(err).toMatch(
+      /^holdfast: Nobody holds 'a' .*table \w+\.holdfast_locks \(does not exist\), no prefix/,
+    )
+    expect(err).not.toContain(PASSWORD)
+    const tables = "SELECT 1 FROM information_schema.tables WHERE table_name = 'holdfast_locks'"
+    expect(await query(url, tables)).toEqual([])
+
+    await expectRuns(url)
+    await query(url, 'DELETE FROM holdfast_locks')
+    await observe(url)
+    expect(await query(url, 'SELECT 1 FROM holdfast_locks')).toEqual([])
+
+    await using app = await Holdfast.connect(url, { table: 'app_locks' })
+    await app.lock('b').acquire()
+    const env = { HOLDFAST_TABLE: '"app_locks"\r' }
+    expect(await start(url, 'run b -n -- echo ran', env).ended).toMatchObject({ code: 1, out: '' })
+    expect((await start(url, 'ls --table app_locks').ended).out).toMatch(/^b\tlock\t/)
+    await app.close({ drain: 0 })
+  },
+)
+
+test('ZooKeeper: inspection creates no root, and a command runs', { timeout: TIMEOUT_MS }, async () => {
+  await ensureZookeeper()
+  await using server = await startZookeeper()
+  const url = `${server.url}/apps/locks`
+  expect((await inspect(url)).err).toContain(`Nobody holds 'a' (${url}, no prefix)`)
+  await using session = await openAt(`${server.url}/apps`, { createRoot: false })
+  await expect(session.getData('/')).rejects.toMatchObject({ code: 'NoNode' })
+  await expectRuns(url)
+  expect((await session.children('/')).names).toEqual(['locks'])
+})

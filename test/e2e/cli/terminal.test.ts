@@ -1,0 +1,168 @@
+/** On a real terminal: commands that need it, Ctrl-C, Ctrl-Z, the live table, questions. */
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import { eventually } from '../../support/eventually.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { onTerminal } from './shell.js'
+
+const CTRL_C = '\x03'
+const CTRL_Z = '\x1a'
+
+let server: RedisServer
+let holder: Holdfast
+beforeAll(async () => {
+  server = await startRedis()
+  holder = await Holdfast.connect(server.url, { identity: { name: 'billing' } })
+})
+afterAll(async () => {
+  await holder.close()
+  await server.stop()
+})
+
+test('a command reads what is typed, and has the size of the screen', async () => {
+  const shell = onTerminal(
+    server.url,
+    `holdfast run t -- sh -c 'stty size; read -r line </dev/tty; echo "got $line"; exit 3'`,
+  )
+  await shell.writes('30 120')
+  shell.type('hello\n')
+  const { code, out } = await shell.ended
+  expect(code).toBe(3)
+  expect(out).toContain('got hello')
+})
+
+test('a command that draws on the screen gets each key as it is, and leaves the terminal as it was', async () => {
+  const editor = 'stty raw -echo; echo drawn; dd bs=1 count=3 2>/dev/null | od -An -c; stty sane'
+  const script = `before=$(stty -g); holdfast run raw -- sh -c '${editor}'; [ "$before" = "$(stty -g)" ] && echo same`
+  const running = onTerminal(server.url, script)
+  await running.writes('drawn')
+  running.type(`${CTRL_C}${CTRL_Z}q`)
+  const { out } = await running.ended
+  expect(out).toMatch(/003 +032 +q\s+same/)
+})
+
+test.for(['bash', 'dash'])('Ctrl-C ends the command, and the script of %s around it', async (shell) => {
+  const running = onTerminal(
+    server.url,
+    `for i in 1 2 3; do holdfast run c -- sh -c 'echo begun; exec sleep 20'; echo "after $i"; done`,
+    shell,
+  )
+  await running.writes('begun')
+  running.type(CTRL_C)
+  const { code, out } = await running.ended
+  expect(code).toBe(130)
+  expect(out).not.toContain('after')
+  expect(await server.send('EXISTS', 'c')).toBe(0)
+})
+
+test('Ctrl-C ends the waiting for a lock, and the script around it', async () => {
+  const lease = await holder.lock('busy').acquire()
+  const loop = 'for i in 1 2 3; do holdfast run busy -- true; echo "after $i"; done'
+  const running = onTerminal(server.url, loop)
+  await running.writes("Waiting for 'busy'")
+  running.type(CTRL_C)
+  const { code, out } = await running.ended
+  expect(code).toBe(130)
+  expect(out).not.toContain('after')
+  await lease.release()
+})
+
+test('what a command leaves in the background is told of once', async () => {
+  const { out } = await onTerminal(server.url, `holdfast run left -- sh -c 'sleep 2 & echo first'`).ended
+  expect(out.match(/left others running: 'left' is held/g)).toHaveLength(1)
+})
+
+test('a command finds the environment that it was given', async () => {
+  const script = `export inner=1 code=2 by=INT; holdfast run env -- sh -c 'echo "$inner$code$by"'; echo "code $?"`
+  expect((await onTerminal(server.url, script).ended).out).toBe('12INT\r\ncode 0\r\n')
+})
+
+test('in a pipe the others keep the terminal, as less needs it', async () => {
+  const pager = '{ read -r page; read -r key </dev/tty; echo "$page $key"; }'
+  const running = onTerminal(server.url, `holdfast run pipe -- sh -c 'echo page; sleep 1' | ${pager}`)
+  await eventually(async () => (await server.send('EXISTS', 'pipe')) === 1, 'the command runs')
+  running.type('key\n')
+  expect((await running.ended).out).toContain('page key')
+})
+
+test('the code is that of the command, and of no shell between', async () => {
+  const words = ['sh -c "kill -KILL 0"', 'exit 3', 'sh -c "kill -USR1 0; exit 3"', '/etc/passwd']
+  const script = words.map((command) => `holdfast run code -- ${command}; echo "code $?"`).join('\n')
+  const { out } = await onTerminal(server.url, script).ended
+  expect([...out.matchAll(/code (\d+)/g)].map(([, code]) => Number(code))).toEqual([137, 127, 138, 126])
+})
+
+test('a command that handles Ctrl-C by itself goes on', async () => {
+  const script = `trap "echo heard" INT; echo begun; sleep 0.2 & wait; read -r line; exit 0`
+  const running = onTerminal(server.url, `holdfast run own -- bash -c '${script}'; echo "code $?"`)
+  await running.writes('begun')
+  running.type(CTRL_C)
+  await running.writes('heard')
+  running.type('\n')
+  expect((await running.ended).out).toContain('code 0')
+})
+
+test('Ctrl-Z does not leave a lock with a command that sleeps', async () => {
+  const running = onTerminal(
+    server.url,
+    `holdfast run z -- sh -c 'echo begun; sleep 1; echo done'; echo "code $?"`,
+  )
+  await running.writes('begun')
+  running.type(CTRL_Z)
+  const { out } = await running.ended
+  expect(out).toMatch(/done\s+code 0/)
+})
+
+test('in the background of a terminal nothing is taken from it', async () => {
+  const script = `set -m; holdfast run bg -- cat & wait $!; echo "code $?"; read -r line; echo "mine $line"`
+  const running = onTerminal(server.url, script)
+  await running.writes('code 0')
+  running.type('typed\n')
+  expect((await running.ended).out).toContain('mine typed')
+})
+
+test('top shows what is held, with those most waited for first, until Ctrl-C', async () => {
+  await holder.lock('quiet').acquire()
+  await holder.lock('wanted').acquire()
+  const other = await Holdfast.connect(server.url)
+  const waiting = other.lock('wanted').acquire()
+  waiting.catch(() => undefined)
+  const running = onTerminal(server.url, 'holdfast top -d 0.3')
+  await running.writes('2 held, 1 waiting')
+  expect(running.out).toMatch(/NAME +TYPE +HELD BY[^]*wanted +lock +billing@\S+, pid \d+[^]*quiet/)
+  running.type(CTRL_C)
+  expect(await running.ended).toMatchObject({ code: 130 })
+  await other.close({ drain: 0 })
+})
+
+test('free says whom it hits, and asks', async () => {
+  const lease = await holder.lock('stuck').acquire()
+  const asked = onTerminal(server.url, 'holdfast free stuck')
+  await asked.writes('[y/N]')
+  expect(asked.out).toMatch(/'stuck' is held by billing@\S+, pid \d+/)
+  asked.type('n\n')
+  expect(await asked.ended).toMatchObject({ code: 1 })
+  expect(await holder.lock('stuck').isHeldBy(lease.owner)).toBe(true)
+  const sure = onTerminal(server.url, 'holdfast free stuck')
+  await sure.writes('[y/N]')
+  sure.type('y\n')
+  expect(await sure.ended).toMatchObject({ code: 0 })
+  expect(await holder.lock('stuck').isLocked()).toBe(false)
+})
+
+test('free leaves alone who has got the lock while it asked', async () => {
+  const lease = await holder.lock('moved').acquire()
+  const asked = onTerminal(server.url, 'holdfast free moved')
+  await asked.writes('[y/N]')
+  await lease.release()
+  const next = await holder.lock('moved').acquire()
+  asked.type('y\n')
+  const { code, out } = await asked.ended
+  expect(code).toBe(1)
+  expect(out).toContain('nothing was changed')
+  expect(next.held && (await holder.lock('moved').isHeldBy(next.owner))).toBe(true)
+  const left = onTerminal(server.url, 'holdfast free moved')
+  await left.writes('[y/N]')
+  left.type(CTRL_C)
+  expect((await left.ended).out).not.toContain('    at ')
+})

@@ -1,0 +1,28 @@
+/** Whoever reads docs/architecture.md first finds each room of the sources there, and each file where the page says. */
+import { readdirSync, readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { expect, test } from 'vitest'
+
+const root = fileURLToPath(new URL('../../..', import.meta.url))
+const page = readFileSync(`${root}/docs/architecture.md`, 'utf8')
+
+const foldersIn = (path: string): string[] =>
+  readdirSync(`${root}/${path}`, { withFileTypes: true })
+    .filter((entry) => entry.isDirectory())
+    .map(({ name }) => name)
+
+test.each(['src', 'src/lease', 'src/engine'])('the page has all folders of %s', (path) => {
+  expect(foldersIn(path).filter((name) => !new RegExp(`\\b${name}\\b`).test(page))).toEqual([])
+})
+
+test('the files that the page names are there', () => {
+  const files = ['src', 'tools', 'test', 'safety'].flatMap((top) =>
+    readdirSync(`${root}/${top}`, { recursive: true, encoding: 'utf8' }).map(
+      (path) => `/${top}/${path.replaceAll('\\', '/')}`,
+    ),
+  )
+  files.push(...readdirSync(root).map((name) => `/${name}`))
+  const named = [...page.matchAll(/`([\w/.-]+\.(?:ts|mjs|lua))`/g)].map(([, name = '']) => name)
+  expect(named.length).toBeGreaterThan(10)
+  expect(named.filter((name) => !files.some((file) => file.endsWith(`/${name}`)))).toEqual([])
+})

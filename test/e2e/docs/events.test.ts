@@ -1,0 +1,32 @@
+/** docs/events.md lists every event with all of its fields, as the types have them. */
+import { readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+
+const read = (file: string): string => readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8')
+const source = read('src/diagnostics.ts')
+
+/** The fields of an exported type, those that it inherits first. */
+function fieldsOf(type: string): readonly string[] {
+  const alias = new RegExp(`^export type ${type} = (\\w+)$`, 'm').exec(source)?.[1]
+  if (alias !== undefined) return fieldsOf(alias)
+  const found = new RegExp(`^export interface ${type}(?: extends ([\\w, ]+))? {\\n(.*?)^}`, 'ms').exec(source)
+  if (found === null) throw new Error(`src/diagnostics.ts has no ${type}`)
+  const [, parents = '', body = ''] = found
+  const own = [...body.matchAll(/^ {2}readonly (\w+)/gm)].map(([, name = '']) => name)
+  return [...new Set([...parents.split(', ').filter(Boolean).flatMap(fieldsOf), ...own])]
+}
+
+const events = [...source.matchAll(/^ {2}'(holdfast:[\w:]+)': (\w+)$/gm)].map(
+  ([, channel = '', type = '']) => ({ channel, type, fields: fieldsOf(type) }),
+)
+
+test('all events are there with their types and fields', () => {
+  expect(events.length).toBeGreaterThan(10)
+  const rows = [...read('docs/events.md').matchAll(/^\| `(holdfast:[^`]+)`.*\| `(\w+)` +\| (.*?) +\|$/gm)]
+  const listed = rows.map(([, channel = '', type = '', fields = '']) => ({
+    channel,
+    type,
+    fields: fields.split(', ').map((field) => field.replaceAll('`', '')),
+  }))
+  expect(listed).toEqual(events)
+})

@@ -1,0 +1,72 @@
+/** The recipe for Express in docs/frameworks.md, as it stands there, in an application. */
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import type { Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { runInThisContext } from 'node:vm'
+import express, { type Express, type RequestHandler } from 'express'
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import { Door } from '../../contract/together.js'
+
+const page = readFileSync(new URL('../../../docs/frameworks.md', import.meta.url), 'utf8')
+const recipe = /## Express[^]*?```ts\n([^]*?)```/.exec(page)?.[1] ?? ''
+const apply = runInThisContext(`(holdfast, app, pay) => {${recipe}}`) as (
+  holdfast: Holdfast,
+  app: Express,
+  pay: RequestHandler,
+) => void
+
+let holdfast: Holdfast
+let server: Server
+/** What the handler does, in order. */
+const events: string[] = []
+let door = new Door()
+
+beforeAll(async () => {
+  holdfast = await Holdfast.connect('memory:', { nesting: 'within' })
+  const app = express()
+  apply(holdfast, app, async ({ params }, response) => {
+    const id = String(params['id'])
+    events.push(`begin ${id}`)
+    await door.opened
+    events.push(`end ${id}`)
+    if (id === 'bad') throw new Error('it cannot be paid')
+    response.send(`${id} is paid`)
+  })
+  app.use(((error: Error, _request, response, next) => {
+    if (response.headersSent) next(error)
+    else response.status(500).send(error.message)
+  }) satisfies express.ErrorRequestHandler)
+  server = app.listen(0, '127.0.0.1')
+  await once(server, 'listening')
+})
+beforeEach(() => {
+  events.length = 0
+  door = new Door()
+})
+afterAll(async () => {
+  server.close()
+  await holdfast.close()
+})
+
+async function pay(id: string): Promise<string> {
+  const { port } = server.address() as AddressInfo
+  const response = await fetch(`http://127.0.0.1:${String(port)}/orders/${id}/pay`, { method: 'POST' })
+  return `${String(response.status)} ${await response.text()}`
+}
+
+test('requests for one order take turns, and others do not wait for them', async () => {
+  const answers = Promise.all([pay('1'), pay('1'), pay('2')])
+  await expect.poll(() => holdfast.stats()).toMatchObject({ held: 2, waiting: 1 })
+  expect([...events].sort()).toEqual(['begin 1', 'begin 2'])
+  door.open()
+  expect(await answers).toEqual(['200 1 is paid', '200 1 is paid', '200 2 is paid'])
+  expect(events.filter((event) => event.endsWith('1'))).toEqual(['begin 1', 'end 1', 'begin 1', 'end 1'])
+})
+
+test('what the handler throws goes to the handler of errors, and the lock is free', async () => {
+  door.open()
+  expect(await pay('bad')).toBe('500 it cannot be paid')
+  expect(holdfast.stats().held).toBe(0)
+})

@@ -1,0 +1,27 @@
+/** Limits that docs/guarantees.md states for the default options. */
+import { expect, test } from 'vitest'
+import { Holdfast, ManualClock } from '../../../src/index.js'
+
+test.each([
+  [19_000, true],
+  [20_000, false],
+])('after a block of %i ms just before a renewal, held is %s', async (blockMs, held) => {
+  const clock = new ManualClock()
+  const holdfast = await Holdfast.connect('memory:', { clock })
+  const lease = await holdfast.lock('job').acquire()
+  await clock.advance(9_999)
+  clock.block(blockMs)
+  expect(lease.held).toBe(held)
+  await holdfast.close({ drain: 0 })
+})
+
+test('close() releases a lease from acquire(), but not one under a running callback', async () => {
+  await using other = await Holdfast.connect('memory:lease-limits')
+  const holdfast = await Holdfast.connect('memory:lease-limits')
+  await holdfast.lock('bare').acquire({ leaseTime: 600_000 })
+  const lease = await holdfast.lock('working').acquire()
+  void lease.run(() => new Promise(() => undefined))
+  await holdfast.close({ drain: 0 })
+  expect(await other.lock('bare').isLocked()).toBe(false)
+  expect(await other.lock('working').forceRelease()).toBe(true)
+})

@@ -1,0 +1,74 @@
+/** README.md lists the options that there are, and the examples of docs/choosing.md run. */
+import { readFileSync } from 'node:fs'
+import { Redis } from 'ioredis'
+import { expect, test } from 'vitest'
+import { Holdfast, RedisGuard } from '../../../src/index.js'
+import { resolveAcquireOptions, resolveHoldfastOptions } from '../../../src/options/options.js'
+import { startRedis } from '../../support/server.js'
+
+const read = (file: string): string => readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8')
+const page = read('README.md')
+
+/** The first column of the table behind these words. */
+function listed(words: string): readonly string[] {
+  const lines = page.split(words)[1]?.split('\n').slice(2) ?? []
+  const table = lines.slice(0, lines.indexOf(''))
+  return table.flatMap((line) => /^\| `(\w+)`/.exec(line)?.[1] ?? []).sort()
+}
+
+/** What the refusal of an unknown option names. */
+function known(resolve: (options: object) => unknown): readonly string[] {
+  try {
+    resolve({ nothing: 1 })
+    return []
+  } catch (error) {
+    return (/known are (.*)$/.exec(String(error))?.[1] ?? '').split(', ').sort()
+  }
+}
+
+test('all options of a Holdfast are in its table', () => {
+  expect(
+    listed('Options of `new Holdfast(client, options)` and `Holdfast.connect(address, options)`:'),
+  ).toEqual(known(resolveHoldfastOptions))
+})
+
+test('all options of acquiring are in theirs', () => {
+  const settings = resolveHoldfastOptions()
+  expect(listed('Options of acquiring:')).toEqual(
+    known((options) => resolveAcquireOptions(options, settings, false)),
+  )
+})
+
+/** What the example of the objects has from the program around it. */
+const AROUND = {
+  url: '',
+  article: '',
+  entry: 'an entry',
+  parts: [],
+  download: () => undefined,
+  lookUp: () => undefined,
+  rebuild: () => undefined,
+  transfer: () => undefined,
+  runId: 'a run',
+}
+
+test('the example of the objects runs as it stands there', async () => {
+  const example =
+    /```ts\n([^`]*)```/.exec(read('docs/choosing.md').split('\n## Which object\n')[1] ?? '')?.[1] ?? ''
+  expect(example).toContain('countDownLatch')
+  await using server = await startRedis()
+  const redis = new Redis(server.url)
+  const holdfast = new Holdfast(redis)
+  const scope = { ...AROUND, redis, holdfast, RedisGuard }
+  const names = Object.keys(scope).join(', ')
+  // eslint-disable-next-line @typescript-eslint/no-implied-eval -- it is our own page
+  const run = new Function('scope', `return (async ({ ${names} }) => { ${example} })(scope)`) as (
+    scope: object,
+  ) => Promise<void>
+  try {
+    await run(scope)
+  } finally {
+    await holdfast.close({ drain: 0 })
+    redis.disconnect()
+  }
+})

@@ -1,0 +1,78 @@
+/** docs/stuck.md is true: what it says to type by hand frees a lock, and its next holder comes at once. */
+import { readFileSync } from 'node:fs'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { Redis } from 'ioredis'
+import { expect, test } from 'vitest'
+import { Holdfast, type WakeupEvent } from '../../../src/index.js'
+import { eventually } from '../../support/eventually.js'
+import { startRedis } from '../../support/server.js'
+
+const page = readFileSync(new URL('../../../docs/stuck.md', import.meta.url), 'utf8')
+
+/** The first commands for `redis-cli` behind these words, each as its arguments. */
+function typed(words: string): readonly (readonly string[])[] {
+  const [, block = ''] = /```sh\n(.*?)```/s.exec(page.split(words)[1] ?? '') ?? []
+  const lines = block.split('\n').filter((line) => line.startsWith('redis-cli '))
+  return lines.map((line) =>
+    [...line.replace(/ +#.*/, '').matchAll(/'([^']*)'|(\S+)/g)]
+      .slice(1)
+      .map(([, quoted, plain]) => quoted ?? plain ?? ''),
+  )
+}
+
+type Kind = (holdfast: Holdfast) => MutexLike
+
+interface MutexLike {
+  acquire(): Promise<{ readonly owner: string; release(): Promise<unknown> }>
+  isLocked(): Promise<boolean>
+}
+
+/** One holds `orders:42` while another waits for it; then somebody types. */
+async function stuck(of: Kind, type: (admin: Redis, owner: string) => Promise<void>): Promise<void> {
+  await using server = await startRedis()
+  const [admin, one, two] = [new Redis(server.url), new Redis(server.url), new Redis(server.url)]
+  const [holder, waiter] = [new Holdfast(one), new Holdfast(two)]
+  const causes: string[] = []
+  const hear = (message: unknown): void => void causes.push((message as WakeupEvent).cause)
+  subscribe('holdfast:wakeup', hear)
+  try {
+    const { owner } = await of(holder).acquire()
+    const next = of(waiter).acquire()
+    // It listens, and looks once more; what this asks is answered after that look.
+    await eventually(() => causes.includes('resync'), 'the waiter listens')
+    await of(waiter).isLocked()
+    await type(admin, owner)
+    await (await next).release()
+    expect(causes.at(-1)).toBe('message')
+  } finally {
+    unsubscribe('holdfast:wakeup', hear)
+    await Promise.all([holder.close({ drain: 0 }), waiter.close({ drain: 0 })])
+    for (const client of [admin, one, two]) client.disconnect()
+  }
+}
+
+test('a lock is freed by hand', () =>
+  stuck(
+    (holdfast) => holdfast.lock('orders:42'),
+    async (admin, owner) => {
+      const looks = typed('## With nothing but redis-cli')
+      const [, ...name] = looks.find(([command]) => command === 'HGETALL') ?? []
+      expect(await admin.call('HGETALL', ...name)).toEqual([owner, '1'])
+      const [client = ''] = owner.split(':')
+      expect(await admin.call('GET', `holdfast_process:${client}`)).toContain(`"pid":${String(process.pid)}`)
+      for (const [command = '', ...args] of typed('To take a lock away')) await admin.call(command, ...args)
+    },
+  ))
+
+test.each<[string, Kind]>([
+  ['A mutex has the channel', (holdfast) => holdfast.mutex('orders:42')],
+  ['a read/write lock', (holdfast) => holdfast.readWriteLock('orders:42').write],
+  ['a fair lock', (holdfast) => holdfast.fairLock('orders:42')],
+])('%s …, and who waits there is told', (words, of) =>
+  stuck(of, async (admin) => {
+    const [, channel = ''] = /^\s`([^`]+)`/.exec(page.split(words).at(-1) ?? '') ?? []
+    const first = await admin.lindex('redisson_lock_queue:{orders:42}', 0)
+    await admin.del('orders:42')
+    await admin.publish(channel.replace('…', 'orders:42') + (first ?? ''), '0')
+  }),
+)

@@ -1,0 +1,217 @@
+/** What programs written for a release use of the API is there today, and takes and gives what it did. */
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, it, test } from 'vitest'
+import { API_REPORTS } from '../../compat/releases/api-reports.js'
+import { usesOf } from './api-uses.js'
+import { complaintsAbout } from './compiler.js'
+import { root } from './consumer.js'
+
+const REPORTS = join(root, 'test/compat/releases')
+const OPTIONS = { module: 'nodenext', moduleResolution: 'nodenext' }
+
+let folder: string
+
+beforeAll(() => {
+  // Within the project, so that Node's types are found, and `holdfast` resolves through its own `exports`.
+  mkdirSync(join(root, '.cache'), { recursive: true })
+  folder = mkdtempSync(join(root, '.cache', 'api-'))
+})
+afterAll(() => {
+  rmSync(folder, { recursive: true, force: true })
+})
+
+/** The compiler's complaints about some programs, by the program's name, each with the line that it is about. */
+function complaints(programs: Readonly<Record<string, string>>): Readonly<Record<string, string[]>> {
+  for (const [name, text] of Object.entries(programs)) writeFileSync(join(folder, `${name}.ts`), text)
+  const files = Object.keys(programs).map((name) => `${name}.ts`)
+  const all = complaintsAbout(folder, files, OPTIONS).map((complaint) => {
+    const [, file = '', line = ''] = /([^/]+)\.ts:(\d+):/.exec(complaint) ?? []
+    return { file, text: `${complaint}\n    in ${String(programs[file]?.split('\n')[Number(line) - 1])}` }
+  })
+  const about = (name: string): string[] => all.filter(({ file }) => file === name).map(({ text }) => text)
+  expect(all.filter(({ file }) => !(file in programs))).toEqual([])
+  return Object.fromEntries(Object.keys(programs).map((name) => [name, about(name)]))
+}
+
+test.each(API_REPORTS)('$module still has the API of $file', ({ file, module }) => {
+  const program = usesOf(readFileSync(join(REPORTS, file), 'utf8'), module)
+  expect(complaints({ program })['program']).toEqual([])
+})
+
+test('every report is checked', () => {
+  const files = readdirSync(REPORTS).filter((file) => file.endsWith('.api.md'))
+  expect(API_REPORTS.map(({ file }) => file).sort()).toEqual(files.sort())
+})
+
+interface Change {
+  readonly title: string
+  readonly then: string
+  readonly now: string
+  /** What is complained of. Omitted: nothing. */
+  readonly complaint?: RegExp
+}
+
+const OPTION = 'interface Options { a?: number | undefined; b?: string | undefined }'
+const TAKES = 'function take(options?: Options): void'
+const WORDS = "readonly why: 'late' | 'lost'"
+
+const NARROWER: readonly Change[] = [
+  {
+    title: 'a name has gone',
+    then: 'function a(): void',
+    now: 'function b(): void',
+    complaint: /member 'a'/,
+  },
+  {
+    title: 'a type has gone',
+    then: 'interface Given { a: 1 }; function give(): Given',
+    now: 'function give(): { a: 1 }',
+    complaint: /member.*'Given'/,
+  },
+  {
+    title: 'a method has gone',
+    then: 'class Given { a(): void; b(): void }',
+    now: 'class Given { a(): void }',
+    complaint: /'b' does not exist/,
+  },
+  {
+    title: 'a method takes less',
+    then: 'class Given { a(b: string | number): void }',
+    now: 'class Given { a(b: string): void }',
+    complaint: /'string \| number'/,
+  },
+  {
+    title: 'a parameter must be given',
+    then: 'function a(b?: number): void',
+    now: 'function a(b: number | undefined): void',
+    complaint: /Expected 1 arguments/,
+  },
+  {
+    title: 'a result may be missing',
+    then: 'function a(): Promise<string>',
+    now: 'function a(): Promise<string | null>',
+    complaint: /'null'/,
+  },
+  {
+    title: 'one of several forms has gone',
+    then: 'class Given { a(b: string): void; a(b: number): void }',
+    now: 'class Given { a(b: string): void }',
+    complaint: /'number'/,
+  },
+  {
+    title: 'the result of one of several forms may be missing',
+    then: 'class Given { a<T>(b: () => T): T; a<T>(c: number, b: () => T): T }',
+    now: 'class Given { a<T>(b: () => T): T; a<T>(c: number, b: () => T): T | undefined }',
+    complaint: /'T \| undefined'/,
+  },
+  {
+    title: 'a property may be missing',
+    then: 'class Given { readonly a: string }',
+    now: 'class Given { readonly a?: string }',
+    complaint: /undefined/,
+  },
+  {
+    title: 'a property can no longer be set',
+    then: 'class Given { a: number }',
+    now: 'class Given { readonly a: number }',
+    complaint: /read-only/,
+  },
+  {
+    title: 'a word has gone',
+    then: `class Given { ${WORDS} }`,
+    now: "class Given { readonly why: 'late' | 'gone' }",
+    complaint: /"lost"/,
+  },
+  {
+    title: 'the mark of a class is another one',
+    then: 'class Given { readonly code = "A" }',
+    now: 'class Given { readonly code = "B" }',
+    complaint: /"A"/,
+  },
+  {
+    title: 'a class is no longer one of its kind',
+    then: 'class Given extends Error { a: 1 }',
+    now: 'class Given { a: 1 }',
+    complaint: /'Error'/,
+  },
+  {
+    title: 'an option has gone',
+    then: `${OPTION}; ${TAKES}`,
+    now: `interface Options { a?: number | undefined }; ${TAKES}`,
+    complaint: /'b' does not exist/,
+  },
+  {
+    title: 'an option takes less',
+    then: `${OPTION}; ${TAKES}`,
+    now: `interface Options { a?: 1 | undefined; b?: string | undefined }; ${TAKES}`,
+    complaint: /'number \| undefined'/,
+  },
+  {
+    title: 'there is a new option that must be given',
+    then: `${OPTION}; ${TAKES}`,
+    now: `interface Options { a?: number | undefined; b?: string | undefined; c: number }; ${TAKES}`,
+    complaint: /'c' is missing/,
+  },
+  {
+    title: "a method of the user's gets something else",
+    then: 'interface Clock { wait(ms: number): void }; function take(clock: Clock): void',
+    now: 'interface Clock { wait(ms: number | string): void }; function take(clock: Clock): void',
+    complaint: /'string'/,
+  },
+]
+
+const WIDER: readonly Change[] = [
+  { title: 'a name', then: 'function a(): void', now: 'function a(): void; function b(): void' },
+  {
+    title: 'a member of what Holdfast gives, also where it takes it back',
+    then: 'class Given { a(): void; b(other: Given): void }',
+    now: 'class Given { a(): void; b(other: Given): void; c(): void }',
+  },
+  {
+    title: 'an option, and values of one',
+    then: `${OPTION}; ${TAKES}`,
+    now: `interface Options { a?: number | string | undefined; b?: string | undefined; c?: 1 }; ${TAKES}`,
+  },
+  {
+    title: 'a parameter that may be omitted, and another form',
+    then: 'class Given { a(b: string): void }',
+    now: 'class Given { a(b: string, c?: number): void; a(d: () => void): void }',
+  },
+  {
+    title: 'a word, to one set of them or a list',
+    then: `class Given { ${WORDS} }; const CODES: readonly ["a", "b"]`,
+    now: 'class Given { readonly why: "late" | "lost" | "gone" }; const CODES: readonly ["a", "c", "b"]',
+  },
+  {
+    title: "something that a method of the user's gets",
+    then: 'interface Clock { wait(ms: number): void }; function take(clock: Clock): void',
+    now: 'interface Clock { wait(ms: number, why: string): void }; function take(clock: Clock): void',
+  },
+]
+
+/** Each statement exported, as in declarations. */
+function declarationsOf(text: string): string {
+  return text.replace(/(^|; )(?=(?:class|const|function|interface) )/g, '\nexport declare ')
+}
+
+describe('a program that uses all of an API', () => {
+  let found: Readonly<Record<string, string[]>>
+  beforeAll(() => {
+    const programs = [...NARROWER, ...WIDER].map(({ title, then, now }, i) => {
+      writeFileSync(join(folder, `now${i}.d.ts`), declarationsOf(now))
+      const report = `\`\`\`ts\n${declarationsOf(then)}\n\`\`\``
+      return [title.replace(/\W/g, '-'), usesOf(report, `./now${i}.js`)]
+    })
+    found = complaints(Object.fromEntries(programs) as Record<string, string>)
+  })
+  const of = (title: string): string => (found[title.replace(/\W/g, '-')] ?? ['not tried']).join('\n')
+
+  it.each(NARROWER)('does not compile when $title', ({ title, complaint }) => {
+    expect(of(title)).toMatch(complaint ?? /./)
+  })
+
+  it.each(WIDER)('compiles when there is more: $title', ({ title }) => {
+    expect(of(title)).toBe('')
+  })
+})

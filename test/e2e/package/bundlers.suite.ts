@@ -1,0 +1,90 @@
+/** A bundled program takes locks on Redis, with one client installed at build time and no packages at run time. */
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { startRedis } from '../../support/server.js'
+import type { Bundler } from './bundlers.js'
+import { Packed, run } from './consumer.js'
+
+const OWN_CLIENT = {
+  ioredis: `import { Redis } from 'ioredis'
+    const open = async (url) => new Redis(url)`,
+  redis: `import { createClient } from 'redis'
+    const open = (url) => createClient({ url }).connect()`,
+}
+
+/** One instance has the program's client and the other finds the package itself. They compete for a lock. */
+const PROGRAM = `
+  import { Holdfast, WaitTimeoutError } from 'holdfast'
+  async function main(url, name) {
+    const client = await open(url)
+    const [first, second] = [new Holdfast(client), await Holdfast.connect(url)]
+    const lease = await first.fencedLock(name).acquire()
+    const stored = await client.exists(name)
+    const error = await second.fencedLock(name).acquire({ waitTime: 1 }).catch((error) => error)
+    const waiting = second.fencedLock(name).using((next) => next.token > lease.token)
+    await lease.release()
+    const handedOver = await waiting
+    const refused = error instanceof WaitTimeoutError && error.name
+    console.log(JSON.stringify({ stored, refused, handedOver, left: await client.exists(name) }))
+    await Promise.all([first.close(), second.close()])
+    await client.quit()
+  }
+  main(...process.argv.slice(2))`
+
+export interface Case {
+  readonly bundler: Bundler
+  readonly client: keyof typeof OWN_CLIENT
+  readonly minify: boolean
+}
+
+/** Plain with node-redis, which `connect()` finds only after missing ioredis, and minified with the smaller ioredis. */
+export function casesOf(bundler: Bundler): Case[] {
+  return [
+    { bundler, client: 'redis', minify: false },
+    { bundler, client: 'ioredis', minify: true },
+  ]
+}
+
+export function testBundles(cases: readonly Case[]): void {
+  let packed: Packed
+  let server: Awaited<ReturnType<typeof startRedis>>
+  let projects = 0
+
+  beforeAll(async () => {
+    packed = new Packed()
+    server = await startRedis()
+  }, 180_000)
+  afterAll(async () => {
+    packed[Symbol.dispose]()
+    await server[Symbol.asyncDispose]()
+  })
+
+  for (const { bundler, client, minify } of cases)
+    it(`a program with ${client}, ${minify ? 'minified' : 'bundled'} by ${bundler.name}, takes locks`, async () => {
+      projects += 1
+      const name = `bundled-${projects}`
+      const project = packed.project(name, { [client]: client })
+      project.write('app.mjs', OWN_CLIENT[client] + PROGRAM)
+      const outDir = mkdtempSync(join(tmpdir(), 'holdfast-deployed-'))
+      onTestFinished(() => rmSync(outDir, { recursive: true, force: true }))
+
+      await bundler.bundle({
+        project: project.folder,
+        entry: join(project.folder, 'app.mjs'),
+        outDir,
+        minify,
+      })
+      rmSync(project.folder, { recursive: true })
+
+      const { status, stdout, stderr } = run(process.execPath, [bundler.file, server.url, name], outDir)
+      expect({ status, stderr }).toEqual({ status: 0, stderr: '' })
+      expect(JSON.parse(stdout)).toEqual({
+        stored: 1,
+        refused: 'WaitTimeoutError',
+        handedOver: true,
+        left: 0,
+      })
+    })
+}

@@ -1,0 +1,121 @@
+/** Users' own tests, in the real Jest and Vitest, against the packed package. Each runner is started once. */
+import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { dirname, join } from 'node:path'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { freePort } from '../../support/ports.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { Packed, root, run } from './consumer.js'
+
+const SCHEMES = {
+  ioredis: 'redis',
+  redis: 'redis',
+  '@valkey/valkey-glide': 'redis',
+  iovalkey: 'redis',
+  '@redis/client': 'redis',
+  pg: 'postgres',
+  postgres: 'postgres',
+  mysql2: 'mysql',
+  mariadb: 'mysql',
+}
+
+const require = createRequire(import.meta.url)
+const TIMEOUT_MS = 60_000
+const JEST = [
+  require.resolve('jest/bin/jest'),
+  ...['--runInBand', '--no-cache', '--no-watchman', '--json', `--testTimeout=${String(TIMEOUT_MS)}`],
+]
+const jestOn = (file: string) => [...JEST, '--config', JSON.stringify({ testRegex: file, transform: {} })]
+const OF_JEST = 'timers: jest, selfAdvancing: { advanceTimers: true }'
+
+/** How each runner is started, and how its test files get their tools. */
+const RUNNERS = {
+  Jest: {
+    file: 'jest.test.cjs',
+    args: jestOn,
+    head: (suite: string) => `const suite = require('./${suite}'), holdfast = require('holdfast')`,
+    tools: OF_JEST,
+  },
+  'Jest in ESM mode': {
+    file: 'jest.test.mjs',
+    args: (file: string) => ['--experimental-vm-modules', ...jestOn(file)],
+    head: (suite: string) => `import { jest } from '@jest/globals'\n${imports(suite)}`,
+    tools: OF_JEST,
+  },
+  Vitest: {
+    file: 'vitest.test.mjs',
+    args: (file: string) => [
+      join(root, 'node_modules/vitest/vitest.mjs'),
+      ...[
+        'run',
+        file,
+        '--globals',
+        '--maxWorkers=1',
+        '--reporter=json',
+        `--testTimeout=${String(TIMEOUT_MS)}`,
+      ],
+    ],
+    head: imports,
+    tools: 'timers: vi, selfAdvancing: { shouldAdvanceTime: true }',
+  },
+}
+
+function imports(suite: string): string {
+  return `import suite from './${suite}'\nimport * as holdfast from 'holdfast'`
+}
+
+interface Report {
+  readonly testResults: readonly {
+    readonly name: string
+    readonly message: string
+    readonly assertionResults: readonly { title: string; status: string; failureMessages: string[] }[]
+  }[]
+}
+
+let packed: Packed
+let server: RedisServer
+let parent: string
+
+/** Makes a project that has one client library or none, with a test file for each runner. */
+function addProject(client: string | undefined, suite: string, addresses: object = {}): void {
+  const project = packed.project(client?.replace('/', '-') ?? 'none', client ? { [client]: client } : {})
+  parent = dirname(project.folder)
+  project.write(suite, readFileSync(new URL(`runners/${suite}`, import.meta.url), 'utf8'))
+  for (const { file, head, tools } of Object.values(RUNNERS)) {
+    const call = `suite({ test, expect, afterEach, ${tools}, ...holdfast }, ${JSON.stringify(addresses)})`
+    project.write(file, `${head(suite)}\n${call}\n`)
+  }
+}
+
+beforeAll(async () => {
+  packed = new Packed()
+  server = await startRedis()
+  const unused = `127.0.0.1:${String(await freePort())}`
+  addProject(undefined, 'memory.cjs')
+  for (const [client, scheme] of Object.entries(SCHEMES)) {
+    const addresses =
+      scheme === 'redis'
+        ? { good: server.url, bad: server.url.replace('//', '//nobody:wrong@'), cause: 'WRONGPASS' }
+        : { bad: `${scheme}://app@${unused}/app`, cause: 'ECONNREFUSED' }
+    addProject(client, 'client.cjs', addresses)
+  }
+}, 180_000)
+
+afterAll(async () => {
+  await server.stop()
+  packed[Symbol.dispose]()
+})
+
+test.for(Object.entries(RUNNERS))("users' tests pass in %s", { timeout: 600_000 }, ([, { file, args }]) => {
+  const { status, stdout, stderr } = run(process.execPath, args(file), parent)
+  expect(stdout, stderr).toContain('"testResults"')
+  const { testResults } = JSON.parse(stdout.slice(stdout.indexOf('{"num'))) as Report
+  const failures = testResults.flatMap(({ name, message, assertionResults }) => {
+    if (assertionResults.length === 0) return [`${name}: ${message}`]
+    const failed = assertionResults.filter((result) => result.status !== 'passed')
+    return failed.map(({ title, failureMessages }) => `${name}: ${title}: ${failureMessages.join('\n')}`)
+  })
+  expect(failures).toEqual([])
+  expect(testResults).toHaveLength(Object.keys(SCHEMES).length + 1)
+  expect(status, stderr).toBe(0)
+})

@@ -1,4 +1,0 @@
-import { MYSQL } from '../faults/databases/scene.js'
-import { batchesOn } from '../sql/batches.suite.js'
-
-batchesOn(MYSQL)

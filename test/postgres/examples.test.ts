@@ -1,8 +1,0 @@
-/** The examples that run on a database. */
-import { test } from 'vitest'
-import { EXAMPLES, needsDatabase, runExample } from '../../tools/examples.mjs'
-
-test.for(EXAMPLES.filter((file) => needsDatabase(file)))('example %s', async (file, { expect }) => {
-  const { code, output } = await runExample(file)
-  expect(code, output).toBe(0)
-})

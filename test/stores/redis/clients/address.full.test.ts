@@ -1,0 +1,200 @@
+/** Addresses of Redis with each client, on a server with TLS and on one without. */
+import { once } from 'node:events'
+import { connect as connectTcp } from 'node:net'
+import { join } from 'node:path'
+import { createServer } from 'node:tls'
+import { inspect } from 'node:util'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
+import { Holdfast } from '../../../../src/index.js'
+import { ensureRelease } from '../../../../tools/test/release.mjs'
+import {
+  ASKS_FOR_TLS,
+  makeCertificateFiles,
+  only,
+  type CertificateFiles,
+} from '../../../support/addresses.js'
+import { eventually } from '../../../support/eventually.js'
+import '../../../support/glide.js'
+import { Link } from '../../../support/link.js'
+import { freePort } from '../../../support/ports.js'
+import { startRedis, type RedisServer } from '../../../support/server.js'
+
+const LONG = 20_000
+const GLIDE = '@valkey/valkey-glide'
+const LIBRARIES = ['ioredis', 'ioredis5', 'iovalkey', 'redis', 'redis5', '@redis/client']
+
+let files: CertificateFiles
+let plain: RedisServer
+let secure: RedisServer
+let names = 0
+
+beforeAll(async () => {
+  files = await makeCertificateFiles()
+  plain = await startRedis({ args: ['--unixsocket', 'redis.sock'], access: { password: 'pw' } })
+  secure = await startRedis({ access: { tls: files.pem } })
+})
+afterAll(async () => {
+  await Promise.all([plain.stop(), secure.stop()])
+  files[Symbol.dispose]()
+})
+
+/** Hands a lock from one client to another, which needs the connection for messages too. */
+async function handOver(url: string, library: string, server: Pick<Link, 'send'>): Promise<void> {
+  const name = `job-${names++}`
+  const own = await connectTo(url, LONG, only(library))
+  const [holder, waiter] = [new Holdfast(own.client), new Holdfast(own.client)]
+  const lease = await holder.lock(name).acquire()
+  const waiting = waiter.lock(name).acquire()
+  await eventually(async () => String(await server.send('PUBSUB', 'CHANNELS')).includes(name), 'subscribed')
+  await lease.release()
+  await (await waiting).release()
+  await Promise.all([holder.close(), waiter.close()])
+  await own.close()
+}
+
+/** The database in which a lock over this address is stored. */
+async function databaseOf(url: string, library: string, connect = connectTo): Promise<string | undefined> {
+  await plain.send('FLUSHALL')
+  const own = await connect(url, LONG, only(library))
+  const holdfast = new Holdfast(own.client)
+  const keyspace = await holdfast.lock('job').using(() => plain.send('INFO', 'keyspace'))
+  await holdfast.close()
+  await own.close()
+  return /db\d+/.exec(String(keyspace))?.[0]
+}
+
+describe.each([...LIBRARIES, GLIDE])('with %s', (library) => {
+  it('reads the password from a parameter, and a pasted address', async () => {
+    expect(
+      await databaseOf(`VALKEY://127.0.0.1:${plain.port}/3?password=pw&family=0&tls=false\r\n`, library),
+    ).toBe('db3')
+  })
+
+  it('trusts the CA that the address names, or any with no-verify', async () => {
+    const url = `valkeys://127.0.0.1:${secure.port}`
+    await handOver(`${url}?sslrootcert=${files.ca}`, library, secure)
+    await handOver(`${url}?ssl_cert_reqs=none`, library, secure)
+  })
+})
+
+it.each(['ioredis', 'redis', GLIDE])(
+  '%s refuses an unknown CA, and a server without TLS',
+  async (library) => {
+    const refusal = (url: string) => connectTo(url, 100, only(library)).then(() => 'connected', String)
+    const outcomes = await Promise.all([
+      refusal(`rediss://127.0.0.1:${secure.port}`),
+      ...['tls=true', 'ssl=true', 'sslmode=no-verify'].map((query) => refusal(`${plain.url}?${query}`)),
+    ])
+    expect(outcomes).not.toContain('connected')
+  },
+)
+
+it.each(['ioredis', 'redis'])('%s uses TLS for every spelling', async (library) => {
+  for (const query of ASKS_FOR_TLS) {
+    const own = await connectTo(
+      `redis://127.0.0.1:${secure.port}?${query}&sslrootcert=${files.ca}`,
+      LONG,
+      only(library),
+    )
+    await own.close()
+  }
+})
+
+it.each(['ioredis', 'redis'])('%s reaches the same database as c80bc81', async (library) => {
+  const path = join(ensureRelease('c80bc81'), 'src/stores/redis/clients/connect.ts')
+  const released = ((await import(path)) as { connectTo: typeof connectTo }).connectTo
+  const host = `127.0.0.1:${plain.port}`
+  const urls = [
+    ...[
+      `redis://:pw@${host}/2`,
+      `redis://default:pw\n@${host}/?database=4`,
+      `redis://:pw@${host}/1?port=1&DB=5`,
+    ],
+    ...(library === 'ioredis'
+      ? [
+          `redis://127.0.0.1/6?port=${plain.port}&password=pw`,
+          `redis:///8?host=127.0.0.1&port=${plain.port}&password=pw`,
+          `redis://:pw@127.0.0.1:1/7?path=${plain.dir}/redis.sock`,
+        ]
+      : []),
+  ]
+  for (const url of urls)
+    expect(await databaseOf(url, library), url).toBe(await databaseOf(url, library, released))
+})
+
+describe.each(LIBRARIES)('with %s', (library) => {
+  it('connects over a Unix socket', async () => {
+    const url = `unix://:pw@${plain.dir}/redis.sock?db=2`
+    expect(await databaseOf(url, library)).toBe('db2')
+    await handOver(url, library, plain)
+  })
+
+  it('presents a client certificate on every connection', async () => {
+    // This connection has no certificate, so it has to be open already.
+    await using admin = await Link.open(secure.port, secure.access)
+    await admin.send('CONFIG', 'SET', 'tls-auth-clients', 'yes')
+    try {
+      const url = `rediss://127.0.0.1:${secure.port}?sslrootcert=${files.ca}`
+      await handOver(`${url}&sslcert=${files.cert}&sslkey=${files.key}`, library, admin)
+      await expect(connectTo(url, 100, only(library))).rejects.toThrow()
+    } finally {
+      await admin.send('CONFIG', 'SET', 'tls-auth-clients', 'no')
+    }
+  })
+})
+
+it('sends the host name for SNI on every connection to a cluster', async () => {
+  const port = await freePort()
+  const args = ['--cluster-enabled', 'yes', '--cluster-port', String(await freePort())]
+  await using node = await startRedis({ args: [...args, '--cluster-announce-port', String(port)] })
+  await node.send('CONFIG', 'SET', 'cluster-announce-hostname', 'localhost')
+  await node.send('CONFIG', 'SET', 'cluster-preferred-endpoint-type', 'hostname')
+  await node.send('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
+  const sent = new Set<unknown>()
+  const terminator = createServer({ key: files.pem.key, cert: files.pem.cert }, (socket) => {
+    sent.add(socket.servername)
+    const upstream = connectTcp(node.port, '127.0.0.1')
+    socket.pipe(upstream).pipe(socket)
+    for (const end of [socket, upstream]) end.on('error', () => undefined)
+  })
+  await once(terminator.listen(port, '127.0.0.1'), 'listening')
+  onTestFinished(() => void terminator.close())
+  await eventually(async () => /state:ok/.test(String(await node.send('CLUSTER', 'INFO'))), 'the node is up')
+  const url = `rediss+cluster://localhost:${port}?sslrootcert=${files.ca}&family=4`
+  for (const library of LIBRARIES) {
+    sent.clear()
+    await handOver(url, library, { send: () => node.send('PUBSUB', 'SHARDCHANNELS') })
+    expect([...sent], library).toEqual(['localhost'])
+  }
+})
+
+it('connects with ioredis to a cluster that is down at first', async () => {
+  const args = ['--cluster-enabled', 'yes', '--cluster-announce-ip', '127.0.0.1']
+  await using node = await startRedis({ args: [...args, '--cluster-port', String(await freePort())] })
+  await node.send('CLUSTER', 'ADDSLOTSRANGE', 1, 16_383)
+  const connecting = connectTo(`redis+cluster://127.0.0.1:${node.port}`, LONG, only('ioredis'))
+  const wasChecked = async () => String(await node.send('INFO', 'commandstats')).includes('cluster|info')
+  await eventually(wasChecked, "the client's ready check has failed")
+  await node.send('CLUSTER', 'ADDSLOTS', 0)
+  const own = await connecting
+  expect(own.client).toMatchObject({ status: 'ready' })
+  await own.close()
+})
+
+it('says what valkey-glide lacks', async () => {
+  const certified = `rediss://127.0.0.1:${secure.port}?sslcert=${files.cert}&sslkey=${files.key}`
+  await expect(connectTo(certified, LONG, only(GLIDE))).rejects.toThrow(
+    /does not support client certificates/,
+  )
+  await expect(connectTo(`unix://${plain.dir}/redis.sock`, LONG, only(GLIDE))).rejects.toThrow(/Unix sockets/)
+})
+
+it('keeps a refused password out of the error and its causes', async () => {
+  const password = ['not', 'this'].join('-')
+  const error = await Holdfast.connect(`redis://:${password}@127.0.0.1:${plain.port}`).catch(
+    (thrown: unknown) => thrown,
+  )
+  expect(String(error)).toMatch(/WRONGPASS/)
+  expect(inspect(error, { depth: null, showHidden: true })).not.toContain(password)
+})

@@ -1,0 +1,66 @@
+/** Whoever waits hears at once that the program has closed its client: what it waits for cannot come any more. */
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
+import { Watched, turns } from '../../../contract/together.js'
+import { startRedis, type RedisServer } from '../../../support/server.js'
+import { IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, open, VALKEY_GLIDE_2 } from './variants.js'
+
+let server: RedisServer
+beforeAll(async () => {
+  server = await startRedis()
+}, 60_000)
+afterAll(() => server[Symbol.asyncDispose]())
+
+/** Nobody looks by himself while the test runs. */
+const OPTIONS = { pollInterval: 600_000 }
+
+type Wait = (holdfast: Holdfast) => Promise<unknown>
+
+const waits: readonly (readonly [string, Wait])[] = [
+  ['lock', (holdfast) => holdfast.lock('held').acquire(OPTIONS)],
+  ['lock behind another caller', (holdfast) => holdfast.lock('held').using(OPTIONS, () => 0)],
+  ['fairLock', (holdfast) => holdfast.fairLock('held').acquire(OPTIONS)],
+  ['read', (holdfast) => holdfast.readWriteLock('read-write').read.acquire(OPTIONS)],
+  [
+    'multiLock',
+    (holdfast) => holdfast.multiLock([holdfast.lock('held'), holdfast.lock('b')]).acquire(OPTIONS),
+  ],
+  ['redLock', (holdfast) => holdfast.redLock('held', [holdfast]).acquire(OPTIONS)],
+  ['permitSemaphore', (holdfast) => holdfast.permitSemaphore('permits').acquire(OPTIONS)],
+  ['semaphore', (holdfast) => holdfast.semaphore('seats').acquire(OPTIONS)],
+  ['latch', (holdfast) => holdfast.countDownLatch('latch').wait(OPTIONS)],
+]
+
+const variants = [IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
+
+describe('closing the client ends all that wait', () => {
+  it.each(variants)(
+    '$name',
+    async (variant) => {
+      const other = await open(variant, server.port)
+      const holder = new Holdfast(other.raw as object)
+      await holder.lock('held').acquire()
+      await holder.readWriteLock('read-write').write.acquire()
+      await holder.permitSemaphore('permits', { permits: 1 }).acquire()
+      await holder.semaphore('seats', { permits: 1 }).acquire()
+      await holder.countDownLatch('latch').trySetCount(1)
+
+      const client = await open(variant, server.port)
+      const waiter = new Holdfast(client.raw as object)
+      const calls = waits.map(([name, wait]) => ({ name, call: new Watched(wait(waiter)) }))
+      await new Promise((resolve) => setTimeout(resolve, 300))
+      expect(calls.map(({ call }) => call.state)).not.toContain('rejected')
+      client.destroy()
+      for (const { name, call } of calls)
+        await expect(call.promise, name).rejects.toMatchObject({
+          code: 'HOLDFAST_UNAVAILABLE',
+          outcome: 'not-applied',
+        })
+      await turns()
+      await waiter.close({ drain: 0 })
+      await holder.close({ drain: 0 })
+      other.destroy()
+    },
+    60_000,
+  )
+})

@@ -1,0 +1,167 @@
+/** Where the connections go that are made with the settings of a client of valkey-glide, and as whom. */
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
+import { createPort } from '../../../../src/stores/redis/clients/detect.js'
+import type { GlideConfig } from '../../../../src/stores/redis/clients/glide/glide-client.js'
+import type { SubscriberPort } from '../../../../src/stores/redis/clients/port.js'
+import { countOf, startReplicated, type Replicated } from '../replication/stage.js'
+import { makeCertificates, type Certificates } from '../../../support/access.js'
+import { GlideClient, NodeDiscoveryMode } from '../../../support/glide.js'
+import { startProxy } from '../../../support/proxy.js'
+import { startRedis, type RedisServer } from '../../../support/server.js'
+import { open, VALKEY_GLIDE_2, type OpenClient } from './variants.js'
+
+const HOST = '127.0.0.1'
+const NO_EVENTS = { onMessage: () => undefined, onResync: () => undefined, onDown: () => undefined }
+
+let servers: Replicated
+let client: OpenClient
+const clean: (() => unknown)[] = []
+
+beforeAll(async () => {
+  servers = await startReplicated()
+  client = await open(VALKEY_GLIDE_2, servers.primary.port)
+})
+afterEach(async () => {
+  for (const step of clean.splice(0)) await step()
+})
+afterAll(async () => {
+  client.destroy()
+  await servers[Symbol.asyncDispose]()
+})
+
+/** A subscriber with these settings, whatever the client itself is connected to. */
+function subscriberWith(config: GlideConfig): SubscriberPort {
+  const view = Object.create(client.raw as object, { config: { value: config } }) as object
+  const subscriber = createPort(view).subscriber(NO_EVENTS, false)
+  clean.push(() => subscriber.close())
+  return subscriber
+}
+
+function addressesOf(...ports: readonly number[]): GlideConfig['addresses'] {
+  return ports.map((port) => ({ host: HOST, port }))
+}
+
+async function hears(server: RedisServer, channel: string): Promise<boolean> {
+  return ((await server.send('PUBSUB', 'CHANNELS', channel)) as string[]).length > 0
+}
+
+describe('a connection with the settings of a client of valkey-glide', () => {
+  it('leads to the primary, wherever it stands among the addresses', async () => {
+    const { primary, replicas } = servers
+    const addresses = addressesOf(...replicas.map(({ port }) => port), primary.port)
+    await subscriberWith({ addresses }).subscribe('among')
+    expect(await hears(primary, 'among')).toBe(true)
+    expect(await hears(replicas[0], 'among')).toBe(false)
+  })
+
+  it('leads there from a replica alone, where the client looks for more addresses itself', async () => {
+    const { primary, replicas } = servers
+    const addresses = addressesOf(replicas[1].port)
+    await subscriberWith({ addresses, nodeDiscoveryMode: NodeDiscoveryMode.DiscoverAll }).subscribe('from')
+    expect(await hears(primary, 'from')).toBe(true)
+  })
+
+  it('leads to the first address, where the client asks nobody', async () => {
+    const { primary, replicas } = servers
+    const addresses = addressesOf(replicas[0].port, primary.port)
+    await subscriberWith({ addresses, nodeDiscoveryMode: NodeDiscoveryMode.Static }).subscribe('first')
+    expect(await hears(replicas[0], 'first')).toBe(true)
+    expect(await hears(primary, 'first')).toBe(false)
+  })
+
+  it('goes on to the next address when nobody answers at one, or only takes the connection', async () => {
+    const silent = await startProxy({ port: servers.primary.port })
+    clean.push(() => silent.close())
+    silent.holdReplies(/PING/)
+    const addresses = addressesOf(1, silent.port, servers.primary.port)
+    const advancedConfiguration = { connectionTimeout: 300 }
+    await subscriberWith({ addresses, advancedConfiguration }).subscribe('next')
+    expect(silent.count('PING')).toBe(1)
+    expect(await hears(servers.primary, 'next')).toBe(true)
+  })
+
+  it('says so when none of the addresses is a primary', async () => {
+    const addresses = addressesOf(...servers.replicas.map(({ port }) => port))
+    const refused = subscriberWith({ addresses }).subscribe('nowhere')
+    await expect(refused).rejects.toMatchObject({ kind: 'connection' })
+    await expect(refused).rejects.toThrow(/None of the addresses is a primary/)
+  })
+
+  it('asks the primary what the client would ask a replica', async () => {
+    const { primary, replicas } = servers
+    const reader = await GlideClient.createClient({
+      addresses: [...addressesOf(...replicas.map(({ port }) => port), primary.port)] as { host: string }[],
+      readFrom: 'preferReplica',
+      requestTimeout: 2_000,
+    })
+    clean.push(() => {
+      reader.close()
+    })
+    expect(await reader.customCommand(['INFO', 'replication'])).toMatch(/role:slave/)
+    const port = createPort(reader)
+    expect(await port.ask(['CONFIG', 'GET', 'port'])).toEqual(['port', String(primary.port)])
+    const holdfast = new Holdfast(reader)
+    const before = await countOf(primary, 'wait')
+    expect(await holdfast.lock('a').using(() => 'done')).toBe('done')
+    expect(await countOf(primary, 'wait')).toBeGreaterThan(before)
+    await holdfast.close()
+  })
+
+  it('goes where the resolver of addresses says, by the name of the client', async () => {
+    const config: GlideConfig = {
+      addresses: [{ host: 'not.there', port: 7 }],
+      addressResolver: (host, port) =>
+        host === 'not.there' && port === 7 ? [HOST, servers.primary.port] : ['', 0],
+      clientName: 'the-name',
+      databaseId: 3,
+    }
+    await subscriberWith(config).subscribe('resolved')
+    const list = String(await servers.primary.send('CLIENT', 'LIST', 'TYPE', 'pubsub'))
+    expect(list).toMatch(/ name=the-name .* db=3 sub=1 /)
+  })
+
+  describe('over TLS', () => {
+    let tls: Certificates
+    let server: RedisServer
+    beforeAll(async () => {
+      tls = await makeCertificates()
+      const users = { app: ['on', '>secret', '~*', '&*', '+@all'] }
+      server = await startRedis({ access: { tls, password: 'other', users } })
+    })
+    afterAll(() => server.stop())
+
+    const config = (more: GlideConfig['advancedConfiguration'], password = 'secret'): GlideConfig => ({
+      addresses: addressesOf(server.port),
+      useTLS: true,
+      credentials: { username: 'app', password },
+      advancedConfiguration: more,
+    })
+
+    it('trusts the authority that the client was given', async () => {
+      const trusting = { tlsAdvancedConfiguration: { rootCertificates: tls.ca } }
+      await subscriberWith(config(trusting)).subscribe('trusted')
+      expect(await hears(server, 'trusted')).toBe(true)
+    })
+
+    it('trusts anybody only where the client does', async () => {
+      await expect(subscriberWith(config({})).subscribe('a')).rejects.toThrow(/certificate/)
+      await subscriberWith(config({ tlsAdvancedConfiguration: { insecure: true } })).subscribe('anybody')
+      expect(await hears(server, 'anybody')).toBe(true)
+    })
+
+    it.each([undefined, ''])('comes in as the default user where the name is %o', async (username) => {
+      const tlsAdvancedConfiguration = { rootCertificates: tls.ca }
+      const credentials = { username, password: 'other' }
+      await subscriberWith({ ...config({ tlsAdvancedConfiguration }), credentials }).subscribe('default')
+      expect(await hears(server, 'default')).toBe(true)
+    })
+
+    it('is refused with a wrong password', async () => {
+      const trusting = { tlsAdvancedConfiguration: { rootCertificates: tls.ca } }
+      const refused = subscriberWith(config(trusting, 'wrong')).subscribe('a')
+      await expect(refused).rejects.toMatchObject({ kind: 'unavailable' })
+      await expect(refused).rejects.toThrow(/^WRONGPASS/)
+    })
+  })
+})

@@ -1,0 +1,44 @@
+import { EventEmitter } from 'node:events'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
+import { CLIENTS } from '../../../contract/clients.js'
+import { CLIENT_NAMES, REACH } from '../../../contract/plan.js'
+import { TOPOLOGIES, type Deployment } from '../../../contract/topologies.js'
+
+/** More than an emitter of Node takes without a warning. */
+const MANY = 12
+
+function listenersOf(client: object): number {
+  // valkey-glide has nothing to listen to.
+  if (!(client instanceof EventEmitter)) return 0
+  return client.eventNames().reduce((sum, event) => sum + client.listenerCount(event), 0)
+}
+
+describe.each(['single', 'replicas', 'cluster'] as const)(
+  'one client for many a Holdfast, %s',
+  (topology) => {
+    let deployment: Deployment
+    beforeAll(async () => {
+      deployment = await TOPOLOGIES[topology]()
+    }, 60_000)
+    afterAll(() => deployment[Symbol.asyncDispose]())
+
+    const reaching = CLIENT_NAMES.filter((name) => (REACH[name] as readonly string[]).includes(topology))
+    it.each(reaching)('%s has no more listeners for each one that is closed', async (name) => {
+      const client = await CLIENTS[name].open(deployment.entry)
+      const counts: number[] = []
+      for (let i = 0; i < MANY; i++) {
+        const holdfast = new Holdfast(client.raw)
+        const lock = holdfast.lock('a')
+        const lease = await lock.acquire()
+        const waiting = lock.using({ waitTime: 10_000 }, () => i)
+        await lease.release()
+        expect(await waiting).toBe(i)
+        await holdfast.close()
+        counts.push(listenersOf(client.raw))
+      }
+      client.destroy()
+      expect(counts.at(-1)).toBe(counts[0])
+    })
+  },
+)

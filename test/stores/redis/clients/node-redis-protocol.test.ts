@@ -1,0 +1,44 @@
+/** Whether a client of node-redis that has subscribed still takes commands: it depends on its protocol, which it need not tell. */
+import { createClient as createClient6 } from 'redis'
+import { createClient as createClient5 } from 'redis5'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { createPort } from '../../../../src/stores/redis/clients/detect.js'
+import { startRedis, type RedisServer } from '../../../support/server.js'
+
+const VERSIONS = [
+  ['5', createClient5 as unknown as typeof createClient6],
+  ['6', createClient6],
+] as const
+
+const SETTINGS = [
+  {},
+  { maintNotifications: 'disabled' },
+  { RESP: 2 },
+  { RESP: 2, maintNotifications: 'disabled' },
+  { RESP: 3 },
+  { RESP: 3, maintNotifications: 'disabled' },
+] as const
+
+describe.each(VERSIONS)('node-redis %s that has subscribed', (_, createClient) => {
+  let server: RedisServer
+  beforeAll(async () => {
+    server = await startRedis()
+  })
+  afterAll(() => server.stop())
+
+  it.each(SETTINGS)('is ready if the server takes its commands, with %j', async (settings) => {
+    const client = createClient({ ...settings, url: server.url })
+    client.on('error', () => undefined)
+    await client.connect()
+    try {
+      await client.subscribe('channel', () => undefined)
+      const takesCommands = await client.sendCommand(['GET', 'key']).then(
+        () => true,
+        () => false,
+      )
+      expect(createPort(client).readiness).toBe(takesCommands ? 'ready' : 'subscriber')
+    } finally {
+      client.destroy()
+    }
+  })
+})

@@ -1,0 +1,31 @@
+/** The option `resolveFrom`. test/e2e/cli/stores.full.test.ts connects with it after a global install. */
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { expect, onTestFinished, test } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
+import { freePort } from '../../../support/ports.js'
+
+test.for([
+  ['redis', 'ioredis'],
+  ['postgres', 'pg'],
+] as const)('a %s address loads %s from the given location', async ([scheme, name]) => {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-resolve-'))
+  onTestFinished(() => {
+    rmSync(folder, { recursive: true })
+  })
+  mkdirSync(join(folder, 'node_modules', name), { recursive: true })
+  writeFileSync(join(folder, 'node_modules', name, 'index.js'), "throw new Error('a broken copy')")
+  const url = `${scheme}://127.0.0.1:${await freePort()}`
+  const tool = join(folder, 'tool.js')
+  for (const resolveFrom of [tool, pathToFileURL(tool).href])
+    await expect(Holdfast.connect(url, { resolveFrom })).rejects.toThrow('cannot load it: a broken copy')
+})
+
+test('rejects a relative path', async () => {
+  const connecting = Holdfast.connect(`redis://127.0.0.1:${await freePort()}`, { resolveFrom: './tool.js' })
+  await expect(connecting).rejects.toThrow(
+    new TypeError('resolveFrom must be an absolute path or a file URL, but is "./tool.js"'),
+  )
+})

@@ -1,0 +1,60 @@
+import { once } from 'node:events'
+import { Redis } from 'ioredis'
+import { createClient } from 'redis'
+import { expect, it } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
+import { Watched } from '../../../contract/together.js'
+import { eventually } from '../../../support/eventually.js'
+import { startRedis } from '../../../support/server.js'
+import { describeUnreachable, IOREDIS } from './unreachable.suite.js'
+
+describeUnreachable(IOREDIS)
+
+const SOCKET = { host: '127.0.0.1' }
+const CONNECTING = {
+  ioredis: (port: number) => {
+    const client = new Redis({ ...SOCKET, port, username: 'app', password: 'old' })
+    return { client, end: () => client.disconnect() }
+  },
+  'node-redis': (port: number) => {
+    const client = createClient({ socket: { ...SOCKET, port }, username: 'app', password: 'old' })
+    void client.connect()
+    return { client, end: () => client.destroy() }
+  },
+}
+
+it.for(Object.entries(CONNECTING))(
+  'retries a password in rotation, even if %s was ready only before the first call',
+  async ([, connect], { onTestFinished }) => {
+    await using server = await startRedis()
+    const setPassword = (password: string) =>
+      server.send('ACL', 'SETUSER', 'app', 'reset', 'on', `>${password}`, '~*', '&*', '+@all')
+    await setPassword('old')
+    const { client, end } = connect(server.port)
+    const emitter: NodeJS.EventEmitter = client
+    emitter.on('error', () => undefined)
+    onTestFinished(end)
+    await using holdfast = new Holdfast(client)
+    await once(emitter, 'ready')
+
+    const refusals: unknown[] = []
+    emitter.on('error', (error) => String(error).includes('WRONGPASS') && refusals.push(error))
+    await setPassword('new')
+    await server.send('CLIENT', 'KILL', 'USER', 'app')
+    await eventually(() => refusals.length > 0, 'the password is refused')
+    const call = new Watched(holdfast.lock('a').using({ waitTime: 20_000 }, () => 'done'))
+    const before = refusals.length
+    await eventually(() => refusals.length > before, 'the password is refused again')
+    expect(call.state).toBe('pending')
+    await setPassword('old')
+    expect(await call.promise).toBe('done')
+  },
+)
+
+it('whoever forgot connect() hears of it, and for which address', async () => {
+  const holdfast = new Holdfast(createClient({ url: 'redis://localhost:6390' }))
+  await expect(holdfast.lock('a').acquire()).rejects.toThrow(
+    "Lock 'a': The node-redis client is closed, or its connect() was never called (localhost:6390)",
+  )
+  await holdfast.close()
+})

@@ -1,0 +1,95 @@
+/** The rules of docs/deploy.md: they are those that the scripts need, and an object works with its own. */
+import { Redis } from 'ioredis'
+import { afterAll, beforeAll, describe, expect, it, test } from 'vitest'
+import { OBJECT_KINDS, type ObjectKind } from '../../../../src/engine/examination.js'
+import { Holdfast, RedisGuard } from '../../../../src/index.js'
+import { startRedis, type RedisServer } from '../../../support/server.js'
+import { rulesFor } from '../../../support/acl-page.js'
+import { documentedRights } from '../../../support/rights.js'
+
+/** Written for all that are "as lock", also for those that tell nobody there. */
+const LOCK_CHANNEL = '&redisson_lock__channel:*'
+
+it.each(OBJECT_KINDS)('the page has the rules for %s, and no others', (object) => {
+  const [needed, written] = [documentedRights([object], 'app:*'), rulesFor(object)]
+  expect(needed.filter((rule) => !written.includes(rule))).toEqual([])
+  expect(written.filter((rule) => !needed.includes(rule) && rule !== LOCK_CHANNEL)).toEqual([])
+})
+
+type Use = (one: Holdfast, other: Holdfast) => Promise<unknown>
+
+/** One holds while the other waits, so that every script and message is used. */
+const USES: Readonly<Partial<Record<ObjectKind, Use>>> = {
+  lock: handOver((holdfast) => holdfast.lock('app:x')),
+  fairLock: handOver((holdfast) => holdfast.fairLock('app:x')),
+  fencedLock: handOver((holdfast) => holdfast.fencedLock('app:x')),
+  spinLock: handOver((holdfast) => holdfast.spinLock('app:x')),
+  mutex: handOver((holdfast) => holdfast.mutex('app:x')),
+  multiLock: handOver((holdfast) => holdfast.multiLock([holdfast.lock('app:x'), holdfast.lock('app:y')])),
+  semaphore: handOver((holdfast) => holdfast.semaphore('app:x', { permits: 1 })),
+  permitSemaphore: handOver((holdfast) => holdfast.permitSemaphore('app:x', { permits: 1 })),
+  readWriteLock: async (one, other) => {
+    await handOver((holdfast) => holdfast.readWriteLock('app:x').write)(one, other)
+    await handOver((holdfast) => holdfast.readWriteLock('app:x').read)(one, other)
+  },
+  countDownLatch: async (one, other) => {
+    await one.countDownLatch('app:x').trySetCount(1)
+    const waiting = other.countDownLatch('app:x').wait({ waitTime: 10_000 })
+    await one.countDownLatch('app:x').countDown()
+    await waiting
+  },
+}
+
+/** What needs a client and no Holdfast. */
+const CLIENT_USES: Readonly<Partial<Record<ObjectKind, (client: Redis) => Promise<unknown>>>> = {
+  redisGuard: async (client) => {
+    const value = new RedisGuard(client).value('app:x')
+    await value.write(1, 'a')
+    await value.read(2)
+    await value.remove(3)
+  },
+}
+
+interface Takes {
+  acquire(options: { waitTime: number }): Promise<{ release(): Promise<unknown> }>
+}
+
+function handOver(of: (holdfast: Holdfast) => Takes): Use {
+  return async (one, other) => {
+    const first = await of(one).acquire({ waitTime: 10_000 })
+    const next = of(other).acquire({ waitTime: 10_000 })
+    await new Promise((resolve) => setTimeout(resolve, 100))
+    await first.release()
+    await (await next).release()
+  }
+}
+
+describe('with its rules', () => {
+  let server: RedisServer
+  beforeAll(async () => {
+    server = await startRedis()
+  })
+  afterAll(() => server.stop())
+
+  test.each(Object.keys({ ...USES, ...CLIENT_USES }) as ObjectKind[])(
+    '%s works, and nothing is refused',
+    async (object) => {
+      await server.send('FLUSHALL')
+      await server.send('ACL', 'LOG', 'RESET')
+      await server.send('ACL', 'SETUSER', object, 'reset', 'on', '>secret', ...rulesFor(object, 'identity'))
+      const clients = [1, 2].map(
+        () => new Redis({ port: server.port, host: '127.0.0.1', username: object, password: 'secret' }),
+      )
+      const [one, other] = clients.map((client) => new Holdfast(client))
+      if (one === undefined || other === undefined) throw new Error('no client')
+      await USES[object]?.(one, other)
+      for (const client of clients.slice(0, 1)) await CLIENT_USES[object]?.(client)
+      await one.close()
+      await other.close()
+      for (const client of clients) client.disconnect()
+      const log = JSON.stringify(await server.send('ACL', 'LOG'))
+      // What the client asks for by itself; and whether the server has commands of its own for a mutex, which need not be told.
+      expect(log.replaceAll(/(?:client|command)\|[a-z]+/g, '')).not.toMatch(/"object","[a-z+~&]/)
+    },
+  )
+})

@@ -1,0 +1,88 @@
+/** What docs/deploy.md says of rights beside the line of each object: in a cluster, on the members of a red lock, for a watch. */
+import { Redis } from 'ioredis'
+import { afterEach, describe, expect, it } from 'vitest'
+import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
+import { Holdfast } from '../../../../src/index.js'
+import { startCluster } from '../../../support/cluster.js'
+import { eventually } from '../../../support/eventually.js'
+import '../../../support/glide.js'
+import { startMasters } from '../../../support/masters.js'
+import { startRedis, type RedisServer } from '../../../support/server.js'
+import { rulesFor } from '../../../support/acl-page.js'
+
+const LONG = 120_000
+
+function allow(server: RedisServer, rules: readonly string[]): Promise<unknown> {
+  return server.send('ACL', 'SETUSER', 'orders', 'reset', 'on', '>secret', ...rules)
+}
+
+const opened: (() => Promise<unknown>)[] = []
+afterEach(async () => {
+  for (const close of opened.splice(0)) await close()
+})
+
+/** A Holdfast of the user that has the rules. */
+function connect(port: number): Holdfast {
+  const client = new Redis({ port, host: '127.0.0.1', username: 'orders', password: 'secret' })
+  const holdfast = new Holdfast(client)
+  opened.push(() => holdfast.close().finally(() => client.disconnect()))
+  return holdfast
+}
+
+/** The second waits for a message: it would look by itself only after the time of the first one. */
+async function handedOver(one: Holdfast, other: Holdfast): Promise<void> {
+  const first = await one.lock('app:x').acquire({ leaseTime: 60_000 })
+  const next = other.lock('app:x').acquire({ waitTime: 20_000, pollInterval: 30_000 })
+  await eventually(() => other.stats().contests > 0, 'somebody waits')
+  await first.release()
+  expect(await (await next).release()).toBe('released')
+}
+
+describe('with the rules of the page', () => {
+  it(
+    'a lock works in a cluster, over each client',
+    async () => {
+      await using cluster = await startCluster({ calm: true })
+      for (const node of cluster.nodes) await allow(node, rulesFor('lock', 'in a cluster'))
+      for (const library of ['ioredis', 'ioredis5', 'redis', 'redis5', '@valkey/valkey-glide']) {
+        const find = async (name: string): Promise<unknown> =>
+          name === library.replace(/\d$/, '') ? ((await import(library)) as unknown) : undefined
+        const url = `redis+cluster://orders:secret@127.0.0.1:${String(cluster.port)}`
+        const own = await connectTo(url, 10_000, find)
+        const [one, other] = [new Holdfast(own.client), new Holdfast(own.client)]
+        await handedOver(one, other)
+        await Promise.all([one.close(), other.close()])
+        await own.close()
+      }
+    },
+    LONG,
+  )
+
+  it('a red lock works', async () => {
+    await using masters = await startMasters({ count: 3 })
+    for (const server of masters.servers) await allow(server, rulesFor('redLock'))
+    const members = masters.servers.map(({ port }) => connect(port))
+    const lease = await connect(masters.servers[0]?.port ?? 0)
+      .redLock('app:x', members)
+      .acquire({ waitTime: 10_000 })
+    expect(await lease.release()).toBe('released')
+  })
+
+  it('a watch polls, and hears of writes with those for it', async () => {
+    await using server = await startRedis({ args: ['--notify-keyspace-events', 'KA'] })
+    for (const [mode, rules] of [
+      ['polling', rulesFor('watch')],
+      ['notifications', rulesFor('watch', 'hearing writes')],
+    ] as const) {
+      await allow(server, rules)
+      const seen: string[] = []
+      for (const keys of ['app:x', { pattern: 'app:*' }]) {
+        const watch = connect(server.port).watch(keys, { onChange: ({ key }) => void seen.push(key) })
+        await watch.ready
+        expect(watch.mode).toBe(mode)
+      }
+      await server.send('SET', 'app:x', mode)
+      await eventually(() => seen.length >= 2, 'both tell of it')
+    }
+  })
+})

@@ -1,0 +1,77 @@
+/** Facts of a server in good order, for tests of the judgement: each test changes one. */
+import type { PrimaryFacts } from '../../../../src/engine/examination.js'
+import { judgePrimary, type Standard } from '../../../../src/doctor/judge-primary.js'
+import type { Finding } from 'holdfast'
+
+/** INFO of a primary with two replicas in step that keeps everything. */
+export const GOOD_INFO = {
+  run_id: 'a1',
+  master_replid: 'b1',
+  maxmemory: '0',
+  maxmemory_policy: 'noeviction',
+  used_memory: '1000000',
+  aof_enabled: '1',
+  aof_last_write_status: 'ok',
+  aof_last_bgrewrite_status: 'ok',
+  rdb_last_bgsave_status: 'ok',
+  role: 'master',
+  connected_slaves: '2',
+  slave0: 'ip=10.0.0.2,port=6379,state=online,offset=1,lag=0',
+  slave1: 'ip=10.0.0.3,port=6379,state=online,offset=1,lag=0',
+  min_slaves_good_slaves: '2',
+}
+
+export const GOOD_SETTINGS = {
+  save: '',
+  appendfsync: 'always',
+  'min-replicas-to-write': '1',
+  'notify-keyspace-events': 'AKE',
+}
+
+/** What a test says of the server otherwise. */
+export interface Otherwise {
+  readonly info?: Readonly<Record<string, string>> | undefined
+  readonly settings?: Readonly<Record<string, string>> | undefined
+  readonly facts?: Partial<PrimaryFacts> | undefined
+  readonly standard?: Partial<Standard> | undefined
+  readonly cluster?: boolean | undefined
+  readonly shardedPubSub?: 'auto' | 'on' | 'off' | undefined
+}
+
+/** The facts, with the changes. */
+export function primary({ info = {}, settings = {}, facts = {} }: Otherwise = {}): PrimaryFacts {
+  return {
+    address: '10.0.0.1:6379',
+    info: { value: new Map(Object.entries({ ...GOOD_INFO, ...info })) },
+    settings: new Map(
+      Object.entries({ ...GOOD_SETTINGS, ...settings }).map(([name, value]) => [name, { value }]),
+    ),
+    clock: { value: { offsetMs: 3, uncertaintyMs: 1 } },
+    missing: { value: new Map() },
+    user: 'default',
+    scripts: { value: true },
+    lacking: { value: [] },
+    wait: { value: true },
+    database: { value: true },
+    sharded: { value: true },
+    replicas: ['10.0.0.2:6379', '10.0.0.3:6379'].map((address) => ({
+      address,
+      clock: { value: { offsetMs: 2, uncertaintyMs: 1 } },
+      priority: { value: 100 },
+    })),
+    cluster: { value: new Map(Object.entries({ cluster_state: 'ok', cluster_slots_ok: '16384' })) },
+    ...facts,
+  }
+}
+
+/** What is found of it. */
+export function judged(otherwise: Otherwise = {}): readonly Finding[] {
+  const { cluster = false, shardedPubSub = 'auto', standard } = otherwise
+  return judgePrimary({ cluster, shardedPubSub }, primary(otherwise), {
+    replication: { acks: 'all', timeoutMs: 1_000, explicit: true },
+    clockToleranceMs: 1_000,
+    objects: ['lock', 'watch'],
+    named: false,
+    ...standard,
+  })
+}

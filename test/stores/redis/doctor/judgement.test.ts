@@ -1,0 +1,397 @@
+/** The judgement, without servers: each finding is there where it belongs, and only there. */
+import { describe, expect, it, test } from 'vitest'
+import type { FindingCode, FindingSeverity } from 'holdfast'
+import { judgeClient } from '../../../../src/doctor/judge-client.js'
+import { judgeMembers } from '../../../../src/doctor/judge-members.js'
+import { judgeSubscriber } from '../../../../src/doctor/judge-messages.js'
+import { reportOf } from '../../../../src/doctor/report.js'
+import { findingsOf } from '../../../../src/doctor/finding.js'
+import type { Asked, Examination, PrimaryFacts, SilentServer } from '../../../../src/engine/examination.js'
+import { judged, primary, type Otherwise } from './facts.js'
+
+const any = { acks: 'any', timeoutMs: 1_000, explicit: false } as const
+const acks = (count: number): Otherwise['standard'] => ({
+  replication: { acks: count, timeoutMs: 1_000, explicit: true },
+})
+const alone = { slave0: '', slave1: '', min_slaves_good_slaves: '0' }
+const clock = (offsetMs: number, uncertaintyMs: number): Otherwise['facts'] => ({
+  clock: { value: { offsetMs, uncertaintyMs } },
+  replicas: [],
+})
+/** Two replicas, the first one with this offset, and both with this priority. */
+const replicas = (offsetMs: number, priority = 100): Otherwise['facts'] => ({
+  replicas: [offsetMs, 0].map((offset, i) => ({
+    address: `10.0.0.${String(i + 2)}:6379`,
+    clock: { value: { offsetMs: offset, uncertaintyMs: 10 } },
+    priority: { value: priority },
+  })),
+})
+const refused = { why: 'NOPERM' }
+
+test('nothing is found of a server in good order, in a cluster or alone', () => {
+  expect(judged()).toEqual([])
+  expect(judged({ cluster: true })).toEqual([])
+})
+
+test('a snapshot that failed where none are planned keeps no lock from anybody', () => {
+  expect(judged({ info: { rdb_last_bgsave_status: 'err' }, settings: { save: '' } })).toEqual([])
+})
+
+/** What is otherwise than on a server in good order, and what is found then and nothing else. */
+const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])[] = [
+  [
+    'eviction',
+    'error',
+    { info: { maxmemory: '1048576', maxmemory_policy: 'allkeys-lru' } },
+    /1\.0 MB .* allkeys-lru/,
+  ],
+  ['eviction', 'error', { info: { maxmemory: '1048576', maxmemory_policy: 'volatile-ttl' } }, /volatile-ttl/],
+  ['eviction-latent', 'note', { info: { maxmemory_policy: 'allkeys-lru' } }, /maxmemory is 0/],
+  ['memory-full', 'warning', { info: { maxmemory: '1048576', used_memory: '1000000' } }, /1\.0 MB/],
+  ['no-persistence', 'warning', { info: { aof_enabled: '0' } }, /save is empty/],
+  [
+    'snapshots-only',
+    'warning',
+    { info: { aof_enabled: '0' }, settings: { save: '3600 1 300 100' } },
+    /save 3600 1/,
+  ],
+  ['fsync-late', 'note', { settings: { appendfsync: 'everysec' } }, /everysec/],
+  ['fsync-never', 'warning', { settings: { appendfsync: 'no' } }, /appendfsync is no/],
+  [
+    'persistence-failing',
+    'error',
+    { info: { rdb_last_bgsave_status: 'err' }, settings: { save: '3600 1' } },
+    /last snapshot/,
+  ],
+  ['persistence-failing', 'warning', { info: { aof_last_bgrewrite_status: 'err' } }, /last rewrite/],
+  ['persistence-failing', 'error', { info: { aof_last_write_status: 'err' } }, /last write/],
+  [
+    'not-primary',
+    'error',
+    { info: { role: 'slave', master_host: 'db', master_port: '1' } },
+    /replica \(of db:1\)/,
+  ],
+  ['no-replica', 'note', { info: { ...alone }, settings: { 'min-replicas-to-write': '0' } }, /no replica/],
+  [
+    'replica-behind',
+    'warning',
+    { info: { slave1: 'ip=10.0.0.3,port=6379,state=wait_bgsave' } },
+    /10\.0\.0\.3:6379/,
+  ],
+  ['replica-clock', 'warning', { facts: replicas(2_000) }, /10\.0\.0\.2:6379 is 1997 ms ahead of.* 11 ms/],
+  ['replica-clock', 'warning', { facts: replicas(-2_000) }, /2003 ms behind/],
+  ['replica-priority', 'warning', { facts: replicas(0, 0) }, /0 at each of the 2 replicas/],
+  ['min-replicas-unmet', 'error', { settings: { 'min-replicas-to-write': '3' } }, /is 3, and 2 replicas/],
+  ['replication-any', 'note', { standard: { replication: any } }, /waits for any/],
+  ['replication-single', 'note', { info: { slave1: '' } }, /one replica/],
+  ['replication-off', 'warning', { standard: acks(0) }, /2 replicas/],
+  ['replication-unmet', 'error', { standard: acks(3) }, /asks for 3 replicas, and 2/],
+  ['acl-wait', 'error', { facts: { wait: refused } }, /NOPERM/],
+  ['acl-database', 'error', { facts: { database: refused } }, /NOPERM/],
+  ['clock-offset', 'warning', { facts: clock(2_000, 10) }, /2000 ms ahead of/],
+  ['clock-offset', 'warning', { facts: clock(-1_500, 0) }, /1500 ms behind/],
+  ['keyspace-events', 'note', { settings: { 'notify-keyspace-events': '' } }, /empty/],
+  ['keyspace-events', 'note', { settings: { 'notify-keyspace-events': 'Ex' } }, /is Ex/],
+  ['cluster-incomplete', 'error', { cluster: true, facts: state('fail', '10922') }, /fail, and 10922/],
+  ['sharded-differs', 'warning', { cluster: true, shardedPubSub: 'off' }, /'off'/],
+  [
+    'sharded-differs',
+    'error',
+    { cluster: true, shardedPubSub: 'on', facts: { sharded: { value: false } } },
+    /'on'/,
+  ],
+  ['sharded-differs', 'warning', { cluster: true, facts: { sharded: refused } }, /SHARDNUMSUB is refused/],
+  ['acl-scripts', 'error', { facts: { scripts: refused } }, /NOPERM/],
+  [
+    'not-told',
+    'note',
+    { facts: { clock: refused, missing: refused } },
+    /TIME \(NOPERM\), COMMAND INFO \(NOPERM\)/,
+  ],
+  ['not-told', 'note', { facts: { lacking: { why: 'no name' } } }, /EVAL \(no name\)/],
+]
+
+function state(name: string, slots: string): Otherwise['facts'] {
+  return { cluster: { value: new Map(Object.entries({ cluster_state: name, cluster_slots_ok: slots })) } }
+}
+
+describe.each(BAD)('%s (%s)', (code, severity, otherwise, what) => {
+  it('is found, and nothing else', () => {
+    const findings = judged(otherwise)
+    expect(findings.map((finding) => [finding.code, finding.severity])).toEqual([[code, severity]])
+    expect(findings[0]?.what).toMatch(what)
+    expect(findings[0]?.subject).toBe('10.0.0.1:6379')
+  })
+})
+
+test('min-replicas-off is found where the server counts no good replicas, and only if there are replicas', () => {
+  const info = new Map(infoWithout('min_slaves_good_slaves'))
+  expect(judged({ facts: { info: { value: info } } }).map(({ code }) => code)).toEqual(['min-replicas-off'])
+  const none = new Map([...info, ['slave0', ''], ['slave1', '']] as const)
+  expect(judged({ facts: { info: { value: none } } }).map(({ code }) => code)).toEqual(['no-replica'])
+})
+
+function infoWithout(field: string): readonly (readonly [string, string])[] {
+  const { info } = primary()
+  return 'value' in info ? [...info.value].filter(([name]) => name !== field) : []
+}
+
+test('a refused WAIT hurts less where nobody asked for replicas, and not where none are waited for', () => {
+  const facts = { wait: refused }
+  const soft = judged({ facts, standard: { replication: { ...any, acks: 'all' } } })
+  expect(soft).toMatchObject([{ code: 'acl-wait', severity: 'warning' }])
+  expect(judged({ facts, standard: acks(0) }).map(({ code }) => code)).toEqual(['replication-off'])
+  expect(judged({ facts, info: { ...alone }, settings: { 'min-replicas-to-write': '0' } })).toMatchObject([
+    { code: 'no-replica' },
+  ])
+})
+
+test('a clock counts as wrong only as far as the question can tell', () => {
+  expect(judged({ facts: clock(1_400, 500) })).toEqual([])
+  expect(judged({ facts: clock(1_600, 500) })).toMatchObject([{ code: 'clock-offset' }])
+  expect(judged({ facts: clock(1_600, 500), standard: { clockToleranceMs: 5_000 } })).toEqual([])
+})
+
+test('a majority of two replicas is not all of them, and one of one is', () => {
+  const majority = { replication: { acks: 'majority', timeoutMs: 1, explicit: true } } as const
+  expect(judged({ standard: majority })).toMatchObject([
+    { code: 'replication-any', what: 'There are 2 replicas, and a grant waits for 1 of them.' },
+  ])
+  expect(judged({ standard: acks(2) })).toEqual([])
+  const alone = judged({ standard: { replication: any }, info: { slave1: '', min_slaves_good_slaves: '1' } })
+  expect(alone.map(({ code }) => code)).toEqual(['replication-single'])
+})
+
+test('a replica that takes its first copy confirms nothing yet, and is named once where it has two lines', () => {
+  const copies = 'ip=10.0.0.3,port=6379,state='
+  const info = {
+    connected_slaves: '3',
+    slave1: `${copies}wait_bgsave,offset=0,lag=0,type=rdb-channel`,
+    slave2: `${copies}bg_transfer,offset=0,lag=0,type=main-channel`,
+  }
+  expect(judged({ info, standard: acks(2) })).toMatchObject([
+    { code: 'replica-behind', what: 'Not in sync: 10.0.0.3:6379.' },
+    { code: 'replication-unmet', what: expect.stringMatching(/asks for 2 replicas, and 1 /) as unknown },
+  ])
+  expect(judged({ info, standard: { replication: any } }).map(({ code }) => code)).toEqual(['replica-behind'])
+  expect(judged({ info: { ...info, slave0: '' } }).map(({ code }) => code)).toEqual(['replica-behind'])
+})
+
+test('what a server does not say is not held against it', () => {
+  const empty = { value: new Map<string, string>() }
+  const silent = judged({ facts: { info: refused, settings: new Map([['save', refused]]), cluster: empty } })
+  expect(silent.map(({ code }) => code)).toEqual(['not-told'])
+  expect(silent[0]?.consequence).toContain('eviction, persistence and replicas; what a restart costs')
+})
+
+test('events of keys matter to watches only', () => {
+  const settings = { 'notify-keyspace-events': '' }
+  expect(judged({ settings, standard: { objects: ['lock'] } })).toEqual([])
+})
+
+test('what is lacking is told by object, and weighs more where it was asked for', () => {
+  const lacking = {
+    value: [{ object: 'mutex' as const, commands: ['get'], keys: ['<your names>'], channels: ['c:*'] }],
+  }
+  const facts = { lacking, user: undefined }
+  expect(judged({ facts })).toMatchObject([
+    {
+      code: 'acl-object',
+      severity: 'warning',
+      what: 'The user may not, for mutex: commands get; keys <your names>.',
+    },
+    { code: 'acl-channel', severity: 'warning', what: 'The user may not publish, for mutex: c:*.' },
+  ])
+  expect(judged({ facts, standard: { named: true } })).toMatchObject([
+    { severity: 'error' },
+    { severity: 'warning' },
+  ])
+})
+
+test('commands that are missing are told with the objects that need them', () => {
+  const missing = { value: new Map([['zadd', ['fairLock', 'permitSemaphore'] as const]]) }
+  expect(judged({ facts: { missing } })).toMatchObject([
+    { code: 'command-missing', consequence: 'these do not work: fairLock, permitSemaphore.' },
+  ])
+})
+
+describe('the client', () => {
+  const examination = (subscriber: Asked<true> | undefined): Examination => ({ ...member(), subscriber })
+
+  it('hears of releases or not', () => {
+    expect(judgeSubscriber(examination({ value: true }), false)).toEqual([])
+    expect(judgeSubscriber(examination(undefined), false)).toEqual([])
+    expect(judgeSubscriber(examination({ why: 'NOPERM' }), false)).toMatchObject([
+      { code: 'subscriber-fails', severity: 'warning', subject: 'client' },
+    ])
+    expect(judgeSubscriber(examination(undefined), true)).toMatchObject([
+      { code: 'subscriber-off', severity: 'note' },
+    ])
+  })
+
+  it('is judged by its settings', () => {
+    expect(judgeClient('ioredis', [])).toEqual([])
+    const hurts = [
+      'offline-queue',
+      'no-timeout',
+      'endless-retries',
+      'key-prefix',
+      'no-reconnect',
+      'no-resubscribe',
+      'untold',
+    ] as const
+    const findings = judgeClient(
+      'ioredis',
+      hurts.map((hurt) => ({ hurt, setting: 'a: 1', better: 'a: 2' })),
+    )
+    expect(findings.map(({ code }) => code)).toEqual(hurts.map((hurt) => `client-${hurt}`))
+    expect(findings[0]).toMatchObject({ what: 'The client (ioredis) has a: 1.', remedy: 'set a: 2.' })
+    expect(findings.filter(({ severity }) => severity === 'warning').map(({ code }) => code)).toEqual([
+      'client-no-reconnect',
+    ])
+  })
+})
+
+function member(info: Readonly<Record<string, string>> = {}, address = '10.0.0.1:1'): Examination {
+  const facts: PrimaryFacts | SilentServer = { ...primary({ info }), address }
+  return {
+    client: 'ioredis',
+    cluster: false,
+    settings: [],
+    shardedPubSub: 'auto',
+    subscriber: undefined,
+    primaries: [facts],
+  }
+}
+
+describe('the members of a red lock', () => {
+  const good = [1, 2, 3].map((i) =>
+    member({ run_id: `r${String(i)}`, master_replid: `d${String(i)}` }, `10.0.0.${String(i)}:1`),
+  )
+  const codes = (members: readonly (Examination | undefined)[]): readonly FindingCode[] =>
+    judgeMembers(members).map(({ code }) => code)
+  const [first = member(), second = member()] = good
+
+  it('are well if they are three that share nothing', () => {
+    expect(judgeMembers(good)).toEqual([])
+  })
+
+  it('are found out as one server, as the same data, and as on one machine', () => {
+    expect(codes([...good.slice(0, 2), member({ run_id: 'r1', master_replid: 'd1' }, 'x:1')])).toEqual([
+      'member-same-server',
+    ])
+    expect(codes([...good.slice(0, 2), member({ run_id: 'r9', master_replid: 'd2' }, 'x:1')])).toEqual([
+      'member-same-data',
+    ])
+    const late = {
+      run_id: 'r9',
+      master_replid: 'd9',
+      role: 'slave',
+      master_host: '10.0.0.2',
+      master_port: '1',
+    }
+    expect(codes([...good.slice(0, 2), member(late, 'x:1')])).toEqual(['member-same-data'])
+    const near = judgeMembers([
+      ...good.slice(0, 2),
+      member({ run_id: 'r9', master_replid: 'd9' }, '10.0.0.1:2'),
+    ])
+    expect(near).toMatchObject([
+      { code: 'member-same-host', severity: 'warning', subject: 'members 0 (10.0.0.1:1) and 2 (10.0.0.1:2)' },
+    ])
+  })
+
+  it('are not compared with themselves: the nodes of one cluster may share a machine', () => {
+    const [a] = member({ run_id: 'r7', master_replid: 'd7' }, '10.0.0.7:1').primaries
+    const [b] = member({ run_id: 'r8', master_replid: 'd8' }, '10.0.0.7:2').primaries
+    const primaries = [a, b].filter((one) => one !== undefined)
+    expect(codes([first, second, { ...member(), cluster: true, primaries }])).toEqual([])
+  })
+
+  it('are no single nodes of a cluster', () => {
+    const node = member({ run_id: 'r9', master_replid: 'd9', cluster_enabled: '1' }, 'x:1')
+    expect(codes([first, second, node])).toEqual(['member-in-cluster'])
+    expect(codes([first, second, { ...node, cluster: true }])).toEqual([])
+  })
+
+  it('are counted', () => {
+    expect(codes([first])).toEqual(['member-count'])
+    expect(codes([first, second])).toEqual(['member-count'])
+  })
+
+  it('that did not say who they are are told', () => {
+    const silent = { ...member(), primaries: [{ address: 'x:1', down: 'no answer' }] }
+    expect(judgeMembers([first, second, silent])).toMatchObject([
+      { code: 'member-unknown', subject: 'member 2 (x:1)' },
+    ])
+    expect(codes([first, second, undefined])).toEqual([])
+  })
+})
+
+describe('the report', () => {
+  const words = { what: 'What is.', consequence: 'so.', remedy: 'this.' }
+  const find = findingsOf('db:1')
+  const report = reportOf(
+    ['db:1', 'db:2'],
+    [
+      find('note', 'no-replica', words),
+      find('error', 'eviction', words),
+      find('warning', 'no-persistence', words),
+    ],
+  )
+
+  it('has the worst first, and is well without errors and warnings only', () => {
+    expect(report.findings.map(({ severity }) => severity)).toEqual(['error', 'warning', 'note'])
+    expect(report.ok).toBe(false)
+    expect(reportOf([], [find('warning', 'eviction', words)]).ok).toBe(false)
+    expect(reportOf([], [find('note', 'no-replica', words)]).ok).toBe(true)
+    expect(reportOf([], []).ok).toBe(true)
+  })
+
+  it('reads as text', () => {
+    expect(report.text()).toBe(
+      [
+        '1 error, 1 warning, 1 note. Asked: db:1, db:2.',
+        '',
+        'ERROR eviction (db:1)',
+        '  What is.',
+        '  So: so.',
+        '  Do: this.',
+        '',
+        'WARNING no-persistence (db:1)',
+        '  What is.',
+        '  So: so.',
+        '  Do: this.',
+        '',
+        'NOTE no-replica (db:1)',
+        '  What is.',
+        '  So: so.',
+        '  Do: this.',
+        '',
+      ].join('\n'),
+    )
+    expect(String(report)).toBe(report.text())
+    expect(reportOf([], []).text()).toBe('Nothing was found. Asked: no server.\n')
+  })
+
+  it('tells once what several servers have in common', () => {
+    const other = findingsOf('db:2')('note', 'no-replica', words)
+    const all = reportOf(['db:1', 'db:2'], [find('note', 'no-replica', words), other])
+    expect(all.findings).toHaveLength(2)
+    expect(all.text().match(/no-replica.*/g)).toEqual(['no-replica (db:1, db:2)'])
+    expect(all.text()).toMatch(/^2 notes/)
+  })
+
+  it('breaks long lines between words', () => {
+    const long = { ...words, what: 'word '.repeat(60).trim() }
+    const lines = reportOf([], [find('note', 'no-replica', long)])
+      .text()
+      .split('\n')
+    expect(lines.every((line) => line.length <= 100)).toBe(true)
+    expect(lines.join(' ').match(/word/g)).toHaveLength(60)
+  })
+
+  it('goes through JSON', () => {
+    const copy = JSON.parse(JSON.stringify(report)) as typeof report
+    expect(copy).toEqual({ findings: report.findings, ok: false, places: ['db:1', 'db:2'] })
+  })
+})

@@ -1,0 +1,115 @@
+/** The lists of what each object needs, compared with the scripts themselves. */
+import { readdirSync, readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { describe, expect, it } from 'vitest'
+import { OBJECT_KINDS, type ObjectKind } from '../../../../src/engine/examination.js'
+import { NEEDS } from '../../../../src/stores/redis/doctor/needs.js'
+import { isMaker, trialOf } from '../../../../src/stores/redis/doctor/trials.js'
+
+const LUA = fileURLToPath(new URL('../../../../src/stores/redis/lua/', import.meta.url))
+const FAMILIES = fileURLToPath(new URL('../../../../src/stores/redis/handlers/', import.meta.url))
+
+/** The scripts of each object, as folders or single ones. */
+const SCRIPTS: Readonly<Record<ObjectKind, readonly string[]>> = {
+  lock: ['lock'],
+  fairLock: ['lock', 'fair'],
+  fencedLock: ['lock', 'fenced'],
+  spinLock: ['lock', 'spin'],
+  readWriteLock: ['read', 'write', 'lock/leave', 'lock/renew', 'lock/reserve'],
+  mutex: ['mutex'],
+  multiLock: ['lock', 'multi'],
+  redLock: ['lock', 'server'],
+  semaphore: ['semaphore', 'mutex/reserve'],
+  permitSemaphore: ['permits', 'mutex/reserve'],
+  countDownLatch: ['latch'],
+  watch: ['watch'],
+  redisGuard: ['guard'],
+  identity: [],
+  // The looks at read/write locks need no more, though their scripts have functions that do.
+  locks: ['survey', 'lock/inspect', 'mutex/inspect'],
+}
+/** What is asked without a script. */
+const BARE: Readonly<Partial<Record<ObjectKind, readonly string[]>>> = {
+  identity: ['set', 'get', 'del'],
+  locks: ['scan'],
+}
+/** The folders of scripts that are no object's. */
+const OF_NO_OBJECT = ['doctor', 'include']
+
+function commandsIn(file: string, seen = new Set<string>()): readonly string[] {
+  const text = readFileSync(`${LUA}${file}.lua`, 'utf8')
+  const called = [...text.matchAll(/redis\.p?call\(\s*(?:'([a-z]+)'|([A-Za-z]+)\[?)/g)].flatMap(
+    ([, word, name]) => (word === undefined ? wordsBehind(name ?? '', text) : [word]),
+  )
+  const included = [...text.matchAll(/^-- INCLUDE: (.*)$/gm)].flatMap(([, names = '']) =>
+    names.trim().split(/[\s,]+/),
+  )
+  const more = included.filter((name) => !seen.has(name))
+  for (const name of more) seen.add(name)
+  return [...called, ...more.flatMap((name) => commandsIn(`include/${name}`, seen))]
+}
+
+/** A command out of a table, or one that is handed in: those are the ways to publish. */
+function wordsBehind(name: string, text: string): readonly string[] {
+  if (name === 'ARGV' || name === 'publish') return []
+  const table = new RegExp(`local ${name} = \\{(.*)\\}`).exec(text)?.[1]
+  if (table === undefined) throw new Error(`who knows which command ${name} is`)
+  return [...table.matchAll(/'([a-z]+)'/g)].map(([, word = '']) => word)
+}
+
+function filesOf(place: string): readonly string[] {
+  return place.includes('/')
+    ? [place]
+    : readdirSync(LUA + place).map((file) => `${place}/${file.slice(0, -4)}`)
+}
+
+describe('what an object needs', () => {
+  it.each(OBJECT_KINDS)('is, of commands, what the scripts of %s call', (object) => {
+    const scripts = SCRIPTS[object].flatMap(filesOf).flatMap((file) => commandsIn(file))
+    const called = [...scripts, ...(BARE[object] ?? [])]
+    expect([...NEEDS[object].commands].sort()).toEqual([...new Set(called)].sort())
+  })
+
+  it('leaves no folder of scripts out', () => {
+    const folders = Object.values(SCRIPTS)
+      .flat()
+      .map((place) => place.split('/')[0] ?? '')
+    expect([...new Set([...folders, ...OF_NO_OBJECT])].sort()).toEqual(readdirSync(LUA).sort())
+  })
+
+  it('is, of keys and channels, what the families derive from a name', () => {
+    const derived = readdirSync(FAMILIES)
+      .map((file) => readFileSync(FAMILIES + file, 'utf8'))
+      .flatMap((text) => [...text.matchAll(/import \{([^}]*)\} from '\.\.\/names\.js'/g)])
+      .flatMap(([, names = '']) =>
+        names
+          .split(',')
+          .map((name) => name.trim())
+          .filter(Boolean),
+      )
+    const needs = readFileSync(
+      fileURLToPath(new URL('../../../../src/stores/redis/doctor/needs.ts', import.meta.url)),
+      'utf8',
+    )
+    expect(derived.length).toBeGreaterThan(8)
+    // These return one of the other keys or channels.
+    const covered = ['roundKey', 'reservationKey', 'channelOf']
+    expect(derived.filter((name) => !covered.includes(name) && !needs.includes(name))).toEqual([])
+  })
+
+  it('has the form that its pattern says', () => {
+    for (const { keys, channels } of Object.values(NEEDS))
+      for (const { pattern, of } of [...keys, ...channels]) {
+        const form = new RegExp(`^${pattern.replaceAll('*', '.*')}$`)
+        expect(of('orders')).toMatch(form)
+        expect(of('{shop}:orders')).toMatch(form)
+      }
+  })
+
+  it('is tried with a form of its own for each command', () => {
+    const commands = [...new Set(Object.values(NEEDS).flatMap((needs) => needs.commands))]
+    const words = commands.map((command) => trialOf(command, 'key'))
+    expect(words.map(([command]) => command)).toEqual(commands)
+    expect(commands.filter(isMaker).sort()).toEqual(['decr', 'incr', 'rpush', 'sadd'])
+  })
+})

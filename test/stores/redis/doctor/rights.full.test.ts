@@ -1,0 +1,181 @@
+/** What a user may not do is found, with the least of rights, and nothing stays on the server. */
+import { Redis } from 'ioredis'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import type { DoctorOptions, DoctorReport } from 'holdfast'
+import { OBJECT_KINDS } from '../../../../src/engine/examination.js'
+import { commandsOf, NEEDS } from '../../../../src/stores/redis/doctor/needs.js'
+import { isMaker, trialOf } from '../../../../src/stores/redis/doctor/trials.js'
+import { IOREDIS_6, NODE_REDIS_6, type Variant } from '../clients/variants.js'
+import { documentedRights } from '../../../support/rights.js'
+import { startRedis, type RedisServer } from '../../../support/server.js'
+import { codesIn, found, member, memberOver } from './stage.js'
+
+/** What clients send by themselves when they connect. */
+const OF_CLIENTS = ['+client', '+hello', '+info']
+
+let server: RedisServer
+let users = 0
+beforeAll(async () => {
+  server = await startRedis()
+})
+afterAll(() => server.stop())
+
+async function examined(
+  rights: readonly string[],
+  options: DoctorOptions = {},
+  variant: Variant = NODE_REDIS_6,
+): Promise<DoctorReport> {
+  users += 1
+  const username = `app${String(users)}`
+  await server.send('ACL', 'SETUSER', username, 'reset', 'on', '>secret', ...rights)
+  await using one = await member(variant, server.port, { client: { username, password: 'secret' } })
+  return await one.holdfast.doctor({ name: 'app:doctor', ...options })
+}
+
+const everything = ['+@all', '~*', '&*']
+const rightsOf = (report: DoctorReport): readonly string[] =>
+  codesIn(report).filter((code) => code.startsWith('acl-') || code === 'subscriber-fails')
+
+describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
+  test('the rights that the documents ask for suffice, and nothing stays on the server', async () => {
+    const objects = OBJECT_KINDS.filter((object) => object !== 'watch')
+    const report = await examined(
+      [...OF_CLIENTS, ...documentedRights(objects, 'app:*')],
+      { objects },
+      variant,
+    )
+    expect(rightsOf(report)).toEqual([])
+    expect(await server.send('DBSIZE')).toBe(0)
+  })
+
+  test('what each object lacks is told of it alone', async () => {
+    const lacking = ['-hget', '-zscore', '-decrby']
+    const report = await examined([...everything, ...lacking], {}, variant)
+    const told = found(report, 'acl-object').map(({ what }) => what)
+    const readers = OBJECT_KINDS.filter((object) => NEEDS[object].commands.includes('hget'))
+    expect(told.filter((what) => / hget\b/.test(what)).length).toBe(readers.length)
+    expect(told.find((what) => what.includes('for fairLock:'))).toContain('commands hget zscore.')
+    expect(told.find((what) => what.includes('for semaphore:'))).toContain('commands decrby.')
+    expect(told.some((what) => what.includes('for mutex:'))).toBe(false)
+    expect(await server.send('DBSIZE')).toBe(0)
+  })
+})
+
+describe.each(OBJECT_KINDS)('%s', (object) => {
+  const { commands, keys, channels } = NEEDS[object]
+
+  test('lacks each command that it is not allowed, and no other', async () => {
+    for (const command of commands) {
+      const report = await examined([...everything, `-${command}`], { objects: [object] })
+      const [finding, ...more] = found(report, 'acl-object')
+      expect(more).toEqual([])
+      // What makes a key is tried only by those who may remove it again.
+      const [severity, what] = [finding?.severity, finding?.what]
+      expect({ command, severity, what }).toEqual({
+        command,
+        severity: 'error',
+        what: `app${String(users)} may not, for ${object}: commands ${command}.`,
+      })
+      expect(finding?.remedy).toContain(`+${command}`)
+    }
+    expect(await server.send('DBSIZE')).toBe(0)
+  })
+
+  test('lacks the keys that it is not allowed', async () => {
+    const patterns = ['app:*', ...keys.map(({ pattern }) => pattern)]
+    for (const missing of patterns) {
+      const rest = patterns.filter((pattern) => pattern !== missing).map((pattern) => `~${pattern}`)
+      const report = await examined(['+@all', '&*', ...rest], { objects: [object] })
+      const [finding] = found(report, 'acl-object')
+      expect(finding?.what).toContain(`keys ${missing === 'app:*' ? '<your names>' : missing}`)
+    }
+  })
+
+  test('lacks the channel that it is not allowed, if it needs one', async () => {
+    const report = await examined(['+@all', '~*', 'resetchannels'], { objects: [object] })
+    const [channel] = channels
+    if (channel === undefined) {
+      expect(rightsOf(report)).toEqual([])
+      return
+    }
+    const { pattern } = channel
+    expect(found(report, 'acl-channel').map(({ what }) => what)).toEqual([
+      `app${String(users)} may not publish, for ${object}: ${pattern}.`,
+    ])
+    expect(rightsOf(report)).toEqual(['acl-channel', 'subscriber-fails'])
+    const allowed = await examined(['+@all', '~*', `&${pattern}`], { objects: [object] })
+    expect(rightsOf(allowed)).toEqual([])
+  })
+})
+
+test('who may only publish is told that listening fails', async () => {
+  const report = await examined([...everything, '-subscribe'])
+  expect(rightsOf(report)).toEqual(['subscriber-fails'])
+})
+
+test.each(['eval', 'evalsha'])('without %s nothing works', async (command) => {
+  const report = await examined([...everything, `-${command}`])
+  expect(rightsOf(report)).toEqual(['acl-scripts'])
+  expect(found(report, 'acl-scripts')[0]?.what).toContain(command)
+})
+
+test('without select a client of another database is in the wrong one', async () => {
+  const codes = async (...rights: readonly string[]): Promise<readonly string[]> => {
+    await server.send('ACL', 'SETUSER', 'elsewhere', 'reset', 'on', '>secret', ...everything, ...rights)
+    const client = new Redis({ port: server.port, db: 1, username: 'elsewhere', password: 'secret' })
+    client.on('error', () => undefined)
+    await using one = memberOver(client, () => client.disconnect())
+    return rightsOf(await one.holdfast.doctor())
+  }
+  expect(await codes('-select')).toEqual(['acl-database'])
+  expect(await codes()).toEqual([])
+})
+
+test('a user who may do nothing but run scripts is told all that is lacking and not told', async () => {
+  const report = await examined(['+client', '+hello', '+eval', '+evalsha'], {}, NODE_REDIS_6)
+  const told = found(report, 'acl-object').map(({ what }) => what)
+  for (const object of OBJECT_KINDS) {
+    const what = told.find((text) => text.includes(`for ${object}:`)) ?? ''
+    const untold = NEEDS[object].commands.filter((command) => !isMaker(command) && !what.includes(command))
+    expect(untold, object).toEqual([])
+  }
+  const [{ what } = { what: '' }] = found(report, 'not-told')
+  for (const question of ['INFO', 'CONFIG GET', 'TIME']) expect(what).toContain(question)
+  // Trying has told.
+  expect(what).not.toContain('COMMAND INFO')
+})
+
+test('objects that nobody asked for are a warning only, and a name outside of the rules is said to be one', async () => {
+  const report = await examined(['+@all', '&*', '~other:*'])
+  expect(new Set(found(report, 'acl-object').map(({ severity }) => severity))).toEqual(new Set(['warning']))
+  expect(found(report, 'acl-object')[0]?.remedy).toContain('give the option name')
+  expect(found(report, 'acl-object').length).toBe(OBJECT_KINDS.length)
+})
+
+test('what is tried changes nothing where there is nothing, whatever the command', async () => {
+  for (const command of commandsOf(OBJECT_KINDS).filter((one) => !isMaker(one))) {
+    await server.send(...trialOf(command, 'app:nothing')).catch(() => undefined)
+    expect(await server.send('DBSIZE'), command).toBe(0)
+  }
+})
+
+test('commands that the server does not have are found, also where the list of commands may not be seen', async () => {
+  await using poor = await startRedis({ args: ['--rename-command', 'ZSCORE', ''] })
+  await using one = await member(IOREDIS_6, poor.port)
+  const report = await one.holdfast.doctor()
+  expect(found(report, 'command-missing')).toMatchObject([{ severity: 'error' }])
+  expect(found(report, 'command-missing')[0]).toMatchObject({
+    what: 'The server does not have: zscore.',
+    consequence: 'these do not work: fairLock, permitSemaphore.',
+  })
+  expect(found(report, 'acl-object')).toEqual([])
+  await using deaf = await startRedis({ args: ['--rename-command', 'SUBSCRIBE', ''] })
+  await using waiter = await member(NODE_REDIS_6, deaf.port)
+  const told = found(await waiter.holdfast.doctor(), 'command-missing')
+  expect(told.map(({ what }) => what)).toEqual(['The server does not have: subscribe.'])
+  await poor.send('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '-command', '~*', '&*')
+  await using few = await member(IOREDIS_6, poor.port, { client: { username: 'app', password: 'secret' } })
+  expect(found(await few.holdfast.doctor(), 'command-missing')).toHaveLength(1)
+  await using rich = await member(IOREDIS_6, server.port)
+  expect(found(await rich.holdfast.doctor(), 'command-missing')).toEqual([])
+})

@@ -1,0 +1,348 @@
+/** One server at a time, started with bad settings and with good ones. */
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { FINDING_CODES, Holdfast, ManualClock, type FindingCode, type HoldfastOptions } from 'holdfast'
+import { Redis } from 'ioredis'
+import { createClient, createClientPool } from 'redis'
+import {
+  IOREDIS_5,
+  IOREDIS_6,
+  NODE_REDIS_5,
+  NODE_REDIS_6,
+  VALKEY_GLIDE_2,
+  type Variant,
+} from '../clients/variants.js'
+import { eventually } from '../../../support/eventually.js'
+import { freePort } from '../../../support/ports.js'
+import { startRedis, type RedisServer } from '../../../support/server.js'
+import { codesIn, found, member, memberOver } from './stage.js'
+
+const KEEPS_ALL = ['--appendonly', 'yes', '--appendfsync', 'always', '--notify-keyspace-events', 'KA']
+const VARIANTS = [IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2]
+
+let good: RedisServer
+beforeAll(async () => {
+  good = await startRedis({ args: KEEPS_ALL })
+})
+afterAll(() => good.stop())
+
+/** What is found with a server started like this, but for what is found of the client. */
+async function codesWith(
+  args: readonly string[],
+  options: HoldfastOptions = {},
+  variant: Variant = IOREDIS_6,
+): Promise<readonly FindingCode[]> {
+  await using server = await startRedis({ args: [...KEEPS_ALL, ...args] })
+  await using one = await member(variant, server.port, options)
+  return codesIn(await one.holdfast.doctor()).filter((code) => !code.startsWith('client-'))
+}
+
+describe.each(VARIANTS)('with $name', (variant) => {
+  test('a lonely server that keeps everything has nothing but no replica, and nothing stays there', async () => {
+    await using one = await member(variant, good.port)
+    const report = await one.holdfast.doctor()
+    expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual(['no-replica'])
+    expect(report.ok).toBe(true)
+    expect(report.places).toHaveLength(1)
+    expect(report.places[0]).toMatch(new RegExp(`^(127\\.0\\.0\\.1|localhost):${String(good.port)}$`))
+    expect(await good.send('DBSIZE')).toBe(0)
+    expect(one.holdfast.stats()).toEqual({
+      held: 0,
+      waiting: 0,
+      contests: 0,
+      pending: 0,
+      compensating: 0,
+      queues: 0,
+    })
+  })
+
+  test('replies of any form are understood', async () => {
+    await using one = await member(variant, good.port, { client: { oddReplies: true } })
+    const report = await one.holdfast.doctor()
+    expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual(['no-replica'])
+    await using resp = await member(variant, good.port, { client: { resp: 3 } })
+    const same = codesIn(await resp.holdfast.doctor())
+    expect(same.filter((code) => !code.startsWith('client-'))).toEqual(['no-replica'])
+  })
+
+  test('an eviction policy and a server without persistence are found', async () => {
+    const args = ['--maxmemory', '100mb', '--maxmemory-policy', 'allkeys-lru', '--appendonly', 'no']
+    expect(await codesWith(args, {}, variant)).toEqual(['eviction', 'no-persistence', 'no-replica'])
+  })
+
+  test('a server that is away is found, within the time for a command', async () => {
+    await using server = await startRedis({ args: KEEPS_ALL })
+    await using one = await member(variant, server.port, { commandTimeout: 300 })
+    await server.kill()
+    const report = await one.holdfast.doctor()
+    expect(found(report, 'unreachable')).toMatchObject([{ severity: 'error' }])
+    expect(report.ok).toBe(false)
+    expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual(['unreachable'])
+  })
+
+  test('a server that takes commands and says nothing is found', async () => {
+    await using server = await startRedis({ args: KEEPS_ALL })
+    await using one = await member(variant, server.port, { commandTimeout: 300 })
+    await one.holdfast.lock('a').isLocked()
+    server.pause()
+    try {
+      const report = await one.holdfast.doctor()
+      expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toContain('unreachable')
+    } finally {
+      server.resume()
+    }
+  })
+
+  test('a client that is closed is found', async () => {
+    const one = await member(variant, good.port)
+    await one[Symbol.asyncDispose]()
+    const holdfast = new Holdfast(one.client)
+    const report = await holdfast.doctor()
+    expect(found(report, 'unreachable')[0]?.what).toContain('the client is closed')
+    await holdfast.close()
+  })
+})
+
+test.each<[FindingCode, readonly string[]]>([
+  ['eviction-latent', ['--maxmemory-policy', 'volatile-lru']],
+  ['snapshots-only', ['--appendonly', 'no', '--save', '3600 1']],
+  ['fsync-late', ['--appendfsync', 'everysec']],
+  ['fsync-never', ['--appendfsync', 'no']],
+  ['keyspace-events', ['--notify-keyspace-events', '']],
+  ['min-replicas-unmet', ['--min-replicas-to-write', '1']],
+])('%s is found on a server with %j', async (code, args) => {
+  expect(await codesWith(args)).toEqual([code, 'no-replica'].sort())
+})
+
+test('a memory that is nearly full is found', async () => {
+  await using server = await startRedis({ args: KEEPS_ALL })
+  await using one = await member(IOREDIS_6, server.port)
+  expect(codesIn(await one.holdfast.doctor())).not.toContain('memory-full')
+  const used = Number(/used_memory:(\d+)/.exec(String(await server.send('INFO', 'memory')))?.[1])
+  await server.send('CONFIG', 'SET', 'maxmemory', used)
+  expect(codesIn(await one.holdfast.doctor())).toContain('memory-full')
+})
+
+test('replicas that were asked for and are not there are found', async () => {
+  expect(await codesWith([], { replication: { acks: 1 } })).toEqual(['replication-unmet'])
+})
+
+test('a disk that cannot be written to is found', async () => {
+  await using server = await startRedis({ args: ['--save', '3600 1', '--dbfilename', 'dump.rdb'] })
+  await using one = await member(IOREDIS_6, server.port)
+  expect(codesIn(await one.holdfast.doctor())).not.toContain('persistence-failing')
+  // No file can take the place of a folder.
+  mkdirSync(join(server.dir, 'dump.rdb'))
+  await server.send('BGSAVE')
+  const failed = async (): Promise<boolean> =>
+    String(await server.send('INFO', 'persistence')).includes('rdb_last_bgsave_status:err')
+  await eventually(failed, 'a snapshot that failed')
+  expect(codesIn(await one.holdfast.doctor())).toContain('persistence-failing')
+})
+
+test('a server that rents itself out and refuses INFO and CONFIG is asked what it tells', async () => {
+  await using server = await startRedis({
+    args: [
+      '--rename-command',
+      'INFO',
+      '',
+      '--rename-command',
+      'CONFIG',
+      '',
+      '--rename-command',
+      'COMMAND',
+      '',
+    ],
+  })
+  await using one = await member(NODE_REDIS_6, server.port)
+  const report = await one.holdfast.doctor()
+  expect(found(report, 'not-told')).toMatchObject([{ severity: 'note' }])
+  expect(found(report, 'not-told')[0]?.what).toMatch(/INFO \(.*\), CONFIG GET \(.*\)/)
+  // Red locks ask for INFO in a script.
+  expect(found(report, 'command-missing')[0]?.what).toBe('The server does not have: info.')
+  expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual([
+    'command-missing',
+    'not-told',
+  ])
+  await using plain = await member(IOREDIS_6, good.port)
+  expect(found(await plain.holdfast.doctor(), 'not-told')).toEqual([])
+})
+
+test('a clock that is off is found', async () => {
+  const clock = new ManualClock(Date.now() + 60_000)
+  await using one = await member(IOREDIS_6, good.port, { clock })
+  const report = await one.holdfast.doctor()
+  expect(found(report, 'clock-offset')[0]?.what).toMatch(/behind this process's/)
+  expect(found(await one.holdfast.doctor({ clockTolerance: 120_000 }), 'clock-offset')).toEqual([])
+})
+
+describe('of the client', () => {
+  const codesOf = async (client: object, destroy: () => unknown): Promise<readonly FindingCode[]> => {
+    await using one = memberOver(client, destroy)
+    return codesIn(await one.holdfast.doctor()).filter((code) => code.startsWith('client-'))
+  }
+
+  test('the settings that hurt are found with ioredis', async () => {
+    const bad = new Redis(good.port, {
+      maxRetriesPerRequest: null,
+      keyPrefix: 'app:',
+      autoResubscribe: false,
+      retryStrategy: () => null,
+    })
+    expect(await codesOf(bad, () => bad.disconnect())).toEqual([
+      'client-endless-retries',
+      'client-key-prefix',
+      'client-no-resubscribe',
+      'client-no-timeout',
+      'client-offline-queue',
+    ])
+    const never = { enableOfflineQueue: false, commandTimeout: 5_000, lazyConnect: true }
+    const lonely = new Redis({ port: good.port, ...never, retryStrategy: null })
+    await lonely.connect()
+    expect(await codesOf(lonely, () => lonely.disconnect())).toEqual(['client-no-reconnect'])
+    const fine = new Redis(good.port, never)
+    await fine.connect()
+    expect(await codesOf(fine, () => fine.disconnect())).toEqual([])
+  })
+
+  test('nothing is found of one that we made: nobody has commands of his own there', async () => {
+    await using holdfast = await Holdfast.connect(good.url)
+    expect(codesIn(await holdfast.doctor())).toEqual(['no-replica'])
+  })
+
+  test('the settings that hurt are found with node-redis', async () => {
+    const bad = createClient({ url: good.url, socket: { reconnectStrategy: false } })
+    bad.on('error', () => undefined)
+    await bad.connect()
+    expect(await codesOf(bad, () => bad.destroy())).toEqual([
+      'client-no-reconnect',
+      'client-no-timeout',
+      'client-offline-queue',
+    ])
+    const fine = createClient({
+      url: good.url,
+      disableOfflineQueue: true,
+      commandOptions: { timeout: 5_000 },
+    })
+    fine.on('error', () => undefined)
+    await fine.connect()
+    expect(await codesOf(fine, () => fine.destroy())).toEqual([])
+  })
+
+  test('a subscriber that is turned off is found', async () => {
+    await using one = await member(IOREDIS_6, good.port, { subscriber: 'off' })
+    expect(codesIn(await one.holdfast.doctor())).toContain('subscriber-off')
+    await using heard = await member(IOREDIS_6, good.port)
+    expect(codesIn(await heard.holdfast.doctor())).not.toContain('subscriber-off')
+  })
+
+  test("a subscriber of the user's that is away is found, and one that is there is used and stays open", async () => {
+    const subscriber = new Redis(await freePort(), { retryStrategy: () => null })
+    subscriber.on('error', () => undefined)
+    await using one = await member(IOREDIS_6, good.port, { subscriber, commandTimeout: 300 })
+    expect(codesIn(await one.holdfast.doctor())).toContain('subscriber-fails')
+    const there = new Redis(good.port)
+    await using heard = await member(IOREDIS_6, good.port, { subscriber: there })
+    expect(codesIn(await heard.holdfast.doctor())).not.toContain('subscriber-fails')
+    expect(there.status).toBe('ready')
+    there.disconnect()
+    subscriber.disconnect()
+  })
+
+  test("a prefix of the client's is part of the names that are tried", async () => {
+    const rules = [
+      'reset',
+      'on',
+      '>secret',
+      '+@all',
+      '&*',
+      '~app:*',
+      '~redisson_*:*app:*',
+      '~holdfast_*:*app:*',
+      '~{app:*',
+    ]
+    await good.send('ACL', 'SETUSER', 'prefixed', ...rules)
+    const settings = { username: 'prefixed', password: 'secret', keyPrefix: 'app:' }
+    await using one = await member(IOREDIS_6, good.port, { client: settings })
+    expect(found(await one.holdfast.doctor(), 'acl-object')).toEqual([])
+    await using own = await member(IOREDIS_6, good.port, {
+      client: { username: 'prefixed', password: 'secret' },
+      keyPrefix: 'app:',
+    })
+    expect(found(await own.holdfast.doctor(), 'acl-object')).toEqual([])
+  })
+})
+
+test('a client with an open transaction gets no answer, and so a report without facts', async () => {
+  const client = new Redis(good.port)
+  await using one = memberOver(client, () => client.disconnect())
+  await client.multi({ pipeline: false })
+  const report = await one.holdfast.doctor()
+  for (const question of ['INFO', 'CONFIG GET', 'TIME', 'COMMAND INFO', 'EVAL'])
+    expect(found(report, 'not-told')[0]?.what).toContain(`${question} (`)
+  await client.discard()
+  expect(codesIn(await one.holdfast.doctor())).not.toContain('not-told')
+})
+
+test('a pool is examined, though it does not tell where it is connected to', async () => {
+  const pool = createClientPool({ url: good.url })
+  pool.on('error', () => undefined)
+  await pool.connect()
+  await using one = memberOver(pool, () => pool.destroy())
+  const report = await one.holdfast.doctor()
+  expect(report.findings.map(({ code, subject }) => [code, subject])).toEqual([
+    ['no-replica', 'the server'],
+    ['client-untold', 'client'],
+  ])
+  expect(report.places).toEqual(['the server'])
+})
+
+describe('asked', () => {
+  test('wrongly, it refuses before anything is sent', async () => {
+    const holdfast = new Holdfast(new Redis({ lazyConnect: true }))
+    const refusals: readonly (readonly [unknown, RegExp])[] = [
+      [{ object: ['lock'] }, /Unknown key 'object' in doctor options/],
+      [null, /doctor options must be an object/],
+      [{ objects: 'lock' }, /objects must be an array/],
+      [{ objects: [] }, /objects must hold some of lock, .*, but is empty/],
+      [{ objects: ['lock', 'table'] }, /but holds the string "table"/],
+      [{ name: 7 }, /must be a string/],
+      [{ name: '' }, /must not be empty/],
+      [{ clockTolerance: -1 }, /clockTolerance must be from 0/],
+      [{ members: 'all' }, /members must be an array of Holdfasts/],
+      [{ members: [{}] }, /members must hold Holdfasts, but one of them is an object/],
+    ]
+    for (const [options, message] of refusals)
+      await expect(holdfast.doctor(options as never)).rejects.toThrow(message)
+    await holdfast.close()
+  })
+
+  test('of a closed Holdfast, or with a closed member, it says so', async () => {
+    const [open, closed] = [await Holdfast.connect('memory:'), await Holdfast.connect('memory:')]
+    await closed.close()
+    await expect(closed.doctor()).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+    await expect(open.doctor({ members: [open, closed] })).rejects.toMatchObject({ code: 'HOLDFAST_CLOSED' })
+    await open.close()
+  })
+
+  test('on the memory engine there is one note', async () => {
+    const holdfast = await Holdfast.connect('memory:')
+    const report = await holdfast.doctor()
+    expect(report.findings.map(({ code, severity }) => [code, severity])).toEqual([['memory-engine', 'note']])
+    expect(report.ok).toBe(true)
+    expect(report.places).toEqual([])
+    await holdfast.close()
+  })
+
+  test('several times at once, all get the same', async () => {
+    await using one = await member(NODE_REDIS_6, good.port)
+    const reports = await Promise.all(Array.from({ length: 5 }, () => one.holdfast.doctor()))
+    expect(new Set(reports.map((report) => codesIn(report).join()))).toHaveLength(1)
+    expect(await good.send('DBSIZE')).toBe(0)
+  })
+})
+
+test('codes are unique and sorted', () => {
+  expect([...new Set(FINDING_CODES)].sort()).toEqual(FINDING_CODES)
+})

@@ -1,0 +1,292 @@
+/** Replicas, Sentinels, a cluster with a dead primary, and the members of a red lock. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { Redis } from 'ioredis'
+import { createSentinel } from 'redis'
+import { member as clusterMember, CLUSTER_CLIENTS } from '../cluster/clients.js'
+import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.js'
+import { createPort } from '../../../../src/stores/redis/clients/detect.js'
+import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
+import { startCluster, type TestCluster } from '../../../support/cluster.js'
+import { startMasters } from '../../../support/masters.js'
+import { startReplicas, type Replicas } from '../../../support/replicas.js'
+import { PRIMARY_NAME, startWatched } from '../../../support/sentinel.js'
+import { eventually } from '../../../support/eventually.js'
+import { codesIn, found, member, memberOver } from './stage.js'
+
+const LONG = 60_000
+
+describe('a primary with two replicas', () => {
+  let servers: Replicas
+  beforeAll(async () => {
+    servers = await startReplicas()
+  })
+  afterAll(() => servers[Symbol.asyncDispose]())
+
+  test('is told that it may be left alone, and how many replicas know of a grant', async () => {
+    await using one = await member(IOREDIS_6, servers.primary.port)
+    const report = await one.holdfast.doctor()
+    expect(codesIn(report)).toEqual(expect.arrayContaining(['min-replicas-off', 'replication-any']))
+    expect(codesIn(report)).not.toContain('no-replica')
+    expect(found(report, 'replication-any')[0]?.what).toBe(
+      'There are 2 replicas, and a grant waits for any of them.',
+    )
+  })
+
+  test('is well if it stops without replicas and all of them know of each grant', async () => {
+    await servers.primary.send('CONFIG', 'SET', 'min-replicas-to-write', 1)
+    try {
+      await using one = await member(NODE_REDIS_6, servers.primary.port, { replication: { acks: 'all' } })
+      const codes = codesIn(await one.holdfast.doctor())
+      for (const code of [
+        'min-replicas-off',
+        'min-replicas-unmet',
+        'replication-any',
+        'replication-off',
+        'replica-behind',
+      ])
+        expect(codes).not.toContain(code)
+    } finally {
+      await servers.primary.send('CONFIG', 'SET', 'min-replicas-to-write', 0)
+    }
+  })
+
+  test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
+    'has its replicas asked, each by itself, over $name',
+    async (variant) => {
+      for (const replica of servers.replicas) await replica.send('CONFIG', 'SET', 'replica-priority', 0)
+      await using one = await member(variant, servers.primary.port)
+      expect(found(await one.holdfast.doctor(), 'replica-priority')).toHaveLength(1)
+      await servers.replicas[0]?.send('CONFIG', 'SET', 'replica-priority', 100)
+      const codes = codesIn(await one.holdfast.doctor())
+      expect(codes).not.toContain('replica-priority')
+      expect(codes).not.toContain('replica-clock')
+    },
+  )
+
+  test('is told that grants wait for nobody, or for more than there are', async () => {
+    await using none = await member(IOREDIS_6, servers.primary.port, { replication: { acks: 0 } })
+    expect(codesIn(await none.holdfast.doctor())).toContain('replication-off')
+    await using many = await member(IOREDIS_6, servers.primary.port, { replication: { acks: 3 } })
+    expect(found(await many.holdfast.doctor(), 'replication-unmet')[0]?.what).toContain(
+      'asks for 3 replicas, and 2',
+    )
+  })
+
+  test('is told of a user who may not WAIT', async () => {
+    await servers.primary.send(
+      'ACL',
+      'SETUSER',
+      'app',
+      'reset',
+      'on',
+      '>secret',
+      '+@all',
+      '-wait',
+      '~*',
+      '&*',
+    )
+    const client = { username: 'app', password: 'secret' }
+    await using soft = await member(IOREDIS_6, servers.primary.port, { client })
+    expect(found(await soft.holdfast.doctor(), 'acl-wait')).toMatchObject([{ severity: 'warning' }])
+    await using hard = await member(IOREDIS_6, servers.primary.port, { client, replication: { acks: 'all' } })
+    expect(found(await hard.holdfast.doctor(), 'acl-wait')).toMatchObject([{ severity: 'error' }])
+  })
+
+  test('is told that it is a replica, if it is one', async () => {
+    const [replica] = servers.replicas
+    await using one = await member(IOREDIS_6, replica?.port ?? 0)
+    const report = await one.holdfast.doctor()
+    expect(found(report, 'not-primary')[0]?.what).toBe(
+      `This is a replica (of 127.0.0.1:${String(servers.primary.port)}).`,
+    )
+    expect(found(report, 'acl-object')).toEqual([])
+    await using well = await member(IOREDIS_6, servers.primary.port)
+    expect(codesIn(await well.holdfast.doctor())).not.toContain('not-primary')
+  })
+
+  test('and its replica are no two members', async () => {
+    await using one = await member(IOREDIS_6, servers.primary.port)
+    await using two = await member(NODE_REDIS_6, servers.replicas[0]?.port ?? 0)
+    const report = await one.holdfast.doctor({ members: [one.holdfast, two.holdfast] })
+    expect(found(report, 'member-same-data')).toMatchObject([{ severity: 'error' }])
+  })
+})
+
+describe('the members of a red lock', () => {
+  test('are told if they are one server twice, and are all examined', async () => {
+    await using servers = await startMasters({ count: 2 })
+    const [a = 0, b = 0] = servers.servers.map(({ port }) => port)
+    await using one = await member(IOREDIS_6, a)
+    await using same = await member(NODE_REDIS_6, a)
+    await using other = await member(IOREDIS_6, b)
+    const members = [one.holdfast, same.holdfast, other.holdfast]
+    const report = await one.holdfast.doctor({ members })
+    expect(found(report, 'member-same-server')).toHaveLength(1)
+    expect(found(report, 'member-same-server')[0]?.subject).toMatch(/^members 0 \(.*\) and 1 \(.*\)$/)
+    expect(codesIn(report)).not.toContain('member-count')
+    expect(report.places.filter((place) => place.endsWith(`:${String(b)}`))).toHaveLength(1)
+    expect(codesIn(await one.holdfast.doctor({ members: members.slice(1) }))).toContain('member-count')
+    expect(codesIn(await one.holdfast.doctor()).filter((code) => code.startsWith('member-'))).toEqual([])
+  })
+
+  test('are well if they are three, but that all are on one machine here', async () => {
+    await using servers = await startMasters({ count: 3 })
+    const all = await Promise.all(servers.servers.map(({ port }) => member(NODE_REDIS_6, port)))
+    const [first] = all
+    const members = all.map(({ holdfast }) => holdfast)
+    const report = await first?.holdfast.doctor({ members })
+    const codes = codesIn(report ?? { findings: [] }).filter((code) => code.startsWith('member-'))
+    expect(codes).toEqual(['member-same-host'])
+    await servers.servers[2]?.kill()
+    const without = await first?.holdfast.doctor({ members })
+    expect(codesIn(without ?? { findings: [] })).toEqual(
+      expect.arrayContaining(['member-unknown', 'unreachable']),
+    )
+    for (const one of all) await one[Symbol.asyncDispose]()
+  })
+})
+
+test('behind Sentinels the primary is asked, and after a switch the new one', async () => {
+  await using servers = await startWatched()
+  const addresses = servers.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }))
+  const ioredis = new Redis({ sentinels: addresses, name: PRIMARY_NAME, failoverDetector: true })
+  const nodeRedis = createSentinel({ name: PRIMARY_NAME, sentinelRootNodes: addresses })
+  nodeRedis.on('error', () => undefined)
+  ioredis.on('error', () => undefined)
+  await nodeRedis.connect()
+  await using one = memberOver(ioredis, () => ioredis.disconnect())
+  await using two = memberOver(nodeRedis, () => nodeRedis.destroy())
+  const asked = async (port: number): Promise<void> => {
+    for (const { holdfast } of [one, two])
+      await eventually(
+        async () => {
+          const report = await holdfast.doctor({ objects: ['lock'] })
+          const [place = ''] = report.places
+          return (
+            place === `127.0.0.1:${String(port)}` &&
+            !codesIn(report).includes('unreachable') &&
+            !codesIn(report).includes('not-primary')
+          )
+        },
+        `the primary at ${String(port)} is asked`,
+      )
+  }
+  await asked((await servers.primary()).port)
+  // A Sentinel client of node-redis does not tell its settings, and that is told.
+  expect(codesIn(await two.holdfast.doctor()).filter((code) => code.startsWith('client-'))).toEqual([
+    'client-untold',
+  ])
+  await asked((await servers.failover()).port)
+}, 120_000)
+
+describe('a cluster', () => {
+  let cluster: TestCluster
+  let ports: readonly number[]
+  beforeAll(async () => {
+    // A node that a busy machine keeps waiting is not to count as dead, which the doctor would tell.
+    const patient = ['--cluster-node-timeout', '10000']
+    cluster = await startCluster({
+      ...{ replicas: 0, args: ['--cluster-require-full-coverage', 'no', ...patient] },
+    })
+    ports = (await cluster.ranges()).map(({ primary }) => primary.port)
+  }, LONG)
+  afterAll(() => cluster[Symbol.asyncDispose]())
+
+  const names = Object.keys(CLUSTER_CLIENTS)
+
+  test.each(names)('is asked node by node with %s, and nothing stays there', async (name) => {
+    await using one = await clusterMember(name, cluster.port)
+    const report = await one.holdfast.doctor()
+    expect(report.places.map((place) => Number(place.split(':')[1])).sort()).toEqual([...ports].sort())
+    for (const place of report.places) {
+      const codes = codesIn({ findings: report.findings.filter(({ subject }) => subject === place) })
+      expect(codes).toEqual(['keyspace-events', 'no-persistence', 'no-replica'])
+    }
+    expect(codesIn(report)).not.toContain('subscriber-fails')
+    for (const node of cluster.nodes) expect(await node.send('DBSIZE')).toBe(0)
+  })
+
+  test.each(names)('is judged by the way that messages go with %s', async (name) => {
+    await using off = await clusterMember(name, cluster.port, { shardedPubSub: 'off' })
+    expect(found(await off.holdfast.doctor(), 'sharded-differs')).toHaveLength(3)
+    await using on = await clusterMember(name, cluster.port, { shardedPubSub: 'on' })
+    expect(found(await on.holdfast.doctor(), 'sharded-differs')).toEqual([])
+  })
+
+  test.each(names)('answers questions by key and by address, each node for itself, with %s', async (name) => {
+    const client = await CLUSTER_CLIENTS[name]?.(cluster.port)
+    const port = createPort(client?.raw)
+    await eventually(() => port.readiness === 'ready', 'a client that is ready')
+    for (const key of ['a', 'b', 'c', 'd', 'e']) {
+      const primary = await cluster.primaryOf(slotOf(key))
+      const id = await primary.send('CLUSTER', 'MYID')
+      for (let i = 0; i < 5; i += 1) expect(await port.ask(['CLUSTER', 'MYID'], key)).toBe(id)
+      expect(await port.askAt(`127.0.0.1:${String(primary.port)}`, ['CLUSTER', 'MYID'])).toBe(id)
+    }
+    await expect(port.askAt('127.0.0.1:1', ['PING'])).rejects.toMatchObject({ kind: 'connection' })
+    client?.destroy()
+  })
+
+  test('has no nodes that could be members of a red lock', async () => {
+    const members = await Promise.all(ports.map((port) => member(IOREDIS_6, port)))
+    const [one] = members
+    const report = await one?.holdfast.doctor({ members: members.map(({ holdfast }) => holdfast) })
+    expect(found(report ?? { findings: [] }, 'member-in-cluster')).toHaveLength(3)
+    const red = one?.holdfast.redLock(
+      'orders',
+      members.map(({ holdfast }) => holdfast),
+    )
+    await expect(red?.acquire({ waitTime: 2_000 })).rejects.toMatchObject({
+      message: expect.stringContaining('part of a cluster; give Holdfast a cluster client') as unknown,
+    })
+    for (const each of members) await each[Symbol.asyncDispose]()
+  })
+
+  test('tells of rights at each of its nodes', async () => {
+    for (const node of cluster.nodes) await node.send('ACL', 'SETUSER', 'default', '-zadd')
+    try {
+      await using one = await clusterMember('ioredis 6', cluster.port)
+      const report = await one.holdfast.doctor({ objects: ['fairLock'] })
+      expect(
+        found(report, 'acl-object')
+          .map(({ subject }) => subject)
+          .sort(),
+      ).toEqual([...report.places].sort())
+    } finally {
+      for (const node of cluster.nodes) await node.send('ACL', 'SETUSER', 'default', '+zadd')
+    }
+  })
+
+  test(
+    'with a dead primary is told of it, and of the others',
+    async () => {
+      const members = await Promise.all(
+        names.map((name) => clusterMember(name, cluster.port, { commandTimeout: 1_000 })),
+      )
+      for (const { holdfast } of members) await holdfast.doctor()
+      const dead = await cluster.primaryOf(slotOf('a'))
+      await dead.kill()
+      const all = members.map(async ({ holdfast }, i) => {
+        const report = await holdfast.doctor({ objects: ['lock'] })
+        const silent = found(report, 'unreachable')
+        expect(
+          silent.map(({ subject, severity }) => [names[i], Number(subject.split(':')[1]), severity]),
+        ).toEqual([[names[i], dead.port, 'error']])
+        const others = report.places.filter((place) => !place.endsWith(`:${String(dead.port)}`))
+        expect(others).toHaveLength(2)
+        for (const place of others)
+          expect(found(report, 'no-persistence').map(({ subject }) => subject)).toContain(place)
+      })
+      await Promise.all(all)
+      const [live] = cluster.nodes.filter(({ running }) => running)
+      await eventually(
+        async () => String(await live?.send('CLUSTER', 'INFO')).includes('cluster_slots_fail:5'),
+        'the others have seen it',
+      )
+      const report = await members[0]?.holdfast.doctor({ objects: ['lock'] })
+      expect(found(report ?? { findings: [] }, 'cluster-incomplete')).toHaveLength(2)
+      for (const one of members) await one[Symbol.asyncDispose]()
+    },
+    LONG,
+  )
+})

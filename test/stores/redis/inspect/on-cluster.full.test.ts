@@ -1,0 +1,39 @@
+/** `holdfast.locks()` where each primary has some of the locks, and a process tells of itself on one of them only. */
+import type { LockInUse } from 'holdfast'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
+import { CLUSTER_CLIENTS, member } from '../cluster/clients.js'
+import { startCluster, type TestCluster } from '../../../support/cluster.js'
+
+let cluster: TestCluster
+beforeAll(async () => {
+  cluster = await startCluster({ replicas: 0, calm: true })
+}, 60_000)
+afterAll(() => cluster[Symbol.asyncDispose]())
+
+/** The first name of `job:0`, `job:1` … that each primary has. */
+async function oneOfEach(): Promise<readonly string[]> {
+  const names = new Map<unknown, string>()
+  for (let i = 0; names.size < cluster.nodes.length; i += 1) {
+    const name = `job:${String(i)}`
+    const primary = await cluster.primaryOf(slotOf(name))
+    if (!names.has(primary)) names.set(primary, name)
+  }
+  return [...names.values()].sort()
+}
+
+it.each(Object.keys(CLUSTER_CLIENTS))(
+  'over %s it finds those of all primaries, and who has them',
+  async (client) => {
+    await using one = await member(client, cluster.port, { identity: { name: 'billing' } })
+    await using other = await member(client, cluster.port, { identity: { name: 'reports' } })
+    const names = await oneOfEach()
+    const leases = await Promise.all(names.map((name) => one.holdfast.lock(name).acquire()))
+    const found: LockInUse[] = []
+    for await (const lock of other.holdfast.locks({ pattern: 'job:*' })) found.push(lock)
+    found.sort((a, b) => (a.name < b.name ? -1 : 1))
+    expect(found.map(({ name }) => name)).toEqual(names)
+    for (const { holders } of found) expect(holders.map(({ process }) => process?.name)).toEqual(['billing'])
+    for (const lease of leases) expect(await lease.release()).toBe('released')
+  },
+)

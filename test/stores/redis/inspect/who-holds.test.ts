@@ -1,0 +1,330 @@
+/** Who holds a lock, and who waits for it, as others see that. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { hostname } from 'node:os'
+import { Redis } from 'ioredis'
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import {
+  ClosedError,
+  Holdfast,
+  UnavailableError,
+  type DiagnosisEvent,
+  type HoldfastOptions,
+  type LockInUse,
+  type LocksOptions,
+} from '../../../../src/index.js'
+import { rulesFor } from '../../../support/acl-page.js'
+import { eventually } from '../../../support/eventually.js'
+import { startRedis, type RedisServer } from '../../../support/server.js'
+
+const BILLING: HoldfastOptions = { identity: { name: 'billing', version: '1.2' } }
+/** As Redisson's owners are, of a process that tells nothing. */
+const JAVA = '285475da-9152-4c83-822a-67ee2f116a79:52'
+
+const nothing = (): void => undefined
+
+let server: RedisServer
+let stores = 0
+const ends: (() => unknown)[] = []
+beforeAll(async () => {
+  server = await startRedis()
+})
+afterEach(async () => {
+  for (const end of ends.splice(0).reverse()) await end()
+  await server.send('FLUSHALL')
+})
+afterAll(() => server.stop())
+
+type Open = (options?: HoldfastOptions) => Promise<Holdfast>
+
+/** Several on one store. */
+const STORES: Readonly<Record<string, () => Open>> = {
+  redis: () => (options) => {
+    const client = new Redis({ host: '127.0.0.1', port: server.port })
+    const holdfast = new Holdfast(client, options)
+    ends.push(async () => {
+      await holdfast.close({ drain: 0 })
+      client.disconnect()
+    })
+    return Promise.resolve(holdfast)
+  },
+  memory: () => {
+    const address = `memory:look-${String((stores += 1))}`
+    return async (options) => {
+      const holdfast = await Holdfast.connect(address, options)
+      ends.push(() => holdfast.close({ drain: 0 }))
+      return holdfast
+    }
+  },
+}
+
+async function all(holdfast: Holdfast, options?: LocksOptions): Promise<LockInUse[]> {
+  const found: LockInUse[] = []
+  for await (const lock of holdfast.locks(options)) found.push(lock)
+  return found.sort((one, other) => (one.name < other.name ? -1 : 1))
+}
+
+/** How often the names on the server were looked through. */
+async function scansOf(store: string): Promise<number> {
+  if (store === 'memory') return 0
+  return Number(/cmdstat_scan:calls=(\d+)/.exec(String(await server.send('INFO', 'commandstats')))?.[1] ?? 0)
+}
+
+describe.each(Object.keys(STORES))('on %s', (store) => {
+  const open = (): Open => (STORES[store] as () => Open)()
+
+  it('the holder is known from the first grant on, and named where somebody waits in vain', async () => {
+    const make = open()
+    const [one, other] = [await make(BILLING), await make()]
+    const lease = await one.lock('job').acquire()
+    const holder = await other.lock('job').holder()
+    expect(holder).toMatchObject({ owner: lease.owner, holdCount: 1 })
+    expect(holder?.process).toMatchObject({
+      name: 'billing',
+      version: '1.2',
+      host: hostname(),
+      pid: process.pid,
+    })
+    expect(holder?.remaining).toBeGreaterThan(20_000)
+    const who = `billing@${hostname()}, pid ${String(process.pid)}`
+    await expect(other.lock('job').acquire({ waitTime: 100 })).rejects.toThrow(`is still held by ${who}`)
+    await lease.release()
+    expect(await other.lock('job').holder()).toBeUndefined()
+  })
+
+  it('all locks are found, with holders and those who wait', async () => {
+    const make = open()
+    const [one, other] = [await make(BILLING), await make({ identity: { name: 'reports' } })]
+    await one.lock('a:lock').acquire()
+    await one.fairLock('a:fair').acquire()
+    await one.mutex('a:mutex').acquire()
+    await one.readWriteLock('a:read').read.acquire()
+    await one.readWriteLock('a:write').write.acquire()
+    await one.permitSemaphore('a:permits', { permits: 3 }).acquire(2)
+    await one.lock('b:lock').acquire()
+    await one.countDownLatch('a:latch').trySetCount(3)
+    for (const name of ['a:lock', 'a:fair']) {
+      const lock = name === 'a:fair' ? other.fairLock(name) : other.lock(name)
+      void lock.acquire().catch(() => undefined)
+    }
+    await eventually(async () => {
+      const [fair, lock, permits] = await all(other, { pattern: 'a:[lfp]*' })
+      const told = permits?.holders.every((holder) => holder.process !== undefined)
+      return told === true && fair?.queue[0]?.since !== undefined && lock?.queue.length === 1
+    }, 'both are told to wait, and who has the permits')
+    const found = await all(other, { pattern: 'a:*' })
+    expect(found.map(({ name, type }) => [name, type])).toEqual([
+      ['a:fair', 'fairLock'],
+      ['a:lock', 'lock'],
+      ['a:mutex', 'mutex'],
+      ['a:permits', 'permitSemaphore'],
+      ['a:read', 'readLock'],
+      ['a:write', 'writeLock'],
+    ])
+    expect(new Set(found.flatMap(({ holders }) => holders.map((holder) => holder.process?.name)))).toEqual(
+      new Set(['billing']),
+    )
+    expect(found.map(({ holders }) => holders.length)).toEqual([1, 1, 1, 2, 1, 1])
+    const waiting = found.map(({ queue }) => queue.map((waiter) => waiter.process?.name))
+    expect(waiting).toEqual([['reports'], ['reports'], [], [], [], []])
+  }, 20_000)
+
+  it('the prefix of one Holdfast is no part of the names, and others are not among them', async () => {
+    const make = open()
+    const [one, other] = [await make({ keyPrefix: 'one*:' }), await make()]
+    await one.lock('x').acquire()
+    await other.lock('one: x').acquire()
+    expect((await all(one)).map(({ name }) => name)).toEqual(['x'])
+    expect((await all(other)).map(({ name }) => name)).toEqual(['one*:x', 'one: x'])
+  })
+
+  it('one name is found without looking at all others, whatever characters it has', async () => {
+    const make = open()
+    const holdfast = await make({ keyPrefix: 'a*:' })
+    const name = 'orders[42]?*'
+    for (const each of [name, 'orders4??']) await holdfast.lock(each).acquire()
+    const scans = await scansOf(store)
+    const found = await all(holdfast, { pattern: name.replace(/[\\*?[\]]/g, '\\$&') })
+    expect(found.map((lock) => lock.name)).toEqual([name])
+    // Those who tell of their process are looked for, and nothing else.
+    expect((await scansOf(store)) - scans).toBeLessThanOrEqual(1)
+    expect(await all(holdfast, { pattern: 'orders' })).toEqual([])
+  })
+
+  it('many that wait for one lock do not hide those of another', async () => {
+    const make = open()
+    const [one, other] = [await make(), await make({ identity: { name: 'reports' } })]
+    for (const name of ['crowded', 'quiet']) await one.lock(name).acquire()
+    const names = [...Array.from({ length: 120 }, () => 'crowded'), 'quiet', 'quiet']
+    for (const name of names) void other.lock(name).acquire({ waitTime: 20_000 }).catch(nothing)
+    const queues = async (): Promise<LockInUse['queue'][]> => (await all(one)).map(({ queue }) => queue)
+    await eventually(async () => (await queues())[1]?.length === 2, 'both are told to wait')
+    const [crowded, quiet] = await queues()
+    expect(crowded).toHaveLength(100)
+    for (const waiter of quiet ?? [])
+      expect(waiter).toMatchObject({ process: { name: 'reports' }, since: expect.any(Number) as number })
+  }, 20_000)
+
+  it('a holder reports which kind of lock it acquired', async () => {
+    const make = open()
+    const [one, other] = [await make(), await make()]
+    await one.lock('a').acquire()
+    await one.leader('b').campaign()
+    const kinds = async () => (await all(other)).flatMap(({ holders }) => holders[0]?.acquiredAs ?? [])
+    await eventually(async () => (await kinds()).length === 2, 'both holds are published')
+    expect(await kinds()).toEqual(['lock', 'leader'])
+  })
+
+  it('one that tells nothing is not known, and holds all the same', async () => {
+    const make = open()
+    const [one, other] = [await make({ identity: false }), await make()]
+    const lease = await one.lock('quiet').acquire()
+    expect(await other.lock('quiet').holder()).toMatchObject({ owner: lease.owner, process: undefined })
+    await expect(other.lock('quiet').acquire({ waitTime: 50 })).rejects.toThrow(`held by ${lease.owner} (TTL`)
+  })
+})
+
+it('what a Holdfast holds and waits for is told with its places', async () => {
+  const open = STORES['memory']?.() as Open
+  const [one, other] = [await open(), await open()]
+  await other.lock('busy').acquire()
+  await one.lock('mine').acquire()
+  await one.permitSemaphore('rooms', { permits: 3 }).acquire(2)
+  await one.semaphore('seats', { permits: 3 }).acquire(2)
+  void one
+    .lock('busy')
+    .acquire()
+    .catch(() => undefined)
+  const held = one.held()
+  expect(held.map(({ name, type, state, holdCount }) => [name, type, state, holdCount])).toEqual([
+    ['mine', 'lock', 'held', 1],
+    ['rooms', 'permitSemaphore', 'held', 2],
+    ['seats', 'semaphore', 'held', 2],
+    ['busy', 'lock', 'waiting', 0],
+  ])
+  for (const { place, duration } of held) {
+    expect(place).toContain('who-holds.test.ts')
+    expect(duration).toBeGreaterThanOrEqual(0)
+  }
+})
+
+describe('on a server', () => {
+  const keys = async (): Promise<unknown> => server.send('KEYS', 'holdfast_process:*')
+
+  it('it costs one command for many locks, has a TTL, and is gone after close', async () => {
+    const open = STORES['redis']?.() as Open
+    const holdfast = await open(BILLING)
+    await server.send('CONFIG', 'RESETSTAT')
+    for (let i = 0; i < 20; i += 1) await holdfast.lock(`many:${String(i)}`).using(() => undefined)
+    const [key] = (await keys()) as string[]
+    expect(Number(await server.send('PTTL', String(key)))).toBeLessThanOrEqual(30_000)
+    expect(String(await server.send('INFO', 'commandstats'))).toMatch(/cmdstat_set:calls=1,/)
+    await holdfast.close()
+    expect(await keys()).toEqual([])
+  })
+
+  it('a Java holder shows its id', async () => {
+    const open = STORES['redis']?.() as Open
+    const holdfast = await open()
+    await server.send('HSET', 'theirs', JAVA, 1)
+    expect(await holdfast.lock('theirs').holder()).toEqual({
+      owner: JAVA,
+      holdCount: 1,
+      remaining: Infinity,
+      process: undefined,
+      since: undefined,
+    })
+  })
+
+  it('what another program calls itself stays text in errors and warnings', async () => {
+    const open = STORES['redis']?.() as Open
+    const holdfast = await open({ longWait: 100 })
+    const told: string[] = []
+    const hear = (message: unknown): void => void told.push((message as DiagnosisEvent).message)
+    subscribe('holdfast:diagnosis', hear)
+    ends.push(() => unsubscribe('holdfast:diagnosis', hear))
+    const owner = 'cron\x1b[2J\nERROR \u202e'
+    await server.send('SET', 'theirs', owner)
+    const waiting = holdfast.mutex('theirs').acquire({ waitTime: 1_000 })
+    await expect(waiting).rejects.toMatchObject({
+      holder: owner,
+      message: expect.stringContaining('held by cron?[2J?ERROR ? (no TTL)') as string,
+    })
+    expect(told).toContainEqual(expect.stringContaining('held by cron?[2J?ERROR ? (no TTL)'))
+  })
+
+  it('who may not tell or ask keeps its locks', async () => {
+    await server.send('ACL', 'SETUSER', 'old', 'reset', 'on', '>pw', ...rulesFor('lock'))
+    const clients = [1, 2].map(
+      () => new Redis({ host: '127.0.0.1', port: server.port, username: 'old', password: 'pw' }),
+    )
+    const [one, other] = clients.map((client) => new Holdfast(client)) as [Holdfast, Holdfast]
+    const lease = await one.lock('app:x').acquire()
+    await expect(other.lock('app:x').acquire({ waitTime: 100 })).rejects.toThrow(`held by ${lease.owner}`)
+    expect(await lease.release()).toBe('released')
+    await Promise.all([one.close(), other.close()])
+    for (const client of clients) client.disconnect()
+    expect(await keys()).toEqual([])
+  })
+})
+
+describe('in trouble', () => {
+  it('a steady hold is told of once in a while, and not each second', async () => {
+    const open = STORES['redis']?.() as Open
+    const holdfast = await open(BILLING)
+    await holdfast.lock('steady').acquire()
+    await new Promise((resolve) => setTimeout(resolve, 2_500))
+    await server.send('CONFIG', 'RESETSTAT')
+    await new Promise((resolve) => setTimeout(resolve, 3_500))
+    expect(String(await server.send('INFO', 'commandstats'))).not.toContain('cmdstat_set:')
+  })
+
+  it('names that the user has no right to are left out', async () => {
+    const open = STORES['redis']?.() as Open
+    await (await open()).lock('secret:x').acquire()
+    await server.send('ACL', 'SETUSER', 'app', 'reset', 'on', '>pw', ...rulesFor('lock', 'identity', 'locks'))
+    const client = new Redis({ host: '127.0.0.1', port: server.port, username: 'app', password: 'pw' })
+    const holdfast = new Holdfast(client)
+    try {
+      await holdfast.lock('app:mine').acquire()
+      expect((await all(holdfast)).map(({ name }) => name)).toEqual(['app:mine'])
+    } finally {
+      await holdfast.close({ drain: 0 })
+      client.disconnect()
+    }
+  })
+
+  it('one name can be looked at without the right to look for others, but not without that to look', async () => {
+    const open = STORES['redis']?.() as Open
+    const { owner } = await (await open(BILLING)).lock('app:x').acquire()
+    const rules = rulesFor('lock', 'identity', 'locks').filter((rule) => rule !== '+scan')
+    await server.send('ACL', 'SETUSER', 'one', 'reset', 'on', '>pw', ...rules)
+    const client = new Redis({ host: '127.0.0.1', port: server.port, username: 'one', password: 'pw' })
+    const holdfast = new Holdfast(client)
+    try {
+      const holders = [{ owner, process: { name: 'billing' } }]
+      expect(await all(holdfast, { pattern: 'app:x' })).toMatchObject([{ name: 'app:x', holders }])
+      await expect(all(holdfast, { pattern: 'app:*' })).rejects.toThrow(/permission/)
+      await server.send('ACL', 'SETUSER', 'one', '-type')
+      await expect(all(holdfast, { pattern: 'app:x' })).rejects.toThrow(UnavailableError)
+    } finally {
+      await holdfast.close({ drain: 0 })
+      client.disconnect()
+    }
+  })
+
+  it('a look ends with the Holdfast, and closing does not wait for a server that is silent', async () => {
+    const open = STORES['redis']?.() as Open
+    const holdfast = await open()
+    await Promise.all(Array.from({ length: 30 }, (_, i) => holdfast.lock(`many:${String(i)}`).acquire()))
+    const looking = (async () => {
+      for await (const { name } of holdfast.locks()) if (name !== '') await holdfast.close({ drain: 0 })
+    })()
+    await expect(looking).rejects.toThrow(ClosedError)
+    const other = await open({ commandTimeout: 60_000 })
+    await other.lock('x').using(() => undefined)
+    await server.send('CLIENT', 'PAUSE', '4000', 'ALL')
+    const closed = other.close().then(() => 'closed')
+    const late = new Promise((resolve) => setTimeout(resolve, 3_000, 'late'))
+    expect(await Promise.race([closed, late])).toBe('closed')
+  })
+})

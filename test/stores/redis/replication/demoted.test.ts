@@ -1,0 +1,150 @@
+/** After a switch-over, new connections reach the new primary while the client stays connected to the old one. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { Holdfast, type HoldfastOptions } from '../../../../src/index.js'
+import { PreparedBacking } from '../../../../src/engine/backend.js'
+import { onRedis } from '../../../../src/stores/redis/backend.js'
+import { CLIENTS } from '../../../contract/clients.js'
+import type { ClientName } from '../../../contract/plan.js'
+import { eventually } from '../../../support/eventually.js'
+import { startProxy } from '../../../support/proxy.js'
+import { startReplicas, type Replicas } from '../../../support/replicas.js'
+import type { RedisServer } from '../../../support/server.js'
+
+const LIBRARIES = ['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const
+const ACKS = ['any', 1, 0] as const
+/** No lock expires during a test. */
+const PATIENT = { lockWatchdogTimeout: 600_000, commandTimeout: 20_000, identity: false } as const
+
+interface Process {
+  readonly name: string
+  readonly holdfast: Holdfast
+}
+
+let servers: Replicas
+const cleanups: (() => unknown)[] = []
+const lent = new Map<string, Process>()
+const owned = new Map<string, Process>()
+const held = new Map<string, { release(): Promise<string> }>()
+
+beforeAll(async () => {
+  servers = await startReplicas({ replicas: 1 })
+  const address = await startProxy({ port: servers.primary.port })
+  cleanups.push(() => address.close())
+  for (const library of LIBRARIES) {
+    for (const acks of ACKS) {
+      const options = { ...PATIENT, replication: { acks, timeout: 10_000 } }
+      lent.set(`${library} ${acks}`, await join(library, address.port, { options, lent: true }))
+      owned.set(`${library} ${acks}`, await join(library, address.port, { options, lent: false }))
+    }
+    const { name, holdfast } = await join(library, address.port, { options: PATIENT, lent: true })
+    held.set(library, await holdfast.mutex(name).acquire())
+  }
+  await servers.promote()
+  address.retarget(servers.primary.port)
+}, 120_000)
+
+afterAll(async () => {
+  for (const cleanup of cleanups.reverse()) await cleanup()
+  await servers[Symbol.asyncDispose]()
+})
+
+/** `lent: false` treats the client as `Holdfast.connect()` treats its own. */
+async function join(library: ClientName, port: number, how: { options: HoldfastOptions; lent: boolean }) {
+  const client = await CLIENTS[library].open({ kind: 'server', port })
+  const holdfast = new Holdfast(
+    new PreparedBacking((settings) => onRedis(client.raw, settings, how.lent)),
+    how.options,
+  )
+  cleanups.push(
+    () => client.destroy(),
+    () => holdfast.close({ drain: 0 }),
+  )
+  const name = `lock:${cleanups.length}`
+  await holdfast.lock(name).using(() => undefined)
+  return { name, holdfast }
+}
+
+function untilFree(name: string): Promise<void> {
+  return eventually(async () => (await servers.primary.send('EXISTS', name)) === 0, `${name} is free`)
+}
+
+/** Makes the next grant open a new connection, which reaches the new primary. */
+async function closeWaitConnection(server: RedisServer): Promise<void> {
+  const [, id = ''] = /^id=(\d+) .* cmd=wait /m.exec(String(await server.send('CLIENT', 'LIST'))) ?? []
+  await server.send('CLIENT', 'KILL', 'ID', id)
+}
+
+describe.each(LIBRARIES)('over %s', (library) => {
+  test.each(ACKS)(
+    "with acks: %s, the application's client leaves no lock behind and stops granting",
+    async (acks) => {
+      const { name, holdfast } = lent.get(`${library} ${acks}`) as Process
+      const attempt = (): Promise<string> =>
+        holdfast
+          .lock(name)
+          .tryUsing(() => undefined)
+          .then(() => 'granted', String)
+      // The first attempts may be granted by the new primary, over the connection for WAIT.
+      await eventually(async () => /READONLY/.test(await attempt()), 'the replica is noticed')
+      await untilFree(name)
+      expect(await attempt()).toMatch(/READONLY/)
+      expect(await attempt()).toMatch(/READONLY/)
+      expect(await servers.primary.send('EXISTS', name)).toBe(0)
+    },
+  )
+
+  test.each(ACKS)('with acks: %s, a client of our own reconnects to the new primary', async (acks) => {
+    const { name, holdfast } = owned.get(`${library} ${acks}`) as Process
+    for (let round = 0; round < 3; round += 1) {
+      const lease = await holdfast.lock(name).acquire({ waitTime: 20_000 })
+      expect(await servers.primary.send('HEXISTS', name, lease.owner)).toBe(1)
+      await lease.release()
+      await untilFree(name)
+    }
+  })
+
+  test('a lock from before the switch-over is released on the new primary', async () => {
+    expect(await held.get(library)?.release()).toBe('released')
+  })
+})
+
+test('a grant on the new primary is undone there when the recount finds a replica', async () => {
+  await using pair = await startReplicas({ replicas: 1 })
+  using address = await startProxy({ port: pair.primary.port })
+  const { name, holdfast } = await join('node-redis 6', address.port, { options: PATIENT, lent: true })
+  const countedAtMs = performance.now()
+  await closeWaitConnection(pair.primary)
+  await pair.promote()
+  address.retarget(pair.primary.port)
+  await eventually(() => performance.now() > countedAtMs + 1_000, 'the replica count is stale')
+  await expect(holdfast.lock(name).tryAcquire()).rejects.toThrow(/is a replica/)
+  expect(await pair.primary.send('INFO', 'commandstats')).toMatch(/cmdstat_wait:/)
+  await eventually(async () => (await pair.primary.send('EXISTS', name)) === 0, 'the grant is undone')
+})
+
+test('with a numeric acks, a demoted server that lags is noticed and no mutex is left behind', async () => {
+  await using trio = await startReplicas({ replicas: 2 })
+  using address = await startProxy({ port: trio.primary.port })
+  const options = { ...PATIENT, replication: { acks: 1, timeout: 10_000 } }
+  const { name, holdfast } = await join('node-redis 6', address.port, { options, lent: true })
+  const checkedAtMs = performance.now()
+  const demoted = trio.primary
+  await closeWaitConnection(demoted)
+  await trio.promote()
+  address.retarget(trio.primary.port)
+  using stalled = await startProxy({ port: trio.primary.port })
+  stalled.blackHole()
+  await demoted.send('REPLICAOF', '127.0.0.1', stalled.port)
+  await eventually(() => performance.now() > checkedAtMs + 1_000, 'the last role check is stale')
+  await expect(holdfast.mutex(name).tryUsing(() => undefined)).rejects.toThrow(/is a replica/)
+  await eventually(async () => (await trio.primary.send('EXISTS', name)) === 0, 'the grant is undone')
+})
+
+test('a client from Holdfast.connect() reconnects although its address is an IP address', async () => {
+  await using pair = await startReplicas({ replicas: 1 })
+  using address = await startProxy({ port: pair.primary.port })
+  await using holdfast = await Holdfast.connect(address.url, { replication: { acks: 0 } })
+  await pair.promote()
+  address.retarget(pair.primary.port)
+  expect(await holdfast.lock('job').using(() => pair.primary.send('EXISTS', 'job'))).toBe(1)
+})

@@ -1,0 +1,61 @@
+import type { HoldfastOptions, Lease } from 'holdfast'
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { IOREDIS_6, NODE_REDIS_6, type Variant } from '../clients/variants.js'
+import { eventually } from '../../../support/eventually.js'
+import { actor, startReplicated, type Actor, type Replicated } from './stage.js'
+
+const NAME = 'line'
+const QUEUE = `redisson_lock_queue:{${NAME}}`
+
+describe.each([IOREDIS_6, NODE_REDIS_6])('a fair lock over $name, with replicas', (variant: Variant) => {
+  let servers: Replicated
+  const open: Actor[] = []
+
+  beforeAll(async () => {
+    servers = await startReplicated()
+  })
+  afterEach(async () => {
+    for (const replica of servers.replicas) replica.resume()
+    await Promise.all(open.splice(0).map((one) => one[Symbol.asyncDispose]()))
+  })
+  afterAll(() => servers[Symbol.asyncDispose]())
+
+  async function start(options: HoldfastOptions): Promise<Actor> {
+    const made = await actor(variant, servers, options)
+    open.push(made)
+    return made
+  }
+
+  /** The owners in the queue, of whom somebody listens to messages for each. */
+  async function listening(): Promise<readonly string[]> {
+    const owners = (await servers.primary.send('LRANGE', QUEUE, 0, -1)) as readonly string[]
+    const channels = (await servers.primary.send('PUBSUB', 'CHANNELS')) as readonly string[]
+    return owners.filter((owner) => channels.includes(`redisson_lock__channel:{${NAME}}:${owner}`))
+  }
+
+  it('a waiter whose grant was undone, for want of replicas, is heard under its new owner', async () => {
+    const { holdfast: holder } = await start({ replication: { acks: 0 } })
+    const { holdfast: waiter } = await start({ replication: { acks: 2, timeout: 100 } })
+    const first = await holder.fairLock(NAME).acquire()
+    const waiting = waiter.fairLock(NAME).acquire()
+    waiting.catch(() => undefined)
+    await eventually(async () => (await listening()).length === 1, 'a waiter that listens')
+    const [before] = await listening()
+
+    for (const replica of servers.replicas) replica.pause()
+    await first.release()
+    // In a pause of the waiter, whose grants are all undone.
+    let second: Lease | null = null
+    const taken = async (): Promise<boolean> => {
+      second = await holder.fairLock(NAME).tryAcquire()
+      return second !== null
+    }
+    await eventually(taken, 'the lock in between')
+    for (const replica of servers.replicas) replica.resume()
+
+    await eventually(async () => (await listening()).length === 1, 'a waiter that listens again')
+    expect(await listening()).not.toEqual([before])
+    await (second as Lease | null)?.release()
+    await (await waiting).release()
+  })
+})

@@ -1,0 +1,46 @@
+import { Redis } from 'ioredis'
+import { expect, test } from 'vitest'
+import { ManualClock } from '../../../../src/index.js'
+import { newDelivery } from '../../../../src/engine/engine.js'
+import { createPort } from '../../../../src/stores/redis/clients/detect.js'
+import { PortError, type ClientPort } from '../../../../src/stores/redis/clients/port.js'
+import { RedisEngine } from '../../../../src/stores/redis/engine.js'
+import { startRedis } from '../../../support/server.js'
+
+const AN_HOUR_MS = 3_600_000
+
+test('a grant counts only where its replicas were counted: another server may have taken over meanwhile', async () => {
+  await using old = await startRedis()
+  await using next = await startRedis()
+  const clients = [old, next].map(({ port }) => new Redis(port, '127.0.0.1'))
+  const [before, after] = clients.map((client) => createPort(client))
+  let leaves = false
+  let current = before as ClientPort
+  // The link that breaks behind the grant, and leads to the other server when it is back.
+  const ask: ClientPort['ask'] = (...question) => {
+    if (!leaves) return current.ask(...question)
+    leaves = false
+    current = after as ClientPort
+    return Promise.reject(new PortError('gone', { kind: 'connection', outcome: 'not-applied' }))
+  }
+  const port = new Proxy({} as ClientPort, {
+    get: (_, name) => {
+      if (name === 'ask') return ask
+      const value: unknown = Reflect.get(current, name)
+      return typeof value === 'function' ? (value.bind(current) as unknown) : value
+    },
+  })
+  const clock = new ManualClock()
+  const replication = { acks: 'any', timeoutMs: 1_000, explicit: false } as const
+  const engine = new RedisEngine(port, { clock, subscriber: undefined, replication })
+  const acquire = (name: string) =>
+    engine.execute({ op: 'lock.acquire', name, owner: 'a:1', count: 1, leaseMs: 60_000 }, newDelivery())
+  await Promise.all(clients.map((client) => client.ping()))
+  await acquire('first')
+  await clock.advance(AN_HOUR_MS)
+  leaves = true
+  expect(await acquire('second')).toEqual({ outcome: 'granted' })
+  expect(await clients[1]?.exists('second')).toBe(1)
+  await engine.close()
+  for (const client of clients) client.disconnect()
+})

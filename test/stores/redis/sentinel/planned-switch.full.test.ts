@@ -1,0 +1,76 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Redis } from 'ioredis'
+import { createSentinel } from 'redis'
+import { Holdfast } from 'holdfast'
+import { expect, it } from 'vitest'
+import { eventually } from '../../../support/eventually.js'
+import { PRIMARY_NAME, startWatched, type Watched } from '../../../support/sentinel.js'
+
+const LONG = 120_000
+const PAUSE_MS = 30_000
+/** Names that were granted. */
+type Granted = Set<string>
+
+const CLIENTS: Readonly<Record<string, (servers: Watched) => Promise<{ raw: object; destroy(): unknown }>>> =
+  {
+    ioredis: (servers) => {
+      const sentinels = servers.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }))
+      const client = new Redis({ sentinels, name: PRIMARY_NAME, failoverDetector: true })
+      client.on('error', () => undefined)
+      return Promise.resolve({ raw: client, destroy: () => client.disconnect() })
+    },
+    'node-redis': async (servers) => {
+      const sentinelRootNodes = servers.sentinels.map(({ port }) => ({ host: '127.0.0.1', port }))
+      const client = createSentinel({ name: PRIMARY_NAME, sentinelRootNodes })
+      client.on('error', () => undefined)
+      await client.connect()
+      return { raw: client, destroy: () => client.destroy() }
+    },
+  }
+
+/** Takes one lock after the other until it is told to end. */
+async function work(holdfast: Holdfast, granted: Granted, mine: string, end: AbortSignal): Promise<void> {
+  for (let i = 0; !end.aborted; i++) {
+    const name = `${mine}:${i}`
+    const lease = await holdfast
+      .lock(name)
+      .tryAcquire({ leaseTime: LONG, waitTime: 2_000 })
+      .catch(() => null)
+    if (lease !== null) granted.add(name)
+    await sleep(2)
+  }
+}
+
+it.each(Object.keys(CLIENTS))(
+  'a planned switch forgets no grant while the old primary takes no writes, over %s',
+  async (library) => {
+    await using servers = await startWatched({ calm: true })
+    const client = await CLIENTS[library]?.(servers)
+    const holdfast = new Holdfast(client?.raw as object)
+    const granted: Granted = new Set()
+    const end = new AbortController()
+    const workers = [1, 2, 3].map((n) => work(holdfast, granted, `worker ${n}`, end.signal))
+    await eventually(() => granted.size > 200, 'locks are taken')
+    const before = await servers.primary()
+    await before.send('CLIENT', 'PAUSE', PAUSE_MS, 'WRITE')
+    await eventually(
+      async () => {
+        await servers.sentinels[0]?.send('SENTINEL', 'FAILOVER', PRIMARY_NAME).catch(() => undefined)
+        return (await servers.primary()) !== before
+      },
+      'another primary',
+      PAUSE_MS,
+    )
+    const then = granted.size
+    await eventually(() => granted.size > then + 200, 'locks are taken of the new primary', PAUSE_MS)
+    end.abort()
+    await Promise.all(workers)
+    const primary = await servers.primary()
+    const unknown = []
+    for (const name of granted) if ((await primary.send('EXISTS', name)) !== 1) unknown.push(name)
+    expect(unknown).toEqual([])
+    await holdfast.close({ drain: 0 })
+    await client?.destroy()
+  },
+  LONG,
+)

@@ -1,0 +1,133 @@
+/** Settings of users' clients behind Sentinels and in a cluster: keys stand where they say, and messages still come. */
+import { Cluster, Redis } from 'ioredis'
+import { createCluster, createSentinel } from 'redis'
+import { Holdfast } from 'holdfast'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
+import { startCluster, type TestCluster } from '../../../support/cluster.js'
+import { PRIMARY_NAME, startWatched, type Watched } from '../../../support/sentinel.js'
+
+const HOST = '127.0.0.1'
+/** Who waits looks by itself after this time only: what comes earlier came by message. */
+const LONG_MS = 25_000
+const DATABASE = 3
+
+interface Opened {
+  readonly raw: object
+  destroy(): unknown
+}
+
+interface Case {
+  readonly what: string
+  readonly open: () => Promise<Opened>
+  /** Where the lock `a` is. */
+  readonly key: string
+  readonly database: number
+}
+
+let cluster: TestCluster
+let watched: Watched
+beforeAll(async () => {
+  ;[cluster, watched] = await Promise.all([startCluster({ calm: true }), startWatched({ calm: true })])
+}, 120_000)
+afterAll(() => Promise.all([cluster[Symbol.asyncDispose](), watched[Symbol.asyncDispose]()]))
+
+const nodes = () => [{ host: HOST, port: cluster.port }]
+const sentinels = () => watched.sentinels.map(({ port }) => ({ host: HOST, port }))
+
+function ioredis(client: Redis | Cluster): Promise<Opened> {
+  client.on('error', () => undefined)
+  const destroy = (): void => {
+    client.disconnect()
+  }
+  return Promise.resolve({ raw: client, destroy })
+}
+
+async function nodeRedis(
+  client: ReturnType<typeof createCluster> | ReturnType<typeof createSentinel>,
+): Promise<Opened> {
+  client.on('error', () => undefined)
+  await client.connect()
+  return { raw: client, destroy: () => client.destroy() }
+}
+
+const IN_CLUSTER: readonly Case[] = [
+  {
+    ...{ what: 'ioredis with a key prefix', key: 'app:a', database: 0 },
+    open: () => ioredis(new Cluster(nodes(), { keyPrefix: 'app:' })),
+  },
+  {
+    ...{ what: 'ioredis with automatic pipelining', key: 'a', database: 0 },
+    open: () => ioredis(new Cluster(nodes(), { enableAutoPipelining: true })),
+  },
+  {
+    ...{ what: 'node-redis with RESP3', key: 'a', database: 0 },
+    open: () =>
+      nodeRedis(createCluster({ rootNodes: nodes().map((socket) => ({ socket })), RESP: 3 }) as never),
+  },
+]
+
+const BEHIND_SENTINELS: readonly Case[] = [
+  {
+    ...{ what: 'ioredis with a key prefix and another database', key: 'app:a', database: DATABASE },
+    open: () =>
+      ioredis(new Redis({ sentinels: sentinels(), name: PRIMARY_NAME, db: DATABASE, keyPrefix: 'app:' })),
+  },
+  {
+    ...{ what: 'ioredis with automatic pipelining', key: 'a', database: 0 },
+    open: () =>
+      ioredis(new Redis({ sentinels: sentinels(), name: PRIMARY_NAME, enableAutoPipelining: true })),
+  },
+  {
+    ...{ what: 'node-redis with RESP3 and another database', key: 'a', database: DATABASE },
+    open: () =>
+      nodeRedis(
+        createSentinel({
+          ...{ name: PRIMARY_NAME, sentinelRootNodes: sentinels(), RESP: 3 },
+          nodeClientOptions: { database: DATABASE },
+        }) as never,
+      ),
+  },
+]
+
+/** Whether the server has the key in that database. */
+const HAS = `if ARGV[1] ~= '0' then redis.call('select', ARGV[1]) end return redis.call('exists', KEYS[1])`
+
+async function handOver(
+  { open, key, database }: Case,
+  has: (key: string, database: number) => Promise<unknown>,
+) {
+  const clients = [await open(), await open()] as const
+  const [one, other] = clients.map(({ raw }) => new Holdfast(raw)) as [Holdfast, Holdfast]
+  try {
+    const lease = await one.lock('a').acquire()
+    expect(await has(key, database)).toBe(1)
+    let waits = true
+    const waiting = other.lock('a').acquire({ pollInterval: LONG_MS })
+    void waiting.then(() => (waits = false))
+    // Long enough to be subscribed, so that nothing but the message is left.
+    await new Promise((resolve) => setTimeout(resolve, 500))
+    expect(waits).toBe(true)
+    const releasedAt = performance.now()
+    await lease.release()
+    await (await waiting).release()
+    expect(performance.now() - releasedAt).toBeLessThan(LONG_MS / 2)
+  } finally {
+    await Promise.all([one.close({ drain: 0 }), other.close({ drain: 0 })])
+    for (const client of clients) await client.destroy()
+  }
+}
+
+describe('in a cluster', () => {
+  test.each(IN_CLUSTER)('$what', (one) =>
+    handOver(one, async (key, database) =>
+      (await cluster.primaryOf(slotOf(key))).send('EVAL', HAS, 1, key, database),
+    ),
+  )
+})
+
+describe('behind Sentinels', () => {
+  test.each(BEHIND_SENTINELS)('$what', (one) =>
+    handOver(one, async (key, database) => (await watched.primary()).send('EVAL', HAS, 1, key, database)),
+  )
+})

@@ -1,0 +1,106 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
+import { startCluster, type TestCluster } from '../../../support/cluster.js'
+import { writeThrough } from '../../../support/replicas.js'
+
+const LONG = 120_000
+const SLOT = slotOf('a')
+
+// The tests of a group go on where the last one ended.
+describe('a cluster', () => {
+  let cluster: TestCluster
+  beforeAll(async () => {
+    cluster = await startCluster()
+  }, LONG)
+  afterAll(() => cluster[Symbol.asyncDispose]())
+
+  it('has three primaries with a replica each, and all slots', async () => {
+    const info = String(await cluster.nodes[0]?.send('CLUSTER', 'INFO'))
+    expect(info).toContain('cluster_slots_ok:16384')
+    expect(info).toContain('cluster_known_nodes:6')
+    expect(info).toContain('cluster_size:3')
+    for (const slot of [0, 8_000, 16_383]) {
+      const [primary, replicas] = [await cluster.primaryOf(slot), await cluster.replicasOf(slot)]
+      expect(String(await primary.send('INFO', 'replication'))).toContain('state=online')
+      expect(replicas).toHaveLength(1)
+    }
+  })
+
+  it('moves a slot step by step', async () => {
+    const before = await cluster.primaryOf(SLOT)
+    for (const key of ['{a}1', '{a}2', '{a}3']) await writeThrough(before, 1, 'SET', key, 1)
+    const migration = await cluster.migrate(SLOT)
+    await migration.moveKeys(['{a}1'])
+    await expect(before.send('GET', '{a}1')).rejects.toThrow(/^ASK/)
+    await expect(before.send('MGET', '{a}1', '{a}2')).rejects.toThrow(/^TRYAGAIN/)
+    expect(await before.send('GET', '{a}2')).toBe('1')
+    await migration.end()
+    await expect(before.send('GET', '{a}2')).rejects.toThrow(/^MOVED/)
+    expect(await cluster.primaryOf(SLOT)).toBe(migration.to)
+    expect(await migration.to.send('MGET', '{a}1', '{a}2', '{a}3')).toEqual(['1', '1', '1'])
+  })
+
+  it.each([
+    ['agreed', 8_000],
+    ['FORCE', 16_383],
+    ['TAKEOVER', 8_000],
+  ] as const)(
+    'has a replica take over (%s)',
+    async (how, slot) => {
+      const before = await cluster.primaryOf(slot)
+      const after = await cluster.failover(slot, how)
+      expect(after).not.toBe(before)
+      expect(await cluster.primaryOf(slot)).toBe(after)
+      await cluster.inStep(slot)
+      expect(await cluster.replicasOf(slot)).toEqual([before])
+    },
+    LONG,
+  )
+
+  it(
+    'loses what no replica heard of, when a primary dies; and takes it in again',
+    async () => {
+      const before = await cluster.primaryOf(SLOT)
+      await cluster.loseLatest(SLOT, () => before.send('SET', '{a}lost', 1))
+      const after = await cluster.primaryOf(SLOT)
+      expect(await after.send('MGET', '{a}1', '{a}lost')).toEqual(['1', null])
+      await before.start()
+      await cluster.inStep(SLOT)
+      expect(await cluster.replicasOf(SLOT)).toEqual([before])
+    },
+    LONG,
+  )
+})
+
+describe('a cluster, each node behind a proxy', () => {
+  it(
+    'is known by the addresses of the proxies',
+    async () => {
+      await using cluster = await startCluster({ proxied: true })
+      const rows = (await cluster.nodes[0]?.send('CLUSTER', 'SLOTS')) as unknown[][]
+      const ports = rows.flatMap((row) => row.slice(2).map((node) => (node as unknown[])[1]))
+      expect(ports.sort()).toEqual(cluster.nodes.map((node) => cluster.portOf(node)).sort())
+      const primary = await cluster.primaryOf(SLOT)
+      const [wrong] = cluster.nodes.filter((node) => node !== primary)
+      await expect(wrong?.send('GET', 'a')).rejects.toThrow(`127.0.0.1:${String(cluster.portOf(primary))}`)
+      const migration = await cluster.migrate(SLOT)
+      await migration.end()
+      expect(await cluster.primaryOf(SLOT)).toBe(migration.to)
+    },
+    LONG,
+  )
+})
+
+describe('a cluster of another size', () => {
+  it.each([1, 6])(
+    'has %i primaries with equal parts of the slots',
+    async (primaries) => {
+      await using cluster = await startCluster({ primaries, replicas: 0 })
+      const ranges = await cluster.ranges()
+      expect(new Set(ranges.map(({ primary }) => primary)).size).toBe(primaries)
+      for (const { from, to } of ranges)
+        expect(Math.abs(to + 1 - from - 16_384 / primaries)).toBeLessThanOrEqual(1)
+    },
+    LONG,
+  )
+})

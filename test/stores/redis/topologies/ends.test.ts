@@ -1,0 +1,33 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import { expect, it } from 'vitest'
+import { ensureRedisServer } from '../../../../tools/servers/redis-server.mjs'
+import { eventually } from '../../../support/eventually.js'
+
+const PROGRAM = fileURLToPath(new URL('ends.program.ts', import.meta.url))
+
+function isAlive(pid: number): boolean {
+  try {
+    return process.kill(pid, 0)
+  } catch {
+    return false
+  }
+}
+
+it.each(['SIGKILL', 'SIGTERM'] as const)(
+  'every server ends with the process that started it (%s), also one that is paused',
+  async (signal) => {
+    await ensureRedisServer()
+    const child = spawn(process.execPath, ['--import', 'tsx', PROGRAM], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+    })
+    const [line] = (await once(createInterface(child.stdout), 'line')) as [string]
+    const pids = JSON.parse(line) as number[]
+    expect(pids).toHaveLength(6)
+    expect(pids.every(isAlive)).toBe(true)
+    child.kill(signal)
+    await eventually(() => !pids.some(isAlive), 'the end of every server')
+  },
+)

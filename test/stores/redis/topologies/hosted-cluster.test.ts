@@ -1,0 +1,52 @@
+/** A hosted cluster whose front leaves `PUBSUB SHARDNUMSUB` without an answer unless a channel is named. */
+import { Cluster } from 'ioredis'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
+import { CLIENTS, type OpenClient } from '../../../contract/clients.js'
+import { startCluster, type TestCluster } from '../../../support/cluster.js'
+import type { Request } from '../../../support/proxy.js'
+
+let cluster: TestCluster
+beforeAll(async () => {
+  cluster = await startCluster({ proxied: true, primaries: 1, replicas: 0, calm: true })
+  for (const node of cluster.nodes) cluster.proxyOf(node).holdRequests(isUnanswered)
+}, 60_000)
+afterAll(() => cluster[Symbol.asyncDispose]())
+
+function isUnanswered({ words }: Request): boolean {
+  return words.join(' ').toUpperCase() === 'PUBSUB SHARDNUMSUB'
+}
+
+const LIBRARIES = ['ioredis 6', 'node-redis 6', 'valkey-glide 2'] as const
+
+function open(library: (typeof LIBRARIES)[number]): Promise<OpenClient> {
+  if (library !== 'ioredis 6') return CLIENTS[library].open({ kind: 'cluster', port: cluster.port })
+  // Opened by itself it tries again when the cluster has not told its slots in time.
+  const raw = new Cluster([{ host: '127.0.0.1', port: cluster.port }])
+  raw.on('error', () => undefined)
+  const destroy = (): void => {
+    raw.disconnect()
+  }
+  return Promise.resolve({ raw, destroy })
+}
+
+test.each(LIBRARIES)(
+  'over %s locks are had, and neither they nor the doctor ask without a channel',
+  async (library) => {
+    const client = await open(library)
+    const holdfast = new Holdfast(client.raw)
+    try {
+      const lease = await holdfast.lock(library).acquire()
+      expect(await lease.release()).toBe('released')
+      await holdfast.doctor()
+      const [node] = cluster.nodes
+      const asked = node === undefined ? [] : cluster.proxyOf(node).requests
+      expect(asked.filter(isUnanswered)).toEqual([])
+      expect(asked.some(({ words }) => words[1]?.toUpperCase() === 'SHARDNUMSUB')).toBe(true)
+    } finally {
+      await holdfast.close({ drain: 0 })
+      client.destroy()
+    }
+  },
+  60_000,
+)

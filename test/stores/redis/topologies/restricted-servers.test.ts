@@ -1,0 +1,96 @@
+/** Servers that lack a command, or enforce hash slots behind a single address. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { openScene, type Scene } from '../../../faults/scene.js'
+import { Crowd } from '../../../faults/support/clients.js'
+import { startCluster } from '../../../support/cluster.js'
+import { eventually } from '../../../support/eventually.js'
+
+const LIBRARIES = ['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const
+
+let lacking: Scene
+let slots: Scene
+beforeAll(async () => {
+  lacking = await openScene(['TIME', 'INCR'].flatMap((command) => ['--rename-command', command, '']))
+  slots = await openScene(['--cluster-enabled', 'yes'])
+  await slots.command('CLUSTER', 'ADDSLOTSRANGE', 0, 16_383)
+  await eventually(
+    async () => String(await slots.command('CLUSTER', 'INFO')).includes('state:ok'),
+    'slots are served',
+  )
+})
+afterAll(async () => {
+  await lacking[Symbol.asyncDispose]()
+  await slots[Symbol.asyncDispose]()
+})
+
+describe.each(LIBRARIES)('over %s', (library) => {
+  test('the error names the command that a script lacks', async () => {
+    await using crowd = new Crowd()
+    const holdfast = await crowd.join(library, { kind: 'server', port: lacking.port })
+    await expect(holdfast.permitSemaphore(library, { permits: 1 }).acquire()).rejects.toThrow(/needs TIME\b/)
+    await expect(holdfast.fencedLock(`fenced ${library}`).acquire()).rejects.toThrow(/needs INCR\b/)
+  })
+
+  test.each(['a}b', 'a{b', '{}x'])('the error explains the braces in %s', async (name) => {
+    await using crowd = new Crowd()
+    const holdfast = await crowd.join(library, { kind: 'server', port: slots.port })
+    const objects = [holdfast.lock(name), holdfast.mutex(name), holdfast.semaphore(name, { permits: 1 })]
+    for (const object of objects)
+      await expect(object.acquire()).rejects.toThrow(
+        `enforces hash slots, so the name '${name}' cannot be used`,
+      )
+  })
+
+  test('a multiLock across slots works as the first call, and is listed', async () => {
+    await using crowd = new Crowd()
+    const holdfast = await crowd.join(library, { kind: 'server', port: slots.port })
+    await holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]).using(async () => {
+      const names: string[] = []
+      for await (const { name } of holdfast.locks()) names.push(name)
+      expect(names.sort()).toEqual(['a', 'b'])
+    })
+  })
+})
+
+test('without TIME, a fair lock drops a dead waiter', async () => {
+  await lacking.command('RPUSH', 'redisson_lock_queue:{fair}', 'dead:1')
+  await lacking.command('ZADD', 'redisson_lock_timeout:{fair}', Date.now() - 1_000, 'dead:1')
+  expect(
+    await lacking
+      .holdfast()
+      .fairLock('fair')
+      .using(() => 'done'),
+  ).toBe('done')
+})
+
+test('listing through a plain client on one node of a cluster is refused', async () => {
+  await using cluster = await startCluster({ primaries: 2, replicas: 0, calm: true })
+  await using crowd = new Crowd()
+  const holdfast = await crowd.join('ioredis 6', { kind: 'server', port: cluster.port })
+  await expect(holdfast.locks().next()).rejects.toThrow(/one node of a cluster.*Use a cluster client/)
+})
+
+test("subscriber: 'off' polls without a diagnosis", async () => {
+  const diagnoses = lacking.hear('holdfast:diagnosis')
+  const held = await lacking.holdfast().lock('polled').acquire()
+  const waiter = lacking.holdfast({ subscriber: 'off' }).lock('polled')
+  expect(await waiter.tryAcquire({ waitTime: 300, pollInterval: 20 })).toBeNull()
+  await held.release()
+  expect(diagnoses.map(({ kind }) => kind)).not.toContain('subscribe-failed')
+})
+
+test.each([
+  ['maxmemory', 'OOM'],
+  ['min-replicas-to-write', 'NOREPLICAS'],
+])('without INFO, the doctor reports that %s blocks writes', async (setting, code) => {
+  await using scene = await openScene()
+  await scene.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', '-@dangerous')
+  const holdfast = scene.holdfast({}, scene.ioredis({ username: 'app', password: 'secret' }))
+  const failedTrials = async () =>
+    (await holdfast.doctor()).findings.filter(({ code }) => code === 'trial-failed')
+  expect(await failedTrials()).toEqual([])
+  await scene.command('CONFIG', 'SET', setting, 1)
+  expect(await failedTrials()).toMatchObject([
+    { severity: 'error', what: expect.stringContaining(code) as string },
+  ])
+})

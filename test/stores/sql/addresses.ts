@@ -1,0 +1,40 @@
+/** Opens addresses of databases with one driver, as today's version or the release c80bc81 does. */
+import { join } from 'node:path'
+import { expect } from 'vitest'
+import { openSql } from '../../../src/stores/sql/clients/connect.js'
+import { ensureRelease } from '../../../tools/test/release.mjs'
+import { only } from '../../support/addresses.js'
+
+const LIMIT_MS = 20_000
+
+export async function releasedOpenSql(): Promise<typeof openSql> {
+  const path = join(ensureRelease('c80bc81'), 'src/stores/sql/clients/connect.ts')
+  return ((await import(path)) as { openSql: typeof openSql }).openSql
+}
+
+/** The first row of a query over a connection to the address, joined by spaces. */
+export async function rowAt(url: string, { library, sql, open = openSql }: Question): Promise<string> {
+  const driver = await open(url, LIMIT_MS, only(library))
+  const connection = await driver.connect()
+  try {
+    return ((await connection.run(sql, [])).rows[0] ?? []).map(String).join(' ')
+  } finally {
+    await connection.end()
+  }
+}
+
+interface Question {
+  readonly library: string
+  readonly sql: string
+  readonly open?: typeof openSql
+}
+
+/** Expects a refusal. Refusals are retried until the time limit, so that starts short and grows on a busy machine. */
+export async function expectRefusal(url: string, library: string, reason: RegExp): Promise<void> {
+  let outcome = ''
+  for (const limitMs of [200, 2_000, 10_000]) {
+    outcome = await openSql(url, limitMs, only(library)).then(() => 'connected', String)
+    if (outcome === 'connected' || reason.test(outcome)) break
+  }
+  expect(outcome, url).toMatch(reason)
+}

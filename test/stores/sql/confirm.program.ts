@@ -1,0 +1,36 @@
+/** Takes ten from an account under a lock, and stops twice on the way for as long as its parent wants. */
+import { once } from 'node:events'
+import pg from 'pg'
+import { Holdfast, LeaseLostError } from '../../../src/index.js'
+
+const [url = ''] = process.argv.slice(2)
+const say = (word: string): Promise<unknown> => {
+  process.stdout.write(`${word}\n`)
+  return once(process.stdin, 'data')
+}
+
+const holdfast = await Holdfast.connect(url, { lockWatchdogTimeout: 1_000 })
+const client = new pg.Client({ connectionString: url })
+await client.connect()
+const transfer = holdfast.lock('ledger').using(async (lease) => {
+  const { rows: before } = await client.query<{ sum: number }>('SELECT sum FROM account')
+  await say('read')
+  try {
+    await client.query('BEGIN')
+    await client.query('UPDATE account SET sum = $1', [(before[0]?.sum ?? 0) - 10])
+    await lease.confirm((text) => client.query(text))
+    await say('confirmed')
+    await client.query('COMMIT')
+  } catch (error) {
+    if (!(error instanceof LeaseLostError)) throw error
+    await client.query('ROLLBACK')
+  }
+})
+const outcome = await transfer.then(
+  () => 'done',
+  (error: unknown) => (error instanceof LeaseLostError ? error.reason : String(error)),
+)
+process.stdout.write(`${outcome}\n`)
+process.stdin.destroy()
+await client.end()
+await holdfast.close()

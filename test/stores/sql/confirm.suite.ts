@@ -1,0 +1,252 @@
+/** S31: data in the same database are safe from a holder that was overtaken. */
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
+import type { Pool } from 'mysql2'
+import type pg from 'pg'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { Holdfast, SqlGuard, type HoldfastOptions } from '../../../src/index.js'
+import { POOLS, type OpenPool } from '../../contract/over-database.js'
+import { Watched } from '../../contract/together.js'
+import { layCable } from '../../support/databases/cable.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { MYSQL_SHAPES, POSTGRES_SHAPES, type ConnectShaped } from './client-shapes.js'
+import { collectWarnings } from './warnings.js'
+
+/** A connection of the user's, on which transactions run. */
+export interface UsersConnection {
+  run(text: string): Promise<unknown>
+  end(): Promise<unknown>
+}
+
+interface Terms {
+  readonly pool: keyof typeof POOLS
+  readonly connect: (url: string) => Promise<UsersConnection>
+}
+
+export function confirmSuite(start: () => Promise<DatabaseServer>, { pool, connect }: Terms): void {
+  describe('lease.confirm', () => {
+    let server: DatabaseServer
+    let user: UsersConnection
+    const opened: { readonly holdfast: Holdfast; readonly end: () => unknown }[] = []
+    const open: OpenPool = POOLS[pool]
+    const shapes = pool === 'pg' ? POSTGRES_SHAPES : MYSQL_SHAPES
+    const guard = new SqlGuard({ dialect: pool === 'pg' ? 'postgres' : 'mysql' })
+    const inTransaction = (text: string) => user.run(text) as Promise<unknown[]>
+    const begin = async (): Promise<void> => {
+      await user.run('BEGIN')
+      onTestFinished(async () => {
+        await user.run('ROLLBACK')
+      })
+    }
+    const holdfastOf = (url = server.url, options?: HoldfastOptions): Holdfast => {
+      const { pool: settings, end } = open(url)
+      const holdfast = new Holdfast(settings, options)
+      opened.push({ holdfast, end })
+      return holdfast
+    }
+    beforeAll(async () => {
+      server = await start()
+      user = await connect(server.url)
+      await user.run(guard.schema)
+    })
+    afterAll(async () => {
+      await user.end()
+      for (const { holdfast, end } of opened) {
+        await holdfast.close({ drain: 0 })
+        await end()
+      }
+      await server.stop()
+    })
+
+    test('keeps the lock closed until the transaction ends, also when the lease has run out', async () => {
+      const lease = await holdfastOf().lock('a').acquire({ leaseTime: 600 })
+      await user.run('BEGIN')
+      await lease.confirm(inTransaction)
+      const next = new Watched(holdfastOf().lock('a').acquire())
+      await sleep(1_200)
+      expect(lease.held).toBe(false)
+      expect(next.state).toBe('pending')
+      await user.run('COMMIT')
+      expect((await next.promise).held).toBe(true)
+    })
+
+    test.each(['lock', 'fencedLock', 'fairLock', 'mutex'] as const)(
+      'leaves a %s busy for whoever tries it while the transaction is open',
+      async (type) => {
+        const lease = await holdfastOf()[type](type).acquire()
+        await user.run('BEGIN')
+        await lease.confirm(inTransaction)
+        const trying = holdfastOf()[type](type).tryAcquire()
+        expect(await trying.finally(() => user.run('COMMIT'))).toBeNull()
+        expect(await lease.release()).toBe('released')
+      },
+    )
+
+    test('understands libraries that parse every text which looks like JSON', async () => {
+      const lease = await holdfastOf().lock('parsed').acquire()
+      await user.run('BEGIN')
+      const parsing = async (text: string): Promise<unknown[]> => parsed(await user.run(text)) as unknown[]
+      await lease.confirm(parsing)
+      await user.run('COMMIT')
+      expect(await lease.release()).toBe('released')
+    })
+
+    test('keeps callers of the same process out, too: the lock is not handed on inside of it', async () => {
+      const lock = holdfastOf().lock('b')
+      // Only in the first milliseconds after the grant it would be: a busy machine needs several tries.
+      for (let tries = 1; tries <= 8; tries++) {
+        await user.run('BEGIN')
+        const first = lock.acquire()
+        const next = new Watched(lock.acquire())
+        const lease = await first
+        await lease.confirm(inTransaction)
+        const released = lease.release()
+        await sleep(50)
+        expect(next.state).toBe('pending')
+        await user.run('COMMIT')
+        expect(await released).toBe('released')
+        await (await next.promise).release()
+      }
+    })
+
+    test('lets `using` return inside the transaction, and frees the lock after COMMIT', async () => {
+      const holdfast = holdfastOf(server.url, { commandTimeout: 1_000 })
+      const other = holdfastOf().lock('inside')
+      await begin()
+      await holdfast.lock('inside').using({ leaseTime: 3_600_000 }, (lease) => lease.confirm(inTransaction))
+      expect(await other.isLocked()).toBe(true)
+      await user.run('COMMIT')
+      expect((await other.acquire()).held).toBe(true)
+    })
+
+    test('refuses a holder that was overtaken and does not know it yet', async () => {
+      const lease = await holdfastOf().lock('c').acquire()
+      const other = holdfastOf().lock('c')
+      await other.forceRelease()
+      await other.acquire()
+      expect(lease.held).toBe(true)
+      await user.run('BEGIN')
+      const confirming = lease.confirm(inTransaction)
+      await expect(confirming).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST', reason: 'stolen' })
+      await user.run('ROLLBACK')
+      expect(lease.held).toBe(false)
+    })
+
+    test('refuses to prove anything outside of a transaction', async () => {
+      const lease = await holdfastOf().lock('d').acquire()
+      const confirming = lease.confirm(inTransaction)
+      await expect(confirming).rejects.toThrow(/here no transaction is open/)
+      await lease.release()
+    })
+
+    test('refuses every call through a busy pool, without waiting for a confirmed row', async () => {
+      const lease = await holdfastOf().readWriteLock('pooled').read.acquire()
+      const users = open(server.url)
+      onTestFinished(async () => {
+        await users.end()
+      })
+      const shared = users.pool as pg.Pool | Pool
+      const query = (text: string) =>
+        'promise' in shared ? shared.promise().query(text) : shared.query(text)
+      await begin()
+      await lease.confirm(inTransaction)
+      for (const callers of [1, 30]) {
+        const calls = Array.from({ length: callers }, () => lease.confirm(query).catch(String))
+        for (const outcome of await Promise.all(calls)) expect(outcome).toMatch(/no transaction is open/)
+      }
+    })
+
+    test('confirms several leases concurrently in one transaction, and so does SqlGuard', async () => {
+      const holdfast = holdfastOf()
+      const leases = await Promise.all(['x', 'y', 'z'].map((name) => holdfast.lock(name).acquire()))
+      const { query, end } = await (Object.values(shapes)[0] as ConnectShaped)(server.url)
+      onTestFinished(async () => {
+        await end()
+      })
+      await query('BEGIN', [])
+      await Promise.all(leases.map((lease) => lease.confirm(query)))
+      await Promise.all(leases.map(({ lock }) => guard.check(query, lock, 1)))
+    })
+
+    test.each(Object.entries(shapes))('works over %s, and so does SqlGuard', async (name, connectShaped) => {
+      const { query, end } = await connectShaped(server.url)
+      onTestFinished(async () => {
+        await end()
+      })
+      const holdfast = holdfastOf()
+      const permit = await holdfast.permitSemaphore(name, { permits: 2 }).acquire()
+      const lost = await holdfast.lock(`${name} lost`).acquire()
+      await holdfastOf().lock(lost.lock).forceRelease()
+      await expect(permit.confirm(query)).rejects.toThrow(/no transaction is open/)
+      await expect(guard.check(query, name, 5)).rejects.toThrow(/no transaction is open/)
+      await query('BEGIN', [])
+      await permit.confirm(query)
+      await expect(lost.confirm(query)).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+      await guard.check(query, name, 5)
+      await expect(guard.check(query, name, 4)).rejects.toMatchObject({ floor: 5 })
+      await query('COMMIT', [])
+    })
+
+    test("refuses a lease that has expired by the database's clock, whatever the row shape", async () => {
+      const lease = await holdfastOf().lock('expired').acquire()
+      await user.run("UPDATE holdfast_locks SET until_ms = 1 WHERE name = 'expired'")
+      const { query, end } = await (Object.values(shapes)[1] as ConnectShaped)(server.url)
+      onTestFinished(async () => {
+        await end()
+      })
+      await query('BEGIN', [])
+      await expect(lease.confirm(query)).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+    })
+
+    test('keeps the lease if the query function drops the rows', async () => {
+      const lease = await holdfastOf().lock('e').acquire()
+      const elsewhere = () => Promise.resolve([])
+      await expect(lease.confirm(elsewhere)).rejects.toThrow(/on the database that has the locks/)
+      expect(lease.held).toBe(true)
+      expect(await lease.release()).toBe('released')
+    })
+
+    test("needs none of Holdfast's connections, whether the lease is held or lost", async () => {
+      using cable = await layCable(server.port)
+      const url = server.url.replace(String(server.port), String(cable.port))
+      const holdfast = holdfastOf(url)
+      const [held, lost] = [await holdfast.lock('f').acquire(), await holdfast.lock('g').acquire()]
+      await user.run("DELETE FROM holdfast_locks WHERE name = 'g'")
+      const stop = cable.holdRequest(/./)
+      await begin()
+      await held.confirm(inTransaction)
+      await expect(lost.confirm(inTransaction)).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+      await user.run('ROLLBACK')
+      stop.open()
+      expect(await held.release()).toBe('released')
+    })
+
+    test.each(['confirm', 'extend'] as const)(
+      'emits no warning for a loss that %s throws',
+      async (method) => {
+        const warnings = collectWarnings('HOLDFAST_LEASE_LOST')
+        const holdfast = holdfastOf()
+        const names = ['single', 'member'].map((name) => `${method} ${name}`)
+        const [single = '', member = ''] = names
+        const leases = [
+          await holdfast.lock(single).acquire(),
+          await holdfast.multiLock([holdfast.lock(member), holdfast.lock(`${method} other`)]).acquire(),
+        ]
+        for (const name of names) await holdfastOf().lock(name).forceRelease()
+        await begin()
+        for (const lease of leases) {
+          const call = method === 'confirm' ? lease.confirm(inTransaction) : lease.extend(60_000)
+          await expect(call).rejects.toMatchObject({ code: 'HOLDFAST_LEASE_LOST' })
+        }
+        await setImmediate()
+        expect(warnings.filter((warning) => warning.includes(method))).toEqual([])
+      },
+    )
+  })
+}
+
+function parsed(value: unknown): unknown {
+  if (typeof value === 'string') return value.startsWith('{') ? (JSON.parse(value) as unknown) : value
+  if (typeof value !== 'object' || value === null) return value
+  if (Array.isArray(value)) return value.map(parsed)
+  return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, parsed(one)]))
+}

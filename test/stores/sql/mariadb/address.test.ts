@@ -1,0 +1,90 @@
+/** Addresses of MariaDB and MySQL with both drivers, on a server with TLS and on one without. */
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
+import { expectRefusal, releasedOpenSql, rowAt } from '../addresses.js'
+import { ASKS_FOR_TLS, makeCertificateFiles, type CertificateFiles } from '../../../support/addresses.js'
+import { startMariadb } from '../../../support/databases/mysql.js'
+import type { DatabaseServer } from '../../../support/databases/server.js'
+import { freePort } from '../../../support/ports.js'
+
+const PLACE = 'SELECT database(), @@port'
+const VERSION = "SHOW STATUS LIKE 'Ssl_version'"
+
+let files: CertificateFiles
+let plain: DatabaseServer
+let secure: DatabaseServer
+
+beforeAll(async () => {
+  files = await makeCertificateFiles()
+  const settings = { ssl_cert: files.cert, ssl_key: files.key, ssl_ca: files.ca }
+  ;[plain, secure] = await Promise.all([
+    startMariadb({ fast: true, settings: { ssl: 0 } }),
+    startMariadb({ fast: true, settings }),
+  ])
+})
+afterAll(async () => {
+  await Promise.all([plain.stop(), secure.stop()])
+  files[Symbol.dispose]()
+})
+
+describe.each(['mysql2', 'mariadb'])('with %s', (library) => {
+  it('reaches the same server and database as c80bc81', async () => {
+    const open = await releasedOpenSql()
+    const socket = join(secure.dir, 'socket')
+    const queries = [
+      ...['database=mysql', `port=${secure.port}`, 'host=127.0.0.2', 'user=other&password=wrong'],
+      ...[
+        `socket=${socket}`,
+        `socketPath=${socket}`,
+        'ssl=false',
+        'connection_limit=5&pool=5&reconnect=true',
+      ],
+    ]
+    for (const url of queries.map((query) => `${plain.url}?${query}`))
+      expect(await rowAt(url, { library, sql: PLACE }), url).toBe(
+        await rowAt(url, { library, sql: PLACE, open }),
+      )
+  })
+
+  it('accepts a JDBC address from an env file', async () => {
+    const url = `"jdbc:mysql://127.0.0.1:${plain.port}/test?user=holdfast&password=secret&useSSL=false&serverTimezone=UTC"\r`
+    expect(await rowAt(url, { library, sql: PLACE })).toBe(`test ${plain.port}`)
+  })
+
+  it('uses TLS for every spelling, and refuses a server without it', async () => {
+    for (const query of ASKS_FOR_TLS)
+      expect(
+        await rowAt(`${secure.url}?${query}&ssl-ca=${files.ca}`, { library, sql: VERSION }),
+        query,
+      ).toMatch(/TLS/)
+    const refusals = ASKS_FOR_TLS.map((query) =>
+      expectRefusal(`${plain.url}?${query}`, library, /secure connection|ssl not enabled/),
+    )
+    await Promise.all(refusals)
+  })
+
+  it('refuses a certificate of another CA, unless told not to check', async () => {
+    using other = await makeCertificateFiles()
+    const url = `${secure.url}?sslrootcert=${other.ca}`
+    await expectRefusal(url, library, /certificate/)
+    expect(await rowAt(`${url}&sslmode=no-verify`, { library, sql: VERSION })).toMatch(/TLS/)
+  })
+
+  it('checks the host name with VERIFY_IDENTITY, but not with VERIFY_CA', async () => {
+    // Another spelling of 127.0.0.1, which the certificate does not list.
+    const url = `${secure.url.replace('127.0.0.1', '127.1')}?ssl-ca=${files.ca}`
+    expect(await rowAt(`${url}&ssl-mode=VERIFY_CA`, { library, sql: VERSION })).toMatch(/TLS/)
+    await expectRefusal(`${url}&ssl-mode=VERIFY_IDENTITY`, library, /does not match certificate/)
+  })
+
+  it('refuses an unusable client certificate before it connects', async () => {
+    await expectRefusal(`${secure.url}?ssl={"cert":"none"}`, library, /^TypeError: The TLS settings/)
+  })
+})
+
+it('names an ignored parameter when it cannot connect', async () => {
+  const url = `mysql://127.0.0.1:${await freePort()}/test?socket=${join(plain.dir, 'socket')}`
+  const connecting = Holdfast.connect(url, { commandTimeout: 100, unavailableAfter: 100 })
+  await expect(connecting).rejects.toThrow(/Cannot connect to mysql:.*The parameter socket is ignored/)
+})

@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
+import { connectionsOn } from '../connections.suite.js'
+import { MYSQL } from '../mysql-connections.js'
+import { MARIADB_DEFAULTS, mysqlSessionTests } from '../mysql-sessions.js'
+import { startMariadb } from '../../../support/databases/mysql.js'
+
+const server = connectionsOn({ ...MYSQL, start: (settings) => startMariadb({ settings }) })
+mysqlSessionTests(server, MARIADB_DEFAULTS)
+
+test('locks work on a server that forbids setting the timestamp', async () => {
+  await using strict = await startMariadb({ fast: true, settings: { secure_timestamp: 'YES' } })
+  await using holdfast = await Holdfast.connect(strict.url)
+  expect(await holdfast.lock('work').using(() => 'done')).toBe('done')
+})

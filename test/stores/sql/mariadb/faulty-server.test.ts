@@ -1,0 +1,4 @@
+import { MARIADB } from '../../../faults/databases/scene.js'
+import { serverFaults } from '../../../faults/databases/server.suite.js'
+
+serverFaults(MARIADB)

@@ -1,0 +1,4 @@
+import { rowFaults } from '../../../faults/databases/rows.suite.js'
+import { MARIADB } from '../../../faults/databases/scene.js'
+
+rowFaults(MARIADB)

@@ -1,0 +1,4 @@
+import { standbySuite } from '../../../contract/standby.suite.js'
+import { startMariadb } from '../../../support/databases/mysql.js'
+
+standbySuite(() => startMariadb({ fast: true }))

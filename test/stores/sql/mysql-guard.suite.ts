@@ -1,0 +1,138 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { createConnection, type Connection, type RowDataPacket } from 'mysql2/promise'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { SqlGuard, type SqlQuery } from '../../../src/index.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { eventually } from '../../support/eventually.js'
+
+const guard = new SqlGuard({ dialect: 'mysql' })
+const resource = 'account:42'
+const LEVELS = ['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE']
+
+const over =
+  (connection: Connection): SqlQuery =>
+  (text, values) =>
+    connection.query(text, values)
+
+async function numberFrom(connection: Connection, text: string): Promise<number> {
+  const [rows] = await connection.query<RowDataPacket[]>(text)
+  return Number(Object.values(rows[0] ?? {})[0] ?? NaN)
+}
+
+const balance = (connection: Connection) =>
+  numberFrom(connection, 'SELECT balance FROM accounts WHERE id = 42')
+
+/** Declares what `SqlGuard` does on MySQL and MariaDB. */
+export function mysqlGuardSuite(start: () => Promise<DatabaseServer>): void {
+  let server: DatabaseServer
+  /** Two programs: the one whose time is over, and the next. */
+  let a: Connection
+  let b: Connection
+
+  beforeAll(async () => {
+    server = await start()
+    const connection = await createConnection(server.url)
+    // It may be run at every start.
+    for (const text of [guard.schema, guard.schema]) await connection.query(text)
+    await connection.query('CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL)')
+    await connection.end()
+  })
+  afterAll(() => server.stop())
+
+  beforeEach(async () => {
+    a = await createConnection(server.url)
+    b = await createConnection(server.url)
+    for (const table of ['holdfast_fence', 'accounts']) await a.query(`TRUNCATE ${table}`)
+    await a.query('INSERT INTO accounts VALUES (42, 100)')
+  })
+  afterEach(async () => {
+    await Promise.all([a.end(), b.end()])
+  })
+
+  const stale = (token: number, floor: number) => ({ code: 'HOLDFAST_STALE_TOKEN', resource, token, floor })
+
+  async function reads(connection: Connection, token: number): Promise<number> {
+    await guard.seal(over(connection), resource, token)
+    return balance(connection)
+  }
+
+  async function writes(connection: Connection, token: number, value: number): Promise<void> {
+    await connection.beginTransaction()
+    try {
+      await guard.check(over(connection), resource, token)
+      await connection.query('UPDATE accounts SET balance = ? WHERE id = 42', [value])
+      await connection.commit()
+    } catch (error) {
+      await connection.rollback()
+      throw error
+    }
+  }
+
+  /** Until somebody waits for somebody's row. */
+  async function untilWaiting(): Promise<void> {
+    const look = await createConnection(server.url)
+    const waiting = "SELECT count(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'"
+    await eventually(async () => {
+      // Whoever looks within 0.1 s of the last look sees what that one saw.
+      await sleep(150)
+      return (await numberFrom(look, waiting)) > 0
+    }, 'somebody waits for a row')
+    await look.end()
+  }
+
+  test('a holder reads and writes, until the next one has read', async () => {
+    expect(await reads(a, 1)).toBe(100)
+    await writes(a, 1, 90)
+    expect(await reads(b, 2)).toBe(90)
+    await expect(writes(a, 1, 0)).rejects.toMatchObject(stale(1, 2))
+    await expect(reads(a, 1)).rejects.toMatchObject(stale(1, 2))
+    await writes(b, 2, 150)
+    expect(await balance(a)).toBe(150)
+  })
+
+  test('a check that is in no transaction is refused, as one that goes to the pool', async () => {
+    await reads(a, 1)
+    await expect(guard.check(over(b), resource, 1)).rejects.toThrow('after its BEGIN')
+    expect(await reads(b, 2)).toBe(100)
+  })
+
+  test('names are compared byte by byte', async () => {
+    await guard.seal(over(a), 'Straße', 5)
+    await guard.seal(over(a), 'strasse', 1)
+    await guard.seal(over(a), 'STRASSE ', 1)
+    await expect(guard.seal(over(a), 'Straße', 4)).rejects.toMatchObject({ floor: 5 })
+  })
+
+  describe.each(LEVELS)('at %s', (level) => {
+    beforeEach(async () => {
+      for (const connection of [a, b])
+        await connection.query(`SET SESSION TRANSACTION ISOLATION LEVEL ${level}`)
+    })
+
+    test('a new holder waits for a writer that has checked, and sees what it wrote', async () => {
+      await reads(a, 1)
+      await a.beginTransaction()
+      await guard.check(over(a), resource, 1)
+      await b.beginTransaction()
+      const reading = reads(b, 2)
+      await untilWaiting()
+      await a.query('UPDATE accounts SET balance = 1 WHERE id = 42')
+      await a.commit()
+      expect(await reading).toBe(1)
+      await b.commit()
+      await expect(writes(a, 1, 2)).rejects.toMatchObject(stale(1, 2))
+    })
+
+    test('a writer whose check waits for a seal is refused when that has committed', async () => {
+      await reads(a, 1)
+      await b.beginTransaction()
+      expect(await reads(b, 2)).toBe(100)
+      const late = writes(a, 1, 0)
+      late.catch(() => undefined)
+      await untilWaiting()
+      await b.commit()
+      await expect(late).rejects.toMatchObject(stale(1, 2))
+      expect(await balance(b)).toBe(100)
+    })
+  })
+}

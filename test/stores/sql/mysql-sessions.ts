@@ -1,0 +1,54 @@
+/** The session variables of MySQL and MariaDB. `init_connect` sets them, so that it is covered too. */
+import { createConnection, type Connection } from 'mysql2/promise'
+import { afterAll, beforeAll, describe } from 'vitest'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { allowed } from './mysql-connections.js'
+import { sessionTests, type HostileDefault } from './sessions.suite.js'
+
+const COMMON: readonly HostileDefault[] = [
+  ['SET autocommit = 0, completion_type = 1', '@@completion_type', 'NO_CHAIN'],
+  ['SET completion_type = 2', '@@completion_type', 'NO_CHAIN'],
+  ['SET timestamp = 1000000000', '@@timestamp > 1000000000', '1'],
+  ['SET sql_select_limit = 0, sql_safe_updates = 1, max_join_size = 1', '@@sql_big_selects', '1'],
+  ['SET NAMES latin1, character_set_results = utf16', '@@character_set_client', 'utf8mb4'],
+  ["SET sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES', unique_checks = 0", '@@unique_checks', '1'],
+  ['SET wait_timeout = 1', '@@wait_timeout', '15'],
+]
+const READ_UNCOMMITTED = 'SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED'
+
+export const MYSQL_DEFAULTS: readonly HostileDefault[] = [
+  ...COMMON,
+  [READ_UNCOMMITTED, '@@transaction_isolation', 'REPEATABLE-READ'],
+  ['SET max_execution_time = 1', '@@max_execution_time', '21000'],
+]
+
+export const MARIADB_DEFAULTS: readonly HostileDefault[] = [
+  ...COMMON,
+  // MySQL has no variable that shows an open transaction.
+  ['START TRANSACTION', '@@in_transaction', '0'],
+  [READ_UNCOMMITTED, '@@tx_isolation', 'REPEATABLE-READ'],
+  ["SET sql_mode = 'ORACLE,EMPTY_STRING_IS_NULL'", "'' IS NULL", '0'],
+  ['SET max_statement_time = 0.5', '@@max_statement_time', '21'],
+  ['SET idle_write_transaction_timeout = 1', '@@idle_write_transaction_timeout', '0'],
+]
+
+/** Declares the tests. */
+export function mysqlSessionTests(server: () => DatabaseServer, defaults: readonly HostileDefault[]): void {
+  const usualUrl = () => allowed(server().url)
+  describe('session defaults', () => {
+    let admin: Connection
+    beforeAll(async () => {
+      admin = await createConnection(usualUrl())
+      // `init_connect` does not run for administrators.
+      await admin.query("CREATE USER plain IDENTIFIED BY 'secret'")
+      await admin.query('GRANT ALL ON test.* TO plain')
+    })
+    afterAll(() => admin.end())
+
+    const impose = async (assignment: string) => {
+      await admin.query('SET GLOBAL init_connect = ?', [assignment])
+      return usualUrl().replace('//holdfast:', '//plain:')
+    }
+    sessionTests({ libraries: ['mysql2', 'mariadb'], defaults, impose, usualUrl })
+  })
+}

@@ -1,0 +1,57 @@
+/** Which database gets the lock table on MySQL and MariaDB. */
+import { createPool } from 'mysql2'
+import { createConnection, createPool as createPromisePool } from 'mysql2/promise'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import { openSql } from '../../../src/stores/sql/clients/connect.js'
+import { PACKAGES } from '../../../src/stores/sql/clients/packages.js'
+import { PreparedBacking } from '../../../src/engine/backend.js'
+import { onDatabase } from '../../../src/stores/sql/backend.js'
+import { collectWarnings } from './warnings.js'
+
+export function mysqlTableSuite(url: () => string): void {
+  describe.each(['mysql2', 'mariadb'] as const)('with %s', (library) => {
+    test.each(['plain', 'Odd-`é "x"', "why? it's"])(
+      'confirms after USE, for the database %s',
+      async (title) => {
+        const database = `${title}_${library}`
+        const user = await createConnection(url())
+        onTestFinished(() => user.end())
+        await user.query(`CREATE DATABASE ${user.escapeId(database)}`)
+        const address = url().replace(/[^/]*$/, encodeURIComponent(database))
+        const driver = await openSql(address, 10_000, async (name) =>
+          name === library ? PACKAGES[name]() : undefined,
+        )
+        const holdfast = new Holdfast(new PreparedBacking((settings) => onDatabase(driver, settings, false)))
+        onTestFinished(() => holdfast.close({ drain: 0 }))
+        const lease = await holdfast.lock('job').acquire()
+        await user.query('BEGIN')
+        await lease.confirm((text) => user.query(text))
+        await user.query('ROLLBACK')
+        await using other = await Holdfast.connect(url(), { table: (await holdfast.lockTable())?.name })
+        expect(await other.lock('job').tryAcquire()).toBeNull()
+      },
+    )
+  })
+
+  test.each([
+    ['callback', 'connection', createPool],
+    ['promise', 'connection', createPromisePool],
+    ['promise', 'acquire', createPromisePool],
+  ] as const)(
+    "warns about a %s pool's %s hook unless the table has a database",
+    async (_kind, event, open) => {
+      const warnings = collectWarnings('HOLDFAST_POOL_HOOK')
+      const pool = open(url())
+      await using quiet = new Holdfast(pool)
+      await quiet.lock('hook').isLocked()
+      ;(pool as NodeJS.EventEmitter).on(event, () => undefined)
+      await using qualified = new Holdfast(pool, { table: (await quiet.lockTable())?.name })
+      await qualified.lock('hook').isLocked()
+      expect(warnings).toEqual([])
+      await using plain = new Holdfast(pool)
+      await plain.lock('hook').using(() => undefined)
+      expect(warnings).toEqual([expect.stringContaining(`on('${event}')`)])
+    },
+  )
+}

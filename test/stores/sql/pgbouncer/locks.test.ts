@@ -1,0 +1,55 @@
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
+import { hear } from '../../../faults/databases/hear.js'
+import { Room } from '../../../faults/databases/room.js'
+import { openScene, POSTGRES, type Scene } from '../../../faults/databases/scene.js'
+import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
+import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
+import type { DatabaseServer } from '../../../support/databases/server.js'
+
+let scene: Scene
+let pooler: DatabaseServer
+beforeAll(async () => {
+  scene = await openScene(POSTGRES)
+  pooler = await startPgbouncer({ server: scene.server })
+})
+afterAll(async () => {
+  await scene[Symbol.asyncDispose]()
+  await pooler.stop()
+})
+
+test('S6: behind a pooler that gives each transaction another connection, one is in at a time', async () => {
+  const room = new Room()
+  const callers = Array.from({ length: 6 }, async () => {
+    const lock = scene.holdfast({}, pooler.url).lock('S6')
+    for (let turn = 0; turn < 3; turn++) await lock.using({ pollInterval: 50 }, room.work)
+  })
+  await Promise.all(callers)
+  expect(room.turns).toBe(18)
+})
+
+test('S6: messages that a pooler swallows are not waited for', async () => {
+  const [wakeups, diagnoses] = [hear('holdfast:wakeup'), hear('holdfast:diagnosis')]
+  const lease = await scene.holdfast({}, pooler.url).lock('S6 messages').acquire()
+  const waiting = scene.holdfast({}, pooler.url).lock('S6 messages').acquire()
+  await expect
+    .poll(() => diagnoses.map(({ kind }) => kind), { timeout: 15_000 })
+    .toContain('subscribe-failed')
+  await lease.release()
+  await (await waiting).release()
+  expect(wakeups.at(-1)?.cause).toBe('poll')
+})
+
+test("S6: a search_path left on the pooler's connection does not move the table", async () => {
+  await using single = await startPgbouncer({ server: scene.server, settings: { default_pool_size: 1 } })
+  const leave = (statement: string) => POSTGRES_CLIENTS.pg(single.url, statement)
+  await scene.query('CREATE SCHEMA tenant')
+  await leave('CREATE TEMPORARY TABLE holdfast_locks (id int)')
+  await using pooled = await Holdfast.connect(single.url, { subscriber: 'off' })
+  const lease = await pooled.lock('leaked path').acquire()
+  expect(await scene.holdfast().lock('leaked path').tryAcquire()).toBeNull()
+  await leave('SET search_path = tenant')
+  expect(await pooled.lock('leaked path').isLocked()).toBe(true)
+  expect(await lease.release()).toBe('released')
+  expect(await scene.number("SELECT count(*) FROM pg_tables WHERE schemaname = 'tenant'")).toBe(0)
+})

@@ -1,0 +1,32 @@
+import pg from 'pg'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
+import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
+import { startPostgres } from '../../../support/databases/postgres.js'
+import { describeServer } from '../../../support/databases/server.suite.js'
+import type { DatabaseServer } from '../../../support/databases/server.js'
+
+let server: DatabaseServer
+
+beforeAll(async () => {
+  server = await startPostgres({ fast: true })
+})
+afterAll(() => server.stop())
+
+describeServer('a PgBouncer of the tests', () => startPgbouncer({ server }), POSTGRES_CLIENTS)
+
+test.each([
+  ['transaction', 1],
+  ['session', 2],
+] as const)('by %s, two clients at a time have %i connection(s) to the server', async (mode, connections) => {
+  await using pooler = await startPgbouncer({ server, mode })
+  const clients = [0, 1].map(() => new pg.Client({ connectionString: pooler.url }))
+  const seen = new Set<unknown>()
+  for (const client of clients) {
+    await client.connect()
+    const { rows } = await client.query<{ pid: number }>('SELECT pg_backend_pid() AS pid')
+    seen.add(rows[0]?.pid)
+  }
+  expect(seen.size).toBe(connections)
+  for (const client of clients) await client.end()
+})

@@ -1,0 +1,66 @@
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { LIBRARIES, POSTGRES_DEFAULTS, postgresSessionTests } from '../postgres-sessions.js'
+import { driverAt, holdfastOver } from '../sessions.suite.js'
+import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
+import { startPgbouncer } from '../../../support/databases/pgbouncer.js'
+import { startPostgres } from '../../../support/databases/postgres.js'
+import type { DatabaseServer } from '../../../support/databases/server.js'
+
+let server: DatabaseServer
+let pooler: DatabaseServer
+beforeAll(async () => {
+  server = await startPostgres({ settings: { fsync: 'off' } })
+  pooler = await startPgbouncer({ server, settings: { default_pool_size: 1 } })
+})
+afterAll(() => Promise.all([pooler.stop(), server.stop()]))
+
+postgresSessionTests({
+  adminUrl: () => server.url,
+  url: () => pooler.url,
+  defaults: POSTGRES_DEFAULTS,
+  reconnect: () => pooler.restart(),
+})
+
+test.each(LIBRARIES)(
+  "over %s, Holdfast's settings do not reach the pooler's other clients",
+  async (library) => {
+    await POSTGRES_CLIENTS.pg(server.url, 'ALTER ROLE holdfast SET synchronous_commit = off')
+    await pooler.restart()
+    const settings = () =>
+      POSTGRES_CLIENTS.pg(pooler.url, 'SELECT pg_backend_pid(), name, setting FROM pg_settings')
+    const before = await settings()
+    const holdfast = holdfastOver(await driverAt(pooler.url, library), 'shared')
+    await holdfast.multiLock([holdfast.lock('a'), holdfast.lock('b')]).using(async () => {
+      expect(await settings()).toEqual(before)
+    })
+  },
+)
+
+test.each(LIBRARIES)(
+  'over %s, grants and renewals stay durable after another client has changed the shared session',
+  async (library) => {
+    const admin = (statement: string) => POSTGRES_CLIENTS.pg(server.url, statement)
+    await admin('ALTER ROLE holdfast RESET ALL')
+    await pooler.restart()
+    const table = `leaked_${library}`
+    const holdfast = holdfastOver(await driverAt(pooler.url, library), table)
+    await holdfast.lock('first').using(() => undefined)
+    await admin(`CREATE TABLE ${table}_seen (settings text)`)
+    await admin(`CREATE FUNCTION ${table}_record() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+      INSERT INTO ${table}_seen
+        VALUES (current_setting('synchronous_commit') || ' ' || current_setting('client_min_messages'));
+      RETURN NULL; END $$`)
+    await admin(`CREATE TRIGGER record AFTER INSERT OR UPDATE ON ${table}
+      FOR EACH ROW WHEN (NEW.name LIKE 'durable%') EXECUTE FUNCTION ${table}_record()`)
+    await POSTGRES_CLIENTS.pg(pooler.url, 'SET synchronous_commit = off')
+    await POSTGRES_CLIENTS.pg(pooler.url, 'SET client_min_messages = error')
+
+    for (const lock of [holdfast.lock('durable'), holdfast.readWriteLock('durable reads').read]) {
+      const lease = await lock.acquire()
+      await lease.extend(600_000)
+    }
+    expect(await admin(`SELECT settings, count(*)::int FROM ${table}_seen GROUP BY settings`)).toEqual([
+      { settings: 'on warning', count: 4 },
+    ])
+  },
+)

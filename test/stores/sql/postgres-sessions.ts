@@ -1,0 +1,104 @@
+/** The session parameters of PostgreSQL, directly and behind a pooler. */
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { systemClock } from '../../../src/util/clock.js'
+import { Connections } from '../../../src/stores/sql/connections/connections.js'
+import { POSTGRES_CLIENTS } from '../../support/databases/clients.js'
+import { eventually } from '../../support/eventually.js'
+import { driverAt, sessionTests, type HostileDefault } from './sessions.suite.js'
+
+export const LIBRARIES = ['pg', 'postgres']
+
+function hostile(name: string, value: string, expected: string): HostileDefault {
+  return [`${name} = '${value}'`, `current_setting('${name}')`, expected]
+}
+
+export const POSTGRES_DEFAULTS: readonly HostileDefault[] = [
+  hostile('synchronous_commit', 'off', 'on'),
+  hostile('synchronous_commit', 'local', 'on'),
+  hostile('synchronous_commit', 'remote_apply', 'remote_apply'),
+  hostile('client_min_messages', 'error', 'warning'),
+  [
+    "default_transaction_isolation = 'serializable'",
+    "current_setting('transaction_isolation')",
+    'read committed',
+  ],
+  hostile('statement_timeout', '900ms', '21s'),
+  hostile('lock_timeout', '1ms', '0'),
+  hostile('array_nulls', 'off', 'on'),
+  hostile('exit_on_error', 'on', 'off'),
+  hostile('client_encoding', 'LATIN1', 'UTF8'),
+  // The statements do not depend on these.
+  hostile('bytea_output', 'escape', 'escape'),
+  hostile('standard_conforming_strings', 'off', 'off'),
+]
+
+/** Where the tests connect. */
+export interface Route {
+  /** A direct address of a superuser. */
+  readonly adminUrl: () => string
+  /** The address under test, directly or through a pooler. */
+  readonly url: () => string
+  readonly defaults: readonly HostileDefault[]
+  /** Makes a pooler's later transactions use new sessions. */
+  readonly reconnect?: () => Promise<unknown>
+}
+
+/** Declares the tests. */
+export function postgresSessionTests({ adminUrl, url, defaults, reconnect }: Route): void {
+  const admin = (statement: string) => POSTGRES_CLIENTS.pg(adminUrl(), statement)
+  const impose = async (assignment: string) => {
+    await admin(`ALTER ROLE holdfast RESET ALL`)
+    await admin(`ALTER ROLE holdfast SET ${assignment}`)
+    await reconnect?.()
+    return url()
+  }
+  sessionTests({ libraries: LIBRARIES, defaults, impose, usualUrl: adminUrl })
+
+  describe.each(LIBRARIES)('over %s', (library) => {
+    const open = async (assignment: string) => {
+      const driver = await driverAt(await impose(assignment), library)
+      const connections = new Connections(driver, { most: 1, patienceMs: 20_000, clock: systemClock })
+      onTestFinished(() => connections.close())
+      return connections
+    }
+
+    test('a write whose wait for the standby is cancelled has an unknown outcome', async () => {
+      const connections = await open('client_min_messages = error')
+      const text = `INSERT INTO written_${library} VALUES (1)`
+      await admin(`CREATE TABLE written_${library} (id int)`)
+      const standbys = async (names: string) => {
+        await admin(`ALTER SYSTEM SET synchronous_standby_names = '${names}'`)
+        await admin('SELECT pg_reload_conf()')
+      }
+      const cancel = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+      /** Repeats the write until it waits, because the server applies its new configuration a moment later. */
+      const cancelled = async (write: () => Promise<unknown>) => {
+        let outcome: Promise<unknown> | undefined
+        let last: Promise<unknown> | undefined
+        await eventually(async () => {
+          last = outcome ??= write()
+            .catch((error: unknown) => error)
+            .finally(() => (outcome = undefined))
+          return (await admin(cancel)).length > 0
+        }, 'a commit waits')
+        return last
+      }
+      await standbys('nobody')
+      try {
+        const unknown = { kind: 'unavailable', outcome: 'unknown' }
+        expect(await cancelled(() => connections.run({ text, values: [] }))).toMatchObject(unknown)
+        expect(await cancelled(() => connections.transaction((run) => run(text, []), {}))).toMatchObject(
+          unknown,
+        )
+      } finally {
+        await standbys('')
+      }
+    })
+
+    test('a notice does not fail a statement', async () => {
+      const connections = await open('client_min_messages = debug1')
+      const text = 'DROP TABLE IF EXISTS nothing'
+      await expect(connections.run({ text, values: [] })).resolves.toMatchObject({ count: 0 })
+    })
+  })
+}

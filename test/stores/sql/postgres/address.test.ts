@@ -1,0 +1,188 @@
+/** Addresses of PostgreSQL with both drivers, on a server with TLS and on one without. */
+import { copyFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import pg from 'pg'
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
+import { openSql } from '../../../../src/stores/sql/clients/connect.js'
+import { Holdfast } from '../../../../src/index.js'
+import { expectRefusal, releasedOpenSql, rowAt } from '../addresses.js'
+import {
+  ASKS_FOR_TLS,
+  makeCertificateFiles,
+  only,
+  type CertificateFiles,
+} from '../../../support/addresses.js'
+import { startPostgres } from '../../../support/databases/postgres.js'
+import type { DatabaseServer } from '../../../support/databases/server.js'
+import { eventually } from '../../../support/eventually.js'
+
+const PLACE = 'SELECT current_database(), current_schema(), inet_server_port()'
+const ENCRYPTED = 'SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()'
+/** Users whose logins cannot be bound to the channel, and one who needs a certificate. */
+const METHODS = { trusted: 'trust', cleartext: 'password', localhost: 'cert' }
+
+let files: CertificateFiles
+let plain: DatabaseServer
+let secure: DatabaseServer
+
+async function run(url: string, ...statements: string[]): Promise<void> {
+  const client = new pg.Client(url)
+  await client.connect()
+  for (const statement of statements) await client.query(statement)
+  await client.end()
+}
+
+beforeAll(async () => {
+  files = await makeCertificateFiles()
+  const settings = { ssl: 'on', ssl_cert_file: files.cert, ssl_key_file: files.key, ssl_ca_file: files.ca }
+  ;[plain, secure] = await Promise.all([
+    startPostgres({ fast: true }),
+    startPostgres({ fast: true, settings }),
+  ])
+  const rules = Object.entries({ ...METHODS, all: 'scram-sha-256' })
+  const hba = rules.map(
+    ([user, method]) => `host${method === 'cert' ? 'ssl' : ''} all ${user} all ${method}\n`,
+  )
+  writeFileSync(join(secure.dir, 'data/pg_hba.conf'), hba.join(''))
+  const users = Object.keys(METHODS).map((user) => `CREATE USER ${user} PASSWORD 'secret'`)
+  await run(secure.url, ...users, 'SELECT pg_reload_conf()')
+  await run(plain.url, 'CREATE SCHEMA billing', 'CREATE DATABASE "a/b"', 'CREATE DATABASE "a%2Fb"')
+  await eventually(
+    () =>
+      run(secure.url.replace('holdfast:secret', 'trusted')).then(
+        () => true,
+        () => false,
+      ),
+    'the rules apply',
+  )
+})
+afterEach(() => vi.unstubAllEnvs())
+afterAll(async () => {
+  await Promise.all([plain.stop(), secure.stop()])
+  files[Symbol.dispose]()
+})
+
+describe.each(['pg', 'postgres'])('with %s', (library) => {
+  const encrypted = (url: string) => rowAt(url, { library, sql: ENCRYPTED })
+
+  it('reaches the same database and schema as c80bc81', async () => {
+    const open = await releasedOpenSql()
+    const server = plain.url.replace(/\/postgres$/, '')
+    const reached = new Set<string>()
+    const compare = async (url: string): Promise<void> => {
+      const before = await rowAt(url, { library, sql: PLACE, open })
+      expect(await rowAt(url, { library, sql: PLACE }), url).toBe(before)
+      reached.add(before)
+    }
+    const queries = [
+      ...[
+        'search_path=billing',
+        'dbname=template1',
+        'database=template1',
+        'sslmode=disable&search_path=billing',
+      ],
+      ...['options=-c%20search_path%3Dbilling', 'options=-c search_path=billing', 'application_name=a+b'],
+      ...(library === 'pg'
+        ? ['schema=billing', 'currentSchema=billing', 'a=b&amp;options=-csearch_path=billing']
+        : []),
+    ]
+    for (const query of queries) await compare(`${plain.url}?${query}`)
+    await compare(`${server}/a%2Fb`)
+    await compare(`${secure.url}?port=${plain.port}`)
+    await compare(`postgresql:///postgres?host=127.0.0.1&port=${plain.port}&user=holdfast&password=secret`)
+    vi.stubEnv('PGDATABASE', 'template1').stubEnv('PGOPTIONS', '-c search_path=pg_catalog')
+    await compare(server)
+    expect(reached.size).toBeGreaterThan(3)
+  })
+
+  it("accepts other tools' parameters", async () => {
+    const queries = [
+      'schema=public&connection_limit=5&pool_timeout=2&pgbouncer=true&supa=base-pooler.x\r\n',
+      'pool=5&encoding=unicode&reconnect=true&prepared_statements=false&ssl=false',
+      'ApplicationName=shop&prepareThreshold=0&currentSchema=billing&gssencmode=disable',
+    ]
+    for (const query of queries)
+      expect(await rowAt(`${plain.url}?${query}`, { library, sql: PLACE })).toBe(
+        `postgres public ${plain.port}`,
+      )
+  })
+
+  it('uses TLS for every spelling, and refuses a server without it', async () => {
+    for (const query of [...ASKS_FOR_TLS, 'channel_binding=require'])
+      expect(await encrypted(`${secure.url}?${query}&sslrootcert=${files.ca}`), query).toBe('true')
+    const refusals = [...ASKS_FOR_TLS, 'channel_binding=require'].map((query) =>
+      expectRefusal(`${plain.url}?${query}`, library, /does not support SSL/),
+    )
+    await Promise.all(refusals)
+  })
+
+  it('obeys PGSSLMODE as an env file leaves it, unless the address has a mode', async () => {
+    vi.stubEnv('PGSSLMODE', 'no-verify\r')
+    expect(await encrypted(secure.url)).toBe('true')
+    expect(await encrypted(`${secure.url}?sslmode=disable`)).toBe('false')
+  })
+
+  it('checks the certificate as the mode says, and for `require` as c80bc81 did', async () => {
+    expect(await encrypted(`${secure.url}?sslmode=no-verify`)).toBe('true')
+    expect(await encrypted(`${secure.url}?sslmode=require&uselibpqcompat=true`)).toBe('true')
+    for (const query of [
+      'sslmode=verify-full',
+      'sslmode=verify-ca',
+      'ssl=true',
+      'sslrootcert=system',
+      'sslmode=require&ssl={"rejectUnauthorized":true}',
+    ])
+      await expectRefusal(`${secure.url}?${query}`, library, /certificate/)
+    const required = `${secure.url}?sslmode=require`
+    if (library === 'pg') await expectRefusal(required, library, /certificate/)
+    else expect(await encrypted(required)).toBe('true')
+  })
+
+  it('checks the host name with verify-full, and with verify-ca only on pg', async () => {
+    // Another spelling of 127.0.0.1, which the certificate does not list.
+    const url = `${secure.url.replace('127.0.0.1', '127.1')}?sslrootcert=${files.ca}`
+    if (library === 'pg')
+      await expectRefusal(`${url}&sslmode=verify-ca`, library, /does not match certificate/)
+    else expect(await encrypted(`${url}&sslmode=verify-ca`)).toBe('true')
+    expect(await encrypted(`${url}&sslmode=verify-ca&uselibpqcompat=true`)).toBe('true')
+    await expectRefusal(`${url}&sslmode=verify-full`, library, /does not match certificate/)
+  })
+
+  it('logs in with a client certificate, and reads the files for each connection', async () => {
+    const ca = join(secure.dir, `${library}-ca.pem`)
+    copyFileSync(files.ca, ca)
+    const query = `sslmode=verify-full&sslrootcert=${ca}&sslcert=${files.cert}&sslkey=${files.key}`
+    const driver = await openSql(
+      `${secure.url.replace('holdfast:secret', 'localhost')}?${query}`,
+      20_000,
+      only(library),
+    )
+    using other = await makeCertificateFiles()
+    copyFileSync(other.ca, ca)
+    await expect(driver.connect()).rejects.toThrow(/certificate/)
+  })
+
+  it.each(['trusted', 'cleartext'])(
+    'refuses the login of the %s user if channel binding is required',
+    async (user) => {
+      const url = `${secure.url.replace('holdfast:', `${user}:`)}?sslmode=no-verify`
+      expect(await encrypted(url)).toBe('true')
+      await expectRefusal(`${url}&channel_binding=require`, library, /channel_binding/)
+    },
+  )
+})
+
+it('warns about search_path, unless the option table names a schema', async () => {
+  using emitted = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined)
+  const url = `${plain.url}?search_path=billing`
+  await (await Holdfast.connect(url, { table: 'billing.locks' })).close()
+  expect(emitted).not.toHaveBeenCalled()
+  await (await Holdfast.connect(url)).close()
+  expect(emitted).toHaveBeenCalledExactlyOnceWith(
+    expect.stringMatching(/search_path is read only by postgres.js/),
+    {
+      type: 'HoldfastWarning',
+      code: 'HOLDFAST_ADDRESS',
+    },
+  )
+})

@@ -1,0 +1,64 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { createInterface } from 'node:readline'
+import { fileURLToPath } from 'node:url'
+import pg from 'pg'
+import { expect, test } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
+import { Watched } from '../../../contract/together.js'
+import { confirmSuite, type UsersConnection } from '../confirm.suite.js'
+import { startPostgres } from '../../../support/databases/postgres.js'
+
+async function connect(connectionString: string): Promise<UsersConnection> {
+  const client = new pg.Client({ connectionString })
+  await client.connect()
+  return { run: (text) => client.query(text), end: () => client.end() }
+}
+
+confirmSuite(() => startPostgres({ fast: true }), { pool: 'pg', connect })
+
+const PROGRAM = fileURLToPath(new URL('../confirm.program.ts', import.meta.url))
+
+test('S31: a holder that stands still before it writes spoils nothing', () => standStill('read'), 60_000)
+test(
+  'S31: a holder that stands still before its commit spoils nothing',
+  () => standStill('confirmed'),
+  60_000,
+)
+
+/** A process is stopped for longer than its lease, and another one wants the lock. */
+async function standStill(moment: 'read' | 'confirmed'): Promise<void> {
+  await using server = await startPostgres({ fast: true })
+  const user = await connect(server.url)
+  await user.run('CREATE TABLE account (sum int)')
+  await user.run('INSERT INTO account VALUES (100)')
+  const child = spawn(process.execPath, ['--import', 'tsx', PROGRAM, server.url], {
+    stdio: ['pipe', 'pipe', 'inherit'],
+  })
+  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
+  const heard: unknown[] = []
+  const holdfast = await Holdfast.connect(server.url)
+  const lock = holdfast.lock('ledger')
+  const takeFive = () => lock.using(() => user.run('UPDATE account SET sum = sum - 5'))
+  let other: Watched<unknown> | undefined
+  for (let line = await lines.next(); !line.done; line = await lines.next()) {
+    heard.push(line.value)
+    if (line.value === moment) {
+      child.kill('SIGSTOP')
+      other = new Watched(takeFive())
+      // Before its commit nobody enters, however long that takes.
+      if (moment === 'read') await other.promise
+      else await new Promise((resolve) => setTimeout(resolve, 1_500))
+      expect(other.state).toBe(moment === 'read' ? 'fulfilled' : 'pending')
+      child.kill('SIGCONT')
+    }
+    child.stdin.write('\n')
+  }
+  await other?.promise
+  expect(child.exitCode ?? (await once(child, 'exit'))[0]).toBe(0)
+  const { rows } = (await user.run('SELECT sum FROM account')) as { rows: unknown }
+  expect(rows).toEqual([{ sum: moment === 'read' ? 95 : 85 }])
+  expect(heard).toEqual(moment === 'read' ? ['read', 'expired'] : ['read', 'confirmed', 'done'])
+  await holdfast.close()
+  await user.end()
+}

@@ -1,0 +1,143 @@
+import pg from 'pg'
+import postgres from 'postgres'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { systemClock } from '../../../../src/util/clock.js'
+import { openSql } from '../../../../src/stores/sql/clients/connect.js'
+import { sqlDriverOf } from '../../../../src/stores/sql/clients/detect.js'
+import type { SqlDriver } from '../../../../src/stores/sql/connections/port.js'
+import { Connections } from '../../../../src/stores/sql/connections/connections.js'
+import { connectionsOn, type UsersClient } from '../connections.suite.js'
+import { startPostgres } from '../../../support/databases/postgres.js'
+import type { DatabaseServer } from '../../../support/databases/server.js'
+
+/** As long as a library needs to connect. */
+const LIMIT_MS = 5_000
+const nothing = () => Promise.resolve()
+
+function driverOf(client: unknown): SqlDriver {
+  const driver = sqlDriverOf(client)
+  if (driver === undefined) throw new Error('not recognised')
+  return driver
+}
+
+function pool(connectionString: string): UsersClient {
+  const users = new pg.Pool({ connectionString, types: { getTypeParser: () => () => 'parsed' } })
+  return { driver: driverOf(users), end: () => users.end() }
+}
+
+connectionsOn({
+  start: (settings) => startPostgres({ settings }),
+  clients: {
+    'a pool of pg': pool,
+    'a client of pg': (url) => ({ driver: driverOf(new pg.Client(url)), end: nothing }),
+    'an address and pg': async (url) => ({ driver: await openSql(url, LIMIT_MS), end: nothing }),
+    'postgres.js': (url) => ({
+      driver: driverOf(postgres(url, { transform: postgres.camel })),
+      end: nothing,
+    }),
+    'an address and postgres.js': async (url) => {
+      const find = (name: string) => (name === 'postgres' ? import('postgres') : Promise.resolve(undefined))
+      return { driver: await openSql(url, LIMIT_MS, find), end: nothing }
+    },
+  },
+  other: async (url) => {
+    const client = new pg.Client(url)
+    client.on('error', () => undefined)
+    await client.connect()
+    return {
+      query: async (text) => (await client.query<unknown[]>({ text, rowMode: 'array' })).rows,
+      end: () => client.end(),
+    }
+  },
+  tableOptions: '',
+  placeholder: (index) => `$${String(index)}`,
+  sleep: (seconds) => `SELECT pg_sleep(${String(seconds)})`,
+  count: 'SELECT count(*) FROM pg_stat_activity WHERE usename = current_user',
+  ids: 'SELECT pid FROM pg_stat_activity WHERE usename = current_user',
+  lockTable: ['BEGIN', 'LOCK TABLE thing IN SHARE MODE'],
+  locked: { kind: 'unavailable', outcome: 'unknown' },
+})
+
+describe('connections to PostgreSQL', () => {
+  let server: DatabaseServer
+  beforeAll(async () => {
+    server = await startPostgres({
+      fast: true,
+      settings: { max_connections: 8, superuser_reserved_connections: 0 },
+    })
+  })
+  afterAll(() => server.stop())
+
+  const over = (driver: SqlDriver) =>
+    new Connections(driver, { most: 3, patienceMs: LIMIT_MS, clock: systemClock })
+
+  it('ask for the password each time, as the pool does', async () => {
+    const { hostname: host, port, username: user, password } = new URL(server.url)
+    const secret = vi.fn(() => Promise.resolve(password))
+    const users = new pg.Pool({ host, port: Number(port), user, database: 'postgres', password: secret })
+    const connections = over(driverOf(users))
+    await Promise.all([1, 2].map(() => connections.run({ text: 'SELECT pg_sleep(0.1)', values: [] })))
+    expect(secret).toHaveBeenCalledTimes(2)
+    await connections.close()
+  })
+
+  it('are there while the user’s pool is used up (S3)', async () => {
+    const users = new pg.Pool({ connectionString: server.url, max: 2 })
+    const lent = await Promise.all([users.connect(), users.connect()])
+    const connections = over(driverOf(users))
+    await expect(connections.run({ text: 'SELECT 1', values: [] })).resolves.toMatchObject({ count: 1 })
+    expect(users.waitingCount).toBe(0)
+    for (const client of lent) client.release()
+    await Promise.all([connections.close(), users.end()])
+  })
+
+  it('are waited for where the server has too many', async () => {
+    const others = Array.from({ length: 8 }, () => new pg.Client(server.url))
+    for (const client of others) await client.connect()
+    const connections = over(driverOf(new pg.Pool({ connectionString: server.url })))
+    const waiting = connections.run({ text: 'SELECT 1', values: [] })
+    await vi.waitFor(() =>
+      expect(connections.trouble?.message).toMatch(/too many clients|remaining connection/),
+    )
+    for (const client of others) await client.end()
+    await expect(waiting).resolves.toMatchObject({ count: 1 })
+    await connections.close()
+  })
+
+  it('end with a server that only reads, so that the next one finds the new primary (S27)', async () => {
+    const connections = over(driverOf(new pg.Pool({ connectionString: server.url })))
+    const [readOnly, make] = ['SET default_transaction_read_only = on', 'CREATE TABLE t (id int)']
+    const first = await connections.run({ text: 'SELECT pg_backend_pid()', values: [] })
+    await connections.run({ text: readOnly, values: [] })
+    const refused = connections.run({ text: make, values: [] })
+    await expect(refused).rejects.toMatchObject({ kind: 'unavailable', outcome: 'not-applied' })
+    const second = await connections.run({ text: 'SELECT pg_backend_pid()', values: [] })
+    expect(second.rows).not.toEqual(first.rows)
+    await connections.close()
+  })
+
+  it('see a serialization failure as somebody who was quicker (S15)', async () => {
+    const connections = over(driverOf(new pg.Pool({ connectionString: server.url })))
+    await connections.run({ text: 'CREATE TABLE n (v int)', values: [] })
+    await connections.run({ text: 'INSERT INTO n VALUES (0)', values: [] })
+    const late = connections.transaction(async (run) => {
+      await run('SET TRANSACTION ISOLATION LEVEL SERIALIZABLE', [])
+      await run('SELECT v FROM n', [])
+      await connections.run({ text: 'UPDATE n SET v = 1', values: [] })
+      await run('UPDATE n SET v = 2', [])
+    }, {})
+    await expect(late).rejects.toMatchObject({ reason: 'quicker' })
+    await connections.close()
+  })
+
+  it.each(['pg', 'postgres'])('hear messages over %s', async (library) => {
+    const find = (name: string) => (name === library ? import(library) : Promise.resolve(undefined))
+    const driver = await openSql(server.url, LIMIT_MS, find)
+    const connection = await driver.connect()
+    const heard = new Promise((resolve) => connection.onMessage?.((...message) => resolve(message)))
+    await connection.run('LISTEN news', [])
+    await connection.run("SELECT pg_notify('news', 'hello')", [])
+    await expect(heard).resolves.toEqual(['news', 'hello'])
+    await connection.end()
+  })
+})

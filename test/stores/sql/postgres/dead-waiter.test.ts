@@ -1,0 +1,27 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { fileURLToPath } from 'node:url'
+import { expect, test } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
+import { toldToWait } from '../../../contract/hear.js'
+import { startPostgres } from '../../../support/databases/postgres.js'
+import { eventually } from '../../../support/eventually.js'
+
+const PROGRAM = fileURLToPath(new URL('../waiter.program.ts', import.meta.url))
+
+test('a waiter of a fair lock that was killed does not keep its place for minutes', async () => {
+  await using server = await startPostgres({ fast: true })
+  await using holdfast = await Holdfast.connect(server.url)
+  const lock = holdfast.fairLock('q')
+  const lease = await lock.acquire()
+  const waiter = spawn(process.execPath, ['--import', 'tsx', PROGRAM, server.url, 'q'], { stdio: 'ignore' })
+  await eventually(async () => {
+    for await (const { queue } of holdfast.locks()) if (queue.length > 0) return true
+    return false
+  }, 'it stands in the queue')
+  const next = await toldToWait({ until: eventually }, 'q', () => lock.acquire())
+  waiter.kill('SIGKILL')
+  await once(waiter, 'exit')
+  await lease.release()
+  expect((await next.promise).held).toBe(true)
+}, 90_000)

@@ -1,0 +1,295 @@
+import { execFileSync } from 'node:child_process'
+import { appendFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import pg from 'pg'
+import postgres from 'postgres'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, test } from 'vitest'
+import { Holdfast } from '../../../../src/index.js'
+import { POOLS, type OpenPool } from '../../../contract/over-database.js'
+import { aboveNotes, consult, found, said, WELL, type Consultation } from '../doctor.js'
+import { PASSWORD, USER } from '../../../support/databases/access.js'
+import { startPostgres } from '../../../support/databases/postgres.js'
+import type { DatabaseServer } from '../../../support/databases/server.js'
+import { eventually } from '../../../support/eventually.js'
+import { freePort } from '../../../support/ports.js'
+
+let server: DatabaseServer
+let admin: pg.Pool
+beforeAll(async () => {
+  server = await startPostgres()
+  admin = new pg.Pool({ connectionString: server.url })
+  admin.on('error', () => undefined)
+})
+afterAll(async () => {
+  await admin.end()
+  await server.stop()
+})
+
+const ask = (options?: Consultation, url = server.url) => consult(POOLS.pg, url, options)
+const overPostgresJs: OpenPool = (url) => {
+  const pool = postgres(url)
+  return { pool, end: () => pool.end() }
+}
+
+/** A user who may log in, and nothing more. */
+async function newUser(name: string): Promise<string> {
+  await admin.query(`CREATE ROLE ${name} LOGIN PASSWORD 'secret'`)
+  return server.url.replace('holdfast:', `${name}:`)
+}
+
+/** Runs `work` while the whole server has another setting. */
+async function having<T>(setting: string, value: string, work: () => Promise<T>): Promise<T> {
+  const set = async (statement: string, wanted?: string) => {
+    const { rows: before } = await admin.query<Record<string, string>>(`SHOW ${setting}`)
+    await admin.query(statement)
+    await admin.query('SELECT pg_reload_conf()')
+    await eventually(async () => {
+      const { rows } = await admin.query<Record<string, string>>(`SHOW ${setting}`)
+      return wanted === undefined
+        ? rows[0]?.[setting] !== before[0]?.[setting]
+        : rows[0]?.[setting] === wanted
+    }, `${setting} has changed`)
+  }
+  await set(`ALTER SYSTEM SET ${setting} = '${value}'`, value)
+  try {
+    return await work()
+  } finally {
+    await set(`ALTER SYSTEM RESET ${setting}`)
+  }
+}
+
+describe.each([
+  ['pg', POOLS.pg],
+  ['postgres.js', overPostgresJs],
+])('over %s', (_, openPool) => {
+  test('a PostgreSQL in good order has nothing but notes, and nothing is left there', async () => {
+    const report = await consult(openPool, server.url, { table: 'never_made' })
+    expect(found(report)).toEqual(WELL)
+    expect(report.ok).toBe(true)
+    expect(report.places).toEqual([`postgres://127.0.0.1:${server.port}/postgres`])
+    expect(said(report, 'database-table')).toMatch(
+      /^PostgreSQL \d+\.\d+, database postgres, user holdfast: .* public\.never_made, which the first lock will create\./,
+    )
+    const { rowCount } = await admin.query("SELECT FROM pg_class WHERE relname = 'never_made'")
+    expect(rowCount).toBe(0)
+  })
+})
+
+test('a table that is there is told with its schema and its size', async () => {
+  await admin.query('CREATE SCHEMA apart')
+  const report = await ask({ used: true, table: 'apart.locks' })
+  expect(found(report)).toEqual(WELL)
+  expect(said(report, 'database-table')).toMatch(/the table apart\.locks of \d+ kB\./)
+})
+
+test.each(['DROP COLUMN wait_ms', 'DROP CONSTRAINT unfit_pkey'])(
+  'a table after %s is found',
+  async (change) => {
+    await admin.query('DROP TABLE IF EXISTS unfit')
+    await ask({ used: true, table: 'unfit' })
+    await admin.query(`ALTER TABLE unfit ${change}`)
+    const report = await ask({ table: 'unfit' })
+    expect(found(report)).toEqual([...WELL, 'table-unfit (error)'])
+    expect(said(report, 'table-unfit')).toMatch(
+      /(wait_ms|constraint).*CREATE TABLE IF NOT EXISTS "public"\."unfit"/,
+    )
+  },
+)
+
+test('reports extra columns that make every INSERT fail, and no others', async () => {
+  await ask({ used: true, table: 'wider' })
+  await admin.query(`TRUNCATE wider; ALTER TABLE wider ADD note text, ADD created date NOT NULL DEFAULT now(),
+    ADD serial int GENERATED ALWAYS AS IDENTITY`)
+  expect(found(await ask({ used: true, table: 'wider' }))).toEqual(WELL)
+  await admin.query('TRUNCATE wider; ALTER TABLE wider ADD tenant int NOT NULL')
+  const report = await ask({ table: 'wider' })
+  expect(aboveNotes(report)).toEqual(['table-unfit (error)'])
+  expect(said(report, 'table-unfit')).toContain('does not set: tenant.')
+  await admin.query(`CREATE FUNCTION fill() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.tenant = 1; RETURN NEW; END';
+    CREATE TRIGGER fill BEFORE INSERT ON wider FOR EACH ROW EXECUTE FUNCTION fill()`)
+  expect(found(await ask({ used: true, table: 'wider' }))).toEqual(WELL)
+})
+
+describe('row-level security', () => {
+  const table = 'secured'
+  const REPORTED = ['table-row-security (error)']
+  let url: string
+  beforeAll(async () => {
+    url = await newUser('tenant')
+    await ask({ used: true, table })
+    await admin.query('GRANT ALL ON secured TO tenant; ALTER TABLE secured ENABLE ROW LEVEL SECURITY')
+  })
+
+  test.each([
+    [[], REPORTED],
+    [["USING (name = 'mine')"], REPORTED],
+    [['USING (true) WITH CHECK (false)'], REPORTED],
+    [['WITH CHECK (true)'], REPORTED],
+    [['FOR SELECT USING (true)'], REPORTED],
+    [['TO pg_monitor USING (true)'], REPORTED],
+    [['USING (true)', "AS RESTRICTIVE USING (name = 'mine')"], REPORTED],
+    [['TO tenant USING (true)'], []],
+    [
+      [
+        'FOR INSERT WITH CHECK (true)',
+        ...['SELECT', 'UPDATE', 'DELETE'].map((command) => `FOR ${command} USING (true)`),
+      ],
+      [],
+    ],
+  ])('with the policies %j gives %j', async (policies, expected) => {
+    for (const [i, policy] of policies.entries()) {
+      await admin.query(`CREATE POLICY p${i} ON secured ${policy}`)
+      onTestFinished(async () => {
+        await admin.query(`DROP POLICY p${i} ON secured`)
+      })
+    }
+    expect(aboveNotes(await ask({ table }, url))).toEqual(expected)
+  })
+
+  test("is not reported to the table's owner, who bypasses it", async () => {
+    expect(found(await ask({ table }))).toEqual(WELL)
+  })
+
+  test('does not let a second holder in', async () => {
+    await using owner = await Holdfast.connect(server.url, { table })
+    await using tenant = await Holdfast.connect(url, { table })
+    await using lease = await owner.lock('hidden').acquire()
+    await expect(tenant.lock(lease.lock).tryAcquire()).rejects.toThrow(/row-level security/)
+  })
+})
+
+test('synchronous_commit = off is not reported, because Holdfast overrides it', async () => {
+  expect(found(await having('synchronous_commit', 'off', () => ask()))).toEqual(WELL)
+})
+
+test('fsync = off is found', async () => {
+  const report = await having('fsync', 'off', () => ask())
+  expect(found(report)).toEqual(['commit-not-durable (warning)', ...WELL])
+  expect(said(report, 'commit-not-durable')).toContain('fsync is off')
+})
+
+test('an unlogged table is found', async () => {
+  await ask({ used: true, table: 'loose' })
+  await admin.query('ALTER TABLE loose SET UNLOGGED')
+  expect(found(await ask({ table: 'loose' }))).toEqual([...WELL, 'table-unlogged (warning)'])
+})
+
+test('commits that wait for a replica that is not there are found, and the doctor does not wait with them', async () => {
+  const report = await having('synchronous_standby_names', 'FIRST 2 (a, b, c)', () => ask())
+  expect(found(report)).toEqual(['database-table (note)', 'replication-unmet (error)'])
+  expect(said(report, 'replication-unmet')).toMatch(/asks for 2, and 0 /)
+})
+
+test('transactions that are read only by default are found', async () => {
+  const url = `${server.url}?options=${encodeURIComponent('-c default_transaction_read_only=on')}`
+  expect(found(await ask({}, url))).toEqual([
+    'database-table (note)',
+    'no-replica (note)',
+    'read-only (error)',
+  ])
+})
+
+describe('a user', () => {
+  const NOT_TOLD = 'not-told (note)'
+
+  it('who may not make the table that is missing is told the statement', async () => {
+    const url = await newUser('maker')
+    const report = await ask({ table: 'missing' }, url)
+    expect(found(report)).toEqual([
+      'database-table (note)',
+      'no-replica (note)',
+      NOT_TOLD,
+      'table-missing (error)',
+    ])
+    expect(said(report, 'table-missing')).toMatch(
+      /permission denied.*CREATE TABLE IF NOT EXISTS "public"\."missing" \( id/,
+    )
+  })
+
+  it('is told of the rights that are missing, and of no others', async () => {
+    await ask({ used: true, table: 'guarded' })
+    const url = await newUser('reader')
+    await admin.query('GRANT SELECT, INSERT ON guarded TO reader')
+    const report = await ask({ table: 'guarded' }, url)
+    expect(found(report)).toEqual([...WELL, NOT_TOLD, 'table-rights (error)'])
+    expect(said(report, 'table-rights')).toContain('GRANT UPDATE, DELETE ON public.guarded')
+    await admin.query('GRANT UPDATE ON guarded TO reader')
+    expect(found(await ask({ table: 'guarded' }, url))).toContain('table-rights (warning)')
+    await admin.query('GRANT DELETE ON guarded TO reader')
+    expect(found(await ask({ table: 'guarded' }, url))).toEqual([...WELL, NOT_TOLD])
+  })
+
+  it('who may not see the schema is told so', async () => {
+    await admin.query('CREATE SCHEMA secret')
+    await ask({ used: true, table: 'secret.locks' })
+    const report = await ask({ table: 'secret.locks' }, await newUser('stranger'))
+    expect(found(report)).toContain('table-rights (error)')
+    expect(said(report, 'table-rights')).toContain('SELECT, INSERT, UPDATE, DELETE ON secret.locks')
+  })
+
+  it('who makes tables by hand is told of one that is missing', async () => {
+    const report = await ask({ table: 'by_hand', createTable: false })
+    expect(found(report)).toEqual([...WELL, 'table-missing (error)'])
+    expect(said(report, 'table-missing')).toContain('createTable is false')
+  })
+})
+
+describe('the subscriber', () => {
+  const listening = async (subscriber: object | 'off', url = server.url) => {
+    const report = await ask({ subscriber, commandTimeout: 2_000 }, url)
+    return report.findings.filter(({ subject }) => subject === 'client')
+  }
+
+  it('that listens to another database is found', async () => {
+    await admin.query('CREATE DATABASE other')
+    const subscriber = new pg.Pool({ connectionString: server.url.replace(/postgres$/, 'other') })
+    expect(await listening(subscriber)).toMatchObject([
+      { code: 'message-lost', what: expect.stringContaining('sent by the client') as unknown },
+    ])
+  })
+
+  it('that cannot connect is found, and one that is turned off', async () => {
+    const away = new pg.Pool({ host: '127.0.0.1', port: await freePort() })
+    expect(await listening(away)).toMatchObject([{ code: 'subscriber-fails', severity: 'warning' }])
+    expect(await listening('off')).toMatchObject([{ code: 'subscriber-off', severity: 'note' }])
+  })
+})
+
+test('a server that is away is found, within the time for a command', async () => {
+  const report = await ask({ commandTimeout: 300 }, server.url.replace(/:\d+\//, `:${await freePort()}/`))
+  expect(found(report)).toEqual(['unreachable (error)'])
+  const refused = await ask({}, server.url.replace('secret', 'wrong'))
+  expect(said(refused, 'unreachable')).toContain('password authentication failed')
+})
+
+test('a primary with a replica, and the replica, are found, also as members of a red lock', async () => {
+  await using primary = await startPostgres({ fast: true })
+  await using replica = await startPostgres({ fast: true })
+  const onPrimary = new pg.Pool({ connectionString: primary.url, max: 1 })
+  // The server stops before it.
+  onPrimary.on('error', () => undefined)
+  onTestFinished(() => onPrimary.end())
+  await Promise.all([primary.kill(), replica.kill()])
+  const data = join(replica.dir, 'data')
+  rmSync(data, { recursive: true })
+  // With the owner and the rights, which the server insists on.
+  execFileSync('cp', ['-Rp', join(primary.dir, 'data'), data])
+  writeFileSync(join(data, 'standby.signal'), '')
+  const source = `host=127.0.0.1 port=${primary.port} user=${USER} password=${PASSWORD}`
+  appendFileSync(join(data, 'postgresql.auto.conf'), `primary_conninfo = '${source}'\n`)
+  await Promise.all([primary.start(), replica.start()])
+  // It answers before it follows.
+  await eventually(async () => {
+    const { rows } = await onPrimary.query("SELECT 1 FROM pg_stat_replication WHERE state = 'streaming'")
+    return rows.length === 1
+  }, 'a replica that follows')
+  const report = await ask({}, primary.url)
+  expect(found(report)).toContain('replication-async (warning)')
+  expect(found(await ask({}, replica.url))).toEqual(['database-table (note)', 'not-primary (error)'])
+  await using first = await Holdfast.connect(primary.url)
+  await using second = await Holdfast.connect(replica.url)
+  const both = await first.doctor({ members: [first, second] })
+  expect(found(both)).toContain('member-same-data (error)')
+  const twice = await first.doctor({ members: [first, await Holdfast.connect(primary.url)] })
+  expect(found(twice)).toContain('member-same-server (error)')
+})

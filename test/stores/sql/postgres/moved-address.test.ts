@@ -1,0 +1,16 @@
+import { expect, test } from 'vitest'
+import { openScene, POSTGRES } from '../../../faults/databases/scene.js'
+import { eventually } from '../../../support/eventually.js'
+
+test('a busy process follows a moved address although the old primary still accepts writes', async () => {
+  await using old = await openScene(POSTGRES)
+  await using promoted = await openScene(POSTGRES)
+  const { cable, url } = await old.cable()
+  const lock = old.holdfast({}, url, { maxLifetimeSeconds: 1 }).lock('stock')
+  await promoted.holdfast().lock('stock').acquire()
+  const isGranted = async () => (await lock.tryUsing(() => undefined)).acquired
+
+  expect(await isGranted()).toBe(true)
+  cable.retarget(promoted.server.port)
+  await eventually(async () => !(await isGranted()), 'the holder on the new primary excludes the process')
+})

@@ -1,0 +1,4 @@
+import { rowFaults } from '../../../faults/databases/rows.suite.js'
+import { POSTGRES } from '../../../faults/databases/scene.js'
+
+rowFaults(POSTGRES)

@@ -1,0 +1,134 @@
+import pg from 'pg'
+import postgres from 'postgres'
+import { afterAll, beforeAll, describe, test } from 'vitest'
+import { systemClock } from '../../../../src/util/clock.js'
+import { Connections } from '../../../../src/stores/sql/connections/connections.js'
+import { PostgresLink } from '../../../../src/stores/sql/notifications/postgres-link.js'
+import { driverOf } from '../mysql-connections.js'
+import { LIBRARIES, POSTGRES_DEFAULTS, postgresSessionTests } from '../postgres-sessions.js'
+import { driverAt, holdfastOver } from '../sessions.suite.js'
+import { layCable } from '../../../support/databases/cable.js'
+import { POSTGRES_CLIENTS } from '../../../support/databases/clients.js'
+import { startPostgres } from '../../../support/databases/postgres.js'
+import type { DatabaseServer } from '../../../support/databases/server.js'
+import { eventually } from '../../../support/eventually.js'
+import { lifetimeTests } from '../../../support/lifetime.suite.js'
+
+/** The code that begins a CancelRequest message. */
+const CANCEL_REQUEST = new RegExp(Buffer.from([4, 210, 22, 46]).toString('latin1').replace('.', '\\.'))
+
+let server: DatabaseServer
+beforeAll(async () => {
+  server = await startPostgres({ settings: { fsync: 'off' } })
+})
+afterAll(() => server.stop())
+
+const admin = (statement: string) => POSTGRES_CLIENTS.pg(server.url, statement)
+const backends = async (where: string) =>
+  (await admin(`SELECT pid FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND ${where}`)) as {
+    pid: number
+  }[]
+
+describe.concurrent('process lifetime', () => {
+  lifetimeTests(() => server.url, ['lock', 'multiLock', 'semaphore', 'leader', 'campaign'])
+})
+
+describe.concurrent('connections', () => {
+  test.for(LIBRARIES)(
+    'over %s leave no backend behind if the cancel request is lost',
+    async (library, { expect }) => {
+      using cable = await layCable(server.port)
+      const driver = await driverAt(server.url.replace(`:${server.port}/`, `:${cable.port}/`), library)
+      const connections = new Connections(driver, { most: 1, patienceMs: 1_500, clock: systemClock })
+      const cancel = cable.holdRequest(CANCEL_REQUEST)
+      const text = `SELECT pg_sleep(600) AS ${library}`
+      await expect(connections.run({ text, values: [] })).rejects.toMatchObject({ outcome: 'unknown' })
+      await cancel.reached
+      await eventually(
+        async () => (await backends(`query = '${text}'`)).length === 0,
+        'the backend has ended',
+      )
+      await connections.close()
+    },
+  )
+
+  const pools = {
+    pg: (connectionString: string) => new pg.Pool({ connectionString, maxLifetimeSeconds: 1 }),
+    postgres: (url: string) => postgres(url, { max_lifetime: () => 1 }),
+  }
+
+  test.for(Object.entries(pools))("over %s are replaced at the pool's lifetime", async ([, open]) => {
+    const limits = { most: 1, patienceMs: 20_000, clock: systemClock }
+    const connections = new Connections(driverOf(open(server.url)), limits)
+    const backend = async () =>
+      (await connections.run({ text: 'SELECT pg_backend_pid()', values: [] })).rows[0]?.[0]
+    const first = await backend()
+    await eventually(async () => (await backend()) !== first, 'another backend answers')
+    await connections.close()
+  })
+
+  test.for(Object.entries(pools))(
+    'over %s that listen are replaced without a gap',
+    async ([name, open], { expect }) => {
+      const received = new Set<string>()
+      const drops: unknown[] = []
+      const handlers = {
+        onMessage: (_: string, payload: string) => received.add(payload),
+        onDrop: drops.push.bind(drops),
+      }
+      const sender = new pg.Client(server.url)
+      await sender.connect()
+      const notify = (channel: string, payload = '') =>
+        sender.query('SELECT pg_notify($1, $2)', [channel, payload])
+      const driver = driverOf(open(`${server.url}?application_name=listens_${name}`))
+      const link = new PostgresLink(driver, handlers, notify)
+      try {
+        await link.ready
+        const listeners = () => backends(`application_name = 'listens_${name}'`)
+        const first = Math.min(...(await listeners()).map(({ pid }) => pid))
+        await link.subscribe(name)
+        let sent = 0
+        await eventually(async () => {
+          const hasEnded = (await listeners()).every(({ pid }) => pid !== first)
+          await notify(name, String(++sent))
+          return hasEnded
+        }, 'the first backend has ended')
+        await eventually(() => received.size === sent, 'every notification has arrived')
+        expect(drops).toEqual([])
+        link.close()
+        await eventually(async () => (await listeners()).length === 0, 'no listener is left')
+      } finally {
+        link.close()
+        await sender.end()
+      }
+    },
+  )
+})
+
+test('statements that were prepared for a small table do not scan it when it grows', async ({ expect }) => {
+  const holdfast = holdfastOver(await driverAt(server.url, 'pg'), 'growing')
+  const useNames = async (count: number) => {
+    for (let i = 0; i < count; i++) await holdfast.lock(`name:${i}`).using(() => undefined)
+  }
+  await useNames(5)
+  await admin('VACUUM ANALYZE growing')
+  // The server switches to a generic plan after five executions.
+  for (let i = 0; i < 3; i++) await useNames(5)
+  await useNames(100)
+  await holdfast.close()
+  const statistics = async () =>
+    (await admin(
+      "SELECT seq_tup_read FROM pg_stat_user_tables WHERE relname = 'growing' AND n_tup_ins >= 100",
+    )) as { seq_tup_read: string }[]
+  await eventually(async () => (await statistics()).length > 0, 'the backend has reported its statistics')
+  expect(Number((await statistics())[0]?.seq_tup_read)).toBeLessThan(100)
+})
+
+describe('session defaults', () => {
+  const idle = ["idle_session_timeout = '5s'", "current_setting('idle_session_timeout')", '0'] as const
+  postgresSessionTests({
+    adminUrl: () => server.url,
+    url: () => server.url,
+    defaults: [...POSTGRES_DEFAULTS, idle],
+  })
+})

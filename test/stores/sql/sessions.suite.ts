@@ -1,0 +1,67 @@
+/** Locks work whatever session defaults the server gives to their user. */
+import { expect, onTestFinished, test } from 'vitest'
+import { openSql } from '../../../src/stores/sql/clients/connect.js'
+import type { SqlDriver } from '../../../src/stores/sql/connections/port.js'
+import { Holdfast } from '../../../src/index.js'
+import { PreparedBacking } from '../../../src/engine/backend.js'
+import { onDatabase } from '../../../src/stores/sql/backend.js'
+import { only } from '../../support/addresses.js'
+
+/** An assignment for new sessions, an expression, and what that must give on Holdfast's connections. */
+export type HostileDefault = readonly [assignment: string, expression: string, expected: string]
+
+export interface Sessions {
+  readonly libraries: readonly string[]
+  readonly defaults: readonly HostileDefault[]
+  /** Applies an assignment to the new sessions of one user, and resolves to that user's address. */
+  readonly impose: (assignment: string) => Promise<string>
+  /** The address of a user with the usual defaults. */
+  readonly usualUrl: () => string
+}
+
+const LIMIT_MS = 20_000
+let tables = 0
+
+export function driverAt(url: string, library: string): Promise<SqlDriver> {
+  return openSql(url, LIMIT_MS, only(library))
+}
+
+/** A Holdfast that is closed when the test ends. */
+export function holdfastOver(driver: SqlDriver, table: string): Holdfast {
+  const backing = new PreparedBacking((settings) => onDatabase(driver, settings, false))
+  const holdfast = new Holdfast(backing, { table, subscriber: 'off', commandTimeout: LIMIT_MS })
+  onTestFinished(() => holdfast.close({ drain: 0 }))
+  return holdfast
+}
+
+/** Declares one test per default. */
+export function sessionTests({ libraries, defaults, impose, usualUrl }: Sessions): void {
+  test.each(defaults)('locks work in spite of %s', async (assignment, expression, expected) => {
+    const url = await impose(assignment)
+    for (const library of libraries) {
+      const driver = await driverAt(url, library)
+      const table = `"zámky_${++tables}"`
+      await useLocks(holdfastOver(driver, table), holdfastOver(await driverAt(usualUrl(), library), table))
+      const connection = await driver.connect(LIMIT_MS)
+      onTestFinished(() => connection.end())
+      const { rows } = await connection.run(`SELECT ${expression}`, [])
+      expect(String(rows[0]?.[0]), library).toBe(expected)
+    }
+  })
+}
+
+/** Creates the table, commits a transaction, and checks that another session sees each later write. */
+async function useLocks(one: Holdfast, other: Holdfast): Promise<void> {
+  const name = "it's \\ é \u{1f600}"
+  await one.multiLock([one.lock('a'), one.lock('b')]).using(() => undefined)
+  const lease = await one.fencedLock(name).acquire()
+  await lease.extend(600_000)
+  await one.readWriteLock('shared').read.acquire()
+  expect(await other.fencedLock(name).tryAcquire()).toBeNull()
+  expect(await other.readWriteLock('shared').write.tryAcquire()).toBeNull()
+  const names: string[] = []
+  for await (const lock of one.locks()) names.push(lock.name)
+  expect(names.sort()).toEqual([name, 'shared'])
+  expect(await lease.release()).toBe('released')
+  expect((await other.fencedLock(name).tryAcquire())?.token).toBeGreaterThan(lease.token)
+}

@@ -1,0 +1,171 @@
+/** What becomes of the table of locks, and what others see in it. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import { systemClock } from '../../../src/util/clock.js'
+import { newDelivery } from '../../../src/engine/engine.js'
+import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
+import { Connections } from '../../../src/stores/sql/connections/connections.js'
+import { mysqlDialect } from '../../../src/stores/sql/dialects/mysql.js'
+import { newVersion, rowOf } from '../../../src/stores/sql/dialects/names.js'
+import { postgresDialect } from '../../../src/stores/sql/dialects/postgres.js'
+import { Sweeper } from '../../../src/stores/sql/sweeper.js'
+import { Table } from '../../../src/stores/sql/table.js'
+import { POOLS } from '../../contract/over-database.js'
+import { layCable } from '../../support/databases/cable.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { writeRow } from '../../support/databases/write-row.js'
+import { mysqlTableSuite } from './mysql-table.suite.js'
+
+const HOUR_MS = 3_600_000
+
+export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof typeof POOLS): void {
+  describe('the table of locks', () => {
+    let server: DatabaseServer
+    beforeAll(async () => {
+      server = await start()
+    })
+    afterAll(() => server.stop())
+
+    /** Connections for statements of our own, beside all locks. */
+    const directly = (table = 'holdfast_locks') => {
+      const { pool, end } = POOLS[library](server.url)
+      const driver = sqlDriverOf(pool)
+      if (driver === undefined) throw new Error('no pool')
+      const dialect = driver.dialect === 'postgres' ? postgresDialect(table) : mysqlDialect(table)
+      const connections = new Connections(driver, { most: 1, patienceMs: 5_000, clock: systemClock })
+      const close = async () => {
+        await connections.close()
+        await end()
+      }
+      return { connections, driver, dialect, end: close }
+    }
+
+    test('shows all locks to whoever looks, with holders, whatever their names', async () => {
+      await using holdfast = await Holdfast.connect(server.url, { identity: { name: 'billing' } })
+      await using other = await Holdfast.connect(server.url)
+      const names = ['plain', 'with \u0000 and \\ and "', 'é', 'x'.repeat(1_024)]
+      for (const name of names) await holdfast.lock(name).acquire()
+      await holdfast.readWriteLock('read').read.acquire()
+      await holdfast.permitSemaphore('permits', { permits: 2 }).acquire()
+      const seen = new Map<string, string>()
+      for await (const { name, holders } of other.locks())
+        seen.set(name, holders.map(({ process: by }) => by?.name).join())
+      expect([...seen.keys()].sort()).toEqual([...names, 'permits', 'read'].sort())
+      // A permit's id says nothing of its process.
+      expect([...seen].filter(([, by]) => by !== 'billing')).toEqual([['permits', '']])
+      expect((await other.lock('plain').holder())?.process?.name).toBe('billing')
+      const found: string[] = []
+      for await (const { name } of other.locks({ pattern: 'p*' })) found.push(name)
+      expect(found.sort()).toEqual(['permits', 'plain'])
+    })
+
+    test('is not looked through for fenced locks that are free', async () => {
+      using cable = await layCable(server.port)
+      await using holdfast = await Holdfast.connect(
+        server.url.replace(String(server.port), String(cable.port)),
+      )
+      for (let index = 0; index < 20; index++)
+        await holdfast.fencedLock(`fenced:${String(index)}`).using(() => undefined)
+      const before = cable.count(/LEFT JOIN/)
+      for await (const { name } of holdfast.locks({ pattern: 'fenced:*' })) expect(name).toBe('none')
+      expect(cable.count(/LEFT JOIN/) - before).toBeLessThan(20)
+    })
+
+    test('is read a page at a time, however many locks are in it', async () => {
+      using cable = await layCable(server.port)
+      const url = server.url.replace(String(server.port), String(cable.port))
+      const holdfast = await Holdfast.connect(url)
+      const names = Array.from({ length: 60 }, (_, index) => `many:${String(index)}`)
+      await Promise.all(names.map((name) => holdfast.lock(name).acquire()))
+      const before = cable.count(/LEFT JOIN/)
+      const found: string[] = []
+      for await (const { name } of holdfast.locks({ pattern: 'many:*' })) found.push(name)
+      expect(found.sort()).toEqual(names.sort())
+      // One for what processes tell of themselves, and one for the locks.
+      expect(cable.count(/LEFT JOIN/) - before).toBeLessThan(3)
+      await holdfast.close({ drain: 0 })
+    })
+
+    test('loses the rows that have said nothing for an hour, and no others', async () => {
+      await using holdfast = await Holdfast.connect(server.url)
+      await holdfast.lock('held').acquire()
+      await holdfast.lock('released').using(() => undefined)
+      await holdfast.readWriteLock('left').read.using(() => undefined)
+      const { connections, driver, end } = directly()
+      const table = new Table(connections, driver, { table: { name: 'holdfast_locks' }, createTable: false })
+      const manner = { delivery: newDelivery() }
+      const { nowMs } = await table.rows([rowOf('held')], manner)
+      const ages = { old: HOUR_MS + 10_000, young: HOUR_MS - 60_000 }
+      for (const [name, ageMs] of Object.entries(ages)) {
+        const cells = { untilMs: 0, goneMs: nowMs - ageMs, text: '' }
+        await writeRow(table, { id: rowOf(name), name, version: newVersion(), ...cells })
+      }
+      await new Sweeper(systemClock, table).sweep()
+      const kept = ['young', 'held', 'released', 'left']
+      const { rows } = await table.rows(['old', ...kept].map(rowOf), manner)
+      expect([...rows.keys()].sort()).toEqual(kept.map(rowOf).sort())
+      await end()
+    })
+
+    test('is swept page after page, also past a page with a locked row', async () => {
+      const { connections, driver, end } = directly()
+      const table = new Table(connections, driver, { table: { name: 'swept' }, createTable: true })
+      const ids = Array.from({ length: 1_100 }, (_, i) => rowOf(String(i))).sort()
+      const rows = ids.map((id) => ({ id, name: '', version: newVersion(), untilMs: 0, goneMs: 0, text: '' }))
+      await table.run((dialect) => dialect.insert(rows))
+      const other = directly('swept')
+      await other.connections.transaction(async (run) => {
+        const { text, values } = other.dialect.lock(ids.slice(0, 1), 0)
+        await run(text, values)
+        await new Sweeper(systemClock, table).sweep()
+      }, {})
+      expect((await table.rows(ids.slice(0, 1))).rows.size).toBe(1)
+      expect((await table.rows(ids.slice(500))).rows.size).toBe(0)
+      await Promise.all([end(), other.end()])
+    })
+
+    test('reads a missing table as empty with createTable: false, until another program creates it', async () => {
+      await using reader = await Holdfast.connect(server.url, { table: 'later', createTable: false })
+      for await (const lock of reader.locks()) expect.unreachable(lock.name)
+      expect(await reader.lock('job').holder()).toBeUndefined()
+      expect(await reader.countDownLatch('latch').getCount()).toBe(0)
+      await expect(reader.fencedLock('job').acquire()).rejects.toThrow(/The lock table does not exist/)
+      await using writer = await Holdfast.connect(server.url, { table: 'later' })
+      expect(await writer.lockTable()).toEqual({
+        name: expect.stringMatching(/^\w+\.later$/) as unknown,
+        exists: false,
+      })
+      expect((await reader.lockTable())?.exists).toBe(false)
+      await writer.lock('job').using(async () => {
+        expect(await reader.lock('job').isLocked()).toBe(true)
+      })
+      expect((await reader.lockTable())?.exists).toBe(true)
+    })
+
+    test('takes and releases a large multi-lock without a transaction over all its rows', async () => {
+      using cable = await layCable(server.port)
+      await using holdfast = await Holdfast.connect(
+        server.url.replace(String(server.port), String(cable.port)),
+      )
+      const multi = holdfast.multiLock(
+        Array.from({ length: 202 }, (_, i) => holdfast.lock(`large:${String(i)}`)),
+      )
+      const lease = await multi.acquire()
+      expect(cable.count(/BEGIN/)).toBe(0)
+      expect(await lease.release()).toBe('released')
+      expect(cable.count(/BEGIN/)).toBeGreaterThanOrEqual(3)
+      expect(await multi.isLocked()).toBe(false)
+    })
+
+    if (library === 'mysql2') mysqlTableSuite(() => server.url)
+
+    test('gives nobody a lock if somebody has made it without its key, which keeps two apart', async () => {
+      const { connections, dialect, end } = directly('keyless')
+      await connections.run({ text: dialect.create.replace(' PRIMARY KEY', ''), values: [] })
+      await using holdfast = await Holdfast.connect(server.url, { table: 'keyless', createTable: false })
+      for (const lock of [holdfast.lock('one'), holdfast.fencedLock('other')])
+        await expect(lock.tryAcquire()).rejects.toThrow(/PRIMARY.*keyless|no unique .*constraint/)
+      await end()
+    })
+  })
+}

@@ -1,0 +1,47 @@
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { systemClock, type Clock } from '../../../src/util/clock.js'
+import { Holdfast } from '../../../src/index.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { startZookeeper } from '../../support/zookeeper/server.js'
+import { openAt } from '../../support/zookeeper/session.js'
+
+let server: DatabaseServer
+beforeAll(async () => {
+  server = await startZookeeper({ properties: { 'zookeeper.forceSync': 'no' } })
+})
+afterAll(() => server.stop())
+
+test.each([5_000, 3_600_000])('a wall clock that is set forward by %i ms loses no lock', async (aheadMs) => {
+  let setMs = 0
+  const clock: Clock = { ...systemClock, wall: () => systemClock.wall() + setMs }
+  await using holdfast = await Holdfast.connect(server.url, { clock, lockWatchdogTimeout: 6_000 })
+  const lease = await holdfast.lock(`ahead by ${String(aheadMs)}`).acquire()
+  setMs = aheadMs
+  // The machine may have slept for so long: until the server has confirmed the lease nobody can tell.
+  expect(lease.held).toBe(false)
+  await expect.poll(() => lease.held || lease.signal.aborted, { timeout: 15_000 }).toBe(true)
+  expect(lease.signal.aborted).toBe(false)
+  expect(await lease.release()).toBe('released')
+})
+
+test('a latch whose time is over leaves nothing behind', async () => {
+  const hourMs = 3_600_000
+  let aheadMs = 0
+  const later: (() => void)[] = []
+  const clock: Clock = {
+    ...systemClock,
+    wall: () => systemClock.wall() + aheadMs,
+    setTimer: (callback, delayMs, keepAlive) => {
+      if (delayMs >= hourMs) later.push(callback)
+      return systemClock.setTimer(callback, delayMs, keepAlive)
+    },
+  }
+  await using holdfast = await Holdfast.connect(`${server.url}/brief`, { clock, identity: false })
+  await using view = await openAt(`${server.url}/brief`)
+  const names = async () => (await view.children('/brief')).names
+  await holdfast.countDownLatch('brief').trySetCount(1, { ttl: hourMs })
+  expect(await names()).toHaveLength(1)
+  aheadMs = 2 * hourMs
+  for (const callback of later) callback()
+  await expect.poll(names).toEqual([])
+})

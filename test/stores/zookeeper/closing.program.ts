@@ -1,0 +1,11 @@
+/** Holds a lock until its input ends, then closes, and has nothing more to do. */
+import { once } from 'node:events'
+import { Holdfast } from '../../../src/index.js'
+
+const [url = ''] = process.argv.slice(2)
+const holdfast = await Holdfast.connect(url, { lockWatchdogTimeout: 3_000, unavailableAfter: 600_000 })
+const { signal } = await holdfast.lock('closing').acquire()
+console.log('held')
+await once(process.stdin.resume(), 'end')
+console.log(signal.aborted ? 'lost' : 'still held')
+await holdfast.close()

@@ -1,0 +1,64 @@
+/** The command `holdfast` where the locks are on ZooKeeper. */
+import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import build from '../../e2e/package/build.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { startZookeeper } from '../../support/zookeeper/server.js'
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
+
+let server: DatabaseServer
+beforeAll(async () => {
+  server = await startZookeeper()
+})
+afterAll(() => server.stop())
+
+/** Starts it with these words, and gives what it writes. Rejects if it does not end well. */
+async function holdfast(...words: readonly string[]): Promise<string> {
+  const program = ['--import', 'tsx', 'cli/src/main.ts', ...words, '--url', server.url]
+  const env = { ...process.env, NO_COLOR: '1', HOLDFAST_URL: '' }
+  return (await promisify(execFile)(process.execPath, program, { cwd: ROOT, env })).stdout
+}
+
+test('doctor says where the locks are, and that nothing is wrong', async () => {
+  const said = await holdfast('doctor')
+  expect(said).toMatch(new RegExp(`^\\d notes\\. Asked: 127\\.0\\.0\\.1:${String(server.port)}\\.$`, 'm'))
+  expect(said).toContain('the locks are below /holdfast.')
+})
+
+test('show tells who holds a lock, and no time at which that ends', async () => {
+  await using holder = await Holdfast.connect(server.url)
+  await using lease = await holder.lock('busy').acquire()
+  const said = await holdfast('show', 'busy')
+  expect(said).toContain('busy (lock), held without a time limit\n')
+  expect(said).toContain(lease.owner)
+})
+
+describe('run --min-hold', () => {
+  // The guardian of a command runs only from the build.
+  beforeAll(build, 300_000)
+
+  function run(...args: readonly string[]): Promise<{ stderr: string }> {
+    const program = ['cli/dist/holdfast.js', '--url', server.url, 'run', ...args, '--', 'true']
+    return promisify(execFile)(process.execPath, program, { cwd: ROOT })
+  }
+
+  test('warns that the time may not be kept, and names --stay', async () => {
+    const { stderr } = await run('warned', '--min-hold', '600')
+    expect(stderr).toMatch(/Lock 'warned' has \d+ ms of its minHold left/)
+    expect(stderr).toContain('add --stay')
+  })
+
+  test('with --stay, holds the lock until the time is over and leaves no node behind', async () => {
+    await using observer = await Holdfast.connect(server.url)
+    const startMs = performance.now()
+    const { stderr } = await run('kept', '--min-hold', '2', '--stay')
+    expect(performance.now() - startMs).toBeGreaterThanOrEqual(2_000)
+    expect(stderr).toBe('')
+    // The node of an abandoned session would stay for the 30 s of its timeout.
+    await expect.poll(() => observer.lock('kept').isLocked(), { timeout: 10_000 }).toBe(false)
+  })
+})

@@ -1,0 +1,3 @@
+import { contractsOverZookeeper } from '../../contract/over-zookeeper.js'
+
+contractsOverZookeeper('3.9', ['read-write', 'multi-lock'])

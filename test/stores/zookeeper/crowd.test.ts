@@ -1,0 +1,104 @@
+/** What it takes the servers to serve many who wait, and one after the other. */
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import { Listings } from '../../../src/stores/zookeeper/listings.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { ask, startZookeeper } from '../../support/zookeeper/server.js'
+import { openAt } from '../../support/zookeeper/session.js'
+
+const WAITERS = 100
+
+let server: DatabaseServer
+
+beforeAll(async () => {
+  const settings = { maxSessionTimeout: 3_600_000 }
+  server = await startZookeeper({ settings, properties: { 'zookeeper.forceSync': 'no' } })
+})
+afterAll(() => server.stop())
+
+async function connect(lockWatchdogTimeout = 30_000): Promise<Holdfast> {
+  // What processes tell of themselves are writes, too.
+  const holdfast = await Holdfast.connect(server.url, { lockWatchdogTimeout, identity: false })
+  onTestFinished(() => holdfast.close({ drain: 0 }))
+  return holdfast
+}
+
+async function figure(name: string): Promise<number> {
+  return Number(new RegExp(`^zk_${name}\\t(\\d+)$`, 'm').exec(await ask(server.port, 'mntr'))?.[1])
+}
+
+/** How many writes the server has committed. */
+async function writes(): Promise<number> {
+  return Number(/^Zxid: (0x[\da-f]+)$/m.exec(await ask(server.port, 'srvr'))?.[1])
+}
+
+test(`each release wakes one of ${WAITERS} waiters`, async () => {
+  const [holder, others] = [await connect(), await connect()]
+  const lease = await holder.fairLock('crowd').acquire()
+  let inside = 0
+  const turns = Array.from({ length: WAITERS }, () =>
+    others.fairLock('crowd').using(async () => {
+      inside += 1
+      expect(inside).toBe(1)
+      await Promise.resolve()
+      inside -= 1
+    }),
+  )
+  await expect.poll(() => figure('watch_count'), { timeout: 20_000 }).toBe(WAITERS)
+  const before = await figure('sum_node_deleted_watch_count')
+  await lease.release()
+  await Promise.all(turns)
+  expect((await figure('sum_node_deleted_watch_count')) - before).toBe(WAITERS)
+  expect(await figure('max_node_deleted_watch_count')).toBe(1)
+})
+
+test('callers who come at the same time share a list, and all are in it', async () => {
+  await using session = await openAt(server.url)
+  await session.create('/listed', Buffer.alloc(0), 'persistent')
+  let asked = 0
+  const children = session.children.bind(session)
+  session.children = (path) => {
+    asked += 1
+    return children(path)
+  }
+  const listings = new Listings(session)
+  const entries = Array.from({ length: 50 }, async () => {
+    const creating = session.create(
+      `/listed/_c_${crypto.randomUUID()}-lock-`,
+      Buffer.alloc(0),
+      'ephemeral-sequential',
+    )
+    const listing = listings.list('/listed')
+    const { path } = await creating
+    expect((await listing).places.map((place) => place.path)).toContain(path)
+  })
+  await Promise.all(entries)
+  expect(asked).toBe(2)
+  expect((await listings.list('/listed')).places).toHaveLength(50)
+  expect(asked).toBe(3)
+})
+
+describe('a lock that is taken over', () => {
+  /** What is written from the release until the next one has it. */
+  async function writesOfHandOver(sessionMs: number, waitMs: number): Promise<number> {
+    const [holder, next] = [await connect(), await connect(sessionMs)]
+    const name = `taken-over-${sessionMs}`
+    const lease = await holder.lock(name).acquire()
+    const watches = await figure('watch_count')
+    const waiting = next.lock(name).acquire()
+    await expect.poll(() => figure('watch_count')).toBe(watches + 1)
+    await new Promise((resolve) => setTimeout(resolve, waitMs))
+    const before = await writes()
+    await lease.release()
+    expect((await waiting).held).toBe(true)
+    return (await writes()) - before
+  }
+
+  test('after a short wait costs the write of the release, and no other', async () => {
+    expect(await writesOfHandOver(3_600_000, 0)).toBe(1)
+  })
+
+  test('after a long wait is proven by a write first', async () => {
+    expect(await writesOfHandOver(6_000, 500)).toBe(2)
+  })
+})

@@ -1,0 +1,216 @@
+/** Java's Curator and Holdfast on the same locks: each keeps the other out, and wakes it. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { Holdfast, WaitTimeoutError, type ExclusiveLock } from '../../../src/index.js'
+import type { Session } from '../../../src/stores/zookeeper/client/session.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { eventually } from '../../support/eventually.js'
+import { Curator, type CuratorObject } from '../../support/zookeeper/curator.js'
+import { startZookeeper } from '../../support/zookeeper/server.js'
+import { openAt } from '../../support/zookeeper/session.js'
+
+let server: DatabaseServer
+let java: Curator
+let holdfast: Holdfast
+let observer: Session
+beforeAll(async () => {
+  server = await startZookeeper()
+  java = await Curator.start(Number(new URL(server.url).port))
+  holdfast = await Holdfast.connect(`${server.url}/locks`)
+  observer = await openAt(`${server.url}/locks`, { timeoutMs: 30_000 })
+}, 180_000)
+afterAll(async () => {
+  await holdfast.close({ drain: 0 })
+  await observer.close()
+  await java.kill()
+  await server.stop()
+})
+
+interface Shared {
+  readonly object: CuratorObject
+  readonly ours: (name: string) => Pick<ExclusiveLock, 'acquire' | 'tryAcquire'>
+}
+
+const SHARED: readonly Shared[] = [
+  { object: 'lock', ours: (name) => holdfast.lock(name) },
+  { object: 'lock', ours: (name) => holdfast.fairLock(name) },
+  { object: 'lock', ours: (name) => holdfast.fencedLock(name) },
+  { object: 'write', ours: (name) => holdfast.readWriteLock(name).write },
+  { object: 'read', ours: (name) => holdfast.readWriteLock(name).write },
+  { object: 'write', ours: (name) => holdfast.readWriteLock(name).read },
+]
+
+describe.each(SHARED.map((shared, i) => [`${shared.object} ${String(i)}`, shared] as const))(
+  "Curator's %s",
+  (title, { object, ours }) => {
+    const name = title.replace(' ', '-')
+    const path = `/locks/${name}`
+
+    test('keeps ours out, and lets it in by its release', async () => {
+      await java.take(object, path)
+      const lock = ours(name)
+      expect(await lock.tryAcquire()).toBeNull()
+      const waiting = lock.acquire()
+      await java.release(object, path)
+      expect(await (await waiting).release()).toBe('released')
+    })
+
+    test('is kept out by ours, and let in by its release', async () => {
+      const lease = await ours(name).acquire()
+      expect(await java.try(object, path)).toBe(false)
+      const waiting = java.take(object, path)
+      await lease.release()
+      await waiting
+      expect(await ours(name).tryAcquire()).toBeNull()
+      await java.release(object, path)
+    })
+  },
+)
+
+test('readers of both are in at once', async () => {
+  await java.take('read', '/locks/books')
+  const lease = await holdfast.readWriteLock('books').read.acquire()
+  expect(await java.try('read', '/locks/books', 'another')).toBe(true)
+  await java.release('read', '/locks/books')
+  await java.release('read', '/locks/books', 'another')
+  await lease.release()
+})
+
+test('permits of both count together', async () => {
+  const semaphore = holdfast.permitSemaphore('seats', { permits: 2 })
+  const lease = await semaphore.acquire()
+  await java.take('permits:2', '/locks/seats')
+  expect(await semaphore.tryAcquire()).toBeNull()
+  expect(await java.try('permits:2', '/locks/seats', 'another')).toBe(false)
+  const waiting = semaphore.acquire()
+  await java.release('permits:2', '/locks/seats')
+  const next = await waiting
+  const javaWaits = java.take('permits:2', '/locks/seats')
+  await lease.release()
+  await javaWaits
+  await next.release()
+  expect(await java.try('permits:2', '/locks/seats', 'another')).toBe(true)
+})
+
+describe.concurrent("permits beside Curator's waiters", () => {
+  const HOLD_MS = 100
+  const childrenOf = async (path: string) =>
+    (await observer.children(path).catch(() => ({ names: [] }))).names
+  const isReserved = async (name: string) =>
+    (await childrenOf(`/${name}/locks`)).some((child) => child.includes('-reserved-'))
+
+  /** Java threads take turns with a permit each, for as long as `goOn` allows. */
+  async function javaLoops(
+    name: string,
+    { total, threads }: { total: number; threads: number },
+    goOn: () => Promise<boolean> | boolean,
+  ) {
+    const loop = async (thread: string) => {
+      while (await goOn()) {
+        await java.take(`permits:${total}`, `/locks/${name}`, thread)
+        await sleep(HOLD_MS)
+        await java.release(`permits:${total}`, `/locks/${name}`, thread)
+      }
+    }
+    await Promise.all(Array.from({ length: threads }, (_, i) => loop(`${name}-${i}`)))
+  }
+
+  test.each([1, 3])(
+    'a waiter for all of %i permits is served although Java always has a waiter',
+    async (total) => {
+      const name = `busy-${total}`
+      // As many turns as fit into four seconds.
+      const limit = 40 * total
+      let [turns, served] = [0, false]
+      const loops = javaLoops(name, { total, threads: total + 2 }, () => !served && ++turns < limit)
+      await eventually(() => turns > 2 * total + 2, 'Java takes turns')
+      const lease = await holdfast.permitSemaphore(name, { permits: total }).acquire(total)
+      served = true
+      expect(turns).toBeLessThan(limit)
+      expect(await java.try(`permits:${total}`, `/locks/${name}`, name)).toBe(false)
+      await lease.release()
+      await loops
+      await eventually(async () => !(await isReserved(name)), 'the reservation has ended')
+    },
+  )
+
+  test('Java is served although Holdfast always has an overtaken waiter', async () => {
+    const semaphore = holdfast.permitSemaphore('crowded', { permits: 1 })
+    const javaTurnsSeen: number[] = []
+    let javaTurns = 0
+    const loops = javaLoops(
+      'crowded',
+      { total: 1, threads: 3 },
+      () => ++javaTurns > 0 && javaTurnsSeen.length < 5,
+    )
+    await eventually(() => javaTurns > 4, 'Java takes turns')
+    const turn = () =>
+      semaphore.using(async () => {
+        await eventually(async () => (await childrenOf('/crowded/leases')).length === 2, 'Java is next')
+        javaTurnsSeen.push(javaTurns)
+      })
+    await Promise.all([loops, ...Array.from({ length: 5 }, turn)])
+    expect(javaTurnsSeen[4]).toBeGreaterThan((javaTurnsSeen[0] ?? Infinity) + 1)
+  })
+
+  test("a waiter that is not overtaken stays out of Curator's queue", async () => {
+    await java.take('permits:1', '/locks/calm', 'calm')
+    const waiting = holdfast.permitSemaphore('calm', { permits: 1 }).acquire()
+    await sleep(2_000)
+    expect(await childrenOf('/calm/locks')).toEqual([])
+    await java.release('permits:1', '/locks/calm', 'calm')
+    await (await waiting).release()
+  })
+
+  // One permit can be out of reach while Java finds room only if the totals differ.
+  test.each([3, 1])(
+    'a waiter for %i gives way if a holder depends on a Java caller behind it',
+    async (permits) => {
+      const name = `dependent-${permits}`
+      await java.take('permits:3', `/locks/${name}`, name)
+      const waiting = holdfast.permitSemaphore(name, { permits }).acquire(permits)
+      let turns = 0
+      await javaLoops(name, { total: 3, threads: 1 }, async () => ++turns < 100 && !(await isReserved(name)))
+      expect(turns).toBeLessThan(100)
+      // A large request takes all of its permits or none.
+      expect(await childrenOf(`/${name}/leases`)).toHaveLength(1)
+      await java.take('permits:3', `/locks/${name}`, `${name}-dependent`)
+      await java.release('permits:3', `/locks/${name}`, `${name}-dependent`)
+      await java.release('permits:3', `/locks/${name}`, name)
+      await (await waiting).release()
+    },
+  )
+
+  test("the permit that Curator's waiter adds in advance does not count as acquired", async () => {
+    const semaphore = holdfast.permitSemaphore('counted', { permits: 1 })
+    const lease = await semaphore.acquire()
+    const javaWaits = java.take('permits:1', '/locks/counted', 'counted')
+    await eventually(async () => (await childrenOf('/counted/leases')).length === 2, 'Java waits')
+    expect([await semaphore.available(), await semaphore.acquired()]).toEqual([0, 1])
+    await lease.release()
+    await javaWaits
+  })
+})
+
+test('there is one leader among both', async () => {
+  await java.take('leader', '/locks/chief')
+  const leader = holdfast.leader('chief')
+  await expect(leader.campaign({ waitTime: 300 })).rejects.toThrow(WaitTimeoutError)
+  const campaigning = leader.campaign()
+  await java.release('leader', '/locks/chief')
+  const term = await campaigning
+  expect(await java.try('leader', '/locks/chief')).toBe(false)
+  const javaWaits = java.take('leader', '/locks/chief')
+  await term.release()
+  await javaWaits
+  expect(await leader.current()).toBeDefined()
+  await java.release('leader', '/locks/chief')
+})
+
+test('what a killed Java program held is ours when its session is over', async () => {
+  await using other = await Curator.start(Number(new URL(server.url).port))
+  await other.take('lock', '/locks/left')
+  const waiting = holdfast.lock('left').acquire()
+  await other.kill()
+  expect((await waiting).held).toBe(true)
+})

@@ -1,0 +1,228 @@
+import { execFile } from 'node:child_process'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { Holdfast, type DoctorReport, type HoldfastOptions } from '../../../src/index.js'
+import { findZookeeper } from '../../../tools/servers/zookeeper.mjs'
+import { found, said } from '../sql/doctor.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { startEnsemble } from '../../support/zookeeper/ensemble.js'
+import { resolveNames } from '../../support/zookeeper/dns.js'
+import { ask, javaOf, modeOf, startZookeeper } from '../../support/zookeeper/server.js'
+import { openAt } from '../../support/zookeeper/session.js'
+
+const ROOT = join(import.meta.dirname, '../../..')
+const ALONE = ['ensemble-path (note)', 'no-replica (note)']
+
+let server: DatabaseServer
+beforeAll(async () => {
+  server = await startZookeeper({ properties: { 'zookeeper.enforceQuota': 'true' } })
+})
+afterAll(() => server.stop())
+
+async function connect(url: string, options?: HoldfastOptions): Promise<Holdfast> {
+  const holdfast = await Holdfast.connect(url, { commandTimeout: 5_000, ...options })
+  onTestFinished(() => holdfast.close({ drain: 0 }))
+  return holdfast
+}
+
+/** Runs a command of ZooKeeper's own client, as an operator does. */
+async function zkCli(...words: string[]): Promise<void> {
+  const files = join(findZookeeper() ?? '', '*')
+  const main = ['-cp', files, 'org.apache.zookeeper.ZooKeeperMain', '-server', `127.0.0.1:${server.port}`]
+  await promisify(execFile)(javaOf(process.env), [...main, ...words])
+}
+
+test('a server in good order has nothing but notes, and nothing is left there', async () => {
+  const holdfast = await connect(`${server.url}/good`)
+  await holdfast.lock('a/b').acquire()
+  await holdfast.permitSemaphore('permits', { permits: 2 }).acquire()
+  await holdfast.countDownLatch('latch').trySetCount(1)
+  await using view = await openAt(`${server.url}/good`)
+  const before = (await view.children('/')).names
+  const report = await holdfast.doctor()
+  expect(found(report)).toEqual(ALONE)
+  expect(report.ok).toBe(true)
+  expect(report.places).toEqual([`127.0.0.1:${server.port}`])
+  expect(said(report, 'ensemble-path')).toMatch(
+    /^ZooKeeper 3\.8\.\d+, no login, sessions of 30 s: the locks are below \/good\./,
+  )
+  expect(new Set((await view.children('/')).names)).toEqual(new Set(before))
+})
+
+test('a session that the server has cut is found, and what that costs', async () => {
+  const report = await (await connect(server.url, { lockWatchdogTimeout: 90_000 })).doctor()
+  expect(found(report)).toEqual([...ALONE, 'session-cut (warning)'])
+  expect(said(report, 'session-cut')).toMatch(/is 90000 ms, .* limit the session timeout to 60000 ms/)
+})
+
+describe('on a server with long ticks and few connections', () => {
+  let limited: DatabaseServer
+  beforeAll(async () => {
+    limited = await startZookeeper({
+      settings: { tickTime: 3_000, minSessionTimeout: 1_000, maxClientCnxns: 2 },
+    })
+  })
+  afterAll(() => limited.stop())
+
+  test('a session that is too short for the ticks is an error', async () => {
+    const report = await (await connect(limited.url, { lockWatchdogTimeout: 5_000 })).doctor()
+    expect(found(report)).toEqual([...ALONE, 'session-short (error)'])
+  })
+
+  test('the doctor and connect() name maxClientCnxns when it is reached', async () => {
+    const [holdfast] = await Promise.all([connect(limited.url), connect(limited.url)])
+    const connecting = connect(limited.url, { commandTimeout: 2_000, unavailableAfter: 2_000 })
+    const [report] = await Promise.all([
+      holdfast.doctor(),
+      expect(connecting).rejects.toThrow(
+        /handshake: it may have reached maxClientCnxns .*zookeepers:\/\/\)$/,
+      ),
+    ])
+    expect(found(report)).toEqual(['unreachable (error)'])
+    expect(said(report, 'unreachable')).toContain('has reached maxClientCnxns')
+  })
+})
+
+describe('a host name', () => {
+  const examine = (addresses: readonly string[]): Promise<DoctorReport> => {
+    resolveNames({ 'ensemble.test': addresses })
+    return Holdfast.doctor(`zookeeper://ensemble.test:${server.port}`)
+  }
+
+  test('is examined at each of its addresses', async () => {
+    const report = await examine(['127.0.0.1', '127.0.0.2'])
+    expect(report.findings.filter(({ severity }) => severity !== 'note')).toMatchObject([
+      { code: 'unreachable', severity: 'warning', subject: `ensemble.test:${server.port} at 127.0.0.2` },
+    ])
+  })
+
+  test('is one server if it has an IPv4 and an IPv6 address', async () => {
+    expect(await examine(['::1', '127.0.0.1'])).toMatchObject({
+      ok: true,
+      places: [`ensemble.test:${server.port}`],
+    })
+  })
+})
+
+describe('the path of the locks', () => {
+  test('is reported if it is missing, and is not created', async () => {
+    const holdfast = await connect(`${server.url}/team/gone`)
+    await using view = await openAt(`${server.url}/team`)
+    await view.delete('/gone')
+    const report = await holdfast.doctor()
+    expect(found(report)).toEqual([...ALONE, 'path-missing (note)'])
+    expect(said(report, 'path-missing')).toContain('/team/gone does not exist')
+    expect((await view.children('/')).names).toEqual([])
+  })
+
+  test('is an error if its quota leaves no room for a lock', async () => {
+    const holdfast = await connect(`${server.url}/small`)
+    // The root counts as one node, so a lock's container fits, and its queue node does not.
+    await zkCli('setquota', '-N', '2', '/small')
+    const report = await holdfast.doctor()
+    expect(found(report)).toEqual([...ALONE, 'path-quota (error)'])
+    await expect(holdfast.lock('any').acquire()).rejects.toThrow(/QuotaExceeded.*hard quota/)
+  })
+
+  test('is an error if the trial lock fails for any other reason', async () => {
+    await using view = await openAt(`${server.url}/odd`)
+    await view.create('/ephemeral', Buffer.alloc(0), 'ephemeral')
+    const report = await Holdfast.doctor(`${server.url}/odd/ephemeral`)
+    expect(found(report)).toEqual([...ALONE, 'trial-failed (error)'])
+    expect(said(report, 'trial-failed')).toContain('NoChildrenForEphemerals')
+  })
+
+  test('where the user may not do all that locks need is found', async () => {
+    const holdfast = await connect(`${server.url}/shut`)
+    await zkCli('setAcl', '/shut', 'world:anyone:ra')
+    const report = await holdfast.doctor()
+    expect(found(report)).toEqual([...ALONE, 'path-rights (error)'])
+    expect(said(report, 'path-rights')).toMatch(/lacks rights on \/shut: CREATE\./)
+    await expect(holdfast.lock('any').acquire()).rejects.toThrow('NoAuth')
+
+    const below = `${server.url}/shut/team/locks`
+    expect(found(await Holdfast.doctor(below))).toEqual([
+      ...ALONE,
+      'path-missing (note)',
+      'path-rights (error)',
+    ])
+    await expect(connect(below)).rejects.toThrow('create /shut/team with NoAuth')
+  })
+
+  test('with locks that another user keeps to itself is found', async () => {
+    const url = `${server.url}/mixed`
+    const holdfast = await connect(url)
+    const ann = await connect(url.replace('//', '//ann:secret@'), { zookeeper: { acl: 'creator' } })
+    await ann.lock('hers').acquire()
+    expect(found(await ann.doctor())).toEqual(ALONE)
+    const report = await holdfast.doctor()
+    expect(found(report)).toEqual([...ALONE, 'path-rights (error)'])
+    expect(said(report, 'path-rights')).toContain(
+      'belong to another user, who shares them with nobody: "hers".',
+    )
+  })
+
+  test('that is shared with other programs is found, and their names are quoted', async () => {
+    await using view = await openAt(`${server.url}/crowded`)
+    for (const path of ['/brokers', '/brokers/ids', '/two "words"'])
+      await view.create(path, Buffer.alloc(0), 'persistent')
+    const report = await (await connect(`${server.url}/crowded`)).doctor()
+    expect(found(report)).toEqual([...ALONE, 'path-foreign (warning)'])
+    expect(said(report, 'path-foreign')).toMatch(
+      /not locks: ("brokers", "two \\"words\\""|"two \\"words\\"", "brokers")\./,
+    )
+  })
+})
+
+test('of an ensemble it finds who is away, who has no majority, and who is not in the address', async () => {
+  await using ensemble = await startEnsemble({
+    properties: { 'readonlymode.enabled': 'true' },
+    settings: { '4lw.commands.whitelist': 'srvr' },
+  })
+  const [first, second, third] = ensemble.servers as [DatabaseServer, DatabaseServer, DatabaseServer]
+  const holdfast = await connect(ensemble.url)
+  const healthy = await holdfast.doctor()
+  expect(found(healthy)).toEqual(['ensemble-path (note)', 'not-told (note)'])
+  expect(said(healthy, 'not-told')).toContain('conf is not in 4lw.commands.whitelist')
+  const partial = await (await connect(third.url)).doctor()
+  expect(found(partial)).toEqual(['ensemble-partial (note)', 'ensemble-path (note)', 'not-told (note)'])
+  expect(said(partial, 'ensemble-partial')).toMatch(/has 3 servers that vote, and the address names 1\./)
+
+  await first.kill()
+  await expect
+    .poll(async () => found(await holdfast.doctor()), { timeout: 20_000 })
+    .toEqual(['ensemble-path (note)', 'not-told (note)', 'unreachable (warning)'])
+  await second.kill()
+  await expect.poll(() => modeOf(third.port).catch(() => 'none'), { timeout: 20_000 }).toBe('none')
+  const expectNoQuorum = async (): Promise<void> => {
+    const { findings, ok } = await holdfast.doctor()
+    expect(ok).toBe(false)
+    expect(findings.map(({ code, severity, subject }) => [code, severity, subject]).sort()).toEqual([
+      ['no-quorum', 'error', `127.0.0.1:${third.port}`],
+      ...[first, second].map(({ port }) => ['unreachable', 'error', `127.0.0.1:${port}`]).sort(),
+    ])
+  }
+  await expectNoQuorum()
+  // After some seconds it answers those who only read.
+  await expect.poll(() => ask(third.port, 'srvr'), { timeout: 20_000 }).toContain('Mode: read-only')
+  const cli = ['--import', 'tsx', 'cli/src/main.ts', 'doctor', '--json', '--url', ensemble.url]
+  const [report, command] = await Promise.all([
+    Holdfast.doctor(ensemble.url),
+    promisify(execFile)(process.execPath, cli, { cwd: ROOT }).catch(
+      (error: unknown) => error as { stdout: string },
+    ),
+    expectNoQuorum(),
+  ])
+  expect(said(report, 'no-quorum')).toContain('It is in read-only mode')
+  expect(command).toMatchObject({
+    code: 69,
+    stderr: expect.stringContaining('it is in read-only mode') as string,
+  })
+  expect(found(JSON.parse(command.stdout) as DoctorReport)).toEqual(found(report))
+}, 90_000)
+
+test('Holdfast.doctor() refuses invalid settings instead of reporting them', async () => {
+  await expect(Holdfast.doctor(server.url, {}, { zookeeper: { acl: 'creator' } })).rejects.toThrow(TypeError)
+  await expect(Holdfast.doctor(server.url, {}, { subscriber: 'off' })).rejects.toThrow(TypeError)
+})

@@ -1,0 +1,158 @@
+/** The nodes behind the starvation contract: reservations of permits, and readers that pass a waiting writer. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { newDelivery } from '../../../src/engine/engine.js'
+import { Claim } from '../../../src/stores/zookeeper/sequential/claim.js'
+import { StalledReaders } from '../../../src/stores/zookeeper/sequential/stalled-readers.js'
+import type { ReservationSet } from '../../../src/engine/operations.js'
+import { ZooKeeperLine } from '../../../src/stores/zookeeper/zookeeper-line.js'
+import { ManualClock, type Holdfast } from '../../../src/index.js'
+import { engineOf } from '../../contract/distance.js'
+import { eventually } from '../../support/eventually.js'
+import { openScene, type Scene } from './faults/scene.js'
+
+const LONG_MS = 600_000
+
+let scene: Scene
+beforeAll(async () => {
+  scene = await openScene()
+})
+afterAll(() => scene[Symbol.asyncDispose]())
+
+async function reserve(
+  holdfast: Holdfast,
+  name: string,
+  terms: Partial<ReservationSet> = {},
+): Promise<string> {
+  const usual = { family: 'semaphore', id: 'one:1', waitedMs: 60_000, permits: 2, ttlMs: LONG_MS } as const
+  const operation = { op: 'reservation.set', name, ...usual, ...terms } as const
+  return (await engineOf(holdfast).execute(operation, newDelivery())).outcome
+}
+
+describe.concurrent('a reservation', () => {
+  test('costs no request while there is none', async () => {
+    const { holdfast, cable } = await scene.cabled()
+    await holdfast.permitSemaphore('free', { permits: 2 }).using(() => undefined)
+    expect([cable.count(/free\/leases/) > 0, cable.count(/free\/locks/)]).toEqual([true, 0])
+  })
+
+  test('belongs to the longest waiter', async () => {
+    const [one, two] = [await scene.holdfast(), await scene.holdfast()]
+    expect(await reserve(one, 'longest')).toBe('ours')
+    expect(await reserve(two, 'longest', { id: 'two:1', waitedMs: 2_000 })).toBe('theirs')
+    expect(await reserve(two, 'longest', { id: 'two:1', waitedMs: 70_000 })).toBe('ours')
+    expect(await reserve(one, 'longest')).toBe('theirs')
+    expect(await scene.places('longest/locks')).toHaveLength(1)
+    await reserve(two, 'longest', { id: 'two:1', ttlMs: 0 })
+    await scene.untilPlaces('longest/locks', 0)
+  })
+
+  test('leaves the other permits to later callers', async () => {
+    const semaphore = (await scene.holdfast()).permitSemaphore('spare', { permits: 4 })
+    await semaphore.acquire()
+    await reserve(await scene.holdfast(), 'spare')
+    expect(await semaphore.tryAcquire()).not.toBeNull()
+    expect(await semaphore.tryAcquire()).toBeNull()
+  })
+
+  test("stays ahead of Curator's waiters when a smaller request of its process passes", async () => {
+    const holdfast = await scene.holdfast()
+    await holdfast.permitSemaphore('round').trySet(2)
+    await reserve(holdfast, 'round')
+    const node = `/round/locks/_c_${crypto.randomUUID()}-lock-`
+    await scene.other.create(node, Buffer.alloc(0), 'ephemeral-sequential')
+    const before = await scene.places('round/locks')
+    const terms = { name: 'round', owner: 'a'.repeat(32), total: 2, leaseMs: LONG_MS, waitedMs: 60_200 }
+    const reply = await engineOf(holdfast).execute({ op: 'permits.acquire', ...terms }, newDelivery())
+    expect(reply.outcome).toBe('granted')
+    // A refresh runs after any deletion that the grant has started.
+    await reserve(holdfast, 'round')
+    expect(new Set(await scene.places('round/locks'))).toEqual(new Set(before))
+  })
+
+  test('is deleted by its own process if it is not refreshed', async () => {
+    expect(await reserve(await scene.holdfast(), 'forgotten', { ttlMs: 200 })).toBe('ours')
+    await scene.untilPlaces('forgotten/locks', 0)
+  })
+
+  test('is deleted by a held-back caller only if it is not refreshed', async () => {
+    const line = new ZooKeeperLine(scene.other, 'elsewhere 1')
+    const semaphore = (await scene.holdfast()).permitSemaphore('stale', { permits: 1 })
+    const terms = { id: 'other:1', waitedMs: LONG_MS, permits: 1, ttlMs: 200 }
+    const entrant = { name: 'stale', kind: 'reservation', id: crypto.randomUUID(), owner: terms.id } as const
+    const place = await line.reservations.create(entrant, terms)
+    const read = await line.reservations.read(place)
+    await line.reservations.update(place, terms)
+    if (read !== undefined) await line.reservations.deleteIfUnchanged(read)
+    expect(await scene.places('stale/locks')).toHaveLength(1)
+    await semaphore.acquire()
+    expect(await scene.places('stale/locks')).toEqual([])
+  })
+
+  test('whose creation was not answered is found and deleted', async () => {
+    const { holdfast, cable } = await scene.cabled()
+    await reserve(holdfast, 'unanswered', { permits: 0 })
+    const answer = cable.holdReply(/unanswered\/locks\/_c_[\da-f-]+-reserved-lock-(?!last)/)
+    const reserving = reserve(holdfast, 'unanswered').catch(() => 'failed')
+    await answer.reached
+    const blocks = async () => (await scene.places('unanswered/locks')).some((name) => /\d$/.test(name))
+    await eventually(blocks, 'the node exists')
+    cable.cutClients()
+    expect(await reserving).toBe('failed')
+    await scene.untilPlaces('unanswered/locks', 0)
+  })
+})
+
+describe.concurrent('a reader behind a waiting writer', () => {
+  /** Two active readers, a writer, and a reader that waits, with a manual clock for the last one. */
+  async function queue(name: string) {
+    const line = new ZooKeeperLine(scene.other, 'elsewhere 1')
+    const entrant = (kind: 'read' | 'write') => ({ name, kind, id: crypto.randomUUID(), owner: 'other:1' })
+    const enter = async (kind: 'read' | 'write') => (await line.enter(entrant(kind))).place
+    const [first, second] = [
+      await enter('read'),
+      await enter('read'),
+      await enter('write'),
+      await enter('read'),
+    ]
+    const clock = new ManualClock()
+    const [readers, claim] = [new StalledReaders(clock), new Claim(entrant('read'), line)]
+    const checkAfter = async (ms: number) => {
+      await clock.advance(ms)
+      return readers.check(claim, await line.look(name))
+    }
+    return { line, entrant, first, second, checkAfter }
+  }
+
+  test('joins an active reader only when none has left for five seconds', async () => {
+    const { line, first, second, checkAfter } = await queue('leaving')
+    expect(await checkAfter(0)).toEqual({ afterMs: 5_000 })
+    await line.leave(first)
+    expect(await checkAfter(5_000)).toEqual({ afterMs: 5_000 })
+    expect(await checkAfter(5_000)).toEqual({ beside: second })
+  })
+
+  test('waits twice as long as the writer had waited when it was last passed', async () => {
+    const { line, entrant, first, checkAfter } = await queue('doubling')
+    await sleep(2_700)
+    await line.enterBeside(entrant('read'), first)
+    await checkAfter(0)
+    expect(await checkAfter(5_000)).toHaveProperty('afterMs')
+    expect(await checkAfter(LONG_MS)).toHaveProperty('beside')
+  })
+
+  test('never joins a reader that runs inside a write', async () => {
+    const { line, entrant, first, checkAfter } = await queue('downgrade')
+    await line.enterBeside(entrant('write'), first)
+    await checkAfter(0)
+    expect(await checkAfter(LONG_MS)).toEqual({ afterMs: Infinity })
+  })
+})
+
+test("a writer does not join its own owner's read, which other readers may share", async () => {
+  const terms = { name: 'both', owner: `${crypto.randomUUID()}:1`, count: 1, leaseMs: LONG_MS }
+  const [one, two] = [engineOf(await scene.holdfast()), engineOf(await scene.holdfast())]
+  const read = await one.execute({ op: 'read.acquire', writer: '', ...terms }, newDelivery())
+  const write = await two.execute({ op: 'write.acquire', ...terms }, newDelivery())
+  expect([read.outcome, write.outcome]).toEqual(['granted', 'queued'])
+})

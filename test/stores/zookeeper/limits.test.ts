@@ -1,0 +1,272 @@
+/** Where ZooKeeper sets limits: the size of a session, the sequence counter, permissions, and nodes that cannot outlive a session. */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { systemClock } from '../../../src/util/clock.js'
+import { newDelivery } from '../../../src/engine/engine.js'
+import { LineEngine } from '../../../src/stores/zookeeper/sequential/line-engine.js'
+import { parseZooKeeperAddress } from '../../../src/stores/zookeeper/client/address.js'
+import { ZooKeeperStore } from '../../../src/stores/zookeeper/store.js'
+import { Holdfast, UnavailableError } from '../../../src/index.js'
+import { hearWarnings } from '../../contract/hear.js'
+import { lifetimeTests } from '../../support/lifetime.suite.js'
+import { startSeeded } from '../../support/zookeeper/seeded.js'
+import { ask } from '../../support/zookeeper/server.js'
+import { openAt } from '../../support/zookeeper/session.js'
+import { Scene, SHORT, strand } from './faults/scene.js'
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url))
+const EXHAUSTED = ['end-try', 'end-queue', 'end-fenced', 'end-rw', 'end-permits/leases', 'kept/end']
+
+let scene: Scene
+beforeAll(async () => {
+  const server = await startSeeded([
+    ...['open:/holdfast', 'open:/holdfast/end-permits'],
+    ...['kept', 'stuck', 'stuck-beside'].map((name) => `undeletable:/holdfast/${name}`),
+    ...EXHAUSTED.map((name) => `exhausted:/holdfast/${name}`),
+  ])
+  scene = new Scene(server, await openAt(server.url, { timeoutMs: 30_000 }))
+})
+afterAll(() => scene[Symbol.asyncDispose]())
+
+function node(...args: readonly string[]): Promise<{ stdout: string; stderr: string }> {
+  return promisify(execFile)(process.execPath, ['--import', 'tsx', ...args], { cwd: ROOT })
+}
+
+describe('zookeeper.maxEphemeralBytes', () => {
+  /** A length of 4 bytes, the path, `/_c_<uuid>-lock-` and ten digits. */
+  const bytesOf = (name: string): number => 4 + `/holdfast/${name}`.length + 46 + 10
+  const limited = (maxEphemeralBytes: number) => scene.holdfast({ zookeeper: { maxEphemeralBytes } })
+  const REFUSED = /zookeeper\.maxEphemeralBytes/
+
+  test('keeps the paths of a session just below 1 MB by default', async () => {
+    await using holdfast = await Holdfast.connect(`${scene.server.url}/default`, { identity: false })
+    const calls = Array.from({ length: 400 }, (_, i) =>
+      holdfast.lock(`${String(i)}${'文'.repeat(330)}`).acquire(),
+    )
+    const results = await Promise.allSettled(calls)
+    const paths = (await ask(scene.server.port, 'dump')).match(/\/default\/.*/g) ?? []
+    const bytes = paths.reduce((sum, path) => sum + 4 + path.length, 0)
+    expect(bytes).toBeLessThanOrEqual(1_000_000)
+    expect(bytes).toBeGreaterThan(996_000)
+    const refused = results.flatMap((result) =>
+      result.status === 'rejected' ? [result.reason as unknown] : [],
+    )
+    expect(refused).toHaveLength(400 - paths.length)
+    expect(refused[0]).toBeInstanceOf(UnavailableError)
+    expect(refused[0]).toMatchObject({
+      outcome: 'not-applied',
+      message: expect.stringMatching(REFUSED) as string,
+    })
+    await holdfast.close({ drain: 0 })
+  })
+
+  test('counts waiters, and frees the room of released locks and of waiters that give up', async () => {
+    const holdfast = await limited(2 * bytesOf('b1'))
+    await (await scene.holdfast()).lock('b1').acquire()
+    const abort = new AbortController()
+    const waiting = holdfast.lock('b1').acquire({ signal: abort.signal })
+    await scene.untilPlaces('b1', 2)
+    const lease = await holdfast.lock('b2').acquire()
+    await expect(holdfast.lock('b3').acquire()).rejects.toThrow(REFUSED)
+    abort.abort()
+    await expect(waiting).rejects.toThrow()
+    await lease.release()
+    await expect.poll(() => holdfast.stats().compensating).toBe(0)
+    expect((await holdfast.multiLock([holdfast.lock('b3'), holdfast.lock('b4')]).acquire()).held).toBe(true)
+  })
+
+  test('keeps counting a node that passes to the next local owner', async () => {
+    const settings = { timeoutMs: 30_000, openWithinMs: 10_000, clock: systemClock, acl: 'open' } as const
+    const address = parseZooKeeperAddress(scene.server.url)
+    const store = new ZooKeeperStore({ ...settings, address, maxEphemeralBytes: bytesOf('b5') }, undefined)
+    const session = await store.open(true)
+    onTestFinished(() => session.close())
+    const engine = new LineEngine(store, session, { clock: systemClock, patienceMs: 3_000 })
+    const terms = { name: 'b5', owner: 'a:1', leaseMs: 30_000 }
+    const acquire = (name: string) =>
+      engine.execute({ ...terms, op: 'lock.acquire', name, count: 1 }, newDelivery())
+    await acquire('b5')
+    await engine.execute({ ...terms, op: 'lock.pass', nextOwner: 'a:2' }, newDelivery())
+    await expect(acquire('b6')).rejects.toThrow(REFUSED)
+    await engine.execute(
+      { op: 'lock.release', name: 'b5', owner: 'a:2', keepMs: 0, entombMs: 0 },
+      newDelivery(),
+    )
+    expect(await acquire('b6')).toEqual({ outcome: 'granted' })
+  })
+
+  test('has all its room again after contention, timeouts and dropped connections', async () => {
+    const { holdfast, cable } = await scene.cabled({ zookeeper: { maxEphemeralBytes: 20 * bytesOf('c0') } })
+    const turns = [holdfast, await scene.holdfast()].flatMap((one) =>
+      Array.from({ length: 30 }, (_, i) =>
+        one.fencedLock(`c${String(i % 2)}`).tryUsing({ waitTime: i % 3 === 0 ? i : 20_000 }, () => {
+          if (i % 10 === 4) cable.cutClients()
+        }),
+      ),
+    )
+    await Promise.allSettled(turns)
+    await Promise.all([scene.untilPlaces('c0', 0), scene.untilPlaces('c1', 0)])
+    await expect.poll(() => holdfast.stats().compensating, { timeout: 20_000 }).toBe(0)
+    const all = Array.from({ length: 20 }, (_, i) => holdfast.lock(String(10 + i)).acquire())
+    await Promise.all(all)
+    await expect(holdfast.lock('30').acquire()).rejects.toThrow(REFUSED)
+  })
+
+  test('counts a read inside a write, and permits', async () => {
+    const { read, write } = (await limited(bytesOf('b7') + 10)).readWriteLock('b7')
+    await write.using(() => expect(read.acquire()).rejects.toThrow(REFUSED))
+    const semaphore = (await limited(250)).permitSemaphore('b8', { permits: 10 })
+    await expect(semaphore.acquire(4)).rejects.toThrow(REFUSED)
+    expect((await semaphore.acquire(3)).held).toBe(true)
+  })
+
+  test('counts the record of a finished latch until the latch is set again', async () => {
+    const holdfast = await limited(30)
+    const [first, second] = [holdfast.countDownLatch('l1'), holdfast.countDownLatch('l2')]
+    await Promise.all([first.trySetCount(1), second.trySetCount(1)])
+    await first.countDown()
+    await expect(second.countDown()).rejects.toThrow(REFUSED)
+    await first.trySetCount(1)
+    await second.countDown()
+    expect(await second.getCount()).toBe(0)
+  })
+
+  test.each([0, 1.5, '1000'])('rejects the value %j', async (value) => {
+    await expect(limited(value as number)).rejects.toThrow(/^zookeeper\.maxEphemeralBytes must be a/)
+  })
+})
+
+describe('at the end of the sequence counter', () => {
+  const numbers = async (name: string) => (await scene.places(name)).map((child) => Number(child.slice(-10)))
+
+  test('a lock has one holder, and its numbers restart once it is free', async () => {
+    const [one, other] = [(await scene.holdfast()).lock('end-try'), (await scene.holdfast()).lock('end-try')]
+    for (let round = 0; round < 4; round++) {
+      await using lease = await one.acquire()
+      expect(await other.tryAcquire()).toBeNull()
+      expect(lease.held).toBe(true)
+    }
+    await one.acquire()
+    expect(Math.max(...(await numbers('end-try')))).toBeLessThan(100)
+  })
+
+  test.each([
+    ['fairLock', 'end-queue'],
+    ['fencedLock', 'end-fenced'],
+  ] as const)('all waiters for a %s get their turn, one at a time', async (kind, name) => {
+    let inside = 0
+    const seen: number[] = []
+    const work = async () => {
+      inside += 1
+      await scene.other.sync('/')
+      seen.push(inside--)
+    }
+    const instances = await Promise.all(Array.from({ length: 6 }, () => scene.holdfast()))
+    await Promise.all(instances.flatMap((one) => [one[kind](name).using(work), one[kind](name).using(work)]))
+    expect(seen).toEqual(Array.from({ length: 12 }, () => 1))
+  })
+
+  test('a reader keeps a writer out, and can still read inside its read', async () => {
+    const elsewhere = AsyncLocalStorage.snapshot()
+    const { read } = (await scene.holdfast()).readWriteLock('end-rw')
+    const { write } = (await scene.holdfast()).readWriteLock('end-rw')
+    await (await write.acquire()).release()
+    const { writing } = await read.using(async () => {
+      expect(await write.tryAcquire()).toBeNull()
+      expect(await read.using(() => 'nested')).toBe('nested')
+      return { writing: elsewhere(() => write.acquire()) }
+    })
+    expect((await writing).held).toBe(true)
+    expect(await read.tryAcquire()).toBeNull()
+  })
+
+  test('permits keep their limit', async () => {
+    const instances = await Promise.all(Array.from({ length: 4 }, () => scene.holdfast()))
+    const semaphores = instances.map((one) => one.permitSemaphore('end-permits', { permits: 3 }))
+    for (let round = 0; round < 10; round++) {
+      const leases = await Promise.all(semaphores.map((semaphore) => semaphore.tryAcquire(2)))
+      const held = leases.filter((lease) => lease !== null)
+      expect(held.length).toBeLessThanOrEqual(1)
+      await held[0]?.release()
+    }
+    expect((await semaphores[0]?.acquire(3))?.held).toBe(true)
+  })
+
+  test('the error names a node that Holdfast may not delete to restart them', async () => {
+    const lock = (await scene.holdfast({}, `${scene.server.url}/holdfast/kept`)).lock('end')
+    for (let left = 2; left > 0; left--) await lock.using(() => undefined)
+    await expect(lock.acquire()).rejects.toThrow(/numbers of \/holdfast\/kept\/end are used up.*NoAuth/)
+  })
+})
+
+describe('a release that the server refuses', () => {
+  const REFUSAL = { code: 'HOLDFAST_RELEASE_REFUSED', message: expect.stringContaining('NoAuth') as string }
+
+  test('is reported once, and its node is removed with the session; a local waiter then gets the lock', async () => {
+    const warnings = hearWarnings('stuck')
+    const holdfast = await scene.holdfast({ handOff: false })
+    const lease = await holdfast.fairLock('stuck').acquire()
+    const [before] = await scene.places('stuck')
+    const waiting = holdfast.fairLock('stuck').acquire()
+    await scene.untilPlaces('stuck', 2)
+    await lease.release()
+    expect((await waiting).held).toBe(true)
+    expect(await scene.places('stuck')).toEqual([expect.not.stringContaining(String(before))])
+    expect(warnings).toMatchObject([REFUSAL])
+  })
+
+  test('does not end the session while another lock is held in it', async () => {
+    const warnings = hearWarnings('stuck-beside')
+    const holdfast = await scene.holdfast()
+    const other = await holdfast.lock('beside').acquire()
+    expect(await (await holdfast.lock('stuck-beside').acquire()).release()).toBe('unknown')
+    await expect.poll(() => warnings).toMatchObject([REFUSAL])
+    expect(await holdfast.lock('stuck-beside').tryAcquire()).toBeNull()
+    expect(await scene.places('stuck-beside')).toHaveLength(2)
+    expect(await other.release()).toBe('released')
+    await scene.untilPlaces('stuck-beside', 0)
+    expect(warnings).toHaveLength(1)
+  })
+})
+
+describe('minHold', () => {
+  const warning = (text: string) => [
+    { code: 'HOLDFAST_MIN_HOLD', message: expect.stringContaining(text) as string },
+  ]
+
+  test('warns at close() while it is running, and not after it is over', async () => {
+    const [running, over] = [hearWarnings('running'), hearWarnings('over')]
+    const holdfast = await scene.holdfast()
+    await holdfast.lock('over').using({ minHold: 200 }, () => undefined)
+    await scene.untilPlaces('over', 0)
+    await holdfast.lock('running').using({ minHold: 60_000 }, () => undefined)
+    await holdfast.close()
+    await expect.poll(() => running).toMatchObject(warning('Keep the process running'))
+    expect(over).toEqual([])
+    expect(await scene.places('running')).toHaveLength(1)
+  })
+
+  test('warns when the session expires first', async () => {
+    const warnings = hearWarnings('expired')
+    const { holdfast, cable } = await scene.cabled(SHORT)
+    await holdfast.lock('expired').using({ minHold: 600_000 }, () => undefined)
+    await strand(cable)
+    await scene.untilPlaces('expired', 0)
+    cable.retarget(scene.server.port)
+    await expect.poll(() => warnings, { timeout: 20_000 }).toMatchObject(warning('session has ended'))
+  })
+
+  test('warns when the process exits without close()', async () => {
+    const { stderr } = await node('test/stores/zookeeper/min-hold.program.ts', scene.server.url)
+    expect(stderr).toMatch(
+      /\[HOLDFAST_MIN_HOLD\] HoldfastWarning: Lock 'exiting' has \d+ ms of its minHold left/,
+    )
+  })
+})
+
+describe('process lifetime', () => {
+  lifetimeTests(() => scene.server.url, ['lock', 'multiLock', 'leader', 'campaign'])
+})

@@ -1,0 +1,142 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import { layCable, type Cable } from '../../support/databases/cable.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { freePort } from '../../support/ports.js'
+import { openAt } from '../../support/zookeeper/session.js'
+import { startZookeeper } from '../../support/zookeeper/server.js'
+
+const data = Buffer.from('data')
+
+let server: DatabaseServer
+let cable: Cable
+beforeAll(async () => {
+  server = await startZookeeper()
+})
+afterAll(() => server.stop())
+beforeEach(async () => {
+  cable = await layCable(server.port)
+  return () => cable[Symbol.dispose]()
+})
+
+const cabledUrl = (): string => `zookeeper://127.0.0.1:${cable.port}/links`
+
+it('a session whose link breaks says of each request whether it may have been carried out', async () => {
+  await using session = await openAt(cabledUrl())
+  const stop = cable.holdReply(/lost/)
+  const lost = session.create('/lost', data, 'ephemeral')
+  const read = session.getData('/')
+  const outcomes = Promise.allSettled([lost, read])
+  await stop.reached
+  cable.cutClients()
+  expect(await outcomes).toMatchObject([
+    { reason: { code: 'ConnectionLoss', outcome: 'unknown' } },
+    { reason: { code: 'ConnectionLoss', outcome: 'not-applied' } },
+  ])
+  await expect(session.delete('/lost')).rejects.toMatchObject({
+    code: 'ConnectionLoss',
+    outcome: 'not-applied',
+  })
+  await session.whenUp(10_000)
+  expect((await session.getData('/lost')).stat.ephemeralOwner).toBe(session.id)
+})
+
+it('a session is found behind servers that take connections and say nothing', async () => {
+  const silent = createServer((socket) => socket.resume())
+  await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve))
+  const { port } = silent.address() as AddressInfo
+  const hosts = [...Array<number>(2).fill(port), server.port].map((one) => `127.0.0.1:${one}`)
+  await using session = await openAt(`zookeeper://${hosts.join(',')}`, {
+    timeoutMs: 3_600_000,
+    openWithinMs: 6_000,
+  })
+  expect(session.state).toBe('up')
+  await new Promise((resolve) => silent.close(resolve))
+})
+
+it('a session goes on soon although a server that was being started has taken a connection and forgot it', async () => {
+  const links: Socket[] = []
+  const door = createServer((socket) => {
+    links.push(socket)
+    socket.on('error', () => undefined)
+    if (links.length === 2) socket.resume()
+    else socket.pipe(connect(server.port, '127.0.0.1')).pipe(socket)
+  })
+  await new Promise<void>((resolve) => door.listen(0, '127.0.0.1', resolve))
+  const { port } = door.address() as AddressInfo
+  const patient = { timeoutMs: 3_600_000, openWithinMs: 60_000 }
+  await using session = await openAt(`zookeeper://127.0.0.1:${port}`, patient)
+  const { id } = session
+  links[0]?.destroy()
+  await expect.poll(() => session.state).toBe('down')
+  await session.whenUp(20_000)
+  expect([links.length, session.id]).toEqual([3, id])
+  door.close()
+})
+
+it('whoever gives up before a permit is asked for has none afterwards', async () => {
+  await using holdfast = await Holdfast.connect(cabledUrl())
+  const semaphore = holdfast.permitSemaphore('given-up', { permits: 1 })
+  await (await semaphore.acquire()).release()
+  const stop = cable.holdReply(/given-up.leases/)
+  const attempt = semaphore.tryAcquire({ waitTime: 50 })
+  await stop.reached
+  await expect(attempt).rejects.toMatchObject({ code: 'HOLDFAST_UNAVAILABLE', outcome: 'not-applied' })
+  stop.open()
+  expect(await semaphore.available()).toBe(1)
+  expect(await semaphore.available()).toBe(1)
+})
+
+it('a Holdfast that was closed does not look for ever for servers that stay away', async () => {
+  const holdfast = await Holdfast.connect(cabledUrl(), { lockWatchdogTimeout: 3_000, commandTimeout: 500 })
+  await holdfast.lock('away').acquire()
+  let tries = 0
+  const door = createServer((socket) => {
+    tries += 1
+    socket.destroy()
+  })
+  await new Promise<void>((resolve) => door.listen(0, '127.0.0.1', resolve))
+  cable.retarget((door.address() as AddressInfo).port)
+  cable.cutClients()
+  await holdfast.close({ drain: 0 })
+  expect(tries).toBeGreaterThan(0)
+  const triesInTime = async (): Promise<number> => {
+    const before = tries
+    // The longest pause between two of them is a second.
+    await sleep(1_500)
+    return tries - before
+  }
+  await expect.poll(triesInTime, { timeout: 15_000 }).toBe(0)
+  door.close()
+})
+
+it('a process that has closed its Holdfast ends, although a new session was being looked for', async () => {
+  const program = fileURLToPath(new URL('closing.program.ts', import.meta.url))
+  const child = spawn(process.execPath, ['--import', 'tsx', program, cabledUrl()], {
+    stdio: ['pipe', 'pipe', 'inherit'],
+  })
+  onTestFinished(() => void child.kill())
+  const exit = once(child, 'exit')
+  await once(child.stdout, 'data')
+  cable.retarget(await freePort())
+  cable.cutClients()
+  await using other = await openAt(`${server.url}/links`)
+  const places = async (): Promise<number> => (await other.children('/closing')).names.length
+  await expect.poll(places, { timeout: 15_000 }).toBe(0)
+  // One link more, over which the server says that the session is over.
+  const last = cable.holdRequest(/./s)
+  cable.retarget(server.port)
+  await last.reached
+  cable.retarget(await freePort())
+  last.open()
+  await last.ended
+  const tries = cable.sent.length
+  await expect.poll(() => cable.sent.length, { timeout: 15_000 }).toBeGreaterThan(tries)
+  child.stdin.end()
+  expect(await exit).toEqual([0, null])
+})

@@ -1,0 +1,275 @@
+/** What only places in a line and sessions bring: who loses a lock when, and what others find on the servers. */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { spawn } from 'node:child_process'
+import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { Holdfast, type HoldfastOptions } from '../../../src/index.js'
+import { systemClock } from '../../../src/util/clock.js'
+import { newDelivery, type Hint } from '../../../src/engine/engine.js'
+import { LineEngine } from '../../../src/stores/zookeeper/sequential/line-engine.js'
+import { parseZooKeeperAddress } from '../../../src/stores/zookeeper/client/address.js'
+import type { Session } from '../../../src/stores/zookeeper/client/session.js'
+import { ZooKeeperStore } from '../../../src/stores/zookeeper/store.js'
+import { layCable, type Cable } from '../../support/databases/cable.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { freePort } from '../../support/ports.js'
+import { startZookeeper } from '../../support/zookeeper/server.js'
+import { openAt } from '../../support/zookeeper/session.js'
+
+const PLACE = /^_c_[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}-lock-\d{10}$/
+/** Short, so that sessions end within a test; long enough for a busy machine. */
+const SHORT = { lockWatchdogTimeout: 3_000 }
+
+let server: DatabaseServer
+let other: Session
+let names = 0
+const newName = () => `lock-${(names += 1)}`
+
+beforeAll(async () => {
+  server = await startZookeeper({ properties: { 'zookeeper.forceSync': 'no' } })
+  other = await openAt(server.url, { timeoutMs: 30_000 })
+})
+afterAll(async () => {
+  await other.close()
+  await server.stop()
+})
+
+async function connect(url = server.url, options?: HoldfastOptions): Promise<Holdfast> {
+  const holdfast = await Holdfast.connect(url, options)
+  onTestFinished(() => holdfast.close({ drain: 0 }))
+  return holdfast
+}
+
+/** A Holdfast whose link can be hurt. */
+async function onCable(options?: HoldfastOptions): Promise<{ holdfast: Holdfast; cable: Cable }> {
+  const cable = await layCable(server.port)
+  onTestFinished(() => cable[Symbol.dispose]())
+  return { cable, holdfast: await connect(`zookeeper://127.0.0.1:${cable.port}`, options) }
+}
+
+describe('an object that is not offered', () => {
+  test.each([
+    ['mutex', 'use lock()'],
+    ['spinLock', 'use lock()'],
+    ['semaphore', 'use permitSemaphore()'],
+  ] as const)('%s throws, and says what to use instead', async (kind, instead) => {
+    const holdfast = await connect()
+    expect(() => holdfast[kind]('x')).toThrow(TypeError)
+    expect(() => holdfast[kind]('x')).toThrow(instead)
+  })
+
+  test('nor is a red lock, or an option of another store', async () => {
+    const holdfast = await connect()
+    expect(() => holdfast.redLock('x', [holdfast])).toThrow('use lock()')
+    await expect(connect(server.url, { subscriber: 'off' })).rejects.toThrow(/subscriber is for Redis/)
+    await expect(connect(server.url, { table: 'x' })).rejects.toThrow(/table is for databases/)
+  })
+})
+
+describe('on the servers', () => {
+  test('a lock is a place as those of Curator, which says whose it is', async () => {
+    const holdfast = await connect()
+    const name = newName()
+    const lease = await holdfast.lock(name).acquire()
+    const { names: places } = await other.children(`/${name}`)
+    expect(places).toEqual([expect.stringMatching(PLACE)])
+    const { data, stat } = await other.getData(`/${name}/${places[0]}`)
+    expect(data.toString().split(' ')).toEqual([lease.owner, expect.any(String), String(process.pid)])
+    expect(stat.ephemeralOwner).not.toBe(0n)
+  })
+
+  test("another program's place keeps us out, and is told by its name", async () => {
+    const holdfast = await connect()
+    const name = newName()
+    await other.create(`/${name}`, Buffer.alloc(0), 'container')
+    const id = crypto.randomUUID()
+    const { path } = await other.create(
+      `/${name}/_c_${id}-lock-`,
+      Buffer.from('10.0.0.7'),
+      'ephemeral-sequential',
+    )
+    const lock = holdfast.lock(name)
+    expect(await lock.tryAcquire()).toBeNull()
+    await expect(lock.acquire({ waitTime: 1 })).rejects.toThrow('(no TTL)')
+    expect((await lock.holder())?.owner).toBe(path.split('/').at(-1))
+    const waiting = lock.acquire()
+    await expect.poll(async () => (await other.children(`/${name}`)).names.length).toBe(2)
+    await other.delete(path)
+    expect((await waiting).held).toBe(true)
+  })
+
+  test('a name is one part of a path, whatever is in it', async () => {
+    const holdfast = await connect()
+    await holdfast.lock('a/../b%2F c').acquire()
+    expect((await other.children('/')).names).toContain('a%2F..%2Fb%252F%20c')
+    const found: string[] = []
+    for await (const { name } of holdfast.locks({ pattern: 'a/*' })) found.push(name)
+    expect(found).toEqual(['a/../b%2F c'])
+  })
+})
+
+test('a holder whose session has ended gets a new one by itself, in which it can take locks again', async () => {
+  const { holdfast, cable } = await onCable(SHORT)
+  const name = newName()
+  const lease = await holdfast.lock(name).acquire()
+  const { signal } = lease
+  cable.retarget(await freePort())
+  cable.cutClients()
+  const next = await (await connect()).lock(name).acquire()
+  expect(signal.aborted).toBe(true)
+  cable.retarget(server.port)
+  const waiting = holdfast.lock(name).acquire()
+  await next.release()
+  expect((await waiting).held).toBe(true)
+  expect(await lease.release()).toBe('expired')
+})
+
+test('a process that was stopped knows in its first turn that others may have its lock', async () => {
+  const program = fileURLToPath(new URL('stopped.program.ts', import.meta.url))
+  const child = spawn(process.execPath, ['--import', 'tsx', program, server.url], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  onTestFinished(() => void child.kill('SIGKILL'))
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
+  expect((await lines.next()).value).toBe('in')
+  child.kill('SIGSTOP')
+  await using lease = await (await connect()).lock('stopped').acquire()
+  child.kill('SIGCONT')
+  expect((await lines.next()).value).toBe('lost')
+  expect(lease.held).toBe(true)
+})
+
+test('a lock outlives the restart of the only server', async () => {
+  await using own = await startZookeeper()
+  const patient = { commandTimeout: 10_000 }
+  const [holder, next] = [await connect(own.url, patient), await connect(own.url, patient)]
+  const lease = await holder.lock('x').acquire()
+  await own.restart()
+  expect(await next.lock('x').tryAcquire()).toBeNull()
+  expect(lease.held).toBe(true)
+  expect(await lease.release()).toBe('released')
+})
+
+test('whoever asks a server that stands still is told that no answer came, not that there is no connection', async () => {
+  await using own = await startZookeeper()
+  const holdfast = await connect(own.url, { commandTimeout: 500 })
+  own.pause()
+  const told = await Promise.allSettled([
+    holdfast.lock('x').isLocked(),
+    holdfast.fencedLock('x').token(),
+    holdfast.countDownLatch('latch').getCount(),
+    holdfast.permitSemaphore('permits').available(),
+  ])
+  const reasons = told.map((one) => one.status === 'rejected' && String(one.reason))
+  expect(reasons).toEqual(told.map(() => expect.stringContaining('No answer in time') as string))
+})
+
+test('locks go on after somebody has removed all of their nodes by hand', async () => {
+  const holdfast = await connect(`${server.url}/holdfast/cleared`)
+  await other.delete('/cleared')
+  expect((await holdfast.lock('x').acquire()).held).toBe(true)
+  const permits = await connect(`${server.url}/holdfast/cleared-permits`)
+  await other.delete('/cleared-permits')
+  expect((await permits.permitSemaphore('x', { permits: 1 }).acquire()).held).toBe(true)
+})
+
+test('tokens are higher than all that the store has written, and cannot be raised', async () => {
+  const lock = (await connect()).fencedLock(newName())
+  const { token } = await lock.acquire()
+  expect(await lock.raiseToken(token)).toBeGreaterThan(token)
+  await expect(lock.raiseToken(2 ** 52)).rejects.toThrow(/cannot be raised to 4503599627370496/)
+})
+
+test('a lock that callers of one process wait for is not left free, however long they have waited', async () => {
+  const [holder, others] = [await connect(), await connect()]
+  const lease = await holder.lock('busy').acquire()
+  const entries: number[] = []
+  const turns = Array.from({ length: 20 }, () =>
+    others.lock('busy').using(async () => {
+      entries.push(performance.now())
+      await sleep(2)
+    }),
+  )
+  const sinceMs = performance.now()
+  await sleep(800)
+  await lease.release()
+  const waitedMs = performance.now() - sinceMs
+  await Promise.all(turns)
+  const gaps = entries.slice(1).map((at, i) => at - (entries[i] ?? 0))
+  expect(Math.max(...gaps)).toBeLessThan(waitedMs / 2)
+})
+
+test('permits that another program has added before, as Curator does, are counted', async () => {
+  const holdfast = await connect()
+  const name = newName()
+  const semaphore = holdfast.permitSemaphore(name, { permits: 2 })
+  const lease = await semaphore.acquire()
+  const path = `/${name}/leases/_c_${crypto.randomUUID()}-lease-`
+  const theirs = await other.create(path, Buffer.from('10.0.0.7'), 'ephemeral-sequential')
+  expect(await semaphore.tryAcquire()).toBeNull()
+  const waiting = semaphore.acquire()
+  await expect.poll(() => holdfast.stats().waiting).toBe(1)
+  await other.delete(theirs.path)
+  expect((await waiting).held).toBe(true)
+  expect((await other.children(`/${name}/leases`)).names).toHaveLength(2)
+  const found: unknown[] = []
+  for await (const lock of holdfast.locks({ pattern: name })) found.push([lock.type, lock.holders.length])
+  expect(found).toEqual([['permitSemaphore', 2]])
+  await lease.release()
+})
+
+test('a change of permits is told once, however often a waiter has looked before', async () => {
+  const name = newName()
+  const permit = await (await connect()).permitSemaphore(name, { permits: 1 }).acquire()
+  const settings = { timeoutMs: 30_000, openWithinMs: 10_000, clock: systemClock, acl: 'open' } as const
+  const store = new ZooKeeperStore({ address: parseZooKeeperAddress(server.url), ...settings }, undefined)
+  const engine = new LineEngine(store, await store.open(true), { clock: systemClock, patienceMs: 3_000 })
+  onTestFinished(() => engine.close())
+  const hints: Hint[] = []
+  engine.subscribe({ family: 'semaphore', name }, (hint) => hints.push(hint))
+  const operation = { op: 'permits.acquire', name, total: undefined, leaseMs: 30_000 } as const
+  for (let looks = 1; looks <= 5; looks++) {
+    const owner = crypto.randomUUID().replaceAll('-', '')
+    const reply = await engine.execute({ ...operation, owner }, newDelivery())
+    expect(reply.outcome).toBe('busy')
+  }
+  await permit.release()
+  await expect.poll(() => hints.length).toBeGreaterThan(0)
+  expect(hints).toEqual(['one'])
+})
+
+test('a reader that waits for long does not go in with one that reads inside of a write', async () => {
+  const elsewhere = AsyncLocalStorage.snapshot()
+  const { read, write } = (await connect()).readWriteLock(newName())
+  await write.using(() =>
+    read.using(async () => {
+      // With a reader that nobody writes around it would go in after 5 s.
+      const stranger = elsewhere(() => read.tryAcquire({ waitTime: 7_000 }))
+      expect(await stranger).toBeNull()
+    }),
+  )
+})
+
+test('a writer gets in although readers of another process come faster than they go', async () => {
+  const [name, elsewhere] = [newName(), AsyncLocalStorage.snapshot()]
+  const { read } = (await connect()).readWriteLock(name)
+  const { write } = (await connect()).readWriteLock(name)
+  const ended = new AbortController()
+  const readOn = async (): Promise<void> => {
+    while (!ended.signal.aborted) {
+      const reading = elsewhere(() =>
+        read.using({ signal: ended.signal }, () => sleep(8_000, undefined, ended)),
+      )
+      reading.catch(() => undefined)
+      await sleep(2_000)
+    }
+  }
+  const reads = readOn()
+  await sleep(100)
+  const lease = await write.tryAcquire({ waitTime: 28_000 })
+  ended.abort()
+  await reads
+  expect(lease?.held).toBe(true)
+})

@@ -1,0 +1,196 @@
+import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { connect, createServer, type AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { Holdfast } from '../../../src/index.js'
+import { found, said } from '../sql/doctor.js'
+import { makeCertificates, type Certificates } from '../../support/access.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { resolveNames } from '../../support/zookeeper/dns.js'
+import { writeForServer } from '../../support/zookeeper/files.js'
+import { freePort } from '../../support/ports.js'
+import { openAt } from '../../support/zookeeper/session.js'
+import { startZookeeper } from '../../support/zookeeper/server.js'
+
+const PASSWORD = 'quite secret'
+/** A name and a password that have to be told in the right code. */
+const ANN = 'ann:p%C3%A4ss%22%5Cw%C3%B6rd'
+const MULLER = ANN.replace('ann', 'm%C3%BCller')
+const SASL = { 'authProvider.1': 'org.apache.zookeeper.server.auth.SASLAuthenticationProvider' }
+const JAAS = `Server {
+  org.apache.zookeeper.server.auth.DigestLoginModule required
+    user_ann="päss\\"\\\\wörd" user_müller="päss\\"\\\\wörd";
+};`
+
+let folder: string
+let server: DatabaseServer
+let securePort: number
+let ca: string
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'holdfast-logins-'))
+  const [store, logins] = [join(folder, 'server.p12'), join(folder, 'server.jaas')]
+  writeForServer(logins, JAAS)
+  ca = certify(store)
+  securePort = await freePort()
+  server = await startZookeeper({
+    version: '3.9',
+    settings: {
+      secureClientPort: securePort,
+      serverCnxnFactory: 'org.apache.zookeeper.server.NettyServerCnxnFactory',
+      'ssl.keyStore.location': store,
+      'ssl.keyStore.password': PASSWORD,
+      'ssl.clientAuth': 'none',
+      ...SASL,
+    },
+    properties: { 'java.security.auth.login.config': logins, 'file.encoding': 'UTF-8' },
+  })
+})
+afterAll(async () => {
+  await server.stop()
+  rmSync(folder, { recursive: true })
+})
+
+/** Makes a key for 127.0.0.1 and ensemble.test, and gives its certificate. */
+function certify(store: string): string {
+  const key = ['-keystore', store, '-storepass', PASSWORD, '-alias', 'server']
+  const name = ['-dname', 'CN=server', '-ext', 'san=ip:127.0.0.1,dns:ensemble.test']
+  keytool(['-genkeypair', '-keyalg', 'EC', '-storetype', 'PKCS12', ...key, ...name])
+  return keytool(['-exportcert', '-rfc', ...key])
+}
+
+function keytool(args: readonly string[]): string {
+  const { status, stdout, stderr, error } = spawnSync('keytool', args, { encoding: 'utf8' })
+  if (status !== 0) throw new Error(`keytool failed: ${error?.message ?? stdout + stderr}`)
+  return stdout
+}
+
+/** The address for somebody, whose nodes are in a folder of that name. */
+function urlFor(who: string, folderName: string): string {
+  return `${server.url.replace('//', `//${who}@`)}/${folderName}`
+}
+
+describe('whoever logs in', () => {
+  it.each([
+    ['digest', ANN, 'a'],
+    ['sasl', ANN, 'b'],
+    ['sasl', MULLER, 'c'],
+  ] as const)('has nodes that others cannot read, by %s as %s', async (login, who, name) => {
+    const url = urlFor(who, name)
+    await using own = await openAt(url, { login, acl: 'creator' })
+    await own.create('/mine', Buffer.from('x'), 'ephemeral')
+    await using same = await openAt(url, { login, acl: 'creator' })
+    expect((await same.getData('/mine')).data.toString()).toBe('x')
+    await expect(openAt(`${server.url}/${name}`)).rejects.toMatchObject({ code: 'NoAuth' })
+  })
+
+  it('is asked for a login if the server wants one', async () => {
+    const properties = { 'zookeeper.sessionRequireClientSASLAuth': 'true' }
+    await using strict = await startZookeeper({ version: '3.9', settings: SASL, properties })
+    await expect(openAt(strict.url)).rejects.toThrow('AuthFailed')
+
+    // The server may close the connection after refusing the first request, without answering the next one.
+    const relay = createServer((client) => {
+      const upstream = connect(strict.port, '127.0.0.1').on('error', () => undefined)
+      upstream.pipe(client.on('error', () => undefined)).on('close', () => upstream.destroy())
+      let frames = 0
+      client.on('data', (bytes: Buffer) => {
+        if (++frames <= 2) upstream.write(bytes.subarray(0, 4 + bytes.readInt32BE()))
+      })
+    }).listen(0, '127.0.0.1')
+    onTestFinished(() => void relay.close())
+    await once(relay, 'listening')
+    const { port } = relay.address() as AddressInfo
+    await expect(openAt(`zookeeper://127.0.0.1:${port}/locks`)).rejects.toMatchObject({ code: 'AuthFailed' })
+  })
+
+  it('is refused with a wrong password, at once', async () => {
+    const opening = openAt(urlFor('ann:wrong', 'd'), { login: 'sasl', openWithinMs: 600_000 })
+    await expect(opening).rejects.toMatchObject({ code: 'AuthFailed' })
+  })
+})
+
+describe('a connection with TLS', () => {
+  const secureUrl = (): string => `zookeepers://127.0.0.1:${securePort}/tls`
+
+  it('is one like any other', async () => {
+    await using session = await openAt(secureUrl(), { tls: { ca } })
+    expect((await session.create('/node', Buffer.from('x'), 'ephemeral')).path).toBe('/node')
+  })
+
+  it('is there for the questions of the doctor, too', async () => {
+    const holdfast = await Holdfast.connect(secureUrl(), { zookeeper: { tls: { ca } } })
+    const report = await holdfast.doctor()
+    await holdfast.close()
+    expect(found(report)).toEqual(['ensemble-path (note)', 'no-replica (note)'])
+    expect(said(report, 'ensemble-path')).toMatch(/^ZooKeeper 3\.9\.\d+, /)
+  })
+
+  it('verifies the certificate against the host name, not the address that it resolves to', async () => {
+    resolveNames({ 'ensemble.test': ['127.0.0.1'], 'other.test': ['127.0.0.1'] })
+    await using session = await openAt(`zookeepers://ensemble.test:${securePort}`, { tls: { ca } })
+    expect(session.state).toBe('up')
+    const opening = openAt(`zookeepers://other.test:${securePort}`, { tls: { ca }, openWithinMs: 2_500 })
+    await expect(opening).rejects.toMatchObject({ cause: { code: 'ERR_TLS_CERT_ALTNAME_INVALID' } })
+  })
+
+  it('is not made to a server that nobody vouches for', async () => {
+    const opening = openAt(secureUrl(), { openWithinMs: 2_500 })
+    await expect(opening).rejects.toMatchObject({
+      code: 'ConnectionLoss',
+      cause: { code: 'DEPTH_ZERO_SELF_SIGNED_CERT' },
+    })
+  })
+})
+
+describe('a server that wants certificates of its clients', () => {
+  let strict: DatabaseServer
+  let certificates: Certificates
+  let url: string
+  beforeAll(async () => {
+    certificates = await makeCertificates()
+    const { key, cert, ca: authority } = certificates
+    const [store, trust] = [join(folder, 'strict.pem'), join(folder, 'trust.pem')]
+    writeForServer(store, key + cert)
+    writeForServer(trust, authority)
+    const secureClientPort = await freePort()
+    url = `zookeepers://127.0.0.1:${secureClientPort}/mine`
+    const settings = {
+      secureClientPort,
+      serverCnxnFactory: 'org.apache.zookeeper.server.NettyServerCnxnFactory',
+      'ssl.keyStore.location': store,
+      'ssl.trustStore.location': trust,
+      'authProvider.1': 'org.apache.zookeeper.server.auth.X509AuthenticationProvider',
+    }
+    strict = await startZookeeper({ version: '3.9', settings })
+  })
+  afterAll(() => strict.stop())
+
+  it('knows by them whose nodes are whose', async () => {
+    await using own = await openAt(url, { acl: 'creator', tls: certificates })
+    await own.create('/node', Buffer.from('x'), 'ephemeral')
+    await expect(openAt(`${strict.url}/mine`)).rejects.toMatchObject({ code: 'NoAuth' })
+  })
+
+  it('lets nobody in without one, who is told why', async () => {
+    const options = { commandTimeout: 2_000, unavailableAfter: 2_000 }
+    const connecting = Holdfast.connect(url, { ...options, zookeeper: { tls: { ca: certificates.ca } } })
+    await expect(connecting).rejects.toThrow('the server requires a client certificate')
+  })
+})
+
+it.each([
+  ["acl 'creator' needs a user", 'zookeeper', { acl: 'creator' }],
+  ["login 'sasl' needs a user", 'zookeeper', { login: 'sasl' }],
+  ['an address that begins with zookeepers://', 'zookeeper', { tls: { ca: 'any' } }],
+  ['zookeeper.tls cannot be used', 'zookeepers', { tls: { cert: 'none', key: 'none' } }],
+] as const)(
+  'a mistake in the settings is told before anything is sent: %s',
+  async (why, scheme, settings) => {
+    const opening = openAt(`${scheme}://127.0.0.1:${securePort}`, settings)
+    await expect(opening).rejects.toThrow(TypeError)
+    await expect(opening).rejects.toThrow(why)
+  },
+)

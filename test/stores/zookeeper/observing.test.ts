@@ -1,0 +1,95 @@
+/** What others see of locks: lists, the people behind them, and metrics. */
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest'
+import { Holdfast, type HoldfastOptions, type LockInUse } from '../../../src/index.js'
+import { Collected } from '../../unit/otel/collected.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { startZookeeper } from '../../support/zookeeper/server.js'
+
+let server: DatabaseServer
+beforeAll(async () => {
+  server = await startZookeeper({ properties: { 'zookeeper.forceSync': 'no' } })
+})
+afterAll(() => server.stop())
+
+async function connect(path: string, options?: HoldfastOptions): Promise<Holdfast> {
+  const holdfast = await Holdfast.connect(`${server.url}/${path}`, options)
+  onTestFinished(() => holdfast.close({ drain: 0 }))
+  return holdfast
+}
+
+async function listed(holdfast: Holdfast): Promise<ReadonlyMap<string, LockInUse>> {
+  const found = new Map<string, LockInUse>()
+  for await (const lock of holdfast.locks()) found.set(lock.name, lock)
+  return found
+}
+
+test('the list has every kind of lock, who holds it, and who waits', async () => {
+  const orders = await connect('list', { identity: { name: 'orders' } })
+  const watcher = await connect('list', { identity: { name: 'watcher' } })
+  const lease = await orders.lock('plain').acquire()
+  await orders.fairLock('fair').acquire()
+  await orders.fencedLock('fenced').acquire()
+  await orders.readWriteLock('data').read.acquire()
+  await orders.readWriteLock('file').write.acquire()
+  await orders.permitSemaphore('permits', { permits: 3 }).acquire(2)
+  await orders.countDownLatch('latch').trySetCount(1)
+  const waiting = watcher.fairLock('fair').acquire()
+  waiting.catch(() => undefined)
+  await expect.poll(async () => (await listed(watcher)).get('fair')?.queue.length).toBe(1)
+
+  const found = await listed(watcher)
+  expect([...found].map(([name, { type, holders }]) => [name, type, holders.length]).sort()).toEqual([
+    ['data', 'readLock', 1],
+    ['fair', 'fairLock', 1],
+    ['fenced', 'lock', 1],
+    ['file', 'writeLock', 1],
+    ['permits', 'permitSemaphore', 2],
+    ['plain', 'lock', 1],
+  ])
+  expect(found.get('plain')?.holders[0]?.owner).toBe(lease.owner)
+  // Processes tell of themselves after a moment.
+  const people = async () => {
+    const { holders = [], queue = [] } = (await listed(watcher)).get('fair') ?? {}
+    return [...holders, ...queue].map(({ process }) => process?.name)
+  }
+  await expect.poll(people, { timeout: 10_000 }).toEqual(['orders', 'watcher'])
+  await lease.release()
+  expect((await listed(watcher)).has('plain')).toBe(false)
+})
+
+test('the time of a lock is known to a process only if nobody else holds it, too', async () => {
+  const [mine, theirs] = [await connect('times'), await connect('times')]
+  const { read } = mine.readWriteLock('data')
+  await read.acquire({ leaseTime: 20_000 })
+  await read.acquire({ leaseTime: 10_000 })
+  expect(await read.remainingTime()).toBeGreaterThan(10_000)
+  expect(await read.remainingTime()).toBeLessThanOrEqual(20_000)
+  await theirs.readWriteLock('data').read.acquire()
+  expect(await read.remainingTime()).toBe(Infinity)
+  const data = (await listed(mine)).get('data')
+  expect([data?.remaining, data?.holders.map(({ remaining }) => remaining)]).toEqual([
+    Infinity,
+    [Infinity, Infinity, Infinity],
+  ])
+})
+
+test('metrics tell of waits, holds and wake-ups, with the name of the engine', async () => {
+  const collected = new Collected()
+  const [holder, next] = [await connect('metrics'), await connect('metrics')]
+  const lease = await holder.lock('busy').acquire()
+  const waiting = next.lock('busy').acquire()
+  await expect.poll(() => collected.total('waiting')).toBe(1)
+  await lease.release()
+  await (await waiting).release()
+  const common = { 'holdfast.lock.type': 'lock', 'holdfast.engine': 'zookeeper' }
+  expect(await collected.series('acquisitions')).toEqual([{ attributes: common, value: 2 }])
+  expect(await collected.series('contentions')).toEqual([{ attributes: common, value: 1 }])
+  expect(await collected.total('hold_time', { outcome: 'released' })).toBe(2)
+  expect(await collected.total('wakeups')).toBeGreaterThan(0)
+  expect(await collected.total('held')).toBe(0)
+})
+
+test('data are not watched there, and the error says whose are', async () => {
+  const holdfast = await connect('watch')
+  expect(() => holdfast.watch('config')).toThrow(/watch\(\) tells of writes to Redis or Valkey/)
+})

@@ -1,0 +1,56 @@
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { startEnsemble } from '../../support/zookeeper/ensemble.js'
+import { ask, modeOf, startZookeeper } from '../../support/zookeeper/server.js'
+
+let server: DatabaseServer
+beforeAll(async () => {
+  server = await startZookeeper()
+})
+afterAll(() => server.stop())
+
+test('serves again after a restart and after kill -9', async () => {
+  const { pid } = server
+  expect(await modeOf(server.port)).toBe('standalone')
+  await server.restart()
+  expect(server.pid).not.toBe(pid)
+  await server.kill()
+  await expect(modeOf(server.port)).rejects.toThrow()
+  await server.start()
+  expect(await modeOf(server.port)).toBe('standalone')
+})
+
+test('answers nobody while it is paused, and everybody after it', async () => {
+  server.pause()
+  let answered = false
+  const answer = ask(server.port, 'ruok').finally(() => (answered = true))
+  await new Promise((resolve) => setTimeout(resolve, 200))
+  expect(answered).toBe(false)
+  server.resume()
+  expect(await answer).toBe('imok')
+})
+
+test('comes in another version', async () => {
+  await using other = await startZookeeper({ version: '3.9' })
+  expect(await ask(other.port, 'srvr')).toContain('Zookeeper version: 3.9.')
+})
+
+test('three of them have one leader, and another one when that ends', async () => {
+  await using ensemble = await startEnsemble()
+  const leader = await ensemble.leader()
+  const modes = await Promise.all(ensemble.servers.map(({ port }) => modeOf(port)))
+  expect(modes.sort()).toEqual(['follower', 'follower', 'leader'])
+  await leader.kill()
+  expect(await ensemble.leader()).not.toBe(leader)
+})
+
+test('a follower that is cut off serves until it gives the leader up', async () => {
+  await using ensemble = await startEnsemble()
+  const leader = await ensemble.leader()
+  const follower = ensemble.servers.find((one) => one !== leader)
+  if (follower === undefined) throw new Error('there is no follower')
+  await ensemble.cutOff(follower)
+  expect(await modeOf(follower.port)).toBe('follower')
+  await expect.poll(() => modeOf(follower.port).catch(() => 'none'), { timeout: 15_000 }).toBe('none')
+  expect(await ensemble.leader()).toBe(leader)
+})

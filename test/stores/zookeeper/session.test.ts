@@ -1,0 +1,186 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { text } from 'node:stream/consumers'
+import { fileURLToPath } from 'node:url'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { ZOOKEEPER_VERSIONS } from '../../../tools/servers/zookeeper.mjs'
+import type { Step, WatchEvent } from '../../../src/stores/zookeeper/client/session.js'
+import type { DatabaseServer } from '../../support/databases/server.js'
+import { openAt } from '../../support/zookeeper/session.js'
+import { startZookeeper } from '../../support/zookeeper/server.js'
+
+const data = Buffer.from('data')
+
+describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
+  let server: DatabaseServer
+  beforeAll(async () => {
+    server = await startZookeeper({ version })
+  })
+  afterAll(() => server.stop())
+
+  let folders = 0
+  /** An address with a folder of its own. */
+  function ownUrl(): string {
+    return `${server.url}/tests/${++folders}`
+  }
+
+  describe('a session', () => {
+    it('makes, reads, changes and removes nodes below the path of the address', async () => {
+      await using session = await openAt(ownUrl())
+      const made = await session.create('/node', data, 'ephemeral')
+      expect(made).toMatchObject({ path: '/node', stat: { ephemeralOwner: session.id, version: 0 } })
+      const [read, changed, list] = await Promise.all([
+        session.getData('/node'),
+        session.setData('/node', Buffer.from('more')),
+        session.children('/'),
+      ])
+      expect(read.data).toEqual(data)
+      expect(changed.stat.mzxid).toBeGreaterThan(made.stat.mzxid)
+      expect(list).toMatchObject({ names: ['node'], stat: { numChildren: 1 } })
+      await session.delete('/node', changed.stat.version)
+      await expect(session.getData('/node')).rejects.toMatchObject({ code: 'NoNode', outcome: 'not-applied' })
+    })
+
+    it('is carried out in the order of the calls, which need no answers in between', async () => {
+      await using session = await openAt(ownUrl())
+      const places = await Promise.all(
+        [1, 2, 3].map(async () => {
+          const making = session.create('/place-', data, 'ephemeral-sequential')
+          const listing = session.children('/')
+          return { path: (await making).path, names: (await listing).names }
+        }),
+      )
+      const [first, second, third] = ['place-0000000000', 'place-0000000001', 'place-0000000002']
+      expect(places.map(({ path }) => path)).toEqual([`/${first}`, `/${second}`, `/${third}`])
+      expect(places.map(({ names }) => [...names].sort())).toEqual([
+        [first],
+        [first, second],
+        [first, second, third],
+      ])
+    })
+
+    it('does several steps or none, and says which one failed', async () => {
+      await using session = await openAt(ownUrl())
+      const steps: Step[] = [
+        { op: 'create', path: '/a', data, mode: 'container' },
+        { op: 'create', path: '/a/b-', data, mode: 'persistent-sequential' },
+        { op: 'setData', path: '/a', data: Buffer.from('more'), version: 0 },
+        { op: 'check', path: '/a', version: 1 },
+      ]
+      await expect(session.multi([...steps, { op: 'delete', path: '/missing' }])).rejects.toMatchObject({
+        code: 'NoNode',
+        step: 4,
+        message: expect.stringMatching(/delete \/tests\/\d+\/missing/) as string,
+      })
+      expect((await session.children('/')).names).toEqual([])
+      const { results } = await session.multi(steps)
+      expect(results).toMatchObject([
+        { path: '/a' },
+        { path: '/a/b-0000000000' },
+        { stat: { version: 1 } },
+        {},
+      ])
+    })
+
+    it('was last proven by the last write, a check alone among them, and by no read', async () => {
+      await using session = await openAt(ownUrl())
+      expect(session.proof).toBeUndefined()
+      const { stat, proof } = await session.create('/node', data, 'ephemeral')
+      expect(session.proof).toBe(proof)
+      await session.getData('/node')
+      await session.sync('/node')
+      await expect(session.delete('/missing')).rejects.toMatchObject({ code: 'NoNode' })
+      expect(session.proof).toBe(proof)
+      const later = await session.multi([{ op: 'check', path: '/node' }])
+      expect(session.proof).toBe(later.proof)
+      expect(later.proof.sentAtMs).toBeGreaterThan(proof.sentAtMs)
+      expect(later.proof.lastsMs).toBeCloseTo((session.timeoutMs * 2) / 3)
+      expect((await session.multi([])).proof.lastsMs).toBe(0)
+      // It was committed, so the next transaction is not the one behind the create.
+      expect((await session.setData('/node', data)).stat.mzxid).toBeGreaterThan(stat.czxid + 1)
+    })
+
+    it('has as much time as the server gives', async () => {
+      await using session = await openAt(ownUrl(), { timeoutMs: Number.MAX_SAFE_INTEGER })
+      expect(session.timeoutMs).toBe(60_000)
+    })
+
+    it('ends with its nodes when it is closed, and everybody is told', async () => {
+      const url = ownUrl()
+      const session = await openAt(url)
+      const told: string[] = []
+      session.listen({ onOver: ({ code }) => told.push(code) })
+      await session.create('/node', data, 'ephemeral')
+      await session.getData('/node', (event) => told.push(event))
+      void session.getData('/node', (event) => told.push(`late ${event}`))
+      const last = session.create('/other', data, 'persistent')
+      await Promise.all([session.close(), session.close()])
+      expect((await last).path).toBe('/other')
+      expect(told).toEqual(['over', 'Closed', 'late over'])
+      expect(session.state).toBe('over')
+      await expect(session.getData('/other')).rejects.toMatchObject({
+        code: 'Closed',
+        outcome: 'not-applied',
+      })
+      await expect(session.whenUp(1_000)).rejects.toMatchObject({ code: 'Closed' })
+      await using next = await openAt(url)
+      expect((await next.children('/')).names).toEqual(['other'])
+    })
+
+    it('is not opened for somebody whom the server does not know how to ask', async () => {
+      const opening = openAt(server.url.replace('//', '//user:hidden@'), { login: 'sasl' })
+      await expect(opening).rejects.toMatchObject({ code: 'AuthFailed' })
+      await expect(opening).rejects.toThrow(/does not offer SASL/)
+    })
+
+    it('is not opened for nobody who is to log in', async () => {
+      await expect(openAt(server.url, { login: 'digest' })).rejects.toThrow(
+        new TypeError("login 'digest' needs a user and a password in the address"),
+      )
+    })
+
+    it('is waited for by a process that does nothing else, and does not keep it alive', async () => {
+      const program = fileURLToPath(new URL('alone.program.ts', import.meta.url))
+      const child = spawn(process.execPath, ['--import', 'tsx', program, ownUrl()], {
+        stdio: ['ignore', 'pipe', 'inherit'],
+      })
+      const exit = once(child, 'exit') as Promise<[number]>
+      const [output, [code]] = await Promise.all([text(child.stdout), exit])
+      expect({ output, code }).toEqual({ output: 'up\nclosed\nleft open\n', code: 0 })
+    })
+  })
+
+  describe('a watcher', () => {
+    it('hears once that a node was changed or removed, or has other children', async () => {
+      const url = ownUrl()
+      await using session = await openAt(url)
+      await using other = await openAt(url)
+      const events: string[] = []
+      const note = (what: string) => (event: WatchEvent) => void events.push(`${what} ${event}`)
+      await other.create('/a', data, 'persistent')
+      await session.getData('/a', note('data'))
+      await session.children('/a', note('list'))
+      await other.create('/a/b', data, 'persistent')
+      await other.delete('/a/b')
+      await other.setData('/a', data)
+      await session.getData('/a', note('data'))
+      await session.children('/a', note('list'))
+      await other.delete('/a')
+      await session.sync('/a')
+      expect(events).toEqual(['list children', 'data changed', 'data deleted', 'list deleted'])
+    })
+
+    it('hears nothing if its request failed, or nobody waits for it any more', async () => {
+      await using session = await openAt(ownUrl())
+      const events: WatchEvent[] = []
+      const note = (event: WatchEvent): void => void events.push(event)
+      await expect(session.getData('/a', note)).rejects.toMatchObject({ code: 'NoNode' })
+      await session.create('/a', data, 'ephemeral')
+      await session.getData('/a', note)
+      session.unwatch('/a', note)
+      await session.delete('/a')
+      await session.sync('/a')
+      expect(events).toEqual([])
+    })
+  })
+})

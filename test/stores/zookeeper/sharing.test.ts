@@ -1,0 +1,50 @@
+/** The two programs of docs/zookeeper.md, side by side. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { expect, test } from 'vitest'
+import { ensureCurator } from '../../../tools/servers/curator.mjs'
+import { javaOf, startZookeeper } from '../../support/zookeeper/server.js'
+
+const root = fileURLToPath(new URL('../../..', import.meta.url))
+const page = readFileSync(join(root, 'docs/zookeeper.md'), 'utf8')
+
+test('Java and Node take turns as the page says', async () => {
+  await using server = await startZookeeper()
+  const place = server.url.replace('zookeeper://', '')
+  // Where `holdfast` is found.
+  const folder = mkdtempSync(join(root, 'test/stores/zookeeper/.sharing-'))
+  const said: string[] = []
+  const run = async (file: string, args: readonly string[]): Promise<void> => {
+    const child = spawn(file, [...args, place], { cwd: root, stdio: ['ignore', 'pipe', 'inherit'] })
+    child.stdout.on('data', (chunk) => said.push(...String(chunk).trimEnd().split('\n')))
+    const [code] = (await once(child, 'close')) as [number | null]
+    expect(code).toBe(0)
+  }
+  try {
+    const [java, node] = ['java', 'js'].map((language, i) => {
+      const code = new RegExp(`\`\`\`${language}\\n([^]*?)\`\`\``).exec(page)?.[1] ?? ''
+      const file = join(folder, i === 0 ? 'Report.java' : 'report.mjs')
+      writeFileSync(file, code)
+      return file
+    })
+    const classPath = ensureCurator().slice(0, -1)
+    const inNode = ['--import', 'tsx', node ?? '']
+    await Promise.all([
+      run(javaOf(process.env), [...classPath, java ?? '']),
+      run(process.execPath, inNode),
+      run(process.execPath, inNode),
+    ])
+  } finally {
+    rmSync(folder, { recursive: true })
+  }
+  expect(said).toHaveLength(6)
+  const turns = [0, 2, 4].map((i) => said.slice(i, i + 2).join(', '))
+  expect(turns.sort()).toEqual([
+    'Java is in, Java is out',
+    'Node is in, Node is out',
+    'Node is in, Node is out',
+  ])
+})

@@ -1,0 +1,168 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import { dirname, join, normalize, sep } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import ts from 'typescript'
+import { describe, expect, it } from 'vitest'
+import { layerOf, mayImport } from '../../tools/check/layers.mjs'
+
+const src = fileURLToPath(new URL('../../src', import.meta.url))
+
+interface Import {
+  readonly from: string
+  /** A file of src, or the name of a package. */
+  readonly to: string
+  readonly inside: boolean
+  readonly typeOnly: boolean
+}
+
+/** A folder with more is two rooms. */
+const MOST_FILES = 16
+
+const libraries = /^(ioredis|iovalkey|redis|@redis\/|@valkey\/)/
+const sqlLibraries = /^(pg|postgres|mysql2|mariadb)$/
+const isTelemetry = ({ to }: Import): boolean => to === '@opentelemetry/api'
+
+function importsOf(file: string): Import[] {
+  const source = ts.createSourceFile(
+    file,
+    readFileSync(join(src, file), 'utf8'),
+    ts.ScriptTarget.Latest,
+    true,
+  )
+  const found: Import[] = []
+  const add = (specifier: ts.Node | undefined, typeOnly: boolean): void => {
+    if (specifier === undefined || !ts.isStringLiteral(specifier)) return
+    const inside = specifier.text.startsWith('.')
+    const path = join(dirname(file), specifier.text.replace(/\.js$/, '.ts'))
+    found.push({ from: file, to: inside ? toSlashes(path) : specifier.text, inside, typeOnly })
+  }
+  const visit = (node: ts.Node): void => {
+    if (ts.isImportDeclaration(node)) add(node.moduleSpecifier, isTypeOnly(node.importClause))
+    if (ts.isExportDeclaration(node)) add(node.moduleSpecifier, node.isTypeOnly)
+    if (ts.isImportTypeNode(node) && ts.isLiteralTypeNode(node.argument)) add(node.argument.literal, true)
+    if (ts.isCallExpression(node) && node.expression.kind === ts.SyntaxKind.ImportKeyword) {
+      add(node.arguments[0], false)
+    }
+    ts.forEachChild(node, visit)
+  }
+  visit(source)
+  return found
+}
+
+function isTypeOnly(clause: ts.ImportClause | undefined): boolean {
+  if (clause === undefined) return false
+  const { namedBindings } = clause
+  if (clause.phaseModifier === ts.SyntaxKind.TypeKeyword) return true
+  if (clause.name !== undefined || namedBindings === undefined || !ts.isNamedImports(namedBindings))
+    return false
+  return namedBindings.elements.every((element) => element.isTypeOnly)
+}
+
+function toSlashes(path: string): string {
+  return normalize(path).split(sep).join('/')
+}
+
+/** The files of a cycle in the order of import, or undefined. */
+function findCycle(edges: ReadonlyMap<string, readonly string[]>): string[] | undefined {
+  const done = new Set<string>()
+  const path: string[] = []
+  const walk = (file: string): string[] | undefined => {
+    if (path.includes(file)) return [...path.slice(path.indexOf(file)), file]
+    if (done.has(file)) return undefined
+    path.push(file)
+    for (const next of edges.get(file) ?? []) {
+      const cycle = walk(next)
+      if (cycle !== undefined) return cycle
+    }
+    path.pop()
+    done.add(file)
+    return undefined
+  }
+  for (const file of edges.keys()) {
+    const cycle = walk(file)
+    if (cycle !== undefined) return cycle
+  }
+  return undefined
+}
+
+const files = readdirSync(src, { recursive: true, encoding: 'utf8' })
+  .map(toSlashes)
+  .filter((file) => file.endsWith('.ts'))
+const imports = files.flatMap(importsOf)
+const show = ({ from, to }: Import): string => `${from} imports ${to}`
+
+describe('the sources', () => {
+  it('lie in folders whose layer is known', () => {
+    expect(files.filter((file) => layerOf(file) === undefined)).toEqual([])
+  })
+
+  it('lie in folders of which none has too many', () => {
+    const sizes = new Map<string, number>()
+    for (const file of files) sizes.set(dirname(file), (sizes.get(dirname(file)) ?? 0) + 1)
+    expect([...sizes].filter(([, size]) => size > MOST_FILES)).toEqual([])
+  })
+
+  it('import down the layers only', () => {
+    expect(
+      imports
+        .filter(({ inside }) => inside)
+        .filter(({ from, to, typeOnly }) => !mayImport(from, to, typeOnly))
+        .map(show),
+    ).toEqual([])
+  })
+
+  it('lie in folders side by side of which at most one needs the other', () => {
+    const folders = imports
+      .filter(({ inside }) => inside)
+      .map(({ from, to }) => [join('/', dirname(from), '/'), join('/', dirname(to), '/')] as const)
+      .filter(([from, to]) => !from.startsWith(to) && !to.startsWith(from))
+    const ways = new Set(folders.map((pair) => pair.join(' ')))
+    expect([...ways].filter((way) => ways.has(way.split(' ').reverse().join(' ')))).toEqual([])
+  })
+
+  it('have no cycle of run-time imports', () => {
+    const running = imports.filter(({ inside, typeOnly }) => inside && !typeOnly)
+    const edges = new Map(
+      files.map((file) => [file, running.filter(({ from }) => from === file).map(({ to }) => to)]),
+    )
+    expect(findCycle(edges)).toBeUndefined()
+  })
+
+  it('name client libraries in the adapters only', () => {
+    const naming = imports.filter(({ to }) => libraries.test(to))
+    expect(naming.filter(({ from }) => layerOf(from) !== 'clients').map(show)).toEqual([])
+    const namingSql = imports.filter(({ to }) => sqlLibraries.test(to))
+    expect(namingSql.filter(({ from }) => !from.startsWith('stores/sql/clients/')).map(show)).toEqual([])
+  })
+
+  it('need no package at run time but the client library that is asked for', () => {
+    const packages = imports.filter(({ inside, typeOnly }) => !inside && !typeOnly)
+    const known = ({ to }: Import): boolean =>
+      to.startsWith('node:') || libraries.test(to) || sqlLibraries.test(to)
+    expect(packages.filter((one) => !known(one) && !isTelemetry(one)).map(show)).toEqual([])
+  })
+
+  it('know the API of OpenTelemetry in the entry for it only, which nothing else imports', () => {
+    expect(imports.filter(isTelemetry)).not.toEqual([])
+    const inside = ({ from }: Import): boolean => layerOf(from) === 'otel'
+    const outside = imports.filter((one) => isTelemetry(one) || layerOf(one.to) === 'otel')
+    expect(outside.filter((one) => !inside(one)).map(show)).toEqual([])
+  })
+
+  it('keep the model pure', () => {
+    const outside = imports.filter(({ from, inside }) => layerOf(from) === 'model' && !inside)
+    expect(outside.map(show)).toEqual([])
+  })
+})
+
+describe('the search for cycles', () => {
+  it('finds one behind a harmless entry', () => {
+    const edges = new Map([
+      ['a', ['b', 'c']],
+      ['b', []],
+      ['c', ['d']],
+      ['d', ['c']],
+    ])
+    expect(findCycle(edges)).toEqual(['c', 'd', 'c'])
+  })
+})

@@ -1,0 +1,62 @@
+/** How the benchmarks choose settings and decide whether an aim is met. */
+import { expect, test } from 'vitest'
+import { LOCK } from '../../../bench/contenders/index.mjs'
+import { interleave, title } from '../../../bench/support/case.js'
+import { atLeast, atMost } from '../../../bench/support/claims.js'
+import { shortlist, withPipelining } from '../../../bench/support/settings.js'
+
+test.each([
+  ['atLeast', 1, [1.01, 1.03, 1.11], 'met'],
+  ['atLeast', 1, [0.98, 1.03, 1.11], 'tie'],
+  ['atLeast', 1, [0.9, 0.97, 1.02], 'tie'],
+  ['atLeast', 1, [0.9, 0.97, 0.99], 'missed'],
+  ['atLeast', 0.98, [0.947, 0.973, 0.988], 'missed'],
+  ['atMost', 1.2, [0.77, 1.08, 2.33], 'tie'],
+  ['atMost', 1.2, [0.77, 1.08, 1.19], 'met'],
+  ['atMost', 1.2, [NaN, NaN, NaN], 'missed'],
+] as const)('%s %d with the interval %j: %s', (name, limit, [low, value, high], verdict) => {
+  const compare = { atLeast, atMost }[name]
+  expect(compare('aim', { low, value, high }, limit).verdict).toBe(verdict)
+})
+
+test('shortlists the best setting of each library, and the three best of all', () => {
+  const trial = (name: string, retryMs: number, rate: number) => ({
+    contender: { ...LOCK, name, retryMs },
+    rounds: [rate],
+  })
+  const fast = [trial('fast', 1, 90), trial('fast', 5, 100), trial('fast', 10, 70), trial('fast', 20, 50)]
+  const slow = [trial('slow', 1, NaN), trial('slow', 5, 10), trial('slow', 20, 11)]
+  const chosen = (lowIsGood: boolean) =>
+    shortlist([...fast, ...slow], [{ name: 'rate', of: (rate) => rate, lowIsGood }]).map(title)
+  expect(chosen(false)).toEqual([
+    'fast (ioredis, retry 1 ms)',
+    'fast (ioredis, retry 5 ms)',
+    'fast (ioredis, retry 10 ms)',
+    'slow (ioredis, retry 20 ms)',
+  ])
+  expect(chosen(true)).toEqual([
+    'fast (ioredis, retry 20 ms)',
+    'slow (ioredis, retry 5 ms)',
+    'slow (ioredis, retry 20 ms)',
+  ])
+})
+
+test('no contender always runs after the same one', async () => {
+  const names = ['a', 'b', 'c', 'd', 'e']
+  const order: string[] = []
+  const contenders = names.map((name) => ({ ...LOCK, name }))
+  await interleave(contenders, { rounds: 5, tell: () => undefined }, async ({ name }) => order.push(name))
+  for (const name of names) {
+    const before = order.flatMap((one, i) => (one === name ? [order[i - 1]] : []))
+    expect(before).toHaveLength(5)
+    for (const other of names) expect(before.filter((one) => one === other).length).toBeLessThan(4)
+  }
+})
+
+test('tries the others with and without pipelining, and Holdfast only without', () => {
+  expect(withPipelining(LOCK)).toEqual([LOCK])
+  expect(withPipelining({ ...LOCK, kind: 'peer', setting: 'default' }).map(title)).toEqual([
+    'Lock (ioredis)',
+    'Lock (ioredis, pipelining)',
+  ])
+})

@@ -1,0 +1,53 @@
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { ensureDatabase, findDatabase } from '../../tools/servers/databases.mjs'
+
+let folder: string
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'holdfast-tool-'))
+})
+afterEach(() => {
+  rmSync(folder, { recursive: true, force: true })
+})
+
+/** A program in a folder of its own. */
+function place(program: string, ...path: string[]): string {
+  const home = join(folder, ...path)
+  mkdirSync(home, { recursive: true })
+  writeFileSync(join(home, program), '#!/bin/sh\n', { mode: 0o755 })
+  return home
+}
+
+describe('the search for databases', () => {
+  it('takes the folder that is named, then the path, then the cache', () => {
+    const named = place('mariadbd', 'named')
+    const onPath = place('mariadbd', 'path')
+    const env = { PATH: `${join(folder, 'none')}:${onPath}`, HOLDFAST_CACHE: join(folder, 'cache') }
+    const kept = place('mariadbd', 'cache', `mariadb-11.8-${process.arch}`, 'root', 'usr', 'sbin')
+    expect(findDatabase('mariadb', { ...env, HOLDFAST_MARIADB: named })).toBe(named)
+    expect(findDatabase('mariadb', env)).toBe(onPath)
+    expect(findDatabase('mariadb-11.8', env)).toBe(kept)
+    expect(findDatabase('mariadb-10.11', env)).toBeUndefined()
+  })
+
+  it('does not take a MariaDB by the name of MySQL for one', () => {
+    const mariadb = place('mariadbd', 'mariadb')
+    symlinkSync(join(mariadb, 'mariadbd'), join(mariadb, 'mysqld'))
+    const mysql = place('mysqld', 'mysql')
+    expect(findDatabase('mysql', { PATH: `${mariadb}:${mysql}` })).toBe(mysql)
+  })
+
+  it('says what is missing, and which names there are', async () => {
+    const env = { PATH: '', HOLDFAST_CACHE: folder }
+    await expect(ensureDatabase('mysql', { ...env, HOLDFAST_MYSQL: folder })).rejects.toThrow(
+      `HOLDFAST_MYSQL=${folder} has no mysqld`,
+    )
+    await expect(ensureDatabase('mysql-8.0', env)).rejects.toThrow(
+      'no mysql-8.0 found, and no micromamba to bring it: set HOLDFAST_MYSQL=folder of mysqld',
+    )
+    expect(() => findDatabase('oracle', env)).toThrow(/^oracle is none of postgres-15, /)
+  })
+})

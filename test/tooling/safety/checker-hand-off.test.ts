@@ -1,0 +1,52 @@
+/** The checks of the safety run on locks that go from one caller of a process to the next, with the owner they have. */
+import { describe, expect, test } from 'vitest'
+import { A, Chronicle, LOCK } from './chronicle.js'
+
+const chronicle = (): Chronicle => new Chronicle()
+
+describe('a lock that is handed on in a process', () => {
+  test('is one caller’s after the other', () => {
+    const history = chronicle()
+      .grant(10, '1.1#1', A)
+      .release(20, '1.1#1')
+      .grant(21, '1.1#2', A, 998)
+      .seen(25, A)
+      .release(30, '1.1#2')
+    expect(history.foundAtEnd).toEqual([])
+  })
+
+  test('is nobody’s while the one before believes in it, though the server knows but one owner', () => {
+    const history = chronicle()
+      .grant(10, '1.1#1', A)
+      .call(12, '1.1#1', { is: 'entered', from: 11, found: null })
+      .grant(20, '1.1#2', A, 998)
+      .call(22, '1.1#2', { is: 'entered', from: 21, found: '1.1#1' })
+      .release(30, '1.1#1')
+      .release(40, '1.1#2')
+    expect(history.found).toEqual(['overlap', 'canary'])
+  })
+
+  test('is as old as its grant: servers that were replaced since had it', () => {
+    const history = chronicle()
+      .grant(10, '1.1#1', A)
+      .release(159, '1.1#1')
+      .world(200, { is: 'rolled-back', from: 150, why: 'split' })
+      .grant(160, '1.1#2', A, 998)
+      .call(300, '1.1#2', { is: 'lost', reason: 'stolen' })
+      .release(310, '1.1#2', 'stolen')
+    expect(history.found).toEqual(['theft'])
+  })
+
+  test('may stay a moment longer when the next one gave up just then', () => {
+    const history = (endedAt: number): Chronicle =>
+      chronicle()
+        .grant(10, '1.1#1', A)
+        .call(15, '1.1#2', { is: 'invoke', lock: LOCK, waitMs: null })
+        .call(endedAt, '1.1#2', { is: 'refused', why: 'AbortError' })
+        .release(20, '1.1#1')
+        .seen(24, A)
+    expect(history(20.5).found).toEqual([])
+    expect(history(16).found).toEqual(['ghost'])
+    expect(history(20.5).seen(3_000, A).found).toEqual(['ghost'])
+  })
+})

@@ -1,0 +1,346 @@
+/** The safety checker excuses only what an injected fault can have caused: on that key, afterwards, and briefly. */
+import { describe, expect, test } from 'vitest'
+import { slotOf } from '../../../src/stores/redis/clients/slot.js'
+import type { Votes } from '../../../safety/history.js'
+import type { Why } from '../../../safety/reasons.js'
+import { A, B, Chronicle, LOCK } from './chronicle.js'
+
+const C = 'client-c:1'
+
+describe('a lost renewal', () => {
+  /** Both replicas confirm A's grant until 5100. A renews at 600, and the primary is replaced at 650. */
+  const renewed = (why: Why = 'renewals', acks = 2): Chronicle =>
+    new Chronicle(undefined, { acks: acks === 2 ? 'all' : 'any', replicas: 2 })
+      .counts(1, 2)
+      .waited(99, A, [acks, acks])
+      .take(100, '1.1#1', { owner: A, until: 5_100, ttlMs: 5_000 })
+      .call(600, '1.1#1', { is: 'until', until: 5_600 })
+      .world(650, { is: 'rolled-back', from: why === 'renewals' ? 650 : 550, why })
+  const enter = (history: Chronicle, t: number): Chronicle =>
+    history.waited(t - 1, B, [2, 2]).take(t, '1.2#1', { owner: B, until: t + 4_900, ttlMs: 5_000 })
+
+  test.each(['renewals', 'split', 'alone', 'other'] as const)(
+    'excuses no second holder before the deadline of a confirmed grant (%s)',
+    (why) => {
+      expect(enter(renewed(why), 800).release(4_900, '1.1#1').found).toEqual(['overlap'])
+    },
+  )
+
+  test('excuses a second holder from that deadline on', () => {
+    const history = enter(renewed(), 5_000)
+    expect(history.overlaps).toEqual([
+      { from: 5_000, to: 5_100, why: undefined },
+      { from: 5_100, to: 5_600, why: 'renewals' },
+    ])
+    expect(enter(renewed(), 5_101).found).toEqual([])
+  })
+
+  test('falls back to the last renewal before the failover, not to the grant', () => {
+    const history = renewed().call(400, '1.1#1', { is: 'until', until: 5_400 })
+    expect(enter(history, 5_200).found).toEqual(['overlap'])
+  })
+
+  test('excuses nothing once the new primary has renewed the lease', () => {
+    const history = renewed().call(900, '1.1#1', { is: 'until', until: 5_900 })
+    expect(enter(history, 5_200).release(5_300, '1.2#1').found).toEqual(['overlap'])
+  })
+
+  test('explains neither a missing key nor `stolen` before the deadline', () => {
+    expect(renewed().seen(800, null).found).toEqual(['server'])
+    expect(renewed().call(800, '1.1#1', { is: 'lost', reason: 'stolen' }).found).toEqual(['theft'])
+    expect(renewed().call(5_200, '1.1#1', { is: 'lost', reason: 'stolen' }).found).toEqual([])
+  })
+
+  test('includes a lost nested entry, which does not make the outer grant lost', () => {
+    const history = renewed('split', 1).take(610, '1.1#2', { owner: A, parent: '1.1#1', until: 5_600 })
+    expect(enter(history, 800).found).toEqual(['overlap'])
+  })
+
+  test('leaves the canary and update checks on until the deadline', () => {
+    const history = enter(renewed(), 800)
+      .call(102, '1.1#1', { is: 'entered', from: 101, found: null })
+      .call(802, '1.2#1', { is: 'entered', from: 801, found: '1.1#1' })
+      .wrote(810, '1.1#1', 'first')
+      .wrote(820, '1.2#1', 'first')
+    expect(history.found).toEqual(['overlap', 'canary', 'update'])
+  })
+})
+
+describe('a lost grant', () => {
+  /** The primary has no replicas from 5 on and is killed at 900. */
+  const isolated = (kind: 'lock' | 'fenced' = 'lock'): Chronicle =>
+    new Chronicle([{ kind, name: LOCK }])
+      .take(10, '1.1#1', { owner: A, token: 7 })
+      .world(900, { is: 'rolled-back', from: 5, why: 'alone' })
+
+  test('excuses no second holder before another primary can exist', () => {
+    expect(isolated().grant(300, '2.1#1', B).release(400, '2.1#1').found).toEqual(['overlap'])
+    expect(isolated().seen(300, null).found).toEqual(['server'])
+    expect(isolated().grant(910, '2.1#1', B).found).toEqual([])
+  })
+
+  test('excuses a second holder from the promotion on if the old primary still runs', () => {
+    const promoted = (takeoverAt: number): Chronicle =>
+      new Chronicle()
+        .grant(10, '1.1#1', A)
+        .grant(300, '2.1#1', B)
+        .world(900, { is: 'rolled-back', from: 5, why: 'other', takeoverAt })
+    expect(promoted(290).found).toEqual([])
+    expect(promoted(310).found).toEqual(['overlap'])
+  })
+
+  test('lets only the next primary repeat its token', () => {
+    const repeated = (t: number): Chronicle =>
+      isolated('fenced').release(20, '1.1#1').take(t, '2.1#1', { owner: B, token: 7 })
+    expect(repeated(300).found).toEqual(['token'])
+    expect(repeated(950).found).toEqual([])
+  })
+
+  test('was not lost if the new primary renewed it', () => {
+    const history = new Chronicle([{ kind: 'fenced', name: LOCK }])
+      .take(10, '1.1#1', { owner: A, token: 7 })
+      .world(200, { is: 'rolled-back', from: 5, why: 'other' })
+      .call(400, '1.1#1', { is: 'until', until: 1_388 })
+      .take(500, '2.1#1', { owner: B, token: 7 })
+    expect(history.found).toEqual(['overlap', 'token'])
+  })
+})
+
+test('a failover in a cluster excuses only keys in the slots of that primary', () => {
+  const failover = (slot: number): Chronicle =>
+    new Chronicle()
+      .grant(10, '1.1#1', A)
+      .world(200, { is: 'rolled-back', from: 5, why: 'alone', slots: [{ from: slot, to: slot }] })
+      .grant(300, '2.1#1', B)
+  expect(failover(slotOf(LOCK)).found).toEqual([])
+  expect(failover(slotOf(LOCK) + 1).found).toEqual(['overlap'])
+})
+
+describe('force', () => {
+  /** A's key is removed at 100 and B enters. A believes in the lock until `noticedAt`. */
+  const robbed = (noticedAt: number, leased?: true): Chronicle =>
+    new Chronicle()
+      .take(10, '1.1#1', { owner: A, leased })
+      .fault(90, 400, null, 'locks taken away by force')
+      .world(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
+      .grant(110, '2.1#1', B)
+      .release(noticedAt, '1.1#1', 'stolen')
+
+  test('excuses a renewed lease for a third of its TTL and the time for the reply', () => {
+    expect(robbed(580).found).toEqual([])
+    expect(robbed(590).found).toEqual(['overlap'])
+  })
+
+  test('excuses a lease without a watchdog until its deadline', () => {
+    expect(robbed(990, true).found).toEqual([])
+  })
+
+  test('allows for stalls of the holder after the renewal is due', () => {
+    const stall = { is: 'stall', from: 450 } as const
+    expect(robbed(780).process(650, '1.1', stall).found).toEqual([])
+    expect(robbed(790).process(650, '1.1', stall).found).toEqual(['overlap'])
+    expect(robbed(780).process(650, '2.1', stall).found).toEqual(['overlap'])
+    expect(robbed(780).process(400, '1.1', { ...stall, from: 200 }).found).toEqual(['overlap'])
+  })
+
+  test('allows for the time by which a poll of the server was slow', () => {
+    const poll = { is: 'seen', from: 450, lock: LOCK, holders: [{ field: B, count: 1 }] } as const
+    expect(robbed(610).world(500, poll).found).toEqual([])
+    expect(robbed(620).world(500, poll).found).toEqual(['overlap'])
+  })
+
+  test('excuses a holder until its deadline if its renewals cannot get through', () => {
+    expect(robbed(990).call(670, '1.1#1', { is: 'renewal-failed' }).found).toEqual([])
+    expect(robbed(990).fault(410, 900, '1.1').found).toEqual([])
+    expect(robbed(990).fault(410, 900, '2.1').found).toEqual(['overlap'])
+  })
+
+  test('excuses nothing that happened before it', () => {
+    const history = new Chronicle()
+      .grant(10, '1.1#1', A)
+      .call(12, '1.1#1', { is: 'entered', from: 11, found: null })
+      .grant(20, '2.1#1', B)
+      .call(22, '2.1#1', { is: 'entered', from: 21, found: '1.1#1' })
+      .wrote(30, '1.1#1', 'first')
+      .wrote(40, '2.1#1', 'first')
+      .call(50, '1.1#1', { is: 'lost', reason: 'stolen' })
+      .world(100, { is: 'forced', from: 99, lock: LOCK, fields: [A] })
+    expect(history.found).toEqual(['overlap', 'theft', 'canary', 'update'])
+  })
+
+  test('does not explain that the watchdog lost another lease by time', () => {
+    const history = new Chronicle()
+      .grant(10, '1.1#1', A)
+      .fault(90, 400, null, 'locks taken away by force')
+      .call(998, '1.1#1', { is: 'lost', reason: 'expired' })
+    expect(history.found).toEqual(['kept'])
+  })
+})
+
+describe('tokens', () => {
+  const fenced = (): Chronicle =>
+    new Chronicle([{ kind: 'fenced', name: LOCK }])
+      .take(5, '3.1#1', { owner: C, token: 5 })
+      .release(8, '3.1#1')
+  const force = { is: 'forced', from: 99, lock: LOCK, fields: [A] } as const
+
+  test('must grow after force', () => {
+    const next = (token: number): Chronicle =>
+      fenced()
+        .take(10, '1.1#1', { owner: A, token: 7 })
+        .world(100, force)
+        .take(110, '2.1#1', { owner: B, token })
+        .release(200, '1.1#1', 'stolen')
+    expect(next(8).found).toEqual([])
+    expect(next(7).found).toEqual(['token'])
+  })
+
+  test('must grow after a lost renewal', () => {
+    const history = fenced()
+      .take(10, '1.1#1', { owner: A, token: 7 })
+      .call(340, '1.1#1', { is: 'until', until: 1_328 })
+      .world(350, { is: 'rolled-back', from: 350, why: 'renewals' })
+      .take(1_020, '2.1#1', { owner: B, token: 7 })
+    expect(history.found).toEqual(['token'])
+  })
+
+  test('may arrive out of order if the grant was removed before its reply, but may not repeat', () => {
+    const late = (token: number): Chronicle =>
+      fenced()
+        .world(100, force)
+        .take(110, '2.1#1', { owner: B, token: 8 })
+        .take(120, '1.1#1', { owner: A, token })
+        .release(200, '1.1#1', 'stolen')
+    expect(late(7).found).toEqual([])
+    expect(late(8).found).toEqual(['token'])
+    expect(late(4).found).toEqual(['token'])
+  })
+})
+
+describe('permits', () => {
+  /** All three permits are out, one is removed at 100, and then `more` further ones are granted. */
+  const granted = (more: number): Chronicle => {
+    const history = new Chronicle([{ kind: 'permits', name: LOCK, permits: 3 }])
+      .take(10, '1.1#1', { owner: A, permits: 2, ids: ['a', 'b'] })
+      .take(20, '2.1#1', { owner: B, ids: ['c'] })
+      .world(100, { is: 'forced', from: 99, lock: LOCK, fields: ['a'] })
+    for (let i = 0; i < more; i++)
+      history.take(110 + i, `3.1#${i}`, { owner: `client-c:${i}`, ids: [`d${i}`] }).release(200, `3.1#${i}`)
+    return history
+  }
+
+  test.each([
+    [1, []],
+    [2, ['overlap']],
+    [4, ['overlap']],
+  ])('one removed permit explains one too many: %i more', (more, found) => {
+    expect(granted(more).found).toEqual(found)
+  })
+})
+
+describe('a red lock over five servers that loses one vote', () => {
+  const votes = (...expiries: number[]): Votes => ({
+    members: 5,
+    others: expiries.map((until) => ({ field: A, until })),
+  })
+  const lost = (remaining: Votes | undefined): Chronicle =>
+    new Chronicle([{ kind: 'red', name: LOCK }])
+      .grant(10, '1.1#1', A)
+      .world(100, { is: 'forced', from: 99, lock: LOCK, fields: [A], votes: remaining })
+      .grant(200, '2.1#1', B)
+      .release(300, '2.1#1')
+
+  test('is not excused while three votes remain, or if they were not counted', () => {
+    expect(lost(votes(1_010, 1_010, 1_010)).found).toEqual(['overlap'])
+    expect(lost(undefined).found).toEqual(['overlap'])
+  })
+
+  test('is excused once a majority is free', () => {
+    expect(lost(votes(1_010, 1_010)).found).toEqual([])
+    expect(lost(votes(150, 1_010, 1_010)).found).toEqual([])
+    expect(lost(votes(250, 1_010, 1_010)).found).toEqual(['overlap'])
+  })
+})
+
+describe('objects without leases', () => {
+  const semaphore = 'bare permits of all#1'
+  const latch = 'latch of 1.1#1'
+  const unrelatedForce = (from: number) => ({ is: 'forced', from, lock: LOCK, fields: [] }) as const
+
+  /** The semaphore of three permits is first used at 5. From 3,000 on, `workers` have two permits each. */
+  const shared = (workers: number): Chronicle => {
+    const history = new Chronicle()
+    history.process(20, '1.1', { is: 'used', semaphore, permits: 1, invokedAt: 5, from: 10, to: 20 })
+    for (let worker = 1; worker <= workers; worker++) {
+      const use = { semaphore, permits: 2, invokedAt: 2_990, from: 3_000, to: 3_015 }
+      history.process(3_016, `${worker}.1`, { is: 'used', ...use })
+    }
+    return history.process(3_900, '1.1', {
+      is: 'used',
+      semaphore,
+      permits: 1,
+      invokedAt: 3_800,
+      from: 3_810,
+      to: 3_820,
+    })
+  }
+  const early = (): Chronicle =>
+    new Chronicle().process(80, '1.1', { is: 'latch', latch, from: 10, lastAt: 50, openedAt: 30 })
+
+  test('10 of 3 permits are not excused by force on an unrelated lock', () => {
+    expect(shared(5).world(101, unrelatedForce(100)).found).toEqual(['bare'])
+  })
+
+  test('a loss explains only the permits that were in use during it', () => {
+    const duringUse = { is: 'wiped', from: 12 } as const
+    expect(shared(2).world(13, duringUse).found).toEqual([])
+    expect(shared(3).world(13, duringUse).found).toEqual(['bare'])
+    expect(shared(2).world(101, { is: 'wiped', from: 100 }).found).toEqual(['bare'])
+  })
+
+  test('three evictions do not explain 10 of 3 permits', () => {
+    const history = shared(5)
+    for (const from of [12, 200, 400]) history.world(from + 1, { is: 'wiped', from })
+    expect(history.found).toEqual(['bare'])
+  })
+
+  test('permits whose command had an unknown outcome may come back after a later loss', () => {
+    const unsettled = { is: 'unsettled', semaphore, permits: 1, invokedAt: 30 } as const
+    expect(shared(2).process(50, '2.1', unsettled).world(101, { is: 'wiped', from: 100 }).found).toEqual([])
+  })
+
+  test('too many permits are not excused by a later loss', () => {
+    expect(shared(2).world(3_501, { is: 'wiped', from: 3_500 }).found).toEqual(['bare'])
+    expect(shared(2).world(3_500, { is: 'rolled-back', from: 3_400, why: 'alone' }).found).toEqual(['bare'])
+    const round = { is: 'semaphore', semaphore, from: 10, most: 4, overAt: 20, overMs: 5, left: 3 } as const
+    expect(new Chronicle().process(80, '1.1', round).world(51, { is: 'wiped', from: 50 }).found).toEqual([
+      'bare',
+    ])
+  })
+
+  test('a latch that opened early is not excused by force, a later flush or a flush of another server', () => {
+    expect(early().world(61, unrelatedForce(60)).found).toEqual(['latch'])
+    expect(early().world(61, { is: 'wiped', from: 60 }).found).toEqual(['latch'])
+    expect(early().world(21, { is: 'wiped', from: 20, slots: [] }).found).toEqual(['latch'])
+    expect(early().world(21, { is: 'wiped', from: 20 }).found).toEqual([])
+  })
+
+  test('a latch that opened early is not excused by a failover that was still to come', () => {
+    expect(early().world(120, { is: 'rolled-back', from: 120, why: 'renewals' }).found).toEqual(['latch'])
+    expect(early().world(900, { is: 'rolled-back', from: 5, why: 'alone' }).found).toEqual(['latch'])
+    expect(early().world(25, { is: 'rolled-back', from: 5, why: 'alone' }).found).toEqual([])
+  })
+
+  test('a lost wake-up is not excused by force, or by a flush after the waiter was overdue', () => {
+    const handed = {
+      is: 'handed',
+      lock: 'handed on',
+      from: 900,
+      releasedAt: 1_000,
+      grantedAt: 4_000,
+    } as const
+    const waited = (): Chronicle => new Chronicle().process(4_000, '1.1', handed)
+    expect(waited().world(951, unrelatedForce(950)).found).toEqual(['wakeup'])
+    expect(waited().world(3_501, { is: 'wiped', from: 3_500 }).found).toEqual(['wakeup'])
+  })
+})

@@ -1,0 +1,95 @@
+/** The faults of the safety run that take data away must tell whose it was, and of nobody else. */
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
+import type { WorldEvent } from '../../../safety/history.js'
+import { now } from '../../../safety/journal.js'
+import { evictSome, flushAll } from '../../../safety/losses.js'
+import type { Thing } from '../../../safety/things.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+
+const LOCKS: readonly Thing[] = Array.from({ length: 40 }, (_, i) => ({
+  kind: 'lock',
+  name: `lock ${String(i)}`,
+}))
+const THINGS: readonly Thing[] = [
+  ...LOCKS,
+  { kind: 'fenced', name: 'fenced' },
+  { kind: 'permits', name: 'permits', permits: 3 },
+]
+const COUNTER = 'redisson_lock_token:{fenced}'
+
+let server: RedisServer
+let told: Map<string, readonly string[]>
+const tell = (event: WorldEvent): void => {
+  if (event.is === 'forced') told.set(event.lock, event.fields)
+}
+const scene = { things: THINGS, members: [], tell }
+
+beforeAll(async () => {
+  server = await startRedis()
+})
+afterAll(() => server.stop())
+beforeEach(async () => {
+  told = new Map()
+  await server.send('FLUSHALL')
+  for (const { name } of LOCKS) await server.send('HSET', name, `owner of ${name}`, 1)
+  await server.send('SET', COUNTER, 7)
+  await server.send('SET', 'permits', 2)
+  await server.send('ZADD', '{permits}:timeout', 9_999_999_999_999, 'id')
+})
+
+async function held(): Promise<readonly string[]> {
+  const found = await Promise.all(LOCKS.map(async ({ name }) => [name, await server.send('EXISTS', name)]))
+  return found.filter(([, exists]) => exists === 1).map(([name]) => String(name))
+}
+
+test('a flush takes everything but counters', async () => {
+  await flushAll(server.port, scene)
+  expect(await server.send('KEYS', '*')).toEqual([COUNTER])
+  expect(await server.send('GET', COUNTER)).toBe('7')
+  for (const { name } of LOCKS) expect(told.get(name)).toEqual([`owner of ${name}`])
+  expect(told.get('permits')).toEqual(['6964'])
+})
+
+test('a flush of one member of a red lock records the votes on the others', async () => {
+  const other = await startRedis()
+  const events: WorldEvent[] = []
+  try {
+    for (const member of [server, other]) await member.send('HSET', 'red', 'owner', 1)
+    await other.send('PEXPIRE', 'red', 60_000)
+    const before = now()
+    const things: Thing[] = [{ kind: 'red', name: 'red' }]
+    await flushAll(server.port, {
+      things,
+      members: [server.port, other.port],
+      tell: (one) => events.push(one),
+    })
+    const until = expect.toSatisfy((at: number) => at > before && at <= now() + 60_000) as number
+    expect(events).toMatchObject([
+      { is: 'wiped' },
+      { is: 'forced', fields: ['owner'], votes: { members: 2, others: [{ field: 'owner', until }] } },
+    ])
+  } finally {
+    await other.stop()
+  }
+})
+
+test('an eviction takes some, and tells of those', async () => {
+  await evictSome(server.port, scene)
+  const left = await held()
+  const robbed = LOCKS.filter(({ name }) => (told.get(name) ?? []).length > 0).map(({ name }) => name)
+  expect([...left, ...robbed].sort()).toEqual(LOCKS.map(({ name }) => name).sort())
+  expect(robbed.length).toBeGreaterThan(0)
+  expect(await server.send('KEYS', 'filler*')).toEqual([])
+  expect(await server.send('CONFIG', 'GET', 'maxmemory')).toEqual(['maxmemory', '0'])
+})
+
+test('an eviction leaves counters ahead, and semaphores that add up', async () => {
+  for (let times = 0; times < 5; times++) {
+    await evictSome(server.port, scene)
+    expect(Number(await server.send('GET', COUNTER)) % 1_000).toBe(7)
+    const number = await server.send('GET', 'permits')
+    const out = Number(await server.send('ZCARD', '{permits}:timeout'))
+    // Gone as a whole: whoever comes next begins with all.
+    expect(number === null ? 3 - out : Number(number) + out).toBe(3)
+  }
+})

@@ -1,0 +1,192 @@
+/** The table of the safety run, from histories made by hand. */
+import { expect, test } from 'vitest'
+import { figuresOf } from '../../../safety/figures-page.js'
+import { crossed } from '../../../safety/measures.js'
+import { pageOf, type Ran } from '../../../safety/report-page.js'
+import { shownPage, type Result } from '../../faults/limits/page.js'
+import { SHOWN } from '../../faults/limits/shown.js'
+import { A, B, Chronicle, LOCK } from './chronicle.js'
+
+const GHOST = 'client-a:7'
+
+/** A writes late over what B has written; before that a call of A's process gave up, and its owner stayed for too long. */
+const troubled = new Chronicle()
+  .fault(1, 5)
+  .call(6, '1.1#1', { is: 'invoke', lock: LOCK, waitMs: 0 })
+  .seen(7, GHOST)
+  .call(8, '1.1#1', { is: 'refused', why: 'HOLDFAST_UNAVAILABLE' })
+  .seen(3_600, GHOST)
+  .grant(3_010, '1.1#2', A)
+  .wrote(3_020, '1.1#2', 'first', 4_500)
+  .release(4_600, '1.1#2', 'expired')
+  .grant(4_040, '2.1#1', B)
+  .wrote(4_050, '2.1#1', 'first')
+  .release(4_060, '2.1#1')
+  .fault(5_000, 5_010).story
+
+test('what was lost and what was left over stands with the fault before it', () => {
+  expect(crossed(troubled)[0]).toMatchObject({
+    ...{ fault: 'links cut', lock: LOCK, times: 2, lateWrites: 1, lostUpdates: 1, leftOvers: 1 },
+  })
+})
+
+test('what has no lease stands there, too', () => {
+  const rounds = new Chronicle()
+    .fault(1, 5)
+    .process(40, '1.1', { is: 'latch', latch: 'a latch', from: 10, lastAt: 30, openedAt: 27 })
+    .process(50, '1.1', { is: 'latch', latch: 'another', from: 41, lastAt: 45, openedAt: null })
+    .process(60, '1.1', {
+      is: 'semaphore',
+      semaphore: 's',
+      from: 20,
+      most: 4,
+      overAt: 25,
+      overMs: 6,
+      left: 1,
+    })
+    .process(70, '1.1', { is: 'handed', lock: 'l', from: 20, releasedAt: 30, grantedAt: 70 }).story
+  expect(crossed(rounds).slice(1)).toMatchObject([
+    { lock: 'count-down latches', sections: 2, overlapMs: 3, leftOvers: 1 },
+    { lock: 'permits without owners', sections: 1, overlapMs: 6, leftOvers: 2 },
+    { lock: 'locks handed on', sections: 1, idleMs: 40, leftOvers: 0 },
+    { lock: 'shared latches', sections: 0 },
+    { lock: 'shared permits', sections: 0 },
+  ])
+})
+
+/** Ten of three shared permits are out for 15 ms, and a shared latch opens 5 ms before its second count-down. */
+function sharedOverlaps(): Chronicle {
+  const history = new Chronicle().fault(1, 5)
+  const use = { is: 'used', semaphore: 's', permits: 2, invokedAt: 8, from: 10, to: 25 } as const
+  for (let worker = 1; worker <= 5; worker++) history.process(26, `${worker}.1`, use)
+  return history
+    .process(30, '1.1', { is: 'counted', latch: 'l' })
+    .process(41, '2.1', { is: 'opened', latch: 'l', from: 28, at: 40 })
+    .process(45, '1.1', { is: 'counted', latch: 'l' })
+}
+
+test('shared latches and semaphores are in the table', () => {
+  expect(crossed(sharedOverlaps().story).slice(-2)).toMatchObject([
+    { lock: 'shared latches', sections: 1, overlapMs: 5 },
+    { lock: 'shared permits', sections: 5, overlapMs: 15 },
+  ])
+})
+
+const ran: Ran = {
+  ...{ shape: 'single', what: 'one server', server: 'Redis 7', findings: [] },
+  story: troubled,
+}
+const facts = { command: 'npm run test:safety', date: '2026-01-31', mutants: [], shown: '' }
+
+/** The cells of the lines that look like a table's. */
+function cellsOf(page: string): string[][] {
+  return page
+    .split('\n')
+    .filter((line) => line.startsWith('| '))
+    .map((line) => line.split('|').map((cell) => cell.trim()))
+}
+
+test('the figures have a column for each, and as many cells as columns', () => {
+  const [totals = '', objects = ''] = figuresOf([ran]).split('\n## ')
+  expect(cellsOf(totals).map(([, first]) => first)).toEqual(['deployment', '---', 'single'])
+  const rows = cellsOf(objects)
+  const [heads = [], , cells = []] = rows
+  const cellOf = (head: string): string | undefined => cells[heads.indexOf(head)]
+  expect(rows.map(({ length }) => length)).toEqual(rows.map(() => heads.length))
+  expect([cellOf('object'), cellOf('lost updates'), cellOf('left-overs')]).toEqual([LOCK, '1', '1'])
+})
+
+test('the page has one table: a line for each fault, with what became of two holders in each deployment', () => {
+  const both = new Chronicle()
+    .fault(1, 5)
+    .grant(10, '1.1#1', A)
+    .grant(20, '2.1#1', B)
+    .release(50, '2.1#1')
+    .release(60, '1.1#1').story
+  const replicas = { ...ran, shape: 'replicas', what: 'three servers' } as const
+  const page = pageOf(
+    [
+      ran,
+      { ...replicas, acks: 'all' },
+      { ...replicas, acks: 'any', story: both },
+      { ...ran, shape: 'postgres' },
+      { ...ran, shape: 'mysql' },
+    ],
+    facts,
+  )
+  expect(cellsOf(page)).toEqual([
+    ['', 'fault', 'single', 'replicas', 'databases', ''],
+    ['', '---', '--:', '--:', '--:', ''],
+    ['', 'links cut', '3005', '3005; **two 30.0 (unexplained)**', '3005', ''],
+  ])
+})
+
+test('the headline counts overlaps, and each is listed with its cause under the fault that caused it', () => {
+  const story = sharedOverlaps()
+    .fault(100, 120, null, 'locks taken away by force')
+    .grant(105, '1.1#1', A)
+    .world(110, { is: 'forced', from: 109, lock: LOCK, fields: [A] })
+    .fault(130, 140, null, 'SCRIPT FLUSH')
+    .grant(150, '2.1#1', B)
+    .release(250, '1.1#1', 'stolen').story
+  const page = pageOf([{ ...ran, story }], facts)
+  expect(page).toContain('**Overlaps: 2 unexplained (20.0 ms in all), 1 explained (100 ms in all).**')
+  expect(page).toMatch(/^\| links cut \| .*\*\*two 20.0 \(unexplained\)\*\* \|$/m)
+  expect(page).toMatch(/^\| locks taken away by force \| .*two 100 \(removed\) \|$/m)
+  expect(page).toMatch(/^\| SCRIPT FLUSH \| [\d.]+ \|$/m)
+  expect(page).toMatch(/^- \*\*removed\*\*: .*\(single: 1 overlap, 100 ms\)$/m)
+  expect(figuresOf([{ ...ran, story }])).toContain(
+    '- At 150, 100 ms on stock (1.1#1, 2.1#1): removed at 109; locks taken away by force',
+  )
+})
+
+test('the page names the deployments that did not finish', () => {
+  const unfinished = [{ shape: 'sentinel', acks: 'any', reason: 'crashed (no primary)' }] as const
+  const page = pageOf([ran], { ...facts, unfinished })
+  expect(page).toContain('- sentinel, by default: crashed (no primary)')
+  expect(page).not.toMatch(/every deployment/i)
+  expect(pageOf([], { ...facts, unfinished })).not.toContain('passed')
+})
+
+test('the page names the checks that do not apply to a deployment', () => {
+  const story = new Chronicle([{ kind: 'red', name: LOCK }]).story
+  expect(pageOf([{ ...ran, shape: 'masters', story }], facts)).toContain(
+    'Checks that do not apply: `server`, `confirmed`, `token`, `fence`, `order`, `starvation`, `ghost`, `count`',
+  )
+})
+
+test('a run that tries no broken locks leaves on the page what the last one found', () => {
+  const mutant = { name: 'release-mute', what: 'a release tells nobody', caught: true }
+  const before = pageOf([ran], { ...facts, command: 'the full run', mutants: [mutant] })
+  const after = pageOf([ran], { ...facts, command: 'a shorter one', before })
+  expect(after).toContain('`the full run` found 1 of 1 ')
+  expect(pageOf([ran], facts)).toContain('None were tried.')
+  expect(after.match(/^## /gm)).toEqual(before.match(/^## /gm))
+})
+
+test('a broken lock that was not found stands out', () => {
+  const mutants = [
+    { name: 'release-mute', what: 'a release tells nobody', caught: true },
+    { name: 'no-wait', what: 'grants wait for no replica', shape: 'replicas', caught: false },
+  ] as const
+  const page = pageOf([ran], { ...facts, mutants })
+  expect(page).toContain('found 1 of 2 ')
+  expect(page).toContain('**Not found** on replicas: no-wait (grants wait for no replica).')
+})
+
+test('checks that were broken say where', () => {
+  const findings = [{ check: 'overlap', at: 1, lock: LOCK, calls: [], what: 'two holders' }] as const
+  expect(pageOf([ran], facts)).toContain('passed on every deployment')
+  const page = pageOf([{ ...ran, findings }], facts)
+  expect(page).toMatch(/^- no two owners .* \(single: 1 time\)$/m)
+  expect(page).not.toContain('passed on every deployment')
+})
+
+test('a hole is listed with what each remedy did, and says so if it was not reproduced', () => {
+  const pageWith = (without: Result['without']): string =>
+    shownPage(SHOWN.slice(0, 1).map((shown) => ({ shown, without, with: ['refused'] })))
+  expect(pageWith('two holders')).toMatch(
+    /^- \*\*A primary dies .* grant\.\*\* `replication` .*: refused\.$/m,
+  )
+  expect(pageWith('one holder')).toContain('(not reproduced: one holder)')
+})

@@ -1,0 +1,108 @@
+import { describe, expect, test } from 'vitest'
+import type { CallEvent } from '../../../safety/history.js'
+import { checkStarvation, DISTANT_WORKER } from '../../../safety/starvation.js'
+import type { Thing } from '../../../safety/things.js'
+import { mayRemain } from '../../../safety/tidiness.js'
+import { B, Chronicle, LOCK } from './chronicle.js'
+
+type Invoked = Partial<Omit<Extract<CallEvent, { is: 'invoke' }>, 'is'>>
+
+const WAITER = '1.1#1'
+const READ_WRITE: Thing = { kind: 'read-write', name: LOCK }
+const PERMITS: Thing = { kind: 'permits', name: LOCK, permits: 3 }
+
+interface Overtaking {
+  readonly thing?: Thing
+  readonly waiter?: Invoked
+  readonly others?: Invoked
+  /** When the last later call is granted. */
+  readonly until?: number
+}
+
+/** A call waits from 0 on. From 1,100 on, another process gets the lock every 100 ms. */
+function overtaken({ thing = { kind: 'lock', name: LOCK }, waiter, others, until = 6_000 }: Overtaking = {}) {
+  const history = new Chronicle([thing]).call(0, WAITER, {
+    is: 'invoke',
+    lock: LOCK,
+    waitMs: null,
+    ...waiter,
+  })
+  for (let t = 1_100; t <= until; t += 100)
+    history.take(t, `2.1#${t}`, { owner: `${B}${t}`, ...others }).release(t + 50, `2.1#${t}`)
+  return history.call(until + 100, WAITER, { is: 'refused', why: 'busy' })
+}
+
+const starved = ({ story }: Chronicle) => checkStarvation(story).map(({ calls: [waiter] }) => waiter)
+
+describe('the starvation check', () => {
+  test('reports the fourth grant after the grace period', () => {
+    expect(starved(overtaken({ until: 3_400 }))).toEqual([])
+    expect(starved(overtaken({ until: 3_500 }))).toEqual([WAITER])
+  })
+
+  test('runs during and after a safety run', () => {
+    expect(overtaken().found).toEqual(['starvation'])
+    expect(overtaken().foundAtEnd).toEqual(['starvation'])
+  })
+
+  test('reports a writer behind readers, a reader behind writers and a large request behind small ones', () => {
+    const [read, write] = [{ side: 'read' }, { side: 'write' }] as const
+    expect(starved(overtaken({ thing: READ_WRITE, waiter: write, others: read }))).toEqual([WAITER])
+    expect(starved(overtaken({ thing: READ_WRITE, waiter: read, others: write }))).toEqual([WAITER])
+    expect(starved(overtaken({ thing: PERMITS, waiter: { permits: 2 } }))).toEqual([WAITER])
+  })
+
+  test('ignores single attempts, re-entry and readers that pass a reader', () => {
+    expect(starved(overtaken({ others: { waitMs: 0 } }))).toEqual([])
+    expect(starved(overtaken({ others: { parent: '2.1#0' } }))).toEqual([])
+    const read = { side: 'read' } as const
+    expect(starved(overtaken({ thing: READ_WRITE, waiter: read, others: read }))).toEqual([])
+  })
+
+  test('leaves out red locks, multi-locks and their members', () => {
+    const members = (name: string): Thing[] => [{ kind: 'lock', name }]
+    expect(starved(overtaken({ thing: { kind: 'red', name: LOCK } }))).toEqual([])
+    expect(starved(overtaken({ thing: { kind: 'multi', name: LOCK, members: members('a') } }))).toEqual([])
+    expect(starved(overtaken({ thing: { kind: 'multi', name: 'a', members: members(LOCK) } }))).toEqual([])
+  })
+
+  test('judges a waiter only after longer waiters have left', () => {
+    const behind = (leftAt: number) =>
+      overtaken()
+        .call(-10, '3.1#1', { is: 'invoke', lock: LOCK, waitMs: null })
+        .world(leftAt, { is: 'gone', who: '3.1', killed: true, how: 'signal SIGKILL' })
+    expect(starved(behind(3_000))).toEqual([WAITER])
+    expect(starved(behind(4_000))).not.toContain(WAITER)
+  })
+
+  test('starts again after a fault that touches the waiter, but not after other faults', () => {
+    expect(starved(overtaken().fault(1_500, 2_000, '1.1'))).toEqual([])
+    expect(starved(overtaken({ until: 7_000 }).fault(1_500, 2_000, '1.1'))).toEqual([WAITER])
+    expect(starved(overtaken().fault(0, 6_000, '3.1'))).toEqual([WAITER])
+    expect(starved(overtaken().fault(0, 6_000, '1.1', DISTANT_WORKER))).toEqual([WAITER])
+  })
+
+  test('extends the grace period by stalls of the waiter', () => {
+    const stalled = (until: number) =>
+      overtaken({ until }).process(2_500, '1.1', { is: 'stall', from: 2_000 })
+    expect(starved(stalled(3_900))).toEqual([])
+    expect(starved(stalled(4_000))).toEqual([WAITER])
+  })
+
+  test('lets only writers and large requests give way to a holder that stays', () => {
+    const beside = (waiter: Invoked, releasedAt: number) =>
+      overtaken({ thing: PERMITS, waiter })
+        .take(-10, '3.1#1', { owner: 'client-c:1', until: 9_000 })
+        .release(releasedAt, '3.1#1')
+    expect(starved(beside({ permits: 3 }, 2_500))).toEqual([])
+    expect(starved(beside({ permits: 3 }, 1_500))).toEqual([WAITER])
+    expect(starved(beside({ permits: 1 }, 2_500))).toEqual([WAITER])
+  })
+})
+
+test('a reservation may not remain after a run, although it is named like a tombstone', () => {
+  const remains = (owner: string) =>
+    mayRemain([{ kind: 'lock', name: LOCK }], { key: `redisson_unlock_latch:{${LOCK}}:${owner}`, ttlMs: 500 })
+  expect(remains(B)).toBe(true)
+  expect(remains('reservation')).toBe(false)
+})

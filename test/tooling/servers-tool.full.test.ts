@@ -1,0 +1,64 @@
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import {
+  ensureServer,
+  findServer,
+  SERVER_NAMES,
+  versionOf,
+  type ServerName,
+} from '../../tools/servers/redis-versions.mjs'
+
+const TOOL = fileURLToPath(new URL('../../tools/servers/redis-versions.mjs', import.meta.url))
+let folder: string
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'holdfast-tool-'))
+})
+afterEach(() => {
+  rmSync(folder, { recursive: true, force: true })
+})
+
+/** A program in the cache that says which version it is. */
+function place(name: ServerName, program: string, version: string): string {
+  const home = join(folder, `${name}-${process.arch}`)
+  mkdirSync(home, { recursive: true })
+  writeFileSync(join(home, program), `#!/bin/sh\necho 'Server v=${version} sha=0'\n`, { mode: 0o755 })
+  return join(home, program)
+}
+
+describe('servers of other versions', () => {
+  it('are looked for in the cache only, each in a place of its own', async () => {
+    const env = { HOLDFAST_CACHE: folder, PATH: process.env['PATH'] }
+    const valkey = place('valkey-8.1', 'valkey-server', '8.1.1')
+    expect(SERVER_NAMES.map((name) => findServer(name, env)).filter((path) => path !== undefined)).toEqual([
+      valkey,
+    ])
+    expect(await ensureServer('valkey-8.1', env)).toBe(valkey)
+    expect(versionOf(valkey)).toBe('8.1.1')
+  })
+
+  it('are asked for by name', () => {
+    expect(() => findServer('redis-1' as ServerName)).toThrow(/^redis-1 is none of redis-7\.0, /)
+  })
+
+  it('are said to be missing where they cannot be had, and leave nothing behind', () => {
+    // Nobody listens there.
+    const env = {
+      ...process.env,
+      HOLDFAST_CACHE: folder,
+      HOLDFAST_DEBIAN_MIRROR: 'http://127.0.0.1:9/debian',
+    }
+    place('redis-8.0', 'redis-server', '8.0.2')
+    const run = spawnSync(process.execPath, [TOOL, 'redis-8.0', 'valkey-9'], { env, encoding: 'utf8' })
+    expect(run.stdout).toMatch(
+      /^redis-8\.0 +8\.0\.2 +\/.*redis-server\nvalkey-9 +MISSING no valkey-9 found, /,
+    )
+    expect(run.stderr).toContain('not to be had here: valkey-9')
+    expect(run.status).toBe(1)
+    expect(readdirSync(folder)).toEqual([`redis-8.0-${process.arch}`])
+  })
+})

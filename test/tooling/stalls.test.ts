@@ -1,0 +1,29 @@
+/** A test run tells when its machine stood still. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { expect, test } from 'vitest'
+
+const PROGRAM = `
+import { Stalls } from ${JSON.stringify(new URL('../../tools/test/stalls.mjs', import.meta.url).href)}
+const stalls = new Stalls()
+process.stdin.once('data', () => setTimeout(() => {
+  console.log(JSON.stringify(stalls.told()))
+  process.exit()
+}, 200))
+console.log('ready')`
+
+test('a time in which nobody ran is told', async () => {
+  const child = spawn(process.execPath, ['--input-type=module', '-e', PROGRAM])
+  const told: string[] = []
+  child.stdout.on('data', (text: Buffer) => told.push(String(text)))
+  await once(child.stdout, 'data')
+  // The thread that looks has to run before.
+  await sleep(500)
+  child.kill('SIGSTOP')
+  await sleep(900)
+  child.kill('SIGCONT')
+  child.stdin.write('now\n')
+  await once(child, 'exit')
+  expect(told.join('')).toMatch(/the machine stood still .*for up to \d+\.\d s/)
+})

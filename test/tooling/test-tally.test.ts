@@ -1,0 +1,70 @@
+/** The sum of a test run and its closing lines. */
+import { describe, expect, test } from 'vitest'
+import { RUN_SEPARATELY } from '../../tools/test/absences.mjs'
+import { Tally } from '../../tools/test/tally.mjs'
+
+const id = { project: 'holdfast', file: '/a.test.ts', name: 'waits' }
+const failed = { ...id, why: 'Test timed out', timedOut: true }
+const green = { passed: 3, skipped: [], failed: [], outside: [] }
+const record = { ...green, failed: [failed] }
+
+test('names and counts failures', () => {
+  const tally = new Tally()
+  tally.add(record)
+  tally.addStep('safety run', false)
+  tally.addStep('examples', true)
+  expect(tally.summary().join('\n')).toMatch(
+    /FAILED: \/a\.test\.ts: waits\n {4}Test timed out\nFAILED: safety run\n\n4 passed, 2 failed$/,
+  )
+  expect(tally.isGreen).toBe(false)
+})
+
+test('counts an unsteady test as neither passed nor failed', () => {
+  const tally = new Tally()
+  tally.add(record, [failed])
+  expect(tally.summary().join('\n')).toMatch(
+    /UNSTEADY.*waits\n {4}Test timed out\n\n1 unsteady\n3 passed, 0 failed$/,
+  )
+  expect(tally.isGreen).toBe(true)
+})
+
+test('an error outside of any test always fails', () => {
+  const tally = new Tally()
+  tally.add({ ...record, outside: ['a hook'] }, [failed])
+  expect(tally.summary().at(-1)).toBe('3 passed, 1 failed')
+})
+
+test('outside of CI, names a suite that could not run and stays green', () => {
+  const tally = new Tally()
+  tally.add({ ...green, skipped: [id] })
+  tally.leaveOut('PostgreSQL', 'no apt-get', 40)
+  expect(tally.summary().slice(-3)).toEqual([
+    'left out: PostgreSQL: no apt-get',
+    '',
+    '3 passed, 0 failed, 41 skipped',
+  ])
+  expect(tally.isGreen).toBe(true)
+})
+
+describe('in CI', () => {
+  test('fails for a suite that could not run', () => {
+    const tally = new Tally({ strict: true })
+    tally.leaveOut('PostgreSQL', 'no apt-get')
+    expect(tally.summary()).toContain('FAILED: PostgreSQL could not run\n    no apt-get')
+    expect(tally.isGreen).toBe(false)
+  })
+
+  test('names the allowed absences and stays green', () => {
+    const tally = new Tally({ strict: true })
+    for (const [suite, command] of Object.entries(RUN_SEPARATELY)) tally.leaveOut(suite, command)
+    expect(tally.summary()).toContain('left out: older versions of Redisson: npm run test:interop')
+    expect(tally.isGreen).toBe(true)
+  })
+
+  test('fails for a skipped test unless it is on the list', () => {
+    const tally = new Tally({ strict: true })
+    const skipped = [{ ...id, file: '/test/compat/releases/wire.test.ts' }, id, { ...id, note: 'no server' }]
+    tally.add({ ...green, skipped })
+    expect(tally.summary().at(-1)).toBe('3 passed, 2 failed, 1 skipped')
+  })
+})

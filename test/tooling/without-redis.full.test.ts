@@ -1,0 +1,38 @@
+/** The README's two commands on a machine that has no Redis and cannot download one. */
+import { spawnSync } from 'node:child_process'
+import { describe, expect, test } from 'vitest'
+import { SHORT } from '../e2e/demo/shown.js'
+
+function run(args: readonly string[], more: NodeJS.ProcessEnv = {}) {
+  const env = { PATH: process.env['PATH'], HOLDFAST_MISSING: 'redis-server', ...more }
+  return spawnSync(process.execPath, ['tools/run.mjs', ...args], { env, encoding: 'utf8' })
+}
+
+describe('without Redis', { timeout: 120_000 }, () => {
+  const tests = ['test', '--project', 'holdfast', 'test/tooling/test-tally', 'test/e2e/demo/demo.test']
+
+  test('the demo runs in memory and says so', () => {
+    const { status, stdout, stderr } = run(['demo', ...SHORT])
+    expect(stderr).toMatch(/apt install redis-server.*\n.*running the demo on memory:/)
+    expect(stdout).toContain('Holdfast in memory')
+    expect(status).toBe(0)
+  })
+
+  test('the demo does not replace a server that the user named', () => {
+    const { status, stdout } = run(['demo'], { HOLDFAST_MISSING: '', HOLDFAST_REDIS_SERVER: '/nowhere' })
+    expect({ status, stdout }).toEqual({ status: 1, stdout: '' })
+  })
+
+  test('tests that need no server run, and the summary names the rest and how to install Redis', () => {
+    const { status, stdout } = run(tests)
+    expect(stdout).toMatch(/left out: tests that need redis-server: .* under test\/e2e\n.*apt install/)
+    expect(stdout).toMatch(/\n[1-9]\d* passed, 0 failed, [1-9]\d* skipped\n$/)
+    expect(status).toBe(0)
+  })
+
+  test('CI fails', () => {
+    const { status, stdout } = run(tests, { HOLDFAST_CI: '1' })
+    expect(stdout).toContain('FAILED: tests that need redis-server could not run')
+    expect(status).toBe(1)
+  })
+})

@@ -1,0 +1,163 @@
+/** The board and the alerts ask for what a Prometheus exporter gives while real locks are at work on a real server. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { readFileSync } from 'node:fs'
+import { PrometheusExporter } from '@opentelemetry/exporter-prometheus'
+import { MeterProvider } from '@opentelemetry/sdk-metrics'
+import { Redis } from 'ioredis'
+import { afterAll, beforeAll, expect, test } from 'vitest'
+import { parse } from 'yaml'
+import { Holdfast, type HoldfastEvents } from '../../../src/index.js'
+import { observeLocks } from '../../../src/otel/index.js'
+import { eventually } from '../../support/eventually.js'
+import { freePort } from '../../support/ports.js'
+import { startRedis, type RedisServer } from '../../support/server.js'
+import { isAskedFor, samplesOf, selectorsIn, type Sample } from './exposition.js'
+
+interface Board {
+  readonly templating: { readonly list: readonly { readonly definition?: string }[] }
+  readonly panels: readonly {
+    readonly title: string
+    readonly gridPos: { readonly x: number; readonly y: number; readonly w: number; readonly h: number }
+    readonly targets: readonly { readonly expr: string; readonly legendFormat: string }[]
+  }[]
+}
+
+interface Rules {
+  readonly groups: readonly {
+    readonly rules: readonly {
+      readonly alert: string
+      readonly expr: string
+      readonly annotations: Readonly<Record<string, string>>
+    }[]
+  }[]
+}
+
+const read = (file: string): string => readFileSync(new URL(`../../../${file}`, import.meta.url), 'utf8')
+const board = JSON.parse(read('observability/grafana-board.json')) as Board
+const rules = (parse(read('observability/prometheus-alerts.yaml')) as Rules).groups.flatMap(
+  (group) => group.rules,
+)
+
+const queries = [
+  ...board.panels.flatMap(({ title, targets }) => targets.map(({ expr }) => [title, expr] as const)),
+  ...board.templating.list.flatMap(({ definition }) =>
+    definition === undefined ? [] : [['a variable', definition] as const],
+  ),
+  ...rules.map(({ alert, expr }) => [alert, expr] as const),
+].map(([title, query]) => [title, query.replaceAll(/\$(job|type)\b/g, '.*')] as const)
+
+let samples: readonly Sample[] = []
+
+/** Resolves with the next event of a channel. */
+function heard(channel: keyof HoldfastEvents): Promise<unknown> {
+  return new Promise((resolve) => {
+    const listener = (event: unknown): void => {
+      unsubscribe(channel, listener)
+      resolve(event)
+    }
+    subscribe(channel, listener)
+  })
+}
+
+/** Everything that the metrics tell of happens at least once. */
+async function load(server: RedisServer): Promise<void> {
+  const redis = new Redis(server.url)
+  const settings = { lockWatchdogTimeout: 3_000, commandTimeout: 200 }
+  const [one, other] = [new Holdfast(redis, settings), new Holdfast(redis, settings)]
+  try {
+    const work = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 5))
+    const callers = Array.from({ length: 20 }, (_, i) => (i % 2 === 0 ? one : other).lock('busy').using(work))
+    await Promise.all(callers)
+    await one.leader('elected').run(work)
+    const stolen = await one.lock('stolen').acquire()
+    await redis.set('foreign', 'data')
+    await one
+      .lock('foreign')
+      .acquire()
+      .catch(() => undefined)
+    await redis.del('stolen')
+    await eventually(() => stolen.signal.aborted, 'the loss is found')
+    const renewed = heard('holdfast:renew:ok')
+    const held = await one.mutex('held').acquire()
+    await renewed
+    const failed = heard('holdfast:renew:failed')
+    server.pause()
+    await failed
+    server.resume()
+    await held.release()
+  } finally {
+    await Promise.all([one.close({ drain: 0 }), other.close({ drain: 0 })])
+    redis.disconnect()
+  }
+}
+
+beforeAll(async () => {
+  await using server = await startRedis()
+  const port = await freePort()
+  const exporter = new PrometheusExporter({ host: '127.0.0.1', port, preventServerStart: true })
+  const provider = new MeterProvider({ readers: [exporter] })
+  const stop = observeLocks({ meter: provider.getMeter('holdfast'), tracer: false, names: true })
+  try {
+    await exporter.startServer()
+    await load(server)
+    const response = await fetch(`http://127.0.0.1:${port}/metrics`)
+    samples = samplesOf(await response.text(), { job: 'test', instance: `127.0.0.1:${port}` })
+  } finally {
+    stop()
+    await provider.shutdown()
+  }
+})
+
+afterAll(() => {
+  samples = []
+})
+
+test.each(queries)('%s asks for what is there: %s', (_title, query) => {
+  const selectors = selectorsIn(query)
+  expect(selectors).not.toEqual([])
+  for (const selector of selectors) {
+    const found = samples.filter((sample) => isAskedFor(sample, selector))
+    expect(found, JSON.stringify(selector)).not.toEqual([])
+    expect(found.filter(({ value }) => !Number.isFinite(value))).toEqual([])
+  }
+})
+
+test('what is counted has happened, and what it is grouped by and called after is there', () => {
+  for (const name of ['contentions', 'losses', 'renewals', 'wakeups'])
+    expect(
+      samples.some((sample) => sample.name === `holdfast_lock_${name}_total` && sample.value > 0),
+      name,
+    ).toBe(true)
+  const labels = new Set(samples.flatMap((sample) => Object.keys(sample.labels)))
+  const texts = [
+    ...queries.flatMap(([, query]) => /by \(([^)]*)\)/.exec(query)?.[1]?.split(', ') ?? []),
+    ...board.panels.flatMap(({ targets }) => targets.flatMap(({ legendFormat }) => wordsIn(legendFormat))),
+    ...rules.flatMap(({ annotations }) => Object.values(annotations).flatMap(wordsIn)),
+  ]
+  expect(texts.length).toBeGreaterThan(10)
+  expect(texts.filter((label) => !labels.has(label))).toEqual([])
+})
+
+/** The labels that a template shows. */
+function wordsIn(template: string): readonly string[] {
+  return [...template.matchAll(/\{\{ ?(?:\$labels\.)?([a-z_]+) ?\}\}/g)].map(([, label = '']) => label)
+}
+
+test('no two panels of the board lie on each other', () => {
+  const cells = board.panels.flatMap(({ gridPos: { x, y, w, h } }) =>
+    Array.from({ length: w * h }, (_, i) => `${x + (i % w)}:${y + Math.floor(i / w)}`),
+  )
+  expect(new Set(cells).size).toBe(cells.length)
+})
+
+test('docs/metrics.md has every metric that is exported, every attribute, and every alert', () => {
+  const page = read('docs/metrics.md')
+  const metrics = samples.map(({ name }) => name.replace(/_(total|bucket|sum|count)$/, ''))
+  const wanted = new Set([...metrics, ...samples.flatMap(({ labels }) => Object.keys(labels))])
+  // As Prometheus writes them: with underscores for dots.
+  const told = new Set([...page.matchAll(/`([a-z_.]+)`/g)].map(([, name = '']) => name.replaceAll('.', '_')))
+  const ours = [...wanted].filter((name) => name.startsWith('holdfast_') || name === 'error_type')
+  expect(ours.filter((name) => !told.has(name))).toEqual([])
+  const alerts = [...page.matchAll(/^- `(Holdfast\w+)`/gm)].map(([, name]) => name)
+  expect(alerts).toEqual(rules.map(({ alert }) => alert))
+})

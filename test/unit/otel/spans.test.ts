@@ -1,0 +1,131 @@
+/** What locks do, as spans of the SDK of OpenTelemetry. */
+import { context, SpanStatusCode, trace, type Tracer } from '@opentelemetry/api'
+import {
+  InMemorySpanExporter,
+  NodeTracerProvider,
+  SimpleSpanProcessor,
+  type ReadableSpan,
+} from '@opentelemetry/sdk-trace-node'
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest'
+import { ManualClock } from '../../../src/index.js'
+import { observeLocks, type ObserveOptions } from '../../../src/otel/index.js'
+import { inMemory } from './collected.js'
+
+const exporter = new InMemorySpanExporter()
+const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] })
+
+beforeAll(() => {
+  // With it comes what knows, along the async call tree, which span the caller is in.
+  provider.register()
+})
+beforeEach(() => {
+  exporter.reset()
+})
+afterAll(async () => {
+  await provider.shutdown()
+  for (const api of [trace, context]) api.disable()
+})
+
+function observe(options: ObserveOptions = {}): () => void {
+  const stop = observeLocks({ meter: false, ...options })
+  onTestFinished(stop)
+  return stop
+}
+
+/** The ended spans of this name. */
+function spans(name: string): readonly ReadableSpan[] {
+  return exporter.getFinishedSpans().filter((span) => span.name === name)
+}
+
+test('the hold stands beside the call, and links to it', async () => {
+  observe()
+  const holdfast = await inMemory()
+  const tracer = provider.getTracer('test')
+  await tracer.startActiveSpan('request', async (request) => {
+    await holdfast.fencedLock('n').using(() => {
+      tracer.startSpan('work').end()
+    })
+    request.end()
+  })
+  const [request] = spans('request')
+  const [call] = spans('holdfast.acquire')
+  const [hold] = spans('holdfast.hold')
+  const parent = request?.spanContext().spanId
+  expect(call?.parentSpanContext?.spanId).toBe(parent)
+  expect(hold?.parentSpanContext?.spanId).toBe(parent)
+  expect(spans('work')[0]?.parentSpanContext?.spanId).toBe(parent)
+  expect(hold?.links.map((link) => link.context.spanId)).toEqual([call?.spanContext().spanId])
+  const attributes = { 'holdfast.lock.type': 'fencedLock', 'holdfast.engine': 'memory', 'holdfast.token': 1 }
+  expect(call?.attributes).toEqual({ ...attributes, 'holdfast.outcome': 'granted' })
+  expect(hold?.attributes).toEqual({ ...attributes, 'holdfast.outcome': 'released' })
+})
+
+test('a call that waits tells for whom, and what woke it', async () => {
+  observe({ names: true })
+  const clock = new ManualClock()
+  const holdfast = await inMemory({ clock })
+  const lock = holdfast.lock('n')
+  const lease = await lock.acquire()
+  const next = lock.acquire()
+  await clock.advance(0)
+  await lease.release()
+  await (await next).release()
+  const [, call] = spans('holdfast.acquire')
+  expect(call?.attributes['holdfast.lock.name']).toBe('n')
+  const told = call?.events.map(({ name, attributes }) => ({ name, ...attributes })) ?? []
+  expect(told[0]).toEqual({ name: 'wait', 'holdfast.holder': lease.owner })
+  expect(told.at(-1)?.name).toBe('wakeup')
+})
+
+test('failures and losses are errors, without the words that may have names in them', async () => {
+  observe()
+  const clock = new ManualClock()
+  const holdfast = await inMemory({ clock })
+  await holdfast
+    .semaphore('secret')
+    .acquire()
+    .catch(() => undefined)
+  const lease = await holdfast.lock('secret').acquire({ leaseTime: 1_000 })
+  lease.signal.addEventListener('abort', () => undefined)
+  await clock.advance(1_000)
+  expect(await holdfast.lock('secret').tryAcquire()).not.toBeNull()
+  const [failed, , free] = spans('holdfast.acquire')
+  const [lost] = spans('holdfast.hold')
+  expect([failed, lost].map((span) => span?.status)).toEqual([
+    { code: SpanStatusCode.ERROR },
+    { code: SpanStatusCode.ERROR },
+  ])
+  expect(failed?.attributes['error.type']).toBe('HOLDFAST_NOT_INITIALISED')
+  expect(lost?.attributes).toMatchObject({ 'holdfast.outcome': 'lost', 'holdfast.reason': 'expired' })
+  expect(free?.status).toEqual({ code: SpanStatusCode.UNSET })
+  const told = exporter
+    .getFinishedSpans()
+    .map(({ attributes, events, status }) => [attributes, events, status])
+  expect(JSON.stringify(told)).not.toContain('secret')
+})
+
+test('what is open when the observing ends is ended, too', async () => {
+  const stop = observe()
+  const holdfast = await inMemory()
+  await holdfast.lock('n').acquire()
+  const waiting = holdfast
+    .lock('n')
+    .acquire()
+    .catch(() => undefined)
+  stop()
+  expect([spans('holdfast.acquire').length, spans('holdfast.hold').length]).toEqual([2, 1])
+  await holdfast.close({ drain: 0 })
+  await waiting
+  expect(exporter.getFinishedSpans()).toHaveLength(3)
+})
+
+test('a tracer that throws disturbs no lock', async () => {
+  const tracer = {
+    startSpan: () => {
+      throw new Error('broken')
+    },
+  } as unknown as Tracer
+  observe({ tracer })
+  const holdfast = await inMemory()
+  expect(await holdfast.lock('n').using(() => 'done')).toBe('done')
+})

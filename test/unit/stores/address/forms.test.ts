@@ -1,0 +1,210 @@
+/** The forms of addresses, clean and as people paste them. Nothing here connects. */
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import { parseAddress } from '../../../../src/stores/address/address.js'
+import { formatHost } from '../../../../src/stores/address/syntax.js'
+import { describeAddress } from '../../../../src/index.js'
+
+const parse = (text: string) => parseAddress(text, {})
+const at = (host: string, port: number) => ({ host, port })
+
+/** Anything that can be encoded; half a surrogate pair cannot. */
+const word = fc.string({ unit: 'binary', minLength: 1 }).filter((text) => text.isWellFormed())
+const server = fc.record({
+  host: fc.oneof(fc.domain(), fc.ipV4(), fc.ipV6()),
+  port: fc.integer({ min: 1, max: 65_535 }),
+})
+const servers = fc.array(server, { minLength: 1, maxLength: 4 })
+const separator = fc.constantFrom(',', ', ', ' , ', ' ')
+const login = (user: string, password: string) => [user, password].map(encodeURIComponent).join(':')
+
+describe('returns the parts that an address was built from', () => {
+  it('for Redis', () => {
+    const kind = fc.constantFrom('cluster', 'sentinel')
+    const parts = { kind, username: word, password: word, hosts: servers, database: fc.nat(99) }
+    fc.assert(
+      fc.property(fc.record(parts), separator, (expected, comma) => {
+        const { username, password, hosts, database } = expected
+        const path = `${expected.kind === 'sentinel' ? '/main' : ''}/${database}`
+        const text = `redis+${expected.kind}://${login(username, password)}@${hosts.map(formatHost).join(comma)}${path}`
+        expect(parse(text)).toMatchObject(expected)
+      }),
+    )
+  })
+
+  it('for SQL databases', () => {
+    fc.assert(
+      fc.property(fc.record({ user: word, password: word, database: word }), server, (names, host) => {
+        const rest = `://${login(names.user, names.password)}@${formatHost(host)}/${encodeURIComponent(names.database)}`
+        expect(parse(`mariadb${rest}`)).toMatchObject({ store: 'mysql', ...names, ...host })
+        expect(parse(`postgresql${rest}`)).toMatchObject({
+          ...host,
+          database: names.database,
+          url: `postgres${rest}`,
+        })
+      }),
+    )
+  })
+
+  it('for ZooKeeper', () => {
+    const name = word.filter((text) => !text.includes('/') && text !== '.' && text !== '..')
+    const names = fc.array(name, { minLength: 1, maxLength: 3 })
+    const parts = fc.record({ tls: fc.boolean(), user: word, password: word, servers })
+    fc.assert(
+      fc.property(parts, names, separator, (expected, path, comma) => {
+        const hosts = expected.servers.map(formatHost).join(comma)
+        const text = `zookeeper${expected.tls ? 's' : ''}://${login(expected.user, expected.password)}@${hosts}`
+        expect(parse(`${text}/${path.map(encodeURIComponent).join('/')}`)).toMatchObject({
+          ...expected,
+          root: `/${path.join('/')}`,
+        })
+      }),
+    )
+  })
+})
+
+it.each([
+  ['redis://', { kind: 'server', hosts: [at('localhost', 6379)], tls: undefined, database: 0 }],
+  ['valkeys://me:s%40t@db:7000/12', { username: 'me', password: 's@t', url: 'rediss://me:s%40t@db:7000/12' }],
+  ['redis://:only@[::1]:7000', { username: undefined, password: 'only', hosts: [at('::1', 7000)] }],
+  ['redis://a?username=me&password=p@ss&connectionName=x', { url: 'redis://me:p%40ss@a?connectionName=x' }],
+  ['redis://:first@a?password=second&family=0', { password: 'first', family: 0, url: 'redis://:first@a' }],
+  [
+    'redis+sentinel://a,b:26380/pay%2Fments/3?sentinelUsername=s&sentinelPassword=p%26w',
+    {
+      ...{ name: 'pay/ments', database: 3, hosts: [at('a', 26379), at('b', 26380)] },
+      sentinel: { username: 's', password: 'p&w' },
+    },
+  ],
+  ['valkey+cluster://a/2', { kind: 'cluster', database: 2 }],
+  ['unix://me:pw@/run/my%20redis.sock?db=2', { path: '/run/my redis.sock', database: 2, password: 'pw' }],
+  ['redis+unix:///run/r.sock', { kind: 'socket', path: '/run/r.sock', database: 0 }],
+  ['postgres://', { host: undefined, port: undefined, database: undefined, tls: undefined }],
+  ['jdbc:postgresql://a/d?user=me@corp&ApplicationName=x&x=1', { url: 'postgres://a/d?user=me@corp&x=1' }],
+  ['mysql2://%2Ftmp%2Fs/d', { store: 'mysql', host: '/tmp/s', database: 'd' }],
+  ['jdbc:mysql://a?user=me&password=123&database=d', { user: 'me', password: '123', database: 'd' }],
+  ['mysql://me:pw@a/d?user=other&password=x&database=e', { user: 'me', password: 'pw', database: 'd' }],
+  ['zookeeper://a/', { servers: [at('a', 2181)], root: '/holdfast', user: undefined }],
+  ['zookeeper://a\r\n', { servers: [at('a', 2181)], root: '/holdfast' }],
+  ['zookeepers://a/locks/', { servers: [at('a', 2281)], root: '/locks', tls: true }],
+  ['zookeeper://a/locks%20', { root: '/locks ' }],
+  ['zookeeper://a/locks%2Cb:2181/locks', { root: '/locks,b:2181/locks' }],
+])('reads %j', (text, expected) => {
+  expect(parse(text)).toMatchObject(expected)
+})
+
+it('reads a pasted address like the clean one, but never repairs the root of ZooKeeper', () => {
+  const clean = fc.constantFrom(
+    ...['redis://:pw@a:1/2', 'redis://a', 'rediss+sentinel://a,b/main', 'unix:///r.sock?db=1', 'memory:'],
+    ...['postgres://me:pw@a/app', 'postgres://a/app?sslmode=disable', 'mysql://a/app', 'memory:name'],
+    ...['mysql://a/app?ssl=true', 'zookeeper://a:1,b:2', 'zookeeper://a/locks'],
+  )
+  const blank = fc.string({
+    unit: fc.constantFrom(' ', '\t', '\r', '\n', '\uFEFF', '\u00A0', '\u200B'),
+    maxLength: 3,
+  })
+  const quotes = fc.constantFrom('', '""', "''", '``', '“”')
+  const pasting = fc.record({ before: blank, after: blank, quotes, upper: fc.boolean() })
+  fc.assert(
+    fc.property(clean, pasting, (text, { before, after, quotes: [open = '', close = ''], upper }) => {
+      const cased = upper ? text.replace(/^[^:]*/, (scheme) => scheme.toUpperCase()) : text
+      const pasted = before + open + cased + close + after
+      if (text.endsWith('/locks') && close === '' && after !== '')
+        expect(() => parse(pasted)).toThrow(/root that ends in white space/)
+      else expect(parse(pasted)).toEqual(parse(text))
+    }),
+    { numRuns: 500 },
+  )
+})
+
+it.each([
+  [' \r\n', /is empty/],
+  ['http://localhost', /must begin with redis:.*postgres:.*zookeeper:.*memory:.*new Holdfast\(client\)/],
+  ['zk://a:2181', /must begin with .*zookeeper:\/\//],
+  ['"redis://a', /quote without a matching one/],
+  ['"redis://a" # locks', /ends with a comment/],
+  ['redis://a # locks', /ends with a comment/],
+  ['${{Postgres.DATABASE_URL}}', /variable that was not expanded/],
+  ["psql 'postgres://a/d'", /command or a variable name before its scheme/],
+  ['HOLDFAST_URL=redis://a', /command or a variable name before its scheme/],
+  ['prisma+postgres://a/?api_key=x', /use the direct address/],
+  ['/run/redis.sock', /unix:\/\/\/path/],
+  ['redis:///run/redis.sock', /unix:\/\/\/path/],
+  ['unix://run/redis.sock', /must be like unix:\/\/\/path/],
+  ['postgres:host', /must have :\/\/ after its scheme/],
+  ['postgres://a/d\nOTHER=1', /line break/],
+  ['redis://a:0', /port from 1 to 65535/],
+  ['mysql://a:65536', /port from 1 to 65535/],
+  ['redis://::1:6379', /\[IPv6\]:port/],
+  ['redis://:1234', /invalid host/],
+  ['redis://a b', /several hosts, which need redis\+sentinel/],
+  ['postgres://a:1,b:2/x', /several hosts.*name the primary/],
+  ['redis://a/-1', /database as a number/],
+  ['redis+sentinel://a/x/y', /database as a number/],
+  ['redis://a?db=2', /parameter db, which not every client reads/],
+  ['redis://a/0?family=6&keyPrefix=app:', /parameter keyPrefix, .*: use Holdfast's option keyPrefix/],
+  ['redis://a?family=5', /family is invalid: expected 0, 4 or 6/],
+  ['redis+sentinel://a/', /must name the primary/],
+  ['redis+sentinel://a/x?timeout=1', /parameter timeout, which is unknown: expected sentinelUsername/],
+  ['redis+cluster://a?x=1', /parameter x, which is unknown/],
+  ['redis://:se#cret@a', /write %23 for #/],
+  ['redis+sentinel://me:12?cret@a/x', /%3F for \?/],
+  ['postgres://user:a/b@host/x', /%2F for \//],
+  ['mysql://host/%', /write %25/],
+  ['zookeeper://', /invalid host \(number 1\)/],
+  ['zookeeper://a:2181,b:0', /invalid host \(number 2\)/],
+  ['zookeeper://user@a', /both user and password/],
+  ['zookeeper://a/locks//x', /a path like \/locks/],
+  ['zookeeper://a/../x', /a path like \/locks/],
+  ['zookeeper://a/locks?timeout=3', /takes no parameters/],
+  ['zookeeper://a:2181/locks,b:2181/locks', /write the path once/],
+  ['zookeeper://a:2181/locks, [::1]:2181', /write the path once/],
+  ['zookeeper://a/locks /', /ends in white space/],
+  ['"zookeeper://a/locks "', /ends in white space/],
+])('refuses %j and names the cause', (text, cause) => {
+  expect(() => parse(text)).toThrow(cause)
+  expect(() => parse(text)).toThrow(TypeError)
+})
+
+it.each<readonly [string, NodeJS.ProcessEnv, RegExp]>([
+  ['postgres://a/d?search_path=billing', {}, /search_path is read only by postgres.js.*options=/],
+  ['postgres://a/d?dbname=e', {}, /dbname is read only by postgres.js.*after the slash/],
+  ['postgres://a/d?schema=billing', {}, /schema is ignored.*option table/],
+  ['postgres://a/d%2Fe', {}, /pg does not decode/],
+  ['postgres://a/d', { PGOPTIONS: '-c search_path=billing' }, /PGOPTIONS is read only by pg/],
+  ['postgres://a', { PGUSERNAME: 'me' }, /PGUSERNAME is read only by postgres.js/],
+  ['mysql://a/d?table=locks', {}, /table is ignored.*--table/],
+  ['mysql://a/d?socket=/tmp/s', {}, /socket is ignored.*%2F/],
+  ['mysql://a/d?socketPath=/tmp/s', {}, /socketPath is read only by mysql2/],
+  ['redis://a?port=7000', {}, /port is read only by ioredis/],
+  ['zookeeper://a/locks,b/locks', {}, /root seems to contain a server/],
+  ['zookeeper://a/locks"', {}, /quote or semicolon is part of the root/],
+  ...['/var/locks', './locks', 'C:\\locks', 'locks.db'].map(
+    (path) => [`memory:${path}`, {}, /looks like a path/] as const,
+  ),
+])('warns about %s with %j', (text, env, warning) => {
+  expect(parseAddress(text, env).warnings).toMatchObject([
+    { message: expect.stringMatching(warning) as unknown },
+  ])
+})
+
+it.each([
+  'postgres://a/d?schema=public&pgbouncer=true&dbname=d&options=-csearch_path%3Dbilling',
+  'mysql://a/d?database=d&port=3306',
+  'redis://a?family=0',
+  'memory:tests',
+])('does not warn about %s', (text) => {
+  expect(parse(text).warnings).toEqual([])
+})
+
+it.each([
+  ['VALKEY://me:pw@a/2?ssl=true', 'redis', 'rediss://a:6379/2'],
+  ['redis+sentinel://a,b/main?sentinelPassword=pw', 'redis', 'redis+sentinel://a:26379,b:26379/main'],
+  ['unix://:pw@/r.sock?db=1', 'redis', 'unix:///r.sock?db=1'],
+  ['postgresql://me:pw@a/app?host=::1&port=6432', 'postgres', 'postgres://[::1]:6432/app'],
+  ['mariadb://me:pw@%2Ftmp%2Fs/app', 'mysql', 'mysql://%2Ftmp%2Fs/app'],
+  ['zookeeper://me:pw@a', 'zookeeper', 'zookeeper://a:2181/holdfast'],
+  [' "Memory:x"\r', 'memory', 'memory:x'],
+])('describes %j', (text, store, display) => {
+  expect(describeAddress(text)).toEqual({ store, display })
+})

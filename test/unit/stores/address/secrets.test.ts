@@ -1,0 +1,96 @@
+/** No error, warning or display form contains a secret from any part of an address. */
+import { inspect } from 'node:util'
+import fc from 'fast-check'
+import { expect, it } from 'vitest'
+import { parseAddress } from '../../../../src/stores/address/address.js'
+import { removeSecrets } from '../../../../src/stores/address/secrets.js'
+import { checkCertificates } from '../../../../src/stores/address/tls-options.js'
+import { withoutSecrets } from '../../../../src/util/without-secrets.js'
+
+const scheme = fc.constantFrom(
+  ...['redis://', 'redis+sentinel://', 'rediss+cluster://', 'unix://', 'postgres://', 'jdbc:mysql://'],
+  ...['zookeeper://', 'prisma+postgres://', 'https://', '"redis://', 'URL=redis://', ''],
+)
+const sign = fc.constantFrom('', '#', '/', '?', '@', '%', ':', ',', ' ', '[', '&', '=', ';', '"', '\n')
+const secret = fc.tuple(sign, sign).map(([a, b]) => `hidden${a}hidden${b}hidden`)
+/** `~` stands for the secret. */
+const inLogin = fc.constantFrom('me:~@a/0', ':~@a:1/main/0', 'me:~@a:99999', 'me:~@a,b//x?x=1', 'me:1~@a')
+const inParameter = fc
+  .tuple(
+    fc.constantFrom(
+      ...['a/0?', 'a/main?', 'a/0?x=1&', 'a/0?ssl=true&', 'a/0&', 'a/0;', 'a:1,', 'a/0?x=1?'],
+      ...['a?database=app;', '/d?host=db;', '/d?host=db+', 'a/main,', 'a/d;x=1,'],
+    ),
+    fc.constantFrom(
+      ...['password=~', 'api_key=~', 'sentinelPassword=~', 'token=~&y=1', 'sslkey=~', 'sslpassword=~'],
+      ...['ssl={"key":"~"}', 'ssl={"passphrase":["~"],"key":"k"}'],
+    ),
+  )
+  .map((parts) => parts.join(''))
+
+/** Everything that Holdfast may print about an address before it connects. */
+function printed(text: string): string {
+  try {
+    const address = parseAddress(text, {})
+    if ('tls' in address && typeof address.tls === 'object') checkCertificates(address.tls)
+    return inspect([address.display, address.warnings])
+  } catch (error) {
+    expect(error).toBeInstanceOf(TypeError)
+    return inspect(error, { depth: null })
+  }
+}
+
+it('prints no part of a secret, even one with unencoded delimiters', () => {
+  fc.assert(
+    fc.property(scheme, fc.oneof(inLogin, inParameter), secret, (start, rest, value) => {
+      expect(printed(start + rest.replace('~', value))).not.toContain('hidden')
+    }),
+    { numRuns: 1_500 },
+  )
+})
+
+it.each([
+  'mysql://h?database=app;password=hidden',
+  'postgres:///d?host=db;password=hidden',
+  'postgres://h/d,password=hidden',
+  'redis+sentinel://h/main,password=hidden',
+])('refuses %s, whose password would be displayed', (text) => {
+  expect(() => parseAddress(text, {})).toThrow(/wrong delimiter/)
+})
+
+it('throws only TypeErrors for arbitrary text', () => {
+  fc.assert(
+    fc.property(
+      scheme,
+      fc.string({ unit: fc.oneof(sign, fc.string({ unit: 'binary', maxLength: 2 })) }),
+      (start, rest) => {
+        expect(printed(start + rest)).not.toBe('')
+      },
+    ),
+    { numRuns: 500 },
+  )
+})
+
+it("removes secrets from a client's error, its fields, its stack and its causes", () => {
+  const value = fc.stringMatching(/^hid[a-z0-9 @/&+$]{1,20}$/)
+  const template = fc.constantFrom('redis://me:~@a', 'redis://a?password=~', '"postgres://a?x=1&api_key=~"\r')
+  fc.assert(
+    fc.property(template, value, (address, password) => {
+      const refusal = new Error(`unknown command 'AUTH', with args beginning with: '${password}'`)
+      const cause = Object.assign(refusal, { command: { args: ['me', password] } })
+      const error = new Error('refused', { cause: new AggregateError([cause]) })
+      removeSecrets(error, address.replace('~', encodeURIComponent(password)))
+      expect(inspect(error, { depth: null })).not.toContain(password)
+    }),
+  )
+})
+
+it('leaves a message readable if the password is an ordinary word', () => {
+  const error = new Error('password authentication failed')
+  removeSecrets(error, 'postgres://me:password@a')
+  expect(error.message).toBe('password authentication failed')
+})
+
+it("hides the login and all values in a client's own URL", () => {
+  expect(withoutSecrets('redis://me:pw@a:1/2?api_key=k&token=t')).toBe('redis://…@a:1/2?api_key=…&token=…')
+})

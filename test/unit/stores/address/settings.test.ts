@@ -1,0 +1,143 @@
+/** The settings that each client gets for an address. Nothing here connects. */
+import { promisify } from 'node:util'
+import { Redis } from 'ioredis'
+import { describe, expect, it } from 'vitest'
+import { parseAddress, parseAddressOf } from '../../../../src/stores/address/address.js'
+import type { PostgresAddress } from '../../../../src/stores/address/sql.js'
+import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
+import { openIoredis } from '../../../../src/stores/redis/clients/ioredis/connect-ioredis.js'
+import { openNodeRedis } from '../../../../src/stores/redis/clients/node-redis/connect-node-redis.js'
+import { mysql2Settings, pgSettings } from '../../../../src/stores/sql/clients/address-settings.js'
+
+/** The settings only need a file that can be read. */
+const CA = encodeURIComponent(import.meta.filename)
+const UNCHECKED = 'ssl={"rejectUnauthorized":false}'
+
+interface ClusterSettings {
+  readonly dnsLookup: (name: string, done: (error: Error | null, ip: string) => void) => void
+  readonly redisOptions: {
+    readonly tls: { readonly checkServerIdentity: (host: string, certificate: object) => unknown }
+  }
+}
+
+/** The arguments with which `open` creates its client. It is stopped there. */
+function argumentsOf(open: (library: never, address: never) => unknown, text: string): unknown[] {
+  let given: unknown[] = []
+  function create(...args: unknown[]): never {
+    given = args
+    throw new Error('stopped')
+  }
+  const library = { Redis: create, Cluster: create, createClient: create }
+  expect(() => open(library as never, parseAddressOf(text, 'redis') as never)).toThrow('stopped')
+  return given
+}
+
+describe('pg', () => {
+  function checksOf(query: string, env: NodeJS.ProcessEnv): string {
+    const ssl = pgSettings(parseAddress(`postgres://a/d?${query}`, env) as PostgresAddress)['ssl']
+    if (typeof ssl !== 'object' || ssl === null) return 'plain text'
+    if (Reflect.get(ssl, 'rejectUnauthorized') === false) return 'nothing'
+    return 'checkServerIdentity' in ssl ? 'certificate' : 'certificate and name'
+  }
+
+  it.each([
+    ['useSSL=false', 'verify-full'],
+    ['useSSL=false', 'prefer'],
+    ['tls=false', 'verify-full'],
+    ['tls=skip-verify', 'require'],
+    ['uselibpqcompat=true', 'require'],
+    ['uselibpqcompat=true&sslrootcert=~', ''],
+    ['sslrootcert=~', 'no-verify'],
+    [`sslmode=verify-full&${UNCHECKED}`, ''],
+    [`sslmode=require&${UNCHECKED}`, ''],
+    ['sslmode=allow', ''],
+    ['sslmode=prefer&sslsni=1&sslcompression=1', ''],
+  ])('checks the certificate and the name for %s with PGSSLMODE=%s', (query, PGSSLMODE) => {
+    expect(checksOf(query.replace('~', CA), { PGSSLMODE })).toBe('certificate and name')
+  })
+
+  it.each([
+    ['sslmode=disable', 'verify-full', 'plain text'],
+    ['ssl=0', 'verify-full', 'plain text'],
+    ['useSSL=false', '', 'plain text'],
+    ['sslcompression=1', '', 'plain text'],
+    ['sslmode=no-verify', 'verify-full', 'nothing'],
+    ['ssl=no-verify', 'verify-full', 'nothing'],
+    ['', 'no-verify', 'nothing'],
+    ['uselibpqcompat=true&sslmode=require', '', 'nothing'],
+    ['uselibpqcompat=true&sslmode=require&sslrootcert=~', '', 'certificate'],
+  ])('checks less for %s with PGSSLMODE=%s: %s', (query, PGSSLMODE, checks) => {
+    expect(checksOf(query.replace('~', CA), { PGSSLMODE })).toBe(checks)
+  })
+})
+
+it.each([
+  ['sslmode=verify-ca', { verifyIdentity: true }],
+  [`sslmode=verify-full&${UNCHECKED}`, { verifyIdentity: true, rejectUnauthorized: true }],
+  ['sslmode=verify-ca&ssl={"ca":"pem"}', { ca: 'pem' }],
+  ['sslmode=verify-ca&ssl=Amazon RDS', 'Amazon RDS'],
+  [UNCHECKED, { rejectUnauthorized: false }],
+])('gives mysql2 the TLS options for %s', (query, ssl) => {
+  expect(mysql2Settings(parseAddressOf(`mysql://a/d?${query}`, 'mysql'))['ssl']).toEqual(ssl)
+})
+
+describe('ioredis', () => {
+  const optionsOf = (text: string) =>
+    new Redis(...(argumentsOf(openIoredis, text) as [string, object])).options
+
+  it.each(['redis://?host=db&port=7000&password=pw', 'redis://:pw@?host=db&port=7000'])(
+    'takes the server from the parameters of %s',
+    (text) => {
+      expect(optionsOf(text)).toMatchObject({ host: 'db', port: 7000, password: 'pw' })
+    },
+  )
+
+  it.each(['RedisCloudFixed', 'RedisCloudFlexible'])('uses the CAs of the profile %s', (profile) => {
+    expect(optionsOf(`redis://a?tls=${profile}`).tls).toHaveProperty(
+      'ca',
+      expect.stringContaining('BEGIN CERTIFICATE'),
+    )
+  })
+
+  it.each([
+    ['rediss://db', { servername: 'db' }],
+    ['rediss://db?tls={"servername":"other"}', { servername: 'other' }],
+    ['rediss://127.0.0.1', {}],
+    ['rediss://?host=db', {}],
+  ])('sends the host name of %s for SNI: %j', (text, tls) => {
+    expect(optionsOf(text).tls).toEqual(tls)
+  })
+
+  it("accepts a certificate for a cluster seed's name or IP address, but the name only from that seed", async () => {
+    const [, { dnsLookup, redisOptions }] = argumentsOf(openIoredis, 'rediss+cluster://localhost') as [
+      unknown,
+      ClusterSettings,
+    ]
+    const seed = await promisify(dnsLookup)('localhost')
+    const { checkServerIdentity } = redisOptions.tls
+    const check = (host: string, subjectaltname: string) =>
+      checkServerIdentity(host, { subject: {}, subjectaltname })
+    expect(check(seed, 'DNS:localhost')).toBeUndefined()
+    expect(check('127.0.0.1', 'IP Address:127.0.0.1')).toBeUndefined()
+    expect(check(seed, 'DNS:other')).toBeInstanceOf(Error)
+    expect(check('127.0.0.2', 'DNS:localhost')).toBeInstanceOf(Error)
+  })
+})
+
+it.each([
+  ['redis://a?tls=RedisCloudFixed', { url: 'rediss://a', socket: { tls: true, servername: 'a' } }],
+  ['redis://?password=pw', { url: 'redis://', password: 'pw', socket: {} }],
+  [
+    'rediss://me:p%40w@[::1]:7000/2',
+    { username: 'me', password: 'p@w', database: 2, socket: { host: '::1', port: 7000, tls: true } },
+  ],
+])('gives node-redis the options for %s', (text, options) => {
+  expect(argumentsOf(openNodeRedis, text)).toEqual([options])
+})
+
+it('looks for newly supported Redis clients last, so that an upgrade keeps the client', async () => {
+  const searched: string[] = []
+  const find = (name: string) => Promise.resolve(void searched.push(name))
+  await expect(connectTo('redis://a', 1, find)).rejects.toThrow(/finds none/)
+  expect(searched).toEqual(['ioredis', 'redis', '@valkey/valkey-glide', 'iovalkey', '@redis/client'])
+})

@@ -1,0 +1,102 @@
+/** What the spellings of TLS mean. The `address.test.ts` of each store tries them on real servers. */
+import fc from 'fast-check'
+import { expect, it } from 'vitest'
+import { parseAddress } from '../../../../src/stores/address/address.js'
+import { ASKS_FOR_TLS } from '../../../support/addresses.js'
+
+function modeOf(text: string, env = {}) {
+  const address = parseAddress(text, env)
+  return 'tls' in address && typeof address.tls === 'object' ? address.tls.mode : undefined
+}
+
+it('never reads a request for TLS as plain text, whatever other parameters there are', () => {
+  const base = fc.constantFrom(
+    'redis://a',
+    'redis+cluster://a',
+    'unix:///s',
+    'postgres://a/d',
+    'mysql://a/d',
+    'zookeeper://a/x',
+  )
+  const request = fc.constantFrom(...ASKS_FOR_TLS, 'ssl[ca]=x', 'forceTLS=1', 'ssl=maybe')
+  const other = fc.constantFrom(
+    'ssl=false',
+    'tls=0',
+    'sslmode=prefer',
+    'requireSSL=false',
+    'ssl=',
+    'family=4',
+  )
+  const others = fc.array(other, { maxLength: 2 })
+  const delimiter = fc.constantFrom('&', '&', '&', '?', '&amp;', ';')
+  fc.assert(
+    fc.property(fc.tuple(base, others, delimiter, request, others), ([start, before, sign, pair, after]) => {
+      const text = `${start}?${[...before, 'family=0'].join('&')}${sign}${[pair, ...after].join('&')}`
+      let mode
+      try {
+        mode = modeOf(text)
+      } catch (error) {
+        expect(error).toBeInstanceOf(TypeError)
+        const isValid = /^(redis|postgres|mysql)/.test(start) && sign === '&' && ASKS_FOR_TLS.includes(pair)
+        expect(isValid, `refused ${text}`).toBe(false)
+        return
+      }
+      expect(mode, text).toMatch(/^(on|require|no-verify|verify-ca|verify-full)$/)
+    }),
+    { numRuns: 1_000 },
+  )
+})
+
+it.each([
+  ['redis://a?tls=false', {}, undefined],
+  ['rediss://a?tls=false&sslmode=disable', {}, 'require'],
+  ['rediss://a?ssl_cert_reqs=CERT_NONE', {}, 'no-verify'],
+  ['mysql://a/d?ssl-mode=VERIFY_IDENTITY', {}, 'verify-full'],
+  ['mysql://a/d?useSSL=false&verifyServerCertificate=false', {}, 'disable'],
+  ['mysql://a/d?accessLog=1', {}, undefined],
+  ['postgres://a/d?sslmode=disable&sslrootcert=ca.pem&sslsni=1', {}, 'disable'],
+  ['postgres://a/d?sslmode=disable&ssl=true', {}, 'on'],
+  ['postgres://a/d?sslmode=disable&channel_binding=require', {}, 'require'],
+  ['postgres://a/d?sslrootcert=system', {}, 'verify-full'],
+  ['postgres://a/d?sslmode=disable', { PGSSLMODE: 'require' }, 'disable'],
+  ['postgres://a/d?sslrootcert=ca.pem', { PGSSLMODE: 'disable' }, 'require'],
+  ['postgres://a/d?sslrootcert=ca.pem', { PGSSLMODE: 'verify-full' }, 'verify-full'],
+  ['postgres://a/d', { PGSSLMODE: '"REQUIRE"\r' }, 'require'],
+  ['postgres://a/d?useSSL=false', { PGSSLMODE: 'prefer' }, 'prefer'],
+  ['postgres://a/d?tls=false', { PGSSL: 'true' }, 'on'],
+  ['postgres://a/d', { PGSSL: 'true' }, 'on'],
+  ['postgres://a/d', { PGREQUIRESSL: '1' }, 'on'],
+  ['postgres://a/d', { PGCHANNELBINDING: 'require' }, 'require'],
+  ['postgres://a/d', { PGSSLMODE: '' }, undefined],
+])('reads %s with %j as %s', (text, env, mode) => {
+  expect(modeOf(text, env)).toBe(mode)
+})
+
+it.each([
+  ['postgres://a/d?sslmode=requir', {}, /parameter sslmode is invalid: expected .*verify-full/],
+  ['postgres://a/d', { PGSSLMODE: 'requir' }, /variable PGSSLMODE is invalid/],
+  ['postgres://a/d?channel_binding=yes', {}, /channel_binding is invalid/],
+  ['postgres://a/d?sslmode=require&amp;channel_binding=require', {}, /wrong delimiter/],
+  ['postgres://a/d?gssencmode=require', {}, /GSSAPI/],
+  ['mysql://a/d;useSSL=true', {}, /wrong delimiter/],
+  ['mysql://a/d?ssl={ca}', {}, /not valid JSON/],
+  ['mysql://a/d?channel_binding=require', {}, /channel binding/],
+  ['rediss://a?channel_binding=require', {}, /channel binding/],
+  ['redis://a?tlsVersion=1.3', {}, /parameter tlsVersion, which Holdfast does not support/],
+  ['zookeeper://a/locks&ssl=true', {}, /wrong delimiter/],
+])('refuses %s with %j', (text, env, cause) => {
+  expect(() => parseAddress(text, env)).toThrow(cause)
+})
+
+it('warns about a TLS parameter that it ignores', () => {
+  const { warnings } = parseAddress('postgres://a/d?sslmode=require&sslcrl=revoked.pem', {})
+  expect(warnings).toEqual([{ message: 'Holdfast does not support the parameter sslcrl, and ignores it' }])
+})
+
+it("reads sslcert as the CA in Prisma's addresses only", () => {
+  const file = { value: 'a.pem' }
+  expect(parseAddress('mysql://a/d?sslaccept=strict&sslcert=a.pem')).toMatchObject({
+    tls: { files: { ca: file } },
+  })
+  expect(parseAddress('mysql://a/d?sslcert=a.pem&sslkey=k')).toMatchObject({ tls: { files: { cert: file } } })
+})

@@ -1,0 +1,80 @@
+// `npm run check`: everything a machine can say about the code without running it. One line a check.
+import { spawn } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { ensureDependencies } from '../dependencies.mjs'
+import { printSummary } from '../test/summary.mjs'
+import { Tally } from '../test/tally.mjs'
+
+const root = fileURLToPath(new URL('../..', import.meta.url))
+const require = createRequire(import.meta.url)
+
+/** The path of a development tool's program, without npm's wrappers. */
+function bin(name, program = name) {
+  const folder = packageFolder(name)
+  const { bin: programs } = require(join(folder, 'package.json'))
+  return join(folder, typeof programs === 'string' ? programs : programs[program])
+}
+
+function packageFolder(name) {
+  const folder = require.resolve.paths(name).map((path) => join(path, name))
+  const found = folder.find((path) => existsSync(join(path, 'package.json')))
+  if (found === undefined) throw new Error(`${name} is not installed`)
+  return found
+}
+
+const checks = {
+  build: () => ['tools/build/build.mjs', '--if-stale'],
+  weight: () => ['tools/check/weight.mjs'],
+  lint: () => [bin('eslint'), '--max-warnings', '0'],
+  types: () => [bin('typescript', 'tsc'), '-p', 'tsconfig.json', '--noEmit'],
+  format: () => [bin('prettier'), '--check', '--log-level', 'warn', '.'],
+  generated: () => ['tools/build/build-lua.mjs', '--check'],
+  docs: () => [bin('typedoc'), '--emit', 'none'],
+  manual: () => ['tools/check/manual.mjs'],
+  unused: () => [bin('knip')],
+  package: () => [bin('publint'), '--strict'],
+  'package types': () => [bin('@arethetypeswrong/cli', 'attw'), '--pack', '.'],
+}
+
+/** These run first and alone: other checks read the build, and `weight` measures time. */
+const SERIAL = ['build', 'weight']
+
+function run(args) {
+  const env = { ...process.env, NO_COLOR: '1', FORCE_COLOR: '0' }
+  const child = spawn(process.execPath, args, { cwd: root, env })
+  let output = ''
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
+  return new Promise((done) => child.once('close', (code) => done({ ok: code === 0, output })))
+}
+
+async function check(name) {
+  const begun = performance.now()
+  const { ok, output } = await run(checks[name]())
+  const seconds = ((performance.now() - begun) / 1_000).toFixed(1)
+  console.log(`${ok ? 'ok    ' : 'FAILED'}  ${name} (${seconds} s)`)
+  if (!ok || name === 'weight') console.log(output.trimEnd().replace(/^/gm, '        '))
+  tally.addStep(`npm run check -- ${/\s/.test(name) ? `'${name}'` : name}`, ok)
+}
+
+/** Runs checks from a queue that other workers may share. */
+async function drain(queue) {
+  while (queue.length > 0) await check(queue.shift())
+}
+
+const wanted = process.argv.slice(2)
+const unknown = wanted.find((name) => !Object.hasOwn(checks, name))
+if (unknown !== undefined) {
+  console.error(`There is no check '${unknown}'. Choose from: ${Object.keys(checks).join(', ')}`)
+  process.exit(2)
+}
+if (!ensureDependencies()) process.exit(1)
+const tally = new Tally()
+const names = Object.keys(checks).filter((name) => wanted.length === 0 || wanted.includes(name))
+await drain(names.filter((name) => SERIAL.includes(name)))
+const queue = names.filter((name) => !SERIAL.includes(name))
+await Promise.all([drain(queue), drain(queue)])
+printSummary(tally.summary())
+process.exitCode = tally.isGreen ? 0 : 1

@@ -1,0 +1,87 @@
+// The two limits of the built package: its installed size, and its load time beside that of ioredis.
+import { execFileSync } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
+
+const root = fileURLToPath(new URL('../..', import.meta.url))
+const MAX_BYTES = 2_000_000
+const MAX_RATIO = 1
+/** Odd, so that the median is one of the rounds. */
+const ROUNDS = 11
+
+/** How a program loads a package, by the kind of module that it is. */
+const LOADERS = [
+  { name: 'import', type: 'module', load: 'await import' },
+  { name: 'require', type: 'commonjs', load: 'require' },
+]
+
+/** Processor time in ms. Unlike elapsed time, it does not grow while other programs have the processor. */
+const CLOCK = `const now = () => { const { user, system } = process.cpuUsage(); return (user + system) / 1000 }`
+
+/** @param {string} load */
+const ioredisProgram = (load) => `${CLOCK}
+  const start = now()
+  ${load}('ioredis')
+  console.log(now() - start)`
+
+/**
+ * Holdfast is loaded first, so that it pays for Node's own modules as ioredis does in the other program.
+ * @param {string} load
+ */
+const holdfastProgram = (load) => `${CLOCK}
+  const start = now()
+  const { Holdfast } = ${load}('holdfast')
+  const loadMs = now() - start
+  const { Redis } = ${load}('ioredis')
+  const client = new Redis({ lazyConnect: true })
+  const constructing = now()
+  new Holdfast(client)
+  console.log(loadMs + now() - constructing)`
+
+/**
+ * Runs a command and parses the JSON that it prints.
+ * @param {string} command
+ * @param {string[]} args
+ */
+function resultOf(command, args) {
+  return JSON.parse(execFileSync(command, args, { cwd: root, encoding: 'utf8' }))
+}
+
+/** @param {number[]} values */
+function median(values) {
+  return values.toSorted((a, b) => a - b)[(values.length - 1) / 2]
+}
+
+/** @returns {{ line: string, met: boolean }} */
+function installedSize() {
+  const [{ files }] = resultOf('npm', ['pack', '--dry-run', '--json', '--ignore-scripts'])
+  const sum = (list) => list.reduce((bytes, { size }) => bytes + size, 0)
+  const mb = (bytes) => `${(bytes / 1_000_000).toFixed(2)} MB`
+  const bytes = sum(files.filter(({ path }) => !path.endsWith('.map')))
+  return {
+    line: `installed: ${mb(bytes)} without source maps (at most ${mb(MAX_BYTES)}), ${mb(sum(files))} with them`,
+    met: bytes <= MAX_BYTES,
+  }
+}
+
+/**
+ * Each round runs both programs in fresh processes and gives one ratio, since a machine's speed drifts.
+ * @param {(typeof LOADERS)[number]} loader
+ * @returns {{ line: string, met: boolean }}
+ */
+function loadTime({ name, type, load }) {
+  const time = (program) => resultOf(process.execPath, [`--input-type=${type}`, '-e', program(load)])
+  const rounds = Array.from({ length: ROUNDS }, () => [time(holdfastProgram), time(ioredisProgram)])
+  const ratio = median(rounds.map(([holdfast, ioredis]) => holdfast / ioredis))
+  const [holdfast, ioredis] = [0, 1].map((i) => median(rounds.map((round) => round[i])).toFixed(0))
+  return {
+    line:
+      `${name} and new Holdfast(client): ${ratio.toFixed(2)} of the time to ${name} ioredis ` +
+      `(at most ${MAX_RATIO}); ${holdfast} and ${ioredis} ms of processor time`,
+    met: ratio <= MAX_RATIO,
+  }
+}
+
+for (const { line, met } of [installedSize(), ...LOADERS.map(loadTime)]) {
+  console.log(met ? line : `OVER THE LIMIT: ${line}`)
+  if (!met) process.exitCode = 1
+}

@@ -1,0 +1,92 @@
+// Finds the program files of ZooKeeper, or brings them into the cache folder without installing anything or starting a
+// service. `node tools/servers/zookeeper.mjs [version …]` brings all, or those named, and says which could not be had.
+import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { bring, cached } from './debian.mjs'
+import { jarsFromMaven } from './maven.mjs'
+
+/** Where each version is to be had. */
+const VERSIONS = { 3.8: fromDebian, 3.9: fromMaven }
+const USUAL = '3.8'
+const ADVICE = 'set HOLDFAST_ZOOKEEPER=folder of an unpacked release'
+
+/** What a server needs of all that Debian's package brings along, the version not in the names. */
+const JARS = ['zookeeper', 'zookeeper-jute', 'slf4j-api', 'slf4j-simple', 'metrics-core', 'snappy-java']
+const NETTY = ['common', 'buffer', 'handler', 'transport', 'codec', 'resolver']
+const DEBIAN_JARS = [...JARS, 'commons-io', ...NETTY.map((part) => `netty-${part}`)]
+
+/** The same from Maven, without what comes by itself. */
+const MAVEN_JARS = [
+  'org.apache.zookeeper:zookeeper:3.9.4',
+  'org.slf4j:slf4j-simple:2.0.13',
+  'io.dropwizard.metrics:metrics-core:4.1.12.1',
+  'org.xerial.snappy:snappy-java:1.1.10.5',
+]
+
+export const ZOOKEEPER_VERSIONS = Object.keys(VERSIONS)
+
+/** The folder of the program files, if they are there already. */
+export function findZookeeper(version, env = process.env) {
+  const named = version === undefined ? env.HOLDFAST_ZOOKEEPER : undefined
+  const folder = named ? resolve(named) : cached(`zookeeper-${known(version)}`, env)
+  return [folder, join(folder, 'lib')].find(isWhole)
+}
+
+export async function ensureZookeeper(version, env = process.env) {
+  const found = findZookeeper(version, env)
+  if (found !== undefined) return found
+  if (version === undefined && env.HOLDFAST_ZOOKEEPER)
+    throw new Error(`HOLDFAST_ZOOKEEPER=${env.HOLDFAST_ZOOKEEPER} has no zookeeper.jar, and no lib with one`)
+  const wanted = known(version)
+  const target = cached(`zookeeper-${wanted}`, env)
+  await VERSIONS[wanted](target, `ZooKeeper ${wanted}`)
+  return join(target, 'lib')
+}
+
+function known(version = USUAL) {
+  if (Object.hasOwn(VERSIONS, version)) return version
+  throw new Error(`ZooKeeper ${version} is none of ${ZOOKEEPER_VERSIONS.join(', ')}`)
+}
+
+function isWhole(folder) {
+  return existsSync(folder) && readdirSync(folder).some((name) => /^zookeeper(-\d[\d.]*)?\.jar$/.test(name))
+}
+
+/** Keeps the few files that a server needs: in Debian's eyes the package also needs web servers and a compiler. */
+async function fromDebian(target, what) {
+  const finish = (ready) => {
+    mkdirSync(join(ready, 'lib'))
+    const from = join(ready, 'root', 'usr', 'share', 'java')
+    for (const name of DEBIAN_JARS) copyFileSync(join(from, `${name}.jar`), join(ready, 'lib', `${name}.jar`))
+    rmSync(join(ready, 'root'), { recursive: true })
+  }
+  const whole = () => isWhole(join(target, 'lib'))
+  const packages = ['libzookeeper-java']
+  await bring({ what, advice: ADVICE, packages, suites: ['bookworm'], target, finish, isWhole: whole })
+}
+
+function fromMaven(target, what) {
+  try {
+    jarsFromMaven(MAVEN_JARS, target, what)
+  } catch (error) {
+    throw new Error(`${error.message}: ${ADVICE}`, { cause: error })
+  }
+}
+
+async function main(names) {
+  const missing = []
+  for (const name of names.length === 0 ? ZOOKEEPER_VERSIONS : names) {
+    try {
+      console.log(`${name}  ${await ensureZookeeper(name)}`)
+    } catch (error) {
+      missing.push(name)
+      console.log(`${name}  MISSING ${error.message}`)
+    }
+  }
+  if (missing.length === 0) return
+  console.error(`\nnot to be had here: ${missing.join(', ')}`)
+  process.exitCode = 1
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) await main(process.argv.slice(2))

@@ -1,0 +1,30 @@
+// What CI may leave out. Any other suite that cannot run, and any other skipped test, fails CI.
+
+/** Suites that are too slow for CI, with the command that runs each. */
+export const RUN_SEPARATELY = {
+  'other versions of Redis and Valkey': 'npm run test:matrix',
+  'other versions of the clients': 'npm run test:clients',
+  'older versions of Redisson': 'npm run test:interop',
+  "the safety run on Sentinels, a cluster, five masters, MySQL and with acks: 'all'": 'npm run test:safety',
+}
+
+/** Suites whose server may be unavailable. Debian has Redis 8.6 only in suites that drop versions at any time. */
+const MAY_BE_UNAVAILABLE = ['native commands of redis-8.6']
+
+/**
+ * @param {string} suite
+ * @returns {boolean}
+ */
+export function isAllowedAbsence(suite) {
+  return Object.hasOwn(RUN_SEPARATELY, suite) || MAY_BE_UNAVAILABLE.includes(suite)
+}
+
+/**
+ * Allows skips in the files that run a release's own tests, where test/compat/releases/exceptions.ts lists each one, and
+ * the subscriber test on clients that cannot subscribe.
+ * @param {import('./test-record.mjs').Skip} test
+ * @returns {boolean}
+ */
+export function isAllowedSkip({ file, note }) {
+  return /\/test\/releases\/(contracts-[\w-]+|wire)\.test\.ts$/.test(file) || note === 'this release cannot'
+}

@@ -1,0 +1,70 @@
+// Runs examples, each on a private server of its own; each must end by itself with code 0.
+import { spawn } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { startPostgres } from '../../test/support/databases/postgres.ts'
+import { startRedis } from '../../test/support/server.ts'
+import { ensureDatabase } from '../servers/databases.mjs'
+
+const root = fileURLToPath(new URL('../..', import.meta.url))
+const FOLDER = join(root, 'examples')
+const LIMIT_MS = 60_000
+
+/** The files of all examples in a folder, in order. */
+export function examplesIn(folder) {
+  return readdirSync(folder)
+    .filter((name) => /\.(ts|mjs|cjs|js)$/.test(name))
+    .sort()
+}
+
+export const EXAMPLES = examplesIn(FOLDER)
+
+/** Whether one of them runs on a database, and not on Redis: it reads the address from that variable. */
+export function needsDatabase(file, folder = FOLDER) {
+  return readFileSync(join(folder, file), 'utf8').includes('DATABASE_URL')
+}
+
+async function startDatabase() {
+  await ensureDatabase('postgres')
+  return startPostgres()
+}
+
+/** Runs one of them, and resolves with its exit code and all that it printed. */
+export async function runExample(file, folder = FOLDER) {
+  const onDatabase = needsDatabase(file, folder)
+  const server = await (onDatabase ? startDatabase() : startRedis())
+  try {
+    return await run(join(folder, file), { [onDatabase ? 'DATABASE_URL' : 'REDIS_URL']: server.url })
+  } finally {
+    await server.stop()
+  }
+}
+
+function run(file, address) {
+  const env = { ...process.env, ...address }
+  const child = spawn(process.execPath, ['--import', 'tsx', file], { cwd: root, env })
+  let output = ''
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
+  const timer = setTimeout(() => {
+    output += `still running after ${LIMIT_MS / 1_000} s\n`
+    child.kill('SIGKILL')
+  }, LIMIT_MS)
+  return new Promise((done) => {
+    child.once('close', (code) => {
+      clearTimeout(timer)
+      done({ code, output })
+    })
+  })
+}
+
+async function main(wanted) {
+  const isWanted = (file) => wanted.length === 0 || wanted.some((word) => file.includes(word))
+  for (const file of EXAMPLES.filter(isWanted)) {
+    const { code, output } = await runExample(file)
+    console.log(`${code === 0 ? 'ok    ' : 'FAILED'}  ${file}\n${output}`)
+    if (code !== 0) process.exitCode = 1
+  }
+}
+
+if (process.argv[1] === fileURLToPath(import.meta.url)) await main(process.argv.slice(2))
