@@ -48,8 +48,8 @@ import {
 import { allLocks, resolvePattern, type LockInUse, type LocksOptions } from './inspect/all-locks.js'
 import { lockTable } from './inspect/lock-table.js'
 import { ownLocks, type OwnLock } from './inspect/own-locks.js'
-import { PreparedBacking, type Backing } from './engine/backend.js'
-import { backingAt } from './stores/connect.js'
+import { PreparedBackend, type Backend } from './engine/backend.js'
+import { connectBackend } from './stores/connect.js'
 import { onClient } from './stores/on-client.js'
 import { examineZooKeeper } from './stores/zookeeper/backend.js'
 import { explainUnbound } from './unbound.js'
@@ -103,7 +103,7 @@ const BACKOFF = exponentialBackoff()
 export class Holdfast implements AsyncDisposable {
   readonly #settings: ResolvedHoldfastOptions
   readonly #runtime: Runtime
-  readonly #backing: Backing
+  readonly #backing: Backend
   #closed: Promise<void> | undefined
 
   static {
@@ -118,7 +118,7 @@ export class Holdfast implements AsyncDisposable {
   constructor(client: object, options?: HoldfastOptions) {
     this.#settings = resolveHoldfastOptions(options)
     this.#backing =
-      client instanceof PreparedBacking ? client.make(this.#settings) : onClient(client, this.#settings)
+      client instanceof PreparedBackend ? client.make(this.#settings) : onClient(client, this.#settings)
     this.#runtime = new Runtime(this.#backing.engine, this.#settings)
     // Passed on as it is: `process.once('SIGTERM', holdfast.close)`, `server.closed.finally(holdfast.close)`.
     this.close = this.close.bind(this)
@@ -135,9 +135,9 @@ export class Holdfast implements AsyncDisposable {
    * or has not answered within the longer of `commandTimeout` and `unavailableAfter` (plus up to 2 s to find the cause)
    */
   static async connect(url: string, options?: HoldfastOptions): Promise<Holdfast> {
-    const store = await backingAt(url, resolveHoldfastOptions(options))
+    const store = await connectBackend(url, resolveHoldfastOptions(options))
     try {
-      const holdfast = new Holdfast(store.backing, options)
+      const holdfast = new Holdfast(store.backend, options)
       holdfast.#runtime.commands.markReached()
       return holdfast
     } catch (error) {
@@ -377,7 +377,7 @@ export class Holdfast implements AsyncDisposable {
 
   #patient(): Patient {
     const nameOf = (name: string): string => this.#nameOf(name)
-    const { engine, lent } = this.#backing
+    const { engine, userSupplied: lent } = this.#backing
     return { engine, lent, settings: this.#settings, nameOf }
   }
 

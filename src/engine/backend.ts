@@ -2,18 +2,18 @@ import type { Engine } from './engine.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
 
 /** An engine that is ready for use, and what has to be closed after it. */
-export interface Backing {
+export interface Backend {
   readonly engine: Engine
   /** Whether the client is the user's. */
-  readonly lent: boolean
+  readonly userSupplied: boolean
   close(): Promise<void>
 }
 
 /** Carries an engine through the public constructor. */
-export class PreparedBacking {
-  readonly make: (settings: ResolvedHoldfastOptions) => Backing
+export class PreparedBackend {
+  readonly make: (settings: ResolvedHoldfastOptions) => Backend
 
-  constructor(make: (settings: ResolvedHoldfastOptions) => Backing) {
+  constructor(make: (settings: ResolvedHoldfastOptions) => Backend) {
     this.make = make
   }
 }

@@ -8,7 +8,7 @@ import { openSql } from './sql/clients/connect.js'
 import { UnavailableError } from '../errors.js'
 import { isError } from '../util/is-error.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
-import { PreparedBacking } from '../engine/backend.js'
+import { PreparedBackend } from '../engine/backend.js'
 import { inMemory } from './memory/backend.js'
 import { onDatabase } from './sql/backend.js'
 import { onRedis } from './redis/backend.js'
@@ -16,15 +16,18 @@ import { reachZooKeeper } from './zookeeper/backend.js'
 import { refuseMisplaced } from '../options/store-options.js'
 
 /** A store that answers, and how to leave it if it is not used after all. */
-export interface Reached {
-  readonly backing: PreparedBacking
+export interface ConnectedBackend {
+  readonly backend: PreparedBackend
   abandon(): Promise<void>
 }
 
 const nothing = (): Promise<void> => Promise.resolve()
 
 /** Connects to the store of an address. @throws TypeError for a bad address or option; UnavailableError */
-export async function backingAt(url: string, settings: ResolvedHoldfastOptions): Promise<Reached> {
+export async function connectBackend(
+  url: string,
+  settings: ResolvedHoldfastOptions,
+): Promise<ConnectedBackend> {
   const address = parseAddress(url)
   const namesSchema = settings.database.table.schema !== undefined
   const warnings = address.warnings
@@ -43,18 +46,22 @@ export async function backingAt(url: string, settings: ResolvedHoldfastOptions):
   }
 }
 
-async function reach(url: string, address: Address, settings: ResolvedHoldfastOptions): Promise<Reached> {
+async function reach(
+  url: string,
+  address: Address,
+  settings: ResolvedHoldfastOptions,
+): Promise<ConnectedBackend> {
   const limitMs = Math.max(settings.commandTimeout, settings.unavailableAfter)
   switch (address.store) {
     case 'memory': {
       const clock = settings.given.has('clock') ? settings.clock : undefined
-      return { backing: inMemory(address.name, clock), abandon: nothing }
+      return { backend: inMemory(address.name, clock), abandon: nothing }
     }
     case 'postgres':
     case 'mysql': {
       refuseMisplaced(settings, 'database')
       const driver = await openSql(url, limitMs, packagesFrom(settings.resolveFrom))
-      return { backing: new PreparedBacking((own) => onDatabase(driver, own, false)), abandon: nothing }
+      return { backend: new PreparedBackend((own) => onDatabase(driver, own, false)), abandon: nothing }
     }
     case 'zookeeper':
       refuseMisplaced(settings, 'zookeeper')
@@ -64,7 +71,7 @@ async function reach(url: string, address: Address, settings: ResolvedHoldfastOp
       const own = await connectTo(url, limitMs, packagesFrom(settings.resolveFrom))
       const close = (): Promise<void> => own.close()
       return {
-        backing: new PreparedBacking((resolved) => ({
+        backend: new PreparedBackend((resolved) => ({
           ...onRedis(own.client, resolved, false),
           close,
         })),

@@ -4,7 +4,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { ManualClock } from '../../src/util/clock.js'
 import { MemoryStore } from '../../src/stores/memory/store.js'
 import { constantBackoff, Holdfast } from '../../src/index.js'
-import { PreparedBacking } from '../../src/engine/backend.js'
+import { PreparedBackend } from '../../src/engine/backend.js'
 import { noConnection, StagedEngine, unavailable, watched } from '../support/staged-engine.js'
 
 interface Held {
@@ -55,7 +55,11 @@ function scene() {
     const engine = new StagedEngine(store)
     if (delayMs > 0) engine.direction = (_, run) => pause(delayMs).then(run)
     if (!messages) engine.subscribe = () => ({ live: Promise.resolve(false), close: () => undefined })
-    const backing = new PreparedBacking(() => ({ engine, lent: false, close: () => Promise.resolve() }))
+    const backing = new PreparedBackend(() => ({
+      engine,
+      userSupplied: false,
+      close: () => Promise.resolve(),
+    }))
     return { engine, holdfast: new Holdfast(backing, { clock, identity: false }) }
   }
   /** Acquires again directly after each release. */

@@ -26,5 +26,8 @@ export function isAllowedAbsence(suite) {
  * @returns {boolean}
  */
 export function isAllowedSkip({ file, note }) {
-  return /\/test\/releases\/(contracts-[\w-]+|wire)\.test\.ts$/.test(file) || note === 'this release cannot'
+  return (
+    /\/test\/compat\/releases\/(contracts-[\w-]+|wire)\.test\.ts$/.test(file) ||
+    note === 'this release cannot'
+  )
 }

@@ -2,7 +2,7 @@ import { systemClock, type Timer } from '../../util/clock.js'
 import { isError } from '../../util/is-error.js'
 import { within } from '../../util/within.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from './subscriber-port.js'
-import { growingPause } from '../../util/growing-pause.js'
+import { backoffMs } from '../../util/growing-pause.js'
 
 /** What a link tells its subscriber. */
 export interface LinkHandlers {
@@ -192,7 +192,7 @@ export class Subscriber implements SubscriberPort {
 
   #restoreLater(): void {
     if (this.#pause !== undefined) return
-    const pauseMs = growingPause(this.#failures, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
+    const pauseMs = backoffMs(this.#failures, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
     this.#failures += 1
     const restore = (): void => {
       this.#pause = undefined

@@ -1,5 +1,5 @@
 import type { Commands } from './commands.js'
-import { growingPause } from '../../util/growing-pause.js'
+import { backoffMs } from '../../util/growing-pause.js'
 
 const FIRST_MS = 50
 const LONGEST_MS = 1_000
@@ -10,7 +10,7 @@ export class RetryPauses {
 
   /** How long to wait before the next try, but no longer than `longestMs`. */
   next(longestMs: number = LONGEST_MS): number {
-    return growingPause(this.#made++, FIRST_MS, longestMs)
+    return backoffMs(this.#made++, FIRST_MS, longestMs)
   }
 
   /** Resets to the shortest pause, after a try was answered. */

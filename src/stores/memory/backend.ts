@@ -1,13 +1,13 @@
 import type { Clock } from '../../util/clock.js'
 import { MemoryEngine } from './engine.js'
 import { MemoryStore, sharedStore } from './store.js'
-import { PreparedBacking } from '../../engine/backend.js'
+import { PreparedBackend } from '../../engine/backend.js'
 
 /** A store in this process: without a name a private one. */
-export function inMemory(name: string, clock: Clock | undefined): PreparedBacking {
-  return new PreparedBacking(() => ({
+export function inMemory(name: string, clock: Clock | undefined): PreparedBackend {
+  return new PreparedBackend(() => ({
     engine: new MemoryEngine(name === '' ? new MemoryStore(clock) : sharedStore(name, clock)),
-    lent: false,
+    userSupplied: false,
     close: () => Promise.resolve(),
   }))
 }

@@ -2,7 +2,7 @@ import { createPort, subscriberFrom } from './clients/detect.js'
 import type { ClientPort, SubscriberEvents, SubscriberPort } from './clients/port.js'
 import { RedisEngine } from './engine.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'
-import type { Backing } from '../../engine/backend.js'
+import type { Backend } from '../../engine/backend.js'
 
 const ignore = (): void => undefined
 const DEAF: SubscriberEvents = { onMessage: ignore, onResync: ignore, onDown: ignore }
@@ -11,7 +11,7 @@ const DEAF: SubscriberEvents = { onMessage: ignore, onResync: ignore, onDown: ig
  * Creates the engine on a Redis or Valkey client. `lent` is false for a client that `Holdfast.connect()` created.
  * @throws TypeError if it is not a supported client
  */
-export function onRedis(client: unknown, settings: ResolvedHoldfastOptions, lent = true): Backing {
+export function onRedis(client: unknown, settings: ResolvedHoldfastOptions, lent = true): Backend {
   const port = createPort(client, settings.clock)
   if (port.readiness === 'subscriber')
     throw new TypeError(
@@ -26,7 +26,7 @@ export function onRedis(client: unknown, settings: ResolvedHoldfastOptions, lent
     replication: settings.replication,
     patienceMs: settings.commandTimeout,
   })
-  return { engine, lent, close: () => Promise.resolve() }
+  return { engine, userSupplied: lent, close: () => Promise.resolve() }
 }
 
 function subscriberOf(

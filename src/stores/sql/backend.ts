@@ -2,10 +2,10 @@ import type { SqlDriver } from './connections/port.js'
 import { sqlDriverOf } from './clients/detect.js'
 import { SqlEngine } from './engine.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'
-import type { Backing } from '../../engine/backend.js'
+import type { Backend } from '../../engine/backend.js'
 
 /** An engine on a database, with connections of its own. */
-export function onDatabase(driver: SqlDriver, settings: ResolvedHoldfastOptions, lent: boolean): Backing {
+export function onDatabase(driver: SqlDriver, settings: ResolvedHoldfastOptions, lent: boolean): Backend {
   const { clock, commandTimeout, database } = settings
   const engine = new SqlEngine(driver, {
     clock,
@@ -16,7 +16,7 @@ export function onDatabase(driver: SqlDriver, settings: ResolvedHoldfastOptions,
     listener: listenerOf(driver, settings),
   })
   // As long as a pool of the user's is open, work that ends late can still release.
-  return { engine, lent, close: () => (lent ? Promise.resolve() : engine.end()) }
+  return { engine, userSupplied: lent, close: () => (lent ? Promise.resolve() : engine.end()) }
 }
 
 /** With the settings of another pool where a pooler stands before this one, which would take the messages. */

@@ -6,8 +6,8 @@ import { parseZooKeeperAddress } from './client/address.js'
 import { ZooKeeperStore } from './store.js'
 import { isError } from '../../util/is-error.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'
-import { PreparedBacking } from '../../engine/backend.js'
-import type { Reached } from '../connect.js'
+import { PreparedBackend } from '../../engine/backend.js'
+import type { ConnectedBackend } from '../connect.js'
 import { refuseMisplaced } from '../../options/store-options.js'
 
 /** Opens a session with the ensemble of an address. @throws TypeError for a bad address; rejects with what went wrong last */
@@ -15,16 +15,16 @@ export async function reachZooKeeper(
   url: string,
   settings: ResolvedHoldfastOptions,
   openWithinMs: number,
-): Promise<Reached> {
+): Promise<ConnectedBackend> {
   const { clock, commandTimeout: patienceMs } = settings
   const store = storeAt(url, settings, openWithinMs)
   const session = await store.open(true).catch((error: unknown) => {
     throw error instanceof EngineError && isError(error.cause) ? error.cause : error
   })
   return {
-    backing: new PreparedBacking(() => {
+    backend: new PreparedBackend(() => {
       const engine = new LineEngine(store, session, { clock, patienceMs })
-      return { engine, lent: false, close: () => engine.close() }
+      return { engine, userSupplied: false, close: () => engine.close() }
     }),
     abandon: () => session.close(),
   }

@@ -4,7 +4,7 @@ import { createConnection } from 'mysql2/promise'
 import pg from 'pg'
 import { Holdfast, type HoldfastOptions } from '../../../src/index.js'
 import type { Engine } from '../../../src/engine/engine.js'
-import { PreparedBacking } from '../../../src/engine/backend.js'
+import { PreparedBackend } from '../../../src/engine/backend.js'
 import { onDatabase } from '../../../src/stores/sql/backend.js'
 import { systemClock } from '../../../src/util/clock.js'
 import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
@@ -257,7 +257,7 @@ export class Scene implements AsyncDisposable {
   ): { readonly holdfast: Holdfast; readonly engine: Engine } {
     const driver = driverOf(this.openPool(url))
     let engine: Engine | undefined
-    const backing = new PreparedBacking((settings) => {
+    const backing = new PreparedBackend((settings) => {
       const made = onDatabase(driver, settings, true)
       engine = made.engine
       return made

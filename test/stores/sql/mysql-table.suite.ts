@@ -5,7 +5,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
 import { openSql } from '../../../src/stores/sql/clients/connect.js'
 import { PACKAGES } from '../../../src/stores/sql/clients/packages.js'
-import { PreparedBacking } from '../../../src/engine/backend.js'
+import { PreparedBackend } from '../../../src/engine/backend.js'
 import { onDatabase } from '../../../src/stores/sql/backend.js'
 import { collectWarnings } from './warnings.js'
 
@@ -22,7 +22,7 @@ export function mysqlTableSuite(url: () => string): void {
         const driver = await openSql(address, 10_000, async (name) =>
           name === library ? PACKAGES[name]() : undefined,
         )
-        const holdfast = new Holdfast(new PreparedBacking((settings) => onDatabase(driver, settings, false)))
+        const holdfast = new Holdfast(new PreparedBackend((settings) => onDatabase(driver, settings, false)))
         onTestFinished(() => holdfast.close({ drain: 0 }))
         const lease = await holdfast.lock('job').acquire()
         await user.query('BEGIN')

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { openSql } from '../../../src/stores/sql/clients/connect.js'
 import type { SqlDriver } from '../../../src/stores/sql/connections/port.js'
 import { Holdfast } from '../../../src/index.js'
-import { PreparedBacking } from '../../../src/engine/backend.js'
+import { PreparedBackend } from '../../../src/engine/backend.js'
 import { onDatabase } from '../../../src/stores/sql/backend.js'
 import { only } from '../../support/addresses.js'
 
@@ -28,7 +28,7 @@ export function driverAt(url: string, library: string): Promise<SqlDriver> {
 
 /** A Holdfast that is closed when the test ends. */
 export function holdfastOver(driver: SqlDriver, table: string): Holdfast {
-  const backing = new PreparedBacking((settings) => onDatabase(driver, settings, false))
+  const backing = new PreparedBackend((settings) => onDatabase(driver, settings, false))
   const holdfast = new Holdfast(backing, { table, subscriber: 'off', commandTimeout: LIMIT_MS })
   onTestFinished(() => holdfast.close({ drain: 0 }))
   return holdfast

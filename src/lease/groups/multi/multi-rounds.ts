@@ -13,7 +13,7 @@ import { attemptTogether, canGoTogether } from './multi-attempt.js'
 import { GroupQueue, type Trouble } from './group-queue.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { Outage } from '../../waiting/outage.js'
-import { growingPause } from '../../../util/growing-pause.js'
+import { backoffMs } from '../../../util/growing-pause.js'
 
 /** The leases of all members. */
 export type Collected = ReadonlyMap<Member, MemberLease>
@@ -256,7 +256,7 @@ export class Rounds {
   }
 
   #grown({ firstMs, longestMs }: Growth): number {
-    return growingPause(this.#round, firstMs, longestMs) * (0.5 + Math.random() / 2)
+    return backoffMs(this.#round, firstMs, longestMs) * (0.5 + Math.random() / 2)
   }
 }
 

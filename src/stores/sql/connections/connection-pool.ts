@@ -5,7 +5,7 @@ import { ConnectionQueue, type Wish } from './connection-queue.js'
 import type { ConnectionLimits } from './connections.js'
 import { loginRefusal, reasonOf } from './errors.js'
 import { lifetimeOf, REPLACE_RETRY_MS } from './lifetime.js'
-import { growingPause } from '../../../util/growing-pause.js'
+import { backoffMs } from '../../../util/growing-pause.js'
 
 const IDLE_MS = 10_000
 const FIRST_PAUSE_MS = 50
@@ -252,7 +252,7 @@ export class ConnectionPool {
       }
     }
     if (this.#pause !== undefined) return
-    const pauseMs = growingPause(this.#pauses++, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
+    const pauseMs = backoffMs(this.#pauses++, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
     const again = (): void => {
       this.#pause = undefined
       this.#serve()

@@ -1,5 +1,5 @@
 import { pause, type Clock, type Timer } from '../../../util/clock.js'
-import { growingPause } from '../../../util/growing-pause.js'
+import { backoffMs } from '../../../util/growing-pause.js'
 import type { Hint, Subscription, Topic } from '../../../engine/engine.js'
 import { Subscriber } from '../../../engine/subscriptions/subscriber.js'
 import { Subscriptions } from '../../../engine/subscriptions/subscriptions.js'
@@ -108,7 +108,7 @@ export class PostgresListeners implements Listeners {
     for (let pauses = 0; ; pauses++) {
       const marked = await table.run(messages.await(row)).catch(() => undefined)
       if (marked !== false) return marked === true
-      await pause(clock, growingPause(pauses, FIRST_PAUSE_MS, LONGEST_PAUSE_MS), false)
+      await pause(clock, backoffMs(pauses, FIRST_PAUSE_MS, LONGEST_PAUSE_MS), false)
       if (!this.#awaited.has(name)) return false
     }
   }

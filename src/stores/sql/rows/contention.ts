@@ -1,4 +1,4 @@
-import { growingPause } from '../../../util/growing-pause.js'
+import { backoffMs } from '../../../util/growing-pause.js'
 import type { Decision } from './decision.js'
 
 const FIRST_PAUSE_MS = 1
@@ -31,7 +31,7 @@ export class Contention {
     const versions = outcomes.map(({ row }) => row?.version).join()
     if (versions === this.#versions) {
       this.#lockedSinceMs = Math.min(this.#lockedSinceMs, nowMs)
-      return growingPause(this.#pauses++, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
+      return backoffMs(this.#pauses++, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
     }
     this.#versions = versions
     this.#conflicts++

@@ -1,4 +1,4 @@
-import { growingPause } from '../../../util/growing-pause.js'
+import { backoffMs } from '../../../util/growing-pause.js'
 import type { ZooKeeperServer } from './address.js'
 import { byFamily, resolveEndpoints, type Endpoint } from './endpoints.js'
 
@@ -42,7 +42,7 @@ export class ServerList {
     this.#failed += 1
     const rounds = this.#failed / this.#servers.length
     if (!Number.isInteger(rounds)) return 0
-    return growingPause(rounds - 1, FIRST_PAUSE_MS, LONGEST_PAUSE_MS) * (0.5 + Math.random() / 2)
+    return backoffMs(rounds - 1, FIRST_PAUSE_MS, LONGEST_PAUSE_MS) * (0.5 + Math.random() / 2)
   }
 
   /** Records that the current address works. The untried ones may be stale by the time it fails. */

@@ -1,6 +1,6 @@
 import { pause, type Clock } from '../../../util/clock.js'
 import { warn } from '../../../diagnostics.js'
-import { growingPause } from '../../../util/growing-pause.js'
+import { backoffMs } from '../../../util/growing-pause.js'
 import { EngineError } from '../../../engine/engine.js'
 import type { Place, PlaceKind } from '../../../engine/model/line.js'
 import { Claim, type Claimant } from './claim.js'
@@ -156,7 +156,7 @@ export class Claims {
         if (!(error instanceof EngineError)) throw error
         if (error.kind === 'refused') {
           this.#warnOfRefusal(claim, error)
-          pauseMs = growingPause(refusals++, PAUSE_MS, LONGEST_PAUSE_MS)
+          pauseMs = backoffMs(refusals++, PAUSE_MS, LONGEST_PAUSE_MS)
           // The end of a session removes its places whatever the permissions. Waiters queue again in the next one.
           if (!this.#holdsAny()) await claim.session.close()
         }

@@ -40,7 +40,7 @@ import { Reconnects } from '../shared/reconnects.js'
 import { ReadyWatch } from '../shared/ready-watch.js'
 import { normalise, normaliseTyped } from '../replies.js'
 import { runCommand, runScript, type CommandLink } from '../shared/script-run.js'
-import { growingPause } from '../../../../util/growing-pause.js'
+import { backoffMs } from '../../../../util/growing-pause.js'
 
 const LONGEST_PAUSE_MS = 2_000
 /** How long a client may need to connect until it is asked why. */
@@ -360,7 +360,7 @@ function withoutPrefix(client: IoredisClient, cluster: boolean): IoredisClient {
 }
 
 function pauseBefore(attempt: number): number {
-  return growingPause(attempt - 1, 50, LONGEST_PAUSE_MS) * (1 + Math.random() / 4)
+  return backoffMs(attempt - 1, 50, LONGEST_PAUSE_MS) * (1 + Math.random() / 4)
 }
 
 function textOf(prefix: unknown): string {
