@@ -52,7 +52,6 @@ import { PreparedBackend, type Backend } from './engine/backend.js'
 import { connectBackend } from './stores/connect.js'
 import { onClient } from './stores/on-client.js'
 import { examineZooKeeper } from './stores/zookeeper/backend.js'
-import { explainUnbound } from './unbound.js'
 import {
   resolveWatchKeys,
   resolveWatchOptions,
@@ -105,10 +104,6 @@ export class Holdfast implements AsyncDisposable {
   readonly #runtime: Runtime
   readonly #backing: Backend
   #closed: Promise<void> | undefined
-
-  static {
-    explainUnbound(this, 'holdfast')
-  }
 
   /**
    * On a client of yours, recognised by shape: ioredis 5 or 6, iovalkey, node-redis or @redis/client 5 or 6, valkey-glide 2, or a pool of pg, postgres or mysql2.

@@ -1,7 +1,6 @@
 import { StaleTokenError } from '../errors.js'
 import { describe, refuseUnknown } from '../options/option-checks.js'
 import { hasErrorCode, isInMysqlTransaction, singleValue, type SqlQuery } from '../util/sql-query.js'
-import { explainUnbound } from '../unbound.js'
 import { checkResource, checkToken } from './token-floor.js'
 
 /** Settings of a `SqlGuard`. */
@@ -57,10 +56,6 @@ export class SqlGuard {
   readonly #seal: string
   readonly #read: string | undefined
   readonly #requireTransaction: Statements['requireTransaction']
-
-  static {
-    explainUnbound(this, 'guard')
-  }
 
   /** No I/O. @throws TypeError or RangeError for a bad table name */
   constructor(options: SqlGuardOptions = {}) {

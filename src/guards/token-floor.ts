@@ -1,6 +1,5 @@
 import { StaleTokenError } from '../errors.js'
 import { describe } from '../options/option-checks.js'
-import { explainUnbound } from '../unbound.js'
 
 /**
  * The idea of fencing in its smallest form, for whatever one process alone writes: a floor under the tokens, that
@@ -11,10 +10,6 @@ export class TokenFloor {
   /** What is protected, for messages. */
   readonly resource: string
   #floor = 0
-
-  static {
-    explainUnbound(this, 'floor')
-  }
 
   /** A floor at 0: every token passes. */
   constructor(resource: string) {

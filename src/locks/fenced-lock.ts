@@ -5,7 +5,6 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import type { Target } from '../lease/targets/target.js'
 import { wholeNumber } from '../options/option-checks.js'
 import type { Nesting } from '../options/options.js'
-import { explainUnbound } from '../unbound.js'
 import { LeaseLock, type CountingLock } from './holder-lock.js'
 
 /**
@@ -30,10 +29,6 @@ export interface FencedLock extends CountingLock<FencedLease> {
 export class TokenLock extends LeaseLock<FencedLease> implements FencedLock {
   readonly #runtime: LockRuntime
   readonly #target: Target
-
-  static {
-    explainUnbound(this, 'lock')
-  }
 
   constructor(runtime: LockRuntime, target: Target, nesting?: Nesting) {
     super(runtime, { target, reentrant: true, nesting, present: fenced })

@@ -8,7 +8,6 @@ import {
   type AcquireOptions,
   type ResolvedAcquireOptions,
 } from '../options/options.js'
-import { explainUnbound } from '../unbound.js'
 import type { ExclusiveLock } from './holder-lock.js'
 import type { Holder } from './holder.js'
 import { UsableLock } from './usable-lock.js'
@@ -20,10 +19,6 @@ export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
 {
   override readonly name: string
   protected override readonly runtime: LockRuntime
-
-  static {
-    explainUnbound(this, 'lock')
-  }
 
   constructor(runtime: LockRuntime, name: string) {
     super()

@@ -16,7 +16,6 @@ import {
   type Nesting,
   type ResolvedHoldfastOptions,
 } from '../options/options.js'
-import { explainUnbound, lostObject } from '../unbound.js'
 import { holderOf, type Holder } from './holder.js'
 import { UsableLock } from './usable-lock.js'
 
@@ -130,10 +129,6 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
   readonly #target: Target
   readonly #nesting: Nesting
 
-  static {
-    explainUnbound(this, 'lock', { except: 'acquire' })
-  }
-
   constructor(runtime: LockRuntime, nature: LockNature<L>) {
     super()
     this.#runtime = runtime
@@ -173,7 +168,6 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
 
   // This is the fast path: every function call avoided here is saved on each acquire.
   acquire(options?: AcquireOptions): Promise<L> {
-    if (!(#runtime in Object(this))) return Promise.reject(lostObject('lock', 'acquire'))
     const waitMs = waitTimeOf(options, this.#runtime.settings)
     try {
       return acquire(this.#runtime, this.#bare(options, false), (result) =>

@@ -6,7 +6,6 @@ import type { HeldLease } from '../lease/hold/lease.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import type { Target } from '../lease/targets/target.js'
 import { resolveWaitOptions, type WaitOptions } from '../options/options.js'
-import { explainUnbound } from '../unbound.js'
 import { LeaseLock } from './holder-lock.js'
 import { changesOf, currentLeader, type CurrentLeader, type ObserveOptions } from './leader-changes.js'
 import { argumentsOf } from './run-under.js'
@@ -53,10 +52,6 @@ type CampaignOptions = WaitOptions & { readonly waitTime: number }
 /** Implements `Leader` as a fenced lock with no default time limits. */
 export class Candidate extends LeaseLock<Term> implements Leader {
   readonly #target: Target
-
-  static {
-    explainUnbound(this, 'leader')
-  }
 
   constructor(runtime: LockRuntime, target: Target) {
     // Terms are open-ended, so the time limits configured for locks do not apply.

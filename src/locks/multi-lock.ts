@@ -7,7 +7,6 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { sameLock } from '../lease/targets/target.js'
 import { describe } from '../options/option-checks.js'
 import type { AcquireOptions } from '../options/options.js'
-import { explainUnbound } from '../unbound.js'
 import { GroupLock } from './group-lock.js'
 import type { Holder } from './holder.js'
 import { LeaseLock, ownerArgument, type ExclusiveLock } from './holder-lock.js'
@@ -31,10 +30,6 @@ export class MultiLockObject extends GroupLock<MultiLease, HeldMultiLease> imple
   readonly parts: readonly Part[]
   readonly #members: readonly Member[]
   readonly #sorted: readonly Member[]
-
-  static {
-    explainUnbound(this, 'lock', ['isLocked', 'holder', 'isHeldBy', 'remainingTime', 'forceRelease'])
-  }
 
   /** @throws TypeError for a non-lock; RangeError for an empty list, or two types of lock with one name */
   constructor(runtime: LockRuntime, locks: readonly unknown[]) {

@@ -11,7 +11,6 @@ import { troubleOf, type QuorumLock, type QuorumMember } from '../lease/groups/q
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { duration, refuseUnknown } from '../options/option-checks.js'
 import { nestingOption, type AcquireOptions, type NestingOptions } from '../options/options.js'
-import { explainUnbound } from '../unbound.js'
 import { GroupLock } from './group-lock.js'
 import { holderOf, type Holder } from './holder.js'
 import { ownerArgument, type ExclusiveLock } from './holder-lock.js'
@@ -59,10 +58,6 @@ export function quorumLockOf(
 /** Implements `RedLock`. */
 export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements RedLock {
   readonly #lock: QuorumLock
-
-  static {
-    explainUnbound(this, 'lock', ['isLocked', 'holder', 'isHeldBy', 'remainingTime', 'forceRelease'])
-  }
 
   constructor(runtime: LockRuntime, lock: QuorumLock) {
     super(runtime, lock.title)

@@ -3,7 +3,6 @@ import type { Lease } from '../lease/hold/lease.js'
 import { Busy } from '../lease/waiting/lock-call.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { waitTimeOf, type AcquireOptions } from '../options/options.js'
-import { explainUnbound } from '../unbound.js'
 import type { TryUsingResult, UnderLease } from './holder-lock.js'
 import { argumentsOf, runUnder, type Workplace } from './run-under.js'
 
@@ -15,10 +14,6 @@ interface Usable extends Workplace {
 /** Implements `using` and `tryUsing` for all locks; subclasses supply the acquisition. */
 export abstract class UsableLock<L extends Lease, H extends Usable> {
   abstract readonly name: string
-
-  static {
-    explainUnbound(this, 'lock')
-  }
 
   protected abstract get runtime(): LockRuntime
   /** Acquires the lock. With `trying`, `waitTime` defaults to 0. */

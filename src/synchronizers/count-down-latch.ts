@@ -4,7 +4,6 @@ import { admit, runCall } from '../lease/commands/run-call.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { wholeNumber } from '../options/option-checks.js'
 import { resolveWaitOptions, type WaitOptions } from '../options/options.js'
-import { explainUnbound } from '../unbound.js'
 import { LatchQueue, LatchCall } from '../lease/waiting/latch-queue.js'
 import { ask, change, newRequest, type Noted, type Send, type Subject } from '../lease/commands/request.js'
 import { ttlOf, type TrySetOptions } from './try-set.js'
@@ -57,10 +56,6 @@ export interface CountDownLatch {
 export class CountedLatch implements CountDownLatch {
   readonly #runtime: LockRuntime
   readonly #subject: Subject
-
-  static {
-    explainUnbound(this, 'latch')
-  }
 
   constructor(runtime: LockRuntime, target: { readonly name: string; readonly title: string }) {
     this.#runtime = runtime

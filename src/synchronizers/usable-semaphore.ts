@@ -2,7 +2,6 @@ import { WaitTimeoutError } from '../errors.js'
 import type { TryUsingResult } from '../locks/holder-lock.js'
 import { runUnder, type Workplace } from '../locks/run-under.js'
 import { waitTimeOf, type ResolvedHoldfastOptions, type WaitOptions } from '../options/options.js'
-import { explainUnbound } from '../unbound.js'
 import { wantedOf, workOf, type Wanted } from './call-arguments.js'
 
 /** The result of a call that ended without its permits. */
@@ -19,10 +18,6 @@ export class TooFew {
 export abstract class UsableSemaphore<H extends Workplace, O extends WaitOptions> {
   abstract readonly name: string
   readonly #settings: ResolvedHoldfastOptions
-
-  static {
-    explainUnbound(this, 'semaphore')
-  }
 
   constructor(settings: ResolvedHoldfastOptions) {
     this.#settings = settings

@@ -1,5 +1,4 @@
 import { uptime } from 'node:os'
-import { explainUnbound } from '../unbound.js'
 import { afterTurns } from './defer.js'
 
 /** A pending timer. */
@@ -109,10 +108,6 @@ export class ManualClock implements Clock {
   #sequence = 0
   readonly #startWallMs: number
   readonly #timers = new Set<ManualTimer>()
-
-  static {
-    explainUnbound(this, 'clock')
-  }
 
   /** `startWallMs` is the wall clock at the start, in epoch milliseconds. */
   constructor(startWallMs = 1_000_000) {

@@ -1,7 +1,7 @@
-/** Methods that are passed on without their object: what ends something works, the others say how to call them. */
+/** `release`, `close` and `countDown` are bound, so they can be passed as callbacks. */
 import { Redis } from 'ioredis'
 import { afterEach, expect, it } from 'vitest'
-import { Holdfast, ManualClock, SqlGuard, TokenFloor } from '../../src/index.js'
+import { Holdfast } from '../../src/index.js'
 
 const opened: Holdfast[] = []
 afterEach(async () => {
@@ -52,12 +52,6 @@ it('countDown(), release() of a semaphore, and close() work, too', async () => {
   expect(holdfast.closing.aborted).toBe(true)
 })
 
-it('the methods of guards and of the clock for tests say how to call them', async () => {
-  expect(() => off(new TokenFloor('file'), 'pass')(1)).toThrow('pass() was called without its floor')
-  await expect(off(new ManualClock(), 'advance')(1)).rejects.toThrow('advance() was called without its clock')
-  await expect(off(new SqlGuard(), 'check')()).rejects.toThrow('check() was called without its guard')
-})
-
 it('a subclass that closes more than that still does', async () => {
   let told = false
   class Own extends Holdfast {
@@ -69,35 +63,4 @@ it('a subclass that closes more than that still does', async () => {
   const own = new Own(new Redis({ lazyConnect: true }))
   await off(own, 'close')()
   expect([told, own.closing.aborted]).toEqual([true, true])
-})
-
-it('the others say how to call them', async () => {
-  const holdfast = await open()
-  const lock = holdfast.lock('x')
-  const lease = await lock.acquire()
-  const multi = holdfast.multiLock([lock])
-  const cases: readonly (readonly [object, string, string])[] = [
-    [holdfast, 'lock', 'holdfast.lock'],
-    [lock, 'acquire', 'lock.acquire'],
-    [lock, 'using', 'lock.using'],
-    [holdfast.fencedLock('y'), 'token', 'lock.token'],
-    [multi, 'tryUsing', 'lock.tryUsing'],
-    [multi, 'isLocked', 'lock.isLocked'],
-    [holdfast.redLock('x', [holdfast]), 'isHeldBy', 'lock.isHeldBy'],
-    [lease, 'assertHeld', 'lease.assertHeld'],
-    [lease, 'extend', 'lease.extend'],
-    [holdfast.semaphore('s'), 'acquire', 'semaphore.acquire'],
-    [holdfast.permitSemaphore('p'), 'tryAcquire', 'semaphore.tryAcquire'],
-    [holdfast.countDownLatch('l'), 'wait', 'latch.wait'],
-  ]
-  for (const [object, name, call] of cases) {
-    const loose = off(object, name)
-    const text = `${name}() was called without its ${call.split('.')[0] ?? ''}: call ${call}()`
-    for (const wrong of [undefined, { some: 'emitter' }])
-      await expect(Promise.resolve().then(() => loose.call(wrong))).rejects.toThrow(text)
-  }
-  // As `acquire().catch(…)` needs it.
-  await expect(off(lock, 'acquire')()).rejects.toThrow(TypeError)
-  await expect(off(lock, 'using')()).rejects.toThrow(TypeError)
-  await lease.release()
 })

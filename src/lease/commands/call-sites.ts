@@ -31,7 +31,7 @@ const UNKNOWN = 'an unknown place'
 
 /** Matches our public methods. Bundlers rename functions and classes, but not methods. */
 const OUR_METHOD =
-  /^\s*at (?:async )?([^\s(]+\.(?:acquire|tryAcquire|using|tryUsing|campaign|run|wait|tryWait)) /
+  /^\s*at (?:async )?[^\s(]+\.(?:acquire|tryAcquire|using|tryUsing|campaign|run|wait|tryWait) /
 
 /**
  * What the paths of all our stack frames begin with, given the file of one. The library is one folder in
@@ -47,11 +47,7 @@ function programLine(lines: readonly string[]): string | undefined {
   if (file === undefined) return undefined
   const ours = libraryPath(file)
   const method = ours === file ? lines.findIndex((line) => OUR_METHOD.test(line)) : -1
-  if (method !== -1) {
-    const [name, caller] = [method, method + 1].map((at) => OUR_METHOD.exec(lines[at] ?? '')?.[1])
-    // The `explainUnbound` wrapper adds a second frame with the same method name.
-    return lines[method + (caller === name ? 2 : 1)]
-  }
+  if (method !== -1) return lines[method + 1]
   const foreign = lines.filter((line) => !line.includes(ours))
   // In an async trace, a Node-internal frame may precede the program's function.
   return foreign.find((line) => !line.includes('(node:')) ?? foreign[0]

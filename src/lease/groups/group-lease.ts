@@ -3,7 +3,6 @@ import type { Timer } from '../../util/clock.js'
 import { events, type LockEvent, type LostEvent, type ReleaseOutcome } from '../../diagnostics.js'
 import { LeaseLostError, NotHeldError, type LossReason } from '../../errors.js'
 import type { SqlQuery } from '../../util/sql-query.js'
-import { explainUnbound } from '../../unbound.js'
 import { groupBy } from '../../util/group-by.js'
 import { LeaseLoss } from '../hold/lease-loss.js'
 import { extendTime, HeldLease, type WorkTerms } from '../hold/lease.js'
@@ -52,10 +51,6 @@ export abstract class GroupLease implements MemberLease {
   #parent: GroupLease | undefined
   /** The single leases among {@link parts}, by name. Built on first use, and again after a member has joined. */
   #byName: ReadonlyMap<string, readonly HeldLease[]> | undefined
-
-  static {
-    explainUnbound(this, 'lease', ['confirm', 'extend', 'run', 'assertHeld'])
-  }
 
   constructor(runtime: LockRuntime, terms: GroupTerms, members: readonly MemberLease[]) {
     const { clock } = runtime

@@ -5,7 +5,6 @@ import type { RenewReply } from '../../engine/operations.js'
 import { LeaseLostError, NotHeldError, type LossReason } from '../../errors.js'
 import { describe, duration } from '../../options/option-checks.js'
 import type { SqlQuery } from '../../util/sql-query.js'
-import { explainUnbound } from '../../unbound.js'
 import { retry } from '../commands/retry.js'
 import { unavailable, worthRetrying } from '../commands/trouble.js'
 import { giveBackFrame, takeFrame } from './holder-frame.js'
@@ -121,10 +120,6 @@ export class HeldLease implements Lease, HoldLease {
   #running = 0
   #insideRun = false
   #released: Promise<ReleaseOutcome> | undefined
-
-  static {
-    explainUnbound(this, 'lease', ['confirm', 'extend', 'run', 'assertHeld'])
-  }
 
   constructor(runtime: HoldRuntime, terms: LeaseTerms) {
     const { hold, target } = terms

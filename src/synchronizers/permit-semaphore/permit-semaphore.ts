@@ -12,7 +12,6 @@ import { typeOf, type Target } from '../../lease/targets/target.js'
 import type { TryUsingResult, UnderLease } from '../../locks/holder-lock.js'
 import { wholeNumber } from '../../options/option-checks.js'
 import { resolveAcquireOptions, type AcquireOptions } from '../../options/options.js'
-import { explainUnbound } from '../../unbound.js'
 import { deleteNumber } from '../delete-number.js'
 import { returning } from '../semaphore/held-permits.js'
 import { checked, permitId, permitIds, type LeasedPermits } from './permit-arguments.js'
@@ -171,10 +170,6 @@ export class LeasedSemaphore
   readonly #runtime: LockRuntime
   readonly #target: Target
   readonly #subject: Subject
-
-  static {
-    explainUnbound(this, 'semaphore')
-  }
 
   constructor(runtime: LockRuntime, target: Target) {
     super(runtime.settings)

@@ -3,7 +3,6 @@ import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import type { TryUsingResult } from '../../locks/holder-lock.js'
 import { refuseUnknown, wholeNumber } from '../../options/option-checks.js'
 import { resolveWaitOptions, type WaitOptions } from '../../options/options.js'
-import { explainUnbound } from '../../unbound.js'
 import { returning, type HeldPermits, type SemaphoreGrant } from './held-permits.js'
 import { acquirePermits } from './acquire-permits.js'
 import { deleteNumber } from '../delete-number.js'
@@ -118,10 +117,6 @@ export class CountedSemaphore extends UsableSemaphore<HeldPermits, WaitOptions> 
   readonly #runtime: LockRuntime
   readonly #subject: Subject
   readonly #initial: number | undefined
-
-  static {
-    explainUnbound(this, 'semaphore')
-  }
 
   constructor(
     runtime: LockRuntime,
