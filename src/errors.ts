@@ -1,6 +1,6 @@
 import { errorToJson, isFromHoldfast } from './util/error-json.js'
 import { aboutName, asText } from './identity.js'
-import { isError } from './util/is-error.js'
+import { isError } from './util/errors.js'
 
 /**
  * The codes of all errors that Holdfast itself raises. Test them with {@link isHoldfastError}: two copies of a

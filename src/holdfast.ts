@@ -9,15 +9,21 @@ import { Runtime } from './lease/runtime.js'
 import { LOCK_TYPES } from './lease/targets/lock-types.js'
 import type { Target } from './lease/targets/target.js'
 import { TokenLock, type FencedLock } from './locks/fenced-lock.js'
-import type { FairLock, FairLockOptions } from './locks/fair-lock.js'
-import { HolderLock, LeaseLock, type ExclusiveLock, type Reentry } from './locks/holder-lock.js'
-import type { Lock, LockOptions } from './locks/lock.js'
+import type {
+  ExclusiveLock,
+  FairLock,
+  FairLockOptions,
+  Lock,
+  LockOptions,
+  Mutex,
+  ReadWriteLock,
+  SpinLock,
+  SpinLockOptions,
+} from './locks/lock.js'
+import { HolderLock, LeaseLock, type Reentry } from './locks/single-lock.js'
 import { Candidate, type Leader } from './locks/leader.js'
 import { MultiLockObject, type MultiLock } from './locks/multi-lock.js'
-import type { Mutex } from './locks/mutex.js'
 import { quorumLockOf, RedLockObject, type RedLock, type RedLockOptions } from './locks/red-lock.js'
-import type { ReadWriteLock } from './locks/read-write-lock.js'
-import type { SpinLock, SpinLockOptions } from './locks/spin-lock.js'
 import { CountedLatch, type CountDownLatch } from './synchronizers/count-down-latch.js'
 import {
   LeasedSemaphore,

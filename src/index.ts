@@ -67,36 +67,39 @@ export type { Lease } from './lease/hold/lease.js'
 export type { MultiLease } from './lease/groups/multi/multi-lease.js'
 export type { LockInUse, LocksOptions, Waiter } from './inspect/all-locks.js'
 export type { OwnLock } from './inspect/own-locks.js'
-export type { FairLock, FairLockOptions } from './locks/fair-lock.js'
-export type { FencedLock } from './locks/fenced-lock.js'
-export type { Holder } from './locks/holder.js'
 export type {
   Acquired,
   CountingLock,
   ExclusiveLock,
+  FairLock,
+  FairLockOptions,
+  Lock,
+  LockOptions,
+  Mutex,
   NotAcquired,
+  ReadWriteLock,
+  SpinLock,
+  SpinLockOptions,
   TryUsingResult,
   UnderLease,
-} from './locks/holder-lock.js'
-export type { Lock, LockOptions } from './locks/lock.js'
+} from './locks/lock.js'
+export type { FencedLock } from './locks/fenced-lock.js'
+export type { Holder } from './locks/holder.js'
 export type { Leader, UnderTerm } from './locks/leader.js'
 export type { CurrentLeader, ObserveOptions } from './locks/leader-changes.js'
 export type { MultiLock } from './locks/multi-lock.js'
-export type { Mutex } from './locks/mutex.js'
 export type { RedLock, RedLockOptions } from './locks/red-lock.js'
-export type { ReadWriteLock } from './locks/read-write-lock.js'
-export type { SpinLock, SpinLockOptions } from './locks/spin-lock.js'
 export type { PermitLease } from './lease/hold/permit-lease.js'
 export type { CountDownLatch } from './synchronizers/count-down-latch.js'
 export type { SemaphoreGrant } from './synchronizers/semaphore/held-permits.js'
+export type { PermitOptions } from './synchronizers/permit-semaphore/permit-arguments.js'
 export type {
-  PermitOptions,
   PermitSemaphore,
   PermitSemaphoreOptions,
   UnderPermitLease,
 } from './synchronizers/permit-semaphore/permit-semaphore.js'
 export type { Semaphore, SemaphoreOptions, UnderPermits } from './synchronizers/semaphore/semaphore.js'
-export type { TrySetOptions } from './synchronizers/try-set.js'
+export type { TrySetOptions } from './synchronizers/call-arguments.js'
 export type { ReplicationOptions } from './options/replication-options.js'
 export type {
   AnyLease,

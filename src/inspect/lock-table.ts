@@ -2,7 +2,7 @@ import type { LockTable } from '../engine/engine.js'
 import { ClosedError } from '../errors.js'
 import { engineError, located, unavailable } from '../lease/commands/trouble.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { within } from '../util/within.js'
+import { within } from '../util/timeouts.js'
 
 /** Asks the engine for its lock table; undefined if it has none. @throws UnavailableError, ClosedError */
 export async function lockTable({ closed, commands }: LockRuntime): Promise<LockTable | undefined> {

@@ -5,7 +5,8 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import type { Target } from '../lease/targets/target.js'
 import { wholeNumber } from '../options/option-checks.js'
 import type { Nesting } from '../options/options.js'
-import { LeaseLock, type CountingLock } from './holder-lock.js'
+import { LeaseLock } from './single-lock.js'
+import type { CountingLock } from './lock.js'
 
 /**
  * The re-entrant lock with fencing tokens, on the same keys as Redisson's `RFencedLock`. A lock cannot stop

@@ -8,9 +8,9 @@ import {
   type AcquireOptions,
   type ResolvedAcquireOptions,
 } from '../options/options.js'
-import type { ExclusiveLock } from './holder-lock.js'
+import type { ExclusiveLock } from './lock.js'
 import type { Holder } from './holder.js'
-import { UsableLock } from './usable-lock.js'
+import { UsableLock } from './base-lock.js'
 
 /** Base class of multi-locks and red locks. Cheap: no I/O and no registration until used. */
 export abstract class GroupLock<L extends Lease, H extends GroupLease & L>

@@ -1,4 +1,4 @@
-import { abortReason } from '../util/abort-reason.js'
+import { abortReason } from '../util/errors.js'
 import { UnavailableError } from '../errors.js'
 import { highestToken } from '../lease/acquire/holders.js'
 import { Interrupt } from '../lease/commands/interrupt.js'

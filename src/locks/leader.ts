@@ -6,9 +6,9 @@ import type { HeldLease } from '../lease/hold/lease.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import type { Target } from '../lease/targets/target.js'
 import { resolveWaitOptions, type WaitOptions } from '../options/options.js'
-import { LeaseLock } from './holder-lock.js'
+import { LeaseLock } from './single-lock.js'
 import { changesOf, currentLeader, type CurrentLeader, type ObserveOptions } from './leader-changes.js'
-import { argumentsOf } from './run-under.js'
+import { argumentsOf } from './run-with-lease.js'
 import { sleepUnlessAborted } from '../lease/commands/sleep.js'
 
 /** The leader's work. It should stop when `term.signal` aborts. */

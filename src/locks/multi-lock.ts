@@ -9,7 +9,8 @@ import { describe } from '../options/option-checks.js'
 import type { AcquireOptions } from '../options/options.js'
 import { GroupLock } from './group-lock.js'
 import type { Holder } from './holder.js'
-import { LeaseLock, ownerArgument, type ExclusiveLock } from './holder-lock.js'
+import { LeaseLock, ownerArgument } from './single-lock.js'
+import type { ExclusiveLock } from './lock.js'
 import { RedLockObject } from './red-lock.js'
 
 /**

@@ -13,7 +13,8 @@ import { duration, refuseUnknown } from '../options/option-checks.js'
 import { nestingOption, type AcquireOptions, type NestingOptions } from '../options/options.js'
 import { GroupLock } from './group-lock.js'
 import { holderOf, type Holder } from './holder.js'
-import { ownerArgument, type ExclusiveLock } from './holder-lock.js'
+import { ownerArgument } from './single-lock.js'
+import type { ExclusiveLock } from './lock.js'
 
 /**
  * One lock over several independent servers. Holding it takes a majority, so it survives the loss of the

@@ -1,4 +1,4 @@
-import { isError } from '../util/is-error.js'
+import { isError } from '../util/errors.js'
 
 /** Bounds of a number, both inclusive. */
 export interface Range {

@@ -1,4 +1,4 @@
-import { describe, wholeNumber } from '../options/option-checks.js'
+import { describe, duration, refuseUnknown, wholeNumber } from '../options/option-checks.js'
 
 /** The parsed arguments of `acquire`. */
 export interface Wanted<O extends object> {
@@ -35,4 +35,18 @@ export function workOf<F, O extends object>(given: readonly unknown[]): Work<F, 
 
 function listed(given: readonly unknown[]): string {
   return given.map(describe).join(', ')
+}
+
+/** Options of `trySet` and `trySetCount`. */
+export interface TrySetOptions {
+  /** Milliseconds until the count expires. 1…2^53−1. @defaultValue never */
+  readonly ttl?: number | undefined
+}
+
+const KEYS: ReadonlySet<string> = new Set<keyof TrySetOptions>(['ttl'])
+
+/** The TTL; 0: none. @throws TypeError or RangeError for bad options of the method */
+export function ttlOf(method: string, options: TrySetOptions = {}): number {
+  refuseUnknown(options, KEYS, `${method} options`)
+  return duration(options.ttl, 'ttl', { min: 1, max: Number.MAX_SAFE_INTEGER }) ?? 0
 }

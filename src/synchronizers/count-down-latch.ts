@@ -6,7 +6,7 @@ import { wholeNumber } from '../options/option-checks.js'
 import { resolveWaitOptions, type WaitOptions } from '../options/options.js'
 import { LatchQueue, LatchCall } from '../lease/waiting/latch-queue.js'
 import { ask, change, newRequest, type Noted, type Send, type Subject } from '../lease/commands/request.js'
-import { ttlOf, type TrySetOptions } from './try-set.js'
+import { ttlOf, type TrySetOptions } from './call-arguments.js'
 
 /**
  * A counter that releases all waiters at zero, on the same key as Redisson's `RCountDownLatch`. A latch that

@@ -2,7 +2,7 @@
 // and a bundle written as ESM may have no `require`. Each call names its package by a literal and stands in a
 // `try`, so that bundlers include the installed packages and accept the absence of the others.
 import { isDeepStrictEqual } from 'node:util'
-import { isError } from './is-error.js'
+import { isError } from './errors.js'
 
 /** Vite 8 replaces an optional peer dependency that is not installed by a module that throws this. */
 const VITE_STUB = /^Could not resolve "[^"]+" imported by "holdfast"/

@@ -1,7 +1,6 @@
 /** Converts errors to plain data for logs, without cycles, BigInt or the internals of a client. */
 import { EventEmitter } from 'node:events'
-import { isError } from './is-error.js'
-import { withoutSecrets } from './without-secrets.js'
+import { isError, withoutSecrets } from './errors.js'
 
 /** Bounds the output for a long cause chain or a large callback result. */
 const MAX_DEPTH = 16

@@ -1,6 +1,6 @@
 import { diagnose, warn } from '../diagnostics.js'
 import { asText } from '../identity.js'
-import { isError } from '../util/is-error.js'
+import { isError } from '../util/errors.js'
 import { awaitingNames } from '../lease/acquire/awaiting.js'
 import { giveBackFrame, takeFrame, type HolderFrame } from '../lease/hold/holder-frame.js'
 import { Backlog, type Parcel } from './backlog.js'

@@ -1,6 +1,6 @@
 import type { Clock } from '../util/clock.js'
 import type { DataTopic, Engine, News, Subscription } from '../engine/engine.js'
-import { endedWithin } from '../util/within.js'
+import { endedWithin } from '../util/timeouts.js'
 
 /** What an ear tells. */
 export interface EarEvents {

@@ -1,5 +1,5 @@
 import { globMistake } from '../util/glob.js'
-import type { ExclusiveLock } from '../locks/holder-lock.js'
+import type { ExclusiveLock } from '../locks/lock.js'
 import { abortSignal, describe, duration, refuseUnknown } from '../options/option-checks.js'
 import type { WatchCallback, WatchErrorCallback } from './change.js'
 

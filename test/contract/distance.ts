@@ -4,7 +4,7 @@ import { afterAll, beforeAll } from 'vitest'
 import { pause } from '../../src/util/clock.js'
 import type { Engine } from '../../src/engine/engine.js'
 import { Holdfast, ManualClock } from '../../src/index.js'
-import { HolderLock } from '../../src/locks/holder-lock.js'
+import { HolderLock } from '../../src/locks/single-lock.js'
 import { startProxy } from '../support/proxy.js'
 import { Watched } from './together.js'
 

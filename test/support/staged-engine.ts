@@ -4,7 +4,7 @@ import { MemoryStore } from '../../src/stores/memory/store.js'
 import { EngineError, type Delivery } from '../../src/engine/engine.js'
 import type { Operation, ReplyOf } from '../../src/engine/operations.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { HolderLock } from '../../src/locks/holder-lock.js'
+import { HolderLock } from '../../src/locks/single-lock.js'
 import { ManualClock } from '../../src/util/clock.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
 

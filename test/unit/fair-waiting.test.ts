@@ -5,7 +5,7 @@ import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { FREE } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { HolderLock } from '../../src/locks/holder-lock.js'
+import { HolderLock } from '../../src/locks/single-lock.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
 import { elsewhere, stage, StagedEngine, watched, type Stage } from '../support/staged-engine.js'
 

@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import type { AcquireOptions, HoldfastOptions, Lease } from '../../src/index.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { HolderLock } from '../../src/locks/holder-lock.js'
+import { HolderLock } from '../../src/locks/single-lock.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'
 import { elsewhere, silence, stage, watched, type Stage } from '../support/staged-engine.js'
 

@@ -1,7 +1,7 @@
 /** When a waiter has the link for messages tested: only if one should have come. */
 import { expect, it } from 'vitest'
 import { Runtime } from '../../src/lease/runtime.js'
-import { HolderLock } from '../../src/locks/holder-lock.js'
+import { HolderLock } from '../../src/locks/single-lock.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'
 import { elsewhere, stage, watched, type Stage } from '../support/staged-engine.js'

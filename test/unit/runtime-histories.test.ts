@@ -10,7 +10,7 @@ import { MemoryStore } from '../../src/stores/memory/store.js'
 import type { Operation, ReplyOf } from '../../src/engine/operations.js'
 import type { Lease } from '../../src/lease/hold/lease.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { HolderLock } from '../../src/locks/holder-lock.js'
+import { HolderLock } from '../../src/locks/single-lock.js'
 import { resolveHoldfastOptions, type AcquireOptions } from '../../src/options/options.js'
 
 const SEEDS = 40

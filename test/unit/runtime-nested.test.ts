@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { NotHeldError } from '../../src/errors.js'
 import type { Operation } from '../../src/engine/operations.js'
 import type { Lease } from '../../src/lease/hold/lease.js'
-import { HolderLock } from '../../src/locks/holder-lock.js'
+import { HolderLock } from '../../src/locks/single-lock.js'
 import {
   elsewhere,
   noConnection,

@@ -5,7 +5,7 @@ import type { HeldLease, Lease } from '../../src/lease/hold/lease.js'
 import { reads, Scope } from '../../src/lease/hold/scope.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { HolderLock } from '../../src/locks/holder-lock.js'
+import { HolderLock } from '../../src/locks/single-lock.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'
 import { elsewhere, stage, watched, type Stage } from '../support/staged-engine.js'
 

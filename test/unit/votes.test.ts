@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { EngineError, newDelivery } from '../../src/engine/engine.js'
 import { NotHeldError } from '../../src/errors.js'
-import { HolderLock } from '../../src/locks/holder-lock.js'
+import { HolderLock } from '../../src/locks/single-lock.js'
 import { MultiLockObject } from '../../src/locks/multi-lock.js'
 import type { RedLockObject } from '../../src/locks/red-lock.js'
 import { silence, watched, type Direction } from '../support/staged-engine.js'

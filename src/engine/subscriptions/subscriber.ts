@@ -1,8 +1,7 @@
 import { systemClock, type Timer } from '../../util/clock.js'
-import { isError } from '../../util/is-error.js'
-import { within } from '../../util/within.js'
+import { isError } from '../../util/errors.js'
+import { backoffMs, within } from '../../util/timeouts.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from './subscriber-port.js'
-import { backoffMs } from '../../util/growing-pause.js'
 
 /** What a link tells its subscriber. */
 export interface LinkHandlers {

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events'
-import { abortReason } from '../../util/abort-reason.js'
+import { abortReason } from '../../util/errors.js'
 import type { Clock } from '../../util/clock.js'
 import type { ObjectType } from '../../diagnostics.js'
 import { EngineError, type Shortfall } from '../../engine/engine.js'

@@ -10,7 +10,7 @@ import {
 } from '../../engine/engine.js'
 import type { Subscription, Topic } from '../../engine/engine.js'
 import type { Operation, ReplyOf } from '../../engine/operations.js'
-import { isError } from '../../util/is-error.js'
+import { isError } from '../../util/errors.js'
 import { Deadlines, graceFor, type Waiting } from './deadlines.js'
 import type { Interrupt } from './interrupt.js'
 import { contested, amongNeighbours, inTurn } from './neighbours.js'

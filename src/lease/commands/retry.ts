@@ -1,5 +1,5 @@
 import type { Commands } from './commands.js'
-import { backoffMs } from '../../util/growing-pause.js'
+import { backoffMs } from '../../util/timeouts.js'
 
 const FIRST_MS = 50
 const LONGEST_MS = 1_000

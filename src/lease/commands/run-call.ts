@@ -1,5 +1,5 @@
 /** How every call that may wait begins and ends, whatever it waits for. */
-import { abortReason } from '../../util/abort-reason.js'
+import { abortReason } from '../../util/errors.js'
 import { ClosedError } from '../../errors.js'
 import { publishFailure, publishStart } from './call-events.js'
 import type { CallRuntime } from './call-runtime.js'

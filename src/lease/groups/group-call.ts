@@ -1,4 +1,4 @@
-import { endedWithin } from '../../util/within.js'
+import { endedWithin } from '../../util/timeouts.js'
 import { publishGranted, publishTimeout } from '../commands/call-events.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
 import type { GroupLease } from './group-lease.js'

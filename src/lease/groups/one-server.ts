@@ -1,5 +1,5 @@
 import type { ReleaseOutcome } from '../../diagnostics.js'
-import { groupBy } from '../../util/group-by.js'
+import { groupBy } from '../../util/objects.js'
 import { isOneServer, type Located } from './server-identity.js'
 import { HeldLease } from '../hold/lease.js'
 import type { MemberLease } from './member.js'

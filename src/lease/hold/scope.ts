@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { groupBy } from '../../util/group-by.js'
+import { groupBy } from '../../util/objects.js'
 import type { HolderFrame } from './holder-frame.js'
 import type { HeldLease } from './lease.js'
 import { sameLock, type Target } from '../targets/target.js'

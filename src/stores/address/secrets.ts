@@ -1,4 +1,4 @@
-import { isError } from '../../util/is-error.js'
+import { isError } from '../../util/errors.js'
 import { SECRET_NAME, trimEnd } from './syntax.js'
 
 /** A shorter password may be an ordinary word, so it is removed only where it is quoted or follows `:` or `=`. */

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
-import { isError } from '../../util/is-error.js'
+import { isError } from '../../util/errors.js'
 import type { Parameter } from './syntax.js'
 import type { Tls } from './tls.js'
 

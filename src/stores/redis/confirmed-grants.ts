@@ -1,4 +1,4 @@
-import { isError } from '../../util/is-error.js'
+import { isError } from '../../util/errors.js'
 import { EngineError, givenUp, type Delivery } from '../../engine/engine.js'
 import type { ForeignReply } from '../../engine/operations.js'
 import type { ClientPort, Demand, ScriptCall, WaitedReply } from './clients/port.js'

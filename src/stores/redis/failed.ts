@@ -1,6 +1,6 @@
 import { EngineError } from '../../engine/engine.js'
 import type { ForeignReply } from '../../engine/operations.js'
-import { isError } from '../../util/is-error.js'
+import { isError } from '../../util/errors.js'
 import { PortError, type ScriptCall } from './clients/port.js'
 import { unsafeInCluster } from './names.js'
 

@@ -2,7 +2,7 @@ import type { Clock } from '../../util/clock.js'
 import { listedReplicas } from '../../engine/replicas.js'
 import { PortError, type ClientPort, type Demand } from './clients/port.js'
 import { fieldsIn } from './clients/replies.js'
-import { within } from '../../util/within.js'
+import { within } from '../../util/timeouts.js'
 
 /** How many replicas must have a grant before it counts. */
 export interface ReplicationSetting {

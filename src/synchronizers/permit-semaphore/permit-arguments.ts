@@ -1,7 +1,9 @@
 import { describe, refuseUnknown } from '../../options/option-checks.js'
 import { type AcquireOptions } from '../../options/options.js'
 import type { Wanted } from '../call-arguments.js'
-import type { PermitOptions } from './permit-semaphore.js'
+
+/** How to acquire permits. All times are milliseconds; fractions are rounded up. */
+export type PermitOptions = Omit<AcquireOptions, 'within' | 'minHold' | 'minHoldOnError'>
 
 /** The most permits one call may acquire or release: each is a separate entry in Redis. */
 const MOST_PERMITS = 1_000

@@ -9,16 +9,16 @@ import { newPermits } from '../../lease/targets/permit-ids.js'
 import { HeldPermitLease, type PermitLease } from '../../lease/hold/permit-lease.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import { typeOf, type Target } from '../../lease/targets/target.js'
-import type { TryUsingResult, UnderLease } from '../../locks/holder-lock.js'
+import type { TryUsingResult, UnderLease } from '../../locks/lock.js'
 import { wholeNumber } from '../../options/option-checks.js'
 import { resolveAcquireOptions, type AcquireOptions } from '../../options/options.js'
-import { deleteNumber } from '../delete-number.js'
+import { deleteNumber } from '../permit-counter.js'
 import { returning } from '../semaphore/held-permits.js'
-import { checked, permitId, permitIds, type LeasedPermits } from './permit-arguments.js'
-import { PermitHolders } from './permit-holders.js'
+import { checked, permitId, permitIds, type LeasedPermits, type PermitOptions } from './permit-arguments.js'
+import { PermitHolders } from './local-permit-leases.js'
 import { takePermits } from './take-permits.js'
 import { ask, change, type Subject } from '../../lease/commands/request.js'
-import { TooFew, UsableSemaphore } from '../usable-semaphore.js'
+import { TooFew, UsableSemaphore } from '../base-semaphore.js'
 
 /** Options of a permit semaphore. */
 export interface PermitSemaphoreOptions {
@@ -29,9 +29,6 @@ export interface PermitSemaphoreOptions {
    */
   readonly permits?: number | undefined
 }
-
-/** How to acquire permits. All times are milliseconds; fractions are rounded up. */
-export type PermitOptions = Omit<AcquireOptions, 'within' | 'minHold' | 'minHoldOnError'>
 
 /** A callback that runs while permits are held. */
 export type UnderPermitLease<T> = UnderLease<T, PermitLease>

@@ -4,7 +4,7 @@ import type { HeldLease } from '../../lease/hold/lease.js'
 import type { Target } from '../../lease/targets/target.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import { attemptOnce } from '../../lease/acquire/wait.js'
-import { tellOtherTotal } from '../permit-number.js'
+import { tellOtherTotal } from '../permit-counter.js'
 import { permitQueue, waitForPermits, type Tried } from '../../lease/waiting/wait-for-permits.js'
 
 /** Acquires leased permits, in one attempt or through this process's queue. @throws as `acquire` */

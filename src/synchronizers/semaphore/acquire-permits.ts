@@ -11,11 +11,11 @@ import { HELD_BACK_MS, waitedMsOf } from '../../lease/waiting/reserver.js'
 import { tellSelfWait } from '../../lease/warnings/self-wait.js'
 import { wantedInWords } from '../../lease/warnings/whom.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
-import { tellMoreFree, tellTooFewFree } from '../permit-number.js'
+import { tellMoreFree, tellTooFewFree } from '../permit-counter.js'
 import { permitQueue, waitForPermits, type Tried } from '../../lease/waiting/wait-for-permits.js'
 import { REQUEST_MS, RESEND_MS, undo, wrongType, type Subject } from '../../lease/commands/request.js'
 import { HeldPermits, returning } from './held-permits.js'
-import { TooFew } from '../usable-semaphore.js'
+import { TooFew } from '../base-semaphore.js'
 
 /** A request for permits. */
 export interface PermitAcquisition {

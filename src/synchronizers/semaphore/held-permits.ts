@@ -5,7 +5,7 @@ import type { BarePermits } from '../../lease/hold/open-permits.js'
 import { giveBackFrame, takeFrame, type HolderFrame } from '../../lease/hold/holder-frame.js'
 import { UNNOTED, type CallSite } from '../../lease/commands/call-sites.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
-import type { Workplace } from '../../locks/run-under.js'
+import type { Workplace } from '../../locks/run-with-lease.js'
 import { Repeated, REQUEST_MS, type Send, type Subject } from '../../lease/commands/request.js'
 
 /** How long an unanswered release is retried in the background, unless a copy was already sent. */

@@ -1,15 +1,14 @@
 import { tellUnannounced } from '../../lease/commands/call-events.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
-import type { TryUsingResult } from '../../locks/holder-lock.js'
+import type { TryUsingResult } from '../../locks/lock.js'
 import { refuseUnknown, wholeNumber } from '../../options/option-checks.js'
 import { resolveWaitOptions, type WaitOptions } from '../../options/options.js'
 import { returning, type HeldPermits, type SemaphoreGrant } from './held-permits.js'
 import { acquirePermits } from './acquire-permits.js'
-import { deleteNumber } from '../delete-number.js'
+import { deleteNumber } from '../permit-counter.js'
 import { ask, change, newRequest, type Noted, type Send, type Subject } from '../../lease/commands/request.js'
-import type { Wanted } from '../call-arguments.js'
-import { ttlOf, type TrySetOptions } from '../try-set.js'
-import { UsableSemaphore, type TooFew } from '../usable-semaphore.js'
+import { ttlOf, type TrySetOptions, type Wanted } from '../call-arguments.js'
+import { UsableSemaphore, type TooFew } from '../base-semaphore.js'
 
 /** Options of a semaphore. */
 export interface SemaphoreOptions {

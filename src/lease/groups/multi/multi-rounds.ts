@@ -13,7 +13,7 @@ import { attemptTogether, canGoTogether } from './multi-attempt.js'
 import { GroupQueue, type Trouble } from './group-queue.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { Outage } from '../../waiting/outage.js'
-import { backoffMs } from '../../../util/growing-pause.js'
+import { backoffMs } from '../../../util/timeouts.js'
 
 /** The leases of all members. */
 export type Collected = ReadonlyMap<Member, MemberLease>

@@ -1,5 +1,5 @@
 import { QuorumError, type MemberResult } from '../../../errors.js'
-import { isError } from '../../../util/is-error.js'
+import { isError } from '../../../util/errors.js'
 import type { Nesting } from '../../../options/options.js'
 import type { HeldLease } from '../../hold/lease.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'

@@ -1,4 +1,4 @@
-import { isError } from '../../../util/is-error.js'
+import { isError } from '../../../util/errors.js'
 import { glideText } from './glide/glide-errors.js'
 import { advised } from './shared/advice.js'
 import { PortError, type PortErrorKind } from './port.js'

@@ -5,7 +5,7 @@ import { obstacleFrom } from './errors.js'
 import { OwnLink } from './glide/own-link.js'
 import { ReplyError, type Reply } from './glide/resp.js'
 import { advised } from './shared/advice.js'
-import { within } from '../../../util/within.js'
+import { within } from '../../../util/timeouts.js'
 
 /** For one server: whoever waits for this has waited for long. */
 const ASK_WITHIN_MS = 1_000

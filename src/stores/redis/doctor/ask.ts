@@ -1,6 +1,6 @@
 /** Questions to one server, whose refusals are answers, too. */
 import type { Clock } from '../../../util/clock.js'
-import { isError } from '../../../util/is-error.js'
+import { isError } from '../../../util/errors.js'
 import type { Asked, ClockReading } from '../../../engine/examination.js'
 import type { RawReply } from '../clients/port.js'
 

@@ -1,10 +1,10 @@
 /** Asks all primaries, each for itself. */
 import type { Clock } from '../../../util/clock.js'
-import { isError } from '../../../util/is-error.js'
+import { isError } from '../../../util/errors.js'
 import type { Asked, Examination, ExaminationOrder, SilentServer } from '../../../engine/examination.js'
 import { PortError, type ChannelKind, type ClientPort } from '../clients/port.js'
 import type { SubscriberEvents, SubscriberPort } from '../clients/port.js'
-import { within } from '../../../util/within.js'
+import { within } from '../../../util/timeouts.js'
 import { bounded } from '../replication.js'
 import { SHARDED_PROBE } from '../sharded.js'
 import { NEEDS } from './needs.js'

@@ -4,7 +4,7 @@ import { configureSession, rejectingLateReplies } from './mysql-session.js'
 import { OwnConnection, type Opening } from './own-connection.js'
 import type { SqlAnswer, SqlConnection, SqlDriver } from '../connections/port.js'
 import { OPENING_MS, type Unknown, written } from './shape.js'
-import { hasMethods } from '../../../util/has-methods.js'
+import { hasMethods } from '../../../util/objects.js'
 
 /** What is used of a connection of the package mariadb. */
 interface Connection {

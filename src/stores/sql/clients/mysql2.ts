@@ -3,7 +3,7 @@ import { OwnConnection, type Opening } from './own-connection.js'
 import { PACKAGES } from './packages.js'
 import type { SqlAnswer, SqlConnection, SqlDriver, SqlValue } from '../connections/port.js'
 import { isObject, OPENING_MS, type Unknown, word, written } from './shape.js'
-import { hasMethods } from '../../../util/has-methods.js'
+import { hasMethods } from '../../../util/objects.js'
 
 /** What is used of a connection of mysql2. */
 interface Connection {

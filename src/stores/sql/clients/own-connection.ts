@@ -1,4 +1,4 @@
-import { within } from '../../../util/within.js'
+import { within } from '../../../util/timeouts.js'
 import type { SqlAnswer, SqlConnection, SqlValue } from '../connections/port.js'
 
 /** What an adapter does with the connection of its library. */

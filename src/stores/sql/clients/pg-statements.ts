@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { isError } from '../../../util/is-error.js'
+import { isError } from '../../../util/errors.js'
 
 /** What is known of the way to one server: whether it keeps prepared statements apart for each of its clients. */
 export class PreparedStatements {

@@ -4,7 +4,7 @@ import { PreparedStatements } from './pg-statements.js'
 import type { SqlAnswer, SqlDriver, SqlValue } from '../connections/port.js'
 import { PostgresSession, type Notice, type PostgresWire } from './postgres-session.js'
 import { isObject, limitInMs, OPENING_MS, type Unknown, word, written } from './shape.js'
-import { hasMethods } from '../../../util/has-methods.js'
+import { hasMethods } from '../../../util/objects.js'
 import { fieldOf } from '../../../util/sql-query.js'
 
 /** What is used of a client of pg. */

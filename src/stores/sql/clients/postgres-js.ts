@@ -3,7 +3,7 @@ import { PACKAGES } from './packages.js'
 import type { SqlAnswer, SqlDriver, SqlValue } from '../connections/port.js'
 import { PostgresSession } from './postgres-session.js'
 import { isObject, limitInMs, OPENING_MS, type Unknown, type Whereabouts, word, written } from './shape.js'
-import { hasMethods } from '../../../util/has-methods.js'
+import { hasMethods } from '../../../util/objects.js'
 
 type Rows = readonly unknown[][] & { readonly count: number | null }
 

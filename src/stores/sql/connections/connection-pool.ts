@@ -5,7 +5,7 @@ import { ConnectionQueue, type Wish } from './connection-queue.js'
 import type { ConnectionLimits } from './connections.js'
 import { loginRefusal, reasonOf } from './errors.js'
 import { lifetimeOf, REPLACE_RETRY_MS } from './lifetime.js'
-import { backoffMs } from '../../../util/growing-pause.js'
+import { backoffMs } from '../../../util/timeouts.js'
 
 const IDLE_MS = 10_000
 const FIRST_PAUSE_MS = 50

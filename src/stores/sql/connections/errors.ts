@@ -1,4 +1,4 @@
-import { isError } from '../../../util/is-error.js'
+import { isError } from '../../../util/errors.js'
 import { fieldOf } from '../../../util/sql-query.js'
 import { EngineError, type EngineErrorKind, type EngineTrouble } from '../../../engine/engine.js'
 import type { SqlDriver } from './port.js'

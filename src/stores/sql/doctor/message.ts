@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { within } from '../../../util/within.js'
+import { within } from '../../../util/timeouts.js'
 import type { SqlDriver } from '../connections/port.js'
 import { LINK_ERRORS, PostgresLink, PROOF_MS, type Tell } from '../notifications/postgres-link.js'
 

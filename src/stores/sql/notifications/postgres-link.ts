@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto'
 import { systemClock, type Timer } from '../../../util/clock.js'
-import { isError } from '../../../util/is-error.js'
+import { isError } from '../../../util/errors.js'
 import type { LinkErrors, LinkHandlers, SubscriberLink } from '../../../engine/subscriptions/subscriber.js'
-import { within } from '../../../util/within.js'
+import { within } from '../../../util/timeouts.js'
 import { lifetimeOf, REPLACE_RETRY_MS } from '../connections/lifetime.js'
 import type { SqlConnection, SqlDriver } from '../connections/port.js'
 

@@ -1,5 +1,5 @@
 import { pause, type Clock, type Timer } from '../../../util/clock.js'
-import { backoffMs } from '../../../util/growing-pause.js'
+import { backoffMs } from '../../../util/timeouts.js'
 import type { Hint, Subscription, Topic } from '../../../engine/engine.js'
 import { Subscriber } from '../../../engine/subscriptions/subscriber.js'
 import { Subscriptions } from '../../../engine/subscriptions/subscriptions.js'

@@ -1,4 +1,4 @@
-import { backoffMs } from '../../../util/growing-pause.js'
+import { backoffMs } from '../../../util/timeouts.js'
 import type { Decision } from './decision.js'
 
 const FIRST_PAUSE_MS = 1

@@ -1,6 +1,6 @@
 /** ZooKeeper's four-letter commands, which need no session and work without a quorum. */
 import type { ConnectionOptions } from 'node:tls'
-import { within } from '../../../util/within.js'
+import { within } from '../../../util/timeouts.js'
 import { dial, isReset, type Endpoint } from './endpoints.js'
 
 /** Far more than `srvr` and `conf` return. */

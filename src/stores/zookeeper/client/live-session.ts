@@ -1,5 +1,5 @@
 import { pause, type Clock } from '../../../util/clock.js'
-import { within } from '../../../util/within.js'
+import { within } from '../../../util/timeouts.js'
 import { Connection, lossOf, type Answer, type Welcome } from './connection.js'
 import { ConnectFailures } from './connect-failures.js'
 import { LookupTimeoutError, type Endpoint } from './endpoints.js'

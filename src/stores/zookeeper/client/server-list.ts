@@ -1,4 +1,4 @@
-import { backoffMs } from '../../../util/growing-pause.js'
+import { backoffMs } from '../../../util/timeouts.js'
 import type { ZooKeeperServer } from './address.js'
 import { byFamily, resolveEndpoints, type Endpoint } from './endpoints.js'
 

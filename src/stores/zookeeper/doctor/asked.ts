@@ -1,4 +1,4 @@
-import { isError } from '../../../util/is-error.js'
+import { isError } from '../../../util/errors.js'
 import type { Asked } from '../../../engine/examination.js'
 
 /** Resolves to the result, or to the reason why there is none. Never rejects. */

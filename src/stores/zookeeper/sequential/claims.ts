@@ -1,6 +1,6 @@
 import { pause, type Clock } from '../../../util/clock.js'
 import { warn } from '../../../diagnostics.js'
-import { backoffMs } from '../../../util/growing-pause.js'
+import { backoffMs } from '../../../util/timeouts.js'
 import { EngineError } from '../../../engine/engine.js'
 import type { Place, PlaceKind } from '../../../engine/model/line.js'
 import { Claim, type Claimant } from './claim.js'

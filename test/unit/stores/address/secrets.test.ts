@@ -5,7 +5,7 @@ import { expect, it } from 'vitest'
 import { parseAddress } from '../../../../src/stores/address/address.js'
 import { removeSecrets } from '../../../../src/stores/address/secrets.js'
 import { checkCertificates } from '../../../../src/stores/address/tls-options.js'
-import { withoutSecrets } from '../../../../src/util/without-secrets.js'
+import { withoutSecrets } from '../../../../src/util/errors.js'
 
 const scheme = fc.constantFrom(
   ...['redis://', 'redis+sentinel://', 'rediss+cluster://', 'unix://', 'postgres://', 'jdbc:mysql://'],

@@ -1,4 +1,4 @@
-import { hasMethods } from '../../../../util/has-methods.js'
+import { hasMethods } from '../../../../util/objects.js'
 
 /** The settings of a client of valkey-glide that connections of our own follow. */
 export interface GlideConfig {

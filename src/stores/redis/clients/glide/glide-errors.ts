@@ -1,4 +1,4 @@
-import { isError } from '../../../../util/is-error.js'
+import { isError } from '../../../../util/errors.js'
 
 /** Names of valkey-glide for what servers answer, and the servers' own words. */
 const CODES: ReadonlyMap<string, string> = new Map([

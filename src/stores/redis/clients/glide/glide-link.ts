@@ -1,10 +1,10 @@
 import * as tls from 'node:tls'
-import { isError } from '../../../../util/is-error.js'
+import { isError } from '../../../../util/errors.js'
 import type { GlideConfig } from './glide-client.js'
 import { OwnLink, type Answers, type OwnLinkEvents, type Target } from './own-link.js'
 import { PortError } from '../port.js'
 import { ReplyError, type Reply } from './resp.js'
-import { within } from '../../../../util/within.js'
+import { within } from '../../../../util/timeouts.js'
 
 /** A host and its port. */
 export type Address = readonly [host: string, port: number]

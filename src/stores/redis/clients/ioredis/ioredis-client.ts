@@ -1,4 +1,4 @@
-import { hasMethods } from '../../../../util/has-methods.js'
+import { hasMethods } from '../../../../util/objects.js'
 
 /** The options of an ioredis client that matter here. */
 export interface IoredisOptions {

@@ -1,4 +1,4 @@
-import { withoutSecrets } from '../../../../util/without-secrets.js'
+import { withoutSecrets } from '../../../../util/errors.js'
 import { AskedSlots } from '../shared/asked-slots.js'
 import { noLink } from '../errors.js'
 import { ONE_LINK, openOwn, type IoredisClient, type IoredisOptions } from './ioredis-client.js'

@@ -40,7 +40,7 @@ import { Reconnects } from '../shared/reconnects.js'
 import { ReadyWatch } from '../shared/ready-watch.js'
 import { normalise, normaliseTyped } from '../replies.js'
 import { runCommand, runScript, type CommandLink } from '../shared/script-run.js'
-import { backoffMs } from '../../../../util/growing-pause.js'
+import { backoffMs } from '../../../../util/timeouts.js'
 
 const LONGEST_PAUSE_MS = 2_000
 /** How long a client may need to connect until it is asked why. */

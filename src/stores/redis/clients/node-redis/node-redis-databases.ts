@@ -1,4 +1,4 @@
-import { hasMethods } from '../../../../util/has-methods.js'
+import { hasMethods } from '../../../../util/objects.js'
 import { isCluster, isNodeRedis, isPool, isSentinel, type AnyNodeRedis } from './node-redis-client.js'
 
 /**

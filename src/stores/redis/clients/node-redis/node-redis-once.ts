@@ -1,4 +1,4 @@
-import { isError } from '../../../../util/is-error.js'
+import { isError } from '../../../../util/errors.js'
 import { replyCode } from '../errors.js'
 import type { NodeRedisSentinel, SendOptions } from './node-redis-client.js'
 

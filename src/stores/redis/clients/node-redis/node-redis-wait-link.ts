@@ -1,4 +1,4 @@
-import { withoutSecrets } from '../../../../util/without-secrets.js'
+import { withoutSecrets } from '../../../../util/errors.js'
 import { slotOf } from '../slot.js'
 import { noLink } from '../errors.js'
 import type { WaitLink, WaitLinkSource } from '../shared/wait-connections.js'

@@ -1,5 +1,5 @@
 import type { RedisAddress } from '../../../address/redis.js'
-import { isError } from '../../../../util/is-error.js'
+import { isError } from '../../../../util/errors.js'
 import { ofOneNode, toPortError } from '../errors.js'
 
 /** A library does not know what an address asks for; another one may. */

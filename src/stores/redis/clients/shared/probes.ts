@@ -1,4 +1,4 @@
-import { within } from '../../../../util/within.js'
+import { within } from '../../../../util/timeouts.js'
 import { replyCode } from '../errors.js'
 import { PortError, type RawReply, type ServerLink } from '../port.js'
 

@@ -1,10 +1,10 @@
-import { isError } from '../../../../util/is-error.js'
+import { isError } from '../../../../util/errors.js'
 import { noteOnce, type Delivery } from '../../../../engine/delivery.js'
 import { toWaitError } from '../errors.js'
 import { PortError, type Demand, type Primaries, type RawReply } from '../port.js'
 import type { ScriptCall, ServerLink, WaitedReply } from '../port.js'
 import { runScript, type ScriptLink } from './script-run.js'
-import { within } from '../../../../util/within.js'
+import { within } from '../../../../util/timeouts.js'
 
 /** A connection of our own to one primary, which runs scripts. */
 export type WaitLink = ScriptLink & ServerLink

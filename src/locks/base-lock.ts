@@ -3,8 +3,8 @@ import type { Lease } from '../lease/hold/lease.js'
 import { Busy } from '../lease/waiting/lock-call.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { waitTimeOf, type AcquireOptions } from '../options/options.js'
-import type { TryUsingResult, UnderLease } from './holder-lock.js'
-import { argumentsOf, runUnder, type Workplace } from './run-under.js'
+import type { TryUsingResult, UnderLease } from './lock.js'
+import { argumentsOf, runUnder, type Workplace } from './run-with-lease.js'
 
 /** What `using` needs of a lease. */
 interface Usable extends Workplace {

@@ -1,6 +1,6 @@
 import { WaitTimeoutError } from '../errors.js'
-import type { TryUsingResult } from '../locks/holder-lock.js'
-import { runUnder, type Workplace } from '../locks/run-under.js'
+import type { TryUsingResult } from '../locks/lock.js'
+import { runUnder, type Workplace } from '../locks/run-with-lease.js'
 import { waitTimeOf, type ResolvedHoldfastOptions, type WaitOptions } from '../options/options.js'
 import { wantedOf, workOf, type Wanted } from './call-arguments.js'
 

@@ -1,0 +1,25 @@
+import { types } from 'node:util'
+
+/**
+ * Whether a value is an error, including one from another realm. Under Jest, the errors of Node's sockets are not
+ * an `instanceof Error`.
+ */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || types.isNativeError(value)
+}
+
+/**
+ * What a call rejects with whose signal has aborted. Signals of older libraries and environments have no reason; the
+ * platform's own ones give an `AbortError` where nobody has named another.
+ */
+export function abortReason(signal: AbortSignal): unknown {
+  const reason: unknown = signal.reason
+  return reason === undefined ? new DOMException('This operation was aborted', 'AbortError') : reason
+}
+
+/** Hides the login and the value of every parameter in text that is or resembles an address. */
+export function withoutSecrets(text: string): string {
+  return text
+    .replace(/^[^/]*@|\/\/.*@/s, (secret) => (secret.startsWith('//') ? '//…@' : '…@'))
+    .replace(/([?&][^=&]*=|password=)[^&]*/gi, '$1…')
+}
