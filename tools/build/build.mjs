@@ -1,0 +1,99 @@
+// Builds the library and the command line: the code as rolldown.config.mjs says, and one file of declarations per entry.
+// `--if-stale` does nothing when all is up to date.
+import { spawn } from 'node:child_process'
+import { createHash } from 'node:crypto'
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs'
+import { renameSync, rmSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { build as bundle } from 'rolldown'
+import bundles from '../../rolldown.config.mjs'
+import { rollUp } from './declarations.mjs'
+
+const root = fileURLToPath(new URL('../..', import.meta.url))
+const stamp = join(root, '.cache', 'built-from')
+const INPUTS = [
+  'tsconfig.json',
+  'tsconfig.build.json',
+  'tools/build/build.mjs',
+  'tools/build/declarations.mjs',
+  'rolldown.config.mjs',
+  'package.json',
+  'cli/package.json',
+]
+
+const SOURCES = ['src', 'cli/src']
+const RESULTS = [
+  ...['index.cjs', 'holdfast.cjs', 'index.d.cts', 'otel.cjs', 'otel.d.cts'].map((file) => join('dist', file)),
+  ...['holdfast.js', 'guardian.js'].map((file) => join('cli/dist', file)),
+]
+
+/** A digest of everything that the result depends on. */
+function digest() {
+  const files = SOURCES.flatMap((folder) =>
+    readdirSync(join(root, folder), { recursive: true })
+      .filter((name) => name.endsWith('.ts'))
+      .map((name) => join(folder, name)),
+  )
+  const hash = createHash('sha256')
+  for (const file of [...files.sort(), ...INPUTS]) hash.update(file).update(readFileSync(join(root, file)))
+  return hash.digest('hex')
+}
+
+function isFresh(wanted) {
+  if (!RESULTS.every((file) => existsSync(join(root, file)))) return false
+  return existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted
+}
+
+/** Resolves to whether the compiler had nothing to say. */
+function declare(folder) {
+  const tsc = createRequire(import.meta.url).resolve('typescript/bin/tsc')
+  const args = [tsc, '-p', 'tsconfig.build.json', '--outDir', folder]
+  const child = spawn(process.execPath, args, { cwd: root, stdio: 'inherit' })
+  return new Promise((done) => child.once('exit', (code) => done(code === 0)))
+}
+
+/**
+ * Writes one bundle below `folder`. The paths in its source maps are right once it has been moved to the root.
+ * @param {import('rolldown').BuildOptions} options
+ * @param {string} folder
+ */
+async function compile(options, folder) {
+  const { output } = await bundle({ ...options, write: false })
+  const target = join(folder, options.output.dir)
+  mkdirSync(target, { recursive: true })
+  for (const file of output)
+    writeFileSync(join(target, file.fileName), file.type === 'chunk' ? file.code : file.source)
+}
+
+/** Works in a folder of its own first, so that two builds at a time do not mix. */
+async function build(wanted) {
+  mkdirSync(join(root, '.cache'), { recursive: true })
+  const folder = mkdtempSync(join(root, '.cache', 'build-'))
+  try {
+    const [declared, result] = [join(folder, 'declared'), join(folder, 'dist')]
+    mkdirSync(result)
+    if (!(await declare(declared))) return false
+    rollUp(join(declared, 'index.d.ts'), join(result, 'index.d.cts'))
+    rollUp(join(declared, 'otel/index.d.ts'), join(result, 'otel.d.cts'))
+    for (const options of bundles) await compile(options, folder)
+    chmodSync(join(folder, 'cli/dist/holdfast.js'), 0o755)
+    rmSync(stamp, { force: true })
+    replace(join(root, 'dist'), result)
+    replace(join(root, 'cli/dist'), join(folder, 'cli/dist'))
+    writeFileSync(stamp, wanted)
+    return true
+  } finally {
+    rmSync(folder, { recursive: true, force: true })
+  }
+}
+
+function replace(old, made) {
+  rmSync(old, { recursive: true, force: true })
+  renameSync(made, old)
+}
+
+const wanted = digest()
+const skip = process.argv.includes('--if-stale') && isFresh(wanted)
+if (!skip && !(await build(wanted))) process.exitCode = 1
