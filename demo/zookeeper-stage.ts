@@ -2,8 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { Holdfast } from '../src/index.js'
 import { systemClock } from '../src/util/clock.js'
-import { parseZooKeeperAddress } from '../src/stores/zookeeper/client/address.js'
-import { openSession } from '../src/stores/zookeeper/client/open-session.js'
+import { openSession, parseZooKeeperAddress } from '../src/stores/zookeeper/clients/open-session.js'
 import type { Counter } from './counter.js'
 import { NoServerError, oneLine, type Stage } from './stage.js'
 

@@ -43,7 +43,7 @@ export const ZOOKEEPER_MUTANTS: readonly Mutant[] = [
     shape: 'zookeeper',
     edits: [
       {
-        file: 'stores/zookeeper/sequential/line-locks.ts',
+        file: 'stores/zookeeper/sequential/locks.ts',
         from: `if (error.outcome === 'unknown') claim.doubt()`,
         to: `if (error.outcome !== 'unknown') claim.doubt()`,
       },

@@ -2,9 +2,9 @@
 import { expect, it } from 'vitest'
 import { ManualClock } from '../../src/util/clock.js'
 import { EngineError, newDelivery } from '../../src/engine/engine.js'
-import { Claims } from '../../src/stores/zookeeper/sequential/claims.js'
-import type { LineSession, LineStore, StoredPlace } from '../../src/stores/zookeeper/sequential/port.js'
-import { Sessions } from '../../src/stores/zookeeper/sequential/sessions.js'
+import { Claims } from '../../src/stores/zookeeper/sequential/local-entries.js'
+import type { LineSession, LineStore, StoredPlace } from '../../src/stores/zookeeper/sequential/adapter.js'
+import { Sessions } from '../../src/stores/zookeeper/sequential/session-manager.js'
 import { watched } from '../support/staged-engine.js'
 
 const LOCK = { name: 'x', kind: 'lock', owner: 'a:1' } as const

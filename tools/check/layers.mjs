@@ -60,8 +60,8 @@ function layerNamed(file) {
 
 function storeLayer(store, folder) {
   if (store === 'address') return 'base'
-  if (store === 'zookeeper' && folder === 'client') return 'zookeeper-client'
-  if (store === 'zookeeper' && folder === 'sequential') return 'sequential'
+  if (store === 'zookeeper' && folder === 'clients') return 'zookeeper-client'
+  if (store === 'zookeeper' && (folder === 'sequential' || folder === 'engine.ts')) return 'sequential'
   return store === 'redis' && folder === 'clients' ? 'clients' : store
 }
 

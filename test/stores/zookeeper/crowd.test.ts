@@ -1,7 +1,7 @@
 /** What it takes the servers to serve many who wait, and one after the other. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
-import { Listings } from '../../../src/stores/zookeeper/listings.js'
+import { Listings } from '../../../src/stores/zookeeper/znodes/listings.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { ask, startZookeeper } from '../../support/zookeeper/server.js'
 import { openAt } from '../../support/zookeeper/session.js'

@@ -1,7 +1,6 @@
 import { systemClock } from '../../../src/util/clock.js'
-import { parseZooKeeperAddress } from '../../../src/stores/zookeeper/client/address.js'
-import { openSession } from '../../../src/stores/zookeeper/client/open-session.js'
-import type { Session, SessionSettings } from '../../../src/stores/zookeeper/client/session.js'
+import { openSession, parseZooKeeperAddress } from '../../../src/stores/zookeeper/clients/open-session.js'
+import type { Session, SessionSettings } from '../../../src/stores/zookeeper/clients/session.js'
 
 /** Opens a session that ends with the block it was opened in. */
 export async function openAt(url: string, settings: Partial<SessionSettings> = {}): Promise<OpenedSession> {

@@ -15,8 +15,8 @@ import type {
   Release,
   ReleaseReply,
 } from '../../../engine/operations.js'
-import type { LineLocks, Taken } from './line-locks.js'
-import type { LineView } from './line-view.js'
+import type { LineLocks, Taken } from './locks.js'
+import type { LineView } from './inspector.js'
 
 /** What there is to be done with lines. */
 export interface Lines {

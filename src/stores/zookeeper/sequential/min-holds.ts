@@ -1,7 +1,7 @@
 import type { Clock } from '../../../util/clock.js'
 import { warn } from '../../../diagnostics.js'
 import { aboutName } from '../../../identity.js'
-import type { Claim } from './claim.js'
+import type { Claim } from './local-entry.js'
 
 const CODE = 'HOLDFAST_MIN_HOLD'
 

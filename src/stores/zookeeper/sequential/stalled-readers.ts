@@ -1,7 +1,7 @@
 import type { Clock } from '../../../util/clock.js'
 import { firstOf, isExhausted, sharesOf, Stall } from '../../../engine/model/line.js'
-import type { Claim } from './claim.js'
-import type { Line, StoredPlace } from './port.js'
+import type { Claim } from './local-entry.js'
+import type { Line, StoredPlace } from './adapter.js'
 
 /** The shortest time that a reader waits behind a writer before it joins an active reader, which may depend on it. */
 export const PATIENCE_MS = 5_000

@@ -1,7 +1,7 @@
 /** Three servers, of which one is cut off, silent or killed. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, test } from 'vitest'
-import type { Session } from '../../../../src/stores/zookeeper/client/session.js'
+import type { Session } from '../../../../src/stores/zookeeper/clients/session.js'
 import { Holdfast } from '../../../../src/index.js'
 import { ZOOKEEPER_VERSIONS } from '../../../../tools/servers/zookeeper.mjs'
 import { layCable } from '../../../support/databases/cable.js'

@@ -1,5 +1,5 @@
 /** A server, somebody who looks at what is on it, and Holdfasts whose links can be hurt. */
-import type { Session } from '../../../../src/stores/zookeeper/client/session.js'
+import type { Session } from '../../../../src/stores/zookeeper/clients/session.js'
 import { Holdfast, type HoldfastOptions } from '../../../../src/index.js'
 import { layCable, type Cable } from '../../../support/databases/cable.js'
 import type { DatabaseServer } from '../../../support/databases/server.js'

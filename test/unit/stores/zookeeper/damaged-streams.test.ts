@@ -2,10 +2,10 @@ import { createServer, type AddressInfo, type Server, type Socket } from 'node:n
 import fc from 'fast-check'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { systemClock } from '../../../../src/util/clock.js'
-import { Connection } from '../../../../src/stores/zookeeper/client/connection.js'
-import { ZooKeeperError } from '../../../../src/stores/zookeeper/client/errors.js'
-import { JuteWriter } from '../../../../src/stores/zookeeper/client/jute.js'
-import { NodeRequests } from '../../../../src/stores/zookeeper/client/requests.js'
+import { Connection } from '../../../../src/stores/zookeeper/clients/connection.js'
+import { ZooKeeperError } from '../../../../src/stores/zookeeper/clients/errors.js'
+import { JuteWriter } from '../../../../src/stores/zookeeper/clients/jute.js'
+import { NodeRequests } from '../../../../src/stores/zookeeper/clients/requests.js'
 
 const data = Buffer.from('data')
 const nodes = new NodeRequests('/base', 'open')

@@ -5,7 +5,7 @@ import {
   JuteReader,
   JuteWriter,
   LONGEST_FRAME,
-} from '../../../../src/stores/zookeeper/client/jute.js'
+} from '../../../../src/stores/zookeeper/clients/jute.js'
 
 type Value =
   | { readonly type: 'int'; readonly value: number }

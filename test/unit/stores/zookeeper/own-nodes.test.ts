@@ -1,8 +1,8 @@
 import { setImmediate as tick } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { ZooKeeperError } from '../../../../src/stores/zookeeper/client/errors.js'
-import { OwnNodes } from '../../../../src/stores/zookeeper/client/own-nodes.js'
-import type { Step } from '../../../../src/stores/zookeeper/client/session.js'
+import { ZooKeeperError } from '../../../../src/stores/zookeeper/clients/errors.js'
+import { OwnNodes } from '../../../../src/stores/zookeeper/clients/ephemeral-tracker.js'
+import type { Step } from '../../../../src/stores/zookeeper/clients/session.js'
 
 const NODE = '/job/lock-0000000007'
 const create = (): Step => ({

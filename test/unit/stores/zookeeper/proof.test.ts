@@ -7,7 +7,7 @@ import {
   proofOf,
   type Heard,
   type Moment,
-} from '../../../../src/stores/zookeeper/client/proof.js'
+} from '../../../../src/stores/zookeeper/clients/session-validity.js'
 
 const T = 30_000
 const WALL = 1_700_000_000_000

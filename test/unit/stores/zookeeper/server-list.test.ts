@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { ServerList } from '../../../../src/stores/zookeeper/client/server-list.js'
+import { ServerList } from '../../../../src/stores/zookeeper/clients/server-list.js'
 import { resolveNames } from '../../../support/zookeeper/dns.js'
 
 const [A, B, C] = ['127.0.0.1', '127.0.0.2', '127.0.0.3']

@@ -17,15 +17,15 @@ import type {
   RenewReply,
   RenewResult,
 } from '../../../../engine/operations.js'
-import type { Claim, Claimant } from '../claim.js'
-import type { Claims } from '../claims.js'
-import type { Hints } from '../hints.js'
-import { proveAgain, restOf, type LineSetting } from '../line-setting.js'
-import type { Numbers } from '../numbers.js'
-import { totalOf } from './permit-totals.js'
+import type { Claim, Claimant } from '../local-entry.js'
+import type { Claims } from '../local-entries.js'
+import type { Hints } from '../wake-ups.js'
+import { proveAgain, restOf, type LineSetting } from '../shared.js'
+import type { Numbers } from '../counters.js'
+import { totalOf } from './totals.js'
 import type { Reservations } from './reservations.js'
-import type { LineSession, StoredPlace } from '../port.js'
-import type { Sessions } from '../sessions.js'
+import type { LineSession, StoredPlace } from '../adapter.js'
+import type { Sessions } from '../session-manager.js'
 
 const GONE = { outcome: 'gone' } as const
 

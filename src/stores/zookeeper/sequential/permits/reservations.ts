@@ -4,12 +4,12 @@ import { isBefore, Stall } from '../../../../engine/model/line.js'
 import { isHeldBack, reserve, type Availability } from '../../../../engine/model/reservation.js'
 import { FREE, type KeyState } from '../../../../engine/model/state.js'
 import type { PermitsAcquire, ReservationReplies, ReservationSet } from '../../../../engine/operations.js'
-import type { Claim } from '../claim.js'
-import type { Claims } from '../claims.js'
-import type { Hints } from '../hints.js'
-import type { LineSetting } from '../line-setting.js'
-import type { LineSession, PermitQueue, StoredReservation } from '../port.js'
-import type { Sessions } from '../sessions.js'
+import type { Claim } from '../local-entry.js'
+import type { Claims } from '../local-entries.js'
+import type { Hints } from '../wake-ups.js'
+import type { LineSetting } from '../shared.js'
+import type { LineSession, PermitQueue, StoredReservation } from '../adapter.js'
+import type { Sessions } from '../session-manager.js'
 
 type SetReply = ReservationReplies['reservation.set']
 

@@ -1,0 +1,60 @@
+import { connect as connectPlain, isIP, type LookupFunction, type Socket } from 'node:net'
+import { connect as connectTls, type ConnectionOptions } from 'node:tls'
+import type { LookupAddress } from 'node:dns'
+import { systemClock } from '../../../util/clock.js'
+import { formatHost, type Host } from '../../address/syntax.js'
+
+const KEEP_ALIVE_MS = 10_000
+
+/** One IP address of a server. A host name may stand for a whole ensemble. */
+export interface Endpoint extends Host {
+  readonly ip: string
+}
+
+/** The resolver did not answer in time. */
+export class LookupTimeoutError extends Error {}
+
+/** Resolves a server to all its addresses, in the resolver's order. */
+export function resolveEndpoints(server: Host, limitMs: number): Promise<readonly Endpoint[]> {
+  const { host } = server
+  if (isIP(host) !== 0) return Promise.resolve([{ ...server, ip: host }])
+  // Loaded on first use, which keeps it out of the library's load time.
+  const dns = process.getBuiltinModule('node:dns')
+  // The same hints as `net.connect`.
+  const hints = process.platform === 'win32' ? 0 : dns.ADDRCONFIG
+  return new Promise((resolve, reject) => {
+    const late = (): void =>
+      reject(new LookupTimeoutError(`the DNS lookup of ${host} timed out after ${Math.ceil(limitMs)} ms`))
+    const timer = systemClock.setTimer(late, limitMs, false)
+    dns.lookup(host, { all: true, hints }, (error: Error | null, records: readonly LookupAddress[]) => {
+      timer.cancel()
+      if (error) reject(error)
+      else resolve([...new Set(records.map(({ address }) => address))].map((ip) => ({ ...server, ip })))
+    })
+  })
+}
+
+/** Splits endpoints by address family, IPv4 first. The two groups are usually the same servers. */
+export function byFamily(endpoints: readonly Endpoint[]): readonly (readonly Endpoint[])[] {
+  return [4, 6]
+    .map((family) => endpoints.filter(({ ip }) => isIP(ip) === family))
+    .filter((group) => group.length > 0)
+}
+
+/** Formats an endpoint as `host:port`, followed by the IP address if the host is a name. */
+export function describeEndpoint(endpoint: Endpoint): string {
+  return endpoint.ip === endpoint.host ? formatHost(endpoint) : `${formatHost(endpoint)} at ${endpoint.ip}`
+}
+
+/** Opens a socket to the endpoint's IP address. TLS verifies the certificate against the host name. */
+export function dial({ host, port, ip }: Endpoint, tls: ConnectionOptions | undefined): Socket {
+  const lookup: LookupFunction = (_host, _options, done) => process.nextTick(done, null, ip, isIP(ip))
+  const keepAlive = { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
+  const options = { host, port, lookup, autoSelectFamily: false, noDelay: true, ...keepAlive }
+  return tls === undefined ? connectPlain(options) : connectTls({ ...tls, ...options })
+}
+
+/** Whether a socket error means that the peer closed the connection. */
+export function isReset(error: Error): boolean {
+  return 'code' in error && (error.code === 'ECONNRESET' || error.code === 'EPIPE')
+}
