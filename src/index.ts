@@ -62,7 +62,7 @@ export {
   type BackoffSequence,
   type ExponentialBackoffOptions,
 } from './lease/targets/backoff.js'
-export type { FencedLease, Term } from './lease/hold/fenced-lease.js'
+export type { FencedLease, Term } from './lease/hold/lease-subtypes.js'
 export type { Lease } from './lease/hold/lease.js'
 export type { MultiLease } from './lease/groups/multi/multi-lease.js'
 export type { LockInUse, LocksOptions, Waiter } from './inspect/all-locks.js'

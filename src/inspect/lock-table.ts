@@ -1,6 +1,6 @@
 import type { LockTable } from '../engine/engine.js'
 import { ClosedError } from '../errors.js'
-import { engineError, located, unavailable } from '../lease/commands/trouble.js'
+import { engineError, located, unavailable } from '../lease/commands/failures.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { within } from '../util/timeouts.js'
 

@@ -1,4 +1,4 @@
-import { HeldFencedLease, type FencedLease } from '../lease/hold/fenced-lease.js'
+import { HeldFencedLease, type FencedLease } from '../lease/hold/lease-subtypes.js'
 import type { HeldLease } from '../lease/hold/lease.js'
 import { highestToken, raiseToken } from '../lease/acquire/holders.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'

@@ -3,7 +3,7 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { IDENTITY_LENGTHS, identityInWords, identityOption, type Identity } from '../../src/identity.js'
 import { Holdfast } from '../../src/index.js'
-import { readCard, writeCard, type CardEntry } from '../../src/lease/targets/card.js'
+import { readCard, writeCard, type CardEntry } from '../../src/lease/targets/presence-record.js'
 
 const CLIENT = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d'
 const ME: Identity = {

@@ -1,6 +1,6 @@
 /** What a process that holds thousands of locks tells others of itself. */
 import { expect, it } from 'vitest'
-import { readCard } from '../../src/lease/targets/card.js'
+import { readCard } from '../../src/lease/targets/presence-record.js'
 import { stage } from '../support/staged-engine.js'
 
 it('a process tells of its hundred oldest locks, and how many more there are', async () => {

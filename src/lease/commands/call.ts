@@ -5,9 +5,9 @@ import type { ObjectType } from '../../diagnostics.js'
 import { EngineError, type Shortfall } from '../../engine/engine.js'
 import type { CallRuntime } from './call-runtime.js'
 import type { CallSite } from './call-sites.js'
-import type { Linked } from './chain.js'
+import type { Linked } from './linked-list.js'
 import { Interrupt } from './interrupt.js'
-import { unavailable } from './trouble.js'
+import { unavailable } from './failures.js'
 
 /**
  * A first attempt may take this long even if `waitTime` is shorter, so that a healthy server can answer it.

@@ -13,10 +13,10 @@ import type { Operation, ReplyOf } from '../../engine/operations.js'
 import { isError } from '../../util/errors.js'
 import { Deadlines, graceFor, type Waiting } from './deadlines.js'
 import type { Interrupt } from './interrupt.js'
-import { contested, amongNeighbours, inTurn } from './neighbours.js'
+import { contested, amongNeighbours, inTurn } from './sibling-instances.js'
 import { retry } from './retry.js'
 import { Silence } from './silence.js'
-import { located, unavailable, worthRetrying } from './trouble.js'
+import { located, unavailable, worthRetrying } from './failures.js'
 
 /** How long to wait for a command's reply, and what ends the wait early. */
 export interface CommandTerms {

@@ -1,5 +1,5 @@
 import { isReusable, type Clock, type Timer } from '../../util/clock.js'
-import { Chain, type Linked } from './chain.js'
+import { Chain, type Linked } from './linked-list.js'
 
 /** A command that waits for its reply. */
 export interface Waiting extends Linked<Waiting> {

@@ -3,7 +3,7 @@ import type { ForeignReply } from '../../engine/operations.js'
 import { ClosedError, WrongTypeError } from '../../errors.js'
 import type { CommandTerms } from './commands.js'
 import { retry } from './retry.js'
-import { engineError, maybeApplied, unavailable, worthRetrying } from './trouble.js'
+import { engineError, maybeApplied, unavailable, worthRetrying } from './failures.js'
 import type { CallRuntime } from './call-runtime.js'
 
 /** How long the server remembers a request, in order to recognize duplicates. */

@@ -1,5 +1,5 @@
 import type { Clock } from '../../util/clock.js'
-import { Lookout } from '../commands/lookout.js'
+import { Lookout } from '../commands/periodic-check.js'
 import type { CallSite } from '../commands/call-sites.js'
 
 const LOOK_MS = 60_000

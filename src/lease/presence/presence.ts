@@ -3,11 +3,11 @@ import type { PresenceOperation } from '../../engine/operations.js'
 import type { Identity } from '../../identity.js'
 import type { Call } from '../commands/call.js'
 import type { Commands } from '../commands/commands.js'
-import { Lookout } from '../commands/lookout.js'
+import { Lookout } from '../commands/periodic-check.js'
 import type { Hold } from '../hold/hold.js'
 import { typeOf } from '../targets/target.js'
 import { LockCall } from '../waiting/lock-call.js'
-import { MOST_ENTRIES, writeCard, type Card, type CardEntry } from '../targets/card.js'
+import { MOST_ENTRIES, writeCard, type Card, type CardEntry } from '../targets/presence-record.js'
 
 /** The minimum age of a hold or wait on the card, and the interval between checks for changes. */
 const LOOK_MS = 1_000

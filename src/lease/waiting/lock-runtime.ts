@@ -1,4 +1,4 @@
-import type { Card } from '../targets/card.js'
+import type { Card } from '../targets/presence-record.js'
 import type { HoldRuntime } from '../hold/hold-runtime.js'
 import type { LockQueues } from './lock-queues.js'
 import type { ReadWriteOrder } from './read-write-order.js'

@@ -1,7 +1,7 @@
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
 import { RetryPauses } from '../commands/retry.js'
-import { worthRetrying } from '../commands/trouble.js'
+import { worthRetrying } from '../commands/failures.js'
 
 /** An attempt that the end of `waitTime` cut off within this time says nothing about the server. */
 export const SILENT_MS = 500

@@ -3,13 +3,13 @@ import { EngineError } from '../../engine/engine.js'
 import { asText } from '../../identity.js'
 import type { Call } from '../commands/call.js'
 import { LockCall } from '../waiting/lock-call.js'
-import { holdersAround, tellCircles } from './circles.js'
-import { unavailable } from '../commands/trouble.js'
-import { Lookout } from '../commands/lookout.js'
+import { holdersAround, tellCircles } from './deadlock.js'
+import { unavailable } from '../commands/failures.js'
+import { Lookout } from '../commands/periodic-check.js'
 import { UNNOTED } from '../commands/call-sites.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { suspectSelfWaits } from './self-wait.js'
-import { whomOf } from './whom.js'
+import { whomOf } from './describe-holders.js'
 
 const LOOK_MS = 1_000
 /** The maximum number of call sites that a warning lists. */

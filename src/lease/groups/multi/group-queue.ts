@@ -2,7 +2,7 @@ import { QuorumError, ReplicationError, UnavailableError } from '../../../errors
 import type { LockCall } from '../../waiting/lock-call.js'
 import { beginWait } from '../../commands/call-events.js'
 import { Sleepers } from '../../commands/sleep.js'
-import { neverAnswered, unavailable, type ServerTrouble } from '../../commands/trouble.js'
+import { neverAnswered, unavailable, type ServerTrouble } from '../../commands/failures.js'
 import type { Member } from '../member.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { typeOf } from '../../targets/target.js'

@@ -1,5 +1,5 @@
 import type { Engine, Hint, Subscription, Topic } from '../../../engine/engine.js'
-import { amongNeighbours, type Wanted } from '../../commands/neighbours.js'
+import { amongNeighbours, type Wanted } from '../../commands/sibling-instances.js'
 import type { QuorumLock } from './quorum.js'
 import { typeOf } from '../../targets/target.js'
 

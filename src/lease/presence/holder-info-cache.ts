@@ -1,7 +1,7 @@
 import { EngineError, newDelivery } from '../../engine/engine.js'
 import { identityInWords } from '../../identity.js'
 import type { Commands } from '../commands/commands.js'
-import { readCard, type Card } from '../targets/card.js'
+import { readCard, type Card } from '../targets/presence-record.js'
 
 /** The maximum number of entries in each cache. */
 const MOST = 500
