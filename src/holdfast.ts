@@ -6,7 +6,7 @@ import { ClosedError, UnavailableError } from './errors.js'
 import { checkPolicy, exponentialBackoff } from './lease/targets/backoff.js'
 import type { Lease } from './lease/hold/lease.js'
 import { Runtime } from './lease/runtime.js'
-import { LOCK_TYPES } from './lease/targets/lock-types.js'
+import { LOCK_TYPES } from './lease/targets/lock-type-table.js'
 import type { Target } from './lease/targets/target.js'
 import { TokenLock, type FencedLock } from './locks/fenced-lock.js'
 import type {

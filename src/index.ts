@@ -62,7 +62,7 @@ export {
   type BackoffSequence,
   type ExponentialBackoffOptions,
 } from './lease/targets/backoff.js'
-export type { FencedLease, Term } from './lease/hold/lease-subtypes.js'
+export type { FencedLease, Term, PermitLease } from './lease/hold/lease-subtypes.js'
 export type { Lease } from './lease/hold/lease.js'
 export type { MultiLease } from './lease/groups/multi/multi-lease.js'
 export type { LockInUse, LocksOptions, Waiter } from './inspect/all-locks.js'
@@ -89,7 +89,6 @@ export type { Leader, UnderTerm } from './locks/leader.js'
 export type { CurrentLeader, ObserveOptions } from './locks/leader-changes.js'
 export type { MultiLock } from './locks/multi-lock.js'
 export type { RedLock, RedLockOptions } from './locks/red-lock.js'
-export type { PermitLease } from './lease/hold/permit-lease.js'
 export type { CountDownLatch } from './synchronizers/count-down-latch.js'
 export type { SemaphoreGrant } from './synchronizers/semaphore/held-permits.js'
 export type { PermitOptions } from './synchronizers/permit-semaphore/permit-arguments.js'

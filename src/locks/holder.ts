@@ -2,7 +2,7 @@ import type { ObjectType } from '../diagnostics.js'
 import type { Identity } from '../identity.js'
 import { look } from '../lease/acquire/holders.js'
 import type { Card } from '../lease/targets/presence-record.js'
-import { LOCK_TYPES } from '../lease/targets/lock-types.js'
+import { LOCK_TYPES } from '../lease/targets/lock-type-table.js'
 import type { Target } from '../lease/targets/target.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 

@@ -1,5 +1,3 @@
-import type { Call } from './call.js'
-
 /** A call site, formatted only when it is asked for. */
 export class CallSite {
   readonly #holder: { readonly stack?: string } = {}
@@ -73,6 +71,14 @@ const AWAITED_FRAMES = 5
 const MOST = 20
 const REFILL_MS = 10
 
+/** The members of `Call` that are needed to capture its call site. */
+export interface TracedCall {
+  readonly parent: object | undefined
+  readonly startedMs: number
+  readonly underLease: boolean
+  calledAt(site: CallSite): void
+}
+
 /**
  * Captures the call sites of acquires. A stack trace costs a good part of an acquire, so captures are
  * rate-limited: a short burst, then one every 10 ms.
@@ -85,7 +91,7 @@ export class CallSites {
    * Captures a call's site, subject to the rate limit unless the call is under a lease of the same lock.
    * Parts use their parent's call site.
    */
-  note(call: Call): void {
+  note(call: TracedCall): void {
     if (call.parent !== undefined) return
     const nowMs = call.startedMs
     if (this.#left < MOST) {

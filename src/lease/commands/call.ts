@@ -3,9 +3,9 @@ import { abortReason } from '../../util/errors.js'
 import type { Clock } from '../../util/clock.js'
 import type { ObjectType } from '../../diagnostics.js'
 import { EngineError, type Shortfall } from '../../engine/engine.js'
-import type { CallRuntime } from './call-runtime.js'
 import type { CallSite } from './call-sites.js'
 import type { Linked } from './linked-list.js'
+import type { Commands } from './commands.js'
 import { Interrupt } from './interrupt.js'
 import { unavailable } from './failures.js'
 
@@ -137,7 +137,7 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
   }
 
   /** Describes what blocks the call, as a phrase that follows the object's name in a warning. */
-  whom(runtime: CallRuntime): Promise<string> {
+  whom(runtime: { readonly commands: Commands }): Promise<string> {
     return Promise.resolve(`has not come (${runtime.commands.engine.name})`)
   }
 

@@ -7,15 +7,15 @@ import {
   type Delivery,
   type Engine,
   type Hint,
+  type Subscription,
+  type Topic,
 } from '../../engine/engine.js'
-import type { Subscription, Topic } from '../../engine/engine.js'
 import type { Operation, ReplyOf } from '../../engine/operations.js'
 import { isError } from '../../util/errors.js'
 import { Deadlines, graceFor, type Waiting } from './deadlines.js'
 import type { Interrupt } from './interrupt.js'
 import { contested, amongNeighbours, inTurn } from './sibling-instances.js'
 import { retry } from './retry.js'
-import { Silence } from './silence.js'
 import { located, unavailable, worthRetrying } from './failures.js'
 
 /** How long to wait for a command's reply, and what ends the wait early. */
@@ -243,6 +243,32 @@ class Command<R> implements Waiting {
     if (this.#timer !== undefined) this.#timer.cancel()
     else this.#commands.deadlines.remove(this)
     return true
+  }
+}
+
+/** This many consecutive unanswered commands are unlikely to be a coincidence. */
+const SEVERAL = 3
+
+/** Tracks how long an engine has left all commands unanswered. */
+class Silence {
+  /** Commands in a row without an answer; those that were under way together count as one. */
+  #unanswered = 0
+  #sinceMs = 0
+  #givenUpAtMs = -Infinity
+
+  /** Records a reply. Called for every command, so it must be cheap. */
+  end(): void {
+    this.#unanswered = 0
+  }
+
+  /** Records a command that timed out. After several in a row, returns how long the silence has lasted. */
+  note(sentAtMs: number, nowMs: number): number | undefined {
+    if (this.#unanswered === 0) this.#sinceMs = sentAtMs
+    if (this.#unanswered === 0 || sentAtMs >= this.#givenUpAtMs) {
+      this.#unanswered += 1
+      this.#givenUpAtMs = nowMs
+    }
+    return this.#unanswered < SEVERAL ? undefined : nowMs - this.#sinceMs
   }
 }
 

@@ -1,4 +1,4 @@
-import type { Commands } from './commands.js'
+import type { Clock } from '../../util/clock.js'
 import { backoffMs } from '../../util/timeouts.js'
 
 const FIRST_MS = 50
@@ -31,8 +31,14 @@ export interface Retried<T> {
   readonly failed?: unknown
 }
 
+/** The part of `Commands` that times the delays between attempts. */
+export interface RetryTimer {
+  readonly clock: Clock
+  pause(ms: number, keepAlive: boolean): Promise<void>
+}
+
 /** Tries until there is an answer. Rejects with the last error. */
-export async function retry<T>(commands: Commands, retried: Retried<T>): Promise<T> {
+export async function retry<T>(commands: RetryTimer, retried: Retried<T>): Promise<T> {
   const { attempt, goesOn, keepAlive } = retried
   const pauses = new RetryPauses()
   const rest = async (error: unknown): Promise<void> => {

@@ -4,7 +4,8 @@ import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
 import type { Operation } from '../../engine/operations.js'
 import type { Commands } from '../commands/commands.js'
 import { retry } from '../commands/retry.js'
-import { typeOf, shownOwner, type ReleaseOperation, type Target } from '../targets/target.js'
+import { typeOf, shownOwner, type Target } from '../targets/target.js'
+import type { ReleaseOperation } from '../targets/lock-type.js'
 import type { Hold } from './hold.js'
 
 /**

@@ -3,7 +3,6 @@ import { events } from '../../diagnostics.js'
 import type { Loss, LossReason } from '../../errors.js'
 import type { Scheduled } from './schedule.js'
 import { shownOwner, typeOf, type Target } from '../targets/target.js'
-import type { Renewal } from './watchdog.js'
 
 /** A lease, as its hold sees it. */
 export interface HoldLease {
@@ -25,6 +24,15 @@ export interface Proof {
   readonly ttlMs: number
   /** The TTL that the server granted instead; undefined if it granted the requested one. */
   readonly givenMs?: number | undefined
+}
+
+/** The renewal state of one hold. */
+export interface Renewal {
+  /** When the next renewal is due; `Infinity` for never. */
+  atMs: number
+  underWay: boolean
+  /** The last renewal failed, perhaps because of another hold in the same command. */
+  alone: boolean
 }
 
 const NONE: readonly HoldLease[] = []

@@ -5,7 +5,8 @@ import { newDelivery, type Delivery } from '../../engine/engine.js'
 import type { RenewReply } from '../../engine/operations.js'
 import type { Commands } from '../commands/commands.js'
 import { Schedule } from './schedule.js'
-import { typeOf, type LockTypeName } from '../targets/target.js'
+import { typeOf } from '../targets/target.js'
+import type { LockTypeName } from '../targets/lock-type.js'
 import { wallOffset, type Proof, type Hold } from './hold.js'
 
 const BATCH = 100
@@ -25,15 +26,6 @@ const COMPARE_MS = 1_000
 const UPTIME_TOLERANCE_MS = 1_500
 /** `Date.now()` counts whole milliseconds. */
 const WALL_TOLERANCE_MS = 2
-
-/** The renewal state of one hold. */
-export interface Renewal {
-  /** When the next renewal is due; `Infinity` for never. */
-  atMs: number
-  underWay: boolean
-  /** The last renewal failed, perhaps because of another hold in the same command. */
-  alone: boolean
-}
 
 /** What the watchdog needs to know. */
 export interface WatchdogOptions {

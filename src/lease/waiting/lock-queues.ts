@@ -1,7 +1,8 @@
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { LockCall } from './lock-call.js'
 import { LockQueue } from './lock-queue.js'
-import { typeOf, type LockTypeName, type Target } from '../targets/target.js'
+import { typeOf, type Target } from '../targets/target.js'
+import type { LockTypeName } from '../targets/lock-type.js'
 
 type Queues = Map<string, LockQueue | LockCall>
 

@@ -1,6 +1,6 @@
+import { randomBytes } from 'node:crypto'
 import { ALL_PERMITS } from '../../engine/operations/reservation.js'
-import { permitsInstead, shownPermits } from './permit-ids.js'
-import type { LockTypeName, LockType } from './target.js'
+import type { LockTypeName, LockType } from './lock-type.js'
 
 /** The terms of an acquire that does not join the engine's queue. */
 const NO_LINE = { waitMs: 0, join: false, placed: false }
@@ -222,4 +222,23 @@ export const LOCK_TYPES: Readonly<Record<LockTypeName, LockType>> = {
   spin,
   read,
   write,
+}
+
+const BYTES = 16
+
+/** Creates an owner for `count` permits: a comma-separated list of new ids. */
+export function newPermits(count: number): string {
+  const hex = randomBytes(BYTES * count).toString('hex')
+  return (hex.match(/.{32}/g) ?? []).join(',')
+}
+
+/** Creates a replacement owner with the same number of permits. */
+function permitsInstead(owner: string): string {
+  return newPermits(owner.split(',').length)
+}
+
+/** Abbreviates an owner for messages: its first id and the number of further ids. */
+function shownPermits(owner: string): string {
+  const [first = '', ...more] = owner.split(',')
+  return more.length === 0 ? first : `${first}+${String(more.length)}`
 }
