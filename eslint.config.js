@@ -100,7 +100,11 @@ function clientLibraries(files, own) {
   return { files, rules: { '@typescript-eslint/no-restricted-imports': ['error', { paths }] } }
 }
 
-const adapters = 'src/stores/redis/clients/**'
+/** Lets the adapter in `folder` import these libraries as types. Its connect.ts is given the library as an argument. */
+function adapter(folder, own) {
+  const path = `src/stores/redis/clients/${folder}`
+  return { ...clientLibraries([`${path}/*.ts`], own), ignores: [`${path}/connect.ts`] }
+}
 
 export default defineConfig(
   globalIgnores(['dist/', 'cli/dist/', 'docs/', 'build/', 'coverage/', '.cache/', 'bench/results/']),
@@ -161,8 +165,8 @@ export default defineConfig(
   // Generated.
   { files: ['src/stores/redis/scripts.ts'], rules: { 'max-lines': 'off' } },
   clientLibraries(['src/**/*.ts'], []),
-  clientLibraries([`${adapters}/ioredis*.ts`], ['ioredis']),
-  clientLibraries([`${adapters}/node-redis*.ts`], ['redis', '@redis/client']),
+  adapter('ioredis', ['ioredis']),
+  adapter('node-redis', ['redis', '@redis/client']),
   {
     files: [
       'test/**/*.ts',

@@ -1,7 +1,7 @@
 import { systemClock } from '../util/clock.js'
 import { abandon, newDelivery, type Delivery } from '../engine/delivery.js'
 import { createPort } from '../stores/redis/clients/detect.js'
-import { type ClientPort, plainRun, PortError } from '../stores/redis/clients/port.js'
+import { type ClientPort, plainRun, PortError } from '../stores/redis/clients/adapter.js'
 import { guardPass, type GuardPassReply } from '../stores/redis/scripts.js'
 import { StaleTokenError, UnavailableError, WrongTypeError } from '../errors.js'
 import { describe, duration, refuseUnknown } from '../options/option-checks.js'

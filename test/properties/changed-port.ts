@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { ClientPort, Script, ScriptCall } from '../../src/stores/redis/clients/port.js'
+import type { ClientPort, Script, ScriptCall } from '../../src/stores/redis/clients/adapter.js'
 
 /** A script broken on purpose: in the text of one script some words are replaced. */
 export interface Change {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { ClusterEpoch } from '../../src/stores/redis/clients/ioredis/cluster-epoch.js'
+import { ClusterEpoch } from '../../src/stores/redis/clients/shared/connection-generation.js'
 
 it('the number stays while all links stay, and is another one after any change', () => {
   const census = new ClusterEpoch((link: { connectionEpoch: number }) => link.connectionEpoch)

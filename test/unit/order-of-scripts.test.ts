@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ManualClock } from '../../src/util/clock.js'
 import { newDelivery } from '../../src/engine/engine.js'
-import type { ClientPort } from '../../src/stores/redis/clients/port.js'
+import type { ClientPort } from '../../src/stores/redis/clients/adapter.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
 
 /** A client on a server without replicas, which answers every script with 1. */

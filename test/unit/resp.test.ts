@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { encode, ReplyError, ReplyReader, type Reply } from '../../src/stores/redis/clients/glide/resp.js'
+import { encode, ReplyError, ReplyReader, type Reply } from '../../src/stores/redis/clients/shared/resp.js'
 
 const BYTES = Buffer.from(
   '+OK\r\n:-7\r\n$6\r\nü\r\n12\r\n$0\r\n\r\n$-1\r\n*-1\r\n*0\r\n*3\r\n:1\r\n*2\r\n+a\r\n$-1\r\n$1\r\nb\r\n-WRONGTYPE no\r\n*1\r\n-ERR inner\r\n',

@@ -1,6 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, describe, expect, test } from 'vitest'
-import { PortError, type SubscriberEvents, type SubscriberPort } from '../../src/stores/redis/clients/port.js'
+import {
+  PortError,
+  type SubscriberEvents,
+  type SubscriberPort,
+} from '../../src/stores/redis/clients/adapter.js'
 import {
   ShardedSubscriber,
   type ShardSource,

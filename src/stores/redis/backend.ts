@@ -1,5 +1,5 @@
 import { createPort, subscriberFrom } from './clients/detect.js'
-import type { ClientPort, SubscriberEvents, SubscriberPort } from './clients/port.js'
+import type { ClientPort, SubscriberEvents, SubscriberPort } from './clients/adapter.js'
 import { RedisEngine } from './engine.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'
 import type { Backend } from '../../engine/backend.js'

@@ -1,6 +1,6 @@
 import { countSendings, noteNoEffect, noteOnce, noteSendTimes, type Delivery } from '../../engine/delivery.js'
-import { PortError, type ClientPort } from './clients/port.js'
-import type { RawReply, Run, ScriptCall } from './clients/port.js'
+import { PortError, type ClientPort } from './clients/adapter.js'
+import type { RawReply, Run, ScriptCall } from './clients/adapter.js'
 import type { BatchScript } from './script.js'
 import type { Topology } from './topology.js'
 

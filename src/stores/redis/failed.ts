@@ -1,7 +1,7 @@
 import { EngineError } from '../../engine/engine.js'
 import type { ForeignReply } from '../../engine/operations.js'
 import { isError } from '../../util/errors.js'
-import { PortError, type ScriptCall } from './clients/port.js'
+import { PortError, type ScriptCall } from './clients/adapter.js'
 import { unsafeInCluster } from './names.js'
 
 const FOREIGN: ForeignReply = { outcome: 'foreign' }

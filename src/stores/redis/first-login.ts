@@ -1,6 +1,6 @@
 import { abandon, EngineError, type Delivery } from '../../engine/engine.js'
 import { isLoginRefusal } from './clients/errors.js'
-import type { ClientPort } from './clients/port.js'
+import type { ClientPort } from './clients/adapter.js'
 
 /**
  * Fails operations at once if the server refuses the password of a client that has never been ready, which

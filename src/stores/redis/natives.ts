@@ -1,6 +1,6 @@
 import { newDelivery, noteNoEffect, type Delivery } from '../../engine/delivery.js'
 import { isForbidden, isUnknown } from './clients/errors.js'
-import { PortError, type ClientPort, type RawReply } from './clients/port.js'
+import { PortError, type ClientPort, type RawReply } from './clients/adapter.js'
 import { failed } from './failed.js'
 
 type Words = readonly string[]

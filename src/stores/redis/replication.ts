@@ -1,6 +1,6 @@
 import type { Clock } from '../../util/clock.js'
 import { listedReplicas } from '../../engine/replicas.js'
-import { PortError, type ClientPort, type Demand } from './clients/port.js'
+import { PortError, type ClientPort, type Demand } from './clients/adapter.js'
 import { fieldsIn } from './clients/replies.js'
 import { within } from '../../util/timeouts.js'
 

@@ -3,7 +3,7 @@
  * the few functions that read replies. A reply that no header declares is a bug and throws.
  */
 import { createHash } from 'node:crypto'
-import type { RawReply, Script } from './clients/port.js'
+import type { RawReply, Script } from './clients/adapter.js'
 
 /** The text of a script, with the digest that servers know it by: worked out when it is first sent, since a program needs few of all. */
 export class LuaScript implements Script {

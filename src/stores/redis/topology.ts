@@ -1,6 +1,6 @@
 import { EngineError } from '../../engine/engine.js'
 import { isForbidden } from './clients/errors.js'
-import { PortError, type ClientPort } from './clients/port.js'
+import { PortError, type ClientPort } from './clients/adapter.js'
 import { fieldsIn } from './clients/replies.js'
 import { HangUpError } from './clients/shared/probes.js'
 import { slotOf } from './clients/slot.js'

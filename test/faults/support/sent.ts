@@ -1,5 +1,5 @@
 /** Which step of a lock a request on the wire is. */
-import type { Script } from '../../../src/stores/redis/clients/port.js'
+import type { Script } from '../../../src/stores/redis/clients/adapter.js'
 import type { ScriptDefinition } from '../../../src/stores/redis/script.js'
 import * as scripts from '../../../src/stores/redis/scripts.js'
 import type { Reply, Request } from '../../support/proxy.js'

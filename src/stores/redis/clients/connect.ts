@@ -12,11 +12,11 @@ import { pause, systemClock } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
 import { advised } from './shared/advice.js'
 import { isRefusal, UnknownToLibrary, type Handshake, type Troubles } from './shared/connect-errors.js'
-import { openGlide } from './glide/connect-glide.js'
-import { openIoredis } from './ioredis/connect-ioredis.js'
-import { openNodeRedis } from './node-redis/connect-node-redis.js'
+import { openGlide } from './glide/connect.js'
+import { openIoredis } from './ioredis/connect.js'
+import { openNodeRedis } from './node-redis/connect.js'
 import { within } from '../../../util/timeouts.js'
-import { whyNot } from './why-not.js'
+import { whyNot } from './diagnose.js'
 
 /** A client that we made ourselves, and how to close it. */
 export interface OwnClient {

@@ -1,7 +1,7 @@
 import { isError } from '../../../util/errors.js'
-import { glideText } from './glide/glide-errors.js'
+import { glideText } from './glide/errors.js'
 import { advised } from './shared/advice.js'
-import { PortError, type PortErrorKind } from './port.js'
+import { PortError, type PortErrorKind } from './adapter.js'
 
 /** What is known about the way of a failed call. */
 export interface FailedCall {

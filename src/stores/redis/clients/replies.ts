@@ -1,4 +1,4 @@
-import type { RawReply } from './port.js'
+import type { RawReply } from './adapter.js'
 
 /**
  * Brings a reply of any client into the port's form. Integers must be numbers or bigints here; where a

@@ -2,7 +2,7 @@
 import type { Clock } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
 import type { Asked, ClockReading } from '../../../engine/examination.js'
-import type { RawReply } from '../clients/port.js'
+import type { RawReply } from '../clients/adapter.js'
 
 /** Asks one server; never rejects. */
 export type Ask = (...command: readonly string[]) => Promise<Asked<RawReply>>

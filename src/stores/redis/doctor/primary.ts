@@ -9,7 +9,7 @@ import type {
   SilentServer,
 } from '../../../engine/examination.js'
 import { isUnknown } from '../clients/errors.js'
-import { PortError, type ClientPort, type RawReply } from '../clients/port.js'
+import { PortError, type ClientPort, type RawReply } from '../clients/adapter.js'
 import { fieldsIn, settingIn } from '../clients/replies.js'
 import { bounded } from '../replication.js'
 import { SHARDED_PROBE } from '../sharded.js'

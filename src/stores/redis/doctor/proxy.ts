@@ -1,7 +1,7 @@
 /** Detects a sharding proxy by its behaviour, since its INFO may be that of a backend. */
 import { newDelivery } from '../../../engine/delivery.js'
 import type { ExaminationOrder } from '../../../engine/examination.js'
-import { plainRun, type ClientPort } from '../clients/port.js'
+import { plainRun, type ClientPort } from '../clients/adapter.js'
 import { bounded } from '../replication.js'
 import { serverIdentify } from '../scripts.js'
 

@@ -2,7 +2,7 @@
 import type { Clock } from '../../../util/clock.js'
 import type { Fields, ReplicaFacts } from '../../../engine/examination.js'
 import { replicaAddresses } from '../../../engine/replicas.js'
-import type { ClientPort } from '../clients/port.js'
+import type { ClientPort } from '../clients/adapter.js'
 import { fieldsIn } from '../clients/replies.js'
 import { bounded } from '../replication.js'
 import { asking, messageOf, readClock, type Ask } from './ask.js'

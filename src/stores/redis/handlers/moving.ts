@@ -7,7 +7,7 @@ import { newDelivery, noteNoEffect, type Delivery } from '../../../engine/delive
 import { EngineError } from '../../../engine/engine.js'
 import type { AcquireReply, InspectReply } from '../../../engine/operations.js'
 import { replyCode } from '../clients/errors.js'
-import { isTimeout } from '../clients/glide/glide-errors.js'
+import { isTimeout } from '../clients/glide/errors.js'
 import { lockTombstone } from '../names.js'
 import * as scripts from '../scripts.js'
 import type { ScriptRunner } from './script-runner.js'

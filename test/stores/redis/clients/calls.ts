@@ -7,7 +7,7 @@ import {
   type PortError,
   type RawReply,
   type Script,
-} from '../../../../src/stores/redis/clients/port.js'
+} from '../../../../src/stores/redis/clients/adapter.js'
 import type { RedisServer } from '../../../support/server.js'
 
 export function script(source: string): Script {

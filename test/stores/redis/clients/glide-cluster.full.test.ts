@@ -1,7 +1,7 @@
 /** What valkey-glide does not show of a cluster, and is found out beside it. */
 import { afterAll, beforeAll, beforeEach, afterEach, describe, expect, it } from 'vitest'
 import { createPort } from '../../../../src/stores/redis/clients/detect.js'
-import type { ClientPort, SubscriberEvents } from '../../../../src/stores/redis/clients/port.js'
+import type { ClientPort, SubscriberEvents } from '../../../../src/stores/redis/clients/adapter.js'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'

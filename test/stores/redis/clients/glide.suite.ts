@@ -1,7 +1,7 @@
 /** What is peculiar to valkey-glide: nothing is told of links, and connections of our own are no clients of the library. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { createPort, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
-import { type ClientPort, plainRun } from '../../../../src/stores/redis/clients/port.js'
+import { type ClientPort, plainRun } from '../../../../src/stores/redis/clients/adapter.js'
 import { eventually } from '../../../support/eventually.js'
 import { GlideClient } from '../../../support/glide.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'

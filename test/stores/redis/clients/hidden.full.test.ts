@@ -1,7 +1,7 @@
 /** All that a lock promises, over clients that hide what we use beside their public methods. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createPort } from '../../../../src/stores/redis/clients/detect.js'
-import { plainRun } from '../../../../src/stores/redis/clients/port.js'
+import { plainRun } from '../../../../src/stores/redis/clients/adapter.js'
 import { Holdfast } from '../../../../src/index.js'
 import { CLIENTS, type ClientKind } from '../../../contract/clients.js'
 import { redisWorld } from '../../../contract/redis-world.js'

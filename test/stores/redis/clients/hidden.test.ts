@@ -1,7 +1,7 @@
 /** A later release of a client may hide what we use beside its public methods: the answers stay right. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createPort } from '../../../../src/stores/redis/clients/detect.js'
-import { plainRun } from '../../../../src/stores/redis/clients/port.js'
+import { plainRun } from '../../../../src/stores/redis/clients/adapter.js'
 import { Holdfast } from '../../../../src/index.js'
 import { eventually } from '../../../support/eventually.js'
 import { hiding, PRIVATE } from '../../../support/hidden.js'

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { createPort, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
-import type { SubscriberEvents, SubscriberPort } from '../../../../src/stores/redis/clients/port.js'
+import type { SubscriberEvents, SubscriberPort } from '../../../../src/stores/redis/clients/adapter.js'
 import { eventually } from '../../../support/eventually.js'
 import { freePort } from '../../../support/ports.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'

@@ -9,7 +9,7 @@ import type { Proxy } from '../../../support/proxy.js'
 import { PRIMARY_NAME, startWatched, type Watched } from '../../../support/sentinel.js'
 import type { RedisServer } from '../../../support/server.js'
 import { failure, INCR, delivery, run } from './calls.js'
-import { plainRun } from '../../../../src/stores/redis/clients/port.js'
+import { plainRun } from '../../../../src/stores/redis/clients/adapter.js'
 
 const LIBRARIES = ['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const
 const LONG = 60_000

@@ -1,7 +1,7 @@
 /** What an adapter says about the state of the link; the same for every client library. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { createPort } from '../../../../src/stores/redis/clients/detect.js'
-import type { ClientPort } from '../../../../src/stores/redis/clients/port.js'
+import type { ClientPort } from '../../../../src/stores/redis/clients/adapter.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'

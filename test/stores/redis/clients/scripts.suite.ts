@@ -1,7 +1,7 @@
 /** How an adapter runs scripts; the same for every client library. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { createPort } from '../../../../src/stores/redis/clients/detect.js'
-import { type ClientPort, plainRun } from '../../../../src/stores/redis/clients/port.js'
+import { type ClientPort, plainRun } from '../../../../src/stores/redis/clients/adapter.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { commandCounts, ECHO, failure, INCR, delivery, run, script } from './calls.js'

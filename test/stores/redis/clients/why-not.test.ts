@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { createServer, type AddressInfo } from 'node:net'
 import { expect, test } from 'vitest'
 import { parseAddressOf } from '../../../../src/stores/address/address.js'
-import { whyNot } from '../../../../src/stores/redis/clients/why-not.js'
+import { whyNot } from '../../../../src/stores/redis/clients/diagnose.js'
 
 test('the diagnosis does not contact a host that a parameter may have replaced', async () => {
   let connections = 0

@@ -1,7 +1,7 @@
 /** Commands of one turn go out together, by way of the client's stream, which may be another one at the end of it. */
 import { expect, it } from 'vitest'
-import type { IoredisClient } from '../../../../src/stores/redis/clients/ioredis/ioredis-client.js'
-import { Writes } from '../../../../src/stores/redis/clients/ioredis/ioredis-writes.js'
+import type { IoredisClient } from '../../../../src/stores/redis/clients/ioredis/client.js'
+import { Writes } from '../../../../src/stores/redis/clients/ioredis/write-batcher.js'
 
 function countingStream() {
   const stream = { corked: 0, cork: () => void (stream.corked += 1), uncork: () => void (stream.corked -= 1) }

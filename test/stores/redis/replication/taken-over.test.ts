@@ -3,7 +3,7 @@ import { expect, test } from 'vitest'
 import { ManualClock } from '../../../../src/index.js'
 import { newDelivery } from '../../../../src/engine/engine.js'
 import { createPort } from '../../../../src/stores/redis/clients/detect.js'
-import { PortError, type ClientPort } from '../../../../src/stores/redis/clients/port.js'
+import { PortError, type ClientPort } from '../../../../src/stores/redis/clients/adapter.js'
 import { RedisEngine } from '../../../../src/stores/redis/engine.js'
 import { startRedis } from '../../../support/server.js'
 

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import type { RawReply } from '../../../../src/stores/redis/clients/port.js'
+import type { RawReply } from '../../../../src/stores/redis/clients/adapter.js'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { startRedis } from '../../../support/server.js'
 import { locks, mutexes } from './words.js'

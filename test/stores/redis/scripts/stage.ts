@@ -1,6 +1,6 @@
 /** A server on which one script runs at a time, and what is to be seen after each: keys, times, messages. */
 import { expect } from 'vitest'
-import type { RawReply } from '../../../../src/stores/redis/clients/port.js'
+import type { RawReply } from '../../../../src/stores/redis/clients/adapter.js'
 import type { ScriptDefinition } from '../../../../src/stores/redis/script.js'
 import { raw, type Message, type Messages, type Raw } from '../../../support/raw.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'

@@ -5,8 +5,8 @@ import { describe, expect, it } from 'vitest'
 import { parseAddress, parseAddressOf } from '../../../../src/stores/address/address.js'
 import type { PostgresAddress } from '../../../../src/stores/address/sql.js'
 import { connectTo } from '../../../../src/stores/redis/clients/connect.js'
-import { openIoredis } from '../../../../src/stores/redis/clients/ioredis/connect-ioredis.js'
-import { openNodeRedis } from '../../../../src/stores/redis/clients/node-redis/connect-node-redis.js'
+import { openIoredis } from '../../../../src/stores/redis/clients/ioredis/connect.js'
+import { openNodeRedis } from '../../../../src/stores/redis/clients/node-redis/connect.js'
 import { mysql2Settings, pgSettings } from '../../../../src/stores/sql/clients/address-settings.js'
 
 /** The settings only need a file that can be read. */

@@ -1,5 +1,5 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import type { NodeRedisClient } from './node-redis-client.js'
+import type { NodeRedisClient } from './client.js'
 
 const MOVED = 'node-redis:connection:handoff'
 

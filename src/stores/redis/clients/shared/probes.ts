@@ -1,6 +1,6 @@
 import { within } from '../../../../util/timeouts.js'
 import { replyCode } from '../errors.js'
-import { PortError, type RawReply, type ServerLink } from '../port.js'
+import { PortError, type RawReply, type ServerLink } from '../adapter.js'
 
 /** How long each step of a trial may take. */
 const TRIAL_MS = 3_000

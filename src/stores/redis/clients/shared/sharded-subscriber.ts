@@ -1,5 +1,5 @@
 import { systemClock, type Timer } from '../../../../util/clock.js'
-import { PortError, type Primaries, type SubscriberEvents, type SubscriberPort } from '../port.js'
+import { PortError, type Primaries, type SubscriberEvents, type SubscriberPort } from '../adapter.js'
 
 /** What a sharded subscriber has of an adapter. */
 export interface ShardSource extends Primaries {

@@ -1,6 +1,6 @@
 import type { LinkHandlers, OpenLink, SubscriberLink } from '../../../../engine/subscriptions/subscriber.js'
 import { replyCode } from '../errors.js'
-import type { ChannelKind } from '../port.js'
+import type { ChannelKind } from '../adapter.js'
 import { HangUpError } from './probes.js'
 
 /** The first hang-up raises the suspicion. The others confirm it, each on a connection that has answered PING. */

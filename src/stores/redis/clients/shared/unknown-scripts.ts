@@ -1,4 +1,4 @@
-import type { ScriptCall } from '../port.js'
+import type { ScriptCall } from '../adapter.js'
 import { slotOf } from '../slot.js'
 
 /** What calls of scripts are sent over. */

@@ -1,9 +1,9 @@
 import * as tls from 'node:tls'
 import { isError } from '../../../../util/errors.js'
-import type { GlideConfig } from './glide-client.js'
-import { OwnLink, type Answers, type OwnLinkEvents, type Target } from './own-link.js'
-import { PortError } from '../port.js'
-import { ReplyError, type Reply } from './resp.js'
+import type { GlideConfig } from './client.js'
+import { OwnLink, type Answers, type OwnLinkEvents, type Target } from '../shared/resp-connection.js'
+import { PortError } from '../adapter.js'
+import { ReplyError, type Reply } from '../shared/resp.js'
 import { within } from '../../../../util/timeouts.js'
 
 /** A host and its port. */

@@ -1,6 +1,6 @@
 import { noteOnce, noteSending, type Delivery } from '../../../../engine/delivery.js'
 import { abandonedCall, queuedInTransaction, replyCode, toPortError } from '../errors.js'
-import { PortError, type RawReply, type Readiness, type Run, type ScriptCall } from '../port.js'
+import { PortError, type RawReply, type Readiness, type Run, type ScriptCall } from '../adapter.js'
 import { needsText, noteKnown, noteUnknown } from './unknown-scripts.js'
 
 /** A connection that scripts are sent over, as an adapter shows it. */

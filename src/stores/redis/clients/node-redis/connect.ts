@@ -4,7 +4,7 @@ import { serverNameOf, tlsOptions } from '../../../address/tls-options.js'
 import { hostAndPort } from '../replies.js'
 import { troublesOf, type Handshake } from '../shared/connect-errors.js'
 import type { Opening } from '../connect.js'
-import { defaultsToResp3 } from './node-redis-client.js'
+import { defaultsToResp3 } from './client.js'
 
 interface Client {
   connect(): Promise<unknown>

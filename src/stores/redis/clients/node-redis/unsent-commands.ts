@@ -1,5 +1,5 @@
 import { isProxy } from 'node:util/types'
-import type { NodeRedisClient, SendOptions } from './node-redis-client.js'
+import type { NodeRedisClient, SendOptions } from './client.js'
 
 /** The options that each command takes along, and the same client with them as its own; undefined: it cannot have any. */
 interface Sending {

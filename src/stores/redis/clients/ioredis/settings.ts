@@ -1,5 +1,5 @@
-import type { IoredisClient } from './ioredis-client.js'
-import type { ClientSetting } from '../port.js'
+import type { IoredisClient } from './client.js'
+import type { ClientSetting } from '../adapter.js'
 
 /** The settings that matter to work under locks. Private to no one, but our structural types name only what adapters use. */
 interface Settings {

@@ -1,6 +1,6 @@
 import { systemClock } from '../../../../util/clock.js'
 import { toPortError } from '../errors.js'
-import { PortError, type Primaries, type RawReply } from '../port.js'
+import { PortError, type Primaries, type RawReply } from '../adapter.js'
 import { slotOf } from '../slot.js'
 
 const AT_MOST_EVERY_MS = 500

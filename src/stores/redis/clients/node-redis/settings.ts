@@ -1,5 +1,5 @@
-import { isCluster, isPool, isSentinel, type AnyNodeRedis } from './node-redis-client.js'
-import type { ClientSetting } from '../port.js'
+import { isCluster, isPool, isSentinel, type AnyNodeRedis } from './client.js'
+import type { ClientSetting } from '../adapter.js'
 
 /** The settings that matter to work under locks; those of a cluster's nodes stand apart. */
 interface Settings {

@@ -1,7 +1,7 @@
-import type { WaitLink } from '../shared/wait-connections.js'
-import type { NodeRedisSentinel, SentinelLease } from './node-redis-client.js'
-import { OneAttempt } from './node-redis-once.js'
-import type { RawReply, Readiness, ScriptCall } from '../port.js'
+import type { WaitLink } from '../shared/wait-pool.js'
+import type { NodeRedisSentinel, SentinelLease } from './client.js'
+import { OneAttempt } from './send-once.js'
+import type { RawReply, Readiness, ScriptCall } from '../adapter.js'
 import { normalise } from '../replies.js'
 
 const NO_COPY =

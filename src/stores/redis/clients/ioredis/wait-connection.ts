@@ -1,9 +1,9 @@
 import { withoutSecrets } from '../../../../util/errors.js'
-import { AskedSlots } from '../shared/asked-slots.js'
+import { AskedSlots } from '../shared/slot-map.js'
 import { noLink } from '../errors.js'
-import { ONE_LINK, openOwn, type IoredisClient, type IoredisOptions } from './ioredis-client.js'
-import type { WaitLink, WaitLinkSource } from '../shared/wait-connections.js'
-import type { Primaries, RawReply, Readiness, ScriptCall, ServerLink } from '../port.js'
+import { ONE_LINK, openOwn, type IoredisClient, type IoredisOptions } from './client.js'
+import type { WaitLink, WaitLinkSource } from '../shared/wait-pool.js'
+import type { Primaries, RawReply, Readiness, ScriptCall, ServerLink } from '../adapter.js'
 import { hostAndPort, normalise } from '../replies.js'
 import { slotOf } from '../slot.js'
 

@@ -1,13 +1,8 @@
 import { serverNameOf } from '../../../address/tls-options.js'
 import { hostAndPort } from '../replies.js'
-import { isCluster, isPool, isSentinel, type AnyNodeRedis } from './node-redis-client.js'
-import type {
-  NodeRedisClient,
-  NodeRedisCluster,
-  NodeRedisNode,
-  NodeRedisSentinel,
-} from './node-redis-client.js'
-import { PortError } from '../port.js'
+import { isCluster, isPool, isSentinel, type AnyNodeRedis } from './client.js'
+import type { NodeRedisClient, NodeRedisCluster, NodeRedisNode, NodeRedisSentinel } from './client.js'
+import { PortError } from '../adapter.js'
 
 /**
  * Settings that would not do for a connection of our own. With notices of maintenance the client would change its connection

@@ -1,14 +1,21 @@
 import { systemClock, type Timer } from '../../../../util/clock.js'
-import { AskedSlots } from '../shared/asked-slots.js'
+import { AskedSlots } from '../shared/slot-map.js'
 import { toPortError } from '../errors.js'
-import { BYTES, copyOf, isGlideCluster, type GlideClient, type GlideRoute } from './glide-client.js'
-import { isLinkTrouble } from './glide-errors.js'
-import { GlideWaitLink } from './glide-wait-link.js'
-import { addressesOf, GlideLink, parseAddress, usable, wayToPrimary, type Found } from './glide-link.js'
-import { GlideSubscriberLink } from './glide-subscriber.js'
-import { WaitConnections } from '../shared/wait-connections.js'
-import { LastTrouble } from '../shared/last-trouble.js'
-import { PortError } from '../port.js'
+import { BYTES, copyOf, isGlideCluster, type GlideClient, type GlideRoute } from './client.js'
+import { isLinkTrouble } from './errors.js'
+import { GlideWaitLink } from './wait-connection.js'
+import {
+  addressesOf,
+  GlideLink,
+  parseAddress,
+  usable,
+  wayToPrimary,
+  type Found,
+} from './dedicated-connection.js'
+import { GlideSubscriberLink } from './subscriber.js'
+import { WaitConnections } from '../shared/wait-pool.js'
+import { LastTrouble } from '../shared/last-error.js'
+import { PortError } from '../adapter.js'
 import type {
   ClientPort,
   ClientSetting,
@@ -19,15 +26,15 @@ import type {
   Readiness,
   Run,
   ScriptCall,
-} from '../port.js'
-import type { ServerLink, SubscriberEvents, SubscriberPort, WaitedReply } from '../port.js'
+} from '../adapter.js'
+import type { ServerLink, SubscriberEvents, SubscriberPort, WaitedReply } from '../adapter.js'
 import { probesOf, type Probes } from '../shared/probes.js'
-import { Reconnects } from '../shared/reconnects.js'
-import { ReadyWatch } from '../shared/ready-watch.js'
+import { Reconnects } from '../shared/reconnect-limiter.js'
+import { ReadyWatch } from '../shared/ready-watcher.js'
 import { normalise, normaliseRecords } from '../replies.js'
-import { runCommand, runScript, type CommandLink } from '../shared/script-run.js'
+import { runCommand, runScript, type CommandLink } from '../shared/run-script.js'
 import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
-import { redisSubscriber } from '../shared/redis-subscriber.js'
+import { redisSubscriber } from '../shared/subscriber.js'
 import { unlessHangingUp } from '../shared/subscribe-hang-ups.js'
 import type { OpenLink } from '../../../../engine/subscriptions/subscriber.js'
 

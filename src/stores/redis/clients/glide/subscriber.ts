@@ -1,6 +1,6 @@
-import { GlideLink, type Found } from './glide-link.js'
-import type { ChannelKind } from '../port.js'
-import type { Reply } from './resp.js'
+import { GlideLink, type Found } from './dedicated-connection.js'
+import type { ChannelKind } from '../adapter.js'
+import type { Reply } from '../shared/resp.js'
 import type { LinkHandlers, SubscriberLink } from '../../../../engine/subscriptions/subscriber.js'
 
 const WORDS = {

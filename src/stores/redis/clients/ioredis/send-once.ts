@@ -1,6 +1,6 @@
-import { onLinkChange } from '../shared/link-changes.js'
-import type { IoredisClient } from './ioredis-client.js'
-import { commandOf } from './ioredis-command.js'
+import { onLinkChange } from '../shared/client-events.js'
+import type { IoredisClient } from './client.js'
+import { commandOf } from './light-command.js'
 
 const CLOSES = ['close']
 

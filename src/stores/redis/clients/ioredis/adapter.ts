@@ -1,8 +1,8 @@
 import { isIP } from 'node:net'
 import { systemClock } from '../../../../util/clock.js'
 import { isInVain, toPortError } from '../errors.js'
-import { OWN_LINK, type IoredisClient, type IoredisOptions } from './ioredis-client.js'
-import { lightCommands, type CommandClass } from './ioredis-command.js'
+import { OWN_LINK, type IoredisClient, type IoredisOptions } from './client.js'
+import { lightCommands, type CommandClass } from './light-command.js'
 import {
   addressOf,
   entryOf,
@@ -12,16 +12,16 @@ import {
   nodeFor,
   nodeLinkedTo,
   primariesOf,
-} from './ioredis-wait-link.js'
-import { callOnce } from './ioredis-once.js'
-import { ioredisSettings } from './ioredis-settings.js'
-import { ioredisSubscriber } from './ioredis-subscriber.js'
-import { Writes } from './ioredis-writes.js'
-import { askWhy, isMute } from './ioredis-why.js'
-import { WaitConnections } from '../shared/wait-connections.js'
-import { lastTroubleOf, type LastTrouble } from '../shared/last-trouble.js'
-import { ClusterEpoch } from './cluster-epoch.js'
-import { onLinkChange } from '../shared/link-changes.js'
+} from './wait-connection.js'
+import { callOnce } from './send-once.js'
+import { ioredisSettings } from './settings.js'
+import { ioredisSubscriber } from './subscriber.js'
+import { Writes } from './write-batcher.js'
+import { askWhy, isMute } from './diagnose.js'
+import { WaitConnections } from '../shared/wait-pool.js'
+import { lastTroubleOf, type LastTrouble } from '../shared/last-error.js'
+import { ClusterEpoch } from '../shared/connection-generation.js'
+import { onLinkChange } from '../shared/client-events.js'
 import { linkCount } from '../shared/link-count.js'
 import type {
   ClientPort,
@@ -32,14 +32,14 @@ import type {
   Readiness,
   Run,
   ScriptCall,
-} from '../port.js'
-import type { ServerLink, SubscriberEvents, SubscriberPort, WaitedReply } from '../port.js'
+} from '../adapter.js'
+import type { ServerLink, SubscriberEvents, SubscriberPort, WaitedReply } from '../adapter.js'
 import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
 import { probesOf, type Probes } from '../shared/probes.js'
-import { Reconnects } from '../shared/reconnects.js'
-import { ReadyWatch } from '../shared/ready-watch.js'
+import { Reconnects } from '../shared/reconnect-limiter.js'
+import { ReadyWatch } from '../shared/ready-watcher.js'
 import { normalise, normaliseTyped } from '../replies.js'
-import { runCommand, runScript, type CommandLink } from '../shared/script-run.js'
+import { runCommand, runScript, type CommandLink } from '../shared/run-script.js'
 import { backoffMs } from '../../../../util/timeouts.js'
 
 const LONGEST_PAUSE_MS = 2_000

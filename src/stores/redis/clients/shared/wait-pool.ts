@@ -1,9 +1,9 @@
 import { isError } from '../../../../util/errors.js'
 import { noteOnce, type Delivery } from '../../../../engine/delivery.js'
 import { toWaitError } from '../errors.js'
-import { PortError, type Demand, type Primaries, type RawReply } from '../port.js'
-import type { ScriptCall, ServerLink, WaitedReply } from '../port.js'
-import { runScript, type ScriptLink } from './script-run.js'
+import { PortError, type Demand, type Primaries, type RawReply } from '../adapter.js'
+import type { ScriptCall, ServerLink, WaitedReply } from '../adapter.js'
+import { runScript, type ScriptLink } from './run-script.js'
 import { within } from '../../../../util/timeouts.js'
 
 /** A connection of our own to one primary, which runs scripts. */

@@ -1,6 +1,6 @@
-import type { GlideLink } from './glide-link.js'
-import type { WaitLink } from '../shared/wait-connections.js'
-import type { RawReply, Readiness, ScriptCall } from '../port.js'
+import type { GlideLink } from './dedicated-connection.js'
+import type { WaitLink } from '../shared/wait-pool.js'
+import type { RawReply, Readiness, ScriptCall } from '../adapter.js'
 import { normalise } from '../replies.js'
 
 /** A connection of our own for scripts that WAIT follows. */

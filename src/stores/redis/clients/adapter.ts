@@ -10,7 +10,11 @@ import type { SubscriberEvents, SubscriberPort } from '../../../engine/subscript
 
 export type { Delivery } from '../../../engine/delivery.js'
 export type { ClientSetting } from '../../../engine/examination.js'
-export type { ChannelKind, SubscriberEvents, SubscriberPort } from '../../../engine/subscriptions/subscriber-port.js'
+export type {
+  ChannelKind,
+  SubscriberEvents,
+  SubscriberPort,
+} from '../../../engine/subscriptions/subscriber-port.js'
 
 /** A Lua script as it is sent: by its digest, and by its text where the server does not know the digest. */
 export interface Script {

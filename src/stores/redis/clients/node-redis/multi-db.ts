@@ -1,5 +1,5 @@
 import { hasMethods } from '../../../../util/objects.js'
-import { isCluster, isNodeRedis, isPool, isSentinel, type AnyNodeRedis } from './node-redis-client.js'
+import { isCluster, isNodeRedis, isPool, isSentinel, type AnyNodeRedis } from './client.js'
 
 /**
  * Whether a client of node-redis has several databases and chooses by itself which one it sends to. A lock that is held in

@@ -1,6 +1,6 @@
 import { isError } from '../../../../util/errors.js'
 import { replyCode } from '../errors.js'
-import type { NodeRedisSentinel, SendOptions } from './node-redis-client.js'
+import type { NodeRedisSentinel, SendOptions } from './client.js'
 
 const NO_MAPPING = { typeMapping: undefined } as const
 

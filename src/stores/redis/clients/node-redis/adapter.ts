@@ -1,10 +1,10 @@
 import { errorMonitor } from 'node:events'
 import { toPortError } from '../errors.js'
 import { every } from './every.js'
-import { defaultsToResp3, isCluster, isPool, isSentinel, isSingle } from './node-redis-client.js'
-import type { AnyNodeRedis, NodeRedisClient } from './node-redis-client.js'
-import { WaitConnections } from '../shared/wait-connections.js'
-import { lastTroubleOf, type LastTrouble } from '../shared/last-trouble.js'
+import { defaultsToResp3, isCluster, isPool, isSentinel, isSingle } from './client.js'
+import type { AnyNodeRedis, NodeRedisClient } from './client.js'
+import { WaitConnections } from '../shared/wait-pool.js'
+import { lastTroubleOf, type LastTrouble } from '../shared/last-error.js'
 import {
   addressOf,
   entryOf,
@@ -13,12 +13,12 @@ import {
   nodeRedisPrimaries,
   primariesOf,
   sendTo,
-} from './node-redis-wait-link.js'
-import { onLinkChange } from '../shared/link-changes.js'
+} from './wait-connection.js'
+import { onLinkChange } from '../shared/client-events.js'
 import { linkCount } from '../shared/link-count.js'
-import { sendOnce } from './node-redis-once.js'
-import { nodeRedisSettings } from './node-redis-settings.js'
-import { nodeRedisSubscriber } from './node-redis-subscriber.js'
+import { sendOnce } from './send-once.js'
+import { nodeRedisSettings } from './settings.js'
+import { nodeRedisSubscriber } from './subscriber.js'
 import type {
   ClientPort,
   ClientSetting,
@@ -28,16 +28,16 @@ import type {
   Readiness,
   Run,
   ScriptCall,
-} from '../port.js'
-import type { ServerLink, SubscriberEvents, SubscriberPort, WaitedReply } from '../port.js'
-import { refreshTopology } from './node-redis-topology.js'
-import { unsentOf } from './node-redis-unsent.js'
+} from '../adapter.js'
+import type { ServerLink, SubscriberEvents, SubscriberPort, WaitedReply } from '../adapter.js'
+import { refreshTopology } from './topology.js'
+import { unsentOf } from './unsent-commands.js'
 import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
 import { probesOf, type Probes } from '../shared/probes.js'
-import { Reconnects } from '../shared/reconnects.js'
-import { ReadyWatch } from '../shared/ready-watch.js'
+import { Reconnects } from '../shared/reconnect-limiter.js'
+import { ReadyWatch } from '../shared/ready-watcher.js'
 import { normalise } from '../replies.js'
-import { runCommand, runScript, type CommandLink } from '../shared/script-run.js'
+import { runCommand, runScript, type CommandLink } from '../shared/run-script.js'
 
 /**
  * The events by which plain and Sentinel clients announce a new link. Cluster nodes are left out, since a dead one

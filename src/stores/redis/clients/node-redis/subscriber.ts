@@ -1,16 +1,11 @@
 import { errorMonitor } from 'node:events'
-import {
-  isCluster,
-  type AnyNodeRedis,
-  type MessageListener,
-  type NodeRedisClient,
-} from './node-redis-client.js'
+import { isCluster, type AnyNodeRedis, type MessageListener, type NodeRedisClient } from './client.js'
 import { onMove } from './node-redis-moves.js'
-import { duplicateOf } from './node-redis-original.js'
-import type { ChannelKind, SubscriberEvents, SubscriberPort } from '../port.js'
-import { untilState } from '../shared/ready-watch.js'
+import { duplicateOf } from './dedicated-connection.js'
+import type { ChannelKind, SubscriberEvents, SubscriberPort } from '../adapter.js'
+import { untilState } from '../shared/ready-watcher.js'
 import type { LinkHandlers, OpenLink, SubscriberLink } from '../../../../engine/subscriptions/subscriber.js'
-import { redisSubscriber } from '../shared/redis-subscriber.js'
+import { redisSubscriber } from '../shared/subscriber.js'
 import { unlessHangingUp } from '../shared/subscribe-hang-ups.js'
 
 const AS_IT_IS = { typeMapping: undefined } as const

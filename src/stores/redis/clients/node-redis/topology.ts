@@ -1,6 +1,6 @@
 import { systemClock } from '../../../../util/clock.js'
-import type { NodeRedisCluster, NodeRedisNode } from './node-redis-client.js'
-import { OneAttempt } from './node-redis-once.js'
+import type { NodeRedisCluster, NodeRedisNode } from './client.js'
+import { OneAttempt } from './send-once.js'
 import { slotOf } from '../slot.js'
 
 const AT_MOST_EVERY_MS = 500

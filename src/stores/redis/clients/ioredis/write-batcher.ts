@@ -1,4 +1,4 @@
-import type { IoredisClient } from './ioredis-client.js'
+import type { IoredisClient } from './client.js'
 
 /** With 64 callers at once, 8, 16 and 32 gave 0.92, 1.03 and 1.07 of the floor's rate, and all in one write 0.70. */
 const WORDS_PER_WRITE = 128

@@ -1,4 +1,4 @@
-import type { IoredisClient } from './ioredis-client.js'
+import type { IoredisClient } from './client.js'
 
 /** A command that can be given to the client. */
 export interface Command {
