@@ -55,8 +55,7 @@ import { allLocks, resolvePattern, type LockInUse, type LocksOptions } from './i
 import { lockTable } from './inspect/lock-table.js'
 import { ownLocks, type OwnLock } from './inspect/own-locks.js'
 import { PreparedBackend, type Backend } from './engine/backend.js'
-import { connectBackend } from './stores/connect.js'
-import { onClient } from './stores/on-client.js'
+import { connectBackend, onClient } from './stores/connect.js'
 import { examineZooKeeper } from './stores/zookeeper/backend.js'
 import {
   resolveWatchKeys,

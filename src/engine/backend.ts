@@ -17,3 +17,10 @@ export class PreparedBackend {
     this.make = make
   }
 }
+
+/** A backend whose store is connected. */
+export interface ConnectedBackend {
+  readonly backend: PreparedBackend
+  /** Disconnects if the backend ends up unused. */
+  abandon(): Promise<void>
+}

@@ -4,24 +4,27 @@ import { packagesFrom } from '../util/client-library.js'
 import { warn } from '../diagnostics.js'
 import { advised } from './redis/clients/shared/advice.js'
 import { connectTo } from './redis/clients/connect.js'
+import { isRedisClient } from './redis/clients/detect.js'
 import { openSql } from './sql/clients/connect.js'
+import { sqlDriverOf } from './sql/clients/detect.js'
 import { UnavailableError } from '../errors.js'
 import { isError } from '../util/errors.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
-import { PreparedBackend } from '../engine/backend.js'
+import { PreparedBackend, type Backend, type ConnectedBackend } from '../engine/backend.js'
 import { inMemory } from './memory/backend.js'
 import { onDatabase } from './sql/backend.js'
 import { onRedis } from './redis/backend.js'
 import { reachZooKeeper } from './zookeeper/backend.js'
 import { refuseMisplaced } from '../options/store-options.js'
 
-/** A store that answers, and how to leave it if it is not used after all. */
-export interface ConnectedBackend {
-  readonly backend: PreparedBackend
-  abandon(): Promise<void>
-}
-
 const nothing = (): Promise<void> => Promise.resolve()
+
+/** An engine on a client or a pool of the user's, which stays theirs. @throws TypeError for what is none */
+export function onClient(client: unknown, settings: ResolvedHoldfastOptions): Backend {
+  const driver = isRedisClient(client) ? undefined : sqlDriverOf(client)
+  refuseMisplaced(settings, driver === undefined ? 'redis' : 'database')
+  return driver === undefined ? onRedis(client, settings) : onDatabase(driver, settings, true)
+}
 
 /** Connects to the store of an address. @throws TypeError for a bad address or option; UnavailableError */
 export async function connectBackend(

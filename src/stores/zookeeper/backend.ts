@@ -6,8 +6,7 @@ import { parseZooKeeperAddress } from './clients/open-session.js'
 import { ZooKeeperStore } from './znodes/store.js'
 import { isError } from '../../util/errors.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'
-import { PreparedBackend } from '../../engine/backend.js'
-import type { ConnectedBackend } from '../connect.js'
+import { PreparedBackend, type ConnectedBackend } from '../../engine/backend.js'
 import { refuseMisplaced } from '../../options/store-options.js'
 
 /** Opens a session with the ensemble of an address. @throws TypeError for a bad address; rejects with what went wrong last */

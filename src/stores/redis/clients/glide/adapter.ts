@@ -34,8 +34,7 @@ import { ReadyWatch } from '../shared/ready-watcher.js'
 import { normalise, normaliseRecords } from '../replies.js'
 import { runCommand, runScript, type CommandLink } from '../shared/run-script.js'
 import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
-import { redisSubscriber } from '../shared/subscriber.js'
-import { unlessHangingUp } from '../shared/subscribe-hang-ups.js'
+import { redisSubscriber, unlessHangingUp } from '../shared/subscriber.js'
 import type { OpenLink } from '../../../../engine/subscriptions/subscriber.js'
 
 const PROBE_AGAIN_MS = 100

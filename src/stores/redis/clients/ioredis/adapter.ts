@@ -1,18 +1,11 @@
 import { isIP } from 'node:net'
 import { systemClock } from '../../../../util/clock.js'
 import { isInVain, toPortError } from '../errors.js'
-import { OWN_LINK, type IoredisClient, type IoredisOptions } from './client.js'
+import type { IoredisClient, IoredisOptions } from './client.js'
+import { OWN_LINK } from './dedicated-connection.js'
 import { lightCommands, type CommandClass } from './light-command.js'
-import {
-  addressOf,
-  entryOf,
-  ioredisWaitLinks,
-  ioredisLink,
-  ioredisPrimaries,
-  nodeFor,
-  nodeLinkedTo,
-  primariesOf,
-} from './wait-connection.js'
+import { addressOf, entryOf, ioredisPrimaries, nodeFor, nodeLinkedTo, primariesOf } from './topology.js'
+import { ioredisLink, ioredisWaitLinks } from './wait-connection.js'
 import { callOnce } from './send-once.js'
 import { ioredisSettings } from './settings.js'
 import { ioredisSubscriber } from './subscriber.js'
@@ -20,9 +13,8 @@ import { Writes } from './write-batcher.js'
 import { askWhy, isMute } from './diagnose.js'
 import { WaitConnections } from '../shared/wait-pool.js'
 import { lastTroubleOf, type LastTrouble } from '../shared/last-error.js'
-import { ClusterEpoch } from '../shared/connection-generation.js'
+import { ClusterEpoch, linkCount } from '../shared/connection-generation.js'
 import { onLinkChange } from '../shared/client-events.js'
-import { linkCount } from '../shared/link-count.js'
 import type {
   ClientPort,
   ClientSetting,

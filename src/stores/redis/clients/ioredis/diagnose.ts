@@ -1,5 +1,6 @@
 import { systemClock } from '../../../../util/clock.js'
-import { ONE_LINK, type IoredisClient, type IoredisOptions } from './client.js'
+import type { IoredisClient, IoredisOptions } from './client.js'
+import { ONE_LINK } from './dedicated-connection.js'
 import type { LastTrouble } from '../shared/last-error.js'
 
 const AT_MOST_EVERY_MS = 1_000

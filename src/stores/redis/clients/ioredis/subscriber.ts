@@ -1,10 +1,9 @@
-import { ONE_LINK, openOwn, type IoredisClient } from './client.js'
-import { duplicateTo } from './wait-connection.js'
+import type { IoredisClient } from './client.js'
+import { duplicateTo, ONE_LINK, openOwn } from './dedicated-connection.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from '../adapter.js'
 import { untilState } from '../shared/ready-watcher.js'
 import type { LinkHandlers, OpenLink, SubscriberLink } from '../../../../engine/subscriptions/subscriber.js'
-import { redisSubscriber } from '../shared/subscriber.js'
-import { unlessHangingUp } from '../shared/subscribe-hang-ups.js'
+import { redisSubscriber, unlessHangingUp } from '../shared/subscriber.js'
 
 /** A subscriber over connections of our own (in a cluster to any node, or to one), with the settings of the user's client. */
 export function ioredisSubscriber(

@@ -1,21 +1,14 @@
 import { errorMonitor } from 'node:events'
 import { toPortError } from '../errors.js'
-import { every } from './every.js'
+import { systemClock, type Timer } from '../../../../util/clock.js'
 import { defaultsToResp3, isCluster, isPool, isSentinel, isSingle } from './client.js'
 import type { AnyNodeRedis, NodeRedisClient } from './client.js'
 import { WaitConnections } from '../shared/wait-pool.js'
 import { lastTroubleOf, type LastTrouble } from '../shared/last-error.js'
-import {
-  addressOf,
-  entryOf,
-  nodeRedisWaitLinks,
-  nodeRedisLink,
-  nodeRedisPrimaries,
-  primariesOf,
-  sendTo,
-} from './wait-connection.js'
+import { addressOf, entryOf, nodeRedisPrimaries, primariesOf, refreshTopology, sendTo } from './topology.js'
+import { nodeRedisLink, nodeRedisWaitLinks } from './wait-connection.js'
 import { onLinkChange } from '../shared/client-events.js'
-import { linkCount } from '../shared/link-count.js'
+import { linkCount } from '../shared/connection-generation.js'
 import { sendOnce } from './send-once.js'
 import { nodeRedisSettings } from './settings.js'
 import { nodeRedisSubscriber } from './subscriber.js'
@@ -30,7 +23,6 @@ import type {
   ScriptCall,
 } from '../adapter.js'
 import type { ServerLink, SubscriberEvents, SubscriberPort, WaitedReply } from '../adapter.js'
-import { refreshTopology } from './topology.js'
 import { unsentOf } from './unsent-commands.js'
 import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
 import { probesOf, type Probes } from '../shared/probes.js'
@@ -281,4 +273,22 @@ function speaksResp3(client: NodeRedisClient): boolean {
   const { RESP, maintNotifications = 'disabled' } = client.options ?? {}
   if (RESP !== undefined) return RESP === 3
   return maintNotifications !== 'disabled' || defaultsToResp3(client)
+}
+
+/** Calls again and again until it is stopped; that does not keep the process alive. Returns how to stop. */
+function every(ms: number, call: () => void): () => void {
+  let timer: Timer | undefined
+  let stopped = false
+  const plan = (): void => {
+    timer = systemClock.setTimer(turn, ms, false)
+  }
+  const turn = (): void => {
+    call()
+    if (!stopped) plan()
+  }
+  plan()
+  return () => {
+    stopped = true
+    timer?.cancel()
+  }
 }

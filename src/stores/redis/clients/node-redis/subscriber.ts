@@ -1,12 +1,11 @@
+import * as diagnostics from 'node:diagnostics_channel'
 import { errorMonitor } from 'node:events'
 import { isCluster, type AnyNodeRedis, type MessageListener, type NodeRedisClient } from './client.js'
-import { onMove } from './node-redis-moves.js'
 import { duplicateOf } from './dedicated-connection.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from '../adapter.js'
 import { untilState } from '../shared/ready-watcher.js'
 import type { LinkHandlers, OpenLink, SubscriberLink } from '../../../../engine/subscriptions/subscriber.js'
-import { redisSubscriber } from '../shared/subscriber.js'
-import { unlessHangingUp } from '../shared/subscribe-hang-ups.js'
+import { redisSubscriber, unlessHangingUp } from '../shared/subscriber.js'
 
 const AS_IT_IS = { typeMapping: undefined } as const
 
@@ -205,4 +204,23 @@ const DROP_EVENTS = [errorMonitor, 'reconnecting', 'end']
 function whenSettled(client: NodeRedisClient): Promise<void> {
   const events = ['ready', 'end', errorMonitor]
   return untilState(client, events, () => !client.isOpen || client.isReady === true)
+}
+
+const MOVED = 'node-redis:connection:handoff'
+
+/**
+ * Calls back when a client of node-redis has gone over to another connection, since its server moves: it subscribes nothing there,
+ * and emits no event. Told by version 6, and by 5 from 5.12 on. Returns how to stop.
+ */
+function onMove(client: NodeRedisClient, listener: () => void): () => void {
+  const { _clientId: own } = client
+  const heard = (message: unknown): void => {
+    const { clientId } = message as { readonly clientId?: unknown }
+    // A client that does not tell its name may be meant: subscribing once more does no harm.
+    if (own === undefined || clientId === own) listener()
+  }
+  diagnostics.subscribe(MOVED, heard)
+  return () => {
+    diagnostics.unsubscribe(MOVED, heard)
+  }
 }

@@ -1,7 +1,7 @@
 import { noteOnce, noteSending, type Delivery } from '../../../../engine/delivery.js'
 import { abandonedCall, queuedInTransaction, replyCode, toPortError } from '../errors.js'
 import { PortError, type RawReply, type Readiness, type Run, type ScriptCall } from '../adapter.js'
-import { needsText, noteKnown, noteUnknown } from './unknown-scripts.js'
+import { slotOf } from '../slot.js'
 
 /** A connection that scripts are sent over, as an adapter shows it. */
 export interface ScriptLink {
@@ -148,4 +148,31 @@ function notReady(unbroken: boolean, cause: unknown): PortError {
     outcome,
     cause,
   })
+}
+
+/**
+ * The scripts whose text a server still has to be given: it said that it does not know them when their call was given up
+ * already. A server that is slower than its callers are patient would never learn them otherwise.
+ */
+const unknown = new WeakMap<ScriptLink, Set<string>>()
+
+/** Whether the text of a script has to go out with this call. */
+function needsText(link: ScriptLink, call: ScriptCall): boolean {
+  return unknown.get(link)?.has(scriptAt(link, call)) === true
+}
+
+/** The server does not know the script of this call, and is not sent its text now. */
+function noteUnknown(link: ScriptLink, call: ScriptCall): void {
+  const scripts = unknown.get(link) ?? new Set()
+  unknown.set(link, scripts.add(scriptAt(link, call)))
+}
+
+/** The server was given the text. */
+function noteKnown(link: ScriptLink, call: ScriptCall): void {
+  unknown.get(link)?.delete(scriptAt(link, call))
+}
+
+/** Each node of a cluster has scripts of its own. */
+function scriptAt({ cluster }: ScriptLink, { script, keys }: ScriptCall): string {
+  return cluster ? `${script.sha} ${String(slotOf(keys[0] ?? ''))}` : script.sha
 }
