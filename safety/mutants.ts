@@ -72,7 +72,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'release-mute',
     what: 'a release tells nobody',
     kind: 'lock',
-    edits: [{ file: `${LUA}/lock/release.lua`, from: `if told == 1 then`, to: `if told == 2 then` }],
+    edits: [{ file: `${LUA}/lock/release.lua`, from: `if released == 1 then`, to: `if released == 2 then` }],
     faults: [],
     manners: BRISK,
     caughtBy: ['wakeup'],
@@ -87,7 +87,7 @@ export const MUTANTS: readonly Mutant[] = [
         from: `local lock = KEYS[1]`,
         to: `local lock = KEYS[1] if ARGV[1] == '' then redis.call(ARGV[3], ARGV[2], '0') return 0 end`,
       },
-      { file: `${LUA}/lock/release.lua`, from: `if told == 1 then`, to: `if told == 2 then` },
+      { file: `${LUA}/lock/release.lua`, from: `if released == 1 then`, to: `if released == 2 then` },
       {
         file: 'stores/redis/handlers/lock.ts',
         from: `runner.send(scripts.lockRelease, args, delivery)`,
@@ -425,7 +425,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: `${LUA}/read/renew.lua`,
-        from: `and raise(first, redis.call) then`,
+        from: `and extendTtl(firstHoldKey, redis.call) then`,
         to: `and redis.call('exists', holdKey(lock, owner, 1)) == 1 then`,
       },
     ],
@@ -440,7 +440,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: `${LUA}/permits/acquire.lua`,
-        from: `local reply = available < wanted and`,
+        from: `local reply = available < requested and`,
         to: `local reply = available < 1 and`,
       },
     ],
@@ -455,7 +455,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: `${LUA}/include/permits/expiry.lua`,
-        from: `return redis.call('zrangebyscore', leases, '-inf', atMs, 'limit', 0, most)`,
+        from: `return redis.call('zrangebyscore', leases, '-inf', atMs, 'limit', 0, limit)`,
         to: `return {}`,
       },
     ],
@@ -482,7 +482,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'latch-twice',
     what: 'a count-down that is sent again counts once more',
     kind: 'mutex',
-    edits: [{ file: `${LUA}/latch/count-down.lua`, from: `\nif note then`, to: `\nif false then` }],
+    edits: [{ file: `${LUA}/latch/count-down.lua`, from: `\nif record then`, to: `\nif false then` }],
     faults: [FAULTS.lostLatchReplies],
     manners: USUAL,
     caughtBy: ['latch'],
@@ -491,7 +491,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'semaphore-twice',
     what: 'bare permits are taken once more when the request is sent again',
     kind: 'mutex',
-    edits: [{ file: `${LUA}/semaphore/acquire.lua`, from: `\nif note then`, to: `\nif false then` }],
+    edits: [{ file: `${LUA}/semaphore/acquire.lua`, from: `\nif record then`, to: `\nif false then` }],
     faults: [FAULTS.lostPermitReplies],
     manners: USUAL,
     caughtBy: ['bare'],
@@ -503,7 +503,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: `${LUA}/include/reservation.lua`,
-        from: `return tonumber(waitedMs) < tonumber(theirMs) and`,
+        from: `return tonumber(waitedMs) < tonumber(theirWaitedMs) and`,
         to: `return false and`,
       },
     ],

@@ -79,7 +79,7 @@ const LOCKS: readonly Breakage[] = [
       to: `found = redis.call('hexists', lock, owner) if found == 1 and redis.call('hincrby', lock, owner, -1) == 0 then redis.call('del', lock) end`,
     },
   ],
-  ['release tells nobody', { script: 'lock/release', from: `if told == 1 then`, to: `if false then` }],
+  ['release tells nobody', { script: 'lock/release', from: `if released == 1 then`, to: `if false then` }],
   [
     'a repeated release tells once more that the lock stays shut',
     {
@@ -108,8 +108,8 @@ const LOCKS: readonly Breakage[] = [
     'release leaves a tombstone only for an owner that was there',
     {
       script: 'lock/release',
-      from: `entomb(KEYS[2], ARGV[5])`,
-      to: `if found == 1 then entomb(KEYS[2], ARGV[5]) end`,
+      from: `writeTombstone(KEYS[2], ARGV[5])`,
+      to: `if found == 1 then writeTombstone(KEYS[2], ARGV[5]) end`,
     },
   ],
   [
@@ -187,8 +187,11 @@ const MUTEXES: readonly Breakage[] = [
       to: `local ours = holder`,
     },
   ],
-  ['release leaves no tombstone', { script: 'mutex/release', from: `entomb(KEYS[2], ARGV[5])`, to: '' }],
-  ['release tells nobody', { script: 'mutex/release', from: `if told then`, to: `if false then` }],
+  [
+    'release leaves no tombstone',
+    { script: 'mutex/release', from: `writeTombstone(KEYS[2], ARGV[5])`, to: '' },
+  ],
+  ['release tells nobody', { script: 'mutex/release', from: `if released then`, to: `if false then` }],
   [
     'the rest of a minimum hold can be renewed',
     { script: 'mutex/release', from: `local suffix = ':0'`, to: `local suffix = ''` },

@@ -25,7 +25,7 @@ describe('a broken script is found', () => {
     [
       'a copy of an acquire takes permits again',
       semaphoreHistories,
-      { script: 'semaphore/acquire', from: 'if note then', to: 'if note == 0 then' },
+      { script: 'semaphore/acquire', from: 'if record then', to: 'if record == 0 then' },
     ],
     [
       'an ended request is granted',
@@ -40,17 +40,17 @@ describe('a broken script is found', () => {
     [
       'a request is ended twice',
       semaphoreHistories,
-      { script: 'semaphore/end', from: `if note == 'ended' then`, to: `if note == '' then` },
+      { script: 'semaphore/end', from: `if record == 'ended' then`, to: `if record == '' then` },
     ],
     [
       'giving back makes a number where there is none',
       semaphoreHistories,
-      { script: 'semaphore/end', from: 'if not fits then', to: 'if false then' },
+      { script: 'semaphore/end', from: 'if not newCount then', to: 'if false then' },
     ],
     [
       'undoing gives back what the caller thinks, not what was taken',
       semaphoreHistories,
-      { script: 'semaphore/end', from: 'did and -did or tonumber(ARGV[1])', to: 'tonumber(ARGV[1])' },
+      { script: 'semaphore/end', from: 'delta and -delta or tonumber(ARGV[1])', to: 'tonumber(ARGV[1])' },
     ],
     [
       'a negative number is told',
@@ -101,7 +101,7 @@ describe('a broken script is found', () => {
     [
       'a copy of a count-down counts again',
       latchHistories,
-      { script: 'latch/count-down', from: 'if note then', to: 'if note == 0 then' },
+      { script: 'latch/count-down', from: 'if record then', to: 'if record == 0 then' },
     ],
     [
       'zero stays as a key',
@@ -121,15 +121,15 @@ describe('a broken script is found', () => {
     [
       'a count-down is undone in the next round',
       roundHistories,
-      { script: 'latch/cancel', from: ' or now[1] and now[1] ~= id', to: '' },
+      { script: 'latch/cancel', from: ' or currentRound[1] and currentRound[1] ~= roundId', to: '' },
     ],
     [
       'a count-down is undone in a round that a peer has begun',
       roundHistories,
       {
         script: 'latch/cancel',
-        from: 'if count > tonumber(left)',
-        to: 'if false and count > tonumber(left)',
+        from: 'if count > tonumber(countAfter)',
+        to: 'if false and count > tonumber(countAfter)',
       },
     ],
     [
@@ -140,7 +140,7 @@ describe('a broken script is found', () => {
     [
       'a new round does not begin',
       roundHistories,
-      { script: 'latch/set', from: 'turn(round, request, ARGV[2])', to: '' },
+      { script: 'latch/set', from: 'startRound(round, request, ARGV[2])', to: '' },
     ],
     [
       'a count of zero leaves a key',

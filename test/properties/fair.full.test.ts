@@ -27,48 +27,51 @@ describe('the scripts of the fair lock', () => {
       { script: 'fair/acquire', from: `redis.call('exists', KEYS[2]) == 1`, to: 'false' },
     ],
     ['a newcomer overtakes', { script: 'fair/acquire', from: `not head or head == owner`, to: 'true' }],
-    ['a second one moves its deadline', { script: 'fair/acquire', from: `terms.head == owner and`, to: '' }],
-    ['nobody moves up', { script: 'fair/abandon', from: `lateMs - waitMs`, to: 'lateMs' }],
-    ['a grant does not move them on', { script: 'fair/acquire', from: `lateMs - waitMs`, to: '-waitMs' }],
+    [
+      'a second one moves its deadline',
+      { script: 'fair/acquire', from: `options.head == owner and`, to: '' },
+    ],
+    ['nobody moves up', { script: 'fair/abandon', from: `lagMs - waitMs`, to: 'lagMs' }],
+    ['a grant does not move them on', { script: 'fair/acquire', from: `lagMs - waitMs`, to: '-waitMs' }],
     [
       'a head that gives up does not move them on',
-      { script: 'fair/abandon', from: `lateMs - waitMs`, to: '-waitMs' },
+      { script: 'fair/abandon', from: `lagMs - waitMs`, to: '-waitMs' },
     ],
     [
       'those before it move up, too',
       {
         script: 'fair/abandon',
-        from: `place + 1, lateMs`,
-        to: `1, lateMs`,
+        from: `position + 1, lagMs`,
+        to: `1, lagMs`,
       },
     ],
     [
       'the head is not told',
       {
         script: 'fair/release',
-        from: `local mute = tell(head, ARGV[2], ARGV[3])`,
-        to: 'local mute = false',
+        from: `local published = notify(head, ARGV[2], ARGV[3])`,
+        to: 'local published = true',
       },
     ],
     [
       'an expired lock wakes nobody',
       {
         script: 'fair/release',
-        from: `if news == 0 and (found == 1 or taken) then`,
-        to: `if news == 0 then if found == 0 and not taken then return 0 end`,
+        from: `if released == 0 and (found == 1 or taken) then`,
+        to: `if released == 0 then if found == 0 and not taken then return 0 end`,
       },
     ],
     [
       'nobody hears that the queue was lost',
       { script: 'fair/acquire', from: `if ARGV[9] == '1' and not head then`, to: 'if false then' },
     ],
-    ['the dead are kept', { script: 'fair/acquire', from: `not leftMs or leftMs > 0`, to: 'true' }],
+    ['the dead are kept', { script: 'fair/acquire', from: `not remainingMs or remainingMs > 0`, to: 'true' }],
     ['the living are dropped', { script: 'fair/acquire', from: `head ~= caller and`, to: '' }],
     [
       'a new head is not told',
       {
         script: 'fair/acquire',
-        from: `if changed and head and head ~= owner and cannotWait(ttlMs, headMs, lookMs) then`,
+        from: `if headChanged and head and head ~= owner and needsWakeUp(ttlMs, headRemainingMs, pollMs) then`,
         to: 'if false then',
       },
     ],

@@ -130,7 +130,10 @@ const SPIN: readonly Breakage[] = [
       to: `return redis.call('exists', lock) == 1 and -1 or 0\nend redis.call('publish', 'x', '0')`,
     },
   ],
-  ['release leaves no tombstone', { script: 'spin/release', from: `entomb(KEYS[2], ARGV[3])`, to: '' }],
+  [
+    'release leaves no tombstone',
+    { script: 'spin/release', from: `writeTombstone(KEYS[2], ARGV[3])`, to: '' },
+  ],
   [
     'release frees a lock that has to stay shut',
     { script: 'spin/release', from: `redis.call('hset', lock, owner .. suffix, 1)`, to: `` },

@@ -23,7 +23,10 @@ const BROKEN: readonly (readonly [what: string, change: Change])[] = [
     'does not look for tombstones',
     { script: 'multi/acquire', from: "redis.call('exists', KEYS[size + i]) == 1", to: 'false' },
   ],
-  ['leaves no tombstones', { script: 'multi/release', from: 'entomb(KEYS[size + i], ARGV[2])', to: '' }],
+  [
+    'leaves no tombstones',
+    { script: 'multi/release', from: 'writeTombstone(KEYS[size + i], ARGV[2])', to: '' },
+  ],
   [
     'tells of what was not there',
     { script: 'multi/release', from: 'results[i] == 1 and', to: 'results[i] and' },

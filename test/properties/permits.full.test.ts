@@ -10,43 +10,55 @@ import { PermitModel, PermitSides } from './permits-sides.js'
 /** What is broken, and how. */
 const BREAKAGES: readonly (readonly [what: string, change: Change])[] = [
   ...at('acquire', [
-    ['takes what is not there', `available < wanted and`, `available < 0 and`],
-    ['takes some of several', `available < wanted and`, `available < 1 and`],
+    ['takes what is not there', `available < requested and`, `available < 0 and`],
+    ['takes some of several', `available < requested and`, `available < 1 and`],
     ['ignores the tombstone', `redis.call('exists', KEYS[3]) == 1`, `false`],
-    ['does not find its own permits', `if #held == wanted then`, `if false then`],
+    ['does not find its own permits', `if #held == requested then`, `if false then`],
     ['a repeated one brings the expiry forward', `tonumber(score or 0)`, `0`],
     ['begins the number without those that are out', `- redis.call('zcard', leases)`, `+ 0`],
-    ['takes back one permit too few', `math.max(wanted,`, `math.max(wanted - 1,`],
-    ['does not tell what it takes back', `if told and told > 0 then`, `if false then`],
-    ['tells what is below zero', `if told and told > 0 then`, `if told then`],
-    ['judges by the clock that is ahead', `local pastMs, aheadMs`, `local aheadMs, pastMs`],
+    ['takes back one permit too few', `math.max(requested,`, `math.max(requested - 1,`],
+    ['does not tell what it takes back', `if toPublish and toPublish > 0 then`, `if false then`],
+    ['tells what is below zero', `if toPublish and toPublish > 0 then`, `if toPublish then`],
+    ['judges by the clock that is ahead', `local earlierNowMs, laterNowMs`, `local laterNowMs, earlierNowMs`],
     ['tells the wrong wait', `math.max(score - atMs, 0)`, `score`],
   ]),
   ...at('release', [
-    ['counts what it did not find', `giveBack(count, available, back)`, `giveBack(count, available, #ids)`],
-    ['counts beyond what is exact', `math.min(permits, MOST - available)`, `permits`],
+    [
+      'counts what it did not find',
+      `returnPermits(counter, available, removed)`,
+      `returnPermits(counter, available, #ids)`,
+    ],
+    ['counts beyond what is exact', `math.min(permits, MAX_SAFE_INTEGER - available)`, `permits`],
     ['leaves no tombstone', `if ARGV[3] ~= '0' then`, `if false then`],
-    ['tells nothing', `local told = back == 0 or`, `local told = true or`],
-    ['begins a number', `if back > 0 and available then`, `if back > 0 then available = available or 0`],
+    ['tells nothing', `local published = removed == 0 or`, `local published = true or`],
+    [
+      'begins a number',
+      `if removed > 0 and available then`,
+      `if removed > 0 then available = available or 0`,
+    ],
   ]),
   ...at('give', [
     ['gives some where all are asked for', `and ARGV[4] == '1'`, `and ARGV[4] == '2'`],
-    ['gives what has expired', `if score and tonumber(score) > pastMs then`, `if score then`],
+    ['gives what has expired', `if score and tonumber(score) > earlierNowMs then`, `if score then`],
   ]),
   ...at('renew', [
-    ['brings an expiry forward', `elseif tonumber(score) < untilMs then`, `else`],
-    ['renews what has expired', `or tonumber(score) <= pastMs then`, `then`],
-    ['renews a part', `if results[i] == 1 and #words > 0 then`, `if #words > 0 then`],
+    ['brings an expiry forward', `elseif tonumber(score) < expiresAtMs then`, `else`],
+    ['renews what has expired', `or tonumber(score) <= earlierNowMs then`, `then`],
+    ['renews a part', `if results[i] == 1 and #zaddArgs > 0 then`, `if #zaddArgs > 0 then`],
   ]),
-  ...at('count', [['counts the expired as taken', `'(' .. string.format('%.0f', pastMs)`, `'-inf'`]]),
+  ...at('count', [['counts the expired as taken', `'(' .. string.format('%.0f', earlierNowMs)`, `'-inf'`]]),
   ...at('set', [
     ['forgets those that are out', `- redis.call('zcard', KEYS[2])`, `+ 0`],
     ['is applied twice', `if redis.call('exists', request) == 1 then`, `if false then`],
     ['leaves no note where nothing changes', `redis.call('set', request, 'set', 'px', ARGV[4])`, ``],
-    ['counts the difference', `redis.call('decrby', count, available)`, `wanted = wanted - available`],
+    [
+      'counts the difference',
+      `redis.call('decrby', counter, available)`,
+      `newAvailable = newAvailable - available`,
+    ],
   ]),
   ...at('try-set', [
-    ['answers a copy differently', `if note then`, `if false then`],
+    ['answers a copy differently', `if record then`, `if false then`],
     [
       'leaves no note of a refusal',
       `redis.call('set', request, available and 'exists' or 'set', 'px', ARGV[4])`,
@@ -54,19 +66,23 @@ const BREAKAGES: readonly (readonly [what: string, change: Change])[] = [
     ],
   ]),
   ...at('add', [
-    ['is applied twice', `if note then`, `if false then`],
-    ['counts beyond what is exact', `sum < -MOST or sum + out > MOST`, `false`],
-    ['forgets that those that are out come back', `sum + out > MOST`, `sum > MOST`],
+    ['is applied twice', `if record then`, `if false then`],
+    ['counts beyond what is exact', `sum < -MAX_SAFE_INTEGER or sum + heldCount > MAX_SAFE_INTEGER`, `false`],
+    [
+      'forgets that those that are out come back',
+      `sum + heldCount > MAX_SAFE_INTEGER`,
+      `sum > MAX_SAFE_INTEGER`,
+    ],
     ['leaves no note of a refusal', `redis.call('set', request, 'overflow', 'px', ARGV[5])`, ``],
   ]),
   ...at('update', [
-    ['finds what has expired', `or tonumber(score) <= pastMs`, ``],
+    ['finds what has expired', `or tonumber(score) <= earlierNowMs`, ``],
     ['is applied twice', `if redis.call('exists', request) == 1 then`, `if false then`],
   ]),
   ...at('count', [
-    ['takes any digits for a number', `text and whole(text)`, `text and (tonumber(text) or nil)`],
+    ['takes any digits for a number', `value and parseInteger(value)`, `value and (tonumber(value) or nil)`],
   ]),
-  ...at('rest', [['finds what has expired', `score <= pastMs`, `score == 0`]]),
+  ...at('rest', [['finds what has expired', `score <= earlierNowMs`, `score == 0`]]),
 ]
 
 describe('the scripts of permits', () => {

@@ -51,7 +51,7 @@ const bare = {
 }
 
 const include = {
-  endOwner: `local function endOwner(lock, owner, keepMs)
+  endOwner: `local function releaseOwner(lock, owner, keepMs)
 local suffix = ':0'
 if keepMs > 0 and redis.call('hexists', lock, owner) == 1 then
 redis.call('hdel', lock, '')
@@ -67,81 +67,81 @@ end
 redis.call('pexpire', lock, keepMs)
 return 1, 1
 end`,
-  entomb: `local function entomb(tombstone, ms)
-if ms ~= '0' then
+  entomb: `local function writeTombstone(tombstone, ttlMs)
+if ttlMs ~= '0' then
 redis.call('del', tombstone)
-redis.call('set', tombstone, '1', 'px', ms)
+redis.call('set', tombstone, '1', 'px', ttlMs)
 end
 end`,
-  fairEnqueue: `local function rally(head, channel, publish)
+  fairEnqueue: `local function wakeIfQueueLost(head, channel, publish)
 if ARGV[9] == '1' and not head then
-tell(nil, channel, publish)
+notify(nil, channel, publish)
 end
 end
-local function enqueue(queue, deadlines, owner, terms)
-local nowMs, waitMs, ttlMs = terms.nowMs, terms.waitMs, terms.ttlMs
+local function enqueue(queue, deadlines, owner, options)
+local nowMs, waitMs, ttlMs = options.nowMs, options.waitMs, options.ttlMs
 if not redis.call('zscore', deadlines, owner) then
 local last = redis.call('lindex', queue, -1)
-local untilMs = last and math.max(0, (redis.call('zscore', deadlines, last) or nowMs) - nowMs) or ttlMs
-redis.call('zadd', deadlines, untilMs + waitMs + nowMs, owner)
+local estimatedWaitMs = last and math.max(0, (redis.call('zscore', deadlines, last) or nowMs) - nowMs) or ttlMs
+redis.call('zadd', deadlines, estimatedWaitMs + waitMs + nowMs, owner)
 redis.call('rpush', queue, owner)
-return untilMs
+return estimatedWaitMs
 end
-local untilMs = math.max(0, ttlMs)
-local lateMs = terms.head == owner and lateness(deadlines, owner, waitMs, nowMs + untilMs) or 0
-if lateMs > 0 then
-shift(deadlines, terms.spare, redis.call('lrange', queue, 0, -1), 1, lateMs)
+local estimatedWaitMs = math.max(0, ttlMs)
+local lagMs = options.head == owner and deadlineLagMs(deadlines, owner, waitMs, nowMs + estimatedWaitMs) or 0
+if lagMs > 0 then
+shiftDeadlines(deadlines, options.scratch, redis.call('lrange', queue, 0, -1), 1, lagMs)
 end
-return untilMs
+return estimatedWaitMs
 end`,
-  fairPlaces: `local MOST = 5000
-local SLACK_MS = 100
-local function shift(deadlines, spare, owners, first, byMs)
+  fairPlaces: `local MAX_UNPACK = 5000
+local LAG_TOLERANCE_MS = 100
+local function shiftDeadlines(deadlines, scratch, owners, first, deltaMs)
 if not owners[first] then
 return
 end
-for i = first, #owners, MOST do
-redis.call('sadd', spare, unpack(owners, i, math.min(i + MOST - 1, #owners)))
+for i = first, #owners, MAX_UNPACK do
+redis.call('sadd', scratch, unpack(owners, i, math.min(i + MAX_UNPACK - 1, #owners)))
 end
-redis.call('zunionstore', deadlines, 2, deadlines, spare, 'weights', 1, byMs)
-redis.call('del', spare)
+redis.call('zunionstore', deadlines, 2, deadlines, scratch, 'weights', 1, deltaMs)
+redis.call('del', scratch)
 end
-local function lateness(deadlines, head, waitMs, endMs)
+local function deadlineLagMs(deadlines, head, waitMs, leaseEndMs)
 local deadline = redis.call('zscore', deadlines, head)
-local lateMs = deadline and endMs + waitMs - deadline or 0
-return lateMs > SLACK_MS and lateMs or 0
+local lagMs = deadline and leaseEndMs + waitMs - deadline or 0
+return lagMs > LAG_TOLERANCE_MS and lagMs or 0
 end
-local function dequeue(queue, deadlines, spare, owner, waitMs, endMs)
+local function dequeue(queue, deadlines, scratch, owner, waitMs, leaseEndMs)
 local owners = redis.call('lrange', queue, 0, -1)
-local place = 1
-while owners[place] and owners[place] ~= owner do
-place = place + 1
+local position = 1
+while owners[position] and owners[position] ~= owner do
+position = position + 1
 end
-local lateMs = place == 1 and lateness(deadlines, owner, waitMs, endMs) or 0
-shift(deadlines, spare, owners, place + 1, lateMs - waitMs)
+local lagMs = position == 1 and deadlineLagMs(deadlines, owner, waitMs, leaseEndMs) or 0
+shiftDeadlines(deadlines, scratch, owners, position + 1, lagMs - waitMs)
 local found = redis.call('zrem', deadlines, owner)
 return found + redis.call('lrem', queue, 0, owner) > 0
 end`,
-  fairQueue: `local function mend(queue, deadlines)
+  fairQueue: `local function repairQueue(queue, deadlines)
 if redis.call('llen', queue) == redis.call('zcard', deadlines) then
 return
 end
-local placed = {}
+local queued = {}
 local owners = redis.call('lrange', queue, 0, -1)
 redis.call('del', queue)
 for _, owner in ipairs(owners) do
-if not placed[owner] and redis.call('zscore', deadlines, owner) then
-placed[owner] = true
+if not queued[owner] and redis.call('zscore', deadlines, owner) then
+queued[owner] = true
 redis.call('rpush', queue, owner)
 end
 end
 for _, owner in ipairs(redis.call('zrange', deadlines, 0, -1)) do
-if not placed[owner] then
+if not queued[owner] then
 redis.call('zrem', deadlines, owner)
 end
 end
 end
-local function leftOf(deadlines, owner, nowMs)
+local function msUntilDeadline(deadlines, owner, nowMs)
 local deadline = redis.call('zscore', deadlines, owner) or 0
 if deadline - nowMs > 0 then
 return deadline - nowMs
@@ -152,47 +152,47 @@ return deadline - nowMs
 end
 return deadline - math.min(nowMs, time[1] * 1000 + math.floor(time[2] / 1000))
 end
-local function purge(queue, deadlines, nowMs, caller)
-local changed = false
+local function dropExpiredHeads(queue, deadlines, nowMs, caller)
+local headChanged = false
 while true do
 local head = redis.call('lindex', queue, 0)
-local leftMs = head and head ~= caller and leftOf(deadlines, head, nowMs)
-if not leftMs or leftMs > 0 then
-return head, leftMs or 0, changed
+local remainingMs = head and head ~= caller and msUntilDeadline(deadlines, head, nowMs)
+if not remainingMs or remainingMs > 0 then
+return head, remainingMs or 0, headChanged
 end
 redis.call('lpop', queue)
 redis.call('zrem', deadlines, head)
-changed = true
+headChanged = true
 end
 end`,
-  fairTell: `local function cannotWait(ttlMs, leftMs, lookMs)
-return ttlMs ~= -1 and ttlMs <= lookMs or leftMs <= lookMs
+  fairTell: `local function needsWakeUp(ttlMs, remainingMs, pollMs)
+return ttlMs ~= -1 and ttlMs <= pollMs or remainingMs <= pollMs
 end
-local function tell(owner, channel, publish)
+local function notify(owner, channel, publish)
 local published = redis.pcall(publish, owner and channel .. ':' .. owner or channel, '0')
-return type(published) == 'table'
+return type(published) ~= 'table'
 end`,
-  fingerprint: `local COUNT = {list = 'llen', set = 'scard', zset = 'zcard', hash = 'hlen', stream = 'xlen'}
-local function countOf(key, kind)
-return COUNT[kind] and redis.call(COUNT[kind], key) or 0
+  fingerprint: `local countCommands = {list = 'llen', set = 'scard', zset = 'zcard', hash = 'hlen', stream = 'xlen'}
+local function elementCount(key, kind)
+return countCommands[kind] and redis.call(countCommands[kind], key) or 0
 end
-local function sizeOf(key, kind)
+local function estimateBytes(key, kind)
 if kind == 'string' then
 return redis.call('strlen', key)
 end
 local usage = redis.pcall('memory', 'usage', key, 'samples', 5)
-return type(usage) == 'number' and usage or countOf(key, kind) * 64
+return type(usage) == 'number' and usage or elementCount(key, kind) * 64
 end
-local function whole(key, kind)
+local function fullFingerprint(key, kind)
 if kind == 'string' then
 return redis.sha1hex(redis.call('get', key))
 end
 return redis.sha1hex(string.sub(redis.call('dump', key), 1, -11))
 end
-local function sample(key, kind)
-local parts = {tostring(countOf(key, kind))}
+local function sampledFingerprint(key, kind)
+local parts = {tostring(elementCount(key, kind))}
 if kind == 'string' then
-parts = {tostring(sizeOf(key, kind)), redis.call('getrange', key, 0, 1023), redis.call('getrange', key, -1024, -1)}
+parts = {tostring(estimateBytes(key, kind)), redis.call('getrange', key, 0, 1023), redis.call('getrange', key, -1024, -1)}
 elseif kind == 'list' then
 parts[2], parts[3] = redis.call('lindex', key, 0), redis.call('lindex', key, -1)
 elseif kind == 'zset' then
@@ -205,17 +205,17 @@ if info[i] == 'last-generated-id' or info[i] == 'entries-added' or info[i] == 'm
 parts[#parts + 1] = tostring(info[i + 1])
 end
 end
-elseif not COUNT[kind] then
-parts[2] = tostring(sizeOf(key, kind))
+elseif not countCommands[kind] then
+parts[2] = tostring(estimateBytes(key, kind))
 end
 return redis.sha1hex(table.concat(parts, ' '))
 end`,
   owners: `local function isOwner(field)
-local rest = string.match(field, '^%x+%-%x+%-%x+%-%x+%-%x+:%-?%d+(.*)$')
-rest = rest and string.gsub(rest, '^:write', '')
-return rest and (rest == '' or string.find(rest, '^:%x+$'))
+local suffix = string.match(field, '^%x+%-%x+%-%x+%-%x+%-%x+:%-?%d+(.*)$')
+suffix = suffix and string.gsub(suffix, '^:write', '')
+return suffix and (suffix == '' or string.find(suffix, '^:%x+$'))
 end
-local function ownerAmong(fields)
+local function findOwner(fields)
 local found
 for i = 1, #fields, 2 do
 local field = fields[i]
@@ -227,82 +227,82 @@ end
 end
 return found, false
 end
-local function firstOwner(lock, moded)
-if not moded and redis.call('hexists', lock, 'mode') == 1 then
+local function firstOwner(lock, allowMode)
+if not allowMode and redis.call('hexists', lock, 'mode') == 1 then
 return nil
 end
-local cursor, found, strange = '0', nil, false
+local cursor, found, unrelated = '0', nil, false
 repeat
 local page = redis.call('hscan', lock, cursor, 'count', '64')
 cursor = page[1]
-found, strange = ownerAmong(page[2])
-until found or strange or cursor == '0'
+found, unrelated = findOwner(page[2])
+until found or unrelated or cursor == '0'
 return found
 end`,
-  permitsCount: `local MOST = 9007199254740991
-local function read(count)
-local text = redis.call('get', count)
-return text and whole(text)
+  permitsCount: `local MAX_SAFE_INTEGER = 9007199254740991
+local function readAvailable(counter)
+local value = redis.call('get', counter)
+return value and parseInteger(value)
 end
-local function exact(number)
+local function formatInteger(number)
 return string.format('%.0f', number)
 end
-local function giveBack(count, available, permits)
-return redis.call('incrby', count, math.min(permits, MOST - available))
+local function returnPermits(counter, available, permits)
+return redis.call('incrby', counter, math.min(permits, MAX_SAFE_INTEGER - available))
 end
-local function announce(publish, channel, permits)
+local function publishPermits(publish, channel, permits)
 return type(redis.pcall(publish, channel, math.max(permits, 0))) ~= 'table'
 end`,
-  permitsEntries: `local function entriesFor(leases, ids, untilMs)
-local held, words = {}, {}
+  permitsEntries: `local function leaseEntries(leases, ids, expiresAtMs)
+local held, zaddArgs = {}, {}
 for i, id in ipairs(ids) do
 local score = redis.call('zscore', leases, id)
 held[#held + 1] = score and id or nil
-words[2 * i - 1] = math.max(untilMs, tonumber(score or 0))
-words[2 * i] = id
+zaddArgs[2 * i - 1] = math.max(expiresAtMs, tonumber(score or 0))
+zaddArgs[2 * i] = id
 end
-return held, words
+return held, zaddArgs
 end`,
-  permitsExpiry: `local function takeBack(count, leases, ids, available)
-local back = #ids == 0 and 0 or redis.call('zrem', leases, unpack(ids))
-return back > 0 and giveBack(count, available, back)
+  permitsExpiry: `local function reclaim(counter, leases, ids, available)
+local removed = #ids == 0 and 0 or redis.call('zrem', leases, unpack(ids))
+return removed > 0 and returnPermits(counter, available, removed)
 end
-local function expired(leases, atMs, most)
-return redis.call('zrangebyscore', leases, '-inf', atMs, 'limit', 0, most)
+local function expiredIds(leases, atMs, limit)
+return redis.call('zrangebyscore', leases, '-inf', atMs, 'limit', 0, limit)
 end
-local function nextMs(leases, atMs)
+local function msUntilNextExpiry(leases, atMs)
 local first = redis.call('zrange', leases, 0, 0, 'withscores')
-local score = tonumber(first[2] or ENDLESS_MS)
-return score < ENDLESS_MS and math.max(score - atMs, 0) or -1
+local score = tonumber(first[2] or NO_EXPIRY_MS)
+return score < NO_EXPIRY_MS and math.max(score - atMs, 0) or -1
 end
-local function granted(leases, available, ttlMs)
-return {1, exact(available), exact(available + redis.call('zcard', leases)), ttlMs}
+local function grantedReply(leases, available, ttlMs)
+return {1, formatInteger(available), formatInteger(available + redis.call('zcard', leases)), ttlMs}
 end
-local function busy(leases, available, atMs)
-return {0, exact(available), exact(available + redis.call('zcard', leases)), nextMs(leases, atMs)}
+local function busyReply(leases, available, atMs)
+return {0, formatInteger(available), formatInteger(available + redis.call('zcard', leases)), msUntilNextExpiry(leases, atMs)}
 end
-local function liveAsLong(count, leases)
-local countMs, leasesMs = redis.call('pttl', count), redis.call('pttl', leases)
-if countMs > leasesMs then
-redis.call('pexpire', leases, countMs)
-elseif countMs == -1 and leasesMs >= 0 then
+local function alignExpiry(counter, leases)
+local counterMs, leasesMs = redis.call('pttl', counter), redis.call('pttl', leases)
+if counterMs > leasesMs then
+redis.call('pexpire', leases, counterMs)
+elseif counterMs == -1 and leasesMs >= 0 then
 redis.call('persist', leases)
 end
 end`,
-  permitsIds: `local function rawIds(first)
+  permitsIds: `local function idsFromArgs(first)
 local ids = {}
 for i = first, #ARGV do
-ids[i - first + 1] = raw(ARGV[i])
+ids[i - first + 1] = fromHex(ARGV[i])
 end
 return ids
 end`,
-  permitsValues: `local ENDLESS_MS = 922337203685477
-local function raw(hex)
+  permitsValues: `local NO_EXPIRY_MS = 922337203685477
+local function fromHex(hex)
 return (string.gsub(hex, '%x%x', function(byte)
 return string.char(tonumber(byte, 16))
 end))
 end
-local function times(clientMs)
+local function clockBounds(clientMs)
 local time = redis.call('time')
 local serverMs = time[1] * 1000 + math.floor(time[2] / 1000)
 return math.min(clientMs, serverMs), math.max(clientMs, serverMs)
@@ -324,18 +324,18 @@ end`,
 local base = string.find(lock, '{', 1, true) and lock or '{' .. lock .. '}'
 return base .. ':' .. owner .. ':rwlock_timeout:' .. i
 end
-local function isElsewhere(lock, key)
+local function mayBeOnOtherNode(lock, key)
 return type(redis.pcall('exists', lock, key)) ~= 'number'
 end
-local function longestHold(lock, owner, count)
-local longest = -2
+local function longestHoldMs(lock, owner, count)
+local longestMs = -2
 for i = tonumber(count) or 0, 1, -1 do
 local key = holdKey(lock, owner, i)
-local left = redis.pcall('pttl', key)
-local untold = type(left) ~= 'number' or left == -1 or (left == -2 and isElsewhere(lock, key))
-longest = math.max(longest, untold and math.huge or left)
+local remainingMs = redis.pcall('pttl', key)
+local unknown = type(remainingMs) ~= 'number' or remainingMs == -1 or (remainingMs == -2 and mayBeOnOtherNode(lock, key))
+longestMs = math.max(longestMs, unknown and math.huge or remainingMs)
 end
-return longest
+return longestMs
 end
 local function dropReader(lock, owner, count)
 redis.call('hdel', lock, owner)
@@ -343,44 +343,44 @@ for i = tonumber(count) or 0, 1, -1 do
 redis.pcall('del', holdKey(lock, owner, i))
 end
 end`,
-  readWriteRestOfReader: `local function keepReader(lock, owner, rest, keepMs)
+  readWriteRestOfReader: `local function keepMinimumHold(lock, owner, minHoldField, keepMs)
 redis.call('hdel', lock, owner)
-local kept = rest
-if redis.pcall('set', holdKey(lock, rest, 1), '1', 'px', keepMs).err then
-kept = owner
+local keptField = minHoldField
+if redis.pcall('set', holdKey(lock, minHoldField, 1), '1', 'px', keepMs).err then
+keptField = owner
 redis.pcall('pexpire', holdKey(lock, owner, 1), keepMs)
 end
-redis.call('hset', lock, kept, '1')
+redis.call('hset', lock, keptField, '1')
 if redis.call('pttl', lock) < keepMs then
 redis.call('pexpire', lock, keepMs)
 end
-return kept == rest
+return keptField == minHoldField
 end`,
-  readWriteSettle: `local FEW = 4
-local ENOUGH = 0.6
-local SOON = 5000
-local function sampled(lock, enoughMs)
-local picked = redis.pcall('hrandfield', lock, FEW, 'withvalues')
+  readWriteSettle: `local SAMPLE_SIZE = 4
+local SIMILAR_LEASE_RATIO = 0.6
+local POLL_INTERVAL_MS = 5000
+local function sampleHasLongHold(lock, minMs)
+local picked = redis.pcall('hrandfield', lock, SAMPLE_SIZE, 'withvalues')
 for i = 1, #picked, 2 do
-if longestHold(lock, picked[i], picked[i + 1]) >= enoughMs then
+if longestHoldMs(lock, picked[i], picked[i + 1]) >= minMs then
 return true
 end
 end
 return false
 end
-local function settle(lock, own)
-local left = redis.call('hlen', lock) - 1
-local total = redis.call('pttl', lock)
-if left > FEW and (total > own + 2 or sampled(lock, own * ENOUGH)) then
+local function updateExpiry(lock, leaverMs)
+local readers = redis.call('hlen', lock) - 1
+local ttlMs = redis.call('pttl', lock)
+if readers > SAMPLE_SIZE and (ttlMs > leaverMs + 2 or sampleHasLongHold(lock, leaverMs * SIMILAR_LEASE_RATIO)) then
 return false
 end
-local longest, cursor = -2, '0'
-while left > 0 do
-local page = left > FEW and redis.call('hscan', lock, cursor, 'count', '16')
+local longestMs, cursor = -2, '0'
+while readers > 0 do
+local page = readers > SAMPLE_SIZE and redis.call('hscan', lock, cursor, 'count', '16')
 local fields = page and page[2] or redis.call('hgetall', lock)
 for i = 1, #fields, 2 do
-longest = math.max(longest, longestHold(lock, fields[i], fields[i + 1]))
-if left > FEW and longest >= own * ENOUGH then
+longestMs = math.max(longestMs, longestHoldMs(lock, fields[i], fields[i + 1]))
+if readers > SAMPLE_SIZE and longestMs >= leaverMs * SIMILAR_LEASE_RATIO then
 return false
 end
 end
@@ -389,20 +389,20 @@ if cursor == '0' then
 break
 end
 end
-if longest < 1 then
+if longestMs < 1 then
 redis.call('del', lock)
-elseif longest < math.huge and (total < 0 or longest < total) then
-redis.call('pexpire', lock, longest)
-return longest < SOON
+elseif longestMs < math.huge and (ttlMs < 0 or longestMs < ttlMs) then
+redis.call('pexpire', lock, longestMs)
+return longestMs < POLL_INTERVAL_MS
 end
-return longest < 1
+return longestMs < 1
 end`,
   readWriteWriteHolds: `local function writeHolds(lock, owner, count, held, lease)
 local leaseMs = tonumber(lease)
 for _, i in ipairs(count > 1 and {1, count} or {1}) do
 local try = i == 1 and redis.call or redis.pcall
-local rest = held and try('pttl', holdKey(lock, owner, i))
-if type(rest) ~= 'number' or rest < leaseMs then
+local remainingMs = held and try('pttl', holdKey(lock, owner, i))
+if type(remainingMs) ~= 'number' or remainingMs < leaseMs then
 try('set', holdKey(lock, owner, i), '1', 'px', lease)
 end
 end
@@ -410,45 +410,45 @@ end`,
   readWriteWriterFields: `local function isWriter(field)
 return string.find(field, ':write$') or string.find(field, ':write:%x+$')
 end`,
-  readWriteWriters: `local function endWriting(lock)
+  readWriteWriters: `local function downgradeOrFree(lock)
 if redis.call('hlen', lock) == 1 then
 redis.call('del', lock)
 return
 end
 redis.call('hset', lock, 'mode', 'read')
-settle(lock, math.huge)
+updateExpiry(lock, math.huge)
 end
-local function tellAll(publish, channel)
-local told = redis.pcall(publish, channel, '1')
+local function notifyAll(publish, channel)
+local published = redis.pcall(publish, channel, '1')
 redis.pcall(publish, channel, '0')
-return type(told) ~= 'table'
+return type(published) ~= 'table'
 end`,
-  removeNumber: `local function removeNumber(key, request, requestMs)
-local note = redis.call('get', request)
-if note == 'deleted' then
+  removeNumber: `local function deleteCounter(key, request, requestMs)
+local record = redis.call('get', request)
+if record == 'deleted' then
 return 1
 end
-if note then
-return note == 'missing' and 0 or -2
+if record then
+return record == 'missing' and 0 or -2
 end
 local value = redis.call('get', key)
-if value and not whole(value) then
+if value and not parseInteger(value) then
 return -3
 end
 redis.call('del', key)
 redis.call('set', request, value and 'deleted' or 'missing', 'px', requestMs)
 return not value and 0 or nil
 end`,
-  reservation: `local function isHeldBack(reservation, waitedMs, spare, idle)
-local theirMs, permits = string.match(reservation or '', '^(%d+) (%d+) ')
-if not theirMs or (waitedMs == '-1' and idle) then
+  reservation: `local function mustYield(reservation, waitedMs, permitsAfter, idle)
+local theirWaitedMs, permits = string.match(reservation or '', '^(%d+) (%d+) ')
+if not theirWaitedMs or (waitedMs == '-1' and idle) then
 return false
 end
-return tonumber(waitedMs) < tonumber(theirMs) and spare < tonumber(permits)
+return tonumber(waitedMs) < tonumber(theirWaitedMs) and permitsAfter < tonumber(permits)
 end`,
   reserve: `local function reserve(current, write)
 local id, waitedMs, permits = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
-local theirMs, theirPermits, theirId = string.match(current or '', '^(%d+) (%-?%d+) (.*)$')
+local theirWaitedMs, theirPermits, theirId = string.match(current or '', '^(%d+) (%-?%d+) (.*)$')
 if ARGV[4] == '0' then
 if theirId == id then
 redis.call('del', KEYS[1])
@@ -459,23 +459,23 @@ end
 if theirId and theirId ~= id then
 local borrows = permits > 0 and permits < -tonumber(theirPermits)
 local lends = math.abs(tonumber(theirPermits)) < -permits
-local marginMs = tonumber(theirMs) < 6000 and 300 or 1300
-if not borrows and (lends or waitedMs <= tonumber(theirMs) + marginMs) then
+local marginMs = tonumber(theirWaitedMs) < 6000 and 300 or 1300
+if not borrows and (lends or waitedMs <= tonumber(theirWaitedMs) + marginMs) then
 return 0
 end
 end
 write(ARGV[2] .. ' ' .. ARGV[3] .. ' ' .. id)
-if theirId and (waitedMs < tonumber(theirMs) or permits < tonumber(theirPermits)) then
+if theirId and (waitedMs < tonumber(theirWaitedMs) or permits < tonumber(theirPermits)) then
 redis.pcall(ARGV[6], ARGV[5], '0')
 end
 return 1
 end`,
-  round: `local function turn(round, request, ms)
+  round: `local function startRound(round, request, ttlMs)
 redis.call('del', round)
 redis.call('hset', round, 'id', string.match(request, '[^:]*$'))
-redis.call('pexpire', round, ms)
+redis.call('pexpire', round, ttlMs)
 end`,
-  tokenText: `local function tokenIn(text)
+  tokenText: `local function parseToken(text)
 local canonical = text == '0' or string.find(text, '^[1-9]%d*$')
 local token = canonical and tonumber(text)
 return token and token <= 9007199254740991 and token or nil
@@ -487,9 +487,9 @@ return nil
 elseif type(value) == 'table' then
 value = redis.call('get', key)
 end
-return tokenIn(value)
+return parseToken(value)
 end`,
-  whole: `local function whole(value)
+  whole: `local function parseInteger(value)
 if value ~= '0' and not string.find(value, '^-?[1-9]%d*$') then
 return nil
 end
@@ -518,15 +518,15 @@ export const doctorProbe: ScriptDefinition<DoctorProbeArgs, DoctorProbeReply> = 
   script: new LuaScript(
     'doctor/probe',
     `local _ = KEYS[1]
-local answers = {}
-local at = 1
-while ARGV[at] do
-local last = at + tonumber(ARGV[at])
-local reply = redis.pcall(unpack(ARGV, at + 1, last))
-answers[#answers + 1] = type(reply) == 'table' and reply.err or ''
-at = last + 1
+local errors = {}
+local index = 1
+while ARGV[index] do
+local last = index + tonumber(ARGV[index])
+local reply = redis.pcall(unpack(ARGV, index + 1, last))
+errors[#errors + 1] = type(reply) == 'table' and reply.err or ''
+index = last + 1
 end
-return answers`,
+return errors`,
   ),
   encode: (a) => ({
     keys: [a.place],
@@ -568,18 +568,18 @@ ${include.fairPlaces}
 ${include.fairTell}
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
 local freed = redis.pcall('hdel', lock, owner) == 1
-entomb(KEYS[2], ARGV[3])
-mend(queue, deadlines)
-local led = redis.call('lindex', queue, 0) == owner
+writeTombstone(KEYS[2], ARGV[3])
+repairQueue(queue, deadlines)
+local wasHead = redis.call('lindex', queue, 0) == owner
 local nowMs, ttlMs = tonumber(ARGV[4]), redis.call('pttl', lock)
-local left = dequeue(queue, deadlines, KEYS[5], owner, tonumber(ARGV[2]), nowMs + math.max(0, ttlMs))
-if not left and not freed then
+local dequeued = dequeue(queue, deadlines, KEYS[5], owner, tonumber(ARGV[2]), nowMs + math.max(0, ttlMs))
+if not dequeued and not freed then
 return 0
 end
-if led or freed then
-local head, headMs = purge(queue, deadlines, nowMs)
-local news = head and cannotWait(ttlMs, headMs, tonumber(ARGV[5])) or freed and not head
-if news and tell(head, ARGV[6], ARGV[7]) then
+if wasHead or freed then
+local head, headRemainingMs = dropExpiredHeads(queue, deadlines, nowMs)
+local shouldNotify = head and needsWakeUp(ttlMs, headRemainingMs, tonumber(ARGV[5])) or freed and not head
+if shouldNotify and not notify(head, ARGV[6], ARGV[7]) then
 return 2
 end
 end
@@ -644,11 +644,11 @@ ${include.fairPlaces}
 ${include.fairTell}
 ${include.fairEnqueue}
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
-local leaseMs, waitMs, nowMs, lookMs = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[6])
+local leaseMs, waitMs, nowMs, pollMs = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[6])
 if redis.call('exists', lock, KEYS[2], queue, deadlines) == 0 then
 redis.call('hset', lock, owner, 1)
 redis.call('pexpire', lock, ARGV[2])
-rally(nil, ARGV[7], ARGV[8])
+wakeIfQueueLost(nil, ARGV[7], ARGV[8])
 return 1
 end
 local ttlMs = redis.call('pttl', lock)
@@ -665,28 +665,28 @@ local holder = ttlMs == -2 and '' or firstOwner(lock)
 if not holder then
 return -3
 end
-mend(queue, deadlines)
-local head, headMs, changed = purge(queue, deadlines, nowMs, owner)
-rally(head, ARGV[7], ARGV[8])
+repairQueue(queue, deadlines)
+local head, headRemainingMs, headChanged = dropExpiredHeads(queue, deadlines, nowMs, owner)
+wakeIfQueueLost(head, ARGV[7], ARGV[8])
 if ttlMs == -2 and (not head or head == owner) then
 redis.call('hset', lock, owner, 1)
 redis.call('pexpire', lock, ARGV[2])
-local left = (head or changed) and dequeue(queue, deadlines, KEYS[5], owner, waitMs, nowMs + leaseMs)
-head = left and redis.call('lindex', queue, 0)
-if head and cannotWait(leaseMs, leftOf(deadlines, head, nowMs), lookMs) then
-tell(head, ARGV[7], ARGV[8])
+local dequeued = (head or headChanged) and dequeue(queue, deadlines, KEYS[5], owner, waitMs, nowMs + leaseMs)
+head = dequeued and redis.call('lindex', queue, 0)
+if head and needsWakeUp(leaseMs, msUntilDeadline(deadlines, head, nowMs), pollMs) then
+notify(head, ARGV[7], ARGV[8])
 end
 return 1
 end
-local terms = {head = head, ttlMs = ttlMs, waitMs = waitMs, nowMs = nowMs, spare = KEYS[5]}
-local untilMs = ARGV[5] == '1' and enqueue(queue, deadlines, owner, terms)
-if changed and head and head ~= owner and cannotWait(ttlMs, headMs, lookMs) then
-tell(head, ARGV[7], ARGV[8])
+local options = {head = head, ttlMs = ttlMs, waitMs = waitMs, nowMs = nowMs, scratch = KEYS[5]}
+local estimatedWaitMs = ARGV[5] == '1' and enqueue(queue, deadlines, owner, options)
+if headChanged and head and head ~= owner and needsWakeUp(ttlMs, headRemainingMs, pollMs) then
+notify(head, ARGV[7], ARGV[8])
 end
-if not untilMs then
+if not estimatedWaitMs then
 return {0, ttlMs, holder}
 end
-return {2, untilMs, ttlMs, holder, head or owner, headMs}`,
+return {2, estimatedWaitMs, ttlMs, holder, head or owner, headRemainingMs}`,
   ),
   encode: (a) => ({
     keys: [a.lock, a.tombstone, a.queue, a.deadlines, a.spare],
@@ -758,8 +758,8 @@ end
 if removed == 0 then
 return 0
 end
-local head = purge(KEYS[2], KEYS[3], tonumber(ARGV[3]))
-if tell(head, ARGV[1], ARGV[2]) then
+local head = dropExpiredHeads(KEYS[2], KEYS[3], tonumber(ARGV[3]))
+if not notify(head, ARGV[1], ARGV[2]) then
 return 2
 end
 return 1`,
@@ -809,18 +809,18 @@ ${include.entomb}
 ${include.fairQueue}
 ${include.fairTell}
 local lock = KEYS[1]
-local found, news = endOwner(lock, ARGV[1], tonumber(ARGV[4]))
-entomb(KEYS[2], ARGV[5])
+local found, released = releaseOwner(lock, ARGV[1], tonumber(ARGV[4]))
+writeTombstone(KEYS[2], ARGV[5])
 local taken = found == 0 and redis.call('exists', lock) == 1
-if news == 0 and (found == 1 or taken) then
+if released == 0 and (found == 1 or taken) then
 return taken and -1 or 1
 end
-local head = purge(KEYS[3], KEYS[4], tonumber(ARGV[6]))
-local mute = tell(head, ARGV[2], ARGV[3])
+local head = dropExpiredHeads(KEYS[3], KEYS[4], tonumber(ARGV[6]))
+local published = notify(head, ARGV[2], ARGV[3])
 if found == 0 then
 return 0
 end
-return mute and 2 or 1`,
+return published and 1 or 2`,
   ),
   encode: (a) => ({
     keys: [a.lock, a.tombstone, a.queue, a.deadlines],
@@ -863,19 +863,19 @@ local queue, deadlines, head = KEYS[2], KEYS[3], ARGV[1]
 if redis.call('exists', KEYS[1]) == 1 or redis.call('lindex', queue, 0) ~= head then
 return 0
 end
-local client = string.match(head, '^[^:]*:?')
-local skipped, heard = false, false
-while head and not heard and string.sub(head, 1, #client) == client do
-heard = redis.pcall(ARGV[4], ARGV[3] .. ':' .. head, '0') ~= 0
-if not heard then
+local clientPrefix = string.match(head, '^[^:]*:?')
+local skipped, alive = false, false
+while head and not alive and string.sub(head, 1, #clientPrefix) == clientPrefix do
+alive = redis.pcall(ARGV[4], ARGV[3] .. ':' .. head, '0') ~= 0
+if not alive then
 redis.call('lpop', queue)
 redis.call('zrem', deadlines, head)
 head = redis.call('lindex', queue, 0)
 skipped = true
 end
 end
-if not heard then
-tell(purge(queue, deadlines, tonumber(ARGV[2])), ARGV[3], ARGV[4])
+if not alive then
+notify(dropExpiredHeads(queue, deadlines, tonumber(ARGV[2])), ARGV[3], ARGV[4])
 end
 return skipped and 1 or 0`,
   ),
@@ -928,7 +928,7 @@ return -3
 end
 return {0, redis.call('pttl', lock), holder}
 end
-if not held and isHeldBack(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true) then
+if not held and mustYield(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true) then
 return -5
 end
 local last = lastToken(KEYS[3])
@@ -1035,14 +1035,14 @@ export const fencedPass: ScriptDefinition<FencedPassArgs, FencedPassReply> = {
 ${include.tokenText}
 ${include.tokens}
 local lock, nextOwner = KEYS[1], ARGV[2]
-local there = redis.call('hexists', lock, nextOwner) == 1
-if not there and redis.call('exists', KEYS[2]) == 1 then
+local alreadyPassed = redis.call('hexists', lock, nextOwner) == 1
+if not alreadyPassed and redis.call('exists', KEYS[2]) == 1 then
 return -2
 end
-if not there and redis.call('hexists', lock, ARGV[1]) == 0 then
+if not alreadyPassed and redis.call('hexists', lock, ARGV[1]) == 0 then
 return redis.call('exists', lock) == 1 and -1 or 0
 end
-if not there and isHeldBack(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true) then
+if not alreadyPassed and mustYield(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true) then
 return -5
 end
 local last = lastToken(KEYS[3])
@@ -1050,7 +1050,7 @@ if not last or last == 9007199254740991 then
 return -4
 end
 local token = redis.call('incr', KEYS[3])
-if not there then
+if not alreadyPassed then
 redis.call('hdel', lock, ARGV[1])
 redis.call('hset', lock, nextOwner, 1)
 end
@@ -1187,14 +1187,14 @@ export const guardPass: ScriptDefinition<GuardPassArgs, GuardPassReply> = {
     'guard/pass',
     `${include.tokenText}
 local guarded, step = KEYS[1], ARGV[2]
-local found = redis.call('hget', guarded, 'token')
-local floor = tokenIn(found or '0')
-local own = (found and 1 or 0) + redis.call('hexists', guarded, 'value')
-if not floor or not found and own > 0 or redis.call('hlen', guarded) ~= own then
+local storedToken = redis.call('hget', guarded, 'token')
+local floor = parseToken(storedToken or '0')
+local knownFields = (storedToken and 1 or 0) + redis.call('hexists', guarded, 'value')
+if not floor or not storedToken and knownFields > 0 or redis.call('hlen', guarded) ~= knownFields then
 return -3
 end
 if tonumber(ARGV[1]) < floor then
-return {0, found}
+return {0, storedToken}
 end
 local value = step == 'read' and redis.call('hget', guarded, 'value')
 if step == 'write' then
@@ -1254,16 +1254,16 @@ export const latchCancel: ScriptDefinition<LatchCancelArgs, LatchCancelReply> = 
     'latch/cancel',
     `${include.whole}
 local latch, request, round = KEYS[1], KEYS[2], KEYS[3]
-local left, id = string.match(redis.call('get', request) or '', '^(%d+) ?(.*)$')
-local value = left and redis.call('get', latch)
-local count = value and whole(value)
-local now = redis.call('hmget', round, 'id', 'undone')
+local countAfter, roundId = string.match(redis.call('get', request) or '', '^(%d+) ?(.*)$')
+local value = countAfter and redis.call('get', latch)
+local count = value and parseInteger(value)
+local currentRound = redis.call('hmget', round, 'id', 'undone')
 redis.call('del', request)
 redis.call('set', request, 'ended', 'px', ARGV[1])
-if not count or count < 1 or now[1] and now[1] ~= id then
+if not count or count < 1 or currentRound[1] and currentRound[1] ~= roundId then
 return 0
 end
-if count > tonumber(left) + tonumber(now[2] or '0') or not whole(string.format('%.0f', count + 1)) then
+if count > tonumber(countAfter) + tonumber(currentRound[2] or '0') or not parseInteger(string.format('%.0f', count + 1)) then
 return 0
 end
 redis.call('incr', latch)
@@ -1309,30 +1309,30 @@ export const latchCountDown: ScriptDefinition<LatchCountDownArgs, LatchCountDown
     `${include.whole}
 ${include.round}
 local latch, request, round = KEYS[1], KEYS[2], KEYS[3]
-local note = redis.call('get', request)
-if note == 'ended' then
+local record = redis.call('get', request)
+if record == 'ended' then
 return -2
 end
-if note then
-return {1, string.match(note, '^%d+') or '0'}
+if record then
+return {1, string.match(record, '^%d+') or '0'}
 end
 local value = redis.call('get', latch)
-local count = whole(value or '0')
+local count = parseInteger(value or '0')
 if not count then
 return -3
 end
 redis.call('del', request)
 if count > 1 then
 redis.call('decr', latch)
-local left = string.format('%.0f', count - 1)
-local id = redis.call('hget', round, 'id')
-redis.call('set', request, id and left .. ' ' .. id or left, 'px', ARGV[1])
-return {1, left}
+local remaining = string.format('%.0f', count - 1)
+local roundId = redis.call('hget', round, 'id')
+redis.call('set', request, roundId and remaining .. ' ' .. roundId or remaining, 'px', ARGV[1])
+return {1, remaining}
 end
 redis.call('del', latch)
 redis.call('set', request, 'open', 'px', ARGV[1])
 if count == 1 then
-turn(round, request, ARGV[1])
+startRound(round, request, ARGV[1])
 local published = redis.pcall(ARGV[3], ARGV[2], '0')
 if type(published) == 'table' then
 return 2
@@ -1387,11 +1387,11 @@ export const latchDelete: ScriptDefinition<LatchDeleteArgs, LatchDeleteReply> = 
 ${include.removeNumber}
 ${include.round}
 local request, round = KEYS[2], KEYS[3]
-local answer = removeNumber(KEYS[1], request, ARGV[1])
-if answer then
-return answer
+local status = deleteCounter(KEYS[1], request, ARGV[1])
+if status then
+return status
 end
-turn(round, request, ARGV[1])
+startRound(round, request, ARGV[1])
 local published = redis.pcall(ARGV[3], ARGV[2], '0')
 if type(published) == 'table' then
 return 2
@@ -1435,7 +1435,7 @@ local value = redis.call('get', KEYS[1])
 if not value then
 return 0
 end
-if not whole(value) then
+if not parseInteger(value) then
 return -3
 end
 return {1, value}`,
@@ -1487,15 +1487,15 @@ export const latchSet: ScriptDefinition<LatchSetArgs, LatchSetReply> = {
     `${include.whole}
 ${include.round}
 local latch, request, round = KEYS[1], KEYS[2], KEYS[3]
-local note = redis.call('get', request)
-if note == 'set' then
+local record = redis.call('get', request)
+if record == 'set' then
 return 1
 end
-if note then
-return note == 'kept' and 0 or -2
+if record then
+return record == 'kept' and 0 or -2
 end
 local value = redis.call('get', latch)
-local count = whole(value or '0')
+local count = parseInteger(value or '0')
 if not count then
 return -3
 end
@@ -1511,7 +1511,7 @@ redis.call('set', latch, ARGV[1])
 if ARGV[5] ~= '0' then
 redis.call('pexpire', latch, ARGV[5])
 end
-turn(round, request, ARGV[2])
+startRound(round, request, ARGV[2])
 local published = redis.pcall(ARGV[4], ARGV[3], '1')
 if type(published) == 'table' then
 return 2
@@ -1556,7 +1556,7 @@ const lockAcquireBody = `local lock, owner = KEYS[1], ARGV[1]
 local found = ARGV[2] == '1' and redis.call('exists', lock, KEYS[2], KEYS[3])
 local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
 if found == 0 or onlyReserved then
-if onlyReserved and isHeldBack(onlyReserved, ARGV[4], 0, true) then
+if onlyReserved and mustYield(onlyReserved, ARGV[4], 0, true) then
 return -5
 end
 redis.call('hset', lock, owner, '1')
@@ -1838,7 +1838,7 @@ end
 if redis.call('exists', KEYS[2]) == 1 then
 return -2
 end
-if isHeldBack(redis.call('hget', KEYS[3], 'waiter'), ARGV[4], 0, true) and redis.call('hexists', lock, ARGV[1]) == 1 then
+if mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[4], 0, true) and redis.call('hexists', lock, ARGV[1]) == 1 then
 return -5
 end
 if redis.call('hdel', lock, ARGV[1]) == 0 then
@@ -1881,12 +1881,12 @@ export type LockReleaseReply =
   | { readonly outcome: 'taken' }
 
 const lockReleaseBody = `local lock = KEYS[1]
-local found, told = endOwner(lock, ARGV[1], tonumber(ARGV[4]))
-entomb(KEYS[2], ARGV[5])
+local found, released = releaseOwner(lock, ARGV[1], tonumber(ARGV[4]))
+writeTombstone(KEYS[2], ARGV[5])
 if found == 0 then
 return redis.call('exists', lock) == 1 and -1 or 0
 end
-if told == 1 then
+if released == 1 then
 local published = redis.pcall(ARGV[3], ARGV[2], '0')
 if type(published) == 'table' then
 return 2
@@ -2062,7 +2062,7 @@ return {-3, i - 1}
 end
 return {0, i - 1, redis.call('pttl', lock), holder}
 end
-if not held[i] and isHeldBack(redis.call('hget', KEYS[2 * size + i], 'waiter'), ARGV[3], 0, true) then
+if not held[i] and mustYield(redis.call('hget', KEYS[2 * size + i], 'waiter'), ARGV[3], 0, true) then
 return {-5, i - 1}
 end
 end
@@ -2156,7 +2156,7 @@ end
 end
 for i = 1, size do
 if results[i] ~= -3 then
-entomb(KEYS[size + i], ARGV[2])
+writeTombstone(KEYS[size + i], ARGV[2])
 end
 end
 for i = 1, size do
@@ -2194,7 +2194,7 @@ const mutexAcquireBody = `local mutex, owner = KEYS[1], ARGV[1]
 local found = redis.call('exists', mutex, KEYS[2], KEYS[3])
 local onlyReserved = found == 1 and redis.call('get', KEYS[3])
 if found == 0 or onlyReserved then
-if onlyReserved and isHeldBack(onlyReserved, ARGV[3], 0, true) then
+if onlyReserved and mustYield(onlyReserved, ARGV[3], 0, true) then
 return -5
 end
 redis.call('set', mutex, owner, 'px', ARGV[2])
@@ -2359,20 +2359,20 @@ const mutexReleaseBody = `local mutex, keepMs = KEYS[1], tonumber(ARGV[4])
 local suffix = ':0'
 local holder = redis.call('get', mutex)
 local ours = holder == ARGV[1] or holder == ARGV[1] .. suffix
-local told = false
+local released = false
 if holder == ARGV[1] and keepMs > 0 then
 redis.call('pexpire', mutex, ARGV[4])
 redis.call('set', mutex, ARGV[1] .. suffix, 'px', ARGV[4])
-told = true
+released = true
 elseif ours and keepMs == 0 then
 redis.call('del', mutex)
-told = true
+released = true
 end
-entomb(KEYS[2], ARGV[5])
+writeTombstone(KEYS[2], ARGV[5])
 if not ours then
 return holder and -1 or 0
 end
-if told then
+if released then
 local published = redis.pcall(ARGV[3], ARGV[2], '0')
 if type(published) == 'table' then
 return 2
@@ -2537,17 +2537,17 @@ ${include.permitsCount}
 ${include.permitsIds}
 ${include.permitsExpiry}
 ${include.permitsEntries}
-local count, leases = KEYS[1], KEYS[2]
-local pastMs, aheadMs = times(tonumber(ARGV[3]))
-local available = read(count)
-local wanted, told = #ARGV - 6, nil
-local held, words = entriesFor(leases, rawIds(7), math.min(aheadMs + tonumber(ARGV[4]), ENDLESS_MS))
+local counter, leases = KEYS[1], KEYS[2]
+local earlierNowMs, laterNowMs = clockBounds(tonumber(ARGV[3]))
+local available = readAvailable(counter)
+local requested, toPublish = #ARGV - 6, nil
+local held, zaddArgs = leaseEntries(leases, idsFromArgs(7), math.min(laterNowMs + tonumber(ARGV[4]), NO_EXPIRY_MS))
 if available == nil then
 return -3
 end
-if #held == wanted then
-redis.call('zadd', leases, unpack(words))
-return granted(leases, available or 0, 0)
+if #held == requested then
+redis.call('zadd', leases, unpack(zaddArgs))
+return grantedReply(leases, available or 0, 0)
 end
 if redis.call('exists', KEYS[3]) == 1 then
 return -2
@@ -2557,26 +2557,26 @@ if ARGV[5] == '-1' then
 return -4
 end
 available = ARGV[5] - redis.call('zcard', leases)
-redis.call('set', count, available)
-told = available
+redis.call('set', counter, available)
+toPublish = available
 end
-local most = math.max(wanted, math.min(wanted - available, 1000))
-for _, ids in ipairs({held, expired(leases, pastMs, most)}) do
-local now = takeBack(count, leases, ids, available)
-available, told = now or available, now or told
+local limit = math.max(requested, math.min(requested - available, 1000))
+for _, ids in ipairs({held, expiredIds(leases, earlierNowMs, limit)}) do
+local afterReclaim = reclaim(counter, leases, ids, available)
+available, toPublish = afterReclaim or available, afterReclaim or toPublish
 end
-local reply = available < wanted and busy(leases, available, pastMs)
+local reply = available < requested and busyReply(leases, available, earlierNowMs)
 local reservation = not reply and redis.call('get', KEYS[4])
-if reservation and isHeldBack(reservation, ARGV[6], available - wanted, redis.call('zcard', leases) == 0) then
+if reservation and mustYield(reservation, ARGV[6], available - requested, redis.call('zcard', leases) == 0) then
 reply = -5
 elseif not reply then
-available = redis.call('decrby', count, wanted)
-redis.call('zadd', leases, unpack(words))
-liveAsLong(count, leases)
-reply = granted(leases, available, available > 0 and 0 or nextMs(leases, pastMs))
+available = redis.call('decrby', counter, requested)
+redis.call('zadd', leases, unpack(zaddArgs))
+alignExpiry(counter, leases)
+reply = grantedReply(leases, available, available > 0 and 0 or msUntilNextExpiry(leases, earlierNowMs))
 end
-if told and told > 0 then
-announce(ARGV[2], ARGV[1], told)
+if toPublish and toPublish > 0 then
+publishPermits(ARGV[2], ARGV[1], toPublish)
 end
 return reply`,
   ),
@@ -2645,26 +2645,26 @@ export const permitsAdd: ScriptDefinition<PermitsAddArgs, PermitsAddReply> = {
     'permits/add',
     `${include.whole}
 ${include.permitsCount}
-local count, request = KEYS[1], KEYS[3]
+local counter, request = KEYS[1], KEYS[3]
 local permits = tonumber(ARGV[3])
-local available = read(count)
+local available = readAvailable(counter)
 if available == nil then
 return -3
 end
-local note = redis.call('get', request)
-if note then
-return note == 'overflow' and -1 or 1
+local record = redis.call('get', request)
+if record then
+return record == 'overflow' and -1 or 1
 end
-local out = redis.call('zcard', KEYS[2])
-local sum = (available or math.max(ARGV[4], 0) - out) + permits
-if sum < -MOST or sum + out > MOST then
+local heldCount = redis.call('zcard', KEYS[2])
+local sum = (available or math.max(ARGV[4], 0) - heldCount) + permits
+if sum < -MAX_SAFE_INTEGER or sum + heldCount > MAX_SAFE_INTEGER then
 redis.call('set', request, 'overflow', 'px', ARGV[5])
 return -1
 end
 redis.call('set', request, 'set', 'px', ARGV[5])
-redis.call('incrby', count, available and ARGV[3] or exact(sum))
-local told = permits < 0 or announce(ARGV[2], ARGV[1], permits)
-return told and 1 or 2`,
+redis.call('incrby', counter, available and ARGV[3] or formatInteger(sum))
+local published = permits < 0 or publishPermits(ARGV[2], ARGV[1], permits)
+return published and 1 or 2`,
   ),
   encode: (a) => ({
     keys: [a.count, a.leases, a.request],
@@ -2705,22 +2705,22 @@ export const permitsCount: ScriptDefinition<PermitsCountArgs, PermitsCountReply>
 ${include.whole}
 ${include.permitsCount}
 ${include.permitsExpiry}
-local count, leases = KEYS[1], KEYS[2]
-local pastMs = times(tonumber(ARGV[3]))
-local available = read(count)
+local counter, leases = KEYS[1], KEYS[2]
+local earlierNowMs = clockBounds(tonumber(ARGV[3]))
+local available = readAvailable(counter)
 if available == nil then
 return -3
 end
-local acquired = redis.call('zcount', leases, '(' .. string.format('%.0f', pastMs), '+inf')
+local acquired = redis.call('zcount', leases, '(' .. string.format('%.0f', earlierNowMs), '+inf')
 if not available then
 return {0, acquired}
 end
-local now = takeBack(count, leases, expired(leases, pastMs, 1000), available)
-available = math.min((now or available) + redis.call('zcount', leases, '-inf', pastMs), MOST)
-if now and now > 0 then
-announce(ARGV[2], ARGV[1], now)
+local afterReclaim = reclaim(counter, leases, expiredIds(leases, earlierNowMs, 1000), available)
+available = math.min((afterReclaim or available) + redis.call('zcount', leases, '-inf', earlierNowMs), MAX_SAFE_INTEGER)
+if afterReclaim and afterReclaim > 0 then
+publishPermits(ARGV[2], ARGV[1], afterReclaim)
 end
-return {1, exact(available), acquired}`,
+return {1, formatInteger(available), acquired}`,
   ),
   encode: (a) => ({
     keys: [a.count, a.leases],
@@ -2774,29 +2774,29 @@ export const permitsGive: ScriptDefinition<PermitsGiveArgs, PermitsGiveReply> = 
 ${include.whole}
 ${include.permitsCount}
 ${include.permitsIds}
-local count, leases = KEYS[1], KEYS[2]
-local pastMs = times(tonumber(ARGV[3]))
-local available = read(count)
+local counter, leases = KEYS[1], KEYS[2]
+local earlierNowMs = clockBounds(tonumber(ARGV[3]))
+local available = readAvailable(counter)
 if available == nil then
 return -3
 end
 local ids = {}
-for _, id in ipairs(rawIds(5)) do
+for _, id in ipairs(idsFromArgs(5)) do
 local score = redis.call('zscore', leases, id)
-if score and tonumber(score) > pastMs then
+if score and tonumber(score) > earlierNowMs then
 ids[#ids + 1] = id
 end
 end
-local number = #ids
-if number == 0 or number < #ARGV - 4 and ARGV[4] == '1' then
+local released = #ids
+if released == 0 or released < #ARGV - 4 and ARGV[4] == '1' then
 return 0
 end
 redis.call('zrem', leases, unpack(ids))
 if available then
-available = giveBack(count, available, number)
+available = returnPermits(counter, available, released)
 end
-local told = announce(ARGV[2], ARGV[1], #ARGV == 5 and available or number)
-return {told and 1 or 2, number}`,
+local published = publishPermits(ARGV[2], ARGV[1], #ARGV == 5 and available or released)
+return {published and 1 or 2, released}`,
   ),
   encode: (a) => ({
     keys: [a.count, a.leases],
@@ -2850,24 +2850,24 @@ export const permitsRelease: ScriptDefinition<PermitsReleaseArgs, PermitsRelease
 ${include.whole}
 ${include.permitsCount}
 ${include.permitsIds}
-local count, leases = KEYS[1], KEYS[2]
-local available = read(count)
+local counter, leases = KEYS[1], KEYS[2]
+local available = readAvailable(counter)
 if available == nil then
 return -3
 end
-local ids = rawIds(4)
-local back = redis.call('zrem', leases, unpack(ids))
+local ids = idsFromArgs(4)
+local removed = redis.call('zrem', leases, unpack(ids))
 if ARGV[3] ~= '0' then
 redis.call('set', KEYS[3], '1', 'px', ARGV[3])
 end
-if back > 0 and available then
-available = giveBack(count, available, back)
+if removed > 0 and available then
+available = returnPermits(counter, available, removed)
 end
-local told = back == 0 or announce(ARGV[2], ARGV[1], #ids == 1 and available or back)
-if back < #ids then
+local published = removed == 0 or publishPermits(ARGV[2], ARGV[1], #ids == 1 and available or removed)
+if removed < #ids then
 return 0
 end
-return told and 1 or 2`,
+return published and 1 or 2`,
   ),
   encode: (a) => ({
     keys: [a.count, a.leases, a.tombstone],
@@ -2903,27 +2903,27 @@ export const permitsRenew: ScriptDefinition<PermitsRenewArgs, PermitsRenewReply>
   script: new LuaScript(
     'permits/renew',
     `${include.permitsValues}
-local pastMs, aheadMs = times(tonumber(ARGV[1]))
-local untilMs = math.min(aheadMs + tonumber(ARGV[2]), ENDLESS_MS)
+local earlierNowMs, laterNowMs = clockBounds(tonumber(ARGV[1]))
+local expiresAtMs = math.min(laterNowMs + tonumber(ARGV[2]), NO_EXPIRY_MS)
 local results = {}
 for i, leases in ipairs(KEYS) do
-local words = {}
+local zaddArgs = {}
 results[i] = 1
 for hex in string.gmatch(ARGV[i + 2], '%x+') do
-local id = raw(hex)
+local id = fromHex(hex)
 local score = redis.pcall('zscore', leases, id)
 if type(score) == 'table' then
 results[i] = -1
-elseif not score or tonumber(score) <= pastMs then
+elseif not score or tonumber(score) <= earlierNowMs then
 results[i] = math.min(results[i], 0)
-elseif tonumber(score) < untilMs then
-words[#words + 1] = untilMs
-words[#words + 1] = id
+elseif tonumber(score) < expiresAtMs then
+zaddArgs[#zaddArgs + 1] = expiresAtMs
+zaddArgs[#zaddArgs + 1] = id
 end
 end
-if results[i] == 1 and #words > 0 then
+if results[i] == 1 and #zaddArgs > 0 then
 redis.call('zrem', leases, '')
-redis.call('zadd', leases, unpack(words))
+redis.call('zadd', leases, unpack(zaddArgs))
 end
 end
 return results`,
@@ -2954,12 +2954,12 @@ export const permitsRest: ScriptDefinition<PermitsRestArgs, PermitsRestReply> = 
   script: new LuaScript(
     'permits/rest',
     `${include.permitsValues}
-local pastMs = times(tonumber(ARGV[1]))
-local score = tonumber(redis.call('zscore', KEYS[1], raw(ARGV[2])) or 0)
-if score <= pastMs then
+local earlierNowMs = clockBounds(tonumber(ARGV[1]))
+local score = tonumber(redis.call('zscore', KEYS[1], fromHex(ARGV[2])) or 0)
+if score <= earlierNowMs then
 return 0
 end
-return {1, score < ENDLESS_MS and score - pastMs or -1}`,
+return {1, score < NO_EXPIRY_MS and score - earlierNowMs or -1}`,
   ),
   encode: (a) => ({
     keys: [a.leases],
@@ -3001,24 +3001,24 @@ export const permitsSet: ScriptDefinition<PermitsSetArgs, PermitsSetReply> = {
     'permits/set',
     `${include.whole}
 ${include.permitsCount}
-local count, request = KEYS[1], KEYS[3]
-local available = read(count)
+local counter, request = KEYS[1], KEYS[3]
+local available = readAvailable(counter)
 if available == nil then
 return -3
 end
 if redis.call('exists', request) == 1 then
 return 1
 end
-local wanted = ARGV[3] - redis.call('zcard', KEYS[2])
+local newAvailable = ARGV[3] - redis.call('zcard', KEYS[2])
 redis.call('set', request, 'set', 'px', ARGV[4])
-if available == wanted then
+if available == newAvailable then
 return 1
 end
 if available then
-redis.call('decrby', count, available)
+redis.call('decrby', counter, available)
 end
-redis.call('incrby', count, wanted)
-return announce(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2`,
+redis.call('incrby', counter, newAvailable)
+return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2`,
   ),
   encode: (a) => ({
     keys: [a.count, a.leases, a.request],
@@ -3059,22 +3059,22 @@ export const permitsTrySet: ScriptDefinition<PermitsTrySetArgs, PermitsTrySetRep
     'permits/try-set',
     `${include.whole}
 ${include.permitsCount}
-local count, request = KEYS[1], KEYS[3]
-local available = read(count)
+local counter, request = KEYS[1], KEYS[3]
+local available = readAvailable(counter)
 if available == nil then
 return -3
 end
-local note = redis.call('get', request)
-if note then
-return note == 'exists' and 0 or 1
+local record = redis.call('get', request)
+if record then
+return record == 'exists' and 0 or 1
 end
-local out = redis.call('zcard', KEYS[2])
+local heldCount = redis.call('zcard', KEYS[2])
 redis.call('set', request, available and 'exists' or 'set', 'px', ARGV[4])
 if available then
 return 0
 end
-redis.call('set', count, ARGV[3] - out)
-return announce(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2`,
+redis.call('set', counter, ARGV[3] - heldCount)
+return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2`,
   ),
   encode: (a) => ({
     keys: [a.count, a.leases, a.request],
@@ -3114,15 +3114,15 @@ local leases, request = KEYS[1], KEYS[2]
 if redis.call('exists', request) == 1 then
 return 1
 end
-local pastMs, aheadMs = times(tonumber(ARGV[1]))
-local id = raw(ARGV[4])
+local earlierNowMs, laterNowMs = clockBounds(tonumber(ARGV[1]))
+local id = fromHex(ARGV[4])
 local score = redis.call('zscore', leases, id)
-if not score or tonumber(score) <= pastMs then
+if not score or tonumber(score) <= earlierNowMs then
 return 0
 end
 redis.call('del', request)
 redis.call('set', request, 'set', 'px', ARGV[3])
-redis.call('zadd', leases, math.min(aheadMs + tonumber(ARGV[2]), ENDLESS_MS), id)
+redis.call('zadd', leases, math.min(laterNowMs + tonumber(ARGV[2]), NO_EXPIRY_MS), id)
 return 1`,
   ),
   encode: (a) => ({
@@ -3158,9 +3158,9 @@ export type ReadAcquireReply =
   | { readonly outcome: 'reserved' }
 
 const readAcquireBody = `local lock, owner, count, leaseMs = KEYS[1], ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[4])
-local seen = redis.call('hmget', lock, 'mode', owner)
-local mode = seen[1]
-local held = mode and seen[2]
+local fields = redis.call('hmget', lock, 'mode', owner)
+local mode = fields[1]
+local held = mode and fields[2]
 if held and redis.call('exists', holdKey(lock, owner, 1)) == 0 then
 held = false
 end
@@ -3173,27 +3173,27 @@ end
 if not mode and redis.call('exists', lock) == 1 then
 return -3
 end
-if not held and mode ~= 'write' and isHeldBack(redis.call('hget', KEYS[3], 'waiter'), ARGV[5], 1, not mode) then
+if not held and mode ~= 'write' and mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[5], 1, not mode) then
 return -5
 end
 if not mode then
 redis.call('hset', lock, 'mode', 'read')
 end
-local left = redis.call('pttl', lock)
+local ttlMs = redis.call('pttl', lock)
 if mode and not held then
 local busy = mode ~= 'read' and redis.call('hexists', lock, ARGV[2] .. ':write') == 0
-local holder = (busy or left == -1) and firstOwner(lock, true)
+local holder = (busy or ttlMs == -1) and firstOwner(lock, true)
 if holder == nil then
 return -3
 elseif busy then
-return {0, left, (string.gsub(holder, ':write$', ''))}
+return {0, ttlMs, (string.gsub(holder, ':write$', ''))}
 end
 end
 if not held or tonumber(held) < count then
 redis.call('hset', lock, owner, ARGV[3])
 end
 writeHolds(lock, owner, count, held, ARGV[4])
-if left < leaseMs then
+if ttlMs < leaseMs then
 redis.call('pexpire', lock, ARGV[4])
 end
 return 1`
@@ -3277,11 +3277,11 @@ local lock = KEYS[1]
 if redis.call('hget', lock, 'mode') ~= 'read' then
 return 0
 end
-local own, removed = -2, 0
+local leaverMs, removed = -2, 0
 for i = 3, #ARGV do
 local held = redis.call('hget', lock, ARGV[i])
 if held then
-own = math.max(own, longestHold(lock, ARGV[i], held))
+leaverMs = math.max(leaverMs, longestHoldMs(lock, ARGV[i], held))
 dropReader(lock, ARGV[i], held)
 removed = removed + 1
 end
@@ -3289,7 +3289,7 @@ end
 if removed == 0 then
 return 0
 end
-local published = settle(lock, own) and redis.pcall(ARGV[2], ARGV[1], '0')
+local published = updateExpiry(lock, leaverMs) and redis.pcall(ARGV[2], ARGV[1], '0')
 if type(published) == 'table' then
 return 2
 end
@@ -3390,8 +3390,8 @@ export const readLeave: ScriptDefinition<ReadLeaveArgs, ReadLeaveReply> = {
 local lock, owner = KEYS[1], ARGV[1]
 local count = tonumber(ARGV[2])
 local held = redis.call('hget', lock, owner)
-local first = holdKey(lock, owner, 1)
-if not held or (redis.call('exists', first) == 0 and not isElsewhere(lock, first)) then
+local firstHoldKey = holdKey(lock, owner, 1)
+if not held or (redis.call('exists', firstHoldKey) == 0 and not mayBeOnOtherNode(lock, firstHoldKey)) then
 return redis.call('exists', lock) == 1 and -1 or 0
 end
 if tonumber(held) > count then
@@ -3432,29 +3432,29 @@ export type ReadReleaseReply =
   | { readonly outcome: 'gone' }
   | { readonly outcome: 'taken' }
 
-const readReleaseBody = `local lock, leaving = KEYS[1], ARGV[1]
+const readReleaseBody = `local lock, field = KEYS[1], ARGV[1]
 local keepMs = tonumber(ARGV[4])
-local rest = leaving .. ':0'
-local told, found = false, false
-local seen = redis.call('hmget', lock, 'mode', leaving)
-local held = seen[2]
+local minHoldField = field .. ':0'
+local shouldNotify, found = false, false
+local fields = redis.call('hmget', lock, 'mode', field)
+local held = fields[2]
 if not held and keepMs == 0 then
-leaving = rest
-held = redis.call('hget', lock, rest)
+field = minHoldField
+held = redis.call('hget', lock, minHoldField)
 elseif not held then
-found = redis.call('hexists', lock, rest) == 1
+found = redis.call('hexists', lock, minHoldField) == 1
 end
 if held then
-local own = longestHold(lock, leaving, held)
-found = own > 0
-if not found or keepMs == 0 or keepReader(lock, leaving, rest, keepMs) then
-dropReader(lock, leaving, held)
+local leaverMs = longestHoldMs(lock, field, held)
+found = leaverMs > 0
+if not found or keepMs == 0 or keepMinimumHold(lock, field, minHoldField, keepMs) then
+dropReader(lock, field, held)
 end
-local ending = seen[1] == 'read' and settle(lock, own)
-told = ending or (found and keepMs > 0)
+local endsSoon = fields[1] == 'read' and updateExpiry(lock, leaverMs)
+shouldNotify = endsSoon or (found and keepMs > 0)
 end
-entomb(KEYS[2], ARGV[5])
-local published = told and redis.pcall(ARGV[3], ARGV[2], '0')
+writeTombstone(KEYS[2], ARGV[5])
+local published = shouldNotify and redis.pcall(ARGV[3], ARGV[2], '0')
 if not found then
 return redis.call('exists', lock) == 1 and -1 or 0
 end
@@ -3531,25 +3531,25 @@ export const readRenew: ScriptDefinition<ReadRenewArgs, ReadRenewReply> = {
     'read/renew',
     `${include.readWriteReaders}
 local ttlMs = tonumber(ARGV[1])
-local function raise(key, try)
-local left = try('pttl', key)
-if type(left) == 'number' and left < ttlMs and left ~= -2 then
+local function extendTtl(key, try)
+local remainingMs = try('pttl', key)
+if type(remainingMs) == 'number' and remainingMs < ttlMs and remainingMs ~= -2 then
 redis.call('pexpire', key, ARGV[1])
 end
-return left ~= -2
+return remainingMs ~= -2
 end
 local results = {}
 for i, lock in ipairs(KEYS) do
 local owner = ARGV[i + 1]
 local held = redis.pcall('hget', lock, owner)
-local first = holdKey(lock, owner, 1)
-if type(held) == 'string' and raise(first, redis.call) then
+local firstHoldKey = holdKey(lock, owner, 1)
+if type(held) == 'string' and extendTtl(firstHoldKey, redis.call) then
 for hold = 2, tonumber(held) or 0 do
-raise(holdKey(lock, owner, hold), redis.pcall)
+extendTtl(holdKey(lock, owner, hold), redis.pcall)
 end
-raise(lock, redis.call)
+extendTtl(lock, redis.call)
 results[i] = 1
-elseif type(held) == 'string' and isElsewhere(lock, first) then
+elseif type(held) == 'string' and mayBeOnOtherNode(lock, firstHoldKey) then
 return redis.error_reply('TRYAGAIN the read hold is not here while its slot moves')
 else
 results[i] = -redis.call('exists', lock)
@@ -3598,13 +3598,13 @@ ${include.whole}
 local semaphore, request = KEYS[1], KEYS[2]
 local permits = tonumber(ARGV[1])
 local value = redis.call('get', semaphore)
-local count = whole(value or ARGV[2])
+local count = parseInteger(value or ARGV[2])
 if not count then
 return -3
 end
-local note = redis.call('get', request)
-if note then
-if not whole(note) then
+local record = redis.call('get', request)
+if record then
+if not parseInteger(record) then
 return -2
 end
 redis.call('pexpire', request, ARGV[3])
@@ -3620,7 +3620,7 @@ local granted = count >= permits
 local reservation = granted and value and redis.call('get', KEYS[3])
 if reservation then
 local idle = count >= math.min(tonumber(ARGV[2]), tonumber(string.match(reservation, ' (%d+) ') or 0))
-if isHeldBack(reservation, ARGV[6], count - permits, idle) then
+if mustYield(reservation, ARGV[6], count - permits, idle) then
 return -5
 end
 end
@@ -3629,14 +3629,14 @@ redis.call('decrby', semaphore, ARGV[1])
 redis.call('set', request, '-' .. ARGV[1], 'px', ARGV[3])
 count = count - permits
 end
-local left = string.format('%.0f', count)
+local available = string.format('%.0f', count)
 if not value and count > 0 then
-redis.pcall(ARGV[5], ARGV[4], left)
+redis.pcall(ARGV[5], ARGV[4], available)
 end
 if granted then
-return {1, left}
+return {1, available}
 end
-return {0, left}`,
+return {0, available}`,
   ),
   encode: (a) => ({
     keys: [a.semaphore, a.request, a.reservation],
@@ -3699,18 +3699,18 @@ export const semaphoreAdd: ScriptDefinition<SemaphoreAddArgs, SemaphoreAddReply>
     'semaphore/add',
     `${include.whole}
 local semaphore, request = KEYS[1], KEYS[2]
-local note = redis.call('get', request)
-if note == 'missing' then
+local record = redis.call('get', request)
+if record == 'missing' then
 return 0
 end
-if note == 'overflow' then
+if record == 'overflow' then
 return -1
 end
-if note then
-return whole(note) and 1 or -2
+if record then
+return parseInteger(record) and 1 or -2
 end
 local value = redis.call('get', semaphore)
-local count = whole(value or ARGV[2])
+local count = parseInteger(value or ARGV[2])
 if not count then
 return -3
 end
@@ -3720,7 +3720,7 @@ if not value and count < 0 then
 redis.call('set', request, 'missing', 'px', ARGV[3])
 return 0
 end
-if not whole(sum) then
+if not parseInteger(sum) then
 redis.call('set', request, 'overflow', 'px', ARGV[3])
 return -1
 end
@@ -3773,9 +3773,9 @@ export const semaphoreDelete: ScriptDefinition<SemaphoreDeleteArgs, SemaphoreDel
     'semaphore/delete',
     `${include.whole}
 ${include.removeNumber}
-local answer = removeNumber(KEYS[1], KEYS[2], ARGV[1])
-if answer then
-return answer
+local status = deleteCounter(KEYS[1], KEYS[2], ARGV[1])
+if status then
+return status
 end
 return type(redis.pcall(ARGV[3], ARGV[2], '0')) == 'table' and 2 or 1`,
   ),
@@ -3816,16 +3816,16 @@ export const semaphoreDrain: ScriptDefinition<SemaphoreDrainArgs, SemaphoreDrain
     'semaphore/drain',
     `${include.whole}
 local semaphore, request = KEYS[1], KEYS[2]
-local note = redis.call('get', request)
-if note then
-local did = whole(note)
-if not did then
+local record = redis.call('get', request)
+if record then
+local delta = parseInteger(record)
+if not delta then
 return -2
 end
-return {1, string.format('%.0f', 0 - did)}
+return {1, string.format('%.0f', 0 - delta)}
 end
 local value = redis.call('get', semaphore)
-local count = whole(value or ARGV[1])
+local count = parseInteger(value or ARGV[1])
 if not count then
 return -3
 end
@@ -3885,31 +3885,31 @@ export const semaphoreEnd: ScriptDefinition<SemaphoreEndArgs, SemaphoreEndReply>
     'semaphore/end',
     `${include.whole}
 local semaphore, request = KEYS[1], KEYS[2]
-local note = redis.call('get', request)
-if note == 'ended' then
+local record = redis.call('get', request)
+if record == 'ended' then
 return 1
 end
-if note == 'gone' then
+if record == 'gone' then
 return 0
 end
-local did = note and whole(note)
-local back = did and -did or tonumber(ARGV[1])
-local value = back ~= 0 and redis.call('get', semaphore)
-local count = value and whole(value)
-local fits = count and whole(string.format('%.0f', count + back))
+local delta = record and parseInteger(record)
+local refund = delta and -delta or tonumber(ARGV[1])
+local value = refund ~= 0 and redis.call('get', semaphore)
+local count = value and parseInteger(value)
+local newCount = count and parseInteger(string.format('%.0f', count + refund))
 redis.call('pexpire', request, ARGV[2])
-if back == 0 then
+if refund == 0 then
 redis.call('set', request, 'ended', 'px', ARGV[2])
 return 3
 end
-if not fits then
+if not newCount then
 redis.call('set', request, 'gone', 'px', ARGV[2])
 return 0
 end
 redis.call('set', request, 'ended', 'px', ARGV[2])
-redis.call('incrby', semaphore, string.format('%.0f', back))
-if back > 0 then
-local published = redis.pcall(ARGV[4], ARGV[3], string.format('%.0f', math.max(fits, 0)))
+redis.call('incrby', semaphore, string.format('%.0f', refund))
+if refund > 0 then
+local published = redis.pcall(ARGV[4], ARGV[3], string.format('%.0f', math.max(newCount, 0)))
 if type(published) == 'table' then
 return 2
 end
@@ -3952,7 +3952,7 @@ local value = redis.call('get', KEYS[1])
 if not value then
 return 0
 end
-if not whole(value) then
+if not parseInteger(value) then
 return -3
 end
 return {1, value}`,
@@ -4002,15 +4002,15 @@ export const semaphoreSet: ScriptDefinition<SemaphoreSetArgs, SemaphoreSetReply>
     'semaphore/set',
     `${include.whole}
 local semaphore, request = KEYS[1], KEYS[2]
-local note = redis.call('get', request)
-if note == 'set' then
+local record = redis.call('get', request)
+if record == 'set' then
 return 1
 end
-if note then
-return note == 'kept' and 0 or -2
+if record then
+return record == 'kept' and 0 or -2
 end
 local value = redis.call('get', semaphore)
-if value and not whole(value) then
+if value and not parseInteger(value) then
 return -3
 end
 redis.call('set', request, value and 'kept' or 'set', 'px', ARGV[3])
@@ -4125,8 +4125,8 @@ export type SpinReleaseReply =
   { readonly outcome: 'released' } | { readonly outcome: 'gone' } | { readonly outcome: 'taken' }
 
 const spinReleaseBody = `local lock = KEYS[1]
-local found = endOwner(lock, ARGV[1], tonumber(ARGV[2]))
-entomb(KEYS[2], ARGV[3])
+local found = releaseOwner(lock, ARGV[1], tonumber(ARGV[2]))
+writeTombstone(KEYS[2], ARGV[3])
 if found == 0 then
 return redis.call('exists', lock) == 1 and -1 or 0
 end
@@ -4257,7 +4257,7 @@ export type SurveyPermitsReply =
 export const surveyPermits: ScriptDefinition<SurveyPermitsArgs, SurveyPermitsReply> = {
   script: new LuaScript(
     'survey/permits',
-    `local function hex(byte)
+    `local function toHex(byte)
 return string.format('%02x', string.byte(byte))
 end
 local found = redis.call('zrangebyscore', KEYS[1], '(' .. ARGV[1], '+inf', 'withscores', 'limit', 0, ARGV[2])
@@ -4266,7 +4266,7 @@ return 0
 end
 local reply = {1, found[2]}
 for i = 1, #found, 2 do
-reply[#reply + 1] = string.gsub(found[i], '.', hex)
+reply[#reply + 1] = string.gsub(found[i], '.', toHex)
 end
 return reply`,
   ),
@@ -4332,26 +4332,26 @@ export const watchLook: ScriptDefinition<WatchLookArgs, WatchLookReply> = {
   script: new LuaScript(
     'watch/look',
     `${include.fingerprint}
-local limit, left = tonumber(ARGV[1]), tonumber(ARGV[2])
+local exactBytes, budgetBytes = tonumber(ARGV[1]), tonumber(ARGV[2])
 local values = {}
 for _, key in ipairs(KEYS) do
 local kind = redis.call('type', key).ok
-local mark, exact = '', '1'
+local fingerprint, exact = '', '1'
 if kind ~= 'none' then
-local size = sizeOf(key, kind)
-if kind ~= 'stream' and size <= limit then
-mark = whole(key, kind)
-left = left - size
+local size = estimateBytes(key, kind)
+if kind ~= 'stream' and size <= exactBytes then
+fingerprint = fullFingerprint(key, kind)
+budgetBytes = budgetBytes - size
 else
-mark = sample(key, kind)
+fingerprint = sampledFingerprint(key, kind)
 exact = '0'
 end
 end
 values[#values + 1] = kind
-values[#values + 1] = mark
+values[#values + 1] = fingerprint
 values[#values + 1] = exact
 values[#values + 1] = string.format('%.0f', redis.call('pttl', key))
-if left <= 0 then
+if budgetBytes <= 0 then
 break
 end
 end
@@ -4381,16 +4381,16 @@ export type WatchMarkReply = { readonly outcome: 'marked' }
 export const watchMark: ScriptDefinition<WatchMarkArgs, WatchMarkReply> = {
   script: new LuaScript(
     'watch/mark',
-    `local marks = KEYS[1]
+    `local checkpoints = KEYS[1]
 for i = 2, #ARGV, 2 do
 if ARGV[i + 1] == '' then
-redis.call('hdel', marks, ARGV[i])
+redis.call('hdel', checkpoints, ARGV[i])
 else
-redis.call('hset', marks, ARGV[i], ARGV[i + 1])
+redis.call('hset', checkpoints, ARGV[i], ARGV[i + 1])
 end
 end
-if redis.call('pttl', marks) < tonumber(ARGV[1]) then
-redis.call('pexpire', marks, ARGV[1])
+if redis.call('pttl', checkpoints) < tonumber(ARGV[1]) then
+redis.call('pexpire', checkpoints, ARGV[1])
 end
 return 1`,
   ),
@@ -4494,7 +4494,7 @@ local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
 local found = count == 1 and redis.call('exists', lock, KEYS[2], KEYS[3])
 local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
 if found == 0 or onlyReserved then
-if onlyReserved and isHeldBack(onlyReserved, ARGV[4], 0, true) then
+if onlyReserved and mustYield(onlyReserved, ARGV[4], 0, true) then
 return -5
 end
 redis.call('hset', lock, 'mode', 'write', writer, '1')
@@ -4614,15 +4614,15 @@ return 0
 end
 local removed = 0
 for i = 3, #ARGV do
-local own = string.find(ARGV[i], ':00$') or isWriter(ARGV[i])
-local field = own and ARGV[i] or ARGV[i] .. ':write'
+local isFullField = string.find(ARGV[i], ':00$') or isWriter(ARGV[i])
+local field = isFullField and ARGV[i] or ARGV[i] .. ':write'
 removed = removed + redis.call('hdel', lock, field)
 end
 if removed == 0 then
 return 0
 end
-endWriting(lock)
-return tellAll(ARGV[2], ARGV[1]) and 1 or 2`,
+downgradeOrFree(lock)
+return notifyAll(ARGV[2], ARGV[1]) and 1 or 2`,
   ),
   encode: (a) => ({
     keys: [a.lock],
@@ -4715,36 +4715,36 @@ export type WriteReleaseReply =
   | { readonly outcome: 'taken' }
 
 const writeReleaseBody = `local lock, keepMs = KEYS[1], tonumber(ARGV[4])
-local rest = ARGV[1] .. ':00'
+local minHoldField = ARGV[1] .. ':00'
 local found = redis.call('hdel', lock, ARGV[1] .. ':write')
-local told = found
+local released = found
 if keepMs > 0 and found == 0 then
-found = redis.call('hexists', lock, rest)
+found = redis.call('hexists', lock, minHoldField)
 elseif found == 0 then
-found = redis.call('hdel', lock, rest)
-redis.call('del', holdKey(lock, rest, 1))
-told = found
+found = redis.call('hdel', lock, minHoldField)
+redis.call('del', holdKey(lock, minHoldField, 1))
+released = found
 elseif keepMs > 0 then
 local alone = redis.call('hlen', lock) == 1
-redis.call('hset', lock, rest, '1')
+redis.call('hset', lock, minHoldField, '1')
 if alone then
 redis.call('pexpire', lock, ARGV[4])
 else
-redis.pcall('set', holdKey(lock, rest, 1), '1', 'px', ARGV[4])
+redis.pcall('set', holdKey(lock, minHoldField, 1), '1', 'px', ARGV[4])
 if redis.call('pttl', lock) < keepMs then
 redis.call('pexpire', lock, ARGV[4])
 end
-endWriting(lock)
+downgradeOrFree(lock)
 end
 end
-if told == 1 and keepMs == 0 then
-endWriting(lock)
+if released == 1 and keepMs == 0 then
+downgradeOrFree(lock)
 end
-entomb(KEYS[2], ARGV[5])
+writeTombstone(KEYS[2], ARGV[5])
 if found == 0 then
 return redis.call('exists', lock) == 1 and -1 or 0
 end
-if told == 1 and not tellAll(ARGV[3], ARGV[2]) then
+if released == 1 and not notifyAll(ARGV[3], ARGV[2]) then
 return 2
 end
 return 1`

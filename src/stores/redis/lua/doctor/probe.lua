@@ -4,13 +4,13 @@
 -- ARGV: words:string...
 -- RETURNS: answers:string...
 local _ = KEYS[1]
-local answers = {}
-local at = 1
+local errors = {}
+local index = 1
 -- Each command comes behind the number of its words.
-while ARGV[at] do
-  local last = at + tonumber(ARGV[at])
-  local reply = redis.pcall(unpack(ARGV, at + 1, last))
-  answers[#answers + 1] = type(reply) == 'table' and reply.err or ''
-  at = last + 1
+while ARGV[index] do
+  local last = index + tonumber(ARGV[index])
+  local reply = redis.pcall(unpack(ARGV, index + 1, last))
+  errors[#errors + 1] = type(reply) == 'table' and reply.err or ''
+  index = last + 1
 end
-return answers
+return errors

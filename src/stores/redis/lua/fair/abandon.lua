@@ -11,18 +11,18 @@
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
 -- Whatever is under the lock's name now, the owner leaves the queue.
 local freed = redis.pcall('hdel', lock, owner) == 1
-entomb(KEYS[2], ARGV[3])
-mend(queue, deadlines)
-local led = redis.call('lindex', queue, 0) == owner
+writeTombstone(KEYS[2], ARGV[3])
+repairQueue(queue, deadlines)
+local wasHead = redis.call('lindex', queue, 0) == owner
 local nowMs, ttlMs = tonumber(ARGV[4]), redis.call('pttl', lock)
-local left = dequeue(queue, deadlines, KEYS[5], owner, tonumber(ARGV[2]), nowMs + math.max(0, ttlMs))
-if not left and not freed then
+local dequeued = dequeue(queue, deadlines, KEYS[5], owner, tonumber(ARGV[2]), nowMs + math.max(0, ttlMs))
+if not dequeued and not freed then
   return 0
 end
-if led or freed then
-  local head, headMs = purge(queue, deadlines, nowMs)
-  local news = head and cannotWait(ttlMs, headMs, tonumber(ARGV[5])) or freed and not head
-  if news and tell(head, ARGV[6], ARGV[7]) then
+if wasHead or freed then
+  local head, headRemainingMs = dropExpiredHeads(queue, deadlines, nowMs)
+  local shouldNotify = head and needsWakeUp(ttlMs, headRemainingMs, tonumber(ARGV[5])) or freed and not head
+  if shouldNotify and not notify(head, ARGV[6], ARGV[7]) then
     return 2
   end
 end

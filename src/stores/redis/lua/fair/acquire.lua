@@ -12,12 +12,12 @@
 -- INCLUDE: fair/tell
 -- INCLUDE: fair/enqueue
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
-local leaseMs, waitMs, nowMs, lookMs = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[6])
+local leaseMs, waitMs, nowMs, pollMs = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[6])
 
 if redis.call('exists', lock, KEYS[2], queue, deadlines) == 0 then
   redis.call('hset', lock, owner, 1)
   redis.call('pexpire', lock, ARGV[2])
-  rally(nil, ARGV[7], ARGV[8])
+  wakeIfQueueLost(nil, ARGV[7], ARGV[8])
   return 1
 end
 local ttlMs = redis.call('pttl', lock)
@@ -36,25 +36,25 @@ if not holder then
   return -3
 end
 
-mend(queue, deadlines)
-local head, headMs, changed = purge(queue, deadlines, nowMs, owner)
-rally(head, ARGV[7], ARGV[8])
+repairQueue(queue, deadlines)
+local head, headRemainingMs, headChanged = dropExpiredHeads(queue, deadlines, nowMs, owner)
+wakeIfQueueLost(head, ARGV[7], ARGV[8])
 if ttlMs == -2 and (not head or head == owner) then
   redis.call('hset', lock, owner, 1)
   redis.call('pexpire', lock, ARGV[2])
-  local left = (head or changed) and dequeue(queue, deadlines, KEYS[5], owner, waitMs, nowMs + leaseMs)
-  head = left and redis.call('lindex', queue, 0)
-  if head and cannotWait(leaseMs, leftOf(deadlines, head, nowMs), lookMs) then
-    tell(head, ARGV[7], ARGV[8])
+  local dequeued = (head or headChanged) and dequeue(queue, deadlines, KEYS[5], owner, waitMs, nowMs + leaseMs)
+  head = dequeued and redis.call('lindex', queue, 0)
+  if head and needsWakeUp(leaseMs, msUntilDeadline(deadlines, head, nowMs), pollMs) then
+    notify(head, ARGV[7], ARGV[8])
   end
   return 1
 end
-local terms = {head = head, ttlMs = ttlMs, waitMs = waitMs, nowMs = nowMs, spare = KEYS[5]}
-local untilMs = ARGV[5] == '1' and enqueue(queue, deadlines, owner, terms)
-if changed and head and head ~= owner and cannotWait(ttlMs, headMs, lookMs) then
-  tell(head, ARGV[7], ARGV[8])
+local options = {head = head, ttlMs = ttlMs, waitMs = waitMs, nowMs = nowMs, scratch = KEYS[5]}
+local estimatedWaitMs = ARGV[5] == '1' and enqueue(queue, deadlines, owner, options)
+if headChanged and head and head ~= owner and needsWakeUp(ttlMs, headRemainingMs, pollMs) then
+  notify(head, ARGV[7], ARGV[8])
 end
-if not untilMs then
+if not estimatedWaitMs then
   return {0, ttlMs, holder}
 end
-return {2, untilMs, ttlMs, holder, head or owner, headMs}
+return {2, estimatedWaitMs, ttlMs, holder, head or owner, headRemainingMs}

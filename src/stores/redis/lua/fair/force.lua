@@ -13,8 +13,8 @@ end
 if removed == 0 then
   return 0
 end
-local head = purge(KEYS[2], KEYS[3], tonumber(ARGV[3]))
-if tell(head, ARGV[1], ARGV[2]) then
+local head = dropExpiredHeads(KEYS[2], KEYS[3], tonumber(ARGV[3]))
+if not notify(head, ARGV[1], ARGV[2]) then
   return 2
 end
 return 1

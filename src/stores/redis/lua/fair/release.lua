@@ -10,17 +10,17 @@
 -- INCLUDE: fair/queue
 -- INCLUDE: fair/tell
 local lock = KEYS[1]
-local found, news = endOwner(lock, ARGV[1], tonumber(ARGV[4]))
-entomb(KEYS[2], ARGV[5])
+local found, released = releaseOwner(lock, ARGV[1], tonumber(ARGV[4]))
+writeTombstone(KEYS[2], ARGV[5])
 local taken = found == 0 and redis.call('exists', lock) == 1
 -- Of a lock that expired nobody was told yet.
-if news == 0 and (found == 1 or taken) then
+if released == 0 and (found == 1 or taken) then
   return taken and -1 or 1
 end
-local head = purge(KEYS[3], KEYS[4], tonumber(ARGV[6]))
+local head = dropExpiredHeads(KEYS[3], KEYS[4], tonumber(ARGV[6]))
 -- Without a head all are told: plain locks have the same key, and what took this one may have taken the queue along.
-local mute = tell(head, ARGV[2], ARGV[3])
+local published = notify(head, ARGV[2], ARGV[3])
 if found == 0 then
   return 0
 end
-return mute and 2 or 1
+return published and 1 or 2

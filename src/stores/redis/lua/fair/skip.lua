@@ -10,19 +10,19 @@ local queue, deadlines, head = KEYS[2], KEYS[3], ARGV[1]
 if redis.call('exists', KEYS[1]) == 1 or redis.call('lindex', queue, 0) ~= head then
   return 0
 end
-local client = string.match(head, '^[^:]*:?')
-local skipped, heard = false, false
-while head and not heard and string.sub(head, 1, #client) == client do
+local clientPrefix = string.match(head, '^[^:]*:?')
+local skipped, alive = false, false
+while head and not alive and string.sub(head, 1, #clientPrefix) == clientPrefix do
   -- A head that lives hears of it, and comes.
-  heard = redis.pcall(ARGV[4], ARGV[3] .. ':' .. head, '0') ~= 0
-  if not heard then
+  alive = redis.pcall(ARGV[4], ARGV[3] .. ':' .. head, '0') ~= 0
+  if not alive then
     redis.call('lpop', queue)
     redis.call('zrem', deadlines, head)
     head = redis.call('lindex', queue, 0)
     skipped = true
   end
 end
-if not heard then
-  tell(purge(queue, deadlines, tonumber(ARGV[2])), ARGV[3], ARGV[4])
+if not alive then
+  notify(dropExpiredHeads(queue, deadlines, tonumber(ARGV[2])), ARGV[3], ARGV[4])
 end
 return skipped and 1 or 0

@@ -30,7 +30,7 @@ if not held and redis.call('exists', lock) == 1 then
   end
   return {0, redis.call('pttl', lock), holder}
 end
-if not held and isHeldBack(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true) then
+if not held and mustYield(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true) then
   return -5
 end
 

@@ -11,14 +11,14 @@
 -- INCLUDE: token-text
 -- INCLUDE: tokens
 local lock, nextOwner = KEYS[1], ARGV[2]
-local there = redis.call('hexists', lock, nextOwner) == 1
-if not there and redis.call('exists', KEYS[2]) == 1 then
+local alreadyPassed = redis.call('hexists', lock, nextOwner) == 1
+if not alreadyPassed and redis.call('exists', KEYS[2]) == 1 then
   return -2
 end
-if not there and redis.call('hexists', lock, ARGV[1]) == 0 then
+if not alreadyPassed and redis.call('hexists', lock, ARGV[1]) == 0 then
   return redis.call('exists', lock) == 1 and -1 or 0
 end
-if not there and isHeldBack(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true) then
+if not alreadyPassed and mustYield(redis.call('hget', KEYS[4], 'waiter'), ARGV[4], 0, true) then
   return -5
 end
 local last = lastToken(KEYS[3])
@@ -27,7 +27,7 @@ if not last or last == 9007199254740991 then
 end
 -- First of all writes, so that a full server refuses it before anything else is changed.
 local token = redis.call('incr', KEYS[3])
-if not there then
+if not alreadyPassed then
   redis.call('hdel', lock, ARGV[1])
   redis.call('hset', lock, nextOwner, 1)
 end

@@ -6,15 +6,15 @@
 -- RETURNS -3: foreign
 -- INCLUDE: token-text
 local guarded, step = KEYS[1], ARGV[2]
-local found = redis.call('hget', guarded, 'token')
-local floor = tokenIn(found or '0')
+local storedToken = redis.call('hget', guarded, 'token')
+local floor = parseToken(storedToken or '0')
 -- A hash with other fields is somebody's data, even if one of them is called token.
-local own = (found and 1 or 0) + redis.call('hexists', guarded, 'value')
-if not floor or not found and own > 0 or redis.call('hlen', guarded) ~= own then
+local knownFields = (storedToken and 1 or 0) + redis.call('hexists', guarded, 'value')
+if not floor or not storedToken and knownFields > 0 or redis.call('hlen', guarded) ~= knownFields then
   return -3
 end
 if tonumber(ARGV[1]) < floor then
-  return {0, found}
+  return {0, storedToken}
 end
 local value = step == 'read' and redis.call('hget', guarded, 'value')
 if step == 'write' then

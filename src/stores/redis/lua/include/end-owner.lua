@@ -1,6 +1,6 @@
 -- Takes an owner out of a hash, or leaves the lock shut for the rest of its minimum hold. Returns whether the owner was there, and
 -- whether this call ended it, each as 1 or 0.
-local function endOwner(lock, owner, keepMs)
+local function releaseOwner(lock, owner, keepMs)
   -- What is left of a minimum hold stands under a name that no late renewal raises and no late copy of this call finds again.
   local suffix = ':0'
   if keepMs > 0 and redis.call('hexists', lock, owner) == 1 then

@@ -1,21 +1,21 @@
 -- Fingerprints of values of any type.
 
-local COUNT = {list = 'llen', set = 'scard', zset = 'zcard', hash = 'hlen', stream = 'xlen'}
+local countCommands = {list = 'llen', set = 'scard', zset = 'zcard', hash = 'hlen', stream = 'xlen'}
 
-local function countOf(key, kind)
-  return COUNT[kind] and redis.call(COUNT[kind], key) or 0
+local function elementCount(key, kind)
+  return countCommands[kind] and redis.call(countCommands[kind], key) or 0
 end
 
 -- Roughly the bytes, without reading them.
-local function sizeOf(key, kind)
+local function estimateBytes(key, kind)
   if kind == 'string' then
     return redis.call('strlen', key)
   end
   local usage = redis.pcall('memory', 'usage', key, 'samples', 5)
-  return type(usage) == 'number' and usage or countOf(key, kind) * 64
+  return type(usage) == 'number' and usage or elementCount(key, kind) * 64
 end
 
-local function whole(key, kind)
+local function fullFingerprint(key, kind)
   if kind == 'string' then
     return redis.sha1hex(redis.call('get', key))
   end
@@ -24,10 +24,10 @@ local function whole(key, kind)
 end
 
 -- The count and both ends, as far as the type has some.
-local function sample(key, kind)
-  local parts = {tostring(countOf(key, kind))}
+local function sampledFingerprint(key, kind)
+  local parts = {tostring(elementCount(key, kind))}
   if kind == 'string' then
-    parts = {tostring(sizeOf(key, kind)), redis.call('getrange', key, 0, 1023), redis.call('getrange', key, -1024, -1)}
+    parts = {tostring(estimateBytes(key, kind)), redis.call('getrange', key, 0, 1023), redis.call('getrange', key, -1024, -1)}
   elseif kind == 'list' then
     parts[2], parts[3] = redis.call('lindex', key, 0), redis.call('lindex', key, -1)
   elseif kind == 'zset' then
@@ -40,8 +40,8 @@ local function sample(key, kind)
         parts[#parts + 1] = tostring(info[i + 1])
       end
     end
-  elseif not COUNT[kind] then
-    parts[2] = tostring(sizeOf(key, kind))
+  elseif not countCommands[kind] then
+    parts[2] = tostring(estimateBytes(key, kind))
   end
   return redis.sha1hex(table.concat(parts, ' '))
 end

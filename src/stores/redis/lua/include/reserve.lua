@@ -2,7 +2,7 @@
 -- '<waitedMs> <permits> <id>', or false; `write` stores a new one. Returns 1 for ours, 0 for theirs and 2 for ended.
 local function reserve(current, write)
   local id, waitedMs, permits = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
-  local theirMs, theirPermits, theirId = string.match(current or '', '^(%d+) (%-?%d+) (.*)$')
+  local theirWaitedMs, theirPermits, theirId = string.match(current or '', '^(%d+) (%-?%d+) (.*)$')
   if ARGV[4] == '0' then
     if theirId == id then
       redis.call('del', KEYS[1])
@@ -16,13 +16,13 @@ local function reserve(current, write)
     local lends = math.abs(tonumber(theirPermits)) < -permits
     -- The stored wait is up to one refresh old. Without this margin, two waiters would keep replacing each other.
     -- After 6 s, refreshes may be a second apart.
-    local marginMs = tonumber(theirMs) < 6000 and 300 or 1300
-    if not borrows and (lends or waitedMs <= tonumber(theirMs) + marginMs) then
+    local marginMs = tonumber(theirWaitedMs) < 6000 and 300 or 1300
+    if not borrows and (lends or waitedMs <= tonumber(theirWaitedMs) + marginMs) then
       return 0
     end
   end
   write(ARGV[2] .. ' ' .. ARGV[3] .. ' ' .. id)
-  if theirId and (waitedMs < tonumber(theirMs) or permits < tonumber(theirPermits)) then
+  if theirId and (waitedMs < tonumber(theirWaitedMs) or permits < tonumber(theirPermits)) then
     redis.pcall(ARGV[6], ARGV[5], '0')
   end
   return 1

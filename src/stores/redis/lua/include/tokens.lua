@@ -7,5 +7,5 @@ local function lastToken(key)
     -- Not the key's fault: it fails as it would have at first.
     value = redis.call('get', key)
   end
-  return tokenIn(value)
+  return parseToken(value)
 end

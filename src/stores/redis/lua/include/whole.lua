@@ -1,5 +1,5 @@
 -- The value as a number, or nil where it is not a whole one that a double holds exactly.
-local function whole(value)
+local function parseInteger(value)
   if value ~= '0' and not string.find(value, '^-?[1-9]%d*$') then
     return nil
   end

@@ -6,18 +6,18 @@
 -- RETURNS 0: marked
 -- INCLUDE: whole
 local latch, request, round = KEYS[1], KEYS[2], KEYS[3]
-local left, id = string.match(redis.call('get', request) or '', '^(%d+) ?(.*)$')
-local value = left and redis.call('get', latch)
-local count = value and whole(value)
-local now = redis.call('hmget', round, 'id', 'undone')
+local countAfter, roundId = string.match(redis.call('get', request) or '', '^(%d+) ?(.*)$')
+local value = countAfter and redis.call('get', latch)
+local count = value and parseInteger(value)
+local currentRound = redis.call('hmget', round, 'id', 'undone')
 -- A full server allows DEL, and after a first write the script may go on to SET.
 redis.call('del', request)
 redis.call('set', request, 'ended', 'px', ARGV[1])
-if not count or count < 1 or now[1] and now[1] ~= id then
+if not count or count < 1 or currentRound[1] and currentRound[1] ~= roundId then
   return 0
 end
 -- In one round a count goes up by what is undone only: one that is higher belongs to a round that a peer has begun.
-if count > tonumber(left) + tonumber(now[2] or '0') or not whole(string.format('%.0f', count + 1)) then
+if count > tonumber(countAfter) + tonumber(currentRound[2] or '0') or not parseInteger(string.format('%.0f', count + 1)) then
   return 0
 end
 redis.call('incr', latch)

@@ -8,15 +8,15 @@
 -- INCLUDE: whole
 -- INCLUDE: round
 local latch, request, round = KEYS[1], KEYS[2], KEYS[3]
-local note = redis.call('get', request)
-if note == 'ended' then
+local record = redis.call('get', request)
+if record == 'ended' then
   return -2
 end
-if note then
-  return {1, string.match(note, '^%d+') or '0'}
+if record then
+  return {1, string.match(record, '^%d+') or '0'}
 end
 local value = redis.call('get', latch)
-local count = whole(value or '0')
+local count = parseInteger(value or '0')
 if not count then
   return -3
 end
@@ -25,15 +25,15 @@ redis.call('del', request)
 if count > 1 then
   redis.call('decr', latch)
   -- As text, since clients read the largest integers wrongly.
-  local left = string.format('%.0f', count - 1)
-  local id = redis.call('hget', round, 'id')
-  redis.call('set', request, id and left .. ' ' .. id or left, 'px', ARGV[1])
-  return {1, left}
+  local remaining = string.format('%.0f', count - 1)
+  local roundId = redis.call('hget', round, 'id')
+  redis.call('set', request, roundId and remaining .. ' ' .. roundId or remaining, 'px', ARGV[1])
+  return {1, remaining}
 end
 redis.call('del', latch)
 redis.call('set', request, 'open', 'px', ARGV[1])
 if count == 1 then
-  turn(round, request, ARGV[1])
+  startRound(round, request, ARGV[1])
   local published = redis.pcall(ARGV[3], ARGV[2], '0')
   if type(published) == 'table' then
     return 2

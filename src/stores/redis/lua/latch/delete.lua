@@ -10,11 +10,11 @@
 -- INCLUDE: remove-number
 -- INCLUDE: round
 local request, round = KEYS[2], KEYS[3]
-local answer = removeNumber(KEYS[1], request, ARGV[1])
-if answer then
-  return answer
+local status = deleteCounter(KEYS[1], request, ARGV[1])
+if status then
+  return status
 end
-turn(round, request, ARGV[1])
+startRound(round, request, ARGV[1])
 -- Not 1, as Redisson tells it: its listeners would sleep on, although the latch is open.
 local published = redis.pcall(ARGV[3], ARGV[2], '0')
 if type(published) == 'table' then

@@ -9,15 +9,15 @@
 -- INCLUDE: whole
 -- INCLUDE: round
 local latch, request, round = KEYS[1], KEYS[2], KEYS[3]
-local note = redis.call('get', request)
-if note == 'set' then
+local record = redis.call('get', request)
+if record == 'set' then
   return 1
 end
-if note then
-  return note == 'kept' and 0 or -2
+if record then
+  return record == 'kept' and 0 or -2
 end
 local value = redis.call('get', latch)
-local count = whole(value or '0')
+local count = parseInteger(value or '0')
 if not count then
   return -3
 end
@@ -34,7 +34,7 @@ redis.call('set', latch, ARGV[1])
 if ARGV[5] ~= '0' then
   redis.call('pexpire', latch, ARGV[5])
 end
-turn(round, request, ARGV[2])
+startRound(round, request, ARGV[2])
 local published = redis.pcall(ARGV[4], ARGV[3], '1')
 if type(published) == 'table' then
   return 2

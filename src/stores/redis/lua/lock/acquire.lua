@@ -16,7 +16,7 @@ local lock, owner = KEYS[1], ARGV[1]
 local found = ARGV[2] == '1' and redis.call('exists', lock, KEYS[2], KEYS[3])
 local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
 if found == 0 or onlyReserved then
-  if onlyReserved and isHeldBack(onlyReserved, ARGV[4], 0, true) then
+  if onlyReserved and mustYield(onlyReserved, ARGV[4], 0, true) then
     return -5
   end
   redis.call('hset', lock, owner, '1')

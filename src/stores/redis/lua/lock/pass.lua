@@ -17,7 +17,7 @@ end
 if redis.call('exists', KEYS[2]) == 1 then
   return -2
 end
-if isHeldBack(redis.call('hget', KEYS[3], 'waiter'), ARGV[4], 0, true) and redis.call('hexists', lock, ARGV[1]) == 1 then
+if mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[4], 0, true) and redis.call('hexists', lock, ARGV[1]) == 1 then
   return -5
 end
 -- A full server allows HDEL, and after a first write the script may go on to HSET.

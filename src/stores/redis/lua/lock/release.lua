@@ -9,12 +9,12 @@
 -- INCLUDE: entomb
 -- BATCH: 32
 local lock = KEYS[1]
-local found, told = endOwner(lock, ARGV[1], tonumber(ARGV[4]))
-entomb(KEYS[2], ARGV[5])
+local found, released = releaseOwner(lock, ARGV[1], tonumber(ARGV[4]))
+writeTombstone(KEYS[2], ARGV[5])
 if found == 0 then
   return redis.call('exists', lock) == 1 and -1 or 0
 end
-if told == 1 then
+if released == 1 then
   local published = redis.pcall(ARGV[3], ARGV[2], '0')
   if type(published) == 'table' then
     return 2

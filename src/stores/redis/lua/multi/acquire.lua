@@ -30,7 +30,7 @@ for i = 1, size do
     end
     return {0, i - 1, redis.call('pttl', lock), holder}
   end
-  if not held[i] and isHeldBack(redis.call('hget', KEYS[2 * size + i], 'waiter'), ARGV[3], 0, true) then
+  if not held[i] and mustYield(redis.call('hget', KEYS[2 * size + i], 'waiter'), ARGV[3], 0, true) then
     return {-5, i - 1}
   end
 end

@@ -32,7 +32,7 @@ end
 
 for i = 1, size do
   if results[i] ~= -3 then
-    entomb(KEYS[size + i], ARGV[2])
+    writeTombstone(KEYS[size + i], ARGV[2])
   end
 end
 

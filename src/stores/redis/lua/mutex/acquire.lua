@@ -11,7 +11,7 @@ local mutex, owner = KEYS[1], ARGV[1]
 local found = redis.call('exists', mutex, KEYS[2], KEYS[3])
 local onlyReserved = found == 1 and redis.call('get', KEYS[3])
 if found == 0 or onlyReserved then
-  if onlyReserved and isHeldBack(onlyReserved, ARGV[3], 0, true) then
+  if onlyReserved and mustYield(onlyReserved, ARGV[3], 0, true) then
     return -5
   end
   redis.call('set', mutex, owner, 'px', ARGV[2])

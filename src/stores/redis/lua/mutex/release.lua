@@ -12,21 +12,21 @@ local mutex, keepMs = KEYS[1], tonumber(ARGV[4])
 local suffix = ':0'
 local holder = redis.call('get', mutex)
 local ours = holder == ARGV[1] or holder == ARGV[1] .. suffix
-local told = false
+local released = false
 if holder == ARGV[1] and keepMs > 0 then
   -- A write that a full server allows; after it the script may go on to SET.
   redis.call('pexpire', mutex, ARGV[4])
   redis.call('set', mutex, ARGV[1] .. suffix, 'px', ARGV[4])
-  told = true
+  released = true
 elseif ours and keepMs == 0 then
   redis.call('del', mutex)
-  told = true
+  released = true
 end
-entomb(KEYS[2], ARGV[5])
+writeTombstone(KEYS[2], ARGV[5])
 if not ours then
   return holder and -1 or 0
 end
-if told then
+if released then
   local published = redis.pcall(ARGV[3], ARGV[2], '0')
   if type(published) == 'table' then
     return 2

@@ -14,17 +14,17 @@
 -- INCLUDE: permits/ids
 -- INCLUDE: permits/expiry
 -- INCLUDE: permits/entries
-local count, leases = KEYS[1], KEYS[2]
-local pastMs, aheadMs = times(tonumber(ARGV[3]))
-local available = read(count)
-local wanted, told = #ARGV - 6, nil
-local held, words = entriesFor(leases, rawIds(7), math.min(aheadMs + tonumber(ARGV[4]), ENDLESS_MS))
+local counter, leases = KEYS[1], KEYS[2]
+local earlierNowMs, laterNowMs = clockBounds(tonumber(ARGV[3]))
+local available = readAvailable(counter)
+local requested, toPublish = #ARGV - 6, nil
+local held, zaddArgs = leaseEntries(leases, idsFromArgs(7), math.min(laterNowMs + tonumber(ARGV[4]), NO_EXPIRY_MS))
 if available == nil then
   return -3
 end
-if #held == wanted then
-  redis.call('zadd', leases, unpack(words))
-  return granted(leases, available or 0, 0)
+if #held == requested then
+  redis.call('zadd', leases, unpack(zaddArgs))
+  return grantedReply(leases, available or 0, 0)
 end
 if redis.call('exists', KEYS[3]) == 1 then
   return -2
@@ -35,26 +35,26 @@ if not available then
   end
   -- Permits that are out count, even if somebody removed the number meanwhile.
   available = ARGV[5] - redis.call('zcard', leases)
-  redis.call('set', count, available)
-  told = available
+  redis.call('set', counter, available)
+  toPublish = available
 end
 -- What is left of an attempt that has expired in part goes back, too.
-local most = math.max(wanted, math.min(wanted - available, 1000))
-for _, ids in ipairs({held, expired(leases, pastMs, most)}) do
-  local now = takeBack(count, leases, ids, available)
-  available, told = now or available, now or told
+local limit = math.max(requested, math.min(requested - available, 1000))
+for _, ids in ipairs({held, expiredIds(leases, earlierNowMs, limit)}) do
+  local afterReclaim = reclaim(counter, leases, ids, available)
+  available, toPublish = afterReclaim or available, afterReclaim or toPublish
 end
-local reply = available < wanted and busy(leases, available, pastMs)
+local reply = available < requested and busyReply(leases, available, earlierNowMs)
 local reservation = not reply and redis.call('get', KEYS[4])
-if reservation and isHeldBack(reservation, ARGV[6], available - wanted, redis.call('zcard', leases) == 0) then
+if reservation and mustYield(reservation, ARGV[6], available - requested, redis.call('zcard', leases) == 0) then
   reply = -5
 elseif not reply then
-  available = redis.call('decrby', count, wanted)
-  redis.call('zadd', leases, unpack(words))
-  liveAsLong(count, leases)
-  reply = granted(leases, available, available > 0 and 0 or nextMs(leases, pastMs))
+  available = redis.call('decrby', counter, requested)
+  redis.call('zadd', leases, unpack(zaddArgs))
+  alignExpiry(counter, leases)
+  reply = grantedReply(leases, available, available > 0 and 0 or msUntilNextExpiry(leases, earlierNowMs))
 end
-if told and told > 0 then
-  announce(ARGV[2], ARGV[1], told)
+if toPublish and toPublish > 0 then
+  publishPermits(ARGV[2], ARGV[1], toPublish)
 end
 return reply

@@ -7,25 +7,25 @@
 -- RETURNS -3: foreign
 -- INCLUDE: whole
 -- INCLUDE: permits/count
-local count, request = KEYS[1], KEYS[3]
+local counter, request = KEYS[1], KEYS[3]
 local permits = tonumber(ARGV[3])
-local available = read(count)
+local available = readAvailable(counter)
 if available == nil then
   return -3
 end
 -- A repeated call finds the note of the first one, and answers as that did.
-local note = redis.call('get', request)
-if note then
-  return note == 'overflow' and -1 or 1
+local record = redis.call('get', request)
+if record then
+  return record == 'overflow' and -1 or 1
 end
-local out = redis.call('zcard', KEYS[2])
-local sum = (available or math.max(ARGV[4], 0) - out) + permits
+local heldCount = redis.call('zcard', KEYS[2])
+local sum = (available or math.max(ARGV[4], 0) - heldCount) + permits
 -- What is out comes back to it.
-if sum < -MOST or sum + out > MOST then
+if sum < -MAX_SAFE_INTEGER or sum + heldCount > MAX_SAFE_INTEGER then
   redis.call('set', request, 'overflow', 'px', ARGV[5])
   return -1
 end
 redis.call('set', request, 'set', 'px', ARGV[5])
-redis.call('incrby', count, available and ARGV[3] or exact(sum))
-local told = permits < 0 or announce(ARGV[2], ARGV[1], permits)
-return told and 1 or 2
+redis.call('incrby', counter, available and ARGV[3] or formatInteger(sum))
+local published = permits < 0 or publishPermits(ARGV[2], ARGV[1], permits)
+return published and 1 or 2

@@ -8,20 +8,20 @@
 -- INCLUDE: whole
 -- INCLUDE: permits/count
 -- INCLUDE: permits/expiry
-local count, leases = KEYS[1], KEYS[2]
-local pastMs = times(tonumber(ARGV[3]))
-local available = read(count)
+local counter, leases = KEYS[1], KEYS[2]
+local earlierNowMs = clockBounds(tonumber(ARGV[3]))
+local available = readAvailable(counter)
 if available == nil then
   return -3
 end
-local acquired = redis.call('zcount', leases, '(' .. string.format('%.0f', pastMs), '+inf')
+local acquired = redis.call('zcount', leases, '(' .. string.format('%.0f', earlierNowMs), '+inf')
 if not available then
   return {0, acquired}
 end
 -- A bounded number of them is taken back; the count is right all the same.
-local now = takeBack(count, leases, expired(leases, pastMs, 1000), available)
-available = math.min((now or available) + redis.call('zcount', leases, '-inf', pastMs), MOST)
-if now and now > 0 then
-  announce(ARGV[2], ARGV[1], now)
+local afterReclaim = reclaim(counter, leases, expiredIds(leases, earlierNowMs, 1000), available)
+available = math.min((afterReclaim or available) + redis.call('zcount', leases, '-inf', earlierNowMs), MAX_SAFE_INTEGER)
+if afterReclaim and afterReclaim > 0 then
+  publishPermits(ARGV[2], ARGV[1], afterReclaim)
 end
-return {1, exact(available), acquired}
+return {1, formatInteger(available), acquired}

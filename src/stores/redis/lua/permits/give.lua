@@ -9,27 +9,27 @@
 -- INCLUDE: whole
 -- INCLUDE: permits/count
 -- INCLUDE: permits/ids
-local count, leases = KEYS[1], KEYS[2]
-local pastMs = times(tonumber(ARGV[3]))
-local available = read(count)
+local counter, leases = KEYS[1], KEYS[2]
+local earlierNowMs = clockBounds(tonumber(ARGV[3]))
+local available = readAvailable(counter)
 if available == nil then
   return -3
 end
 local ids = {}
-for _, id in ipairs(rawIds(5)) do
+for _, id in ipairs(idsFromArgs(5)) do
   local score = redis.call('zscore', leases, id)
   -- What has expired is left to whoever wants a permit next.
-  if score and tonumber(score) > pastMs then
+  if score and tonumber(score) > earlierNowMs then
     ids[#ids + 1] = id
   end
 end
-local number = #ids
-if number == 0 or number < #ARGV - 4 and ARGV[4] == '1' then
+local released = #ids
+if released == 0 or released < #ARGV - 4 and ARGV[4] == '1' then
   return 0
 end
 redis.call('zrem', leases, unpack(ids))
 if available then
-  available = giveBack(count, available, number)
+  available = returnPermits(counter, available, released)
 end
-local told = announce(ARGV[2], ARGV[1], #ARGV == 5 and available or number)
-return {told and 1 or 2, number}
+local published = publishPermits(ARGV[2], ARGV[1], #ARGV == 5 and available or released)
+return {published and 1 or 2, released}

@@ -9,23 +9,23 @@
 -- INCLUDE: whole
 -- INCLUDE: permits/count
 -- INCLUDE: permits/ids
-local count, leases = KEYS[1], KEYS[2]
-local available = read(count)
+local counter, leases = KEYS[1], KEYS[2]
+local available = readAvailable(counter)
 if available == nil then
   return -3
 end
-local ids = rawIds(4)
+local ids = idsFromArgs(4)
 -- ZREM is a write that a full server allows, and after it the script may go on.
-local back = redis.call('zrem', leases, unpack(ids))
+local removed = redis.call('zrem', leases, unpack(ids))
 if ARGV[3] ~= '0' then
   redis.call('set', KEYS[3], '1', 'px', ARGV[3])
 end
-if back > 0 and available then
-  available = giveBack(count, available, back)
+if removed > 0 and available then
+  available = returnPermits(counter, available, removed)
 end
 -- As on the wire: one permit tells what is available, several tell how many they are.
-local told = back == 0 or announce(ARGV[2], ARGV[1], #ids == 1 and available or back)
-if back < #ids then
+local published = removed == 0 or publishPermits(ARGV[2], ARGV[1], #ids == 1 and available or removed)
+if removed < #ids then
   return 0
 end
-return told and 1 or 2
+return published and 1 or 2

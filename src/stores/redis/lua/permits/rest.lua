@@ -4,9 +4,9 @@
 -- RETURNS 1: held ttlMs:integer
 -- RETURNS 0: gone
 -- INCLUDE: permits/values
-local pastMs = times(tonumber(ARGV[1]))
-local score = tonumber(redis.call('zscore', KEYS[1], raw(ARGV[2])) or 0)
-if score <= pastMs then
+local earlierNowMs = clockBounds(tonumber(ARGV[1]))
+local score = tonumber(redis.call('zscore', KEYS[1], fromHex(ARGV[2])) or 0)
+if score <= earlierNowMs then
   return 0
 end
-return {1, score < ENDLESS_MS and score - pastMs or -1}
+return {1, score < NO_EXPIRY_MS and score - earlierNowMs or -1}

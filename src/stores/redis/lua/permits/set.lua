@@ -6,8 +6,8 @@
 -- RETURNS -3: foreign
 -- INCLUDE: whole
 -- INCLUDE: permits/count
-local count, request = KEYS[1], KEYS[3]
-local available = read(count)
+local counter, request = KEYS[1], KEYS[3]
+local available = readAvailable(counter)
 if available == nil then
   return -3
 end
@@ -15,14 +15,14 @@ end
 if redis.call('exists', request) == 1 then
   return 1
 end
-local wanted = ARGV[3] - redis.call('zcard', KEYS[2])
+local newAvailable = ARGV[3] - redis.call('zcard', KEYS[2])
 redis.call('set', request, 'set', 'px', ARGV[4])
-if available == wanted then
+if available == newAvailable then
   return 1
 end
 -- In two steps: the difference of two numbers may be more than a double holds exactly. Neither touches the TTL.
 if available then
-  redis.call('decrby', count, available)
+  redis.call('decrby', counter, available)
 end
-redis.call('incrby', count, wanted)
-return announce(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2
+redis.call('incrby', counter, newAvailable)
+return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2

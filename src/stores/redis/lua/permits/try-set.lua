@@ -7,20 +7,20 @@
 -- RETURNS -3: foreign
 -- INCLUDE: whole
 -- INCLUDE: permits/count
-local count, request = KEYS[1], KEYS[3]
-local available = read(count)
+local counter, request = KEYS[1], KEYS[3]
+local available = readAvailable(counter)
 if available == nil then
   return -3
 end
 -- A repeated call finds the note of the first one, and answers as that did.
-local note = redis.call('get', request)
-if note then
-  return note == 'exists' and 0 or 1
+local record = redis.call('get', request)
+if record then
+  return record == 'exists' and 0 or 1
 end
-local out = redis.call('zcard', KEYS[2])
+local heldCount = redis.call('zcard', KEYS[2])
 redis.call('set', request, available and 'exists' or 'set', 'px', ARGV[4])
 if available then
   return 0
 end
-redis.call('set', count, ARGV[3] - out)
-return announce(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2
+redis.call('set', counter, ARGV[3] - heldCount)
+return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2

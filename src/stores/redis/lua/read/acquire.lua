@@ -15,9 +15,9 @@
 -- BATCH: 32
 local lock, owner, count, leaseMs = KEYS[1], ARGV[1], tonumber(ARGV[3]), tonumber(ARGV[4])
 
-local seen = redis.call('hmget', lock, 'mode', owner)
-local mode = seen[1]
-local held = mode and seen[2]
+local fields = redis.call('hmget', lock, 'mode', owner)
+local mode = fields[1]
+local held = mode and fields[2]
 if held and redis.call('exists', holdKey(lock, owner, 1)) == 0 then
   held = false
 end
@@ -31,29 +31,29 @@ if not mode and redis.call('exists', lock) == 1 then
   return -3
 end
 -- A reader leaves room for other readers. A read inside a write is a re-entry.
-if not held and mode ~= 'write' and isHeldBack(redis.call('hget', KEYS[3], 'waiter'), ARGV[5], 1, not mode) then
+if not held and mode ~= 'write' and mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[5], 1, not mode) then
   return -5
 end
 if not mode then
   redis.call('hset', lock, 'mode', 'read')
 end
 
-local left = redis.call('pttl', lock)
+local ttlMs = redis.call('pttl', lock)
 if mode and not held then
   local busy = mode ~= 'read' and redis.call('hexists', lock, ARGV[2] .. ':write') == 0
   -- A lock in use has a TTL; a hash without one may be somebody's data, and must not get one.
-  local holder = (busy or left == -1) and firstOwner(lock, true)
+  local holder = (busy or ttlMs == -1) and firstOwner(lock, true)
   if holder == nil then
     return -3
   elseif busy then
-    return {0, left, (string.gsub(holder, ':write$', ''))}
+    return {0, ttlMs, (string.gsub(holder, ':write$', ''))}
   end
 end
 if not held or tonumber(held) < count then
   redis.call('hset', lock, owner, ARGV[3])
 end
 writeHolds(lock, owner, count, held, ARGV[4])
-if left < leaseMs then
+if ttlMs < leaseMs then
   redis.call('pexpire', lock, ARGV[4])
 end
 return 1

@@ -10,11 +10,11 @@ local lock = KEYS[1]
 if redis.call('hget', lock, 'mode') ~= 'read' then
   return 0
 end
-local own, removed = -2, 0
+local leaverMs, removed = -2, 0
 for i = 3, #ARGV do
   local held = redis.call('hget', lock, ARGV[i])
   if held then
-    own = math.max(own, longestHold(lock, ARGV[i], held))
+    leaverMs = math.max(leaverMs, longestHoldMs(lock, ARGV[i], held))
     dropReader(lock, ARGV[i], held)
     removed = removed + 1
   end
@@ -22,7 +22,7 @@ end
 if removed == 0 then
   return 0
 end
-local published = settle(lock, own) and redis.pcall(ARGV[2], ARGV[1], '0')
+local published = updateExpiry(lock, leaverMs) and redis.pcall(ARGV[2], ARGV[1], '0')
 if type(published) == 'table' then
   return 2
 end

@@ -8,8 +8,8 @@
 local lock, owner = KEYS[1], ARGV[1]
 local count = tonumber(ARGV[2])
 local held = redis.call('hget', lock, owner)
-local first = holdKey(lock, owner, 1)
-if not held or (redis.call('exists', first) == 0 and not isElsewhere(lock, first)) then
+local firstHoldKey = holdKey(lock, owner, 1)
+if not held or (redis.call('exists', firstHoldKey) == 0 and not mayBeOnOtherNode(lock, firstHoldKey)) then
   return redis.call('exists', lock) == 1 and -1 or 0
 end
 if tonumber(held) > count then

@@ -11,30 +11,30 @@
 -- INCLUDE: read-write/rest-of-reader
 -- INCLUDE: read-write/settle
 -- BATCH: 32
-local lock, leaving = KEYS[1], ARGV[1]
+local lock, field = KEYS[1], ARGV[1]
 local keepMs = tonumber(ARGV[4])
-local rest = leaving .. ':0'
-local told, found = false, false
-local seen = redis.call('hmget', lock, 'mode', leaving)
-local held = seen[2]
+local minHoldField = field .. ':0'
+local shouldNotify, found = false, false
+local fields = redis.call('hmget', lock, 'mode', field)
+local held = fields[2]
 if not held and keepMs == 0 then
-  leaving = rest
-  held = redis.call('hget', lock, rest)
+  field = minHoldField
+  held = redis.call('hget', lock, minHoldField)
 elseif not held then
-  found = redis.call('hexists', lock, rest) == 1
+  found = redis.call('hexists', lock, minHoldField) == 1
 end
 if held then
-  local own = longestHold(lock, leaving, held)
-  found = own > 0
-  if not found or keepMs == 0 or keepReader(lock, leaving, rest, keepMs) then
-    dropReader(lock, leaving, held)
+  local leaverMs = longestHoldMs(lock, field, held)
+  found = leaverMs > 0
+  if not found or keepMs == 0 or keepMinimumHold(lock, field, minHoldField, keepMs) then
+    dropReader(lock, field, held)
   end
   -- The hash of a writer lasts as long as the writer needs it.
-  local ending = seen[1] == 'read' and settle(lock, own)
-  told = ending or (found and keepMs > 0)
+  local endsSoon = fields[1] == 'read' and updateExpiry(lock, leaverMs)
+  shouldNotify = endsSoon or (found and keepMs > 0)
 end
-entomb(KEYS[2], ARGV[5])
-local published = told and redis.pcall(ARGV[3], ARGV[2], '0')
+writeTombstone(KEYS[2], ARGV[5])
+local published = shouldNotify and redis.pcall(ARGV[3], ARGV[2], '0')
 if not found then
   return redis.call('exists', lock) == 1 and -1 or 0
 end

@@ -12,14 +12,14 @@
 local semaphore, request = KEYS[1], KEYS[2]
 local permits = tonumber(ARGV[1])
 local value = redis.call('get', semaphore)
-local count = whole(value or ARGV[2])
+local count = parseInteger(value or ARGV[2])
 if not count then
   return -3
 end
 -- The note says what this request did before, so a repeated or late copy changes nothing.
-local note = redis.call('get', request)
-if note then
-  if not whole(note) then
+local record = redis.call('get', request)
+if record then
+  if not parseInteger(record) then
     return -2
   end
   -- WAIT counts from the last write of its connection (since Redis 7.2), and the first copy may have come over another one.
@@ -39,7 +39,7 @@ if reservation then
   -- The number does not show whether permits are held. It counts as idle if it has its initial value, if that is unknown,
   -- or if the waiter with the reservation could have taken its permits.
   local idle = count >= math.min(tonumber(ARGV[2]), tonumber(string.match(reservation, ' (%d+) ') or 0))
-  if isHeldBack(reservation, ARGV[6], count - permits, idle) then
+  if mustYield(reservation, ARGV[6], count - permits, idle) then
     return -5
   end
 end
@@ -49,11 +49,11 @@ if granted then
   count = count - permits
 end
 -- As text, since clients read the largest integers wrongly.
-local left = string.format('%.0f', count)
+local available = string.format('%.0f', count)
 if not value and count > 0 then
-  redis.pcall(ARGV[5], ARGV[4], left)
+  redis.pcall(ARGV[5], ARGV[4], available)
 end
 if granted then
-  return {1, left}
+  return {1, available}
 end
-return {0, left}
+return {0, available}

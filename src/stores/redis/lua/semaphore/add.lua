@@ -9,18 +9,18 @@
 -- RETURNS -3: foreign
 -- INCLUDE: whole
 local semaphore, request = KEYS[1], KEYS[2]
-local note = redis.call('get', request)
-if note == 'missing' then
+local record = redis.call('get', request)
+if record == 'missing' then
   return 0
 end
-if note == 'overflow' then
+if record == 'overflow' then
   return -1
 end
-if note then
-  return whole(note) and 1 or -2
+if record then
+  return parseInteger(record) and 1 or -2
 end
 local value = redis.call('get', semaphore)
-local count = whole(value or ARGV[2])
+local count = parseInteger(value or ARGV[2])
 if not count then
   return -3
 end
@@ -32,7 +32,7 @@ if not value and count < 0 then
   redis.call('set', request, 'missing', 'px', ARGV[3])
   return 0
 end
-if not whole(sum) then
+if not parseInteger(sum) then
   redis.call('set', request, 'overflow', 'px', ARGV[3])
   return -1
 end

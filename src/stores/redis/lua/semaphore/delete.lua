@@ -8,8 +8,8 @@
 -- RETURNS -3: foreign
 -- INCLUDE: whole
 -- INCLUDE: remove-number
-local answer = removeNumber(KEYS[1], KEYS[2], ARGV[1])
-if answer then
-  return answer
+local status = deleteCounter(KEYS[1], KEYS[2], ARGV[1])
+if status then
+  return status
 end
 return type(redis.pcall(ARGV[3], ARGV[2], '0')) == 'table' and 2 or 1

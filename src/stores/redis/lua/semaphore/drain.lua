@@ -6,16 +6,16 @@
 -- RETURNS -3: foreign
 -- INCLUDE: whole
 local semaphore, request = KEYS[1], KEYS[2]
-local note = redis.call('get', request)
-if note then
-  local did = whole(note)
-  if not did then
+local record = redis.call('get', request)
+if record then
+  local delta = parseInteger(record)
+  if not delta then
     return -2
   end
-  return {1, string.format('%.0f', 0 - did)}
+  return {1, string.format('%.0f', 0 - delta)}
 end
 local value = redis.call('get', semaphore)
-local count = whole(value or ARGV[1])
+local count = parseInteger(value or ARGV[1])
 if not count then
   return -3
 end

@@ -9,7 +9,7 @@ local value = redis.call('get', KEYS[1])
 if not value then
   return 0
 end
-if not whole(value) then
+if not parseInteger(value) then
   return -3
 end
 -- As text, since clients read the largest integers wrongly.

@@ -8,15 +8,15 @@
 -- RETURNS -3: foreign
 -- INCLUDE: whole
 local semaphore, request = KEYS[1], KEYS[2]
-local note = redis.call('get', request)
-if note == 'set' then
+local record = redis.call('get', request)
+if record == 'set' then
   return 1
 end
-if note then
-  return note == 'kept' and 0 or -2
+if record then
+  return record == 'kept' and 0 or -2
 end
 local value = redis.call('get', semaphore)
-if value and not whole(value) then
+if value and not parseInteger(value) then
   return -3
 end
 redis.call('set', request, value and 'kept' or 'set', 'px', ARGV[3])

@@ -8,8 +8,8 @@
 -- INCLUDE: entomb
 -- BATCH: 32
 local lock = KEYS[1]
-local found = endOwner(lock, ARGV[1], tonumber(ARGV[2]))
-entomb(KEYS[2], ARGV[3])
+local found = releaseOwner(lock, ARGV[1], tonumber(ARGV[2]))
+writeTombstone(KEYS[2], ARGV[3])
 if found == 0 then
   return redis.call('exists', lock) == 1 and -1 or 0
 end

@@ -3,7 +3,7 @@
 -- ARGV: nowMs:integer, most:integer
 -- RETURNS 1: out untilMs:string ids:string...
 -- RETURNS 0: none
-local function hex(byte)
+local function toHex(byte)
   return string.format('%02x', string.byte(byte))
 end
 local found = redis.call('zrangebyscore', KEYS[1], '(' .. ARGV[1], '+inf', 'withscores', 'limit', 0, ARGV[2])
@@ -13,6 +13,6 @@ end
 local reply = {1, found[2]}
 for i = 1, #found, 2 do
   -- They are raw bytes, which not every client can read.
-  reply[#reply + 1] = string.gsub(found[i], '.', hex)
+  reply[#reply + 1] = string.gsub(found[i], '.', toHex)
 end
 return reply

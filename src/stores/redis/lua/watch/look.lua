@@ -4,26 +4,26 @@
 -- ARGV: exactBytes:integer, budgetBytes:integer
 -- RETURNS: values:string...
 -- INCLUDE: fingerprint
-local limit, left = tonumber(ARGV[1]), tonumber(ARGV[2])
+local exactBytes, budgetBytes = tonumber(ARGV[1]), tonumber(ARGV[2])
 local values = {}
 for _, key in ipairs(KEYS) do
   local kind = redis.call('type', key).ok
-  local mark, exact = '', '1'
+  local fingerprint, exact = '', '1'
   if kind ~= 'none' then
-    local size = sizeOf(key, kind)
-    if kind ~= 'stream' and size <= limit then
-      mark = whole(key, kind)
-      left = left - size
+    local size = estimateBytes(key, kind)
+    if kind ~= 'stream' and size <= exactBytes then
+      fingerprint = fullFingerprint(key, kind)
+      budgetBytes = budgetBytes - size
     else
-      mark = sample(key, kind)
+      fingerprint = sampledFingerprint(key, kind)
       exact = '0'
     end
   end
   values[#values + 1] = kind
-  values[#values + 1] = mark
+  values[#values + 1] = fingerprint
   values[#values + 1] = exact
   values[#values + 1] = string.format('%.0f', redis.call('pttl', key))
-  if left <= 0 then
+  if budgetBytes <= 0 then
     break
   end
 end

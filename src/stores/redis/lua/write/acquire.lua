@@ -18,7 +18,7 @@ local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
 local found = count == 1 and redis.call('exists', lock, KEYS[2], KEYS[3])
 local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
 if found == 0 or onlyReserved then
-  if onlyReserved and isHeldBack(onlyReserved, ARGV[4], 0, true) then
+  if onlyReserved and mustYield(onlyReserved, ARGV[4], 0, true) then
     return -5
   end
   redis.call('hset', lock, 'mode', 'write', writer, '1')

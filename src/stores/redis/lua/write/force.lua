@@ -16,12 +16,12 @@ local removed = 0
 for i = 3, #ARGV do
   -- The rest of a minimum hold, and a write inside a transaction, are fields of their own names; a reader of the
   -- writer's name is not.
-  local own = string.find(ARGV[i], ':00$') or isWriter(ARGV[i])
-  local field = own and ARGV[i] or ARGV[i] .. ':write'
+  local isFullField = string.find(ARGV[i], ':00$') or isWriter(ARGV[i])
+  local field = isFullField and ARGV[i] or ARGV[i] .. ':write'
   removed = removed + redis.call('hdel', lock, field)
 end
 if removed == 0 then
   return 0
 end
-endWriting(lock)
-return tellAll(ARGV[2], ARGV[1]) and 1 or 2
+downgradeOrFree(lock)
+return notifyAll(ARGV[2], ARGV[1]) and 1 or 2

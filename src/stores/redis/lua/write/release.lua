@@ -13,38 +13,38 @@
 -- BATCH: 32
 local lock, keepMs = KEYS[1], tonumber(ARGV[4])
 -- What is left of a minimum hold stands under a name that no late renewal raises and no late copy of this call finds again.
-local rest = ARGV[1] .. ':00'
+local minHoldField = ARGV[1] .. ':00'
 -- HDEL is a write that a full server allows; after it the script may go on to others.
 local found = redis.call('hdel', lock, ARGV[1] .. ':write')
-local told = found
+local released = found
 if keepMs > 0 and found == 0 then
-  found = redis.call('hexists', lock, rest)
+  found = redis.call('hexists', lock, minHoldField)
 elseif found == 0 then
-  found = redis.call('hdel', lock, rest)
-  redis.call('del', holdKey(lock, rest, 1))
-  told = found
+  found = redis.call('hdel', lock, minHoldField)
+  redis.call('del', holdKey(lock, minHoldField, 1))
+  released = found
 elseif keepMs > 0 then
   local alone = redis.call('hlen', lock) == 1
-  redis.call('hset', lock, rest, '1')
+  redis.call('hset', lock, minHoldField, '1')
   if alone then
     redis.call('pexpire', lock, ARGV[4])
   else
     -- Refused while the slot moves: then only the readers inside keep others out.
-    redis.pcall('set', holdKey(lock, rest, 1), '1', 'px', ARGV[4])
+    redis.pcall('set', holdKey(lock, minHoldField, 1), '1', 'px', ARGV[4])
     if redis.call('pttl', lock) < keepMs then
       redis.call('pexpire', lock, ARGV[4])
     end
-    endWriting(lock)
+    downgradeOrFree(lock)
   end
 end
-if told == 1 and keepMs == 0 then
-  endWriting(lock)
+if released == 1 and keepMs == 0 then
+  downgradeOrFree(lock)
 end
-entomb(KEYS[2], ARGV[5])
+writeTombstone(KEYS[2], ARGV[5])
 if found == 0 then
   return redis.call('exists', lock) == 1 and -1 or 0
 end
-if told == 1 and not tellAll(ARGV[3], ARGV[2]) then
+if released == 1 and not notifyAll(ARGV[3], ARGV[2]) then
   return 2
 end
 return 1

@@ -1,21 +1,21 @@
 -- The queue of a fair lock as Redisson keeps it: a list of owners, and a sorted set with the deadline of each.
 
 -- Makes both agree again after somebody has touched one of them: one place and one deadline for each owner.
-local function mend(queue, deadlines)
+local function repairQueue(queue, deadlines)
   if redis.call('llen', queue) == redis.call('zcard', deadlines) then
     return
   end
-  local placed = {}
+  local queued = {}
   local owners = redis.call('lrange', queue, 0, -1)
   redis.call('del', queue)
   for _, owner in ipairs(owners) do
-    if not placed[owner] and redis.call('zscore', deadlines, owner) then
-      placed[owner] = true
+    if not queued[owner] and redis.call('zscore', deadlines, owner) then
+      queued[owner] = true
       redis.call('rpush', queue, owner)
     end
   end
   for _, owner in ipairs(redis.call('zrange', deadlines, 0, -1)) do
-    if not placed[owner] then
+    if not queued[owner] then
       redis.call('zrem', deadlines, owner)
     end
   end
@@ -23,7 +23,7 @@ end
 
 -- How long an owner's place is kept. A client whose clock is ahead must not drop others before their time: what is over by
 -- its clock has to be over by the server's, too.
-local function leftOf(deadlines, owner, nowMs)
+local function msUntilDeadline(deadlines, owner, nowMs)
   local deadline = redis.call('zscore', deadlines, owner) or 0
   if deadline - nowMs > 0 then
     return deadline - nowMs
@@ -38,16 +38,16 @@ end
 
 -- Drops dead heads, but never the caller, who is alive. Answers the head, how long its place is kept if it is another one,
 -- and whether it is new.
-local function purge(queue, deadlines, nowMs, caller)
-  local changed = false
+local function dropExpiredHeads(queue, deadlines, nowMs, caller)
+  local headChanged = false
   while true do
     local head = redis.call('lindex', queue, 0)
-    local leftMs = head and head ~= caller and leftOf(deadlines, head, nowMs)
-    if not leftMs or leftMs > 0 then
-      return head, leftMs or 0, changed
+    local remainingMs = head and head ~= caller and msUntilDeadline(deadlines, head, nowMs)
+    if not remainingMs or remainingMs > 0 then
+      return head, remainingMs or 0, headChanged
     end
     redis.call('lpop', queue)
     redis.call('zrem', deadlines, head)
-    changed = true
+    headChanged = true
   end
 end

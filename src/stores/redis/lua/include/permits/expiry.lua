@@ -1,38 +1,38 @@
 -- Takes permits out of the leases, at most 1 000, and counts those that were there as available again; returns what
 -- is available then, or false if none was there.
-local function takeBack(count, leases, ids, available)
-  local back = #ids == 0 and 0 or redis.call('zrem', leases, unpack(ids))
-  return back > 0 and giveBack(count, available, back)
+local function reclaim(counter, leases, ids, available)
+  local removed = #ids == 0 and 0 or redis.call('zrem', leases, unpack(ids))
+  return removed > 0 and returnPermits(counter, available, removed)
 end
 
 -- At most so many of the permits that have expired.
-local function expired(leases, atMs, most)
-  return redis.call('zrangebyscore', leases, '-inf', atMs, 'limit', 0, most)
+local function expiredIds(leases, atMs, limit)
+  return redis.call('zrangebyscore', leases, '-inf', atMs, 'limit', 0, limit)
 end
 
 -- How long the next permit is still out; -1: none expires.
-local function nextMs(leases, atMs)
+local function msUntilNextExpiry(leases, atMs)
   local first = redis.call('zrange', leases, 0, 0, 'withscores')
-  local score = tonumber(first[2] or ENDLESS_MS)
-  return score < ENDLESS_MS and math.max(score - atMs, 0) or -1
+  local score = tonumber(first[2] or NO_EXPIRY_MS)
+  return score < NO_EXPIRY_MS and math.max(score - atMs, 0) or -1
 end
 
 -- The answer to whoever has what they wanted.
-local function granted(leases, available, ttlMs)
-  return {1, exact(available), exact(available + redis.call('zcard', leases)), ttlMs}
+local function grantedReply(leases, available, ttlMs)
+  return {1, formatInteger(available), formatInteger(available + redis.call('zcard', leases)), ttlMs}
 end
 
 -- The answer to whoever wants more than there are.
-local function busy(leases, available, atMs)
-  return {0, exact(available), exact(available + redis.call('zcard', leases)), nextMs(leases, atMs)}
+local function busyReply(leases, available, atMs)
+  return {0, formatInteger(available), formatInteger(available + redis.call('zcard', leases)), msUntilNextExpiry(leases, atMs)}
 end
 
 -- The leases live as long as the count, and never shorter than before.
-local function liveAsLong(count, leases)
-  local countMs, leasesMs = redis.call('pttl', count), redis.call('pttl', leases)
-  if countMs > leasesMs then
-    redis.call('pexpire', leases, countMs)
-  elseif countMs == -1 and leasesMs >= 0 then
+local function alignExpiry(counter, leases)
+  local counterMs, leasesMs = redis.call('pttl', counter), redis.call('pttl', leases)
+  if counterMs > leasesMs then
+    redis.call('pexpire', leases, counterMs)
+  elseif counterMs == -1 and leasesMs >= 0 then
     redis.call('persist', leases)
   end
 end

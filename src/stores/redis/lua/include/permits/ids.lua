@@ -1,8 +1,8 @@
 -- The ids among the arguments, from this one on.
-local function rawIds(first)
+local function idsFromArgs(first)
   local ids = {}
   for i = first, #ARGV do
-    ids[i - first + 1] = raw(ARGV[i])
+    ids[i - first + 1] = fromHex(ARGV[i])
   end
   return ids
 end

@@ -6,21 +6,21 @@ end
 
 -- Whether a hold's key that seems to be missing may be at another node. While the slot moves, the node that gets it answers
 -- for a single key as if it had them all, but refuses two of which one is missing.
-local function isElsewhere(lock, key)
+local function mayBeOnOtherNode(lock, key)
   return type(redis.pcall('exists', lock, key)) ~= 'number'
 end
 
 -- How long the longest of an owner's read holds still lasts; below 1: all have run out. While the slot moves to another
 -- node, that of a key which is not here cannot be told, and may be long.
-local function longestHold(lock, owner, count)
-  local longest = -2
+local function longestHoldMs(lock, owner, count)
+  local longestMs = -2
   for i = tonumber(count) or 0, 1, -1 do
     local key = holdKey(lock, owner, i)
-    local left = redis.pcall('pttl', key)
-    local untold = type(left) ~= 'number' or left == -1 or (left == -2 and isElsewhere(lock, key))
-    longest = math.max(longest, untold and math.huge or left)
+    local remainingMs = redis.pcall('pttl', key)
+    local unknown = type(remainingMs) ~= 'number' or remainingMs == -1 or (remainingMs == -2 and mayBeOnOtherNode(lock, key))
+    longestMs = math.max(longestMs, unknown and math.huge or remainingMs)
   end
-  return longest
+  return longestMs
 end
 
 -- Removes a reader and its holds.

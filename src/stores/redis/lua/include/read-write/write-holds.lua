@@ -5,8 +5,8 @@ local function writeHolds(lock, owner, count, held, lease)
     -- While the slot moves no key can be made for an inner hold; the outer one's lasts as long.
     local try = i == 1 and redis.call or redis.pcall
     -- What is left of an owner's former hold says nothing about a new one.
-    local rest = held and try('pttl', holdKey(lock, owner, i))
-    if type(rest) ~= 'number' or rest < leaseMs then
+    local remainingMs = held and try('pttl', holdKey(lock, owner, i))
+    if type(remainingMs) ~= 'number' or remainingMs < leaseMs then
       try('set', holdKey(lock, owner, i), '1', 'px', lease)
     end
   end
