@@ -59,7 +59,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'lock',
     edits: [
       {
-        file: `${LUA}/include/end-owner.lua`,
+        file: `${LUA}/include/release-owner.lua`,
         from: `found = redis.call('hdel', lock, owner)`,
         to: `found = redis.call('del', lock)`,
       },
@@ -308,7 +308,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'spin',
     edits: [
       {
-        file: `${LUA}/include/end-owner.lua`,
+        file: `${LUA}/include/release-owner.lua`,
         from: `local found = redis.call('hdel', lock, owner)`,
         to: `local found = redis.call('del', lock)`,
       },

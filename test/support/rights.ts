@@ -1,6 +1,6 @@
 /** What a user may do who has the rules of docs/deploy.md. `test/stores/redis/doctor/acl-lines.test.ts` compares the page with the same table. */
 import type { ObjectKind } from '../../src/engine/examination.js'
-import { NEEDS } from '../../src/stores/redis/doctor/needs.js'
+import { NEEDS } from '../../src/stores/redis/doctor/requirements.js'
 
 /** Whoever uses any object. */
 const BASE = ['evalsha', 'eval', 'publish', 'subscribe', 'unsubscribe', 'ping', 'info', 'wait']

@@ -2,7 +2,7 @@ import type { Clock } from '../../util/clock.js'
 import { listedReplicas } from '../../engine/replicas.js'
 import { PortError, type ClientPort, type Demand } from './clients/adapter.js'
 import { fieldsIn } from './clients/replies.js'
-import { within } from '../../util/timeouts.js'
+import { bounded } from './errors.js'
 
 /** How many replicas must have a grant before it counts. */
 export interface ReplicationSetting {
@@ -137,16 +137,6 @@ export class Replication {
   #demandFor(acks: number): Demand | undefined {
     const { timeoutMs } = this.setting
     return acks === 0 ? undefined : { acks, timeoutMs, limitMs: timeoutMs + this.#patienceMs }
-  }
-}
-
-/** A question that all wait for must not wait for ever: a link may be half open. Rejects with {@link PortError} only. */
-export async function bounded<T>(limitMs: number, question: Promise<T>): Promise<T> {
-  try {
-    return await within(limitMs, question, false)
-  } catch (error) {
-    if (error instanceof PortError) throw error
-    throw new PortError('No answer in time', { kind: 'connection', outcome: 'not-applied', cause: error })
   }
 }
 

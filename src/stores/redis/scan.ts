@@ -1,6 +1,5 @@
-import { failed } from './failed.js'
+import { bounded, failed } from './errors.js'
 import type { ClientPort, RawReply } from './clients/adapter.js'
-import { bounded } from './replication.js'
 
 /** How many keys a server scans in one step. That takes a millisecond, in which it serves nobody else. */
 const STEP = '1000'

@@ -1,17 +1,15 @@
 import type { Clock } from '../../util/clock.js'
 import type { Delivery } from '../../engine/engine.js'
 import type { ForeignReply } from '../../engine/operations.js'
-import { Batches } from './batches.js'
+import { Batches } from './script-batcher.js'
 import { replyCode } from './clients/errors.js'
 import { PortError, type ClientPort, type RawReply, type Run, type ScriptCall } from './clients/adapter.js'
 import { settingIn } from './clients/replies.js'
-import { failed, isCrossSlot } from './failed.js'
+import { bounded, failed, isCrossSlot } from './errors.js'
 import type { ScriptRunner } from './handlers/script-runner.js'
-import { Natives } from './natives.js'
-import { bounded } from './replication.js'
+import { Natives } from './native-commands.js'
 import { routedBy, type ScriptDefinition } from './script.js'
-import { SHARDED_PROBE } from './sharded.js'
-import type { Topology } from './topology.js'
+import { SHARDED_PROBE, type Topology } from './topology.js'
 
 /** What a {@link ScriptRoute} is made of, besides its port. */
 interface RouteOptions {

@@ -51,50 +51,23 @@ const bare = {
 }
 
 const include = {
-  endOwner: `local function releaseOwner(lock, owner, keepMs)
-local suffix = ':0'
-if keepMs > 0 and redis.call('hexists', lock, owner) == 1 then
-redis.call('hdel', lock, '')
-redis.call('hset', lock, owner .. suffix, 1)
+  deleteCounter: `local function deleteCounter(key, request, requestMs)
+local record = redis.call('get', request)
+if record == 'deleted' then
+return 1
 end
-local found = redis.call('hdel', lock, owner)
-if keepMs == 0 then
-found = found == 1 and 1 or redis.call('hdel', lock, owner .. suffix)
-return found, found
-elseif found == 0 then
-return redis.call('hexists', lock, owner .. suffix), 0
+if record then
+return record == 'missing' and 0 or -2
 end
-redis.call('pexpire', lock, keepMs)
-return 1, 1
+local value = redis.call('get', key)
+if value and not parseInteger(value) then
+return -3
+end
+redis.call('del', key)
+redis.call('set', request, value and 'deleted' or 'missing', 'px', requestMs)
+return not value and 0 or nil
 end`,
-  entomb: `local function writeTombstone(tombstone, ttlMs)
-if ttlMs ~= '0' then
-redis.call('del', tombstone)
-redis.call('set', tombstone, '1', 'px', ttlMs)
-end
-end`,
-  fairEnqueue: `local function wakeIfQueueLost(head, channel, publish)
-if ARGV[9] == '1' and not head then
-notify(nil, channel, publish)
-end
-end
-local function enqueue(queue, deadlines, owner, options)
-local nowMs, waitMs, ttlMs = options.nowMs, options.waitMs, options.ttlMs
-if not redis.call('zscore', deadlines, owner) then
-local last = redis.call('lindex', queue, -1)
-local estimatedWaitMs = last and math.max(0, (redis.call('zscore', deadlines, last) or nowMs) - nowMs) or ttlMs
-redis.call('zadd', deadlines, estimatedWaitMs + waitMs + nowMs, owner)
-redis.call('rpush', queue, owner)
-return estimatedWaitMs
-end
-local estimatedWaitMs = math.max(0, ttlMs)
-local lagMs = options.head == owner and deadlineLagMs(deadlines, owner, waitMs, nowMs + estimatedWaitMs) or 0
-if lagMs > 0 then
-shiftDeadlines(deadlines, options.scratch, redis.call('lrange', queue, 0, -1), 1, lagMs)
-end
-return estimatedWaitMs
-end`,
-  fairPlaces: `local MAX_UNPACK = 5000
+  fairDequeue: `local MAX_UNPACK = 5000
 local LAG_TOLERANCE_MS = 100
 local function shiftDeadlines(deadlines, scratch, owners, first, deltaMs)
 if not owners[first] then
@@ -121,6 +94,34 @@ local lagMs = position == 1 and deadlineLagMs(deadlines, owner, waitMs, leaseEnd
 shiftDeadlines(deadlines, scratch, owners, position + 1, lagMs - waitMs)
 local found = redis.call('zrem', deadlines, owner)
 return found + redis.call('lrem', queue, 0, owner) > 0
+end`,
+  fairEnqueue: `local function wakeIfQueueLost(head, channel, publish)
+if ARGV[9] == '1' and not head then
+notify(nil, channel, publish)
+end
+end
+local function enqueue(queue, deadlines, owner, options)
+local nowMs, waitMs, ttlMs = options.nowMs, options.waitMs, options.ttlMs
+if not redis.call('zscore', deadlines, owner) then
+local last = redis.call('lindex', queue, -1)
+local estimatedWaitMs = last and math.max(0, (redis.call('zscore', deadlines, last) or nowMs) - nowMs) or ttlMs
+redis.call('zadd', deadlines, estimatedWaitMs + waitMs + nowMs, owner)
+redis.call('rpush', queue, owner)
+return estimatedWaitMs
+end
+local estimatedWaitMs = math.max(0, ttlMs)
+local lagMs = options.head == owner and deadlineLagMs(deadlines, owner, waitMs, nowMs + estimatedWaitMs) or 0
+if lagMs > 0 then
+shiftDeadlines(deadlines, options.scratch, redis.call('lrange', queue, 0, -1), 1, lagMs)
+end
+return estimatedWaitMs
+end`,
+  fairNotify: `local function needsWakeUp(ttlMs, remainingMs, pollMs)
+return ttlMs ~= -1 and ttlMs <= pollMs or remainingMs <= pollMs
+end
+local function notify(owner, channel, publish)
+local published = redis.pcall(publish, owner and channel .. ':' .. owner or channel, '0')
+return type(published) ~= 'table'
 end`,
   fairQueue: `local function repairQueue(queue, deadlines)
 if redis.call('llen', queue) == redis.call('zcard', deadlines) then
@@ -165,13 +166,6 @@ redis.call('zrem', deadlines, head)
 headChanged = true
 end
 end`,
-  fairTell: `local function needsWakeUp(ttlMs, remainingMs, pollMs)
-return ttlMs ~= -1 and ttlMs <= pollMs or remainingMs <= pollMs
-end
-local function notify(owner, channel, publish)
-local published = redis.pcall(publish, owner and channel .. ':' .. owner or channel, '0')
-return type(published) ~= 'table'
-end`,
   fingerprint: `local countCommands = {list = 'llen', set = 'scard', zset = 'zcard', hash = 'hlen', stream = 'xlen'}
 local function elementCount(key, kind)
 return countCommands[kind] and redis.call(countCommands[kind], key) or 0
@@ -210,6 +204,15 @@ parts[2] = tostring(estimateBytes(key, kind))
 end
 return redis.sha1hex(table.concat(parts, ' '))
 end`,
+  lastToken: `local function lastToken(key)
+local value = redis.pcall('get', key) or '0'
+if type(value) == 'table' and string.find(value.err, 'WRONGTYPE', 1, true) then
+return nil
+elseif type(value) == 'table' then
+value = redis.call('get', key)
+end
+return parseToken(value)
+end`,
   owners: `local function isOwner(field)
 local suffix = string.match(field, '^%x+%-%x+%-%x+%-%x+%-%x+:%-?%d+(.*)$')
 suffix = suffix and string.gsub(suffix, '^:write', '')
@@ -239,7 +242,19 @@ found, unrelated = findOwner(page[2])
 until found or unrelated or cursor == '0'
 return found
 end`,
-  permitsCount: `local MAX_SAFE_INTEGER = 9007199254740991
+  parseInteger: `local function parseInteger(value)
+if value ~= '0' and not string.find(value, '^-?[1-9]%d*$') then
+return nil
+end
+local number = tonumber(value)
+return number >= -9007199254740991 and number <= 9007199254740991 and number or nil
+end`,
+  parseToken: `local function parseToken(text)
+local canonical = text == '0' or string.find(text, '^[1-9]%d*$')
+local token = canonical and tonumber(text)
+return token and token <= 9007199254740991 and token or nil
+end`,
+  permitsCounter: `local MAX_SAFE_INTEGER = 9007199254740991
 local function readAvailable(counter)
 local value = redis.call('get', counter)
 return value and parseInteger(value)
@@ -307,6 +322,9 @@ local time = redis.call('time')
 local serverMs = time[1] * 1000 + math.floor(time[2] / 1000)
 return math.min(clientMs, serverMs), math.max(clientMs, serverMs)
 end`,
+  readWriteIsWriter: `local function isWriter(field)
+return string.find(field, ':write$') or string.find(field, ':write:%x+$')
+end`,
   readWriteLiveReader: `local function liveReader(lock)
 local base = string.find(lock, '{', 1, true) and lock or '{' .. lock .. '}'
 local cursor = '0'
@@ -319,6 +337,19 @@ return page[2][i]
 end
 end
 until cursor == '0'
+end`,
+  readWriteMinimumHold: `local function keepMinimumHold(lock, owner, minHoldField, keepMs)
+redis.call('hdel', lock, owner)
+local keptField = minHoldField
+if redis.pcall('set', holdKey(lock, minHoldField, 1), '1', 'px', keepMs).err then
+keptField = owner
+redis.pcall('pexpire', holdKey(lock, owner, 1), keepMs)
+end
+redis.call('hset', lock, keptField, '1')
+if redis.call('pttl', lock) < keepMs then
+redis.call('pexpire', lock, keepMs)
+end
+return keptField == minHoldField
 end`,
   readWriteReaders: `local function holdKey(lock, owner, i)
 local base = string.find(lock, '{', 1, true) and lock or '{' .. lock .. '}'
@@ -343,20 +374,7 @@ for i = tonumber(count) or 0, 1, -1 do
 redis.pcall('del', holdKey(lock, owner, i))
 end
 end`,
-  readWriteRestOfReader: `local function keepMinimumHold(lock, owner, minHoldField, keepMs)
-redis.call('hdel', lock, owner)
-local keptField = minHoldField
-if redis.pcall('set', holdKey(lock, minHoldField, 1), '1', 'px', keepMs).err then
-keptField = owner
-redis.pcall('pexpire', holdKey(lock, owner, 1), keepMs)
-end
-redis.call('hset', lock, keptField, '1')
-if redis.call('pttl', lock) < keepMs then
-redis.call('pexpire', lock, keepMs)
-end
-return keptField == minHoldField
-end`,
-  readWriteSettle: `local SAMPLE_SIZE = 4
+  readWriteUpdateExpiry: `local SAMPLE_SIZE = 4
 local SIMILAR_LEASE_RATIO = 0.6
 local POLL_INTERVAL_MS = 5000
 local function sampleHasLongHold(lock, minMs)
@@ -407,9 +425,6 @@ try('set', holdKey(lock, owner, i), '1', 'px', lease)
 end
 end
 end`,
-  readWriteWriterFields: `local function isWriter(field)
-return string.find(field, ':write$') or string.find(field, ':write:%x+$')
-end`,
   readWriteWriters: `local function downgradeOrFree(lock)
 if redis.call('hlen', lock) == 1 then
 redis.call('del', lock)
@@ -423,21 +438,21 @@ local published = redis.pcall(publish, channel, '1')
 redis.pcall(publish, channel, '0')
 return type(published) ~= 'table'
 end`,
-  removeNumber: `local function deleteCounter(key, request, requestMs)
-local record = redis.call('get', request)
-if record == 'deleted' then
-return 1
+  releaseOwner: `local function releaseOwner(lock, owner, keepMs)
+local suffix = ':0'
+if keepMs > 0 and redis.call('hexists', lock, owner) == 1 then
+redis.call('hdel', lock, '')
+redis.call('hset', lock, owner .. suffix, 1)
 end
-if record then
-return record == 'missing' and 0 or -2
+local found = redis.call('hdel', lock, owner)
+if keepMs == 0 then
+found = found == 1 and 1 or redis.call('hdel', lock, owner .. suffix)
+return found, found
+elseif found == 0 then
+return redis.call('hexists', lock, owner .. suffix), 0
 end
-local value = redis.call('get', key)
-if value and not parseInteger(value) then
-return -3
-end
-redis.call('del', key)
-redis.call('set', request, value and 'deleted' or 'missing', 'px', requestMs)
-return not value and 0 or nil
+redis.call('pexpire', lock, keepMs)
+return 1, 1
 end`,
   reservation: `local function mustYield(reservation, waitedMs, permitsAfter, idle)
 local theirWaitedMs, permits = string.match(reservation or '', '^(%d+) (%d+) ')
@@ -475,26 +490,11 @@ redis.call('del', round)
 redis.call('hset', round, 'id', string.match(request, '[^:]*$'))
 redis.call('pexpire', round, ttlMs)
 end`,
-  tokenText: `local function parseToken(text)
-local canonical = text == '0' or string.find(text, '^[1-9]%d*$')
-local token = canonical and tonumber(text)
-return token and token <= 9007199254740991 and token or nil
-end`,
-  tokens: `local function lastToken(key)
-local value = redis.pcall('get', key) or '0'
-if type(value) == 'table' and string.find(value.err, 'WRONGTYPE', 1, true) then
-return nil
-elseif type(value) == 'table' then
-value = redis.call('get', key)
+  tombstone: `local function writeTombstone(tombstone, ttlMs)
+if ttlMs ~= '0' then
+redis.call('del', tombstone)
+redis.call('set', tombstone, '1', 'px', ttlMs)
 end
-return parseToken(value)
-end`,
-  whole: `local function parseInteger(value)
-if value ~= '0' and not string.find(value, '^-?[1-9]%d*$') then
-return nil
-end
-local number = tonumber(value)
-return number >= -9007199254740991 and number <= 9007199254740991 and number or nil
 end`,
 }
 
@@ -562,10 +562,10 @@ export type FairAbandonReply =
 export const fairAbandon: ScriptDefinition<FairAbandonArgs, FairAbandonReply> = {
   script: new LuaScript(
     'fair/abandon',
-    `${include.entomb}
+    `${include.tombstone}
 ${include.fairQueue}
-${include.fairPlaces}
-${include.fairTell}
+${include.fairDequeue}
+${include.fairNotify}
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
 local freed = redis.pcall('hdel', lock, owner) == 1
 writeTombstone(KEYS[2], ARGV[3])
@@ -640,8 +640,8 @@ export const fairAcquire: ScriptDefinition<FairAcquireArgs, FairAcquireReply> = 
     'fair/acquire',
     `${include.owners}
 ${include.fairQueue}
-${include.fairPlaces}
-${include.fairTell}
+${include.fairDequeue}
+${include.fairNotify}
 ${include.fairEnqueue}
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
 local leaseMs, waitMs, nowMs, pollMs = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[6])
@@ -750,7 +750,7 @@ export const fairForce: ScriptDefinition<FairForceArgs, FairForceReply> = {
   script: new LuaScript(
     'fair/force',
     `${include.fairQueue}
-${include.fairTell}
+${include.fairNotify}
 local removed = 0
 for i = 4, #ARGV do
 removed = removed + redis.call('hdel', KEYS[1], ARGV[i])
@@ -804,10 +804,10 @@ export type FairReleaseReply =
 export const fairRelease: ScriptDefinition<FairReleaseArgs, FairReleaseReply> = {
   script: new LuaScript(
     'fair/release',
-    `${include.endOwner}
-${include.entomb}
+    `${include.releaseOwner}
+${include.tombstone}
 ${include.fairQueue}
-${include.fairTell}
+${include.fairNotify}
 local lock = KEYS[1]
 local found, released = releaseOwner(lock, ARGV[1], tonumber(ARGV[4]))
 writeTombstone(KEYS[2], ARGV[5])
@@ -858,7 +858,7 @@ export const fairSkip: ScriptDefinition<FairSkipArgs, FairSkipReply> = {
   script: new LuaScript(
     'fair/skip',
     `${include.fairQueue}
-${include.fairTell}
+${include.fairNotify}
 local queue, deadlines, head = KEYS[2], KEYS[3], ARGV[1]
 if redis.call('exists', KEYS[1]) == 1 or redis.call('lindex', queue, 0) ~= head then
 return 0
@@ -953,8 +953,8 @@ export const fencedAcquire: ScriptDefinition<FencedAcquireArgs, FencedAcquireRep
     'fenced/acquire',
     `${include.reservation}
 ${include.owners}
-${include.tokenText}
-${include.tokens}
+${include.parseToken}
+${include.lastToken}
 ${fencedAcquireBody}`,
   ),
   batch: {
@@ -963,8 +963,8 @@ ${fencedAcquireBody}`,
       'fenced/acquire, many',
       `${include.reservation}
 ${include.owners}
-${include.tokenText}
-${include.tokens}
+${include.parseToken}
+${include.lastToken}
 local function run(KEYS, ARGV)
 ${fencedAcquireBody}
 end
@@ -1032,8 +1032,8 @@ export const fencedPass: ScriptDefinition<FencedPassArgs, FencedPassReply> = {
   script: new LuaScript(
     'fenced/pass',
     `${include.reservation}
-${include.tokenText}
-${include.tokens}
+${include.parseToken}
+${include.lastToken}
 local lock, nextOwner = KEYS[1], ARGV[2]
 local alreadyPassed = redis.call('hexists', lock, nextOwner) == 1
 if not alreadyPassed and redis.call('exists', KEYS[2]) == 1 then
@@ -1096,8 +1096,8 @@ export type FencedRaiseReply =
 export const fencedRaise: ScriptDefinition<FencedRaiseArgs, FencedRaiseReply> = {
   script: new LuaScript(
     'fenced/raise',
-    `${include.tokenText}
-${include.tokens}
+    `${include.parseToken}
+${include.lastToken}
 local token = lastToken(KEYS[1])
 if not token then
 return -4
@@ -1140,8 +1140,8 @@ export type FencedTokenReply =
 export const fencedToken: ScriptDefinition<FencedTokenArgs, FencedTokenReply> = {
   script: new LuaScript(
     'fenced/token',
-    `${include.tokenText}
-${include.tokens}
+    `${include.parseToken}
+${include.lastToken}
 local token = lastToken(KEYS[1])
 if not token then
 return -4
@@ -1185,7 +1185,7 @@ export type GuardPassReply =
 export const guardPass: ScriptDefinition<GuardPassArgs, GuardPassReply> = {
   script: new LuaScript(
     'guard/pass',
-    `${include.tokenText}
+    `${include.parseToken}
 local guarded, step = KEYS[1], ARGV[2]
 local storedToken = redis.call('hget', guarded, 'token')
 local floor = parseToken(storedToken or '0')
@@ -1252,7 +1252,7 @@ export type LatchCancelReply = { readonly outcome: 'undone' } | { readonly outco
 export const latchCancel: ScriptDefinition<LatchCancelArgs, LatchCancelReply> = {
   script: new LuaScript(
     'latch/cancel',
-    `${include.whole}
+    `${include.parseInteger}
 local latch, request, round = KEYS[1], KEYS[2], KEYS[3]
 local countAfter, roundId = string.match(redis.call('get', request) or '', '^(%d+) ?(.*)$')
 local value = countAfter and redis.call('get', latch)
@@ -1306,7 +1306,7 @@ export type LatchCountDownReply =
 export const latchCountDown: ScriptDefinition<LatchCountDownArgs, LatchCountDownReply> = {
   script: new LuaScript(
     'latch/count-down',
-    `${include.whole}
+    `${include.parseInteger}
 ${include.round}
 local latch, request, round = KEYS[1], KEYS[2], KEYS[3]
 local record = redis.call('get', request)
@@ -1383,8 +1383,8 @@ export type LatchDeleteReply =
 export const latchDelete: ScriptDefinition<LatchDeleteArgs, LatchDeleteReply> = {
   script: new LuaScript(
     'latch/delete',
-    `${include.whole}
-${include.removeNumber}
+    `${include.parseInteger}
+${include.deleteCounter}
 ${include.round}
 local request, round = KEYS[2], KEYS[3]
 local status = deleteCounter(KEYS[1], request, ARGV[1])
@@ -1430,7 +1430,7 @@ export type LatchInspectReply =
 export const latchInspect: ScriptDefinition<LatchInspectArgs, LatchInspectReply> = {
   script: new LuaScript(
     'latch/inspect',
-    `${include.whole}
+    `${include.parseInteger}
 local value = redis.call('get', KEYS[1])
 if not value then
 return 0
@@ -1484,7 +1484,7 @@ export type LatchSetReply =
 export const latchSet: ScriptDefinition<LatchSetArgs, LatchSetReply> = {
   script: new LuaScript(
     'latch/set',
-    `${include.whole}
+    `${include.parseInteger}
 ${include.round}
 local latch, request, round = KEYS[1], KEYS[2], KEYS[3]
 local record = redis.call('get', request)
@@ -1901,16 +1901,16 @@ return 1`
 export const lockRelease: ScriptDefinition<LockReleaseArgs, LockReleaseReply> = {
   script: new LuaScript(
     'lock/release',
-    `${include.endOwner}
-${include.entomb}
+    `${include.releaseOwner}
+${include.tombstone}
 ${lockReleaseBody}`,
   ),
   batch: {
     most: 32,
     script: new LuaScript(
       'lock/release, many',
-      `${include.endOwner}
-${include.entomb}
+      `${include.releaseOwner}
+${include.tombstone}
 local function run(KEYS, ARGV)
 ${lockReleaseBody}
 end
@@ -2133,7 +2133,7 @@ export interface MultiReleaseReply {
 export const multiRelease: ScriptDefinition<MultiReleaseArgs, MultiReleaseReply> = {
   script: new LuaScript(
     'multi/release',
-    `${include.entomb}
+    `${include.tombstone}
 local owner = ARGV[1]
 local size = #KEYS / 2
 local results = {}
@@ -2387,14 +2387,14 @@ return 1`
 export const mutexRelease: ScriptDefinition<MutexReleaseArgs, MutexReleaseReply> = {
   script: new LuaScript(
     'mutex/release',
-    `${include.entomb}
+    `${include.tombstone}
 ${mutexReleaseBody}`,
   ),
   batch: {
     most: 32,
     script: new LuaScript(
       'mutex/release, many',
-      `${include.entomb}
+      `${include.tombstone}
 local function run(KEYS, ARGV)
 ${mutexReleaseBody}
 end
@@ -2532,8 +2532,8 @@ export const permitsAcquire: ScriptDefinition<PermitsAcquireArgs, PermitsAcquire
     'permits/acquire',
     `${include.reservation}
 ${include.permitsValues}
-${include.whole}
-${include.permitsCount}
+${include.parseInteger}
+${include.permitsCounter}
 ${include.permitsIds}
 ${include.permitsExpiry}
 ${include.permitsEntries}
@@ -2643,8 +2643,8 @@ export type PermitsAddReply =
 export const permitsAdd: ScriptDefinition<PermitsAddArgs, PermitsAddReply> = {
   script: new LuaScript(
     'permits/add',
-    `${include.whole}
-${include.permitsCount}
+    `${include.parseInteger}
+${include.permitsCounter}
 local counter, request = KEYS[1], KEYS[3]
 local permits = tonumber(ARGV[3])
 local available = readAvailable(counter)
@@ -2702,8 +2702,8 @@ export const permitsCount: ScriptDefinition<PermitsCountArgs, PermitsCountReply>
   script: new LuaScript(
     'permits/count',
     `${include.permitsValues}
-${include.whole}
-${include.permitsCount}
+${include.parseInteger}
+${include.permitsCounter}
 ${include.permitsExpiry}
 local counter, leases = KEYS[1], KEYS[2]
 local earlierNowMs = clockBounds(tonumber(ARGV[3]))
@@ -2771,8 +2771,8 @@ export const permitsGive: ScriptDefinition<PermitsGiveArgs, PermitsGiveReply> = 
   script: new LuaScript(
     'permits/give',
     `${include.permitsValues}
-${include.whole}
-${include.permitsCount}
+${include.parseInteger}
+${include.permitsCounter}
 ${include.permitsIds}
 local counter, leases = KEYS[1], KEYS[2]
 local earlierNowMs = clockBounds(tonumber(ARGV[3]))
@@ -2847,8 +2847,8 @@ export const permitsRelease: ScriptDefinition<PermitsReleaseArgs, PermitsRelease
   script: new LuaScript(
     'permits/release',
     `${include.permitsValues}
-${include.whole}
-${include.permitsCount}
+${include.parseInteger}
+${include.permitsCounter}
 ${include.permitsIds}
 local counter, leases = KEYS[1], KEYS[2]
 local available = readAvailable(counter)
@@ -2999,8 +2999,8 @@ export type PermitsSetReply =
 export const permitsSet: ScriptDefinition<PermitsSetArgs, PermitsSetReply> = {
   script: new LuaScript(
     'permits/set',
-    `${include.whole}
-${include.permitsCount}
+    `${include.parseInteger}
+${include.permitsCounter}
 local counter, request = KEYS[1], KEYS[3]
 local available = readAvailable(counter)
 if available == nil then
@@ -3057,8 +3057,8 @@ export type PermitsTrySetReply =
 export const permitsTrySet: ScriptDefinition<PermitsTrySetArgs, PermitsTrySetReply> = {
   script: new LuaScript(
     'permits/try-set',
-    `${include.whole}
-${include.permitsCount}
+    `${include.parseInteger}
+${include.permitsCounter}
 local counter, request = KEYS[1], KEYS[3]
 local available = readAvailable(counter)
 if available == nil then
@@ -3272,7 +3272,7 @@ export const readForce: ScriptDefinition<ReadForceArgs, ReadForceReply> = {
   script: new LuaScript(
     'read/force',
     `${include.readWriteReaders}
-${include.readWriteSettle}
+${include.readWriteUpdateExpiry}
 local lock = KEYS[1]
 if redis.call('hget', lock, 'mode') ~= 'read' then
 return 0
@@ -3326,7 +3326,7 @@ export const readInspect: ScriptDefinition<ReadInspectArgs, ReadInspectReply> = 
   script: new LuaScript(
     'read/inspect',
     `${include.owners}
-${include.readWriteWriterFields}
+${include.readWriteIsWriter}
 ${include.readWriteReaders}
 local lock = KEYS[1]
 if redis.call('exists', lock) == 0 then
@@ -3471,20 +3471,20 @@ return 1`
 export const readRelease: ScriptDefinition<ReadReleaseArgs, ReadReleaseReply> = {
   script: new LuaScript(
     'read/release',
-    `${include.entomb}
+    `${include.tombstone}
 ${include.readWriteReaders}
-${include.readWriteRestOfReader}
-${include.readWriteSettle}
+${include.readWriteMinimumHold}
+${include.readWriteUpdateExpiry}
 ${readReleaseBody}`,
   ),
   batch: {
     most: 32,
     script: new LuaScript(
       'read/release, many',
-      `${include.entomb}
+      `${include.tombstone}
 ${include.readWriteReaders}
-${include.readWriteRestOfReader}
-${include.readWriteSettle}
+${include.readWriteMinimumHold}
+${include.readWriteUpdateExpiry}
 local function run(KEYS, ARGV)
 ${readReleaseBody}
 end
@@ -3594,7 +3594,7 @@ export const semaphoreAcquire: ScriptDefinition<SemaphoreAcquireArgs, SemaphoreA
   script: new LuaScript(
     'semaphore/acquire',
     `${include.reservation}
-${include.whole}
+${include.parseInteger}
 local semaphore, request = KEYS[1], KEYS[2]
 local permits = tonumber(ARGV[1])
 local value = redis.call('get', semaphore)
@@ -3697,7 +3697,7 @@ export type SemaphoreAddReply =
 export const semaphoreAdd: ScriptDefinition<SemaphoreAddArgs, SemaphoreAddReply> = {
   script: new LuaScript(
     'semaphore/add',
-    `${include.whole}
+    `${include.parseInteger}
 local semaphore, request = KEYS[1], KEYS[2]
 local record = redis.call('get', request)
 if record == 'missing' then
@@ -3771,8 +3771,8 @@ export type SemaphoreDeleteReply =
 export const semaphoreDelete: ScriptDefinition<SemaphoreDeleteArgs, SemaphoreDeleteReply> = {
   script: new LuaScript(
     'semaphore/delete',
-    `${include.whole}
-${include.removeNumber}
+    `${include.parseInteger}
+${include.deleteCounter}
 local status = deleteCounter(KEYS[1], KEYS[2], ARGV[1])
 if status then
 return status
@@ -3814,7 +3814,7 @@ export type SemaphoreDrainReply =
 export const semaphoreDrain: ScriptDefinition<SemaphoreDrainArgs, SemaphoreDrainReply> = {
   script: new LuaScript(
     'semaphore/drain',
-    `${include.whole}
+    `${include.parseInteger}
 local semaphore, request = KEYS[1], KEYS[2]
 local record = redis.call('get', request)
 if record then
@@ -3883,7 +3883,7 @@ export type SemaphoreEndReply =
 export const semaphoreEnd: ScriptDefinition<SemaphoreEndArgs, SemaphoreEndReply> = {
   script: new LuaScript(
     'semaphore/end',
-    `${include.whole}
+    `${include.parseInteger}
 local semaphore, request = KEYS[1], KEYS[2]
 local record = redis.call('get', request)
 if record == 'ended' then
@@ -3947,7 +3947,7 @@ export type SemaphoreInspectReply =
 export const semaphoreInspect: ScriptDefinition<SemaphoreInspectArgs, SemaphoreInspectReply> = {
   script: new LuaScript(
     'semaphore/inspect',
-    `${include.whole}
+    `${include.parseInteger}
 local value = redis.call('get', KEYS[1])
 if not value then
 return 0
@@ -4000,7 +4000,7 @@ export type SemaphoreSetReply =
 export const semaphoreSet: ScriptDefinition<SemaphoreSetArgs, SemaphoreSetReply> = {
   script: new LuaScript(
     'semaphore/set',
-    `${include.whole}
+    `${include.parseInteger}
 local semaphore, request = KEYS[1], KEYS[2]
 local record = redis.call('get', request)
 if record == 'set' then
@@ -4139,16 +4139,16 @@ return 1`
 export const spinRelease: ScriptDefinition<SpinReleaseArgs, SpinReleaseReply> = {
   script: new LuaScript(
     'spin/release',
-    `${include.endOwner}
-${include.entomb}
+    `${include.releaseOwner}
+${include.tombstone}
 ${spinReleaseBody}`,
   ),
   batch: {
     most: 32,
     script: new LuaScript(
       'spin/release, many',
-      `${include.endOwner}
-${include.entomb}
+      `${include.releaseOwner}
+${include.tombstone}
 local function run(KEYS, ARGV)
 ${spinReleaseBody}
 end
@@ -4605,9 +4605,9 @@ export const writeForce: ScriptDefinition<WriteForceArgs, WriteForceReply> = {
   script: new LuaScript(
     'write/force',
     `${include.readWriteReaders}
-${include.readWriteSettle}
+${include.readWriteUpdateExpiry}
 ${include.readWriteWriters}
-${include.readWriteWriterFields}
+${include.readWriteIsWriter}
 local lock = KEYS[1]
 if redis.call('hget', lock, 'mode') ~= 'write' then
 return 0
@@ -4655,7 +4655,7 @@ export const writeInspect: ScriptDefinition<WriteInspectArgs, WriteInspectReply>
   script: new LuaScript(
     'write/inspect',
     `${include.owners}
-${include.readWriteWriterFields}
+${include.readWriteIsWriter}
 local lock = KEYS[1]
 if redis.call('exists', lock) == 0 then
 return 0
@@ -4757,9 +4757,9 @@ return 1`
 export const writeRelease: ScriptDefinition<WriteReleaseArgs, WriteReleaseReply> = {
   script: new LuaScript(
     'write/release',
-    `${include.entomb}
+    `${include.tombstone}
 ${include.readWriteReaders}
-${include.readWriteSettle}
+${include.readWriteUpdateExpiry}
 ${include.readWriteWriters}
 ${writeReleaseBody}`,
   ),
@@ -4767,9 +4767,9 @@ ${writeReleaseBody}`,
     most: 32,
     script: new LuaScript(
       'write/release, many',
-      `${include.entomb}
+      `${include.tombstone}
 ${include.readWriteReaders}
-${include.readWriteSettle}
+${include.readWriteUpdateExpiry}
 ${include.readWriteWriters}
 local function run(KEYS, ARGV)
 ${writeReleaseBody}

@@ -4,8 +4,13 @@ import { PortError, type ClientPort } from './clients/adapter.js'
 import { fieldsIn } from './clients/replies.js'
 import { HangUpError } from './clients/shared/probes.js'
 import { slotOf } from './clients/slot.js'
-import { failed } from './failed.js'
-import { bounded } from './replication.js'
+import { bounded, failed } from './errors.js'
+
+/**
+ * A command that succeeds only on servers with sharded pub/sub. The channel name is arbitrary but required:
+ * without one, the proxy of a hosted cluster may never reply, which blocks all later commands on the connection.
+ */
+export const SHARDED_PROBE = ['PUBSUB', 'SHARDNUMSUB', '0'] as const
 
 /** The `batching` option. */
 export type Batching = 'auto' | 'on' | 'off'

@@ -11,12 +11,12 @@ import type {
 import { isUnknown } from '../clients/errors.js'
 import { PortError, type ClientPort, type RawReply } from '../clients/adapter.js'
 import { fieldsIn, settingIn } from '../clients/replies.js'
-import { bounded } from '../replication.js'
-import { SHARDED_PROBE } from '../sharded.js'
-import { asking, messageOf, readClock, type Ask } from './ask.js'
-import { commandsOf, NEEDS } from './needs.js'
+import { bounded } from '../errors.js'
+import { SHARDED_PROBE } from '../topology.js'
+import { asking, messageOf, readClock, type Ask } from './query.js'
+import { commandsOf, NEEDS } from './requirements.js'
 import { examineReplicas } from './replica.js'
-import { mayRunScripts, tryRights, tryWrite, type Rights } from './rights.js'
+import { mayRunScripts, tryRights, tryWrite, type Rights } from './permissions.js'
 
 /** What is asked of a server. */
 export interface PrimaryOrder {

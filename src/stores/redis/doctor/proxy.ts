@@ -2,7 +2,7 @@
 import { newDelivery } from '../../../engine/delivery.js'
 import type { ExaminationOrder } from '../../../engine/examination.js'
 import { plainRun, type ClientPort } from '../clients/adapter.js'
-import { bounded } from '../replication.js'
+import { bounded } from '../errors.js'
 import { serverIdentify } from '../scripts.js'
 
 /** With two equal shards, all of these names land on the same one in 1 of 32,768 runs. */

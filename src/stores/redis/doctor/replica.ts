@@ -4,8 +4,8 @@ import type { Fields, ReplicaFacts } from '../../../engine/examination.js'
 import { replicaAddresses } from '../../../engine/replicas.js'
 import type { ClientPort } from '../clients/adapter.js'
 import { fieldsIn } from '../clients/replies.js'
-import { bounded } from '../replication.js'
-import { asking, messageOf, readClock, type Ask } from './ask.js'
+import { bounded } from '../errors.js'
+import { asking, messageOf, readClock, type Ask } from './query.js'
 
 /** What is asked for. */
 export interface ReplicaOrder {

@@ -3,7 +3,7 @@ import type { FairOperation, Handlers, InspectReply, ReleaseReply } from '../../
 import { fairDeadlines, fairQueue, lockChannel, lockTombstone } from '../names.js'
 import * as scripts from '../scripts.js'
 import { inspectLock } from './lock.js'
-import { endedApart, graveOf, isMoving, orBusy, type Grave } from './moving.js'
+import { endedApart, graveOf, isMoving, orBusy, type Grave } from './slot-migration.js'
 import type { ScriptRunner } from './script-runner.js'
 
 /** The fair lock's operations as scripts. Each waiter listens to a channel of its own, whose name begins with the lock's. */

@@ -10,7 +10,7 @@ import type {
 import { fencedToken, lockTombstone, reservationKey } from '../names.js'
 import * as scripts from '../scripts.js'
 import { inspectLock } from './lock.js'
-import { orBusy } from './moving.js'
+import { orBusy } from './slot-migration.js'
 import { EXEMPT, type ScriptRunner } from './script-runner.js'
 
 /** The fenced lock's operations as scripts. */

@@ -6,10 +6,11 @@ import type {
   LockOperation,
   ReleaseReply,
   ReservationSet,
+  SpinOperation,
 } from '../../../engine/operations.js'
 import { channelOf, lockChannel, lockTombstone, reservationKey } from '../names.js'
 import * as scripts from '../scripts.js'
-import { ended, graveOf, orBusy, type Grave } from './moving.js'
+import { ended, graveOf, orBusy, type Grave } from './slot-migration.js'
 import { EXEMPT, nameOf, ownerOf, renewReply, type ScriptRunner } from './script-runner.js'
 
 /** The re-entrant lock's operations as scripts. */
@@ -56,6 +57,17 @@ export const lockCommands: Handlers<LockOperation, [ScriptRunner, Delivery], tru
     const args = { lock: name, channel: lockChannel(name), publish: runner.publish, owners }
     return runner.send(scripts.lockForce, args, delivery)
   },
+}
+
+/** The spin lock's operations as scripts. */
+export const spinCommands: Handlers<SpinOperation, [ScriptRunner, Delivery], true> = {
+  'spin.release': ({ name, owner, keepMs, entombMs }, runner, delivery) => {
+    const end = (grave: Grave): Promise<ReleaseReply> =>
+      runner.send(scripts.spinRelease, { lock: name, owner, keepMs, ...grave }, delivery)
+    return ended(graveOf(name, owner, entombMs), end, { own: name, runner, delivery })
+  },
+  'spin.force': ({ name, owners }, runner, delivery) =>
+    runner.send(scripts.spinForce, { lock: name, owners }, delivery),
 }
 
 /** The reservation of any object as a script. */

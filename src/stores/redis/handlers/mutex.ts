@@ -9,9 +9,9 @@ import type {
   ReleaseReply,
 } from '../../../engine/operations.js'
 import { mutexChannel, mutexTombstone, reservationKey } from '../names.js'
-import type { Done } from '../natives.js'
+import type { Done } from '../native-commands.js'
 import * as scripts from '../scripts.js'
-import { ended, orBusy, type Grave } from './moving.js'
+import { ended, orBusy, type Grave } from './slot-migration.js'
 import { EXEMPT, nameOf, ownerOf, renewReply, type ScriptRunner } from './script-runner.js'
 
 type MutexRelease = Release<'mutex.release'>

@@ -10,7 +10,7 @@ import type {
 } from '../../../engine/operations.js'
 import { lockTombstone, permitLeases, requestKey, reservationKey, semaphoreChannel } from '../names.js'
 import * as scripts from '../scripts.js'
-import { ended, type Grave } from './moving.js'
+import { ended, type Grave } from './slot-migration.js'
 import { EXEMPT, ownerOf, renewReply, type ScriptRunner } from './script-runner.js'
 
 /** How long the note of a change is kept, by which a late copy knows that it was applied. */

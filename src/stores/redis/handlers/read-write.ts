@@ -10,7 +10,7 @@ import type {
 } from '../../../engine/operations.js'
 import { lockTombstone, readWriteChannel, reservationKey } from '../names.js'
 import * as scripts from '../scripts.js'
-import { ended, graveOf, orBusy, type Grave } from './moving.js'
+import { ended, graveOf, orBusy, type Grave } from './slot-migration.js'
 import { EXEMPT, nameOf, ownerOf, renewReply, type ScriptRunner } from './script-runner.js'
 
 /** The read/write lock's operations as scripts. A writer's field leaves and is renewed as that of a lock. */

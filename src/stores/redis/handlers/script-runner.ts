@@ -1,7 +1,7 @@
 import { EngineError, type Delivery } from '../../../engine/engine.js'
 import type { ForeignReply, HeldName, RenewReply, RenewResult } from '../../../engine/operations.js'
 import type { RawReply } from '../clients/adapter.js'
-import type { Natives } from '../natives.js'
+import type { Natives } from '../native-commands.js'
 import type { ScriptDefinition } from '../script.js'
 import type { Topology } from '../topology.js'
 

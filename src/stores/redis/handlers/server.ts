@@ -1,5 +1,6 @@
 import { EngineError, type Delivery } from '../../../engine/engine.js'
-import type { Handlers, ServerOperation } from '../../../engine/operations.js'
+import type { Handlers, PresenceOperation, ServerOperation } from '../../../engine/operations.js'
+import { presenceKey } from '../names.js'
 import * as scripts from '../scripts.js'
 import type { ScriptRunner } from './script-runner.js'
 
@@ -12,5 +13,24 @@ export const serverCommands: Handlers<ServerOperation, [ScriptRunner, Delivery],
       kind: 'refused',
       outcome: 'not-applied',
     })
+  },
+}
+
+/** The operations on processes, by commands of the server's own: no script of a lock touches these keys. */
+export const presenceCommands: Handlers<PresenceOperation, [ScriptRunner, Delivery], true> = {
+  'presence.tell': async ({ client, card, ttlMs }, runner, delivery) => {
+    const key = presenceKey(client)
+    await runner.command(['SET', key, card, 'PX', String(ttlMs)], key, delivery)
+    return { outcome: 'told' }
+  },
+  'presence.ask': async ({ client }, runner, delivery) => {
+    const key = presenceKey(client)
+    const card = await runner.command(['GET', key], key, delivery)
+    return typeof card === 'string' ? { outcome: 'known', card } : { outcome: 'unknown' }
+  },
+  'presence.end': async ({ client }, runner, delivery) => {
+    const key = presenceKey(client)
+    await runner.command(['DEL', key], key, delivery)
+    return { outcome: 'forgotten' }
   },
 }

@@ -3,8 +3,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
 import { OBJECT_KINDS, type ObjectKind } from '../../../../src/engine/examination.js'
-import { NEEDS } from '../../../../src/stores/redis/doctor/needs.js'
-import { isMaker, trialOf } from '../../../../src/stores/redis/doctor/trials.js'
+import { NEEDS } from '../../../../src/stores/redis/doctor/requirements.js'
+import { isMaker, trialOf } from '../../../../src/stores/redis/doctor/probes.js'
 
 const LUA = fileURLToPath(new URL('../../../../src/stores/redis/lua/', import.meta.url))
 const FAMILIES = fileURLToPath(new URL('../../../../src/stores/redis/handlers/', import.meta.url))
@@ -88,7 +88,7 @@ describe('what an object needs', () => {
           .filter(Boolean),
       )
     const needs = readFileSync(
-      fileURLToPath(new URL('../../../../src/stores/redis/doctor/needs.ts', import.meta.url)),
+      fileURLToPath(new URL('../../../../src/stores/redis/doctor/requirements.ts', import.meta.url)),
       'utf8',
     )
     expect(derived.length).toBeGreaterThan(8)

@@ -4,10 +4,10 @@
 -- RETURNS 1: left
 -- RETURNS 2: unannounced
 -- RETURNS 0: none
--- INCLUDE: entomb
+-- INCLUDE: tombstone
 -- INCLUDE: fair/queue
--- INCLUDE: fair/places
--- INCLUDE: fair/tell
+-- INCLUDE: fair/dequeue
+-- INCLUDE: fair/notify
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
 -- Whatever is under the lock's name now, the owner leaves the queue.
 local freed = redis.pcall('hdel', lock, owner) == 1

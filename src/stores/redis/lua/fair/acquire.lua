@@ -8,8 +8,8 @@
 -- RETURNS -3: foreign
 -- INCLUDE: owners
 -- INCLUDE: fair/queue
--- INCLUDE: fair/places
--- INCLUDE: fair/tell
+-- INCLUDE: fair/dequeue
+-- INCLUDE: fair/notify
 -- INCLUDE: fair/enqueue
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
 local leaseMs, waitMs, nowMs, pollMs = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4]), tonumber(ARGV[6])

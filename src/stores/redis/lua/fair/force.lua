@@ -5,7 +5,7 @@
 -- RETURNS 2: unannounced
 -- RETURNS 0: none
 -- INCLUDE: fair/queue
--- INCLUDE: fair/tell
+-- INCLUDE: fair/notify
 local removed = 0
 for i = 4, #ARGV do
   removed = removed + redis.call('hdel', KEYS[1], ARGV[i])

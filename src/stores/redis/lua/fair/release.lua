@@ -5,10 +5,10 @@
 -- RETURNS 2: unannounced
 -- RETURNS 0: gone
 -- RETURNS -1: taken
--- INCLUDE: end-owner
--- INCLUDE: entomb
+-- INCLUDE: release-owner
+-- INCLUDE: tombstone
 -- INCLUDE: fair/queue
--- INCLUDE: fair/tell
+-- INCLUDE: fair/notify
 local lock = KEYS[1]
 local found, released = releaseOwner(lock, ARGV[1], tonumber(ARGV[4]))
 writeTombstone(KEYS[2], ARGV[5])

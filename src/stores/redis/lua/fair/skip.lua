@@ -5,7 +5,7 @@
 -- RETURNS 1: skipped
 -- RETURNS 0: kept
 -- INCLUDE: fair/queue
--- INCLUDE: fair/tell
+-- INCLUDE: fair/notify
 local queue, deadlines, head = KEYS[2], KEYS[3], ARGV[1]
 if redis.call('exists', KEYS[1]) == 1 or redis.call('lindex', queue, 0) ~= head then
   return 0

@@ -10,8 +10,8 @@
 -- RETURNS -5: reserved
 -- INCLUDE: reservation
 -- INCLUDE: owners
--- INCLUDE: token-text
--- INCLUDE: tokens
+-- INCLUDE: parse-token
+-- INCLUDE: last-token
 -- BATCH: 32
 local lock, owner = KEYS[1], ARGV[1]
 local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])

@@ -8,8 +8,8 @@
 -- RETURNS -4: badToken
 -- RETURNS -5: reserved
 -- INCLUDE: reservation
--- INCLUDE: token-text
--- INCLUDE: tokens
+-- INCLUDE: parse-token
+-- INCLUDE: last-token
 local lock, nextOwner = KEYS[1], ARGV[2]
 local alreadyPassed = redis.call('hexists', lock, nextOwner) == 1
 if not alreadyPassed and redis.call('exists', KEYS[2]) == 1 then

@@ -3,8 +3,8 @@
 -- ARGV: floor:integer
 -- RETURNS 1: known token:string
 -- RETURNS -4: badToken
--- INCLUDE: token-text
--- INCLUDE: tokens
+-- INCLUDE: parse-token
+-- INCLUDE: last-token
 local token = lastToken(KEYS[1])
 if not token then
   return -4

@@ -4,7 +4,7 @@
 -- RETURNS 1: passed values:string...
 -- RETURNS 0: stale floor:string
 -- RETURNS -3: foreign
--- INCLUDE: token-text
+-- INCLUDE: parse-token
 local guarded, step = KEYS[1], ARGV[2]
 local storedToken = redis.call('hget', guarded, 'token')
 local floor = parseToken(storedToken or '0')

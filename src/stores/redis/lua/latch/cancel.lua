@@ -4,7 +4,7 @@
 -- ARGV: requestMs:integer
 -- RETURNS 1: undone
 -- RETURNS 0: marked
--- INCLUDE: whole
+-- INCLUDE: parse-integer
 local latch, request, round = KEYS[1], KEYS[2], KEYS[3]
 local countAfter, roundId = string.match(redis.call('get', request) or '', '^(%d+) ?(.*)$')
 local value = countAfter and redis.call('get', latch)

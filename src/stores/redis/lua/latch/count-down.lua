@@ -5,7 +5,7 @@
 -- RETURNS 2: unannounced
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
--- INCLUDE: whole
+-- INCLUDE: parse-integer
 -- INCLUDE: round
 local latch, request, round = KEYS[1], KEYS[2], KEYS[3]
 local record = redis.call('get', request)

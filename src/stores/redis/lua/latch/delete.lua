@@ -6,8 +6,8 @@
 -- RETURNS 0: missing
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
--- INCLUDE: whole
--- INCLUDE: remove-number
+-- INCLUDE: parse-integer
+-- INCLUDE: delete-counter
 -- INCLUDE: round
 local request, round = KEYS[2], KEYS[3]
 local status = deleteCounter(KEYS[1], request, ARGV[1])

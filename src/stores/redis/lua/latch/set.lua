@@ -6,7 +6,7 @@
 -- RETURNS 0: kept
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
--- INCLUDE: whole
+-- INCLUDE: parse-integer
 -- INCLUDE: round
 local latch, request, round = KEYS[1], KEYS[2], KEYS[3]
 local record = redis.call('get', request)

@@ -5,8 +5,8 @@
 -- RETURNS 2: unannounced
 -- RETURNS 0: gone
 -- RETURNS -1: taken
--- INCLUDE: end-owner
--- INCLUDE: entomb
+-- INCLUDE: release-owner
+-- INCLUDE: tombstone
 -- BATCH: 32
 local lock = KEYS[1]
 local found, released = releaseOwner(lock, ARGV[1], tonumber(ARGV[4]))

@@ -5,7 +5,7 @@
 -- RETURNS 2: unannounced
 -- RETURNS 0: gone
 -- RETURNS -1: taken
--- INCLUDE: entomb
+-- INCLUDE: tombstone
 -- BATCH: 32
 local mutex, keepMs = KEYS[1], tonumber(ARGV[4])
 -- What is left of a minimum hold stands under a name that no late renewal raises and no late copy of this call finds again.

@@ -9,8 +9,8 @@
 -- RETURNS -5: reserved
 -- INCLUDE: reservation
 -- INCLUDE: permits/values
--- INCLUDE: whole
--- INCLUDE: permits/count
+-- INCLUDE: parse-integer
+-- INCLUDE: permits/counter
 -- INCLUDE: permits/ids
 -- INCLUDE: permits/expiry
 -- INCLUDE: permits/entries

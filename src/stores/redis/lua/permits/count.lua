@@ -5,8 +5,8 @@
 -- RETURNS 0: uninitialised acquired:integer
 -- RETURNS -3: foreign
 -- INCLUDE: permits/values
--- INCLUDE: whole
--- INCLUDE: permits/count
+-- INCLUDE: parse-integer
+-- INCLUDE: permits/counter
 -- INCLUDE: permits/expiry
 local counter, leases = KEYS[1], KEYS[2]
 local earlierNowMs = clockBounds(tonumber(ARGV[3]))

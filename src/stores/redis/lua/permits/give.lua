@@ -6,8 +6,8 @@
 -- RETURNS 0: none
 -- RETURNS -3: foreign
 -- INCLUDE: permits/values
--- INCLUDE: whole
--- INCLUDE: permits/count
+-- INCLUDE: parse-integer
+-- INCLUDE: permits/counter
 -- INCLUDE: permits/ids
 local counter, leases = KEYS[1], KEYS[2]
 local earlierNowMs = clockBounds(tonumber(ARGV[3]))

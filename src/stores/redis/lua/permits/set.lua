@@ -4,8 +4,8 @@
 -- RETURNS 1: set
 -- RETURNS 2: unannounced
 -- RETURNS -3: foreign
--- INCLUDE: whole
--- INCLUDE: permits/count
+-- INCLUDE: parse-integer
+-- INCLUDE: permits/counter
 local counter, request = KEYS[1], KEYS[3]
 local available = readAvailable(counter)
 if available == nil then

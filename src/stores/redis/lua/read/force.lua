@@ -5,7 +5,7 @@
 -- RETURNS 2: unannounced
 -- RETURNS 0: none
 -- INCLUDE: read-write/readers
--- INCLUDE: read-write/settle
+-- INCLUDE: read-write/update-expiry
 local lock = KEYS[1]
 if redis.call('hget', lock, 'mode') ~= 'read' then
   return 0

@@ -6,10 +6,10 @@
 -- RETURNS 2: unannounced
 -- RETURNS 0: gone
 -- RETURNS -1: taken
--- INCLUDE: entomb
+-- INCLUDE: tombstone
 -- INCLUDE: read-write/readers
--- INCLUDE: read-write/rest-of-reader
--- INCLUDE: read-write/settle
+-- INCLUDE: read-write/minimum-hold
+-- INCLUDE: read-write/update-expiry
 -- BATCH: 32
 local lock, field = KEYS[1], ARGV[1]
 local keepMs = tonumber(ARGV[4])

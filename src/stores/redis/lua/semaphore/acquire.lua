@@ -8,7 +8,7 @@
 -- RETURNS -3: foreign
 -- RETURNS -5: reserved
 -- INCLUDE: reservation
--- INCLUDE: whole
+-- INCLUDE: parse-integer
 local semaphore, request = KEYS[1], KEYS[2]
 local permits = tonumber(ARGV[1])
 local value = redis.call('get', semaphore)

@@ -7,7 +7,7 @@
 -- RETURNS -1: overflow
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
--- INCLUDE: whole
+-- INCLUDE: parse-integer
 local semaphore, request = KEYS[1], KEYS[2]
 local record = redis.call('get', request)
 if record == 'missing' then

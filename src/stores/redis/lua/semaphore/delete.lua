@@ -6,8 +6,8 @@
 -- RETURNS 0: missing
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
--- INCLUDE: whole
--- INCLUDE: remove-number
+-- INCLUDE: parse-integer
+-- INCLUDE: delete-counter
 local status = deleteCounter(KEYS[1], KEYS[2], ARGV[1])
 if status then
   return status

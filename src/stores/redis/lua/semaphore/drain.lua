@@ -4,7 +4,7 @@
 -- RETURNS 1: drained permits:string
 -- RETURNS -2: dead
 -- RETURNS -3: foreign
--- INCLUDE: whole
+-- INCLUDE: parse-integer
 local semaphore, request = KEYS[1], KEYS[2]
 local record = redis.call('get', request)
 if record then

@@ -5,7 +5,7 @@
 -- RETURNS 2: unannounced
 -- RETURNS 0: gone
 -- RETURNS 3: marked
--- INCLUDE: whole
+-- INCLUDE: parse-integer
 local semaphore, request = KEYS[1], KEYS[2]
 local record = redis.call('get', request)
 if record == 'ended' then

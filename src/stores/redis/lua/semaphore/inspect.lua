@@ -4,7 +4,7 @@
 -- RETURNS 1: counted count:string
 -- RETURNS 0: missing
 -- RETURNS -3: foreign
--- INCLUDE: whole
+-- INCLUDE: parse-integer
 local value = redis.call('get', KEYS[1])
 if not value then
   return 0

@@ -4,8 +4,8 @@
 -- RETURNS 1: released
 -- RETURNS 0: gone
 -- RETURNS -1: taken
--- INCLUDE: end-owner
--- INCLUDE: entomb
+-- INCLUDE: release-owner
+-- INCLUDE: tombstone
 -- BATCH: 32
 local lock = KEYS[1]
 local found = releaseOwner(lock, ARGV[1], tonumber(ARGV[2]))

@@ -5,9 +5,9 @@
 -- RETURNS 2: unannounced
 -- RETURNS 0: none
 -- INCLUDE: read-write/readers
--- INCLUDE: read-write/settle
+-- INCLUDE: read-write/update-expiry
 -- INCLUDE: read-write/writers
--- INCLUDE: read-write/writer-fields
+-- INCLUDE: read-write/is-writer
 local lock = KEYS[1]
 if redis.call('hget', lock, 'mode') ~= 'write' then
   return 0

@@ -5,7 +5,7 @@
 -- RETURNS 0: free
 -- RETURNS -3: foreign
 -- INCLUDE: owners
--- INCLUDE: read-write/writer-fields
+-- INCLUDE: read-write/is-writer
 local lock = KEYS[1]
 if redis.call('exists', lock) == 0 then
   return 0

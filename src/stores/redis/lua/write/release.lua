@@ -6,9 +6,9 @@
 -- RETURNS 2: unannounced
 -- RETURNS 0: gone
 -- RETURNS -1: taken
--- INCLUDE: entomb
+-- INCLUDE: tombstone
 -- INCLUDE: read-write/readers
--- INCLUDE: read-write/settle
+-- INCLUDE: read-write/update-expiry
 -- INCLUDE: read-write/writers
 -- BATCH: 32
 local lock, keepMs = KEYS[1], tonumber(ARGV[4])

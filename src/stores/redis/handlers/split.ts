@@ -2,11 +2,11 @@
  * Operations on several names. Callers group names by `Engine.batchKey`, which may change before the operation is
  * sent. These wrappers check the group again, and split it if its keys may be on different servers.
  */
-import { newDelivery, noteNoEffect, noteOnce, type Delivery } from '../../engine/delivery.js'
-import { EngineError, givenUp } from '../../engine/engine.js'
-import type { Handlers, HeldName, MultiAcquireReply, RenewReply } from '../../engine/operations.js'
-import type { MultiOperation, WatchOperation } from '../../engine/operations.js'
-import type { ScriptRunner } from './handlers/script-runner.js'
+import { newDelivery, noteNoEffect, noteOnce, type Delivery } from '../../../engine/delivery.js'
+import { EngineError, givenUp } from '../../../engine/engine.js'
+import type { Handlers, HeldName, MultiAcquireReply, RenewReply } from '../../../engine/operations.js'
+import type { MultiOperation, WatchOperation } from '../../../engine/operations.js'
+import type { ScriptRunner } from './script-runner.js'
 
 type Handler<O, R> = (operation: O, runner: ScriptRunner, delivery: Delivery) => Promise<R>
 

@@ -1,7 +1,7 @@
 import { newDelivery, noteNoEffect, type Delivery } from '../../engine/delivery.js'
 import { isForbidden, isUnknown } from './clients/errors.js'
 import { PortError, type ClientPort, type RawReply } from './clients/adapter.js'
-import { failed } from './failed.js'
+import { failed } from './errors.js'
 
 type Words = readonly string[]
 

@@ -5,9 +5,9 @@ import type { Asked, Examination, ExaminationOrder, SilentServer } from '../../.
 import { PortError, type ChannelKind, type ClientPort } from '../clients/adapter.js'
 import type { SubscriberEvents, SubscriberPort } from '../clients/adapter.js'
 import { within } from '../../../util/timeouts.js'
-import { bounded } from '../replication.js'
-import { SHARDED_PROBE } from '../sharded.js'
-import { NEEDS } from './needs.js'
+import { bounded } from '../errors.js'
+import { SHARDED_PROBE } from '../topology.js'
+import { NEEDS } from './requirements.js'
 import { examinePrimary } from './primary.js'
 import { countProxiedShards } from './proxy.js'
 

@@ -2,7 +2,7 @@ import { isError } from '../../util/errors.js'
 import { EngineError, givenUp, type Delivery } from '../../engine/engine.js'
 import type { ForeignReply } from '../../engine/operations.js'
 import type { ClientPort, Demand, ScriptCall, WaitedReply } from './clients/adapter.js'
-import { failed } from './failed.js'
+import { failed } from './errors.js'
 import type { Replication } from './replication.js'
 import type { ScriptDefinition } from './script.js'
 

@@ -2,9 +2,9 @@
 import type { Asked, Lacking, ObjectKind } from '../../../engine/examination.js'
 import { isForbidden, isUnknown } from '../clients/errors.js'
 import { doctorProbe } from '../scripts.js'
-import type { Ask } from './ask.js'
-import { commandsOf, NEEDS, YOUR_NAMES } from './needs.js'
-import { isMaker, trialOf, trialsOfMakers, verdictOf, type Verdict } from './trials.js'
+import type { Ask } from './query.js'
+import { commandsOf, NEEDS, YOUR_NAMES } from './requirements.js'
+import { isMaker, trialOf, trialsOfMakers, verdictOf, type Verdict } from './probes.js'
 
 /** For whom rights are tried, and under which name. */
 export interface Trial {
