@@ -1,7 +1,7 @@
 /** The coordinator's own way to ZooKeeper: past all proxies, in a session of its own. */
 import type { StoredPlace } from '../src/stores/zookeeper/sequential/adapter.js'
 import { stateIn } from '../src/stores/zookeeper/sequential/counter-data.js'
-import { sharesOf } from '../src/engine/model/line.js'
+import { sharesOf } from '../src/engine/model/sequence-queue.js'
 import type { Session } from '../src/stores/zookeeper/clients/session.js'
 import { unless } from '../src/stores/zookeeper/znodes/errors.js'
 import { ZooKeeperLine } from '../src/stores/zookeeper/znodes/session.js'

@@ -11,7 +11,7 @@ export const ZOOKEEPER_MUTANTS: readonly Mutant[] = [
     shape: 'zookeeper',
     edits: [
       {
-        file: 'engine/model/line.ts',
+        file: 'engine/model/sequence-queue.ts',
         from: `return behind === undefined ? 'first' : { behind }`,
         to: `return places.some(({ number }) => number === mine.number - 1) && behind ? { behind } : 'first'`,
       },

@@ -27,7 +27,7 @@ export type { ExaminationOptions } from './doctor/doctor-options.js'
 export { FINDING_CODES, type Finding, type FindingCode, type FindingSeverity } from './doctor/finding.js'
 export type { DoctorReport } from './doctor/report.js'
 export type { LockTable } from './engine/engine.js'
-export type { ObjectKind } from './engine/examination.js'
+export type { ObjectKind } from './engine/facts.js'
 export {
   ClosedError,
   HoldfastError,

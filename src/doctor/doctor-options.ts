@@ -1,4 +1,4 @@
-import { OBJECT_KINDS, type ObjectKind } from '../engine/examination.js'
+import { OBJECT_KINDS, type ObjectKind } from '../engine/facts.js'
 import { checkName, describe, duration, LONGEST, refuseUnknown } from '../options/option-checks.js'
 
 /** What the doctor checks, and how. */

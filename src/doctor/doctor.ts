@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import type { Engine } from '../engine/engine.js'
-import type { AnyExamination, EnsembleExamination } from '../engine/examination.js'
+import type { AnyExamination, EnsembleExamination } from '../engine/facts.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
 import type { ResolvedDoctorOptions } from './doctor-options.js'
 import { findingsOf, titleOf, type Finding } from './finding.js'

@@ -1,4 +1,4 @@
-import type { ClientHurt, ClientSetting } from '../engine/examination.js'
+import type { ClientHurt, ClientSetting } from '../engine/facts.js'
 import { findingsOf, type Finding, type FindingSeverity } from './finding.js'
 
 const MEANINGS: Readonly<Record<ClientHurt, readonly [FindingSeverity, consequence: string]>> = {

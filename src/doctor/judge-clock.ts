@@ -1,4 +1,4 @@
-import type { PrimaryFacts } from '../engine/examination.js'
+import type { PrimaryFacts } from '../engine/facts.js'
 import { whole, type Find, type Finding } from './finding.js'
 
 /** Checks the clock offset between server and client, allowing for measurement error. */

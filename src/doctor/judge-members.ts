@@ -1,5 +1,5 @@
 /** Checks the number and independence of a red lock's members. */
-import type { Fields, PrimaryFacts, SilentServer } from '../engine/examination.js'
+import type { Fields, PrimaryFacts, SilentServer } from '../engine/facts.js'
 import { findingsOf, type Finding } from './finding.js'
 
 /** The facts needed to compare members. */

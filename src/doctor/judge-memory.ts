@@ -1,5 +1,5 @@
 /** Eviction and a full memory. */
-import type { Fields } from '../engine/examination.js'
+import type { Fields } from '../engine/facts.js'
 import type { Find, Finding } from './finding.js'
 
 const NEARLY_FULL = 0.9

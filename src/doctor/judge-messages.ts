@@ -1,5 +1,5 @@
 /** Checks that release messages reach waiters. */
-import type { Examination, PrimaryFacts } from '../engine/examination.js'
+import type { Examination, PrimaryFacts } from '../engine/facts.js'
 import { findingsOf, type Find, type Finding } from './finding.js'
 
 /** Judges the subscriber connection. */

@@ -1,5 +1,5 @@
 /** Checks what a restart would lose. */
-import type { Asked, Fields } from '../engine/examination.js'
+import type { Asked, Fields } from '../engine/facts.js'
 import type { Find, Finding } from './finding.js'
 
 /** A server's persistence state and settings. */

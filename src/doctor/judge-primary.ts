@@ -1,4 +1,4 @@
-import type { Asked, Examination, ObjectKind, PrimaryFacts, SilentServer } from '../engine/examination.js'
+import type { Asked, Examination, ObjectKind, PrimaryFacts, SilentServer } from '../engine/facts.js'
 import type { ResolvedReplication } from '../options/replication-options.js'
 import { findingsOf, titleOf, type Find, type Finding } from './finding.js'
 import { judgeClock } from './judge-clock.js'

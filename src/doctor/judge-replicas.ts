@@ -1,4 +1,4 @@
-import type { ClockReading, PrimaryFacts, ReplicaFacts } from '../engine/examination.js'
+import type { ClockReading, PrimaryFacts, ReplicaFacts } from '../engine/facts.js'
 import { whole, type Find, type Finding } from './finding.js'
 
 /** Checks the replicas' clocks, which apply after a failover. */

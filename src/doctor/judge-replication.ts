@@ -1,5 +1,5 @@
 /** Replicas, and how many of them a grant waits for. */
-import type { Asked, Fields } from '../engine/examination.js'
+import type { Asked, Fields } from '../engine/facts.js'
 import { listedReplicas, type ListedReplicas } from '../engine/replicas.js'
 import type { ResolvedReplication } from '../options/replication-options.js'
 import type { Find, Finding } from './finding.js'

@@ -1,5 +1,5 @@
 /** Checks for missing permissions and commands. */
-import type { Lacking, PrimaryFacts } from '../engine/examination.js'
+import type { Lacking, PrimaryFacts } from '../engine/facts.js'
 import type { Find, Finding } from './finding.js'
 
 /** Checks ACL permissions. `named`: the caller listed the objects, so they are known to be in use. */

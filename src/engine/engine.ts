@@ -1,5 +1,5 @@
 import type { Delivery } from './delivery.js'
-import type { AnyExamination, ExaminationOrder } from './examination.js'
+import type { AnyExamination, ExaminationOrder } from './facts.js'
 import type { Operation, Renew, ReplyOf } from './operations.js'
 import type { ObjectType } from '../diagnostics.js'
 import { errorToJson } from '../util/error-json.js'

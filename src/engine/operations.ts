@@ -17,7 +17,7 @@ import type { ReservationReplies, ReservationSet } from './operations/reservatio
 import type { SemaphoreOperation, SemaphoreReplies } from './operations/semaphore.js'
 import type { ServerOperation, ServerReplies } from './operations/server.js'
 import type { SpinOperation, SpinReplies } from './operations/spin.js'
-import type { SurveyOperation, SurveyReplies } from './operations/survey.js'
+import type { SurveyOperation, SurveyReplies } from './operations/list-locks.js'
 import type { WatchOperation, WatchReplies } from './operations/watch.js'
 
 export type * from './operations/common.js'
@@ -34,7 +34,7 @@ export type * from './operations/reservation.js'
 export type * from './operations/semaphore.js'
 export type * from './operations/server.js'
 export type * from './operations/spin.js'
-export type * from './operations/survey.js'
+export type * from './operations/list-locks.js'
 export type * from './operations/watch.js'
 
 /** All operations. */

@@ -1,5 +1,5 @@
 /** What a primary says of its replicas. */
-import type { Fields } from './examination.js'
+import type { Fields } from './facts.js'
 
 /** The replicas that a primary lists. `connected_slaves` tells more: also who only takes a copy of the data. */
 export interface ListedReplicas {

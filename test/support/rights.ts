@@ -1,5 +1,5 @@
 /** What a user may do who has the rules of docs/deploy.md. `test/stores/redis/doctor/acl-lines.test.ts` compares the page with the same table. */
-import type { ObjectKind } from '../../src/engine/examination.js'
+import type { ObjectKind } from '../../src/engine/facts.js'
 import { NEEDS } from '../../src/stores/redis/doctor/requirements.js'
 
 /** Whoever uses any object. */

@@ -1,7 +1,7 @@
 /** Connections that nobody uses are closed, and who uses them regularly keeps them. */
 import { expect, it } from 'vitest'
 import { ManualClock } from '../../src/util/clock.js'
-import { IdleTime } from '../../src/engine/subscriptions/idle-time.js'
+import { IdleTime } from '../../src/engine/subscriptions/idle-timer.js'
 
 /** Something that can be opened, and how often it was. */
 class Door {

@@ -8,7 +8,7 @@ import {
   type Place,
   type PlaceKind,
   type Standing,
-} from '../../src/engine/model/line.js'
+} from '../../src/engine/model/sequence-queue.js'
 
 const LOWEST = -(2 ** 31)
 const HIGHEST = 2 ** 31 - 1

@@ -5,7 +5,7 @@ import { ManualClock } from '../../src/util/clock.js'
 import { newDelivery } from '../../src/engine/engine.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { MemoryStore } from '../../src/stores/memory/store.js'
-import { Notes } from '../../src/engine/model/notes.js'
+import { Notes } from '../../src/engine/model/request-records.js'
 import type { Operation } from '../../src/engine/operations.js'
 
 const HALF_MS = 30_000

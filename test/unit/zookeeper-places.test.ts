@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { isWithin } from '../../src/stores/zookeeper/sequential/permits/permits.js'
-import { isExhausted } from '../../src/engine/model/line.js'
+import { isExhausted } from '../../src/engine/model/sequence-queue.js'
 import { placeAt } from '../../src/stores/zookeeper/znodes/layout.js'
 
 const hex = fc.uuid().map((uuid) => uuid.replaceAll('-', ''))

@@ -53,6 +53,7 @@ function layerNamed(file) {
   if (second === undefined || top === 'options' || top === 'util') return 'base'
   // It imports nothing, and client adapters and guards need it without the rest of the contract.
   if (file === 'engine/delivery.ts') return 'base'
+  if (file === 'engine/model-handlers.ts') return 'model-handlers'
   if (top === 'lease') return `lease/${second.replace('.ts', '')}`
   if (top === 'engine') return third === undefined || second === 'operations' ? 'contract' : second
   return top === 'stores' && third !== undefined ? storeLayer(second, third) : top

@@ -1,5 +1,5 @@
 /** Checks clock offset and notifications between a database and this process. */
-import type { DatabaseFacts } from '../../engine/examination.js'
+import type { DatabaseFacts } from '../../engine/facts.js'
 import { findingsOf, whole, type Find, type Finding, type Words } from '../finding.js'
 
 /** Checks the clock offset between database and client, allowing for measurement error. */

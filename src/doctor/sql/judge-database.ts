@@ -1,5 +1,5 @@
 /** Judges a database that keeps the locks. */
-import type { Asked, DatabaseFacts, SilentServer } from '../../engine/examination.js'
+import type { Asked, DatabaseFacts, SilentServer } from '../../engine/facts.js'
 import { findingsOf, titleOf, type Find, type Finding } from '../finding.js'
 import { judgeDatabaseClock, judgeMessage } from './judge-client.js'
 import { judgeMysql } from './judge-mysql.js'

@@ -1,5 +1,5 @@
 /** A database as a member of a red lock. */
-import type { AnyExamination, DatabaseFacts } from '../../engine/examination.js'
+import type { AnyExamination, DatabaseFacts } from '../../engine/facts.js'
 import type { Member } from '../judge-members.js'
 
 /** Maps a member's identity to the field names of Redis' INFO. */

@@ -1,5 +1,5 @@
 /** Checks crash and failover safety on MySQL and MariaDB. */
-import type { DatabaseFacts, Fields } from '../../engine/examination.js'
+import type { DatabaseFacts, Fields } from '../../engine/facts.js'
 import type { Find, Finding } from '../finding.js'
 import { asyncReplication, noReplica } from './judge-replicas.js'
 

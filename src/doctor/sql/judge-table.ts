@@ -1,5 +1,5 @@
 /** Checks the lock table's location, privileges and storage. */
-import type { DatabaseFacts, TableFacts, TableStorage } from '../../engine/examination.js'
+import type { DatabaseFacts, TableFacts, TableStorage } from '../../engine/facts.js'
 import type { Find, Finding } from '../finding.js'
 
 const LARGE_BYTES = 64 * 2 ** 20

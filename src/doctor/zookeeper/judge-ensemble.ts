@@ -4,7 +4,7 @@ import type {
   EnsembleServer,
   EnsembleSession,
   SilentServer,
-} from '../../engine/examination.js'
+} from '../../engine/facts.js'
 import { findingsOf, type Find, type Finding } from '../finding.js'
 import { judgePath, judgeTrial } from './judge-path.js'
 import { judgeSession } from './judge-session.js'

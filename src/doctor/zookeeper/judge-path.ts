@@ -1,5 +1,5 @@
 /** Checks the existence, permissions and children of the locks' parent node. */
-import type { Asked, EnsemblePath, TrialFailure } from '../../engine/examination.js'
+import type { Asked, EnsemblePath, TrialFailure } from '../../engine/facts.js'
 import type { Find, Finding } from '../finding.js'
 
 const MOST_NAMES = 5

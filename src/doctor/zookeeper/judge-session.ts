@@ -1,5 +1,5 @@
 /** Checks how long the servers keep a silent client's session. */
-import type { EnsembleSession } from '../../engine/examination.js'
+import type { EnsembleSession } from '../../engine/facts.js'
 import type { Find, Finding } from '../finding.js'
 
 /**

@@ -1,6 +1,6 @@
 /** What the semaphore and the latch have in common: a number without owners, and notes of requests beside it. */
 import type { CountReply, DeadReply, ForeignReply } from '../operations.js'
-import { Notes } from './notes.js'
+import { Notes } from './request-records.js'
 import { at, unchanged, type KeyState, type Step } from './state.js'
 
 /** Other data is under the name. */

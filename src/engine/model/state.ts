@@ -1,4 +1,4 @@
-import type { Notes } from './notes.js'
+import type { Notes } from './request-records.js'
 
 /** What is stored under one name: the state that the pure models work on. */
 export interface KeyState {

@@ -1,7 +1,7 @@
 import { systemClock, type Timer } from '../../util/clock.js'
 import { isError } from '../../util/errors.js'
 import { backoffMs, within } from '../../util/timeouts.js'
-import type { ChannelKind, SubscriberEvents, SubscriberPort } from './subscriber-port.js'
+import type { ChannelKind, SubscriberEvents, SubscriberPort } from './subscriber-adapter.js'
 
 /** What a link tells its subscriber. */
 export interface LinkHandlers {

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../util/clock.js'
 import type { Hint, Subscription } from '../engine.js'
-import { IdleTime } from './idle-time.js'
-import type { ChannelKind, SubscriberEvents, SubscriberPort } from './subscriber-port.js'
+import { IdleTime } from './idle-timer.js'
+import type { ChannelKind, SubscriberEvents, SubscriberPort } from './subscriber-adapter.js'
 
 /** How long a channel stays subscribed after its last listener left, so that lively locks do not re-subscribe each time. */
 const LINGER_MS = 500

@@ -6,7 +6,7 @@
  * event-loop turns later.
  */
 import type { Engine, Subscription } from '../../engine/engine.js'
-import { isGrant } from '../../engine/granting.js'
+import { isGrant } from '../../engine/grants.js'
 import type { Operation } from '../../engine/operations.js'
 import { afterTurns } from '../../util/defer.js'
 

@@ -1,12 +1,10 @@
 import { globMatcher } from '../../util/glob.js'
 import { noteOnce, noteSending, type Delivery } from '../../engine/delivery.js'
-import { objectHandlers } from '../../engine/model-handlers/handlers.js'
+import { objectHandlers } from '../../engine/model-handlers.js'
 import type { DataListener, DataTopic, Engine, Hint, Subscription, Topic } from '../../engine/engine.js'
 import type { Handlers, Operation, ReplyOf } from '../../engine/operations.js'
 import type { MemoryStore } from './store.js'
-import { clientsOn, presenceHandlers } from './presence.js'
-import { serverHandlers } from './server.js'
-import { watchHandlers } from './watch.js'
+import { clientsOn, presenceHandlers, serverHandlers, watchHandlers } from './handlers.js'
 
 const HANDLERS: Handlers<Operation, [MemoryStore], false> = {
   ...objectHandlers,

@@ -1,7 +1,7 @@
 import { systemClock, type Clock, type Timer } from '../../util/clock.js'
 import { defer } from '../../util/defer.js'
 import type { Hint, News, Topic } from '../../engine/engine.js'
-import type { States } from '../../engine/model-handlers/states.js'
+import type { States } from '../../engine/model-handlers.js'
 import { at, FREE, isEmpty, type KeyState, type Step, type Wake } from '../../engine/model/state.js'
 
 const ONE: Wake = { hint: 'one' }

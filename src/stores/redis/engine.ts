@@ -10,8 +10,8 @@ import {
   type Subscription,
   type Topic,
 } from '../../engine/engine.js'
-import type { Examination, ExaminationOrder } from '../../engine/examination.js'
-import { needsReplicas } from '../../engine/granting.js'
+import type { Examination, ExaminationOrder } from '../../engine/facts.js'
+import { needsReplicas } from '../../engine/grants.js'
 import type { Handlers, Operation, ReplyOf } from '../../engine/operations.js'
 import { PortError, type ClientPort } from './clients/adapter.js'
 import type { RawReply, SubscriberEvents, SubscriberPort } from './clients/adapter.js'

@@ -1,7 +1,7 @@
 import type { Clock } from '../../util/clock.js'
 import { globMatcher } from '../../util/glob.js'
 import { noteAnswered, type Delivery } from '../../engine/delivery.js'
-import { objectHandlers, type ObjectOperation } from '../../engine/model-handlers/handlers.js'
+import { objectHandlers, type ObjectOperation } from '../../engine/model-handlers.js'
 import {
   EngineError,
   type Engine,
@@ -10,7 +10,7 @@ import {
   type Subscription,
   type Topic,
 } from '../../engine/engine.js'
-import type { DatabaseExamination, ExaminationOrder } from '../../engine/examination.js'
+import type { DatabaseExamination, ExaminationOrder } from '../../engine/facts.js'
 import type { Operation, Renew, ReplyOf, SurveyOperation, SurveyReply } from '../../engine/operations.js'
 import type { SqlQuery } from '../../util/sql-query.js'
 import { FREE } from '../../engine/model/state.js'

@@ -1,6 +1,6 @@
 import { parseAddress } from '../address/address.js'
 import { EngineError } from '../../engine/engine.js'
-import type { EnsembleExamination } from '../../engine/examination.js'
+import type { EnsembleExamination } from '../../engine/facts.js'
 import { LineEngine } from './engine.js'
 import { parseZooKeeperAddress } from './clients/open-session.js'
 import { ZooKeeperStore } from './znodes/store.js'

@@ -3,7 +3,7 @@ import { globMatcher } from '../../util/glob.js'
 import type { ObjectType } from '../../diagnostics.js'
 import { abandon, newDelivery, noteAnswered, noteSending, type Delivery } from '../../engine/delivery.js'
 import { EngineError, type Engine, type Hint, type Subscription, type Topic } from '../../engine/engine.js'
-import type { AnyExamination, ExaminationOrder } from '../../engine/examination.js'
+import type { AnyExamination, ExaminationOrder } from '../../engine/facts.js'
 import type { ForeignReply, Operation, PresenceOperation, ReplyOf } from '../../engine/operations.js'
 import { Claims, sessionOver } from './sequential/local-entries.js'
 import {

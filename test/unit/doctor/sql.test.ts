@@ -4,7 +4,7 @@ import type { Finding, FindingCode, FindingSeverity } from 'holdfast'
 import { judgeDatabase, type DatabaseStandard } from '../../../src/doctor/sql/judge-database.js'
 import { asMember } from '../../../src/doctor/sql/judge-members.js'
 import { judgeMembers } from '../../../src/doctor/judge-members.js'
-import type { DatabaseFacts, TableFacts, TableStorage } from '../../../src/engine/examination.js'
+import type { DatabaseFacts, TableFacts, TableStorage } from '../../../src/engine/facts.js'
 
 /** What a test says of the database otherwise. */
 interface Otherwise extends Partial<Omit<DatabaseFacts, 'settings' | 'table'>> {

@@ -5,16 +5,16 @@
  * knows which library is in use. A new method needs a reason.
  */
 import type { Delivery } from '../../../engine/delivery.js'
-import type { ClientSetting } from '../../../engine/examination.js'
-import type { SubscriberEvents, SubscriberPort } from '../../../engine/subscriptions/subscriber-port.js'
+import type { ClientSetting } from '../../../engine/facts.js'
+import type { SubscriberEvents, SubscriberPort } from '../../../engine/subscriptions/subscriber-adapter.js'
 
 export type { Delivery } from '../../../engine/delivery.js'
-export type { ClientSetting } from '../../../engine/examination.js'
+export type { ClientSetting } from '../../../engine/facts.js'
 export type {
   ChannelKind,
   SubscriberEvents,
   SubscriberPort,
-} from '../../../engine/subscriptions/subscriber-port.js'
+} from '../../../engine/subscriptions/subscriber-adapter.js'
 
 /** A Lua script as it is sent: by its digest, and by its text where the server does not know the digest. */
 export interface Script {

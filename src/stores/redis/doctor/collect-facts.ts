@@ -1,7 +1,7 @@
 /** Asks all primaries, each for itself. */
 import type { Clock } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
-import type { Asked, Examination, ExaminationOrder, SilentServer } from '../../../engine/examination.js'
+import type { Asked, Examination, ExaminationOrder, SilentServer } from '../../../engine/facts.js'
 import { PortError, type ChannelKind, type ClientPort } from '../clients/adapter.js'
 import type { SubscriberEvents, SubscriberPort } from '../clients/adapter.js'
 import { within } from '../../../util/timeouts.js'

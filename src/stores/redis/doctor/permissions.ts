@@ -1,5 +1,5 @@
 /** What a user may do at one server, tried by a script that runs with the user's rights and changes nothing. */
-import type { Asked, Lacking, ObjectKind } from '../../../engine/examination.js'
+import type { Asked, Lacking, ObjectKind } from '../../../engine/facts.js'
 import { isForbidden, isUnknown } from '../clients/errors.js'
 import { doctorProbe } from '../scripts.js'
 import type { Ask } from './query.js'

@@ -7,7 +7,7 @@ import type {
   ObjectKind,
   PrimaryFacts,
   SilentServer,
-} from '../../../engine/examination.js'
+} from '../../../engine/facts.js'
 import { isUnknown } from '../clients/errors.js'
 import { PortError, type ClientPort, type RawReply } from '../clients/adapter.js'
 import { fieldsIn, settingIn } from '../clients/replies.js'

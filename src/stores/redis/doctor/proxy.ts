@@ -1,6 +1,6 @@
 /** Detects a sharding proxy by its behaviour, since its INFO may be that of a backend. */
 import { newDelivery } from '../../../engine/delivery.js'
-import type { ExaminationOrder } from '../../../engine/examination.js'
+import type { ExaminationOrder } from '../../../engine/facts.js'
 import { plainRun, type ClientPort } from '../clients/adapter.js'
 import { bounded } from '../errors.js'
 import { serverIdentify } from '../scripts.js'

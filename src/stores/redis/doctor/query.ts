@@ -1,7 +1,7 @@
 /** Questions to one server, whose refusals are answers, too. */
 import type { Clock } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
-import type { Asked, ClockReading } from '../../../engine/examination.js'
+import type { Asked, ClockReading } from '../../../engine/facts.js'
 import type { RawReply } from '../clients/adapter.js'
 
 /** Asks one server; never rejects. */

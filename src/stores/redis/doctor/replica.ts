@@ -1,6 +1,6 @@
 /** What replicas say of themselves: one that takes over brings its clock along. */
 import type { Clock } from '../../../util/clock.js'
-import type { Fields, ReplicaFacts } from '../../../engine/examination.js'
+import type { Fields, ReplicaFacts } from '../../../engine/facts.js'
 import { replicaAddresses } from '../../../engine/replicas.js'
 import type { ClientPort } from '../clients/adapter.js'
 import { fieldsIn } from '../clients/replies.js'

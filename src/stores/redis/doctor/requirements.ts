@@ -1,5 +1,5 @@
 /** What each kind of object needs of its user's rights. A test compares this with the scripts themselves. */
-import type { ObjectKind } from '../../../engine/examination.js'
+import type { ObjectKind } from '../../../engine/facts.js'
 import {
   fairDeadlines,
   fairQueue,

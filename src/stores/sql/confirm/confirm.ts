@@ -1,5 +1,5 @@
 import type { SqlQuery } from '../../../util/sql-query.js'
-import { objectHandlers } from '../../../engine/model-handlers/handlers.js'
+import { objectHandlers } from '../../../engine/model-handlers.js'
 import { FREE } from '../../../engine/model/state.js'
 import type { Renew, RenewReply } from '../../../engine/operations.js'
 import type { SqlDriver } from '../connections/port.js'

@@ -1,4 +1,4 @@
-import type { TableFacts, TableRight } from '../../../engine/examination.js'
+import type { TableFacts, TableRight } from '../../../engine/facts.js'
 import { EngineError } from '../../../engine/engine.js'
 import { isTableMissing } from '../connections/conflict.js'
 import { codeOf } from '../connections/errors.js'

@@ -1,4 +1,4 @@
-import type { Asked } from '../../../engine/examination.js'
+import type { Asked } from '../../../engine/facts.js'
 import type { SqlValue } from '../connections/port.js'
 import { SqlConflict } from '../connections/conflict.js'
 import type { Connections } from '../connections/connections.js'

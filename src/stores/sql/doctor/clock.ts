@@ -1,5 +1,5 @@
 import type { Clock } from '../../../util/clock.js'
-import type { ClockReading } from '../../../engine/examination.js'
+import type { ClockReading } from '../../../engine/facts.js'
 import type { Connections } from '../connections/connections.js'
 
 const READINGS = 3

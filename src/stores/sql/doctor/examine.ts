@@ -1,7 +1,7 @@
 /** Asks a database what there is to know of it. */
 import type { Clock } from '../../../util/clock.js'
 import { formatTableName } from '../../../options/database-options.js'
-import type { DatabaseExamination, DatabaseFacts, TableFacts } from '../../../engine/examination.js'
+import type { DatabaseExamination, DatabaseFacts, TableFacts } from '../../../engine/facts.js'
 import type { SqlDriver } from '../connections/port.js'
 import type { Connections } from '../connections/connections.js'
 import type { Table } from '../table.js'

@@ -1,4 +1,10 @@
-import type { DatabaseFacts, Fields, FollowerFacts, ServerIdentity, TableStorage } from '../../../engine/examination.js'
+import type {
+  DatabaseFacts,
+  Fields,
+  FollowerFacts,
+  ServerIdentity,
+  TableStorage,
+} from '../../../engine/facts.js'
 import type { Ask } from './ask.js'
 
 /** Where the table is looked for. */

@@ -1,4 +1,4 @@
-import { Notes } from '../../../engine/model/notes.js'
+import { Notes } from '../../../engine/model/request-records.js'
 import type { KeyState } from '../../../engine/model/state.js'
 
 /** What an operation says that names a request. */

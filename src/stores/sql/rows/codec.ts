@@ -2,7 +2,7 @@
  * A state as it stands in a row. The value's own end is a column and not part of the text, so that a renewal need not touch that.
  * Tokens, numbers, permits and queues have no end. Times are milliseconds on the database's clock.
  */
-import { Notes } from '../../../engine/model/notes.js'
+import { Notes } from '../../../engine/model/request-records.js'
 import { FREE, isEmpty, type FairQueue, type KeyState, type Round } from '../../../engine/model/state.js'
 import { FOREVER_MS, LATEST_MS, type Cells } from '../dialects/dialect.js'
 

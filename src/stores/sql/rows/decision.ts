@@ -1,6 +1,6 @@
 /** Runs a group of requests, one after the other, on rows that were read, and works out what has to be written. */
 import { EngineError } from '../../../engine/engine.js'
-import { isGrant } from '../../../engine/granting.js'
+import { isGrant } from '../../../engine/grants.js'
 import { at, FREE, type KeyState } from '../../../engine/model/state.js'
 import type { Look, Row, RowId } from '../dialects/dialect.js'
 import { reservationOf } from '../dialects/names.js'

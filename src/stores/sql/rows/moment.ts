@@ -1,4 +1,4 @@
-import type { States } from '../../../engine/model-handlers/states.js'
+import type { States } from '../../../engine/model-handlers.js'
 import type { Topic } from '../../../engine/engine.js'
 import { at, FREE, type KeyState, type Step, type Wake } from '../../../engine/model/state.js'
 import type { Message } from '../dialects/dialect.js'

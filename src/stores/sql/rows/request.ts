@@ -1,5 +1,4 @@
-import { objectHandlers, type ObjectOperation } from '../../../engine/model-handlers/handlers.js'
-import type { States } from '../../../engine/model-handlers/states.js'
+import { objectHandlers, type ObjectOperation, type States } from '../../../engine/model-handlers.js'
 import type { RowId } from '../dialects/dialect.js'
 import { reservationOf, rowOf } from '../dialects/names.js'
 import type { SendTracker } from './send-tracker.js'

@@ -10,7 +10,7 @@
  * rows share statements.
  */
 import type { Clock } from '../../../util/clock.js'
-import type { ObjectOperation } from '../../../engine/model-handlers/handlers.js'
+import type { ObjectOperation } from '../../../engine/model-handlers.js'
 import { EngineError, type Delivery } from '../../../engine/engine.js'
 import type { Renew, RenewReply } from '../../../engine/operations.js'
 import { unapplied } from '../connections/errors.js'

@@ -4,7 +4,7 @@ import type {
   EnsembleExamination,
   EnsemblePath,
   EnsembleSession,
-} from '../../../engine/examination.js'
+} from '../../../engine/facts.js'
 import { hasCode } from '../clients/errors.js'
 import { openSession, refuseMistakes } from '../clients/open-session.js'
 import type { Session, SessionSettings } from '../clients/session.js'

@@ -1,7 +1,7 @@
 /** Probes the servers of an address without a session. */
 import { randomUUID } from 'node:crypto'
 import { isError } from '../../../util/errors.js'
-import type { EnsembleServer, SilentServer, TrialFailure } from '../../../engine/examination.js'
+import type { EnsembleServer, SilentServer, TrialFailure } from '../../../engine/facts.js'
 import { formatHost, type Host } from '../../address/syntax.js'
 import { byFamily, describeEndpoint, resolveEndpoints } from '../clients/endpoints.js'
 import { hasCode } from '../clients/errors.js'

@@ -1,5 +1,5 @@
-import type { AnyExamination } from '../../../engine/examination.js'
-import type { Place, PlaceKind } from '../../../engine/model/line.js'
+import type { AnyExamination } from '../../../engine/facts.js'
+import type { Place, PlaceKind } from '../../../engine/model/sequence-queue.js'
 import type { ReservationSet } from '../../../engine/operations.js'
 import type { TextStore } from './counter-data.js'
 

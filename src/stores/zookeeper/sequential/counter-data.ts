@@ -1,4 +1,4 @@
-import { Notes } from '../../../engine/model/notes.js'
+import { Notes } from '../../../engine/model/request-records.js'
 import { FREE, isEmpty, type KeyState } from '../../../engine/model/state.js'
 
 /** What a text under a name is about. Each kind has one place beside those of lines, so that nobody takes it for a lock. */

@@ -1,5 +1,5 @@
 import type { Delivery } from '../../../engine/engine.js'
-import type { PlaceKind } from '../../../engine/model/line.js'
+import type { PlaceKind } from '../../../engine/model/sequence-queue.js'
 import type {
   AcquireReply,
   BadTokenReply,

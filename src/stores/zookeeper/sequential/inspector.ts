@@ -1,7 +1,7 @@
 import type { Clock } from '../../../util/clock.js'
 import { noteSending, type Delivery } from '../../../engine/delivery.js'
 import { EngineError } from '../../../engine/engine.js'
-import { sharesOf, type PlaceKind } from '../../../engine/model/line.js'
+import { sharesOf, type PlaceKind } from '../../../engine/model/sequence-queue.js'
 import type { InspectReply, SurveyReply } from '../../../engine/operations.js'
 import type { Claims } from './local-entries.js'
 import { isForeign, restOf, UNKNOWN_MS, type LineSetting } from './shared.js'

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import type { Clock, Timer } from '../../../util/clock.js'
 import type { Topic } from '../../../engine/engine.js'
-import type { PlaceKind } from '../../../engine/model/line.js'
+import type { PlaceKind } from '../../../engine/model/sequence-queue.js'
 import type { Entrant, LineSession, Reservation, StoredPlace } from './adapter.js'
 
 const FAMILIES: Readonly<Record<PlaceKind, Topic['family']>> = {

@@ -7,7 +7,7 @@ import {
   standingOf,
   type PlaceKind,
   type Standing,
-} from '../../../engine/model/line.js'
+} from '../../../engine/model/sequence-queue.js'
 import type { HeldName, QueuedReply, RenewReply, RenewResult } from '../../../engine/operations.js'
 import type { Claim, Claimant } from './local-entry.js'
 import type { Claims } from './local-entries.js'

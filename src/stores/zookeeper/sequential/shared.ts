@@ -1,7 +1,7 @@
 import type { Clock } from '../../../util/clock.js'
 import { noteProof, noteSending, type Delivery } from '../../../engine/delivery.js'
 import { EngineError } from '../../../engine/engine.js'
-import { firstOf, type PlaceKind } from '../../../engine/model/line.js'
+import { firstOf, type PlaceKind } from '../../../engine/model/sequence-queue.js'
 import type { Claim } from './local-entry.js'
 import type { Claims } from './local-entries.js'
 import type { Hints } from './wake-ups.js'

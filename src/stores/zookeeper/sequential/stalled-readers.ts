@@ -1,5 +1,5 @@
 import type { Clock } from '../../../util/clock.js'
-import { firstOf, isExhausted, sharesOf, Stall } from '../../../engine/model/line.js'
+import { firstOf, isExhausted, sharesOf, Stall } from '../../../engine/model/sequence-queue.js'
 import type { Claim } from './local-entry.js'
 import type { Line, StoredPlace } from './adapter.js'
 

@@ -1,5 +1,5 @@
 /** The names and data of queue nodes. Holdfast writes those of Apache Curator's recipes, and also reads other clients'. */
-import { firstOf, type PlaceKind } from '../../../engine/model/line.js'
+import { firstOf, type PlaceKind } from '../../../engine/model/sequence-queue.js'
 import type { Entrant, Line, StoredPlace } from '../sequential/adapter.js'
 import type { Children } from '../clients/session.js'
 

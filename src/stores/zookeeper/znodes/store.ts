@@ -1,5 +1,5 @@
 import type { ToldIdentity } from '../../../identity.js'
-import type { EnsembleExamination } from '../../../engine/examination.js'
+import type { EnsembleExamination } from '../../../engine/facts.js'
 import type { LineSession, LineStore } from '../sequential/adapter.js'
 import { formatHost } from '../../address/syntax.js'
 import { openSession } from '../clients/open-session.js'

@@ -1,7 +1,7 @@
 /** What listeners are told when their link comes back, and the server refuses one of its channels. */
 import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../../src/util/clock.js'
-import type { ChannelKind } from '../../../../src/engine/subscriptions/subscriber-port.js'
+import type { ChannelKind } from '../../../../src/engine/subscriptions/subscriber-adapter.js'
 import { Subscriptions } from '../../../../src/engine/subscriptions/subscriptions.js'
 import { createPort } from '../../../../src/stores/redis/clients/detect.js'
 import { eventually } from '../../../support/eventually.js'

@@ -1,7 +1,7 @@
 /** The rules of docs/deploy.md: they are those that the scripts need, and an object works with its own. */
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, it, test } from 'vitest'
-import { OBJECT_KINDS, type ObjectKind } from '../../../../src/engine/examination.js'
+import { OBJECT_KINDS, type ObjectKind } from '../../../../src/engine/facts.js'
 import { Holdfast, RedisGuard } from '../../../../src/index.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { rulesFor } from '../../../support/acl-page.js'

@@ -1,5 +1,5 @@
 /** Facts of a server in good order, for tests of the judgement: each test changes one. */
-import type { PrimaryFacts } from '../../../../src/engine/examination.js'
+import type { PrimaryFacts } from '../../../../src/engine/facts.js'
 import { judgePrimary, type Standard } from '../../../../src/doctor/judge-primary.js'
 import type { Finding } from 'holdfast'
 

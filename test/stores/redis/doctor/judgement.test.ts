@@ -6,7 +6,7 @@ import { judgeMembers } from '../../../../src/doctor/judge-members.js'
 import { judgeSubscriber } from '../../../../src/doctor/judge-messages.js'
 import { reportOf } from '../../../../src/doctor/report.js'
 import { findingsOf } from '../../../../src/doctor/finding.js'
-import type { Asked, Examination, PrimaryFacts, SilentServer } from '../../../../src/engine/examination.js'
+import type { Asked, Examination, PrimaryFacts, SilentServer } from '../../../../src/engine/facts.js'
 import { judged, primary, type Otherwise } from './facts.js'
 
 const any = { acks: 'any', timeoutMs: 1_000, explicit: false } as const

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
-import { OBJECT_KINDS, type ObjectKind } from '../../../../src/engine/examination.js'
+import { OBJECT_KINDS, type ObjectKind } from '../../../../src/engine/facts.js'
 import { NEEDS } from '../../../../src/stores/redis/doctor/requirements.js'
 import { isMaker, trialOf } from '../../../../src/stores/redis/doctor/probes.js'
 

@@ -2,7 +2,7 @@
 import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { DoctorOptions, DoctorReport } from 'holdfast'
-import { OBJECT_KINDS } from '../../../../src/engine/examination.js'
+import { OBJECT_KINDS } from '../../../../src/engine/facts.js'
 import { commandsOf, NEEDS } from '../../../../src/stores/redis/doctor/requirements.js'
 import { isMaker, trialOf } from '../../../../src/stores/redis/doctor/probes.js'
 import { IOREDIS_6, NODE_REDIS_6, type Variant } from '../clients/variants.js'

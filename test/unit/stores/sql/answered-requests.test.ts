@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { Notes } from '../../../../src/engine/model/notes.js'
+import { Notes } from '../../../../src/engine/model/request-records.js'
 import { FREE, type KeyState } from '../../../../src/engine/model/state.js'
 import { AnsweredRequests } from '../../../../src/stores/sql/rows/answered-requests.js'
 

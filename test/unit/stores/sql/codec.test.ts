@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { Notes } from '../../../../src/engine/model/notes.js'
+import { Notes } from '../../../../src/engine/model/request-records.js'
 import { at, FREE, type KeyState } from '../../../../src/engine/model/state.js'
 import { FOREVER_MS } from '../../../../src/stores/sql/dialects/dialect.js'
 import { decode, encode } from '../../../../src/stores/sql/rows/codec.js'

@@ -5,7 +5,7 @@ import {
   type OpenLink,
   type SubscriberLink,
 } from '../../../../engine/subscriptions/subscriber.js'
-import type { SubscriberEvents } from '../../../../engine/subscriptions/subscriber-port.js'
+import type { SubscriberEvents } from '../../../../engine/subscriptions/subscriber-adapter.js'
 import { replyCode, subscriberClosed, toPortError } from '../errors.js'
 import type { ChannelKind } from '../adapter.js'
 import { HangUpError } from './probes.js'

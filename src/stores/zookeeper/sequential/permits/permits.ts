@@ -1,7 +1,7 @@
 import type { Clock } from '../../../../util/clock.js'
 import { noteProof, noteSending, type Delivery } from '../../../../engine/delivery.js'
 import { EngineError, givenUp } from '../../../../engine/engine.js'
-import { isBefore, isExhausted } from '../../../../engine/model/line.js'
+import { isBefore, isExhausted } from '../../../../engine/model/sequence-queue.js'
 import { RESERVED } from '../../../../engine/model/reservation.js'
 import type {
   ForeignReply,

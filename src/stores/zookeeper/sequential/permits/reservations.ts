@@ -1,6 +1,6 @@
 import type { Clock } from '../../../../util/clock.js'
 import { noteSending, type Delivery } from '../../../../engine/delivery.js'
-import { isBefore, Stall } from '../../../../engine/model/line.js'
+import { isBefore, Stall } from '../../../../engine/model/sequence-queue.js'
 import { isHeldBack, reserve, type Availability } from '../../../../engine/model/reservation.js'
 import { FREE, type KeyState } from '../../../../engine/model/state.js'
 import type { PermitsAcquire, ReservationReplies, ReservationSet } from '../../../../engine/operations.js'

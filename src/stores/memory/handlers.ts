@@ -1,0 +1,116 @@
+/** The memory store's handlers for the operations that have no model: server identity, presence and watching. */
+import { randomUUID } from 'node:crypto'
+import { ttlOf, type KeyState } from '../../engine/model/state.js'
+import type {
+  Handlers,
+  Look,
+  PresenceOperation,
+  ServerOperation,
+  WatchOperation,
+} from '../../engine/operations.js'
+import { globMatcher } from '../../util/glob.js'
+import type { MemoryStore } from './store.js'
+
+/** The data of a store besides the state of its keys. */
+interface Metadata {
+  /** Created on first use. */
+  id: string | undefined
+  /** Client id → presence record. */
+  readonly presence: Map<string, { readonly card: string; readonly expiresAtMs: number }>
+  /** Watch name → field → checkpoint. Checkpoints need no TTL here, because the store ends with the process. */
+  readonly checkpoints: Map<string, Map<string, string>>
+}
+
+const metadataByStore = new WeakMap<MemoryStore, Metadata>()
+
+const MISSING_KEY: Look = { type: undefined, mark: '', exact: true, ttlMs: -2 }
+
+/** Gives each store one id, so that two engines on the same store are recognised as not independent. */
+export const serverHandlers: Handlers<ServerOperation, [MemoryStore], false> = {
+  'server.identify': (_operation, store) => {
+    const id = (metadataOf(store).id ??= randomUUID())
+    return { runId: id, dataId: id }
+  },
+}
+
+/** Keeps the presence records of the `Holdfast` instances that share a store. */
+export const presenceHandlers: Handlers<PresenceOperation, [MemoryStore], false> = {
+  'presence.tell': ({ client, card, ttlMs }, store) => {
+    const { presence } = metadataOf(store)
+    const nowMs = store.clock.now()
+    for (const [other, { expiresAtMs }] of presence) if (expiresAtMs <= nowMs) presence.delete(other)
+    presence.set(client, { card, expiresAtMs: nowMs + ttlMs })
+    return { outcome: 'told' }
+  },
+  'presence.ask': ({ client }, store) => {
+    const entry = metadataOf(store).presence.get(client)
+    if (entry === undefined || entry.expiresAtMs <= store.clock.now()) return { outcome: 'unknown' }
+    return { outcome: 'known', card: entry.card }
+  },
+  'presence.end': ({ client }, store) => {
+    metadataOf(store).presence.delete(client)
+    return { outcome: 'forgotten' }
+  },
+}
+
+/** Implements watching. The only keys to watch in a memory store are those of its locks and synchronizers. */
+export const watchHandlers: Handlers<WatchOperation, [MemoryStore], false> = {
+  'watch.notices': () => ({ notices: 'all' }),
+  'watch.look': ({ keys }, store) => ({
+    looks: keys.map((key) => snapshotOf(store.read(key), store.clock.now())),
+  }),
+  'watch.scan': ({ pattern }, store) => ({
+    cursor: '0',
+    keys: store.names().filter(globMatcher(pattern)),
+  }),
+  'watch.marks': ({ name }, store) => ({
+    outcome: 'read',
+    marks: new Map(metadataOf(store).checkpoints.get(name)),
+  }),
+  'watch.mark': ({ name, notes }, store) => {
+    const { checkpoints } = metadataOf(store)
+    const fields = checkpoints.get(name) ?? new Map<string, string>()
+    for (let i = 0; i + 1 < notes.length; i += 2) {
+      const [field = '', value = ''] = notes.slice(i, i + 2)
+      if (value === '') fields.delete(field)
+      else fields.set(field, value)
+    }
+    checkpoints.set(name, fields)
+    return { outcome: 'marked' }
+  },
+}
+
+/** Returns the ids of the clients that have a presence record in the store, which may have expired. */
+export function clientsOn(store: MemoryStore): readonly string[] {
+  return [...metadataOf(store).presence.keys()]
+}
+
+function metadataOf(store: MemoryStore): Metadata {
+  let metadata = metadataByStore.get(store)
+  if (metadata === undefined) {
+    metadata = { id: undefined, presence: new Map(), checkpoints: new Map() }
+    metadataByStore.set(store, metadata)
+  }
+  return metadata
+}
+
+function snapshotOf(state: KeyState, nowMs: number): Look {
+  const { value } = state
+  if (value === undefined) return MISSING_KEY
+  return {
+    type: redisTypeOf(value),
+    mark: JSON.stringify(value, mapsAsArrays),
+    exact: true,
+    ttlMs: ttlOf(state, nowMs),
+  }
+}
+
+/** Returns the type that the value would have in Redis. */
+function redisTypeOf(value: NonNullable<KeyState['value']>): string {
+  if (value.kind === 'foreign') return value.hash ? 'hash' : 'list'
+  return value.kind === 'mutex' || value.kind === 'count' ? 'string' : 'hash'
+}
+
+function mapsAsArrays(_key: string, value: unknown): unknown {
+  return value instanceof Map ? [...value] : value
+}
