@@ -128,7 +128,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'lock',
     edits: [
       {
-        file: 'lease/waiting/listening.ts',
+        file: 'lease/waiting/wakeup-subscription.ts',
         from: `if (live) this.#hear('resync')`,
         to: `if (live) this.#live = true`,
       },
@@ -209,7 +209,7 @@ export const MUTANTS: readonly Mutant[] = [
         from: `last && !hold.inTransaction && releaseOwner === endHold`,
         to: `!hold.inTransaction && releaseOwner === endHold`,
       },
-      { file: 'lease/waiting/local-turns.ts', from: `&& count === 1 && fresh`, to: `&& count > 0 && fresh` },
+      { file: 'lease/waiting/hand-off.ts', from: `&& count === 1 && fresh`, to: `&& count > 0 && fresh` },
     ],
     faults: [],
     manners: { greed: 0, haste: 0, leased: 0, restMs: 5 },

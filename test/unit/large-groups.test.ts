@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Holdfast, ManualClock, type MultiLock } from '../../src/index.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
-import { Pacer } from '../../src/lease/groups/pacer.js'
+import { Pacer } from '../../src/lease/groups/concurrency-limiter.js'
 import { HeldLease } from '../../src/lease/hold/lease.js'
 
 async function open(size: number, kind: 'lock' | 'fencedLock' = 'lock') {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { ManualClock } from '../../src/util/clock.js'
-import { Yielding } from '../../src/lease/waiting/yielding.js'
+import { Yielding } from '../../src/lease/waiting/hand-off-fairness.js'
 
 const make = (answersAfterMs: number, others = 1) => {
   const clock = new ManualClock()

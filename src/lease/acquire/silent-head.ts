@@ -1,7 +1,7 @@
 import { newDelivery } from '../../engine/engine.js'
 import type { QueuedReply } from '../../engine/operations.js'
 import type { LockCall } from '../waiting/lock-call.js'
-import { SILENT_HEAD_MS } from './fair-place.js'
+import { SILENT_HEAD_MS } from './engine-queue.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 
 /** Per call: the head that it saw while the lock was free, and since when. */

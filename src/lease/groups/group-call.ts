@@ -4,7 +4,7 @@ import { Busy, type LockCall } from '../waiting/lock-call.js'
 import type { GroupLease } from './group-lease.js'
 import { HeldLease } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
-import { paced } from './pacer.js'
+import { paced } from './concurrency-limiter.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 
 /** How long a caller waits for partial grants to be released before it continues. */

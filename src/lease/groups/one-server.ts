@@ -1,6 +1,6 @@
 import type { ReleaseOutcome } from '../../diagnostics.js'
 import { groupBy } from '../../util/objects.js'
-import { isOneServer, type Located } from './server-identity.js'
+import { isOneServer, type Located } from './same-server.js'
 import { HeldLease } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
 

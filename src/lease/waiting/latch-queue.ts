@@ -8,9 +8,9 @@ import { Interrupt } from '../commands/interrupt.js'
 import { wrongType, type Send, type Subject } from '../commands/request.js'
 import { Sleepers } from '../commands/sleep.js'
 import { engineError, neverAnswered, worthRetrying } from '../commands/failures.js'
-import { Listening } from './listening.js'
+import { Listening } from './wakeup-subscription.js'
 import { Outage } from './outage.js'
-import { LookTimer, type LookCause } from './look-timer.js'
+import { LookTimer, type LookCause } from './poll-timer.js'
 
 /** How a check ends a caller's wait: the latch is open, the caller's time is up, or the check failed. */
 type End = 'open' | 'over' | Error

@@ -5,9 +5,9 @@ import { Call, type CallSetting } from '../commands/call.js'
 import { typeOf, type Target } from '../targets/target.js'
 import type { HeldLease } from '../hold/lease.js'
 import type { LiveStep, Path } from '../hold/scope.js'
-import type { PreviousHolder } from './local-turns.js'
+import type { PreviousHolder } from './hand-off.js'
 import type { LockRuntime } from './lock-runtime.js'
-import type { RetryPlan } from './look-plan.js'
+import type { RetryPlan } from './poll-schedule.js'
 
 /** The lock was still busy at the end: what `tryAcquire` turns into null and `acquire` into an error. */
 export class Busy {

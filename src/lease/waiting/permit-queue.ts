@@ -6,10 +6,10 @@ import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
 import { Sleepers } from '../commands/sleep.js'
 import { maybeApplied } from '../commands/failures.js'
-import { Listening } from './listening.js'
+import { Listening } from './wakeup-subscription.js'
 import { Outage, type FailedAttempt, type Turn } from './outage.js'
 import { Reserver, Rounds, STARVING_MS, type Releasable } from './reserver.js'
-import { LookTimer, type LookCause } from './look-timer.js'
+import { LookTimer, type LookCause } from './poll-timer.js'
 
 /** The maximum number of concurrent attempts while the number of free permits is unknown. */
 const BLIND = 64

@@ -1,7 +1,7 @@
 import type { ObjectType } from '../../../diagnostics.js'
 import type { ResolvedAcquireOptions } from '../../../options/options.js'
 import { Busy, LockCall } from '../../waiting/lock-call.js'
-import { remind } from '../../acquire/carried.js'
+import { remind } from '../../acquire/nesting-warnings.js'
 import { admit, runCall } from '../../commands/run-call.js'
 import { settleGroup } from '../group-call.js'
 import type { Member } from '../member.js'

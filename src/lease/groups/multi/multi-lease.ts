@@ -4,8 +4,8 @@ import { GroupLease } from '../group-lease.js'
 import { HeldLease, type Lease } from '../../hold/lease.js'
 import type { MemberLease } from '../member.js'
 import { endedAsOne } from '../one-server.js'
-import { paced } from '../pacer.js'
-import { releaseTogether } from '../release-together.js'
+import { paced } from '../concurrency-limiter.js'
+import { releaseTogether } from './batch-release.js'
 
 /** One lease of several locks: held as long as all of them are. */
 export interface MultiLease extends Lease {

@@ -1,5 +1,5 @@
 import { diagnose, warn } from '../../../diagnostics.js'
-import { identify } from '../server-identity.js'
+import { identify } from '../same-server.js'
 import type { QuorumLock, QuorumMember } from './quorum.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 

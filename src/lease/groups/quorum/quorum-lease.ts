@@ -4,7 +4,7 @@ import { GroupLease } from '../group-lease.js'
 import type { HeldLease, QuorumHold } from '../../hold/lease.js'
 import { endedAsOne, type Ended, type Freed } from '../one-server.js'
 import { troubleOf, type QuorumLock, type QuorumMember, type Unheard } from './quorum.js'
-import { MissingVote } from './missing-vote.js'
+import { MissingVote } from './vote-recovery.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { sameLock } from '../../targets/target.js'
 

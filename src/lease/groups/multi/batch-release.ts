@@ -1,11 +1,11 @@
-import type { ReleaseOutcome } from '../../diagnostics.js'
-import { newDelivery } from '../../engine/engine.js'
-import { ENTOMB_MS } from '../hold/compensation.js'
-import type { HeldLease } from '../hold/lease.js'
-import { endHold, judge, persist } from '../hold/release.js'
-import type { HoldRuntime } from '../hold/hold-runtime.js'
-import type { Hold } from '../hold/hold.js'
-import { Pacer } from './pacer.js'
+import type { ReleaseOutcome } from '../../../diagnostics.js'
+import { newDelivery } from '../../../engine/engine.js'
+import { ENTOMB_MS } from '../../hold/compensation.js'
+import type { HeldLease } from '../../hold/lease.js'
+import { endHold, judge, persist } from '../../hold/release.js'
+import type { HoldRuntime } from '../../hold/hold-runtime.js'
+import type { Hold } from '../../hold/hold.js'
+import { Pacer } from '../concurrency-limiter.js'
 
 /** An owner of one lock that is ended together with others. */
 interface Ending {

@@ -3,7 +3,7 @@ import type { WakeupEvent } from '../../diagnostics.js'
 import type { Hint } from '../../engine/engine.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
 import type { Call } from '../commands/call.js'
-import { CAP_MS, LookPlan, type Look } from './look-plan.js'
+import { CAP_MS, LookPlan, type Look } from './poll-schedule.js'
 import type { Outage } from './outage.js'
 
 /**

@@ -1,6 +1,6 @@
-import type { Clock, Timer } from '../../util/clock.js'
-import type { MemberLease } from './member.js'
-import { paced } from './pacer.js'
+import type { Clock, Timer } from '../../../util/clock.js'
+import type { MemberLease } from '../member.js'
+import { paced } from '../concurrency-limiter.js'
 
 /** Keeps leases with a lease time alive while the rest of the members is being waited for. */
 export class KeepAlive {

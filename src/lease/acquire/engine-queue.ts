@@ -3,7 +3,7 @@ import type { QueuedReply } from '../../engine/operations.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
 import { ENTOMB_MS } from '../hold/compensation.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
-import { CAP_MS } from '../waiting/look-plan.js'
+import { CAP_MS } from '../waiting/poll-schedule.js'
 import { typeOf } from '../targets/target.js'
 
 /** The last attempt starts this long before `waitTime` ends, which is also the deadline for its reply. */
