@@ -6,7 +6,7 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { forceRelease, look } from '../lease/acquire/holders.js'
 import type { Member } from '../lease/groups/member.js'
 import { insideOf, outsideOf } from '../lease/acquire/nesting.js'
-import { partOf } from '../lease/groups/part-of.js'
+import { partOf } from '../lease/groups/group-lease.js'
 import { typeOf, type Target } from '../lease/targets/target.js'
 import { describe } from '../options/option-checks.js'
 import {

@@ -1,17 +1,17 @@
+import { diagnose } from '../../diagnostics.js'
+import { ENTOMB_MS } from '../hold/compensation.js'
 import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
 import type { ReplyOf } from '../../engine/operations.js'
 import { NotInitialisedError } from '../../errors.js'
-import { Busy, type LockCall } from '../waiting/lock-call.js'
+import { Busy, type LockCall, type PreviousHolder } from '../waiting/lock-call.js'
 import { engineError, maybeApplied } from '../commands/failures.js'
 import { makeLease } from '../hold/lease-subtypes.js'
 import type { HeldLease } from '../hold/lease.js'
-import { busyInLine, placeMs, undo } from './engine-queue.js'
+import { busyInLine, noteSilentHead, placeMs } from './engine-queue.js'
 import { wrongToken, wrongType } from './holders.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
-import type { PreviousHolder } from '../waiting/hand-off.js'
 import { CAP_MS } from '../waiting/poll-schedule.js'
 import { HELD_BACK_MS, waitedMsOf } from '../waiting/reserver.js'
-import { noteSilentHead } from './silent-head.js'
 import { typeOf } from '../targets/target.js'
 import type { AcquireOperation, PassOperation } from '../targets/lock-type.js'
 import { Hold } from '../hold/hold.js'
@@ -262,4 +262,29 @@ export function replaceOwner(runtime: LockRuntime, call: LockCall): void {
 /** The TTL that a grant of this call has. */
 export function leaseMsOf(runtime: LockRuntime, call: LockCall): number {
   return call.options.leaseMs ?? runtime.settings.lockWatchdogTimeout
+}
+
+/**
+ * Undoes in the background whatever the attempts of the call's owner left in the engine. `sure` means that
+ * all were answered, so no tombstone is needed against late copies.
+ */
+export function undo(
+  runtime: LockRuntime,
+  call: LockCall,
+  { leaseMs, sure }: { readonly leaseMs: number; readonly sure: boolean },
+): void {
+  const { target, owner } = call
+  const waitMs = placeMs(runtime, call)
+  const entombMs = sure ? 0 : ENTOMB_MS
+  const type = typeOf(target)
+  // On engines that queue waiters for every lock, a release also gives up the place.
+  const leave = call.queued ? type.release(target, owner, { keepMs: 0, entombMs }) : undefined
+  const operation = type.abandon?.(target, owner, { waitMs, entombMs }) ?? leave
+  if (operation === undefined) {
+    runtime.compensations.acquire(target, owner, leaseMs)
+    return
+  }
+  if (call.unsure)
+    diagnose(target.title, 'compensating', `The acquire of ${owner} has an unknown outcome and is undone`)
+  runtime.compensations.abandon(operation, leaseMs + waitMs + ENTOMB_MS)
 }

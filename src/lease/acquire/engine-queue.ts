@@ -1,7 +1,6 @@
-import { diagnose } from '../../diagnostics.js'
+import { newDelivery } from '../../engine/engine.js'
 import type { QueuedReply } from '../../engine/operations.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
-import { ENTOMB_MS } from '../hold/compensation.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { CAP_MS } from '../waiting/poll-schedule.js'
 import { typeOf } from '../targets/target.js'
@@ -11,7 +10,7 @@ const LAST_ATTEMPT_MS = 250
 const FLOOR_MS = 50
 const SPREAD = { spread: true } as const
 /** A live head would claim a free lock within this time. */
-export const SILENT_HEAD_MS = 5_000
+const SILENT_HEAD_MS = 5_000
 
 /**
  * How long the engine keeps the call's place in its queue. All attempts must use the same value, because
@@ -65,27 +64,27 @@ function untilLastAttemptMs({ target, restMs }: LockCall): number {
   return due ? restMs - LAST_ATTEMPT_MS : Infinity
 }
 
+/** Per call: the head that it saw while the lock was free, and since when. */
+const seen = new WeakMap<LockCall, { readonly head: string; readonly sinceMs: number }>()
+
 /**
- * Undoes in the background whatever the attempts of the call's owner left in the engine. `sure` means that
- * all were answered, so no tombstone is needed against late copies.
+ * Tracks how long a free lock has been reserved for the head of the engine's queue. A head that does not
+ * claim it may have been killed, and would keep its place for minutes. The engine is then asked to skip that
+ * head, unless its channel still has a subscriber.
  */
-export function undo(
-  runtime: LockRuntime,
-  call: LockCall,
-  { leaseMs, sure }: { readonly leaseMs: number; readonly sure: boolean },
-): void {
-  const { target, owner } = call
-  const waitMs = placeMs(runtime, call)
-  const entombMs = sure ? 0 : ENTOMB_MS
-  const type = typeOf(target)
-  // On engines that queue waiters for every lock, a release also gives up the place.
-  const leave = call.queued ? type.release(target, owner, { keepMs: 0, entombMs }) : undefined
-  const operation = type.abandon?.(target, owner, { waitMs, entombMs }) ?? leave
-  if (operation === undefined) {
-    runtime.compensations.acquire(target, owner, leaseMs)
-    return
+export function noteSilentHead(runtime: LockRuntime, call: LockCall, { ttlMs, head }: QueuedReply): void {
+  const before = seen.get(call)
+  const nowMs = runtime.clock.now()
+  if (ttlMs !== -2 || head === call.owner) seen.delete(call)
+  else if (before?.head !== head) seen.set(call, { head, sinceMs: nowMs })
+  else if (nowMs - before.sinceMs >= SILENT_HEAD_MS) {
+    seen.set(call, { head, sinceMs: nowMs })
+    skip(runtime, call, head)
   }
-  if (call.unsure)
-    diagnose(target.title, 'compensating', `The acquire of ${owner} has an unknown outcome and is undone`)
-  runtime.compensations.abandon(operation, leaseMs + waitMs + ENTOMB_MS)
+}
+
+/** Fire and forget: if the command fails, a later attempt sends it again. */
+function skip({ clock, commands }: LockRuntime, { target }: LockCall, owner: string): void {
+  const terms = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: false }
+  commands.send({ op: 'fair.skip', name: target.name, owner }, newDelivery(), terms).catch(() => undefined)
 }

@@ -8,6 +8,7 @@ import { LeaseLoss } from '../hold/lease-loss.js'
 import { extendTime, HeldLease, type WorkTerms } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
+import { sameLock, type Target } from '../targets/target.js'
 
 /** What a lease of several locks begins with. */
 export interface GroupTerms {
@@ -329,4 +330,13 @@ export abstract class GroupLease implements MemberLease {
       return outcome
     })
   }
+}
+
+/** Finds the lease of `target`, which is either `lease` itself or one of its parts. */
+export function partOf(lease: object, runtime: LockRuntime, target: Target): HeldLease | undefined {
+  const parts: readonly object[] = lease instanceof GroupLease ? lease.leasesNamed(target.name) : [lease]
+  return parts.find(
+    (part): part is HeldLease =>
+      part instanceof HeldLease && part.isOf(runtime) && sameLock(part.hold.target, target),
+  )
 }

@@ -1,6 +1,34 @@
 import type { Clock, Timer } from '../../util/clock.js'
 import { afterTurns } from '../../util/defer.js'
 
+/** After this time other processes get their turn, however short the queue is. */
+const LONGEST_MS = 10
+
+/** The turns allowed in a row when no other process waits. The limit lets this process do other work. */
+const TURNS_ALONE = 64
+
+/** A run of hand-offs among callers of one process, during which no other process can get the lock. */
+export class LocalTurns {
+  #left: number
+  readonly #untilMs: number
+
+  /**
+   * Allows one turn per waiting caller, or more if no other process waits. The time limit runs from the
+   * grant.
+   */
+  constructor(waiting: number, grantedAtMs: number, alone: boolean) {
+    this.#left = alone ? Math.max(waiting, TURNS_ALONE) : waiting
+    this.#untilMs = grantedAtMs + LONGEST_MS
+  }
+
+  /** Takes the next turn. Returns false if the run is over. */
+  take(nowMs: number): boolean {
+    if (this.#left === 0 || nowMs >= this.#untilMs) return false
+    this.#left -= 1
+    return true
+  }
+}
+
 /** What a {@link Yielding} works with. */
 export interface YieldingSetting {
   readonly clock: Clock

@@ -13,44 +13,9 @@ import type { Hold } from '../hold/hold.js'
 import { HeldLease } from '../hold/lease.js'
 import { endHold } from '../hold/release.js'
 import { typeOf } from '../targets/target.js'
-import type { LockCall } from './lock-call.js'
+import type { LockCall, PreviousHolder } from './lock-call.js'
 import type { LockQueue } from './lock-queue.js'
 import type { LockRuntime } from './lock-runtime.js'
-
-/** After this time other processes get their turn, however short the queue is. */
-const LONGEST_MS = 10
-
-/** The turns allowed in a row when no other process waits. The limit lets this process do other work. */
-const TURNS_ALONE = 64
-
-/** A run of hand-offs among callers of one process, during which no other process can get the lock. */
-export class LocalTurns {
-  #left: number
-  readonly #untilMs: number
-
-  /**
-   * Allows one turn per waiting caller, or more if no other process waits. The time limit runs from the
-   * grant.
-   */
-  constructor(waiting: number, grantedAtMs: number, alone: boolean) {
-    this.#left = alone ? Math.max(waiting, TURNS_ALONE) : waiting
-    this.#untilMs = grantedAtMs + LONGEST_MS
-  }
-
-  /** Takes the next turn. Returns false if the run is over. */
-  take(nowMs: number): boolean {
-    if (this.#left === 0 || nowMs >= this.#untilMs) return false
-    this.#left -= 1
-    return true
-  }
-}
-
-/** A holder in this process whose owner the next caller is about to replace. */
-export interface PreviousHolder {
-  readonly owner: string
-  /** Called once with the outcome. `unsure` means that the owner may have been replaced. */
-  settle(result: 'passed' | 'kept' | 'unsure'): void
-}
 
 /** The local caller to hand an ending hold's lock to; undefined if there is none or it is not its turn. */
 export function nextCallerOf(runtime: LockRuntime, hold: Hold): NextCaller | undefined {

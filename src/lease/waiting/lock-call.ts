@@ -5,7 +5,6 @@ import { Call, type CallSetting } from '../commands/call.js'
 import { typeOf, type Target } from '../targets/target.js'
 import type { HeldLease } from '../hold/lease.js'
 import type { LiveStep, Path } from '../hold/scope.js'
-import type { PreviousHolder } from './hand-off.js'
 import type { LockRuntime } from './lock-runtime.js'
 import type { RetryPlan } from './poll-schedule.js'
 
@@ -54,6 +53,13 @@ class Reader {
     this.#letIn = false
     return letIn || this.writer !== ''
   }
+}
+
+/** A holder in this process whose owner the next caller is about to replace. */
+export interface PreviousHolder {
+  readonly owner: string
+  /** Called once with the outcome. `unsure` means that the owner may have been replaced. */
+  settle(result: 'passed' | 'kept' | 'unsure'): void
 }
 
 /** Several locks that are taken as one. */

@@ -7,13 +7,12 @@ import type { Hold } from '../hold/hold.js'
 import type { HeldLease } from '../hold/lease.js'
 import { typeOf, type Target } from '../targets/target.js'
 import { Listening } from './wakeup-subscription.js'
-import { LocalTurns, type PreviousHolder } from './hand-off.js'
-import type { Busy, LockCall } from './lock-call.js'
+import type { Busy, LockCall, PreviousHolder } from './lock-call.js'
 import { CAP_MS, LookPlan } from './poll-schedule.js'
 import { MissedRelease, type SeenHolder } from './missed-release.js'
 import { Outage, type FailedAttempt, type Turn } from './outage.js'
 import { Reserver, type Claimant } from './reserver.js'
-import { Yielding } from './hand-off-fairness.js'
+import { LocalTurns, Yielding } from './hand-off-fairness.js'
 
 type Cause = WakeupEvent['cause']
 

@@ -3,7 +3,7 @@ import { LeaseLostError } from '../../../errors.js'
 import { GroupLease } from '../group-lease.js'
 import { HeldLease, type Lease } from '../../hold/lease.js'
 import type { MemberLease } from '../member.js'
-import { endedAsOne } from '../one-server.js'
+import { endedAsOne } from '../same-server.js'
 import { paced } from '../concurrency-limiter.js'
 import { releaseTogether } from './batch-release.js'
 

@@ -2,13 +2,13 @@ import { EngineError } from '../../../engine/engine.js'
 import { ClosedError, UnavailableError } from '../../../errors.js'
 import type { Timer } from '../../../util/clock.js'
 import type { ResolvedAcquireOptions } from '../../../options/options.js'
-import { acquire } from '../../acquire/acquire.js'
+import { acquire, type Acquisition } from '../../acquire/acquire.js'
 import { Busy, type LockCall } from '../../waiting/lock-call.js'
 import { isTransient, asRefusal } from '../../commands/failures.js'
 import { giveBack } from '../group-call.js'
 import type { HeldLease } from '../../hold/lease.js'
 import { insideOf } from '../../acquire/nesting.js'
-import { partOf } from '../part-of.js'
+import { partOf } from '../group-lease.js'
 import {
   memberTimeout,
   troubleOf,
@@ -109,7 +109,7 @@ export class QuorumAttempt {
     // Leave a missing vote for the outer lease to recover. That lease has a majority without it.
     if (around === null || this.#canDoWithout(member)) return failed(noAnswer(target.title))
     try {
-      const request = {
+      const request: Acquisition = {
         target,
         options: this.#optionsFor(member, around),
         reentrant: true,
@@ -123,7 +123,7 @@ export class QuorumAttempt {
           },
         },
         nesting: this.#lock.nesting,
-        parentChecksNesting: true as const,
+        parentChecksNesting: true,
         from: runtime.scope.current,
       }
       const result = await acquire<HeldLease | Busy>(runtime, request, (given) => given)
