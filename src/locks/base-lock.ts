@@ -45,7 +45,7 @@ export abstract class UsableLock<L extends Lease, H extends Usable> {
   /** Returns the lease, or throws if the lock was still busy after `waitMs`. @throws WaitTimeoutError */
   protected granted(result: H | Busy, waitMs: number): H {
     if (!(result instanceof Busy)) return result
-    const { seen } = result
+    const { blocker: seen } = result
     const who = seen === undefined ? undefined : this.runtime.acquaintances.inWords(seen.holder)
     throw new WaitTimeoutError(this.name, waitMs, seen && { ...seen, who })
   }

@@ -1,6 +1,6 @@
 import type { ObjectType } from '../diagnostics.js'
 import type { Identity } from '../identity.js'
-import { look } from '../lease/acquire/holders.js'
+import { inspectHolders } from '../lease/acquire/holders.js'
 import type { Card } from '../lease/targets/presence-record.js'
 import { LOCK_TYPES } from '../lease/targets/lock-type-table.js'
 import type { Target } from '../lease/targets/target.js'
@@ -30,7 +30,7 @@ export interface Holder {
 
 /** Fetches a lock's holder, or its first reader. @throws what `look` throws */
 export async function holderOf(runtime: LockRuntime, target: Target): Promise<Holder | undefined> {
-  const seen = await look(runtime, target)
+  const seen = await inspectHolders(runtime, target)
   const [found] = [...(seen?.holders ?? [])].filter(([, count]) => count > 0)
   if (seen === undefined || found === undefined) return undefined
   const [owner, holdCount] = found

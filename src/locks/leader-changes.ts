@@ -6,7 +6,7 @@ import { RetryPauses } from '../lease/commands/retry.js'
 import { sleep } from '../lease/commands/sleep.js'
 import { isRefusal } from '../lease/commands/failures.js'
 import { typeOf, type Target } from '../lease/targets/target.js'
-import { Listening } from '../lease/waiting/wakeup-subscription.js'
+import { WakeupSubscription } from '../lease/waiting/wakeup-subscription.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { abortSignal, duration, LONGEST, refuseUnknown } from '../options/option-checks.js'
 import { holderOf, type Holder } from './holder.js'
@@ -74,7 +74,7 @@ class Observation {
   readonly #target: Target
   readonly #pollMs: number
   readonly #end = new Interrupt()
-  readonly #listening: Listening
+  readonly #listening: WakeupSubscription
   /** A wake-up has arrived since the last read. */
   #told = false
   #wake: (() => void) | undefined
@@ -83,8 +83,8 @@ class Observation {
     this.#runtime = runtime
     this.#target = target
     this.#pollMs = pollMs
-    this.#listening = new Listening({
-      messages: runtime.commands.engine,
+    this.#listening = new WakeupSubscription({
+      pubSub: runtime.commands.engine,
       title: target.title,
       topic: typeOf(target).topic(target),
       about: 'releases',
@@ -104,7 +104,7 @@ class Observation {
     let last: CurrentLeader | 'nothing told' | undefined = 'nothing told'
     const pauses = new RetryPauses()
     try {
-      this.#listening.begin()
+      this.#listening.subscribe()
       while (!this.#end.fired) {
         const leader = await this.#look()
         if (leader !== 'unknown' && !isSame(leader, last)) {
@@ -118,7 +118,7 @@ class Observation {
       if (this.#end.reason !== LEFT) throw this.#end.reason
     } finally {
       heard.abort()
-      this.#listening.end()
+      this.#listening.unsubscribe()
     }
   }
 

@@ -1,8 +1,8 @@
 import type { Busy } from '../lease/waiting/lock-call.js'
 import { acquireAll } from '../lease/groups/multi/multi-acquire.js'
 import type { HeldMultiLease, MultiLease } from '../lease/groups/multi/multi-lease.js'
-import type { Member } from '../lease/groups/member.js'
-import { paced } from '../lease/groups/concurrency-limiter.js'
+import type { GroupMember } from '../lease/groups/member.js'
+import { mapLimited } from '../lease/groups/concurrency-limiter.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { sameLock } from '../lease/targets/target.js'
 import { describe } from '../options/option-checks.js'
@@ -23,14 +23,14 @@ export type MultiLock = ExclusiveLock<MultiLease>
 /** A lock passed by the caller, and the runtime's view of it. */
 interface Part {
   readonly lock: Pick<ExclusiveLock, 'isLocked' | 'holder' | 'isHeldBy' | 'remainingTime' | 'forceRelease'>
-  readonly member: Member
+  readonly member: GroupMember
 }
 
 /** Implements `MultiLock`. */
 export class MultiLockObject extends GroupLock<MultiLease, HeldMultiLease> implements MultiLock {
   readonly parts: readonly Part[]
-  readonly #members: readonly Member[]
-  readonly #sorted: readonly Member[]
+  readonly #members: readonly GroupMember[]
+  readonly #sorted: readonly GroupMember[]
 
   /** @throws TypeError for a non-lock; RangeError for an empty list, or two types of lock with one name */
   constructor(runtime: LockRuntime, locks: readonly unknown[]) {
@@ -42,28 +42,28 @@ export class MultiLockObject extends GroupLock<MultiLease, HeldMultiLease> imple
   }
 
   async isLocked(): Promise<boolean> {
-    const locked = await Promise.all(paced(this.parts, ({ lock }) => lock.isLocked()))
+    const locked = await Promise.all(mapLimited(this.parts, ({ lock }) => lock.isLocked()))
     return locked.includes(true)
   }
 
   async isHeldBy(owner: string): Promise<boolean> {
     ownerArgument(owner)
-    const held = await Promise.all(paced(this.parts, ({ lock }) => lock.isHeldBy(owner)))
+    const held = await Promise.all(mapLimited(this.parts, ({ lock }) => lock.isHeldBy(owner)))
     return !held.includes(false)
   }
 
   async holder(): Promise<Holder | undefined> {
-    const holders = await Promise.all(paced(this.parts, ({ lock }) => lock.holder()))
+    const holders = await Promise.all(mapLimited(this.parts, ({ lock }) => lock.holder()))
     return holders.find((holder) => holder !== undefined)
   }
 
   async remainingTime(): Promise<number> {
-    const times = await Promise.all(paced(this.parts, ({ lock }) => lock.remainingTime()))
+    const times = await Promise.all(mapLimited(this.parts, ({ lock }) => lock.remainingTime()))
     return times.reduce((longest, time) => Math.max(longest, time))
   }
 
   async forceRelease(): Promise<boolean> {
-    const forced = await Promise.allSettled(paced(this.parts, ({ lock }) => lock.forceRelease()))
+    const forced = await Promise.allSettled(mapLimited(this.parts, ({ lock }) => lock.forceRelease()))
     for (const result of forced) if (result.status === 'rejected') throw result.reason
     return forced.some((result) => result.status === 'fulfilled' && result.value)
   }
@@ -73,7 +73,12 @@ export class MultiLockObject extends GroupLock<MultiLease, HeldMultiLease> imple
     trying: boolean,
   ): Promise<HeldMultiLease | Busy> {
     const resolved = this.resolved(options, trying)
-    const request = { title: this.name, members: this.#members, sorted: this.#sorted, options: resolved }
+    const request = {
+      title: this.name,
+      members: this.#members,
+      acquireOrder: this.#sorted,
+      options: resolved,
+    }
     return acquireAll(this.runtime, request)
   }
 }
@@ -103,8 +108,8 @@ function merged(parts: readonly Part[]): readonly Part[] {
 }
 
 /** @throws RangeError if they are two kinds of lock under one name */
-function isSame(one: Member, other: Member): boolean {
-  if (one.runtime !== other.runtime || one.key !== other.key) return false
+function isSame(one: GroupMember, other: GroupMember): boolean {
+  if (one.runtime !== other.runtime || one.quorumKey !== other.quorumKey) return false
   if (!sameLock(one.target, other.target)) return false
   if (one.target.type === other.target.type) return true
   const kinds = `${one.target.type} and ${other.target.type}`
@@ -112,7 +117,7 @@ function isSame(one: Member, other: Member): boolean {
 }
 
 /** Sorts members the same way in every process, so that callers rarely block each other. */
-function inOrder({ target: one }: Member, { target: other }: Member): number {
+function inOrder({ target: one }: GroupMember, { target: other }: GroupMember): number {
   if (one.name !== other.name) return one.name < other.name ? -1 : 1
   return one.type < other.type ? -1 : 1
 }

@@ -1,12 +1,16 @@
 import { ClosedError, type MemberResult } from '../errors.js'
 import type { Busy } from '../lease/waiting/lock-call.js'
-import { partOf, type GroupLease } from '../lease/groups/group-lease.js'
+import { findMemberLease, type GroupLease } from '../lease/groups/group-lease.js'
 import type { Lease } from '../lease/hold/lease.js'
-import { forceRelease, look, type Holders } from '../lease/acquire/holders.js'
-import type { Member } from '../lease/groups/member.js'
-import { acquireQuorum, enclosedQuorum, outsideQuorum } from '../lease/groups/quorum/quorum-acquire.js'
+import { forceRelease, inspectHolders, type Holders } from '../lease/acquire/holders.js'
+import type { GroupMember } from '../lease/groups/member.js'
+import {
+  acquireQuorum,
+  findReenterableVote,
+  findBlockingVote,
+} from '../lease/groups/quorum/quorum-acquire.js'
 import type { HeldQuorumLease } from '../lease/groups/quorum/quorum-lease.js'
-import { troubleOf, type QuorumLock, type QuorumMember } from '../lease/groups/quorum/quorum.js'
+import { quorumError, type QuorumLockConfig, type QuorumMember } from '../lease/groups/quorum/quorum.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { duration, refuseUnknown } from '../options/option-checks.js'
 import { nestingOption, type AcquireOptions, type NestingOptions } from '../options/options.js'
@@ -39,7 +43,7 @@ export function quorumLockOf(
   name: string,
   members: readonly QuorumMember[],
   options: RedLockOptions,
-): QuorumLock {
+): QuorumLockConfig {
   refuseUnknown(options, OPTION_KEYS, 'red lock options')
   const { memberTimeout } = options
   const ids = members.map(({ runtime }) => runtime.clientId)
@@ -57,27 +61,27 @@ export function quorumLockOf(
 
 /** Implements `RedLock`. */
 export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements RedLock {
-  readonly #lock: QuorumLock
+  readonly #lock: QuorumLockConfig
 
-  constructor(runtime: LockRuntime, lock: QuorumLock) {
+  constructor(runtime: LockRuntime, lock: QuorumLockConfig) {
     super(runtime, lock.title)
     this.#lock = lock
   }
 
   /** This lock as a member of a multi-lock. */
-  get enrolment(): Member {
+  get enrolment(): GroupMember {
     const lock = this.#lock
     const { title, members, key } = lock
     return {
       runtime: this.runtime,
       target: { type: 'lock', name: title, title },
       reentrant: true,
-      key,
-      joins: false,
-      enclosed: () => enclosedQuorum(lock) !== undefined,
-      outside: () => outsideQuorum(lock),
-      within: (lease) =>
-        members.some(({ runtime, target }) => partOf(lease, runtime, target) !== undefined)
+      quorumKey: key,
+      batchable: false,
+      wouldReenter: () => findReenterableVote(lock) !== undefined,
+      blockingLease: () => findBlockingVote(lock),
+      findOwnLease: (lease) =>
+        members.some(({ runtime, target }) => findMemberLease(lease, runtime, target) !== undefined)
           ? lease
           : undefined,
       // Use a separate owner: the multi-lock may also contain a plain lock of this name on one of the
@@ -105,7 +109,7 @@ export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements 
   }
 
   async remainingTime(): Promise<number> {
-    const looks = await this.#all((member) => look(member.runtime, member.target))
+    const looks = await this.#all((member) => inspectHolders(member.runtime, member.target))
     const times = looks.map((seen) => (seen === undefined ? 0 : seen.ttlMs < 0 ? Infinity : seen.ttlMs))
     return times.sort((a, b) => b - a)[this.#lock.quorum - 1] ?? 0
   }
@@ -139,14 +143,14 @@ export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements 
         else if (votes.filter((one) => one === false).length > members.length - quorum) resolve(false)
         else if (votes.length === members.length)
           reject(
-            troubleOf(
+            quorumError(
               this.#size,
               votes.filter((one) => typeof one === 'object'),
             ),
           )
       }
       members.forEach(({ runtime, target }, member) => {
-        look(runtime, target).then(
+        inspectHolders(runtime, target).then(
           (seen) => {
             count(question(seen))
           },
@@ -168,6 +172,6 @@ export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements 
     const failed = results.flatMap((result, member): MemberResult[] =>
       result.status === 'rejected' ? [{ member, outcome: 'error', error: result.reason }] : [],
     )
-    throw troubleOf(this.#size, failed)
+    throw quorumError(this.#size, failed)
   }
 }

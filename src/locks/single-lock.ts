@@ -1,12 +1,12 @@
-import { acquire, type Acquisition } from '../lease/acquire/acquire.js'
+import { acquire, type AcquireRequest } from '../lease/acquire/acquire.js'
 import type { BackoffPolicy } from '../lease/targets/backoff.js'
 import { Busy } from '../lease/waiting/lock-call.js'
 import type { HeldLease, Lease } from '../lease/hold/lease.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { forceRelease, look } from '../lease/acquire/holders.js'
-import type { Member } from '../lease/groups/member.js'
-import { insideOf, outsideOf } from '../lease/acquire/nesting.js'
-import { partOf } from '../lease/groups/group-lease.js'
+import { forceRelease, inspectHolders } from '../lease/acquire/holders.js'
+import type { GroupMember } from '../lease/groups/member.js'
+import { findReenterableLease, findBlockingLease } from '../lease/acquire/nesting.js'
+import { findMemberLease } from '../lease/groups/group-lease.js'
 import { typeOf, type Target } from '../lease/targets/target.js'
 import { describe } from '../options/option-checks.js'
 import {
@@ -57,7 +57,7 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
   }
 
   /** This lock as a member of a multi-lock. */
-  get enrolment(): Member {
+  get enrolment(): GroupMember {
     const runtime = this.#runtime
     const { target, reentrant, backoff } = this.#nature
     const nesting = this.#nesting
@@ -65,17 +65,17 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
       runtime,
       target,
       reentrant,
-      key: undefined,
+      quorumKey: undefined,
       // A non-reentrant lock that the scope already holds is acquired separately, since it may throw.
-      get joins() {
+      get batchable() {
         return target.type === 'lock' && (reentrant || runtime.scope.find(target) === undefined)
       },
-      enclosed: () => insideOf(runtime, { target, nesting }) !== undefined,
-      outside: () => outsideOf(runtime, { target, nesting }),
-      within: (lease) => partOf(lease, runtime, target),
+      wouldReenter: () => findReenterableLease(runtime, { target, nesting }) !== undefined,
+      blockingLease: () => findBlockingLease(runtime, { target, nesting }),
+      findOwnLease: (lease) => findMemberLease(lease, runtime, target),
       acquire: async (options, part) => {
         const from = runtime.scope.current
-        const wanted = { target, nesting, options, reentrant, backoff, part, from }
+        const wanted = { target, nesting, options, reentrant, backoff, subCall: part, callerPath: from }
         return acquire<HeldLease | Busy>(runtime, wanted, identity)
       },
     }
@@ -102,7 +102,7 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
   }
 
   async isLocked(): Promise<boolean> {
-    return (await look(this.#runtime, this.#target)) !== undefined
+    return (await inspectHolders(this.#runtime, this.#target)) !== undefined
   }
 
   async isHeldBy(owner: string): Promise<boolean> {
@@ -111,7 +111,7 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
 
   async holdCount(owner?: string): Promise<number> {
     if (owner !== undefined) ownerArgument(owner)
-    const seen = await look(this.#runtime, this.#target)
+    const seen = await inspectHolders(this.#runtime, this.#target)
     if (seen === undefined) return 0
     return owner === undefined ? Math.max(...seen.holders.values()) : (seen.holders.get(owner) ?? 0)
   }
@@ -121,7 +121,7 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
   }
 
   async remainingTime(): Promise<number> {
-    const seen = await look(this.#runtime, this.#target)
+    const seen = await inspectHolders(this.#runtime, this.#target)
     if (seen === undefined) return 0
     return seen.ttlMs < 0 ? Infinity : seen.ttlMs
   }
@@ -143,15 +143,15 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
   }
 
   /** Builds the request for `acquire` and `tryAcquire`, which return the lease. */
-  #bare(options: AcquireOptions | undefined, trying: boolean): Acquisition {
+  #bare(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
     const wanted = this.#wanted(options, trying)
     // Record the read, so that further reads in this async call tree can pass waiting writers.
     return typeOf(this.#target).reading === true
-      ? { ...wanted, read: this.#runtime.scope.noteRead(this.#target) }
+      ? { ...wanted, readStep: this.#runtime.scope.noteRead(this.#target) }
       : wanted
   }
 
-  #wanted(options: AcquireOptions | undefined, trying: boolean): Acquisition {
+  #wanted(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
     const { settings, scope } = this.#runtime
     const { reentrant, backoff, defaults = settings } = this.#nature
     return {
@@ -160,7 +160,7 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
       options: resolveAcquireOptions(options, defaults, trying),
       reentrant,
       backoff,
-      from: scope.current,
+      callerPath: scope.current,
     }
   }
 }

@@ -143,7 +143,7 @@ export class CountedLatch implements CountDownLatch {
       const topic = { family: 'latch', name } as const
       const read: Look = (delivery, terms) =>
         runtime.commands.send({ op: 'latch.inspect', name }, delivery, terms)
-      return new LatchQueue(runtime, { subject: this.#subject, topic, read, onEmpty })
+      return new LatchQueue(runtime, { subject: this.#subject, topic, readCount: read, onEmpty })
     })
   }
 
@@ -162,4 +162,4 @@ export class CountedLatch implements CountDownLatch {
   }
 }
 
-type Look = ConstructorParameters<typeof LatchQueue>[1]['read']
+type Look = ConstructorParameters<typeof LatchQueue>[1]['readCount']

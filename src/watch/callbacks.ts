@@ -1,7 +1,7 @@
 import { diagnose, warn } from '../diagnostics.js'
 import { asText } from '../identity.js'
 import { isError } from '../util/errors.js'
-import { awaitingNames } from '../lease/acquire/awaiting.js'
+import { awaitingFunctionNames } from '../lease/acquire/awaiting.js'
 import { giveBackFrame, takeFrame, type HolderFrame } from '../lease/hold/holder-frame.js'
 import { Backlog, type Parcel } from './backlog.js'
 import type { Change, WatchCallback, WatchErrorCallback, WatchEvent } from './change.js'
@@ -59,7 +59,7 @@ export class Callbacks {
 
   /** Whether one of the callbacks that run awaits the calling async function. */
   async awaitThis(): Promise<boolean> {
-    const awaiting = await awaitingNames()
+    const awaiting = await awaitingFunctionNames()
     return [...this.#frames].some(({ name }) => awaiting.has(name))
   }
 

@@ -1,16 +1,16 @@
 /** Whether a holder awaits a call is read from stack traces, whatever the program has made of these. */
 import { setFlagsFromString } from 'node:v8'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
-import { isAwaited, type HolderAwaits } from '../../src/lease/acquire/awaiting.js'
+import { isAwaitedByHolder, type AwaitStatus } from '../../src/lease/acquire/awaiting.js'
 import { giveBackFrame, takeFrame } from '../../src/lease/hold/holder-frame.js'
 import { turns } from '../contract/together.js'
 
-type Ask = () => Promise<HolderAwaits>
+type Ask = () => Promise<AwaitStatus>
 
 /** Runs the work in a holder's frame; it gets what asks from there. */
 async function held<T>(work: (ask: Ask) => T | PromiseLike<T>, shows = true): Promise<T> {
   const frame = takeFrame()
-  const ask = async (): Promise<HolderAwaits> => await isAwaited({ frame, shows })
+  const ask = async (): Promise<AwaitStatus> => await isAwaitedByHolder({ frame, shows })
   return frame.wait(
     () => work(ask),
     () => {
@@ -19,8 +19,8 @@ async function held<T>(work: (ask: Ask) => T | PromiseLike<T>, shows = true): Pr
   )
 }
 
-const notAwaited = async (ask: Ask): Promise<HolderAwaits> => {
-  const asked: Promise<HolderAwaits>[] = [ask()]
+const notAwaited = async (ask: Ask): Promise<AwaitStatus> => {
+  const asked: Promise<AwaitStatus>[] = [ask()]
   await turns()
   return (await Promise.all(asked))[0] ?? 'unseen'
 }
@@ -52,7 +52,7 @@ it('tells one holder from another, and from those before it', async () => {
 })
 
 it('sees by the functions that await the call that the program is not compiled to something older than those', async () => {
-  const pay = async (ask: Ask): Promise<HolderAwaits> => await ask()
+  const pay = async (ask: Ask): Promise<AwaitStatus> => await ask()
   expect(await held((ask) => notAwaited(() => pay(ask)), false)).toBe('no')
 })
 

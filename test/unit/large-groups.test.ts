@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { Holdfast, ManualClock, type MultiLock } from '../../src/index.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
-import { Pacer } from '../../src/lease/groups/concurrency-limiter.js'
+import { ConcurrencyLimiter } from '../../src/lease/groups/concurrency-limiter.js'
 import { HeldLease } from '../../src/lease/hold/lease.js'
 
 async function open(size: number, kind: 'lock' | 'fencedLock' = 'lock') {
@@ -89,7 +89,7 @@ test.each([
   ['rejects', () => Promise.reject(new Error('down'))],
   ['resolves to a failure', () => Promise.resolve('unknown')],
 ])('starts all waiting commands once one %s', async (_title, fail) => {
-  const pacer = new Pacer()
+  const pacer = new ConcurrencyLimiter()
   const hang = vi.fn(() => new Promise(() => undefined))
   const first = pacer.run<string>(fail, 1, (outcome) => outcome === 'unknown')
   for (let i = 0; i < 300; i++) void pacer.run(hang)

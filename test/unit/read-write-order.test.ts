@@ -12,9 +12,9 @@ function stage(longestMs = 30_000) {
   let idle = 0
   const order = new ReadWriteOrder({
     clock,
-    longestMs,
-    attemptMs: 3_000,
-    poke: (side) => poked.push(side),
+    maxHoldBackMs: longestMs,
+    attemptTimeoutMs: 3_000,
+    wakeWaiters: (side) => poked.push(side),
     onIdle: () => {
       idle += 1
     },
@@ -36,12 +36,12 @@ function stage(longestMs = 30_000) {
       proof: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs: 600_000 },
       onEnd: () => undefined,
     })
-    order.entered(type, hold)
+    order.recordGrant(type, hold)
     return hold
   }
   const held = async (reader: LockCall) => {
     let open = true
-    const done = order.admission(reader).then(() => {
+    const done = order.waitForAdmission(reader).then(() => {
       open = false
     })
     await clock.advance(0)
@@ -69,31 +69,31 @@ describe('holding back', () => {
   test('begins when a writer has waited for 50 ms, not before', () => {
     const { clock, order, call, enter } = stage()
     enter('read')
-    expect(order.holdsBack()).toBe(false)
-    order.writerWaits(call('write'))
+    expect(order.holdsBackReaders()).toBe(false)
+    order.addWaitingWriter(call('write'))
     clock.block(49)
-    expect(order.holdsBack()).toBe(false)
+    expect(order.holdsBackReaders()).toBe(false)
     clock.block(1)
-    expect(order.holdsBack()).toBe(true)
+    expect(order.holdsBackReaders()).toBe(true)
   })
 
   test('ends when the writer is served or gives up', async () => {
     const { clock, order, call, enter, held } = stage()
     enter('read')
     const writer = call('write')
-    order.writerWaits(writer)
+    order.addWaitingWriter(writer)
     clock.block(50)
     const reader = await held(call('read'))
     expect(reader.waiting).toBe(true)
     writer.end()
     await reader.done
-    expect(order.holdsBack()).toBe(false)
+    expect(order.holdsBackReaders()).toBe(false)
   })
 
   test('lasts while readers of the process are inside, then a moment longer for the writer to come in', async () => {
     const { clock, order, call, enter, held, poked } = stage()
     const inside = [enter('read'), enter('read')]
-    order.writerWaits(call('write'))
+    order.addWaitingWriter(call('write'))
     clock.block(50)
     const reader = await held(call('read'))
     await clock.advance(900)
@@ -110,10 +110,10 @@ describe('holding back', () => {
   test('is never longer than the limit, and comes later each time that it was in vain', async () => {
     const { clock, order, call, enter, held } = stage(1_000)
     enter('read')
-    order.writerWaits(call('write'))
+    order.addWaitingWriter(call('write'))
     for (const patienceMs of [50, 100, 200, 400]) {
       await clock.advance(patienceMs - 1)
-      expect(order.holdsBack()).toBe(false)
+      expect(order.holdsBackReaders()).toBe(false)
       await clock.advance(1)
       const reader = await held(call('read'))
       await clock.advance(999)
@@ -126,7 +126,7 @@ describe('holding back', () => {
   test('ends when nobody inside leaves, who may be waiting for one that is held back', async () => {
     const { clock, order, call, enter, held } = stage()
     enter('read')
-    order.writerWaits(call('write'))
+    order.addWaitingWriter(call('write'))
     clock.block(50)
     const reader = await held(call('read'))
     await clock.advance(999)
@@ -138,7 +138,7 @@ describe('holding back', () => {
   test('ends for a call at its own deadline, its abort, and its closing', async () => {
     const { clock, order, call, enter, held } = stage()
     enter('read')
-    order.writerWaits(call('write'))
+    order.addWaitingWriter(call('write'))
     clock.block(50)
     const brief = await held(call('read', { waitTime: 100 }))
     const controller = new AbortController()
@@ -156,13 +156,13 @@ describe('after a write', () => {
   test('the readers that wait go first, and the next writer waits for their answer', async () => {
     const { clock, order, call, enter, poked } = stage()
     const writing = enter('write')
-    order.readerWaits(call('read'))
-    order.writerWaits(call('write'))
+    order.addWaitingReader(call('read'))
+    order.addWaitingWriter(call('write'))
     clock.block(80)
     writing.end()
     await clock.advance(0)
     expect(poked).toEqual(['read'])
-    expect(order.holdsBack()).toBe(false)
+    expect(order.holdsBackReaders()).toBe(false)
     let yielding = true
     const done = order.yieldToReaders(call('write'))?.then(() => {
       yielding = false
@@ -171,23 +171,23 @@ describe('after a write', () => {
     expect(yielding).toBe(true)
     enter('read')
     await done
-    expect(order.holdsBack()).toBe(true)
+    expect(order.holdsBackReaders()).toBe(true)
   })
 
   test('an answer to what a reader asked before that write had ended is not their chance', async () => {
     const { clock, order, call, enter } = stage()
     const writing = enter('write')
-    order.readerWaits(call('read'))
-    const { writes } = order
+    order.addWaitingReader(call('read'))
+    const { completedWrites: writes } = order
     writing.end()
     let yielding = true
     const done = order.yieldToReaders(call('write'))?.then(() => {
       yielding = false
     })
-    order.readerRefused(writes)
+    order.recordReaderRefusal(writes)
     await clock.advance(10)
     expect(yielding).toBe(true)
-    order.readerRefused(order.writes)
+    order.recordReaderRefusal(order.completedWrites)
     await done
     expect(clock.now()).toBeLessThan(50)
   })
@@ -197,7 +197,7 @@ describe('after a write', () => {
     enter('write').end()
     await order.yieldToReaders(call('write'))
     const writing = enter('write')
-    order.readerWaits(call('read'))
+    order.addWaitingReader(call('read'))
     // While it is held there is nothing to leave to others.
     await order.yieldToReaders(call('write'))
     writing.end()
@@ -214,13 +214,13 @@ test('an order that nobody needs says so', () => {
   const scene = stage()
   const reading = scene.enter('read')
   const writer = scene.call('write')
-  scene.order.writerWaits(writer)
+  scene.order.addWaitingWriter(writer)
   reading.end()
   expect(scene.idle).toBe(0)
   writer.end()
   expect(scene.idle).toBe(1)
   const reader = scene.call('read')
-  scene.order.readerWaits(reader)
+  scene.order.addWaitingReader(reader)
   reader.end()
   expect(scene.idle).toBe(2)
 })
@@ -229,7 +229,7 @@ test('so does one whose last reader has gone while a writer let readers go first
   const scene = stage()
   const writing = scene.enter('write')
   const reader = scene.call('read')
-  scene.order.readerWaits(reader)
+  scene.order.addWaitingReader(reader)
   writing.end()
   const yielding = scene.order.yieldToReaders(scene.call('write'))
   reader.end()

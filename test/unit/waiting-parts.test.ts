@@ -4,8 +4,8 @@ import { ManualClock } from '../../src/util/clock.js'
 import { EngineError } from '../../src/engine/engine.js'
 import { Interrupt } from '../../src/lease/commands/interrupt.js'
 import { sleep, Sleepers } from '../../src/lease/commands/sleep.js'
-import { LookPlan } from '../../src/lease/waiting/poll-schedule.js'
-import { LookTimer } from '../../src/lease/waiting/poll-timer.js'
+import { PollSchedule } from '../../src/lease/waiting/poll-schedule.js'
+import { PollTimer } from '../../src/lease/waiting/poll-timer.js'
 import { LatchCall } from '../../src/lease/waiting/latch-queue.js'
 import { Outage } from '../../src/lease/waiting/outage.js'
 import { resolveHoldfastOptions, resolveWaitOptions } from '../../src/options/options.js'
@@ -64,8 +64,8 @@ describe('the timer of looks', () => {
       (pollInterval) => new LatchCall('x', resolveWaitOptions({ pollInterval }, settings, false), { clock }),
     )
     const fired: unknown[] = []
-    const onTime = () => fired.push([clock.now(), looks.due])
-    const looks: LookTimer = new LookTimer({ clock, hears: () => true, sleepers, onTime })
+    const onTime = () => fired.push([clock.now(), looks.dueCause])
+    const looks: PollTimer = new PollTimer({ clock, isSubscribed: () => true, sleepers, onTimer: onTime })
     return { clock, looks, fired }
   }
 
@@ -80,9 +80,9 @@ describe('the timer of looks', () => {
 
   test('pauses once for looks that fail together, and no message shortens that', async () => {
     const { clock, looks, fired } = timer(undefined)
-    looks.backOff({ nextPause: () => 50 })
-    looks.backOff({ nextPause: () => 100 })
-    looks.hear('one')
+    looks.backOff({ nextBackoffMs: () => 50 })
+    looks.backOff({ nextBackoffMs: () => 100 })
+    looks.recordHint('one')
     looks.start(0)
     await clock.advance(10_000)
     expect(fired).toEqual([[50, 'message']])
@@ -93,43 +93,43 @@ describe('the plan of looks', () => {
   const NOTHING = { pollMs: undefined }
 
   test('looks seldom while messages come, and often while there are none', () => {
-    const hearing = new LookPlan(() => true)
-    hearing.answered(0, -1)
+    const hearing = new PollSchedule(() => true)
+    hearing.recordReply(0, -1)
     expect(hearing.next(0, NOTHING)).toEqual({ atMs: 5_000, cause: 'poll' })
-    const deaf = new LookPlan(() => false)
-    deaf.answered(0, -1)
+    const deaf = new PollSchedule(() => false)
+    deaf.recordReply(0, -1)
     expect(deaf.next(0, NOTHING).atMs).toBeLessThan(26)
   })
 
   test('stays the same until the engine has answered, whoever asks', () => {
-    const plan = new LookPlan(() => true)
-    plan.answered(0, -1)
+    const plan = new PollSchedule(() => true)
+    plan.recordReply(0, -1)
     plan.next(0, NOTHING)
     expect(plan.next(4_000, NOTHING).atMs).toBe(5_000)
     expect(plan.next(4_000, { pollMs: 4_500 }).atMs).toBe(4_500)
-    plan.answered(4_000, -1)
+    plan.recordReply(4_000, -1)
     expect(plan.next(4_000, NOTHING).atMs).toBe(9_000)
   })
 
   test('looks when something expires, and later and later while it does not', () => {
-    const plan = new LookPlan(() => true)
+    const plan = new PollSchedule(() => true)
     const pauses = [0, 0, 0, 0].map(() => {
-      plan.answered(0, 1)
+      plan.recordReply(0, 1)
       const { atMs, cause } = plan.next(0, NOTHING)
-      if (cause === 'expiry') plan.looks(cause)
+      if (cause === 'expiry') plan.recordPoll(cause)
       return atMs
     })
     expect(pauses).toEqual([5, 10, 20, 40])
-    plan.heard()
-    plan.answered(0, 1)
+    plan.recordMessage()
+    plan.recordReply(0, 1)
     expect(plan.next(0, NOTHING).atMs).toBe(5)
   })
 
   test('a caller may want longer pauses, but not where the plan is strict', () => {
-    const plan = new LookPlan(() => true)
-    plan.answered(0, -1)
+    const plan = new PollSchedule(() => true)
+    plan.recordReply(0, -1)
     expect(plan.next(0, { pollMs: 60_000 }).atMs).toBe(60_000)
-    plan.answered(0, -1, { floorMs: 5, capMs: 1_000, strict: true })
+    plan.recordReply(0, -1, { minDelayMs: 5, maxDelayMs: 1_000, strictMax: true })
     expect(plan.next(0, { pollMs: 60_000 }).atMs).toBe(1_000)
   })
 })
@@ -146,42 +146,42 @@ describe('an outage', () => {
     const patient = outage()
     const brief = outage(60_000)
     for (const { clock, outage: it } of [patient, brief]) {
-      it.note(new Error('away'), 0)
+      it.recordFailure(new Error('away'), 0)
       await clock.advance(5_000)
     }
-    expect([patient, brief].map(({ call, outage: it }) => it.isHopeless(call))).toEqual([true, false])
-    patient.outage.served()
-    expect([patient.outage.isHopeless(patient.call), patient.outage.error]).toEqual([false, undefined])
+    expect([patient, brief].map(({ call, outage: it }) => it.shouldGiveUp(call))).toEqual([true, false])
+    patient.outage.recordReply()
+    expect([patient.outage.shouldGiveUp(patient.call), patient.outage.error]).toEqual([false, undefined])
   })
 
   test('is not caused by a refusal, which ends only the call that met it', () => {
     const { call, outage: it } = outage()
     const refused = new EngineError('no rights', { kind: 'refused', outcome: 'not-applied' })
-    expect(() => it.judge({ call, error: refused, sinceMs: 0 })).toThrow(refused)
-    expect(() => it.throwLastCause(call)).not.toThrow()
+    expect(() => it.handleFailure({ call, error: refused, startedAtMs: 0 })).toThrow(refused)
+    expect(() => it.throwIfFailed(call)).not.toThrow()
     const away = new EngineError('away', { kind: 'unavailable', outcome: 'not-applied' })
-    it.judge({ call, error: away, sinceMs: 0 })
-    expect(() => it.throwLastCause(call)).toThrow(away)
+    it.handleFailure({ call, error: away, startedAtMs: 0 })
+    expect(() => it.throwIfFailed(call)).toThrow(away)
   })
 
   test('is not what the end of waitTime cuts short, once the engine has answered', async () => {
     const { clock, call, outage: it } = outage(100)
     await clock.advance(100)
-    expect(it.cutShort(call, 50)).toBe(false)
-    it.served()
-    expect(it.cutShort(call, 50)).toBe(true)
+    expect(it.wasCutShort(call, 50)).toBe(false)
+    it.recordReply()
+    expect(it.wasCutShort(call, 50)).toBe(true)
     await clock.advance(1_000)
-    expect(it.cutShort(call, 50)).toBe(false)
+    expect(it.wasCutShort(call, 50)).toBe(false)
   })
 
   test('leaves the engine alone for longer each time, and is quick again after an answer', () => {
     const { outage: it } = outage()
-    const pauses = Array.from({ length: 8 }, () => it.nextPause())
+    const pauses = Array.from({ length: 8 }, () => it.nextBackoffMs())
     expect(pauses[0]).toBeLessThan(63)
     expect(pauses.at(-1)).toBeGreaterThan(700)
-    it.servedInVain()
-    expect(it.nextPause()).toBeGreaterThan(700)
-    it.served()
-    expect(it.nextPause()).toBeLessThan(63)
+    it.endOutage()
+    expect(it.nextBackoffMs()).toBeGreaterThan(700)
+    it.recordReply()
+    expect(it.nextBackoffMs()).toBeLessThan(63)
   })
 })

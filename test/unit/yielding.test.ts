@@ -1,19 +1,19 @@
 import { expect, test } from 'vitest'
 import { ManualClock } from '../../src/util/clock.js'
-import { Yielding } from '../../src/lease/waiting/hand-off-fairness.js'
+import { HandOffCooldown } from '../../src/lease/waiting/hand-off-fairness.js'
 
 const make = (answersAfterMs: number, others = 1) => {
   const clock = new ManualClock()
   const over: number[] = []
-  const yielding = new Yielding({
+  const yielding = new HandOffCooldown({
     clock,
-    others: () =>
+    countOtherSubscribers: () =>
       new Promise((resolve) => {
         clock.setTimer(() => {
           resolve(others)
         }, answersAfterMs)
       }),
-    onOver: () => over.push(clock.now()),
+    onEnd: () => over.push(clock.now()),
   })
   const begunAt = clock.now()
   const overAfter = () => over.map((at) => at - begunAt)
@@ -32,8 +32,8 @@ test('the time of others begins when the server has answered, however long this 
 test('a release that is heard before that answer is the own one, the next one is for this process', async () => {
   const { clock, yielding, overAfter } = make(50)
   yielding.begin(0.3)
-  expect(yielding.leaves()).toBe(true)
-  expect(yielding.leaves()).toBe(false)
+  expect(yielding.skipsRelease()).toBe(true)
+  expect(yielding.skipsRelease()).toBe(false)
   await clock.advance(200)
   expect(overAfter()).toEqual([])
 })
@@ -43,11 +43,11 @@ test('each of the others has a turn, and the wait for a silent one is short', as
   yielding.begin(1)
   await clock.advance(10)
   yielding.begin(1)
-  const heard = [yielding.leaves(), yielding.leaves(), yielding.leaves()]
+  const heard = [yielding.skipsRelease(), yielding.skipsRelease(), yielding.skipsRelease()]
   expect(heard).toEqual([true, true, true])
-  expect(yielding.leaves()).toBe(false)
+  expect(yielding.skipsRelease()).toBe(false)
   yielding.begin(1)
-  expect([yielding.leaves(), yielding.leaves()]).toEqual([true, true])
+  expect([yielding.skipsRelease(), yielding.skipsRelease()]).toEqual([true, true])
   await clock.advance(10)
   expect(overAfter()).toHaveLength(2)
 })

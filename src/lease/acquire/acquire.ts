@@ -1,36 +1,36 @@
 import { ClosedError, SelfHeldError, UpgradeError } from '../../errors.js'
 import type { ResolvedAcquireOptions } from '../../options/options.js'
 import { publishFailure, publishGranted, publishStart, publishTimeout } from '../commands/call-events.js'
-import { attempt, leaseMsOf, undo } from './attempt.js'
+import { attempt, leaseMsOf, undoAttempts } from './attempt.js'
 import type { BackoffPolicy } from '../targets/backoff.js'
-import { isAwaited } from './awaiting.js'
+import { isAwaitedByHolder } from './awaiting.js'
 import type { Call } from '../commands/call.js'
 import { Busy, LockCall } from '../waiting/lock-call.js'
-import { remind, tellIfCarried } from './nesting-warnings.js'
+import { scheduleSelfWaitWarning, warnIfNotAwaited } from './nesting-warnings.js'
 import { HeldLease } from '../hold/lease.js'
 import { enterNested } from './enter-nested.js'
-import { insideOf, outsideOf, readBeside, type Nestable } from './nesting.js'
-import { acrossSides, attemptingOf, downgrade, READING, waitToRead } from './read-write.js'
+import { findReenterableLease, findBlockingLease, areBothReads, type NestableLock } from './nesting.js'
+import { selectReadWriteLease, strategyFor, downgrade, READ_STRATEGY, waitToRead } from './read-write.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { settleRead, type EnclosingLease, type Path, type Step } from '../hold/scope.js'
 import { typeOf, sameLock, type Target } from '../targets/target.js'
-import { attemptOnce, EXCLUSIVE, awaitFirst, waitInQueue } from './wait.js'
+import { attemptOnce, EXCLUSIVE_STRATEGY, awaitFirstAttempt, waitInQueue } from './wait.js'
 import { admit } from '../commands/run-call.js'
 
-const NOT_REENTRANT =
+const NOT_REENTRANT_ADVICE =
   "this kind of lock does not re-enter. Pass the lease on; or set nesting: 'within', if a queue or a server has brought the call there"
 
 /** What a part receives from its parent call. */
-export interface Part {
+export interface SubCall {
   readonly parent: Call
   /** The owner of the first attempt: the same for all parts. */
   readonly owner: string
   /** Receives the function that undoes this owner's attempt. If absent, the attempt is undone at once. */
-  readonly leave?: (undo: () => void) => void
+  readonly deferUndo?: (undo: () => void) => void
 }
 
 /** What to acquire, and for whom. */
-export interface Acquisition extends Nestable {
+export interface AcquireRequest extends NestableLock {
   readonly options: ResolvedAcquireOptions
   /** Re-entering is allowed (a re-entrant lock). */
   readonly reentrant: boolean
@@ -43,17 +43,17 @@ export interface Acquisition extends Nestable {
   /**
    * Replaces the default waiting for objects with several holders. It also handles calls that try only once.
    */
-  readonly compete?: ((runtime: LockRuntime, call: LockCall) => Promise<HeldLease | Busy>) | undefined
+  readonly customWait?: ((runtime: LockRuntime, call: LockCall) => Promise<HeldLease | Busy>) | undefined
   /** Set if this call is a part of another call. */
-  readonly part?: Part | undefined
+  readonly subCall?: SubCall | undefined
   /**
    * The parent checks whether the holder awaits the call, because the part's stack trace does not show that.
    */
   readonly parentChecksNesting?: true
   /** The path of the calling code before this call. */
-  readonly from: Path | undefined
+  readonly callerPath: Path | undefined
   /** The step that a read by `acquire()` adds to that path. */
-  readonly read?: Step | undefined
+  readonly readStep?: Step | undefined
 }
 
 /**
@@ -65,51 +65,53 @@ export interface Acquisition extends Nestable {
  */
 export function acquire<R>(
   runtime: LockRuntime,
-  wanted: Acquisition,
+  request: AcquireRequest,
   convert: (result: HeldLease | Busy) => R,
 ): Promise<R> {
-  const call = begin(runtime, wanted)
-  const acquiring = isFirst(runtime, call, wanted)
-    ? awaitFirst(runtime, call, { attempting: EXCLUSIVE, first: attempt(runtime, call) })
-    : (call.nested ? reenter : compete)(runtime, call, wanted)
+  const call = createCall(runtime, request)
+  const pending = canUseFastPath(runtime, call, request)
+    ? awaitFirstAttempt(runtime, call, { strategy: EXCLUSIVE_STRATEGY, firstAttempt: attempt(runtime, call) })
+    : (call.nested ? reenter : acquireAsNewOwner)(runtime, call, request)
   // Still synchronous, but after the send, so that it overlaps with the server's work.
   runtime.begin(call)
   runtime.callSites.note(call)
-  return acquiring.then(
+  return pending.then(
     (result) => {
-      finish(runtime, call, wanted)
-      settleRead(wanted.read, result instanceof Busy ? null : result)
-      return convert(settle(runtime, call, result))
+      finishCall(runtime, call, request)
+      settleRead(request.readStep, result instanceof Busy ? null : result)
+      return convert(deliverResult(runtime, call, result))
     },
     (error: unknown) => {
       const failure = call.failure(error)
-      finish(runtime, call, wanted)
-      settleRead(wanted.read, null)
+      finishCall(runtime, call, request)
+      settleRead(request.readStep, null)
       throw publishFailure(runtime, call, failure)
     },
   )
 }
 
 /** Creates the call and publishes `start`. @throws if the call is not allowed, before anything is sent */
-function begin(runtime: LockRuntime, wanted: Acquisition): LockCall {
-  const { target, options, part } = wanted
+function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
+  const { target, options, subCall: part } = request
   try {
     const nested =
-      admit(runtime, { title: target.title, options }, () => enclosingLease(runtime, wanted)) !== undefined
+      admit(runtime, { title: target.title, options }, () => findLeaseToReenter(runtime, request)) !==
+      undefined
     const call = new LockCall(target, options, {
       clock: runtime.clock,
-      owner: part?.owner ?? wanted.owner ?? runtime.newOwner(),
+      owner: part?.owner ?? request.owner ?? runtime.newOwner(),
       nested,
       parent: part?.parent,
-      from: wanted.from,
-      outside: nested || wanted.parentChecksNesting === true ? undefined : outsideOf(runtime, wanted),
-      permits: wanted.permits,
-      backoff: wanted.backoff,
+      callerPath: request.callerPath,
+      blockingLease:
+        nested || request.parentChecksNesting === true ? undefined : findBlockingLease(runtime, request),
+      permits: request.permits,
+      backoff: request.backoff,
     })
     publishStart(runtime, call)
     return call
   } catch (error) {
-    settleRead(wanted.read, null)
+    settleRead(request.readStep, null)
     // These are thrown so deep that our own frames would fill the ten that Node keeps.
     if (error instanceof SelfHeldError || error instanceof UpgradeError)
       Error.captureStackTrace(error, acquire)
@@ -118,54 +120,58 @@ function begin(runtime: LockRuntime, wanted: Acquisition): LockCall {
 }
 
 /** Whether the call can take the fast path: an exclusive lock that no other local caller is acquiring. */
-function isFirst(
+function canUseFastPath(
   runtime: LockRuntime,
   { target, underLease, options }: LockCall,
-  wanted: Acquisition,
+  request: AcquireRequest,
 ): boolean {
   if (underLease || options.waitTimeMs === 0) return false
-  return wanted.compete === undefined && attemptingOf(target) === EXCLUSIVE && !runtime.queues.has(target)
+  return (
+    request.customWait === undefined &&
+    strategyFor(target) === EXCLUSIVE_STRATEGY &&
+    !runtime.queues.has(target)
+  )
 }
 
-function finish(runtime: LockRuntime, call: LockCall, { part }: Acquisition): void {
+function finishCall(runtime: LockRuntime, call: LockCall, { subCall: part }: AcquireRequest): void {
   runtime.finish(call)
   if (!call.unsure && !call.queued) return
-  const undoIt = (): void => {
-    undo(runtime, call, { leaseMs: leaseMsOf(runtime, call), sure: !call.unsure })
+  const runUndo = (): void => {
+    undoAttempts(runtime, call, { leaseMs: leaseMsOf(runtime, call), sure: !call.unsure })
   }
-  if (part?.leave !== undefined && part.owner === call.owner) part.leave(undoIt)
-  else undoIt()
+  if (part?.deferUndo !== undefined && part.owner === call.owner) part.deferUndo(runUndo)
+  else runUndo()
 }
 
 /** The lease that the call re-enters. */
-function enclosingLease(runtime: LockRuntime, wanted: Acquisition): EnclosingLease | undefined {
-  const { target, options } = wanted
+function findLeaseToReenter(runtime: LockRuntime, request: AcquireRequest): EnclosingLease | undefined {
+  const { target, options } = request
   const { within } = options
   if (typeOf(target).shared !== undefined) return undefined
-  if (within !== undefined) return namedLease(runtime, wanted, within)
-  const step = insideOf(runtime, wanted)
-  return step === undefined ? undefined : enterable(runtime, wanted, step)
+  if (within !== undefined) return leaseFromWithin(runtime, request, within)
+  const step = findReenterableLease(runtime, request)
+  return step === undefined ? undefined : checkReentry(runtime, request, step)
 }
 
 /** @throws SelfHeldError or UpgradeError if this call cannot re-enter the outer lease */
-function enterable(
+function checkReentry(
   runtime: LockRuntime,
-  { target, reentrant }: Acquisition,
+  { target, reentrant }: AcquireRequest,
   outer: EnclosingLease,
 ): EnclosingLease {
-  if (!reentrant) throw new SelfHeldError(target.title, NOT_REENTRANT)
-  return entered(runtime, target, outer)
+  if (!reentrant) throw new SelfHeldError(target.title, NOT_REENTRANT_ADVICE)
+  return selectLease(runtime, target, outer)
 }
 
 /** Picks the lease to re-enter. The two sides of a read/write lock are one lock, but have separate leases. */
-function entered(runtime: LockRuntime, target: Target, outer: EnclosingLease): EnclosingLease {
-  const across = typeOf(target).keyspace === 'read-write' && outer.lease.hold.target.type !== target.type
-  return across ? acrossSides(runtime, target, outer) : outer
+function selectLease(runtime: LockRuntime, target: Target, outer: EnclosingLease): EnclosingLease {
+  const isOtherSide = typeOf(target).keyspace === 'read-write' && outer.lease.hold.target.type !== target.type
+  return isOtherSide ? selectReadWriteLease(runtime, target, outer) : outer
 }
 
-function namedLease(
+function leaseFromWithin(
   runtime: LockRuntime,
-  { target, reentrant }: Pick<Acquisition, 'target' | 'reentrant'>,
+  { target, reentrant }: Pick<AcquireRequest, 'target' | 'reentrant'>,
   within: object,
 ): EnclosingLease {
   if (!(within instanceof HeldLease) || !within.isOf(runtime))
@@ -174,64 +180,74 @@ function namedLease(
   if (!sameLock(within.hold.target, target))
     throw new TypeError(`within must be a lease of lock '${target.title}', but is one of '${within.lock}'`)
   within.assertLive()
-  return entered(runtime, target, { lease: within, entry: undefined })
+  return selectLease(runtime, target, { lease: within, entry: undefined })
 }
 
 /**
  * Re-enters the innermost outer lease. If that ends meanwhile, tries the next one out, and finally competes
  * as a new owner.
  */
-async function reenter(runtime: LockRuntime, call: LockCall, wanted: Acquisition): Promise<HeldLease | Busy> {
+async function reenter(
+  runtime: LockRuntime,
+  call: LockCall,
+  request: AcquireRequest,
+): Promise<HeldLease | Busy> {
   for (;;) {
-    const outer = enclosingLease(runtime, wanted)
+    const outer = findLeaseToReenter(runtime, request)
     if (outer === undefined) break
 
     const { lease, entry } = outer
     const insideRun = (entry ?? runtime.scope.find(call.target)?.entry)?.open === true
-    const beside = lease.hold.target.type === 'write' && call.target.type === 'read'
-    const result = await (beside ? downgrade : enterNested)(runtime, call, lease)
+    const isDowngrade = lease.hold.target.type === 'write' && call.target.type === 'read'
+    const result = await (isDowngrade ? downgrade : enterNested)(runtime, call, lease)
     if (result instanceof HeldLease) {
       if (insideRun) result.takenInsideRun()
-      if (wanted.parentChecksNesting !== true && !readBeside(call.target, lease))
-        await tellIfCarried(call, outer)
+      if (request.parentChecksNesting !== true && !areBothReads(call.target, lease))
+        await warnIfNotAwaited(call, outer)
     }
     if (result !== 'closed') return result
-    if (beside) break
+    if (isDowngrade) break
   }
   call.unnest()
   if (runtime.closing) throw new ClosedError(call.target.title)
-  return compete(runtime, call, wanted)
+  return acquireAsNewOwner(runtime, call, request)
 }
 
-function compete(runtime: LockRuntime, call: LockCall, wanted: Acquisition): Promise<HeldLease | Busy> {
-  return call.outside === undefined ? contend(runtime, call, wanted) : contendOutside(runtime, call, wanted)
+function acquireAsNewOwner(
+  runtime: LockRuntime,
+  call: LockCall,
+  request: AcquireRequest,
+): Promise<HeldLease | Busy> {
+  return call.blockingLease === undefined
+    ? tryOrWait(runtime, call, request)
+    : waitForEnclosingLease(runtime, call, request)
 }
 
 /**
  * Waits like any other caller for an outer lease that the call may not re-enter.
  * @throws the error that a nested use would get, if the holder is known to await this call
  */
-async function contendOutside(
+async function waitForEnclosingLease(
   runtime: LockRuntime,
   call: LockCall,
-  wanted: Acquisition,
+  request: AcquireRequest,
 ): Promise<HeldLease | Busy> {
-  const { outside } = call
-  if (outside?.entry !== undefined && (await isAwaited(outside.entry)) === 'yes')
-    enterable(runtime, wanted, outside)
-  remind(runtime, call)
-  return contend(runtime, call, wanted)
+  const { blockingLease: outside } = call
+  if (outside?.entry !== undefined && (await isAwaitedByHolder(outside.entry)) === 'yes')
+    checkReentry(runtime, request, outside)
+  scheduleSelfWaitWarning(runtime, call)
+  return tryOrWait(runtime, call, request)
 }
 
-function contend(runtime: LockRuntime, call: LockCall, wanted: Acquisition): Promise<HeldLease | Busy> {
-  if (wanted.compete !== undefined) return wanted.compete(runtime, call)
-  const attempting = attemptingOf(call.target)
-  if (call.options.waitTimeMs === 0) return attemptOnce(runtime, call, attempting)
-  return attempting === READING ? waitToRead(runtime, call) : waitInQueue(runtime, call, attempting)
+function tryOrWait(runtime: LockRuntime, call: LockCall, request: AcquireRequest): Promise<HeldLease | Busy> {
+  if (request.customWait !== undefined) return request.customWait(runtime, call)
+  const strategy = strategyFor(call.target)
+  if (call.options.waitTimeMs === 0) return attemptOnce(runtime, call, strategy)
+  return strategy === READ_STRATEGY ? waitToRead(runtime, call) : waitInQueue(runtime, call, strategy)
 }
 
 /** Hands the result over, if the caller still wants it. */
-function settle(runtime: LockRuntime, call: LockCall, result: HeldLease | Busy): HeldLease | Busy {
+function deliverResult(runtime: LockRuntime, call: LockCall, result: HeldLease | Busy): HeldLease | Busy {
   if (result instanceof Busy) {
     publishTimeout(runtime, call)
     return result

@@ -2,45 +2,50 @@ import type { Entry } from '../hold/scope.js'
 import { libraryPath } from '../commands/call-sites.js'
 
 /** Whether a holder awaits the running code. `unseen` means that stack traces cannot show it. */
-export type HolderAwaits = 'yes' | 'no' | 'unseen'
+export type AwaitStatus = 'yes' | 'no' | 'unseen'
 
 /** Deeper than any realistic nesting, but bounded, because each captured frame costs time. */
-const DEEPEST = 1_000
+const MAX_STACK_FRAMES = 1_000
 
 /**
  * Whether a holder is awaiting the calling async function, which makes that function the holder's own work.
  * Code that a queue, a timer or a server merely runs in the holder's async context is awaited elsewhere, or
  * not at all.
  */
-export async function isAwaited({ frame, shows }: Pick<Entry, 'frame' | 'shows'>): Promise<HolderAwaits> {
+export async function isAwaitedByHolder({
+  frame,
+  shows,
+}: Pick<Entry, 'frame' | 'shows'>): Promise<AwaitStatus> {
   // The caller's caller starts awaiting in this microtask, or in the next if an async function returns the
   // promise.
   await Promise.resolve()
   await Promise.resolve()
-  const trace = stackTrace()
+  const trace = captureCallSites()
   const awaiting = trace.filter((site) => site.isAsync())
   if (frame !== undefined && awaiting.some((site) => site.getFunctionName() === frame.name)) return 'yes'
   // Without async stack traces, not even this function's own caller appears.
   if (awaiting.length === 0) return 'unseen'
-  return shows || awaiting.some(isForeign(trace)) || isBeyondOurs(awaiting) ? 'no' : 'unseen'
+  return shows || awaiting.some(userFramePredicate(trace)) || isPublicMethodAwaited(awaiting)
+    ? 'no'
+    : 'unseen'
 }
 
 /** Our public methods. Bundlers do not rename methods. */
-const OUR_METHODS: ReadonlySet<string | null> = new Set(['using', 'tryUsing'])
+const PUBLIC_METHOD_NAMES: ReadonlySet<string | null> = new Set(['using', 'tryUsing'])
 
 /**
  * Whether any function awaits one of our public methods. In a bundle, file names cannot identify user code.
  */
-function isBeyondOurs(awaiting: readonly NodeJS.CallSite[]): boolean {
-  const ours = awaiting.findIndex((site) => OUR_METHODS.has(site.getFunctionName()))
-  return ours !== -1 && ours < awaiting.length - 1
+function isPublicMethodAwaited(awaiting: readonly NodeJS.CallSite[]): boolean {
+  const methodIndex = awaiting.findIndex((site) => PUBLIC_METHOD_NAMES.has(site.getFunctionName()))
+  return methodIndex !== -1 && methodIndex < awaiting.length - 1
 }
 
 /** The names of all functions that await the calling async function; empty without async stack traces. */
-export async function awaitingNames(): Promise<ReadonlySet<string | null>> {
+export async function awaitingFunctionNames(): Promise<ReadonlySet<string | null>> {
   await Promise.resolve()
   await Promise.resolve()
-  const awaiting = stackTrace().filter((site) => site.isAsync())
+  const awaiting = captureCallSites().filter((site) => site.isAsync())
   return new Set(awaiting.map((site) => site.getFunctionName()))
 }
 
@@ -48,11 +53,11 @@ export async function awaitingNames(): Promise<ReadonlySet<string | null>> {
  * Distinguishes user frames from library frames. If any user frame appears as awaiting, the program uses
  * native async functions, so an awaiting holder would appear too.
  */
-function isForeign([nearest]: readonly NodeJS.CallSite[]): (site: NodeJS.CallSite) => boolean {
-  const ours = libraryPath(nearest?.getFileName() ?? '')
+function userFramePredicate([nearest]: readonly NodeJS.CallSite[]): (site: NodeJS.CallSite) => boolean {
+  const libraryPrefix = libraryPath(nearest?.getFileName() ?? '')
   return (site) => {
     const file = site.getFileName()
-    return typeof file === 'string' && !file.startsWith(ours) && !file.startsWith('node:')
+    return typeof file === 'string' && !file.startsWith(libraryPrefix) && !file.startsWith('node:')
   }
 }
 
@@ -60,14 +65,14 @@ function isForeign([nearest]: readonly NodeJS.CallSite[]): (site: NodeJS.CallSit
  * Captures the running functions and those that await them, bypassing the program's own stack formatter and
  * limit.
  */
-function stackTrace(): readonly NodeJS.CallSite[] {
-  const holder: { readonly stack?: unknown } = {}
+function captureCallSites(): readonly NodeJS.CallSite[] {
+  const carrier: { readonly stack?: unknown } = {}
   const restore = [
-    replace('prepareStackTrace', (_error: unknown, sites: unknown) => sites),
-    replace('stackTraceLimit', DEEPEST),
+    overrideErrorProperty('prepareStackTrace', (_error: unknown, sites: unknown) => sites),
+    overrideErrorProperty('stackTraceLimit', MAX_STACK_FRAMES),
   ]
-  Error.captureStackTrace(holder, stackTrace)
-  const { stack } = holder
+  Error.captureStackTrace(carrier, captureCallSites)
+  const { stack } = carrier
   for (const undo of restore) undo()
   // If the formatter cannot be replaced, the stack is a string.
   return Array.isArray(stack) ? (stack as readonly NodeJS.CallSite[]) : []
@@ -77,10 +82,10 @@ function stackTrace(): readonly NodeJS.CallSite[] {
  * Sets a property of `Error`, unless it is frozen. The returned function restores the value by assignment,
  * because `delete` would deoptimize the object.
  */
-function replace(key: 'prepareStackTrace' | 'stackTraceLimit', value: unknown): () => void {
-  const before: unknown = Reflect.get(Error, key)
+function overrideErrorProperty(key: 'prepareStackTrace' | 'stackTraceLimit', value: unknown): () => void {
+  const original: unknown = Reflect.get(Error, key)
   Reflect.set(Error, key, value)
   return () => {
-    Reflect.set(Error, key, before)
+    Reflect.set(Error, key, original)
   }
 }

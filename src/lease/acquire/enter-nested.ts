@@ -6,13 +6,13 @@ import { unavailable } from '../commands/failures.js'
 import { tokenOf } from './attempt.js'
 import { makeLease } from '../hold/lease-subtypes.js'
 import type { HeldLease } from '../hold/lease.js'
-import { wrongToken, wrongType } from './holders.js'
+import { invalidTokenError, wrongLockTypeError } from './holders.js'
 import { leaveHold } from '../hold/release.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf } from '../targets/target.js'
 import { wallOffset, type Hold } from '../hold/hold.js'
 
-const TOO_LATE = new EngineError('Other commands of the same owner are not answered', {
+const EARLIER_COMMANDS_TIMEOUT = new EngineError('Other commands of the same owner are not answered', {
   kind: 'unavailable',
   outcome: 'not-applied',
 })
@@ -27,27 +27,30 @@ export async function enterNested(
 ): Promise<HeldLease | Busy | 'closed'> {
   // A read lock is shared, so siblings need not take turns.
   if (typeOf(call.target).reading === true)
-    return outer.live ? enter(runtime, call, outer) : closed(call, outer)
+    return outer.live ? createNestedLease(runtime, call, outer) : outerLeaseEnded(call, outer)
   const { waitTimeMs } = call.options
   const { nestedQueue } = outer
   if (!nestedQueue.tryEnter()) {
-    if (nestedQueue.closed) return closed(call, outer)
+    if (nestedQueue.closed) return outerLeaseEnded(call, outer)
     if (waitTimeMs === 0) return new Busy(undefined)
-    const limited = waitTimeMs !== Infinity
+    const hasTimeLimit = waitTimeMs !== Infinity
     runtime.longWaits.begin()
-    const turn = await nestedQueue.enter(call, limited ? call.restMs : runtime.settings.lockWatchdogTimeout)
-    if (turn === 'interrupted') throw call.reason
-    if (turn === 'closed') return closed(call, outer)
-    if (turn === 'timeout' && limited) return new Busy(undefined)
-    if (turn === 'timeout')
+    const outcome = await nestedQueue.enter(
+      call,
+      hasTimeLimit ? call.restMs : runtime.settings.lockWatchdogTimeout,
+    )
+    if (outcome === 'interrupted') throw call.reason
+    if (outcome === 'closed') return outerLeaseEnded(call, outer)
+    if (outcome === 'timeout' && hasTimeLimit) return new Busy(undefined)
+    if (outcome === 'timeout')
       throw new SelfHeldError(
         call.target.title,
         'another use inside the same lease does not end. End it first',
       )
   }
-  if (outer.released) return closed(call, outer)
+  if (outer.released) return outerLeaseEnded(call, outer)
   try {
-    return await enter(runtime, call, outer)
+    return await createNestedLease(runtime, call, outer)
   } catch (error) {
     nestedQueue.leave()
     throw error
@@ -57,19 +60,23 @@ export async function enterNested(
 /**
  * Throws if the ended lease was passed as `within`. Otherwise the call falls back to the next outer lease.
  */
-function closed(call: LockCall, outer: HeldLease): 'closed' {
+function outerLeaseEnded(call: LockCall, outer: HeldLease): 'closed' {
   if (call.options.within !== undefined) outer.assertLive()
   return 'closed'
 }
 
-async function enter(runtime: LockRuntime, call: LockCall, outer: HeldLease): Promise<HeldLease | 'closed'> {
+async function createNestedLease(
+  runtime: LockRuntime,
+  call: LockCall,
+  outer: HeldLease,
+): Promise<HeldLease | 'closed'> {
   const { hold } = outer
   const { options, target } = call
-  await raiseInTurn(runtime, call, hold)
+  await incrementSerially(runtime, call, hold)
   if (outer.released) {
     // Other leases of this owner may continue, so undo the increment that no lease will use.
     if (hold.state === 'held') void leaveHold(runtime, hold)
-    return closed(call, outer)
+    return outerLeaseEnded(call, outer)
   }
   outer.assertLive()
   return makeLease(runtime, {
@@ -87,34 +94,34 @@ async function enter(runtime: LockRuntime, call: LockCall, outer: HeldLease): Pr
 }
 
 /** Raises the hold count after the owner's earlier commands, waiting at most until the attempt's deadline. */
-async function raiseInTurn(runtime: LockRuntime, call: LockCall, hold: Hold): Promise<void> {
+async function incrementSerially(runtime: LockRuntime, call: LockCall, hold: Hold): Promise<void> {
   const { clock, commands } = runtime
-  const turn = { begun: false, late: false, tell: (): void => undefined }
-  const raising = hold.serially(async () => {
-    turn.begun = true
-    turn.tell()
-    if (!turn.late) await raiseCount(runtime, call, hold)
+  const slot = { started: false, timedOut: false, onStart: (): void => undefined }
+  const incrementing = hold.serially(async () => {
+    slot.started = true
+    slot.onStart()
+    if (!slot.timedOut) await incrementHoldCount(runtime, call, hold)
   })
-  if (turn.begun) return raising
-  const waited = await sleep<'begun'>(call, {
+  if (slot.started) return incrementing
+  const outcome = await sleep<'started'>(call, {
     clock,
     ms: call.attemptDeadline(commands.timeoutMs) - clock.now(),
     wakeable: (wake) => {
-      turn.tell = () => {
-        wake('begun')
+      slot.onStart = () => {
+        wake('started')
       }
       return () => undefined
     },
   })
-  if (waited === 'begun') return raising
-  turn.late = true
-  goOn(call, hold, { error: TOO_LATE, sent: false })
+  if (outcome === 'started') return incrementing
+  slot.timedOut = true
+  continueWithoutReply(call, hold, { error: EARLIER_COMMANDS_TIMEOUT, sent: false })
 }
 
-async function raiseCount(runtime: LockRuntime, call: LockCall, hold: Hold): Promise<void> {
+async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Hold): Promise<void> {
   const { clock, commands } = runtime
   const { target, options } = call
-  if (hold.frozen && !needsAnswer(call, hold)) return
+  if (hold.frozen && !needsReply(call, hold)) return
   const ttlMs = hold.wantedTtl(options.leaseMs ?? runtime.settings.lockWatchdogTimeout)
   // A count of 1 would create the key anew if it is lost.
   const count = hold.frozen ? Math.max(2, hold.count) : hold.count + 1
@@ -134,18 +141,18 @@ async function raiseCount(runtime: LockRuntime, call: LockCall, hold: Hold): Pro
       hold.prove({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, givenMs: reply.givenMs })
       return
     }
-    if (reply.outcome === 'badToken') throw wrongToken(target, reply.key)
+    if (reply.outcome === 'badToken') throw invalidTokenError(target, reply.key)
     hold.vanished()
-    if (reply.outcome === 'foreign') throw wrongType(target, reply)
+    if (reply.outcome === 'foreign') throw wrongLockTypeError(target, reply)
     throw new LeaseLostError(target.title, hold.loss ?? 'unknown')
   } catch (error) {
     if (error instanceof LeaseLostError || error instanceof WrongTypeError) throw error
-    goOn(call, hold, { error, sent: delivery.sends > 0 })
+    continueWithoutReply(call, hold, { error, sent: delivery.sends > 0 })
   }
 }
 
 /** A nested call needs a reply only if it has its own lease time or needs the owner's first fencing token. */
-function needsAnswer({ options, target }: LockCall, hold: Hold): boolean {
+function needsReply({ options, target }: LockCall, hold: Hold): boolean {
   return options.leaseMs !== undefined || (typeOf(target).tokens === true && hold.token === 0)
 }
 
@@ -153,13 +160,13 @@ function needsAnswer({ options, target }: LockCall, hold: Hold): boolean {
  * Continues without the engine's count, since we hold the lock either way.
  * @throws if the call was interrupted, needs the missing reply, or the lock is no longer held
  */
-function goOn(
+function continueWithoutReply(
   call: LockCall,
   hold: Hold,
   { error, sent }: { readonly error: unknown; readonly sent: boolean },
 ): void {
-  const uncounted = !call.fired && !needsAnswer(call, hold) && hold.held
-  if (uncounted || sent) hold.freezeCount()
+  const canContinue = !call.fired && !needsReply(call, hold) && hold.held
+  if (canContinue || sent) hold.freezeCount()
   if (call.fired) throw call.reason
-  if (!uncounted) throw unavailable(error, call.target.title)
+  if (!canContinue) throw unavailable(error, call.target.title)
 }

@@ -14,23 +14,23 @@ export interface Holders {
 /**
  * Fetches the holders; undefined if the lock is free. @throws UnavailableError, WrongTypeError, ClosedError
  */
-export async function look(runtime: LockRuntime, target: Target): Promise<Holders | undefined> {
+export async function inspectHolders(runtime: LockRuntime, target: Target): Promise<Holders | undefined> {
   if (runtime.closed) throw new ClosedError(target.title)
   const operation = typeOf(target).inspect(target)
   if (operation === undefined) return undefined
   const reply = await runtime.commands.ask(operation, target.title)
-  if (reply.outcome === 'foreign') throw wrongType(target, reply)
+  if (reply.outcome === 'foreign') throw wrongLockTypeError(target, reply)
   return reply.outcome === 'held' ? reply : undefined
 }
 
 /** Removes the lock's current holders, but no later ones. @throws UnavailableError, WrongTypeError */
 export async function forceRelease(runtime: LockRuntime, target: Target): Promise<boolean> {
-  const seen = await look(runtime, target)
-  if (seen === undefined) return false
-  const operation = typeOf(target).force(target, [...seen.holders.keys()])
+  const current = await inspectHolders(runtime, target)
+  if (current === undefined) return false
+  const operation = typeOf(target).force(target, [...current.holders.keys()])
   if (operation === undefined) return false
   const reply = await runtime.commands.ask(operation, target.title)
-  if (reply.outcome === 'foreign') throw wrongType(target, reply)
+  if (reply.outcome === 'foreign') throw wrongLockTypeError(target, reply)
   return reply.outcome !== 'none'
 }
 
@@ -41,7 +41,7 @@ export async function forceRelease(runtime: LockRuntime, target: Target): Promis
 export async function highestToken(runtime: LockRuntime, target: Target): Promise<number> {
   if (runtime.closed) throw new ClosedError(target.title)
   const reply = await runtime.commands.ask({ op: 'fenced.token', name: target.name }, target.title)
-  if (reply.outcome === 'badToken') throw wrongToken(target, reply.key)
+  if (reply.outcome === 'badToken') throw invalidTokenError(target, reply.key)
   return reply.token
 }
 
@@ -52,16 +52,16 @@ export async function highestToken(runtime: LockRuntime, target: Target): Promis
 export async function raiseToken(runtime: LockRuntime, target: Target, floor: number): Promise<number> {
   if (runtime.closed) throw new ClosedError(target.title)
   const reply = await runtime.commands.ask({ op: 'fenced.raise', name: target.name, floor }, target.title)
-  if (reply.outcome === 'badToken') throw wrongToken(target, reply.key)
+  if (reply.outcome === 'badToken') throw invalidTokenError(target, reply.key)
   return reply.token
 }
 
 /** The error for a token key whose value cannot be incremented. */
-export function wrongToken(target: Target, key: string): WrongTypeError {
+export function invalidTokenError(target: Target, key: string): WrongTypeError {
   return new WrongTypeError(target.title, key, 'a fencing token that can grow (a whole number below 2^53−1)')
 }
 
 /** The error for a lock name that holds data of another type. */
-export function wrongType(target: Target, { found }: ForeignReply): WrongTypeError {
+export function wrongLockTypeError(target: Target, { found }: ForeignReply): WrongTypeError {
   return new WrongTypeError(target.title, target.name, found === undefined ? typeOf(target).what : { found })
 }

@@ -1,6 +1,6 @@
 import { diagnose, warn } from '../../diagnostics.js'
 import { asText } from '../../identity.js'
-import { isAwaited } from './awaiting.js'
+import { isAwaitedByHolder } from './awaiting.js'
 import type { LockCall } from '../waiting/lock-call.js'
 import type { HeldLease } from '../hold/lease.js'
 import { UNNOTED } from '../commands/call-sites.js'
@@ -8,65 +8,65 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 import type { EnclosingLease } from '../hold/scope.js'
 
 /** How long a call may wait for its own outer lease before a warning. */
-const REMIND_AFTER_MS = 1_000
+const SELF_WAIT_WARNING_DELAY_MS = 1_000
 
 /** The warnings already emitted, so that each appears once per call site. */
-const told = new Set<string>()
+const emittedWarnings = new Set<string>()
 
 /**
  * Warns if a call re-entered a lease from its async context although the holder does not await the call. It
  * may be unrelated work that a queue, a timer, a server or a batch carried into that context. The call itself
  * must await this function.
  */
-export async function tellIfCarried(call: LockCall, { lease, entry }: EnclosingLease): Promise<void> {
+export async function warnIfNotAwaited(call: LockCall, { lease, entry }: EnclosingLease): Promise<void> {
   if (entry === undefined) return
-  const awaited = await isAwaited(entry)
+  const awaited = await isAwaitedByHolder(entry)
   if (awaited === 'yes') return
   const unseen = awaited === 'unseen'
-  const site = siteOf(call)
+  const site = callSiteOf(call)
   warnOnce(unseen ? 'HOLDFAST_AWAITS_UNSEEN' : 'HOLDFAST_NOT_AWAITED', unseen ? '' : site, () => {
-    const entering = `Entering lock '${call.title}' at ${site}, in the async context of its holder at ${holderOf(lease)}`
-    return `${entering}${unseen ? UNSEEN : ', which is not seen to await this call'}. ${REMEDY}`
+    const entering = `Entering lock '${call.title}' at ${site}, in the async context of its holder at ${holderSiteOf(lease)}`
+    return `${entering}${unseen ? AWAITS_UNSEEN_EXPLANATION : ', which is not seen to await this call'}. ${NOT_AWAITED_ADVICE}`
   })
 }
 
 /** Reported once per process, because it may apply to many call sites that are all correct. */
-const UNSEEN =
+const AWAITS_UNSEEN_EXPLANATION =
   '. Whether that awaits this call cannot be seen, here and perhaps elsewhere: the program is bundled into one file, its ' +
   'async functions are compiled to something older, or Node runs with --no-async-stack-traces'
 
-const REMEDY =
+const NOT_AWAITED_ADVICE =
   'If it belongs to the holder, wrap it in lease.run(). If a queue or a timer brought it here, bind the job ' +
   "(AsyncResource.bind), or use nesting: 'within'"
 
 /** Warns after a delay if a call waits for its own outer lease: a deadlock if the holder awaits the call. */
-export function remind({ clock }: LockRuntime, call: LockCall): void {
-  const lease = call.outside?.lease
+export function scheduleSelfWaitWarning({ clock }: LockRuntime, call: LockCall): void {
+  const lease = call.blockingLease?.lease
   if (lease === undefined || call.parent !== undefined) return
-  const reminder = clock.setTimer(
+  const timer = clock.setTimer(
     () => {
       if (!lease.live) return
-      const site = siteOf(call)
+      const site = callSiteOf(call)
       const message = warnOnce(
         'HOLDFAST_SELF_WAIT',
         site,
         () =>
-          `Waiting for lock '${call.title}' at ${site}, in the async context of its holder at ${holderOf(lease)}. ` +
+          `Waiting for lock '${call.title}' at ${site}, in the async context of its holder at ${holderSiteOf(lease)}. ` +
           'If the holder awaits this call, they wait for ever: wrap it in lease.run(), or use the option within',
       )
       if (message !== undefined) diagnose(call.title, 'self-wait', message)
     },
-    REMIND_AFTER_MS,
+    SELF_WAIT_WARNING_DELAY_MS,
     false,
   )
-  call.onceOver(() => reminder.cancel())
+  call.onceOver(() => timer.cancel())
 }
 
-function siteOf({ site, parent }: LockCall): string {
+function callSiteOf({ site, parent }: LockCall): string {
   return String(site ?? parent?.site ?? UNNOTED)
 }
 
-function holderOf({ origin }: HeldLease): string {
+function holderSiteOf({ origin }: HeldLease): string {
   return String(origin ?? UNNOTED)
 }
 
@@ -76,9 +76,9 @@ function holderOf({ origin }: HeldLease): string {
  */
 function warnOnce(code: string, site: string, message: () => string): string | undefined {
   const key = `${code} ${site}`
-  if (told.has(key)) return undefined
-  told.add(key)
-  const text = asText(message())
-  warn(code, text)
-  return text
+  if (emittedWarnings.has(key)) return undefined
+  emittedWarnings.add(key)
+  const sanitized = asText(message())
+  warn(code, sanitized)
+  return sanitized
 }

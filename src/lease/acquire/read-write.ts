@@ -7,32 +7,38 @@ import type { RetryPlan } from '../waiting/poll-schedule.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { reads, type EnclosingLease } from '../hold/scope.js'
 import { typeOf, type Target } from '../targets/target.js'
-import { EXCLUSIVE, tryBeside, waitInQueue, waitTogether, type Attempting } from './wait.js'
+import {
+  EXCLUSIVE_STRATEGY,
+  attemptThenQueue,
+  waitInQueue,
+  waitForSharedLock,
+  type AcquireStrategy,
+} from './wait.js'
 import { Outage } from '../waiting/outage.js'
 import { sleep } from '../commands/sleep.js'
 
 /** The next caller in the queue is held back too, so it needs no particular time to retry. */
-const HELD_BACK: RetryPlan = { untilMs: 0, floorMs: 50, capMs: 5_000 }
+const HELD_BACK_RETRY_PLAN: RetryPlan = { expiresInMs: 0, minDelayMs: 50, maxDelayMs: 5_000 }
 
 /** Read attempts. The lock is shared, so the first reader to get it lets the other local readers try. */
-export const READING: Attempting<HeldLease> = {
+export const READ_STRATEGY: AcquireStrategy<HeldLease> = {
   attempt: attemptToRead,
-  granted: (_runtime, _call, queue) => {
-    queue.answered()
+  onGranted: (_runtime, _call, queue) => {
+    queue.recordReply()
   },
-  letIn: ({ reader }) => {
-    reader?.letIn()
+  onAdmitted: ({ reader }) => {
+    reader?.grantPrecedence()
   },
 }
 
 /** Attempts to write. */
-const WRITING: Attempting<HeldLease> = { ...EXCLUSIVE, attempt: attemptToWrite }
+const WRITE_STRATEGY: AcquireStrategy<HeldLease> = { ...EXCLUSIVE_STRATEGY, attempt: attemptToWrite }
 
 /** How this lock is attempted, as its entry in the table of lock types decides. */
-export function attemptingOf(target: Target): Attempting<HeldLease> {
+export function strategyFor(target: Target): AcquireStrategy<HeldLease> {
   const { keyspace, reading } = typeOf(target)
-  if (keyspace !== 'read-write') return EXCLUSIVE
-  return reading === true ? READING : WRITING
+  if (keyspace !== 'read-write') return EXCLUSIVE_STRATEGY
+  return reading === true ? READ_STRATEGY : WRITE_STRATEGY
 }
 
 /**
@@ -41,9 +47,11 @@ export function attemptingOf(target: Target): Attempting<HeldLease> {
  */
 export function waitToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
   // A caller that already reads must not queue behind readers that are held back.
-  if (reads(call.from, call.target)) return tryBeside(runtime, call, READING)
-  const held = orderOf(runtime, call.target)?.holdsBack() === true
-  return held ? waitInQueue(runtime, call, READING) : waitTogether(runtime, call, READING)
+  if (reads(call.callerPath, call.target)) return attemptThenQueue(runtime, call, READ_STRATEGY)
+  const heldBack = findOrder(runtime, call.target)?.holdsBackReaders() === true
+  return heldBack
+    ? waitInQueue(runtime, call, READ_STRATEGY)
+    : waitForSharedLock(runtime, call, READ_STRATEGY)
 }
 
 /**
@@ -51,9 +59,13 @@ export function waitToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLe
  * write is admitted alongside it. A write inside a read can only re-enter a write that encloses both.
  * @throws UpgradeError
  */
-export function acrossSides(runtime: LockRuntime, target: Target, outer: EnclosingLease): EnclosingLease {
-  const same = runtime.scope.find(target, ({ hold }) => hold.target.type === target.type)
-  if (same !== undefined) return same
+export function selectReadWriteLease(
+  runtime: LockRuntime,
+  target: Target,
+  outer: EnclosingLease,
+): EnclosingLease {
+  const sameSide = runtime.scope.find(target, ({ hold }) => hold.target.type === target.type)
+  if (sameSide !== undefined) return sameSide
   if (target.type === 'write') throw new UpgradeError(target.title)
   return outer
 }
@@ -69,85 +81,85 @@ export async function downgrade(
 ): Promise<HeldLease | Busy | 'closed'> {
   const { clock } = runtime
   const { reader } = call
-  reader?.beside(hold.owner)
-  if (hold.lendOwner()) call.become(hold.owner)
+  reader?.setWriterOwner(hold.owner)
+  if (hold.lendOwner()) call.setOwner(hold.owner)
   const outage = new Outage(runtime)
   for (;;) {
-    const pauseMs = outage.nextPause()
+    const pauseMs = outage.nextBackoffMs()
     try {
-      const result = await READING.attempt(runtime, call)
-      if (result !== 'again') return result instanceof Busy ? lost() : result
+      const result = await READ_STRATEGY.attempt(runtime, call)
+      if (result !== 'retry') return result instanceof Busy ? writeLockLost() : result
     } catch (error) {
-      outage.judge({ call, error, sinceMs: call.startedMs })
-      if (pauseMs >= Math.min(call.restMs, outage.patienceMs(call))) throw error
+      outage.handleFailure({ call, error, startedAtMs: call.startedMs })
+      if (pauseMs >= Math.min(call.restMs, outage.remainingGraceMs(call))) throw error
     }
     await sleep(call, { clock, ms: Math.min(pauseMs, call.restMs) })
     if (call.fired) throw call.reason
   }
 
-  function lost(): 'closed' {
+  function writeLockLost(): 'closed' {
     runtime.watchdog.renewSoon(hold)
-    reader?.beside('')
+    reader?.setWriterOwner('')
     return 'closed'
   }
 }
 
-async function attemptToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'again'> {
+async function attemptToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
   const { target, options } = call
-  const order = orderOf(runtime, target)
-  const letIn = call.reader?.takePrecedence() === true
+  const order = findOrder(runtime, target)
+  const hasPrecedence = call.reader?.takePrecedence() === true
   // A caller that already reads must not be held back for a writer that is waiting for that read.
-  if (!letIn && order?.holdsBack() === true && !reads(call.from, target)) {
+  if (!hasPrecedence && order?.holdsBackReaders() === true && !reads(call.callerPath, target)) {
     if (options.waitTimeMs === 0) return new Busy(undefined)
     runtime.longWaits.begin()
-    await order.admission(call)
+    await order.waitForAdmission(call)
     if (call.fired) throw call.reason
-    if (call.overdue) return new Busy(call.seen, HELD_BACK)
+    if (call.overdue) return new Busy(call.lastBlocker, HELD_BACK_RETRY_PLAN)
   }
-  const writes = order?.writes ?? 0
+  const writesBefore = order?.completedWrites ?? 0
   const result = await attempt(runtime, call)
-  if (result === 'again') return result
-  if (result instanceof Busy) readerIsBusy(runtime, call, writes)
+  if (result === 'retry') return result
+  if (result instanceof Busy) recordBusyReader(runtime, call, writesBefore)
   else {
-    orderFor(runtime, target).entered('read', result.hold)
-    if (runtime.queues.has(target)) runtime.queues.open(target).open()
+    getOrCreateOrder(runtime, target).recordGrant('read', result.hold)
+    if (runtime.queues.has(target)) runtime.queues.getOrCreate(target).wakeAll()
   }
   return result
 }
 
-function readerIsBusy(runtime: LockRuntime, call: LockCall, writes: number): void {
-  orderOf(runtime, call.target)?.readerRefused(writes)
-  if (call.options.waitTimeMs > 0) orderFor(runtime, call.target).readerWaits(call)
+function recordBusyReader(runtime: LockRuntime, call: LockCall, writesBefore: number): void {
+  findOrder(runtime, call.target)?.recordReaderRefusal(writesBefore)
+  if (call.options.waitTimeMs > 0) getOrCreateOrder(runtime, call.target).addWaitingReader(call)
 }
 
-async function attemptToWrite(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'again'> {
+async function attemptToWrite(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
   const { target, options } = call
-  const yielding = orderOf(runtime, target)?.yieldToReaders(call)
+  const yielding = findOrder(runtime, target)?.yieldToReaders(call)
   // A needless `await` would let later callers in the same turn go first.
   if (yielding !== undefined) await yielding
   if (call.fired) throw call.reason
   const result = await attempt(runtime, call)
-  if (result === 'again') return result
-  if (!(result instanceof Busy)) orderFor(runtime, target).entered('write', result.hold)
-  else if (options.waitTimeMs > 0) orderFor(runtime, target).writerWaits(call)
+  if (result === 'retry') return result
+  if (!(result instanceof Busy)) getOrCreateOrder(runtime, target).recordGrant('write', result.hold)
+  else if (options.waitTimeMs > 0) getOrCreateOrder(runtime, target).addWaitingWriter(call)
   return result
 }
 
-function orderOf(runtime: LockRuntime, { name }: Target): ReadWriteOrder | undefined {
+function findOrder(runtime: LockRuntime, { name }: Target): ReadWriteOrder | undefined {
   return runtime.readWriteOrders.get(name)
 }
 
-function orderFor(runtime: LockRuntime, target: Target): ReadWriteOrder {
+function getOrCreateOrder(runtime: LockRuntime, target: Target): ReadWriteOrder {
   const { name, title } = target
   const existing = runtime.readWriteOrders.get(name)
   if (existing !== undefined) return existing
   const order = new ReadWriteOrder({
     clock: runtime.clock,
-    longestMs: runtime.settings.lockWatchdogTimeout,
-    attemptMs: runtime.commands.timeoutMs,
-    poke: (type) => {
+    maxHoldBackMs: runtime.settings.lockWatchdogTimeout,
+    attemptTimeoutMs: runtime.commands.timeoutMs,
+    wakeWaiters: (type) => {
       const side = { type, name, title }
-      if (runtime.queues.has(side)) runtime.queues.open(side).poke()
+      if (runtime.queues.has(side)) runtime.queues.getOrCreate(side).wakeHead()
     },
     onIdle: () => {
       if (runtime.readWriteOrders.get(name) === order) runtime.readWriteOrders.delete(name)

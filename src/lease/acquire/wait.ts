@@ -9,45 +9,45 @@ import { throwIfFinal } from '../waiting/outage.js'
 import { sleep } from '../commands/sleep.js'
 
 /** How a call attempts to get its grant (`G`), and how its success affects the queue. */
-export interface Attempting<G extends object> {
+export interface AcquireStrategy<G extends object> {
   /**
    * One attempt. `again` means that a retry may do better, for example after a grant that had expired.
-   * For most locks this is the `attempt` of {@link EXCLUSIVE}.
+   * For most locks this is the `attempt` of {@link EXCLUSIVE_STRATEGY}.
    */
-  attempt(runtime: LockRuntime, call: LockCall): Promise<G | Busy | 'again'>
+  attempt(runtime: LockRuntime, call: LockCall): Promise<G | Busy | 'retry'>
   /** Only one caller at a time asks the engine, so a lone caller needs no queue. */
-  readonly alone?: true
+  readonly exclusive?: true
   /** The queue to join. @defaultValue the lock's own queue */
-  queue?(runtime: LockRuntime, call: LockCall): LockQueue
+  openQueue?(runtime: LockRuntime, call: LockCall): LockQueue
   /** Notifies the queue that its head got the grant. */
-  granted(runtime: LockRuntime, call: LockCall, queue: LockQueue): void
+  onGranted(runtime: LockRuntime, call: LockCall, queue: LockQueue): void
   /** Called when another local caller got a shared lock, so that this call may try at once. */
-  letIn?(call: LockCall): void
+  onAdmitted?(call: LockCall): void
   /** The grant that another caller of this process has handed to this call, if any. */
-  handedOver?(call: LockCall): G | undefined
+  handedOffGrant?(call: LockCall): G | undefined
 }
 
 /** Attempts of locks with one holder at a time. */
-export const EXCLUSIVE: Attempting<HeldLease> = {
+export const EXCLUSIVE_STRATEGY: AcquireStrategy<HeldLease> = {
   attempt,
-  alone: true,
-  granted: (runtime, call, queue) => {
-    queue.granted(leaseMsOf(runtime, call))
+  exclusive: true,
+  onGranted: (runtime, call, queue) => {
+    queue.recordGrant(leaseMsOf(runtime, call))
   },
-  handedOver: (call) => call.handedOver,
+  handedOffGrant: (call) => call.handedOffLease,
 }
 
 /** One attempt, without queueing; a grant without validity left does not count as one. */
 export async function attemptOnce<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
-  attempting: Pick<Attempting<G>, 'attempt'>,
+  attempting: Pick<AcquireStrategy<G>, 'attempt'>,
 ): Promise<G | Busy> {
   const { clock, commands } = runtime
   const pauses = new RetryPauses()
   for (;;) {
     const result = await attempting.attempt(runtime, call)
-    if (result !== 'again') return result
+    if (result !== 'retry') return result
     const pauseMs = pauses.next()
     if (clock.now() + pauseMs >= call.startedMs + commands.timeoutMs) return new Busy(undefined)
     if ((await sleep(call, { clock, ms: pauseMs })) === 'interrupted') throw call.reason
@@ -61,54 +61,58 @@ export async function attemptOnce<G extends object>(
 export function waitInQueue<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
-  attempting: Attempting<G>,
+  attempting: AcquireStrategy<G>,
 ): Promise<G | Busy> {
-  if (attempting.alone === true && !runtime.queues.has(call.target))
-    return awaitFirst(runtime, call, { attempting, first: attempting.attempt(runtime, call) })
-  const attempted = withQueue(runtime, call, attempting)
-  return attempted.queue.join(call) ? lead(attempted) : queueUp(attempted)
+  if (attempting.exclusive === true && !runtime.queues.has(call.target))
+    return awaitFirstAttempt(runtime, call, {
+      strategy: attempting,
+      firstAttempt: attempting.attempt(runtime, call),
+    })
+  const context = createWaitContext(runtime, call, attempting)
+  return context.queue.join(call) ? waitAsHead(context) : waitBehindHead(context)
 }
 
 /** The first attempt of a call that has no other local caller ahead of it. */
-export interface First<G extends object> {
-  readonly attempting: Attempting<G>
-  readonly first: Promise<G | Busy | 'again'>
+export interface FirstAttempt<G extends object> {
+  readonly strategy: AcquireStrategy<G>
+  readonly firstAttempt: Promise<G | Busy | 'retry'>
 }
 
 /** Awaits the first attempt of a lock's only caller. If it succeeds, no queue is needed. */
-export function awaitFirst<G extends object>(
+export function awaitFirstAttempt<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
-  { attempting, first }: First<G>,
+  { strategy: attempting, firstAttempt: first }: FirstAttempt<G>,
 ): Promise<G | Busy> {
   // Still synchronous, but after the send, so that it overlaps with the server's work.
-  runtime.queues.note(call)
+  runtime.queues.addSoleCaller(call)
   return first.then(
     (result) => {
-      if (!isAcquired(result)) return joinLate(runtime, call, { attempting, outcome: { result } })
-      const queue = runtime.queues.arrived(call)
+      if (!isAcquired(result))
+        return joinAfterAttempt(runtime, call, { strategy: attempting, outcome: { result } })
+      const queue = runtime.queues.removeSoleCaller(call)
       if (queue === undefined) return result
-      attempting.granted(runtime, call, queue)
+      attempting.onGranted(runtime, call, queue)
       queue.leave(call)
       return result
     },
-    (error: unknown) => joinLate(runtime, call, { attempting, outcome: { error } }),
+    (error: unknown) => joinAfterAttempt(runtime, call, { strategy: attempting, outcome: { error } }),
   )
 }
 
 /** An attempt that was made before there was a queue. */
-interface Tried<G extends object> {
-  readonly attempting: Attempting<G>
-  readonly outcome: Outcome
+interface FinishedAttempt<G extends object> {
+  readonly strategy: AcquireStrategy<G>
+  readonly outcome: UnsuccessfulOutcome
 }
 
-function withQueue<G extends object>(
+function createWaitContext<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
-  attempting: Attempting<G>,
-): Attempted<G> {
-  const queue = attempting.queue?.(runtime, call) ?? runtime.queues.open(call.target, call)
-  return { runtime, call, queue, attempting, sinceMs: call.startedMs }
+  attempting: AcquireStrategy<G>,
+): WaitContext<G> {
+  const queue = attempting.openQueue?.(runtime, call) ?? runtime.queues.getOrCreate(call.target, call)
+  return { runtime, call, queue, strategy: attempting, firstAttemptAtMs: call.startedMs }
 }
 
 function isAcquired<G extends object>(result: G | Busy | string): result is G {
@@ -119,105 +123,111 @@ function isAcquired<G extends object>(result: G | Busy | string): result is G {
  * Waits for a shared lock. While there is no queue, callers try concurrently, and queue only if their attempt
  * fails.
  */
-export function waitTogether<G extends object>(
+export function waitForSharedLock<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
-  attempting: Attempting<G>,
+  attempting: AcquireStrategy<G>,
 ): Promise<G | Busy> {
   return runtime.queues.has(call.target)
     ? waitInQueue(runtime, call, attempting)
-    : tryBeside(runtime, call, attempting)
+    : attemptThenQueue(runtime, call, attempting)
 }
 
 /** Tries without queueing, and joins the queue if that fails. */
-export function tryBeside<G extends object>(
+export function attemptThenQueue<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
-  attempting: Attempting<G>,
+  attempting: AcquireStrategy<G>,
 ): Promise<G | Busy> {
   return attempting.attempt(runtime, call).then(
-    (result) => (isAcquired(result) ? result : joinLate(runtime, call, { attempting, outcome: { result } })),
+    (result) =>
+      isAcquired(result)
+        ? result
+        : joinAfterAttempt(runtime, call, { strategy: attempting, outcome: { result } }),
     (error: unknown) => {
       throwIfFinal(call, error)
-      return joinLate(runtime, call, { attempting, outcome: { error } })
+      return joinAfterAttempt(runtime, call, { strategy: attempting, outcome: { error } })
     },
   )
 }
 
 /** Queues up with an attempt made already. */
-function joinLate<G extends object>(
+function joinAfterAttempt<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
-  { attempting, outcome }: Tried<G>,
+  { strategy: attempting, outcome }: FinishedAttempt<G>,
 ): Promise<G | Busy> {
-  const attempted = withQueue(runtime, call, attempting)
-  const { queue } = attempted
+  const context = createWaitContext(runtime, call, attempting)
+  const { queue } = context
   // A queue that formed behind a lone caller already has it as its head.
-  if (queue.has(call)) return lead(attempted, outcome)
+  if (queue.has(call)) return waitAsHead(context, outcome)
   // Call `ask` before the outcome is judged: a hint that arrived during the attempt had no queue to reach.
   if (queue.join(call)) {
-    queue.ask()
-    return lead(attempted, outcome)
+    queue.beginAttempt()
+    return waitAsHead(context, outcome)
   }
-  return queueUp(attempted)
+  return waitBehindHead(context)
 }
 
-async function queueUp<G extends object>(attempted: Attempted<G>): Promise<G | Busy> {
-  const { runtime, call, queue } = attempted
+async function waitBehindHead<G extends object>(context: WaitContext<G>): Promise<G | Busy> {
+  const { runtime, call, queue } = context
   beginWait(runtime, call)
-  if ((await queue.turn(call)) === 'mine') {
-    if (queue.has(call)) return lead({ ...attempted, sinceMs: 0 })
-    attempted.attempting.letIn?.(call)
-    return tryBeside(runtime, call, attempted.attempting)
+  if ((await queue.waitForTurn(call)) === 'turn') {
+    if (queue.has(call)) return waitAsHead({ ...context, firstAttemptAtMs: 0 })
+    context.strategy.onAdmitted?.(call)
+    return attemptThenQueue(runtime, call, context.strategy)
   }
   // As in `lead`: a holder that offered this call a hand-off is waiting for the outcome.
-  call.takePreviousHolder()?.settle('kept')
+  call.takePreviousHolder()?.settle('not-replaced')
   queue.leave(call)
-  return ended(attempted)
+  return endWait(context)
 }
 
-function tryAsHead<G extends object>(attempted: Attempted<G>): Promise<G | Busy | 'again'> {
-  const { runtime, call, queue, attempting } = attempted
-  queue.ask()
+function attemptAsHead<G extends object>(context: WaitContext<G>): Promise<G | Busy | 'retry'> {
+  const { runtime, call, queue, strategy: attempting } = context
+  queue.beginAttempt()
   return attempting.attempt(runtime, call).then((result) => {
     if (isAcquired(result)) {
-      queue.found(undefined)
-      attempting.granted(runtime, call, queue)
+      queue.checkForMissedRelease(undefined)
+      attempting.onGranted(runtime, call, queue)
     }
     return result
   })
 }
 
-interface Attempted<G extends object> {
+interface WaitContext<G extends object> {
   readonly runtime: LockRuntime
   readonly call: LockCall
   readonly queue: LockQueue
-  readonly attempting: Attempting<G>
-  readonly sinceMs: number
+  readonly strategy: AcquireStrategy<G>
+  readonly firstAttemptAtMs: number
 }
 
-type Outcome = { readonly result: Busy | 'again' } | { readonly error: unknown }
+type UnsuccessfulOutcome = { readonly result: Busy | 'retry' } | { readonly error: unknown }
 
 /**
  * The loop of the queue's head: attempt, subscribe, attempt, sleep, and so on. `first` is the outcome of an
  * attempt already made.
  */
-async function lead<G extends object>(attempted: Attempted<G>, first?: Outcome): Promise<G | Busy> {
-  const { call, queue, attempting } = attempted
+async function waitAsHead<G extends object>(
+  context: WaitContext<G>,
+  firstOutcome?: UnsuccessfulOutcome,
+): Promise<G | Busy> {
+  const { call, queue, strategy: attempting } = context
   try {
-    for (let outcome = first; ; outcome = undefined) {
-      const handedOver = attempting.handedOver?.(call)
-      if (handedOver !== undefined) return handedOver
-      if (queue.mustAsk || outcome !== undefined) {
-        const result = await judged(attempted, outcome)
+    for (let outcome = firstOutcome; ; outcome = undefined) {
+      const handedOff = attempting.handedOffGrant?.(call)
+      if (handedOff !== undefined) return handedOff
+      if (queue.attemptDue || outcome !== undefined) {
+        const result = await runAttemptStep(context, outcome)
         if (isAcquired<G>(result)) return result
-        if (result === 'over' || call.overdue) return ended(attempted)
-        if (queue.mustAsk) continue
+        if (result === 'ended' || call.overdue) return endWait(context)
+        if (queue.attemptDue) continue
       }
-      if (!(await queue.sleep(call))) return ended(attempted)
+      if (!(await queue.sleep(call))) return endWait(context)
     }
   } finally {
-    call.takePreviousHolder()?.settle('kept')
+    call.takePreviousHolder()?.settle('not-replaced')
     queue.leave(call)
   }
 }
@@ -226,41 +236,41 @@ async function lead<G extends object>(attempted: Attempted<G>, first?: Outcome):
  * Makes an attempt, unless `outcome` is given, and updates the queue with the result.
  * @throws if a retry is pointless, or the time for retrying is up
  */
-async function judged<G extends object>(
-  attempted: Attempted<G>,
-  outcome: Outcome | undefined,
-): Promise<G | 'goOn' | 'over'> {
-  const { runtime, call, queue } = attempted
-  const sinceMs = outcome === undefined ? runtime.clock.now() : attempted.sinceMs
+async function runAttemptStep<G extends object>(
+  context: WaitContext<G>,
+  outcome: UnsuccessfulOutcome | undefined,
+): Promise<G | 'continue' | 'ended'> {
+  const { runtime, call, queue } = context
+  const sinceMs = outcome === undefined ? runtime.clock.now() : context.firstAttemptAtMs
   try {
     if (outcome !== undefined && 'error' in outcome) throw outcome.error
-    const result = outcome === undefined ? await tryAsHead(attempted) : outcome.result
+    const result = outcome === undefined ? await attemptAsHead(context) : outcome.result
     if (isAcquired<G>(result)) return result
     if (result instanceof Busy) {
-      noteBusy(attempted, result)
-      return 'goOn'
+      recordBusy(context, result)
+      return 'continue'
     }
-    queue.tooLate()
+    queue.recordLateGrant()
   } catch (error) {
-    queue.notServed({ call, error, sinceMs })
+    queue.recordFailure({ call, error, startedAtMs: sinceMs })
   }
-  return (await queue.backOff(call)) ? 'goOn' : 'over'
+  return (await queue.backOff(call)) ? 'continue' : 'ended'
 }
 
-function noteBusy({ runtime, call, queue }: Attempted<object>, result: Busy): void {
-  runtime.acquaintances.meet(result.seen?.holder)
-  beginWait(runtime, call, result.seen)
-  call.saw(result.seen)
-  queue.busy(result)
+function recordBusy({ runtime, call, queue }: WaitContext<object>, result: Busy): void {
+  runtime.acquaintances.meet(result.blocker?.holder)
+  beginWait(runtime, call, result.blocker)
+  call.recordBlocker(result.blocker)
+  queue.recordBusy(result)
 }
 
 /**
  * Ends the wait. A lease that was handed over meanwhile still goes to the caller. Otherwise the last attempt
  * decides between `Busy` and an error.
  */
-function ended<G extends object>({ call, queue, attempting }: Attempted<G>): G | Busy {
-  const handedOver = attempting.handedOver?.(call)
-  if (handedOver !== undefined) return handedOver
-  queue.throwLastCause(call)
-  return new Busy(call.seen)
+function endWait<G extends object>({ call, queue, strategy: attempting }: WaitContext<G>): G | Busy {
+  const handedOff = attempting.handedOffGrant?.(call)
+  if (handedOff !== undefined) return handedOff
+  queue.throwIfFailed(call)
+  return new Busy(call.lastBlocker)
 }

@@ -4,14 +4,14 @@ import { Busy, type LockCall } from '../waiting/lock-call.js'
 import type { GroupLease } from './group-lease.js'
 import { HeldLease } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
-import { paced } from './concurrency-limiter.js'
+import { mapLimited } from './concurrency-limiter.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 
 /** How long a caller waits for partial grants to be released before it continues. */
-const GIVE_BACK_MS = 100
+const PARTIAL_RELEASE_TIMEOUT_MS = 100
 
 /** Hands the result over, if the caller still wants it. */
-export function settleGroup<L extends GroupLease>(
+export function deliverGroupResult<L extends GroupLease>(
   runtime: LockRuntime,
   call: LockCall,
   result: L | Busy,
@@ -21,18 +21,22 @@ export function settleGroup<L extends GroupLease>(
     return result
   }
   if (call.disowns(result)) throw call.reason
-  publishGranted(runtime, call, { owner: result.owner, holdCount: result.grantedCount })
-  for (const part of result.parts()) if (part instanceof HeldLease) part.takenBy(call)
+  publishGranted(runtime, call, { owner: result.owner, holdCount: result.grantedHoldCount })
+  for (const lease of result.allMembers()) if (lease instanceof HeldLease) lease.takenBy(call)
   result.keepFor(call.options.minHoldMs)
   return result
 }
 
 /** Releases the leases of a failed attempt, waiting at most `GIVE_BACK_MS` for the replies. */
-export async function giveBack({ clock }: LockRuntime, leases: Iterable<MemberLease>): Promise<void> {
-  const releases = paced(
+export async function releasePartialGrants(
+  { clock }: LockRuntime,
+  leases: Iterable<MemberLease>,
+): Promise<void> {
+  const releases = mapLimited(
     [...leases],
     (lease) => lease.release(),
     (outcome) => outcome === 'unknown',
   )
-  if (releases.length > 0) await endedWithin(GIVE_BACK_MS, Promise.all(releases), { clock, keepAlive: true })
+  if (releases.length > 0)
+    await endedWithin(PARTIAL_RELEASE_TIMEOUT_MS, Promise.all(releases), { clock, keepAlive: true })
 }

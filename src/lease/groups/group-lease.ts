@@ -11,7 +11,7 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { sameLock, type Target } from '../targets/target.js'
 
 /** What a lease of several locks begins with. */
-export interface GroupTerms {
+export interface GroupLeaseConfig {
   readonly type: 'multiLock' | 'redLock'
   /** The name of the group. */
   readonly title: string
@@ -30,52 +30,52 @@ export abstract class GroupLease implements MemberLease {
   protected readonly quorum: number
   protected readonly members: MemberLease[]
   /** Renewal has been stopped, also for members that join later. */
-  protected expires = false
+  protected renewalStopped = false
   /** Called when a member is lost but a quorum remains. */
-  protected onWeaker: ((member: MemberLease) => void) | undefined
+  protected onMemberLost: ((member: MemberLease) => void) | undefined
   /** Called when the lease is lost. */
-  protected onOver: (() => void) | undefined
+  protected onLost: (() => void) | undefined
   readonly #runtime: LockRuntime
-  readonly #type: GroupTerms['type']
+  readonly #type: GroupLeaseConfig['type']
   readonly #grantedAtMs: number
   /**
    * Whether the group publishes `lost` and `release` events. It does not if a member with the same name does.
    */
-  readonly #tells: boolean
+  readonly #publishesEvents: boolean
   readonly #maxHoldAtMs: number
-  readonly #maxHold: Timer | undefined
+  readonly #maxHoldTimer: Timer | undefined
   readonly #loss: LeaseLoss
   #released: Promise<ReleaseOutcome> | undefined
   #keepUntilMs = 0
-  #running = 0
+  #runningCallbacks = 0
   /** The group that has this one as a member. */
   #parent: GroupLease | undefined
-  /** The single leases among {@link parts}, by name. Built on first use, and again after a member has joined. */
+  /** The single leases among {@link allMembers}, by name. Built on first use, and again after a member has joined. */
   #byName: ReadonlyMap<string, readonly HeldLease[]> | undefined
 
-  constructor(runtime: LockRuntime, terms: GroupTerms, members: readonly MemberLease[]) {
+  constructor(runtime: LockRuntime, config: GroupLeaseConfig, members: readonly MemberLease[]) {
     const { clock } = runtime
-    this.lock = terms.title
-    this.owner = terms.owner
-    this.#loss = new LeaseLoss(terms.title)
-    this.quorum = terms.quorum
+    this.lock = config.title
+    this.owner = config.owner
+    this.#loss = new LeaseLoss(config.title)
+    this.quorum = config.quorum
     this.members = [...members]
     this.#runtime = runtime
-    this.#tells = members.every(({ lock }) => lock !== terms.title)
-    this.#type = terms.type
+    this.#publishesEvents = members.every(({ lock }) => lock !== config.title)
+    this.#type = config.type
     this.#grantedAtMs = clock.now()
-    this.#maxHoldAtMs = this.#grantedAtMs + terms.maxHoldMs
-    if (terms.maxHoldMs !== Infinity)
-      this.#maxHold = clock.setTimer(
+    this.#maxHoldAtMs = this.#grantedAtMs + config.maxHoldMs
+    if (config.maxHoldMs !== Infinity)
+      this.#maxHoldTimer = clock.setTimer(
         () => {
           // Do not recheck the clock: the timer may fire a fraction of a millisecond early, and fires only
           // once.
           this.#lose('max-hold')
         },
-        terms.maxHoldMs,
+        config.maxHoldMs,
         false,
       )
-    for (const member of members) this.#watch(member)
+    for (const member of members) this.#watchMember(member)
   }
 
   /** Releases all members. */
@@ -93,7 +93,7 @@ export abstract class GroupLease implements MemberLease {
 
   /** Whether a callback of `using` or `run` has not settled. */
   get running(): boolean {
-    return this.#running > 0
+    return this.#runningCallbacks > 0
   }
 
   /** Why the lease was lost, if it was. */
@@ -115,26 +115,26 @@ export abstract class GroupLease implements MemberLease {
   get remaining(): number {
     return this.held
       ? Math.min(
-          this.#enough((member) => member.remaining),
-          this.#maxHoldRest(),
+          this.#quorumValue((member) => member.remaining),
+          this.#maxHoldRemainingMs(),
         )
       : 0
   }
 
   get holdCount(): number {
-    return this.held ? this.#enough((member) => member.holdCount) : 0
+    return this.held ? this.#quorumValue((member) => member.holdCount) : 0
   }
 
   /**
    * The hold count for the `granted` event. Unlike `holdCount`, it does not count as a check by the holder.
    */
-  get grantedCount(): number {
-    return this.#enough((member) => member.holdCount)
+  get grantedHoldCount(): number {
+    return this.#quorumValue((member) => member.holdCount)
   }
 
   get signal(): AbortSignal {
     this.#loss.observe()
-    for (const part of this.parts()) if (part instanceof HeldLease) part.markListened()
+    for (const member of this.allMembers()) if (member instanceof HeldLease) member.markListened()
     if (this.#released === undefined) this.#stillHeld()
     return this.#loss.signal
   }
@@ -170,14 +170,14 @@ export abstract class GroupLease implements MemberLease {
     return this.work(callback, { shows: isAsyncFunction(callback), open: true })
   }
 
-  async work<T>(callback: () => T | PromiseLike<T>, terms: WorkTerms): Promise<T> {
+  async work<T>(callback: () => T | PromiseLike<T>, config: WorkTerms): Promise<T> {
     const groups: GroupLease[] = []
-    const leases = this.#enterable(groups)
-    for (const group of groups) group.#running += 1
+    const leases = this.#collectLeasesToEnter(groups)
+    for (const group of groups) group.#runningCallbacks += 1
     try {
-      return await HeldLease.workInAll(leases, callback, terms)
+      return await HeldLease.workInAll(leases, callback, config)
     } finally {
-      for (const group of groups) group.#running -= 1
+      for (const group of groups) group.#runningCallbacks -= 1
     }
   }
 
@@ -204,25 +204,25 @@ export abstract class GroupLease implements MemberLease {
   }
 
   letExpire(): void {
-    this.expires = true
+    this.renewalStopped = true
     for (const member of this.members) member.letExpire()
   }
 
-  watchLoss(listener: (reason: LossReason) => void, isHeeded: () => boolean): void {
-    this.#loss.watch(listener, isHeeded)
+  watchLoss(listener: (reason: LossReason) => void, isObserved: () => boolean): void {
+    this.#loss.watch(listener, isObserved)
   }
 
   /** The members, including those of nested groups. */
-  parts(): readonly object[] {
+  allMembers(): readonly object[] {
     return this.members.flatMap((member) =>
-      member instanceof GroupLease ? [member, ...member.parts()] : [member],
+      member instanceof GroupLease ? [member, ...member.allMembers()] : [member],
     )
   }
 
   /** The single leases with this name in the engine, including those of nested groups. */
   leasesNamed(name: string): readonly HeldLease[] {
     this.#byName ??= groupBy(
-      this.parts().filter((part) => part instanceof HeldLease),
+      this.allMembers().filter((member) => member instanceof HeldLease),
       ({ hold }) => hold.target.name,
     )
     return this.#byName.get(name) ?? []
@@ -239,57 +239,57 @@ export abstract class GroupLease implements MemberLease {
   /**
    * Adds a member that was granted later, possibly replacing a lost one. Returns false if the lease is over.
    */
-  protected join(member: MemberLease, lost?: MemberLease): boolean {
+  protected addMember(member: MemberLease, lost?: MemberLease): boolean {
     if (!this.live) return false
     if (lost !== undefined) this.members.splice(this.members.indexOf(lost), 1)
     this.members.push(member)
-    this.#forgetNames()
+    this.#clearNameIndex()
     member.keepFor(this.#keepUntilMs - this.#runtime.clock.now())
-    this.#watch(member)
+    this.#watchMember(member)
     return true
   }
 
-  #forgetNames(): void {
+  #clearNameIndex(): void {
     this.#byName = undefined
-    if (this.#parent !== undefined) this.#parent.#forgetNames()
+    if (this.#parent !== undefined) this.#parent.#clearNameIndex()
   }
 
   /** The single leases that a callback runs in. Adds this group and its nested ones to `groups`. @throws if it is over */
-  #enterable(groups: GroupLease[]): readonly HeldLease[] {
+  #collectLeasesToEnter(groups: GroupLease[]): readonly HeldLease[] {
     this.assertLive()
     groups.push(this)
     return this.members.flatMap((member) => {
       // Read `held` first, so that a member past its deadline expires here and not while being entered.
       if (!member.held && !member.live) return []
-      if (member instanceof GroupLease) return member.#enterable(groups)
+      if (member instanceof GroupLease) return member.#collectLeasesToEnter(groups)
       return member instanceof HeldLease ? [member] : []
     })
   }
 
-  #watch(member: MemberLease): void {
+  #watchMember(member: MemberLease): void {
     if (member instanceof GroupLease) member.#parent = this
-    const tell = (reason: LossReason): void => {
+    const onLoss = (reason: LossReason): void => {
       // Counting the members again for each one that is lost would take quadratic time.
       if (!this.live) return
       if (this.members.filter(({ live }) => live).length < this.quorum) this.#lose(reason)
-      else this.onWeaker?.(member)
+      else this.onMemberLost?.(member)
     }
-    member.watchLoss(tell, () => this.#loss.heeded)
+    member.watchLoss(onLoss, () => this.#loss.heeded)
   }
 
   #stillHeld(): boolean {
     if (this.#loss.loss !== undefined) return false
-    if (this.#maxHoldRest() <= 0) this.#lose('max-hold')
+    if (this.#maxHoldRemainingMs() <= 0) this.#lose('max-hold')
     const held = this.members.filter((member) => member.held).length
     return this.live && held >= this.quorum
   }
 
-  #maxHoldRest(): number {
+  #maxHoldRemainingMs(): number {
     return this.#maxHoldAtMs - this.#runtime.clock.now()
   }
 
   /** The highest value that a quorum of members reaches. */
-  #enough(value: (member: MemberLease) => number): number {
+  #quorumValue(value: (member: MemberLease) => number): number {
     return this.members.map(value).sort((a, b) => b - a)[this.quorum - 1] ?? 0
   }
 
@@ -297,7 +297,7 @@ export abstract class GroupLease implements MemberLease {
     return this.#runtime.clock.now() - this.#grantedAtMs
   }
 
-  get #about(): LockEvent & Pick<LostEvent, 'held'> {
+  get #eventFields(): LockEvent & Pick<LostEvent, 'held'> {
     const { lock, owner } = this
     return { lock, owner, type: this.#type, engine: this.#runtime.commands.engine.name, held: this.#heldMs }
   }
@@ -305,38 +305,40 @@ export abstract class GroupLease implements MemberLease {
   #lose(reason: LossReason): void {
     if (!this.live) return
     this.#loss.note({ reason, leaseMs: this.ownTimeMs })
-    this.#maxHold?.cancel()
+    this.#maxHoldTimer?.cancel()
     if (reason === 'max-hold')
-      for (const part of this.parts()) if (part instanceof HeldLease) part.hold.lose(reason)
+      for (const member of this.allMembers()) if (member instanceof HeldLease) member.hold.lose(reason)
     // The remaining members stay locked to protect running work, but only until their TTLs run out.
     this.letExpire()
-    this.onOver?.()
-    if (this.#tells && events.lost.hasSubscribers) events.lost.publish({ ...this.#about, reason })
+    this.onLost?.()
+    if (this.#publishesEvents && events.lost.hasSubscribers)
+      events.lost.publish({ ...this.#eventFields, reason })
     this.#loss.tell(this.#origin)
   }
 
   /** The call site that acquired the group. Every part records it. */
   get #origin(): HeldLease['origin'] {
-    return this.parts().find((part) => part instanceof HeldLease)?.origin
+    return this.allMembers().find((member) => member instanceof HeldLease)?.origin
   }
 
   #end(): Promise<ReleaseOutcome> {
-    this.#maxHold?.cancel()
+    this.#maxHoldTimer?.cancel()
     this.#loss.end()
     this.#runtime.beginRelease()
     return this.releaseMembers().then((outcome) => {
       this.#runtime.endRelease()
-      if (this.#tells && events.release.hasSubscribers) events.release.publish({ ...this.#about, outcome })
+      if (this.#publishesEvents && events.release.hasSubscribers)
+        events.release.publish({ ...this.#eventFields, outcome })
       return outcome
     })
   }
 }
 
 /** Finds the lease of `target`, which is either `lease` itself or one of its parts. */
-export function partOf(lease: object, runtime: LockRuntime, target: Target): HeldLease | undefined {
-  const parts: readonly object[] = lease instanceof GroupLease ? lease.leasesNamed(target.name) : [lease]
-  return parts.find(
-    (part): part is HeldLease =>
-      part instanceof HeldLease && part.isOf(runtime) && sameLock(part.hold.target, target),
+export function findMemberLease(lease: object, runtime: LockRuntime, target: Target): HeldLease | undefined {
+  const candidates: readonly object[] = lease instanceof GroupLease ? lease.leasesNamed(target.name) : [lease]
+  return candidates.find(
+    (member): member is HeldLease =>
+      member instanceof HeldLease && member.isOf(runtime) && sameLock(member.hold.target, target),
   )
 }

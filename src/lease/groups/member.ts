@@ -1,6 +1,6 @@
 import type { LossReason } from '../../errors.js'
 import type { ResolvedAcquireOptions } from '../../options/options.js'
-import type { Part } from '../acquire/acquire.js'
+import type { SubCall } from '../acquire/acquire.js'
 import type { Busy } from '../waiting/lock-call.js'
 import type { Lease } from '../hold/lease.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
@@ -25,24 +25,24 @@ export interface MemberLease extends Lease {
    * Calls `listener` once when the lease is lost, immediately if it already is. `isHeeded` returns whether
    * the holder has checked the group lease.
    */
-  watchLoss(listener: (reason: LossReason) => void, isHeeded: () => boolean): void
+  watchLoss(listener: (reason: LossReason) => void, isObserved: () => boolean): void
 }
 
 /** One lock in a group of locks that are acquired together. */
-export interface Member {
+export interface GroupMember {
   readonly runtime: LockRuntime
   readonly target: Target
   readonly reentrant: boolean
   /** Distinguishes a quorum lock from others with the same name. Undefined for a lock on one server. */
-  readonly key: string | undefined
+  readonly quorumKey: string | undefined
   /** Whether this is a plain re-entrant lock on one engine, which can share a script with similar members. */
-  readonly joins: boolean
+  readonly batchable: boolean
   /** Whether the calling code runs inside a lease of this lock and would re-enter it. */
-  enclosed(): boolean
+  wouldReenter(): boolean
   /** The outer lease of this lock that the calling code may not re-enter, and so has to wait for. */
-  outside(): LiveStep | undefined
+  blockingLease(): LiveStep | undefined
   /** The part of a `within` lease that belongs to this lock, if any. */
-  within(lease: object): object | undefined
+  findOwnLease(lease: object): object | undefined
   /** Rejects rather than throwing synchronously. @throws the same errors as the lock's `acquire` */
-  acquire(options: ResolvedAcquireOptions, part: Part): Promise<MemberLease | Busy>
+  acquire(options: ResolvedAcquireOptions, subCall: SubCall): Promise<MemberLease | Busy>
 }

@@ -101,7 +101,7 @@ export class Presence {
     const entries = new Map<string, CardEntry>()
     for (const call of this.#options.calls()) {
       if (!(call instanceof LockCall) || call.parent !== undefined || call.waitedMs < LOOK_MS) continue
-      for (const { target } of call.parts?.locks ?? [call]) {
+      for (const { target } of call.group?.locks ?? [call]) {
         const { name } = target
         const type = typeOf(target).toldAs
         const key = `${type} ${name}`

@@ -2,43 +2,43 @@ import type { Clock, Timer } from '../../util/clock.js'
 import { afterTurns } from '../../util/defer.js'
 
 /** After this time other processes get their turn, however short the queue is. */
-const LONGEST_MS = 10
+const MAX_RUN_MS = 10
 
 /** The turns allowed in a row when no other process waits. The limit lets this process do other work. */
-const TURNS_ALONE = 64
+const UNCONTENDED_HAND_OFFS = 64
 
 /** A run of hand-offs among callers of one process, during which no other process can get the lock. */
-export class LocalTurns {
-  #left: number
-  readonly #untilMs: number
+export class HandOffBudget {
+  #remaining: number
+  readonly #deadlineMs: number
 
   /**
    * Allows one turn per waiting caller, or more if no other process waits. The time limit runs from the
    * grant.
    */
-  constructor(waiting: number, grantedAtMs: number, alone: boolean) {
-    this.#left = alone ? Math.max(waiting, TURNS_ALONE) : waiting
-    this.#untilMs = grantedAtMs + LONGEST_MS
+  constructor(waiterCount: number, grantedAtMs: number, uncontended: boolean) {
+    this.#remaining = uncontended ? Math.max(waiterCount, UNCONTENDED_HAND_OFFS) : waiterCount
+    this.#deadlineMs = grantedAtMs + MAX_RUN_MS
   }
 
   /** Takes the next turn. Returns false if the run is over. */
-  take(nowMs: number): boolean {
-    if (this.#left === 0 || nowMs >= this.#untilMs) return false
-    this.#left -= 1
+  tryConsume(nowMs: number): boolean {
+    if (this.#remaining === 0 || nowMs >= this.#deadlineMs) return false
+    this.#remaining -= 1
     return true
   }
 }
 
-/** What a {@link Yielding} works with. */
-export interface YieldingSetting {
+/** What a {@link HandOffCooldown} works with. */
+export interface HandOffCooldownDependencies {
   readonly clock: Clock
   /** The number of other subscribers to releases; undefined if unknown. */
-  readonly others: () => Promise<number | undefined>
+  readonly countOtherSubscribers: () => Promise<number | undefined>
   /** Called when it is this process's turn again. */
-  readonly onOver: () => void
+  readonly onEnd: () => void
 }
 
-const TRIPS = 3
+const TIMEOUT_ROUND_TRIPS = 3
 
 /**
  * Lets other processes go first after a run of local turns. Otherwise our next attempt would directly follow
@@ -46,52 +46,52 @@ const TRIPS = 3
  * them a turn. If no message arrives for about three round trips we resume, since they may have left.
  * This keeps waits at milliseconds among processes near the server. Distant ones rely on their reservation.
  */
-export class Yielding {
+export class HandOffCooldown {
   /** Whether no other process was subscribed when the last run of local turns ended. */
-  alone = false
-  readonly #setting: YieldingSetting
+  uncontended = false
+  readonly #dependencies: HandOffCooldownDependencies
   /** The shortest round trip seen. Longer ones only reflect a busy machine. */
-  #roundTripMs = Infinity
+  #minRoundTripMs = Infinity
   #timer: Timer | undefined
   /** Whether this process is currently yielding. */
-  #begun = false
+  #active = false
   /** The message of our own release is still to come. */
-  #echo = false
+  #expectsOwnRelease = false
   /** How many more releases to leave to other processes. */
-  #theirs = 0
-  #others = 1
+  #releasesToSkip = 0
+  #otherSubscribers = 1
 
-  constructor(setting: YieldingSetting) {
-    this.#setting = setting
+  constructor(dependencies: HandOffCooldownDependencies) {
+    this.#dependencies = dependencies
   }
 
   /** Starts yielding, at the end of a run of local turns. */
   begin(roundTripMs: number): void {
-    this.#roundTripMs = Math.min(this.#roundTripMs, roundTripMs)
-    this.#echo = true
-    this.#theirs = this.#others - 1
+    this.#minRoundTripMs = Math.min(this.#minRoundTripMs, roundTripMs)
+    this.#expectsOwnRelease = true
+    this.#releasesToSkip = this.#otherSubscribers - 1
     this.end()
-    this.#begun = true
-    void this.#setting.others().then((count) => {
-      this.alone = count === 0
-      this.#others = Math.max(1, count ?? 1)
+    this.#active = true
+    void this.#dependencies.countOtherSubscribers().then((count) => {
+      this.uncontended = count === 0
+      this.#otherSubscribers = Math.max(1, count ?? 1)
       // Start the pause only with this reply: if this process was stalled, its release was sent late.
-      if (this.#begun && this.#timer === undefined) this.#arm()
+      if (this.#active && this.#timer === undefined) this.#restartTimer()
     })
   }
 
   /** Handles a release message. Returns true if this process should leave the lock to others. */
-  leaves(): boolean {
-    if (this.#begun && this.#echo) {
-      this.#echo = false
+  skipsRelease(): boolean {
+    if (this.#active && this.#expectsOwnRelease) {
+      this.#expectsOwnRelease = false
       return true
     }
-    if (this.#theirs === 0) {
+    if (this.#releasesToSkip === 0) {
       this.end()
       return false
     }
-    this.#theirs -= 1
-    this.#arm()
+    this.#releasesToSkip -= 1
+    this.#restartTimer()
     return true
   }
 
@@ -99,20 +99,24 @@ export class Yielding {
   end(): void {
     this.#timer?.cancel()
     this.#timer = undefined
-    this.#begun = false
+    this.#active = false
   }
 
-  #arm(): void {
+  #restartTimer(): void {
     this.#timer?.cancel()
     const resume = (): void => {
       if (this.#timer !== timer) return
       this.end()
-      this.#setting.onOver()
+      this.#dependencies.onEnd()
     }
     // Timers count from the last whole millisecond.
-    const timer = this.#setting.clock.setTimer(resume, Math.ceil(TRIPS * this.#roundTripMs) + 1, false)
+    const timer = this.#dependencies.clock.setTimer(
+      resume,
+      Math.ceil(TIMEOUT_ROUND_TRIPS * this.#minRoundTripMs) + 1,
+      false,
+    )
     this.#timer = timer
     // A round trip takes no time only on a test's clock, which may never advance. Count turns instead.
-    if (this.#roundTripMs === 0) void afterTurns(TRIPS).then(resume)
+    if (this.#minRoundTripMs === 0) void afterTurns(TIMEOUT_ROUND_TRIPS).then(resume)
   }
 }

@@ -20,12 +20,12 @@ import type { LockRuntime } from './lock-runtime.js'
 /** The local caller to hand an ending hold's lock to; undefined if there is none or it is not its turn. */
 export function nextCallerOf(runtime: LockRuntime, hold: Hold): NextCaller | undefined {
   const queue = hold.transferable ? runtime.queues.find(hold.target) : undefined
-  const call = queue?.nextTurn(hold, isSettled(hold))
+  const call = queue?.nextHandOffRecipient(hold, isSafeToHandOff(hold))
   return queue === undefined || call === undefined ? undefined : new QueuedCaller(runtime, queue, call)
 }
 
 /** Whether the hold is safe to hand off: surely held, acquired exactly once, and with nothing pending. */
-function isSettled(hold: Hold): boolean {
+function isSafeToHandOff(hold: Hold): boolean {
   const { held, doubtful, once, frozen, idle, keepMs } = hold
   return held && !doubtful && once && !frozen && idle && keepMs === 0
 }
@@ -44,34 +44,34 @@ class QueuedCaller implements NextCaller {
   fits({ count, remainingMs }: Hold): boolean {
     const { lockWatchdogTimeout } = this.#runtime.settings
     const { target, options } = this.#call
-    const tokens = typeOf(target).tokens === true
+    const needsToken = typeOf(target).tokens === true
     const fresh = remainingMs > lockWatchdogTimeout / 2 && remainingMs <= lockWatchdogTimeout
-    return !tokens && options.leaseMs === undefined && count === 1 && fresh
+    return !needsToken && options.leaseMs === undefined && count === 1 && fresh
   }
 
   give(hold: Hold): void {
     const { target, options } = this.#call
-    const terms = { target, hold, watched: true, maxHoldMs: options.maxHoldMs }
-    this.#queue.give(this.#call, new HeldLease(this.#runtime, terms))
+    const params = { target, hold, watched: true, maxHoldMs: options.maxHoldMs }
+    this.#queue.handOffLease(this.#call, new HeldLease(this.#runtime, params))
   }
 
   replace(hold: Hold): Promise<ReleaseOutcome> {
     return new Promise((resolve) => {
       const settle: PreviousHolder['settle'] = (result) => {
-        if (result === 'passed') resolve('released')
+        if (result === 'replaced') resolve('released')
         else
           resolve(
             endHold(this.#runtime, hold).then((outcome) =>
-              result === 'unsure' ? doubted(outcome) : outcome,
+              result === 'unknown' ? stolenAsUnknown(outcome) : outcome,
             ),
           )
       }
-      this.#queue.pass(this.#call, { owner: hold.owner, settle })
+      this.#queue.handOffByCommand(this.#call, { owner: hold.owner, settle })
     })
   }
 }
 
 /** After an unsure hand-off, a missing owner may have been replaced as intended rather than stolen. */
-function doubted(outcome: ReleaseOutcome): ReleaseOutcome {
+function stolenAsUnknown(outcome: ReleaseOutcome): ReleaseOutcome {
   return outcome === 'stolen' ? 'unknown' : outcome
 }

@@ -8,12 +8,12 @@ import { Interrupt } from '../commands/interrupt.js'
 import { wrongType, type Send, type Subject } from '../commands/request.js'
 import { Sleepers } from '../commands/sleep.js'
 import { engineError, neverAnswered, worthRetrying } from '../commands/failures.js'
-import { Listening } from './wakeup-subscription.js'
+import { WakeupSubscription } from './wakeup-subscription.js'
 import { Outage } from './outage.js'
-import { LookTimer, type LookCause } from './poll-timer.js'
+import { PollTimer, type PollCause } from './poll-timer.js'
 
 /** How a check ends a caller's wait: the latch is open, the caller's time is up, or the check failed. */
-type End = 'open' | 'over' | Error
+type WaitOutcome = 'open' | 'timeout' | Error
 
 /** One call that waits for a latch. */
 export class LatchCall extends Call<ResolvedWaitOptions> {
@@ -41,10 +41,10 @@ export class LatchCall extends Call<ResolvedWaitOptions> {
 }
 
 /** What a queue works with. */
-export interface LatchQueueSetting {
+export interface LatchQueueConfig {
   readonly subject: Subject
   readonly topic: Topic
-  readonly read: Send<CountReply>
+  readonly readCount: Send<CountReply>
   /** Called when the last caller has left. */
   readonly onEmpty: () => void
 }
@@ -60,32 +60,32 @@ export interface LatchQueueSetting {
 export class LatchQueue {
   readonly #outage: Outage
   readonly #runtime: CallRuntime
-  readonly #setting: LatchQueueSetting
-  readonly #listening: Listening
-  readonly #looks: LookTimer
-  readonly #waiting: Sleepers<LatchCall, End>
-  #look: Interrupt | undefined
+  readonly #config: LatchQueueConfig
+  readonly #subscription: WakeupSubscription
+  readonly #pollTimer: PollTimer
+  readonly #sleepers: Sleepers<LatchCall, WaitOutcome>
+  #pendingRead: Interrupt | undefined
 
-  constructor(runtime: CallRuntime, setting: LatchQueueSetting) {
-    const { subject, topic } = setting
+  constructor(runtime: CallRuntime, config: LatchQueueConfig) {
+    const { subject, topic } = config
     this.#runtime = runtime
-    this.#setting = setting
+    this.#config = config
     this.#outage = new Outage(runtime)
-    this.#listening = new Listening({
-      messages: runtime.commands.engine,
+    this.#subscription = new WakeupSubscription({
+      pubSub: runtime.commands.engine,
       title: subject.title,
       topic,
       about: 'the count',
       onHint: (hint) => {
-        this.#hear(hint)
+        this.#onHint(hint)
       },
     })
-    this.#waiting = new Sleepers(runtime.clock, () => this.#endIfEmpty())
-    this.#looks = new LookTimer({
+    this.#sleepers = new Sleepers(runtime.clock, () => this.#closeIfEmpty())
+    this.#pollTimer = new PollTimer({
       clock: runtime.clock,
-      hears: () => this.#listening.live,
-      sleepers: this.#waiting,
-      onTime: () => this.#dispatch(),
+      isSubscribed: () => this.#subscription.live,
+      sleepers: this.#sleepers,
+      onTimer: () => this.#dispatch(),
     })
   }
 
@@ -96,56 +96,57 @@ export class LatchQueue {
   async wait(waiter: LatchCall): Promise<boolean> {
     const { clock, commands } = this.#runtime
     const untilMs = Math.max(waiter.deadlineMs, waiter.attemptDeadline(commands.timeoutMs))
-    const waiting = this.#waiting.sleep(waiter, untilMs - clock.now())
-    this.#looks.request()
+    const waiting = this.#sleepers.sleep(waiter, untilMs - clock.now())
+    this.#pollTimer.request()
     this.#dispatch()
-    const end = await waiting
-    if (end instanceof Error) throw end
-    if (end === 'open') return true
-    this.#outage.throwLastCause(waiter)
+    const outcome = await waiting
+    if (outcome instanceof Error) throw outcome
+    if (outcome === 'open') return true
+    this.#outage.throwIfFailed(waiter)
     if (waiter.count === undefined) throw neverAnswered()
     return false
   }
 
-  #endIfEmpty(): void {
-    if (this.#waiting.size > 0) return
+  #closeIfEmpty(): void {
+    if (this.#sleepers.size > 0) return
     // Nobody needs the answer any more.
-    this.#look?.fire(undefined)
-    this.#looks.stop()
-    this.#listening.end()
-    this.#setting.onEmpty()
+    this.#pendingRead?.fire(undefined)
+    this.#pollTimer.stop()
+    this.#subscription.unsubscribe()
+    this.#config.onEmpty()
   }
 
   #dispatch(): void {
-    this.#looks.stop()
-    if (this.#look !== undefined || this.#waiting.size === 0) return
+    this.#pollTimer.stop()
+    if (this.#pendingRead !== undefined || this.#sleepers.size === 0) return
     const nowMs = this.#runtime.clock.now()
-    const { due } = this.#looks
-    if (due === undefined || this.#looks.isQuiet(nowMs)) this.#looks.start(nowMs)
-    else this.#read(due)
+    const { dueCause: due } = this.#pollTimer
+    if (due === undefined || this.#pollTimer.isBackingOff(nowMs)) this.#pollTimer.start(nowMs)
+    else this.#readCount(due)
   }
 
-  #read(cause: LookCause): void {
+  #readCount(cause: PollCause): void {
     const { clock, commands } = this.#runtime
-    this.#looks.looking()
+    this.#pollTimer.beginPoll()
     if (cause !== 'local')
-      publishWakeup(this.#runtime, { title: this.#setting.subject.title, type: 'countDownLatch' }, cause)
-    const asked = [...this.#waiting]
+      publishWakeup(this.#runtime, { title: this.#config.subject.title, type: 'countDownLatch' }, cause)
+    const waiters = [...this.#sleepers]
     const interrupt = new Interrupt()
     const sinceMs = clock.now()
-    this.#look = interrupt
-    const terms = { deadlineMs: sinceMs + commands.timeoutMs, keepAlive: true, interrupt }
-    const untold = cause === 'poll' && this.#listening.live
-    this.#setting.read(newDelivery(), terms).then(
+    this.#pendingRead = interrupt
+    const sendOptions = { deadlineMs: sinceMs + commands.timeoutMs, keepAlive: true, interrupt }
+    const polledWhileSubscribed = cause === 'poll' && this.#subscription.live
+    this.#config.readCount(newDelivery(), sendOptions).then(
       (reply) => {
-        this.#look = undefined
+        this.#pendingRead = undefined
         // Polling found the latch open although we are subscribed, so a message was missed.
-        if (untold && isOpen(reply) && this.#looks.due === undefined) this.#listening.checkLink()
-        this.#answered(reply, asked)
+        if (polledWhileSubscribed && isOpen(reply) && this.#pollTimer.dueCause === undefined)
+          this.#subscription.checkConnection()
+        this.#onReply(reply, waiters)
       },
       (error: unknown) => {
-        this.#look = undefined
-        if (!interrupt.fired) this.#failed(notApplied(engineError(error)), { asked, sinceMs })
+        this.#pendingRead = undefined
+        if (!interrupt.fired) this.#onFailure(asNotApplied(engineError(error)), { waiters, sinceMs })
         else this.#dispatch()
       },
     )
@@ -155,38 +156,38 @@ export class LatchQueue {
    * Applies a reply only to callers that were waiting when the check began: later ones may know a newer
    * count.
    */
-  #answered(reply: CountReply, asked: readonly LatchCall[]): void {
-    this.#outage.served()
-    this.#looks.answered(undefined)
+  #onReply(reply: CountReply, waiters: readonly LatchCall[]): void {
+    this.#outage.recordReply()
+    this.#pollTimer.recordReply(undefined)
     const count = reply.outcome === 'counted' ? reply.count : 0
-    for (const waiter of asked) {
-      if (reply.outcome === 'foreign') this.#waiting.wake(waiter, wrongType(this.#setting.subject, reply))
-      else if (count <= 0) this.#waiting.wake(waiter, 'open')
-      else this.#shut(waiter, count)
+    for (const waiter of waiters) {
+      if (reply.outcome === 'foreign') this.#sleepers.wake(waiter, wrongType(this.#config.subject, reply))
+      else if (count <= 0) this.#sleepers.wake(waiter, 'open')
+      else this.#onStillClosed(waiter, count)
     }
-    if (this.#waiting.size > 0 && count > 0) this.#listening.begin()
+    if (this.#sleepers.size > 0 && count > 0) this.#subscription.subscribe()
     this.#dispatch()
   }
 
-  #shut(waiter: LatchCall, count: number): void {
+  #onStillClosed(waiter: LatchCall, count: number): void {
     waiter.count = count
-    if (waiter.overdue) this.#waiting.wake(waiter, 'over')
+    if (waiter.overdue) this.#sleepers.wake(waiter, 'timeout')
     else beginWait(this.#runtime, waiter)
   }
 
-  #failed(
+  #onFailure(
     error: EngineError,
-    { asked, sinceMs }: { readonly asked: readonly LatchCall[]; readonly sinceMs: number },
+    { waiters: asked, sinceMs }: { readonly waiters: readonly LatchCall[]; readonly sinceMs: number },
   ): void {
-    this.#outage.note(error, sinceMs)
-    this.#looks.backOff(this.#outage)
-    if (worthRetrying(error)) this.#waiting.wakeAll(error, this.#outage.isHopeless)
-    else for (const waiter of asked) this.#waiting.wake(waiter, error)
+    this.#outage.recordFailure(error, sinceMs)
+    this.#pollTimer.backOff(this.#outage)
+    if (worthRetrying(error)) this.#sleepers.wakeAll(error, this.#outage.shouldGiveUp)
+    else for (const waiter of asked) this.#sleepers.wake(waiter, error)
     this.#dispatch()
   }
 
-  #hear(hint: Hint): void {
-    this.#looks.hear(hint)
+  #onHint(hint: Hint): void {
+    this.#pollTimer.recordHint(hint)
     this.#dispatch()
   }
 }
@@ -196,6 +197,6 @@ function isOpen(reply: CountReply): boolean {
 }
 
 /** Marks the error as `not-applied`, because a check changes nothing. */
-function notApplied({ message, kind, cause }: EngineError): EngineError {
+function asNotApplied({ message, kind, cause }: EngineError): EngineError {
   return new EngineError(message, { kind, outcome: 'not-applied', cause })
 }

@@ -11,12 +11,12 @@ import type { RetryPlan } from './poll-schedule.js'
 /** The lock was still busy at the end: what `tryAcquire` turns into null and `acquire` into an error. */
 export class Busy {
   /** `readers` is set if a writer found the lock held for reading. */
-  readonly seen: { readonly holder: string; readonly ttlMs: number; readonly readers?: true } | undefined
+  readonly blocker: { readonly holder: string; readonly ttlMs: number; readonly readers?: true } | undefined
   /** When to retry; undefined means when the observed TTL runs out. */
   readonly retryPlan: RetryPlan | undefined
 
-  constructor(seen: Busy['seen'], retryPlan?: RetryPlan) {
-    this.seen = seen
+  constructor(seen: Busy['blocker'], retryPlan?: RetryPlan) {
+    this.blocker = seen
     this.retryPlan = retryPlan
   }
 }
@@ -28,30 +28,30 @@ export interface PermitCount {
   /** How many there are in all; undefined if not reported. */
   readonly total: number | undefined
   /** The time until the next permit expires; `Infinity` if none will, undefined if not reported. */
-  readonly nextMs: number | undefined
+  readonly nextExpiryMs: number | undefined
 }
 
 /** The state that lets a reader go ahead of waiting writers of this process. */
-class Reader {
+class ReaderPrecedence {
   /** The owner of the write lock inside which this read is taken; empty if there is none. */
-  writer = ''
-  #letIn = false
+  writerOwner = ''
+  #hasPrecedence = false
 
   /** Sets the owner of the outer write lock. An empty string clears it. */
-  beside(writer: string): void {
-    this.writer = writer
+  setWriterOwner(owner: string): void {
+    this.writerOwner = owner
   }
 
   /** Gives the next attempt precedence, because another reader of this process has just got the lock. */
-  letIn(): void {
-    this.#letIn = true
+  grantPrecedence(): void {
+    this.#hasPrecedence = true
   }
 
   /** Whether the attempt that begins now goes ahead of waiting writers. */
   takePrecedence(): boolean {
-    const letIn = this.#letIn
-    this.#letIn = false
-    return letIn || this.writer !== ''
+    const hadPrecedence = this.#hasPrecedence
+    this.#hasPrecedence = false
+    return hadPrecedence || this.writerOwner !== ''
   }
 }
 
@@ -59,11 +59,11 @@ class Reader {
 export interface PreviousHolder {
   readonly owner: string
   /** Called once with the outcome. `unsure` means that the owner may have been replaced. */
-  settle(result: 'passed' | 'kept' | 'unsure'): void
+  settle(result: 'replaced' | 'not-replaced' | 'unknown'): void
 }
 
 /** Several locks that are taken as one. */
-export interface Parts {
+export interface LockGroup {
   /** The group's type in events. */
   readonly type: ObjectType
   readonly locks: readonly { readonly runtime: LockRuntime; readonly target: Target }[]
@@ -72,17 +72,17 @@ export interface Parts {
 }
 
 /** What is known of a call for a lock when it begins. */
-export interface LockCallSetting extends CallSetting {
+export interface LockCallConfig extends CallSetting {
   /** The owner of the first attempt. */
   readonly owner: string
   /** The path of the calling code. */
-  readonly from?: Path | undefined
+  readonly callerPath?: Path | undefined
   /**
    * The outer lease that the caller runs under but may not re-enter, and so waits for like any other caller.
    */
-  readonly outside?: LiveStep | undefined
+  readonly blockingLease?: LiveStep | undefined
   /** The locks that the call wants, if these are several. */
-  readonly parts?: Parts | undefined
+  readonly group?: LockGroup | undefined
   /** How many permits the call wants. @defaultValue 1 */
   readonly permits?: number | undefined
   /** Paces the retries for lock types that publish no releases. */
@@ -92,49 +92,49 @@ export interface LockCallSetting extends CallSetting {
 /** One call of `acquire` or a related method, until it gets a lease or gives up. */
 export class LockCall extends Call<ResolvedAcquireOptions> {
   readonly target: Target
-  readonly outside: LiveStep | undefined
-  readonly parts: Parts | undefined
+  readonly blockingLease: LiveStep | undefined
+  readonly group: LockGroup | undefined
   readonly permits: number
-  readonly pauses: BackoffPauses | undefined
+  readonly backoff: BackoffPauses | undefined
   /** Set only if the call is for a read lock. */
-  readonly reader: Reader | undefined
+  readonly reader: ReaderPrecedence | undefined
   /** The holder that the last answered attempt saw. */
-  seen: Busy['seen'] = undefined
+  lastBlocker: Busy['blocker'] = undefined
   /** The permits that the last answered attempt counted. */
   permitCount: PermitCount | undefined = undefined
   /** The lease that another caller of this process has handed over. */
-  handedOver: HeldLease | undefined = undefined
-  readonly #from: Path | undefined
+  handedOffLease: HeldLease | undefined = undefined
+  readonly #callerPath: Path | undefined
   #owner: string
   #previousHolder: PreviousHolder | undefined = undefined
   #unsure = false
   #queued = false
   #lateGrants = 0
 
-  constructor(target: Target, options: ResolvedAcquireOptions, setting: LockCallSetting) {
-    super(target.title, options, setting)
+  constructor(target: Target, options: ResolvedAcquireOptions, config: LockCallConfig) {
+    super(target.title, options, config)
     this.target = target
-    this.outside = setting.outside
-    this.parts = setting.parts
-    this.permits = setting.permits ?? 1
-    this.pauses = setting.backoff && new BackoffPauses(setting.backoff)
-    this.reader = typeOf(target).reading === true ? new Reader() : undefined
-    this.#from = setting.from
-    this.#owner = setting.owner
+    this.blockingLease = config.blockingLease
+    this.group = config.group
+    this.permits = config.permits ?? 1
+    this.backoff = config.backoff && new BackoffPauses(config.backoff)
+    this.reader = typeOf(target).reading === true ? new ReaderPrecedence() : undefined
+    this.#callerPath = config.callerPath
+    this.#owner = config.owner
   }
 
   /** The path of the calling code; undefined while the call re-enters, since it competes with nobody then. */
-  get from(): Path | undefined {
-    return this.nested ? undefined : this.#from
+  get callerPath(): Path | undefined {
+    return this.nested ? undefined : this.#callerPath
   }
 
   /** Records the holder that blocked an attempt. */
-  saw(seen: Busy['seen']): void {
-    this.seen = seen
+  recordBlocker(blocker: Busy['blocker']): void {
+    this.lastBlocker = blocker
   }
 
   /** Records the permit counts that an attempt saw. */
-  counted(count: PermitCount): void {
+  recordPermitCount(count: PermitCount): void {
     this.permitCount = count
   }
 
@@ -144,8 +144,8 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   }
 
   /** Receives the lease that another caller of this process hands over. */
-  receive(lease: HeldLease): void {
-    this.handedOver = lease
+  receiveHandOff(lease: HeldLease): void {
+    this.handedOffLease = lease
   }
 
   /** The owner that this call's attempts use. It is replaced whenever an attempt is undone. */
@@ -154,7 +154,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   }
 
   /** Makes the next attempt replace the owner of a holder in this process. */
-  follow(previousHolder: PreviousHolder): void {
+  setPreviousHolder(previousHolder: PreviousHolder): void {
     this.#previousHolder = previousHolder
   }
 
@@ -180,30 +180,30 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   }
 
   /** The engine has put the owner into its queue. */
-  enqueued(): void {
+  markQueued(): void {
     this.#queued = true
   }
 
   /**
    * Records that the call has nothing left to undo: a lease or a pending release now takes care of the owner.
    */
-  settled(): void {
+  clearUndoState(): void {
     this.#unsure = false
     this.#queued = false
   }
 
   /** Switches to a new owner. */
-  become(owner: string): void {
+  setOwner(owner: string): void {
     this.#owner = owner
-    this.settled()
+    this.clearUndoState()
   }
 
   override get underLease(): boolean {
-    return this.nested || this.outside !== undefined
+    return this.nested || this.blockingLease !== undefined
   }
 
   override get type(): ObjectType {
-    return this.parts?.type ?? typeOf(this.target).toldAs
+    return this.group?.type ?? typeOf(this.target).toldAs
   }
 
   override get what(): 'lock' | 'semaphore' {
@@ -215,9 +215,9 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   }
 
   override isCutOff(closed: boolean): boolean {
-    if (this.parts === undefined) return closed
-    const { locks, quorum } = this.parts
-    const gone = locks.filter(({ runtime: { commands } }) => commands.engine.closed === true)
-    return gone.length > locks.length - quorum
+    if (this.group === undefined) return closed
+    const { locks, quorum } = this.group
+    const closedLocks = locks.filter(({ runtime: { commands } }) => commands.engine.closed === true)
+    return closedLocks.length > locks.length - quorum
   }
 }

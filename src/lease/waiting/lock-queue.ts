@@ -6,20 +6,20 @@ import { sleep, Sleepers } from '../commands/sleep.js'
 import type { Hold } from '../hold/hold.js'
 import type { HeldLease } from '../hold/lease.js'
 import { typeOf, type Target } from '../targets/target.js'
-import { Listening } from './wakeup-subscription.js'
+import { WakeupSubscription } from './wakeup-subscription.js'
 import type { Busy, LockCall, PreviousHolder } from './lock-call.js'
-import { CAP_MS, LookPlan } from './poll-schedule.js'
-import { MissedRelease, type SeenHolder } from './missed-release.js'
-import { Outage, type FailedAttempt, type Turn } from './outage.js'
-import { Reserver, type Claimant } from './reserver.js'
-import { LocalTurns, Yielding } from './hand-off-fairness.js'
+import { DEFAULT_MAX_POLL_MS, PollSchedule } from './poll-schedule.js'
+import { MissedReleaseDetector, type ObservedHolder } from './missed-release.js'
+import { Outage, type FailedAttempt, type WakeReason } from './outage.js'
+import { Reserver, type ReservingWaiter } from './reserver.js'
+import { HandOffBudget, HandOffCooldown } from './hand-off-fairness.js'
 
-type Cause = WakeupEvent['cause']
+type WakeupCause = WakeupEvent['cause']
 
 /** What a queue works with. */
-export interface LockQueueSetting {
+export interface LockQueueDependencies {
   readonly runtime: CallRuntime
-  readonly messages: Pick<Engine, 'subscribe' | 'audience'>
+  readonly pubSub: Pick<Engine, 'subscribe' | 'audience'>
   /** The topic on which releases are published; undefined if they are not. */
   readonly topic: Topic | undefined
   /** Called when the last caller has left. */
@@ -45,87 +45,87 @@ export interface LockQueueSetting {
 export class LockQueue {
   readonly target: Target
   readonly #outage: Outage
-  readonly #setting: LockQueueSetting
-  readonly #listening: Listening
-  readonly #plan: LookPlan
-  readonly #missed = new MissedRelease()
+  readonly #dependencies: LockQueueDependencies
+  readonly #subscription: WakeupSubscription
+  readonly #schedule: PollSchedule
+  readonly #missedRelease = new MissedReleaseDetector()
   #head: LockCall | undefined
   /** The callers behind the head. Created on first use. */
-  #rest: Set<LockCall> | undefined
-  readonly #behind: Sleepers<LockCall, Turn>
-  #mustAsk = true
-  #asking = false
+  #followers: Set<LockCall> | undefined
+  readonly #sleepingFollowers: Sleepers<LockCall, WakeReason>
+  #attemptDue = true
+  #attemptInFlight = false
   /** Wakes the head, which resumes in {@link LockQueue.sleep}. Undefined while the head is awake. */
-  #wake: ((cause: Cause) => void) | undefined
+  #wakeHead: ((cause: WakeupCause) => void) | undefined
   /** The cause of a wake-up that arrived while the head was awake. */
-  #unheeded: Cause | undefined
+  #pendingWakeup: WakeupCause | undefined
   /** The current run of local hand-offs. */
-  #localTurns: LocalTurns | undefined
+  #handOffBudget: HandOffBudget | undefined
   /** The next grant continues the current run of local turns instead of starting a new one. */
-  #passing = false
+  #ownerHandOffPending = false
   /** Lets other processes go first after local turns. Created on first use. */
-  #yielding: Yielding | undefined
+  #cooldown: HandOffCooldown | undefined
   /** Reserves the lock for a head that is being overtaken. Created on first use. */
   #reserver: Reserver | undefined
   /** The holder in the last reply; empty if the lock was free but reserved. */
   #lastHolder: string | undefined
   /** Maps each explicit `pollInterval` to the number of callers that set it. */
-  #polling: Map<number, number> | undefined
-  #warnedOfTtl = false
+  #pollIntervalCounts: Map<number, number> | undefined
+  #reportedNoTtl = false
 
-  constructor(target: Target, setting: LockQueueSetting) {
-    const { messages, topic, runtime } = setting
+  constructor(target: Target, dependencies: LockQueueDependencies) {
+    const { pubSub: messages, topic, runtime } = dependencies
     this.target = target
     this.#outage = new Outage(runtime)
-    this.#setting = setting
-    this.#behind = new Sleepers(runtime.clock)
-    this.#listening = new Listening({
-      messages,
+    this.#dependencies = dependencies
+    this.#sleepingFollowers = new Sleepers(runtime.clock)
+    this.#subscription = new WakeupSubscription({
+      pubSub: messages,
       title: target.title,
       topic,
       about: 'releases',
       onHint: (hint) => {
-        this.#hear(hint)
+        this.#onHint(hint)
       },
     })
-    this.#plan = new LookPlan(() => this.#listening.live && !typeOf(target).polls)
+    this.#schedule = new PollSchedule(() => this.#subscription.live && !typeOf(target).polls)
   }
 
   /** How many callers there are. */
   get size(): number {
-    return this.#head === undefined ? 0 : 1 + (this.#rest?.size ?? 0)
+    return this.#head === undefined ? 0 : 1 + (this.#followers?.size ?? 0)
   }
 
   /** Whether the head is to ask the engine now. */
-  get mustAsk(): boolean {
-    return this.#mustAsk
+  get attemptDue(): boolean {
+    return this.#attemptDue
   }
 
   /** Appends the caller. Returns true if it is the head. */
   join(call: LockCall): boolean {
     const { pollMs } = call.options
     if (pollMs !== undefined) {
-      this.#polling ??= new Map()
-      this.#polling.set(pollMs, (this.#polling.get(pollMs) ?? 0) + 1)
-      if (this.#polling.get(pollMs) === 1) this.#wake?.('poll')
+      this.#pollIntervalCounts ??= new Map()
+      this.#pollIntervalCounts.set(pollMs, (this.#pollIntervalCounts.get(pollMs) ?? 0) + 1)
+      if (this.#pollIntervalCounts.get(pollMs) === 1) this.#wakeHead?.('poll')
     }
     if (this.#head === undefined) {
       this.#head = call
       return true
     }
-    this.#rest ??= new Set()
-    this.#rest.add(call)
+    this.#followers ??= new Set()
+    this.#followers.add(call)
     return false
   }
 
   /** Whether the caller is in the queue. */
   has(call: LockCall): boolean {
-    return this.#head === call || this.#rest?.has(call) === true
+    return this.#head === call || this.#followers?.has(call) === true
   }
 
   /** Waits until the caller is the head (`mine`), or its waiting is over. */
-  turn(call: LockCall): Promise<Turn | 'timeout' | 'interrupted'> {
-    return this.#behind.sleep(call, call.restMs)
+  waitForTurn(call: LockCall): Promise<WakeReason | 'timeout' | 'interrupted'> {
+    return this.#sleepingFollowers.sleep(call, call.restMs)
   }
 
   /** Removes the caller. The next caller becomes the head; if there is none, the subscription ends. */
@@ -133,71 +133,71 @@ export class LockQueue {
     const wasHead = call === this.#head
     if (wasHead) {
       // The unanswered attempt may have consumed a hint, so the next head must ask.
-      if (this.#asking) this.#mustAsk = true
-      this.#asking = false
+      if (this.#attemptInFlight) this.#attemptDue = true
+      this.#attemptInFlight = false
     }
-    this.#take(call)
+    this.#remove(call)
     if (wasHead) this.#reserver?.headChanged()
     const next = this.#head
     if (next === undefined) {
-      this.#yielding?.end()
-      this.#listening.end()
-      this.#setting.onEmpty()
-    } else this.#behind.wake(next, 'mine')
+      this.#cooldown?.end()
+      this.#subscription.unsubscribe()
+      this.#dependencies.onEmpty()
+    } else this.#sleepingFollowers.wake(next, 'turn')
   }
 
   /** Removes and wakes all callers behind the head, so that they try concurrently. The head retries too. */
-  open(): void {
-    for (const call of this.#behind) {
-      this.#take(call)
-      this.#behind.wake(call, 'mine')
+  wakeAll(): void {
+    for (const call of this.#sleepingFollowers) {
+      this.#remove(call)
+      this.#sleepingFollowers.wake(call, 'turn')
     }
-    this.poke()
+    this.wakeHead()
   }
 
   /** Makes the head retry, because something has changed in this process. */
-  poke(cause: Cause = 'message'): void {
-    this.#mustAsk = true
-    this.#wake?.(cause)
+  wakeHead(cause: WakeupCause = 'message'): void {
+    this.#attemptDue = true
+    this.#wakeHead?.(cause)
   }
 
   /**
    * Marks the start of the head's attempt. Call it before sending, so that a hint arriving meanwhile is kept.
    */
-  ask(): void {
-    this.#mustAsk = false
-    this.#asking = true
-    if (this.#unheeded !== undefined) this.#tell(this.#unheeded)
-    this.#unheeded = undefined
+  beginAttempt(): void {
+    this.#attemptDue = false
+    this.#attemptInFlight = true
+    if (this.#pendingWakeup !== undefined) this.#publishWakeup(this.#pendingWakeup)
+    this.#pendingWakeup = undefined
   }
 
   /** The engine has answered the head. */
-  answered(): void {
-    this.#asking = false
-    this.#outage.served()
+  recordReply(): void {
+    this.#attemptInFlight = false
+    this.#outage.recordReply()
   }
 
   /** Records a grant to the head. The next head waits for that lease to end instead of asking. */
-  granted(leaseMs: number): void {
-    this.answered()
+  recordGrant(leaseMs: number): void {
+    this.recordReply()
     this.#lastHolder = this.#head?.owner
-    this.#reserver?.behindReaders(false)
-    if (!this.#passing) this.#localTurns = undefined
-    this.#passing = false
-    this.#mustAsk = false
-    this.#plan.answered(this.#setting.runtime.clock.now(), leaseMs)
+    this.#reserver?.setBehindReaders(false)
+    if (!this.#ownerHandOffPending) this.#handOffBudget = undefined
+    this.#ownerHandOffPending = false
+    this.#attemptDue = false
+    this.#schedule.recordReply(this.#dependencies.runtime.clock.now(), leaseMs)
   }
 
   /** Records that another owner holds the lock or is ahead of us, and plans the next attempt. */
-  busy({ seen, retryPlan }: Busy): void {
+  recordBusy({ blocker: seen, retryPlan }: Busy): void {
     // A lock can be busy without a holder, for example when others are ahead in the engine's queue.
-    if (seen !== undefined) this.found(seen)
-    this.answered()
-    this.#noteHolder(seen)
-    const untilMs = retryPlan?.untilMs ?? seen?.ttlMs ?? -1
-    this.#plan.answered(this.#setting.runtime.clock.now(), untilMs, retryPlan)
-    if (untilMs >= 0 || this.#warnedOfTtl) return
-    this.#warnedOfTtl = true
+    if (seen !== undefined) this.checkForMissedRelease(seen)
+    this.recordReply()
+    this.#trackHolder(seen)
+    const untilMs = retryPlan?.expiresInMs ?? seen?.ttlMs ?? -1
+    this.#schedule.recordReply(this.#dependencies.runtime.clock.now(), untilMs, retryPlan)
+    if (untilMs >= 0 || this.#reportedNoTtl) return
+    this.#reportedNoTtl = true
     diagnose(
       this.target.title,
       'no-ttl',
@@ -206,44 +206,48 @@ export class LockQueue {
   }
 
   /** Checks for a missed release, given the holder that the head saw (undefined if the lock was free). */
-  found(seen: SeenHolder | undefined): void {
-    const nowMs = this.#setting.runtime.clock.now()
+  checkForMissedRelease(holder: ObservedHolder | undefined): void {
+    const nowMs = this.#dependencies.runtime.clock.now()
     const { polls, engineQueue, keyspace } = typeOf(this.target)
     // Other lock types do not publish every release to every waiter.
-    const comparable = seen === undefined || (keyspace === 'lock' && engineQueue !== true)
-    if (comparable && this.#missed.isProven(nowMs, seen?.holder)) this.#listening.checkLink()
+    const releaseIsPublished = holder === undefined || (keyspace === 'lock' && engineQueue !== true)
+    if (releaseIsPublished && this.#missedRelease.wasMissed(nowMs, holder?.holder))
+      this.#subscription.checkConnection()
     // A pending hint may be newer than this reply.
-    if (seen === undefined || !this.#listening.live || this.#mustAsk || polls) this.#missed.forget()
-    else this.#missed.expect(seen, nowMs)
+    if (holder === undefined || !this.#subscription.live || this.#attemptDue || polls)
+      this.#missedRelease.reset()
+    else this.#missedRelease.expect(holder, nowMs)
   }
 
   /**
    * Records a grant that had expired on arrival. An immediate retry would too, so the back-off keeps growing.
    */
-  tooLate(): void {
-    this.#outage.servedInVain()
+  recordLateGrant(): void {
+    this.#outage.endOutage()
     this.#reserver?.reset()
   }
 
-  /** An attempt of the head was not served. @throws as {@link Outage.judge} */
-  notServed(failed: FailedAttempt): void {
-    this.#asking = false
-    this.#mustAsk = true
+  /** An attempt of the head was not served. @throws as {@link Outage.handleFailure} */
+  recordFailure(failed: FailedAttempt): void {
+    this.#attemptInFlight = false
+    this.#attemptDue = true
     this.#reserver?.reset()
-    this.#outage.judge(failed, () => this.#behind.wakeAll('hopeless', this.#outage.isHopeless))
+    this.#outage.handleFailure(failed, () =>
+      this.#sleepingFollowers.wakeAll('give-up', this.#outage.shouldGiveUp),
+    )
   }
 
-  /** Called when a call's wait has ended. @throws as {@link Outage.throwLastCause} */
-  throwLastCause(call: LockCall): void {
-    this.#outage.throwLastCause(call)
+  /** Called when a call's wait has ended. @throws as {@link Outage.throwIfFailed} */
+  throwIfFailed(call: LockCall): void {
+    this.#outage.throwIfFailed(call)
   }
 
   /** Pauses the head before a retry, longer each time. Returns false if its wait has ended. */
   async backOff(call: LockCall): Promise<boolean> {
-    this.#mustAsk = true
+    this.#attemptDue = true
     // Where a grant was undone, the next attempt has another owner.
-    this.#listening.follow(call.owner)
-    await this.#pause(call, Math.min(this.#outage.nextPause(), this.#outage.patienceMs(call)))
+    this.#subscription.switchOwner(call.owner)
+    await this.#pause(call, Math.min(this.#outage.nextBackoffMs(), this.#outage.remainingGraceMs(call)))
     return !call.overdue && !call.fired
   }
 
@@ -252,148 +256,150 @@ export class LockQueue {
    * The head's loop around it is `lead` in [wait.ts](../acquire/wait.ts).
    */
   async sleep(call: LockCall): Promise<boolean> {
-    this.#listening.begin()
+    this.#subscription.subscribe()
     // The lock may have been handed over before the call got here, when there was no sleeper to wake.
-    if (this.#mustAsk || call.handedOver !== undefined) return true
-    const { pauses, deadlineMs } = call
+    if (this.#attemptDue || call.handedOffLease !== undefined) return true
+    const { backoff: pauses, deadlineMs } = call
     // The head polls for the whole queue, so the shortest interval applies.
-    const pollMs = this.#polling && Math.min(call.options.pollMs ?? CAP_MS, ...this.#polling.keys())
-    const nowMs = this.#setting.runtime.clock.now()
-    const look = this.#plan.next(nowMs, { pollMs, pauses })
-    const woken = await this.#pause(call, look.atMs - nowMs)
-    const looks = woken === 'timeout' && look.atMs < deadlineMs
-    this.#plan.looks(looks ? look.cause : undefined)
-    if (woken === 'interrupted') return false
-    if (woken === 'timeout' && !looks) return !call.overdue
-    this.#tell(woken === 'timeout' ? look.cause : woken)
-    if (woken !== 'hand-off') this.#mustAsk = true
+    const pollMs =
+      this.#pollIntervalCounts &&
+      Math.min(call.options.pollMs ?? DEFAULT_MAX_POLL_MS, ...this.#pollIntervalCounts.keys())
+    const nowMs = this.#dependencies.runtime.clock.now()
+    const nextPoll = this.#schedule.next(nowMs, { pollMs, backoff: pauses })
+    const wakeReason = await this.#pause(call, nextPoll.atMs - nowMs)
+    const pollIsDue = wakeReason === 'timeout' && nextPoll.atMs < deadlineMs
+    this.#schedule.recordPoll(pollIsDue ? nextPoll.cause : undefined)
+    if (wakeReason === 'interrupted') return false
+    if (wakeReason === 'timeout' && !pollIsDue) return !call.overdue
+    this.#publishWakeup(wakeReason === 'timeout' ? nextPoll.cause : wakeReason)
+    if (wakeReason !== 'hand-off') this.#attemptDue = true
     return true
   }
 
   /** The caller to hand an ending hold's lock to; undefined if there is none or other processes go first. */
-  nextTurn({ grantedAtMs, roundTripMs }: Hold, isSettled: boolean): LockCall | undefined {
-    const next = isSettled ? this.#idleHead : undefined
-    const alone = this.#yielding?.alone === true
-    const turns = this.#localTurns ?? new LocalTurns(this.size, grantedAtMs, alone)
-    if (next !== undefined && turns.take(this.#setting.runtime.clock.now())) {
-      this.#localTurns = turns
+  nextHandOffRecipient({ grantedAtMs, roundTripMs }: Hold, safeToHandOff: boolean): LockCall | undefined {
+    const next = safeToHandOff ? this.#idleHead : undefined
+    const uncontended = this.#cooldown?.uncontended === true
+    const budget = this.#handOffBudget ?? new HandOffBudget(this.size, grantedAtMs, uncontended)
+    if (next !== undefined && budget.tryConsume(this.#dependencies.runtime.clock.now())) {
+      this.#handOffBudget = budget
       return next
     }
-    if (this.#localTurns !== undefined) this.#giveWay(roundTripMs)
+    if (this.#handOffBudget !== undefined) this.#beginCooldown(roundTripMs)
     return undefined
   }
 
   /** Hands the lock to the head. */
-  give(head: LockCall, lease: HeldLease): void {
-    head.receive(lease)
-    this.#wake?.('hand-off')
+  handOffLease(head: LockCall, lease: HeldLease): void {
+    head.receiveHandOff(lease)
+    this.#wakeHead?.('hand-off')
   }
 
   /** Wakes the head to replace the owner of a releasing holder. */
-  pass(head: LockCall, previousHolder: PreviousHolder): void {
-    head.follow(previousHolder)
-    this.#passing = true
-    this.#mustAsk = true
-    this.#wake?.('hand-off')
+  handOffByCommand(head: LockCall, previousHolder: PreviousHolder): void {
+    head.setPreviousHolder(previousHolder)
+    this.#ownerHandOffPending = true
+    this.#attemptDue = true
+    this.#wakeHead?.('hand-off')
   }
 
   /** The head, if it is idly waiting and is not a part of another call. */
   get #idleHead(): LockCall | undefined {
     const head = this.#head
-    const waits = !this.#asking && !this.#mustAsk && head?.fired === false && !head.overdue
-    return waits && head.parent === undefined ? head : undefined
+    const isIdle = !this.#attemptInFlight && !this.#attemptDue && head?.fired === false && !head.overdue
+    return isIdle && head.parent === undefined ? head : undefined
   }
 
   /** A change of the holder means that the queue was overtaken. */
-  #noteHolder(seen: Busy['seen']): void {
-    const { runtime } = this.#setting
+  #trackHolder(blocker: Busy['blocker']): void {
+    const { runtime } = this.#dependencies
     const { reserves } = typeOf(this.target)
     if (reserves === undefined || runtime.commands.engine.ordered === true) return
     if (this.#reserver === undefined) {
-      const head = (): Claimant | undefined => {
+      const head = (): ReservingWaiter | undefined => {
         const call = this.#head
-        const single = call !== undefined && call.parent === undefined && call.parts === undefined
-        return single ? { startedMs: call.startedMs, permits: reserves.permits } : undefined
+        const canReserve = call !== undefined && call.parent === undefined && call.group === undefined
+        return canReserve ? { startedMs: call.startedMs, permits: reserves.permits } : undefined
       }
       const retry = (): void => {
-        this.poke('poll')
+        this.wakeHead('poll')
       }
-      const subscribed = (): boolean => this.#listening.live
+      const subscribed = (): boolean => this.#subscription.live
       const { name } = this.target
       this.#reserver = new Reserver({ runtime, family: reserves.family, name, head, subscribed, retry })
     }
-    const holder = seen?.holder ?? ''
-    const before = this.#lastHolder
+    const holder = blocker?.holder ?? ''
+    const previousHolder = this.#lastHolder
     this.#lastHolder = holder
-    if (before !== undefined && before !== holder) {
-      this.#reserver.progressed()
-      this.#reserver.overtaken()
+    if (previousHolder !== undefined && previousHolder !== holder) {
+      this.#reserver.recordProgress()
+      this.#reserver.recordOvertaken()
     }
-    this.#reserver.behindReaders(seen?.readers === true)
+    this.#reserver.setBehindReaders(blocker?.readers === true)
   }
 
   /** Ends the run of local turns and lets other processes go first. */
-  #giveWay(roundTripMs: number): void {
-    this.#localTurns = undefined
-    this.#passing = false
+  #beginCooldown(roundTripMs: number): void {
+    this.#handOffBudget = undefined
+    this.#ownerHandOffPending = false
     // An engine that orders its waiters already puts the other processes first.
-    if (this.#setting.runtime.commands.engine.ordered === true) return
-    this.#yielding ??= new Yielding({
-      clock: this.#setting.runtime.clock,
-      others: () => this.#listening.others(),
-      onOver: () => {
-        this.poke()
+    if (this.#dependencies.runtime.commands.engine.ordered === true) return
+    this.#cooldown ??= new HandOffCooldown({
+      clock: this.#dependencies.runtime.clock,
+      countOtherSubscribers: () => this.#subscription.countOtherSubscribers(),
+      onEnd: () => {
+        this.wakeHead()
       },
     })
-    this.#yielding.begin(roundTripMs)
+    this.#cooldown.begin(roundTripMs)
   }
 
-  #take(call: LockCall): void {
+  #remove(call: LockCall): void {
     // `open` may already have removed the call just as its wait ended.
     if (!this.has(call)) return
     const { pollMs } = call.options
-    const others = pollMs === undefined ? 0 : (this.#polling?.get(pollMs) ?? 0) - 1
-    if (pollMs !== undefined && others > 0) this.#polling?.set(pollMs, others)
-    else if (pollMs !== undefined) this.#polling?.delete(pollMs)
-    if (this.#polling?.size === 0) this.#polling = undefined
+    const remainingCount = pollMs === undefined ? 0 : (this.#pollIntervalCounts?.get(pollMs) ?? 0) - 1
+    if (pollMs !== undefined && remainingCount > 0) this.#pollIntervalCounts?.set(pollMs, remainingCount)
+    else if (pollMs !== undefined) this.#pollIntervalCounts?.delete(pollMs)
+    if (this.#pollIntervalCounts?.size === 0) this.#pollIntervalCounts = undefined
     if (call !== this.#head) {
-      this.#rest?.delete(call)
+      this.#followers?.delete(call)
       return
     }
-    const [next] = this.#rest ?? []
-    if (next !== undefined) this.#rest?.delete(next)
+    const [next] = this.#followers ?? []
+    if (next !== undefined) this.#followers?.delete(next)
     this.#head = next
   }
 
-  #hear(hint: Hint): void {
-    this.#missed.forget()
+  #onHint(hint: Hint): void {
+    this.#missedRelease.reset()
     if (hint === 'down') {
-      this.#plan.silenced()
-      this.#wake?.('poll')
+      this.#schedule.recordSubscriptionDown()
+      this.#wakeHead?.('poll')
       return
     }
-    if (hint === 'resync') this.#yielding?.end()
-    else if (this.#yielding?.leaves() === true) return
-    this.#mustAsk = true
-    this.#plan.heard()
+    if (hint === 'resync') this.#cooldown?.end()
+    else if (this.#cooldown?.skipsRelease() === true) return
+    this.#attemptDue = true
+    this.#schedule.recordMessage()
     const cause = hint === 'resync' ? 'resync' : 'message'
-    if (this.#wake === undefined) this.#unheeded = cause
-    else this.#wake(cause)
+    if (this.#wakeHead === undefined) this.#pendingWakeup = cause
+    else this.#wakeHead(cause)
   }
 
-  #tell(cause: Cause): void {
-    if (this.#head !== undefined) publishWakeup(this.#setting.runtime, this.#head, cause)
+  #publishWakeup(cause: WakeupCause): void {
+    if (this.#head !== undefined) publishWakeup(this.#dependencies.runtime, this.#head, cause)
   }
 
-  #pause(call: LockCall, ms: number): Promise<Cause | 'timeout' | 'interrupted'> {
-    const { clock } = this.#setting.runtime
-    return sleep<Cause>(call, {
+  #pause(call: LockCall, ms: number): Promise<WakeupCause | 'timeout' | 'interrupted'> {
+    const { clock } = this.#dependencies.runtime
+    return sleep<WakeupCause>(call, {
       clock,
       ms: Math.min(ms, call.restMs),
       wakeable: (wake) => {
-        this.#wake = wake
+        this.#wakeHead = wake
         return () => {
-          this.#wake = undefined
+          this.#wakeHead = undefined
         }
       },
     })

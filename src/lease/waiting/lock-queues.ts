@@ -4,7 +4,7 @@ import { LockQueue } from './lock-queue.js'
 import { typeOf, type Target } from '../targets/target.js'
 import type { LockTypeName } from '../targets/lock-type.js'
 
-type Queues = Map<string, LockQueue | LockCall>
+type QueuesByName = Map<string, LockQueue | LockCall>
 
 /**
  * The callers of this process, by lock. Nearly always a lock has one caller, whose first attempt succeeds, so
@@ -12,7 +12,7 @@ type Queues = Map<string, LockQueue | LockCall>
  */
 export class LockQueues {
   readonly #runtime: CallRuntime
-  readonly #byType = new Map<LockTypeName, Queues>()
+  readonly #byType = new Map<LockTypeName, QueuesByName>()
 
   constructor(runtime: CallRuntime) {
     this.#runtime = runtime
@@ -37,14 +37,14 @@ export class LockQueues {
   }
 
   /** Records the only caller for a lock while its first attempt is in flight. */
-  note(call: LockCall): void {
+  addSoleCaller(call: LockCall): void {
     // If the engine queues the waiters, callers do not also queue behind each other locally.
-    if (typeOf(call.target).engineQueue !== true) this.#of(call.target).set(call.target.name, call)
+    if (typeOf(call.target).engineQueue !== true) this.#queuesOfType(call.target).set(call.target.name, call)
   }
 
   /** Called when the lone caller gets the lock. Returns the queue that has formed behind it, if any. */
-  arrived({ target }: LockCall): LockQueue | undefined {
-    const queues = this.#of(target)
+  removeSoleCaller({ target }: LockCall): LockQueue | undefined {
+    const queues = this.#queuesOfType(target)
     const found = queues.get(target.name)
     if (found instanceof LockQueue) return found
     queues.delete(target.name)
@@ -52,31 +52,31 @@ export class LockQueues {
   }
 
   /** Returns the queue for a lock. It is created on demand and dropped when its last caller leaves. */
-  open(target: Target, caller?: LockCall): LockQueue {
-    const queues = this.#of(target)
+  getOrCreate(target: Target, caller?: LockCall): LockQueue {
+    const queues = this.#queuesOfType(target)
     // Each waiter of a fair lock has its own channel, and therefore its own queue.
     const key = typeOf(target).engineQueue === true && caller !== undefined ? caller.owner : target.name
     const found = queues.get(key)
     if (found instanceof LockQueue) return found
     const queue = new LockQueue(target, {
       runtime: this.#runtime,
-      messages: this.#runtime.commands,
+      pubSub: this.#runtime.commands,
       topic: typeOf(target).topic(target, caller?.owner),
       onEmpty: () => queues.delete(key),
     })
     queues.set(key, queue)
     if (found !== undefined) {
       queue.join(found)
-      queue.ask()
+      queue.beginAttempt()
     }
     return queue
   }
 
-  #of({ type }: Target): Queues {
+  #queuesOfType({ type }: Target): QueuesByName {
     const found = this.#byType.get(type)
     if (found !== undefined) return found
-    const made: Queues = new Map()
-    this.#byType.set(type, made)
-    return made
+    const created: QueuesByName = new Map()
+    this.#byType.set(type, created)
+    return created
   }
 }

@@ -3,88 +3,88 @@ import type { WakeupEvent } from '../../diagnostics.js'
 import type { Hint } from '../../engine/engine.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
 import type { Call } from '../commands/call.js'
-import { CAP_MS, LookPlan, type Look } from './poll-schedule.js'
+import { DEFAULT_MAX_POLL_MS, PollSchedule, type ScheduledPoll } from './poll-schedule.js'
 import type { Outage } from './outage.js'
 
 /**
  * Why a queue has to check the engine. A `local` cause lies in this process and publishes no `wakeup` event.
  */
-export type LookCause = WakeupEvent['cause'] | 'local'
+export type PollCause = WakeupEvent['cause'] | 'local'
 
-/** What a {@link LookTimer} works with. */
-export interface LookTimerSetting {
+/** What a {@link PollTimer} works with. */
+export interface PollTimerDependencies {
   readonly clock: Clock
   /** Whether messages are being delivered. */
-  readonly hears: () => boolean
+  readonly isSubscribed: () => boolean
   /** The calls that sleep: the shortest `pollInterval` among them counts. */
   readonly sleepers: Iterable<Call<ResolvedWaitOptions>>
   /** Called when the timer fires. */
-  readonly onTime: () => void
+  readonly onTimer: () => void
 }
 
 /**
- * Runs a {@link LookPlan} for a queue whose callers all sleep, as with semaphores and latches. It tracks
+ * Runs a {@link PollSchedule} for a queue whose callers all sleep, as with semaphores and latches. It tracks
  * whether a check is due and why, and keeps one timer for the next. A lock queue needs no such timer, because
  * its head sleeps until the planned time.
  */
-export class LookTimer {
-  readonly #setting: LookTimerSetting
-  readonly #plan: LookPlan
-  #due: LookCause | undefined
-  #quietUntilMs = 0
+export class PollTimer {
+  readonly #dependencies: PollTimerDependencies
+  readonly #schedule: PollSchedule
+  #dueCause: PollCause | undefined
+  #backoffUntilMs = 0
   #timer: Timer | undefined
 
-  constructor(setting: LookTimerSetting) {
-    this.#setting = setting
-    this.#plan = new LookPlan(setting.hears)
+  constructor(dependencies: PollTimerDependencies) {
+    this.#dependencies = dependencies
+    this.#schedule = new PollSchedule(dependencies.isSubscribed)
   }
 
   /** Why a check is due; undefined if none is. */
-  get due(): LookCause | undefined {
-    return this.#due
+  get dueCause(): PollCause | undefined {
+    return this.#dueCause
   }
 
   /** Whether the queue is backing off, which delays even a check that is due. */
-  isQuiet(nowMs: number): boolean {
-    return nowMs < this.#quietUntilMs
+  isBackingOff(nowMs: number): boolean {
+    return nowMs < this.#backoffUntilMs
   }
 
   /** Requests a check because of a change in this process. */
   request(): void {
-    this.#due ??= 'local'
+    this.#dueCause ??= 'local'
   }
 
   /** Makes a check due after a message, or switches to polling when the subscription goes down. */
-  hear(hint: Hint): void {
-    if (hint === 'down') this.#plan.silenced()
-    else this.#due = hint === 'resync' ? 'resync' : 'message'
+  recordHint(hint: Hint): void {
+    if (hint === 'down') this.#schedule.recordSubscriptionDown()
+    else this.#dueCause = hint === 'resync' ? 'resync' : 'message'
   }
 
   /** Marks the start of a check, which satisfies all requests so far. */
-  looking(): void {
-    this.#due = undefined
+  beginPoll(): void {
+    this.#dueCause = undefined
   }
 
-  /** Records the reply to a check. For `untilMs`, see {@link LookPlan.answered}. */
-  answered(untilMs: number | undefined): void {
-    this.#quietUntilMs = 0
-    this.#plan.answered(this.#setting.clock.now(), untilMs)
+  /** Records the reply to a check. For `untilMs`, see {@link PollSchedule.recordReply}. */
+  recordReply(expiresInMs: number | undefined): void {
+    this.#backoffUntilMs = 0
+    this.#schedule.recordReply(this.#dependencies.clock.now(), expiresInMs)
   }
 
   /** Schedules a failed check for a retry after a pause. Checks that fail together share one pause. */
-  backOff(outage: Pick<Outage, 'nextPause'>): void {
-    const nowMs = this.#setting.clock.now()
+  backOff(outage: Pick<Outage, 'nextBackoffMs'>): void {
+    const nowMs = this.#dependencies.clock.now()
     this.request()
-    if (!this.isQuiet(nowMs)) this.#quietUntilMs = nowMs + outage.nextPause()
+    if (!this.isBackingOff(nowMs)) this.#backoffUntilMs = nowMs + outage.nextBackoffMs()
   }
 
   /** Sets the timer to the end of the back-off, if any, and otherwise to the next planned check. */
   start(nowMs: number): void {
-    const { clock, onTime } = this.#setting
-    const quiet = this.isQuiet(nowMs)
-    const ms = (quiet ? this.#quietUntilMs : this.#next(nowMs).atMs) - nowMs
+    const { clock, onTimer: onTime } = this.#dependencies
+    const backingOff = this.isBackingOff(nowMs)
+    const ms = (backingOff ? this.#backoffUntilMs : this.#nextPoll(nowMs).atMs) - nowMs
     const fire = (): void => {
-      if (!quiet) this.#due ??= this.#takePlanned(clock.now())
+      if (!backingOff) this.#dueCause ??= this.#takeScheduledPoll(clock.now())
       onTime()
     }
     this.stop()
@@ -97,16 +97,17 @@ export class LookTimer {
     this.#timer = undefined
   }
 
-  #takePlanned(nowMs: number): LookCause | undefined {
-    const { atMs, cause } = this.#next(nowMs)
+  #takeScheduledPoll(nowMs: number): PollCause | undefined {
+    const { atMs, cause } = this.#nextPoll(nowMs)
     if (atMs > nowMs) return undefined
-    this.#plan.looks(cause)
+    this.#schedule.recordPoll(cause)
     return cause
   }
 
-  #next(nowMs: number): Look {
+  #nextPoll(nowMs: number): ScheduledPoll {
     let pollMs = Infinity
-    for (const { options } of this.#setting.sleepers) pollMs = Math.min(pollMs, options.pollMs ?? CAP_MS)
-    return this.#plan.next(nowMs, { pollMs })
+    for (const { options } of this.#dependencies.sleepers)
+      pollMs = Math.min(pollMs, options.pollMs ?? DEFAULT_MAX_POLL_MS)
+    return this.#schedule.next(nowMs, { pollMs })
   }
 }

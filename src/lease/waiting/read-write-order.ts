@@ -5,25 +5,25 @@ import { Sleepers } from '../commands/sleep.js'
 import type { Hold } from '../hold/hold.js'
 
 /** A local writer that has waited this long holds back new local readers. */
-const PATIENCE_MS = 50
+const HOLD_BACK_DELAY_MS = 50
 /**
  * Holding back readers is useless while other processes hold the lock, so the delay grows, up to this limit.
  */
-const LONGEST_PATIENCE_MS = 5_000
+const MAX_HOLD_BACK_DELAY_MS = 5_000
 /** If a writer does not get the lock this soon after the last local reader left, another process has it. */
-const GRACE_MS = 50
+const WRITER_GRACE_MS = 50
 /** If no active reader leaves, new readers are held back this long. The reservation outwaits slower ones. */
-const STALL_MS = 1_000
+const READER_STALL_TIMEOUT_MS = 1_000
 
 /** What an order works with. */
-export interface ReadWriteOrderSetting {
+export interface ReadWriteOrderConfig {
   readonly clock: Clock
   /** The longest time for which new readers are held back at a stretch. */
-  readonly longestMs: number
+  readonly maxHoldBackMs: number
   /** The longest time for which a writer waits for the reply to a reader's attempt. */
-  readonly attemptMs: number
+  readonly attemptTimeoutMs: number
   /** Makes the local waiters of that side try again. */
-  poke(side: 'read' | 'write'): void
+  wakeWaiters(side: 'read' | 'write'): void
   /** Called when no caller of this process holds the lock or waits for it. */
   onIdle(): void
 }
@@ -37,53 +37,53 @@ export interface ReadWriteOrderSetting {
  *     open ──a writer has waited 50 ms──▶ holding ──granted, gave up, drained and in vain, or nobody leaves──▶ open
  */
 export class ReadWriteOrder {
-  readonly #setting: ReadWriteOrderSetting
-  #readers = 0
-  #writers = 0
+  readonly #config: ReadWriteOrderConfig
+  #activeReaders = 0
+  #activeWriters = 0
   readonly #waitingReaders = new Set<LockCall>()
   readonly #waitingWriters = new Set<LockCall>()
   /** The last local hold was a write, and no waiting reader has had a chance since. */
   #readersTurn = false
-  #writes = 0
+  #completedWrites = 0
   /** When new readers are held back next. */
-  #holdFromMs = Infinity
-  #patienceMs = PATIENCE_MS
-  #holding: Timer | undefined
+  #holdBackFromMs = Infinity
+  #holdBackDelayMs = HOLD_BACK_DELAY_MS
+  #holdBackTimer: Timer | undefined
   /** When holding back ends at the latest, even if readers keep leaving. */
-  #holdUntilMs = 0
-  readonly #held: Sleepers<LockCall, 'go'>
-  readonly #yielding: Sleepers<LockCall, 'go'>
+  #holdBackDeadlineMs = 0
+  readonly #heldBackReaders: Sleepers<LockCall, 'resume'>
+  readonly #yieldingWriters: Sleepers<LockCall, 'resume'>
 
-  constructor(setting: ReadWriteOrderSetting) {
-    this.#setting = setting
-    this.#held = new Sleepers(setting.clock)
-    this.#yielding = new Sleepers(setting.clock)
+  constructor(config: ReadWriteOrderConfig) {
+    this.#config = config
+    this.#heldBackReaders = new Sleepers(config.clock)
+    this.#yieldingWriters = new Sleepers(config.clock)
   }
 
   /** How many writes have ended here. */
-  get writes(): number {
-    return this.#writes
+  get completedWrites(): number {
+    return this.#completedWrites
   }
 
   /** Records that a caller of this process got the lock. */
-  entered(side: 'read' | 'write', hold: Hold): void {
-    if (side === 'read') this.#readers += 1
-    else this.#writers += 1
-    if (side === 'read') this.#readersServed()
+  recordGrant(side: 'read' | 'write', hold: Hold): void {
+    if (side === 'read') this.#activeReaders += 1
+    else this.#activeWriters += 1
+    if (side === 'read') this.#endReadersTurn()
     hold.onceOver(() => {
-      if (side === 'read') this.#readerLeft()
-      else this.#writerLeft()
+      if (side === 'read') this.#onReadEnded()
+      else this.#onWriteEnded()
     })
   }
 
   /** A reader has found the lock busy and waits, until its call is over. */
-  readerWaits(call: LockCall): void {
+  addWaitingReader(call: LockCall): void {
     if (this.#waitingReaders.has(call)) return
     this.#waitingReaders.add(call)
     call.onceOver(() => {
       this.#waitingReaders.delete(call)
-      if (this.#waitingReaders.size === 0) this.#readersServed()
-      this.#rest()
+      if (this.#waitingReaders.size === 0) this.#endReadersTurn()
+      this.#notifyIfIdle()
     })
   }
 
@@ -91,35 +91,36 @@ export class ReadWriteOrder {
    * Records that a reader found the lock busy. `writes` is the count when its attempt began: if another write
    * has ended since, the readers keep their turn.
    */
-  readerRefused(writes: number): void {
-    if (writes >= this.#writes) this.#readersServed()
+  recordReaderRefusal(writesBefore: number): void {
+    if (writesBefore >= this.#completedWrites) this.#endReadersTurn()
   }
 
   /** A writer has found the lock busy and waits, until its call is over. */
-  writerWaits(call: LockCall): void {
+  addWaitingWriter(call: LockCall): void {
     if (this.#waitingWriters.has(call)) return
-    if (this.#waitingWriters.size === 0) this.#holdFromMs = this.#now() + this.#patienceMs
+    if (this.#waitingWriters.size === 0) this.#holdBackFromMs = this.#now() + this.#holdBackDelayMs
     this.#waitingWriters.add(call)
     call.onceOver(() => {
       this.#waitingWriters.delete(call)
-      if (this.#waitingWriters.size === 0) this.#writersServed()
-      this.#rest()
+      if (this.#waitingWriters.size === 0) this.#resetHoldBack()
+      this.#notifyIfIdle()
     })
   }
 
   /** Whether new readers have to wait for a writer of this process. */
-  holdsBack(): boolean {
+  holdsBackReaders(): boolean {
     if (this.#waitingWriters.size === 0 || this.#readersTurn) return false
-    if (this.#holding !== undefined) return true
-    if (this.#now() < this.#holdFromMs) return false
-    this.#holdUntilMs = this.#now() + this.#setting.longestMs
-    this.#hold(this.#readers === 0 ? GRACE_MS : this.#stallMs())
+    if (this.#holdBackTimer !== undefined) return true
+    if (this.#now() < this.#holdBackFromMs) return false
+    this.#holdBackDeadlineMs = this.#now() + this.#config.maxHoldBackMs
+    this.#holdBackFor(this.#activeReaders === 0 ? WRITER_GRACE_MS : this.#stallTimeoutMs())
     return true
   }
 
   /** Waits until readers are not held back any more, or the call's own waiting is over. */
-  async admission(call: LockCall): Promise<void> {
-    while (this.holdsBack() && !call.fired && !call.overdue) await this.#held.sleep(call, call.restMs)
+  async waitForAdmission(call: LockCall): Promise<void> {
+    while (this.holdsBackReaders() && !call.fired && !call.overdue)
+      await this.#heldBackReaders.sleep(call, call.restMs)
   }
 
   /**
@@ -127,86 +128,92 @@ export class ReadWriteOrder {
    * no need to wait.
    */
   yieldToReaders(call: LockCall): Promise<void> | undefined {
-    if (!this.#readersTurn || this.#writers > 0 || this.#waitingReaders.size === 0) return undefined
-    return this.#yielding.sleep(call, Math.min(this.#setting.attemptMs, call.restMs)).then(() => {
-      this.#readersTurn = false
-      this.#rest()
-    })
+    if (!this.#readersTurn || this.#activeWriters > 0 || this.#waitingReaders.size === 0) return undefined
+    return this.#yieldingWriters
+      .sleep(call, Math.min(this.#config.attemptTimeoutMs, call.restMs))
+      .then(() => {
+        this.#readersTurn = false
+        this.#notifyIfIdle()
+      })
   }
 
   #now(): number {
-    return this.#setting.clock.now()
+    return this.#config.clock.now()
   }
 
-  #readersServed(): void {
+  #endReadersTurn(): void {
     this.#readersTurn = false
-    this.#yielding.wakeAll('go')
+    this.#yieldingWriters.wakeAll('resume')
   }
 
-  #readerLeft(): void {
-    this.#readers -= 1
+  #onReadEnded(): void {
+    this.#activeReaders -= 1
     if (this.#waitingWriters.size > 0) {
-      if (this.#holding !== undefined) this.#hold(this.#readers === 0 ? GRACE_MS : this.#stallMs())
-      if (this.#readers === 0) this.#pokeSoon('write')
+      if (this.#holdBackTimer !== undefined)
+        this.#holdBackFor(this.#activeReaders === 0 ? WRITER_GRACE_MS : this.#stallTimeoutMs())
+      if (this.#activeReaders === 0) this.#wakeAfterRelease('write')
     }
-    this.#rest()
+    this.#notifyIfIdle()
   }
 
   /** How long to wait for the next active reader to leave. */
-  #stallMs(): number {
-    const restMs = Math.max(0, this.#holdUntilMs - this.#now())
-    return Math.min(STALL_MS, restMs)
+  #stallTimeoutMs(): number {
+    const remainingMs = Math.max(0, this.#holdBackDeadlineMs - this.#now())
+    return Math.min(READER_STALL_TIMEOUT_MS, remainingMs)
   }
 
-  #writerLeft(): void {
-    this.#writers -= 1
-    this.#writes += 1
+  #onWriteEnded(): void {
+    this.#activeWriters -= 1
+    this.#completedWrites += 1
     this.#readersTurn = this.#waitingReaders.size > 0
     if (this.#readersTurn) {
-      this.#pokeSoon('read')
-      this.#held.wakeAll('go')
+      this.#wakeAfterRelease('read')
+      this.#heldBackReaders.wakeAll('resume')
     }
-    this.#rest()
+    this.#notifyIfIdle()
   }
 
   // Deferred until the release has been sent, which happens later in this turn.
-  #pokeSoon(side: 'read' | 'write'): void {
+  #wakeAfterRelease(side: 'read' | 'write'): void {
     defer(() => {
-      this.#setting.poke(side)
+      this.#config.wakeWaiters(side)
     })
   }
 
-  #hold(ms: number): void {
-    this.#holding?.cancel()
-    this.#holding = this.#setting.clock.setTimer(
+  #holdBackFor(ms: number): void {
+    this.#holdBackTimer?.cancel()
+    this.#holdBackTimer = this.#config.clock.setTimer(
       () => {
         // Holding back did not help: another process has the lock, or local readers are slow to leave.
-        this.#patienceMs = Math.min(this.#patienceMs * 2, LONGEST_PATIENCE_MS)
-        this.#openUp()
-        this.#rest()
+        this.#holdBackDelayMs = Math.min(this.#holdBackDelayMs * 2, MAX_HOLD_BACK_DELAY_MS)
+        this.#admitReaders()
+        this.#notifyIfIdle()
       },
       ms,
       true,
     )
   }
 
-  #writersServed(): void {
-    this.#patienceMs = PATIENCE_MS
-    this.#openUp()
-    this.#holdFromMs = Infinity
+  #resetHoldBack(): void {
+    this.#holdBackDelayMs = HOLD_BACK_DELAY_MS
+    this.#admitReaders()
+    this.#holdBackFromMs = Infinity
   }
 
-  #openUp(): void {
-    this.#holding?.cancel()
-    this.#holding = undefined
-    this.#holdFromMs = this.#now() + this.#patienceMs
-    this.#held.wakeAll('go')
+  #admitReaders(): void {
+    this.#holdBackTimer?.cancel()
+    this.#holdBackTimer = undefined
+    this.#holdBackFromMs = this.#now() + this.#holdBackDelayMs
+    this.#heldBackReaders.wakeAll('resume')
   }
 
-  #rest(): void {
-    const inside = this.#readers + this.#writers
+  #notifyIfIdle(): void {
+    const active = this.#activeReaders + this.#activeWriters
     const waiting =
-      this.#waitingReaders.size + this.#waitingWriters.size + this.#held.size + this.#yielding.size
-    if (inside + waiting === 0) this.#setting.onIdle()
+      this.#waitingReaders.size +
+      this.#waitingWriters.size +
+      this.#heldBackReaders.size +
+      this.#yieldingWriters.size
+    if (active + waiting === 0) this.#config.onIdle()
   }
 }

@@ -5,23 +5,23 @@ import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
 
 /** An overtaken caller reserves once it has waited this long. */
-export const STARVING_MS = 1_000
+export const STARVATION_THRESHOLD_MS = 1_000
 /** A caller that is held back retries after this time, because the expiry of a reservation sends no message. */
-export const HELD_BACK_MS = 500
+export const RESERVED_RETRY_MS = 500
 /** How long a reservation outlives a dead waiter. */
-const TTL_MS = 2_000
-const REFRESH_MS = 250
+const RESERVATION_TTL_MS = 2_000
+const REFRESH_INTERVAL_MS = 250
 /** How often a starving caller asks for a reservation that a longer waiter has. */
-const CHALLENGE_MS = 500
+const CHALLENGE_INTERVAL_MS = 500
 /** A caller that has reserved or challenged for this long is behind a long holder, and sends less often. */
 const SLOW_AFTER_MS = 5_000
-const SLOW_MS = 1_000
+const SLOW_INTERVAL_MS = 1_000
 /** The object is idle until the caller with the reservation notices a release, so any polling starts fast. */
-const FIRST_RETRY_MS = 20
+const MIN_RETRY_MS = 20
 /** How long other callers are first held back if no holder leaves. */
-const FIRST_STALL_MS = 1_000
+const INITIAL_STALL_TIMEOUT_MS = 1_000
 /** The limit for that while the same holders may be there all along. */
-const BLIND_STALL_MS = 5_000
+const MAX_STALL_WITHOUT_TURNOVER_MS = 5_000
 
 /** The `waitedMs` of a call's attempt. */
 export function waitedMsOf({ options, parent, startedMs, inheritedWaitMs }: Call, nowMs: number): number {
@@ -30,18 +30,18 @@ export function waitedMsOf({ options, parent, startedMs, inheritedWaitMs }: Call
 }
 
 /** The first caller of a local queue, and what it needs. */
-export interface Claimant {
+export interface ReservingWaiter {
   readonly startedMs: number
   readonly permits: number
 }
 
 /** What a {@link Reserver} works with. */
-export interface ReserverSetting {
+export interface ReserverConfig {
   readonly runtime: Pick<CallRuntime, 'clock' | 'settings' | 'commands' | 'compensations' | 'newOwner'>
   readonly family: Topic['family']
   readonly name: string
   /** The queue's first caller; undefined if there is none, or if it never reserves. */
-  readonly head: () => Claimant | undefined
+  readonly head: () => ReservingWaiter | undefined
   /** Whether releases are being announced to the queue. */
   readonly subscribed: () => boolean
   /** Makes the first caller try again. */
@@ -57,51 +57,51 @@ export interface ReserverSetting {
  *       └───────────────granted, gave up, or an attempt failed────────────────────────────┘
  */
 export class Reserver {
-  readonly #setting: ReserverSetting
+  readonly #config: ReserverConfig
   #id: string | undefined
   #overtakenAtMs = -Infinity
   #behindReaders = false
   /** The last command; undefined while idle. */
-  #sent: { readonly operation: ReservationSet; readonly atMs: number; answered: boolean } | undefined
+  #lastCommand: { readonly operation: ReservationSet; readonly atMs: number; answered: boolean } | undefined
   /** Since when the store has confirmed the reservation as ours. */
   #reservedAtMs: number | undefined
   /** When the first caller began to reserve or challenge. */
   #beganAtMs: number | undefined
-  #stalls: Stalls | undefined
+  #stallDetector: StallDetector | undefined
   #timer: Timer | undefined
   #timerAtMs = Infinity
 
-  constructor(setting: ReserverSetting) {
-    this.#setting = setting
+  constructor(config: ReserverConfig) {
+    this.#config = config
   }
 
   /** Whether the store currently keeps permits back for the first caller. */
-  get keepsPermits(): boolean {
-    return this.#reservedAtMs !== undefined && (this.#sent?.operation.permits ?? 0) > 0
+  get reservesPermits(): boolean {
+    return this.#reservedAtMs !== undefined && (this.#lastCommand?.operation.permits ?? 0) > 0
   }
 
   /** Records that another caller was served while the queue waited. */
-  overtaken(): void {
-    this.#overtakenAtMs = this.#setting.runtime.clock.now()
+  recordOvertaken(): void {
+    this.#overtakenAtMs = this.#config.runtime.clock.now()
     // The previous reservation may have just ended, so challenge at once.
     this.#update(this.#reservedAtMs === undefined)
   }
 
   /** Records whether readers block a writer. It then counts as overtaken, because it cannot see new readers arrive. */
-  behindReaders(behind: boolean): void {
+  setBehindReaders(behind: boolean): void {
     if (behind === this.#behindReaders) return
     this.#behindReaders = behind
     this.#update(false)
   }
 
   /** Records that a holder has left. For a semaphore, `free` is the number of free permits. */
-  progressed(free?: number): void {
-    this.#stalls?.progressed(this.#setting.runtime.clock.now(), free)
+  recordProgress(free?: number): void {
+    this.#stallDetector?.recordProgress(this.#config.runtime.clock.now(), free)
   }
 
   /** Called when the queue has another first caller, or none. */
   headChanged(): void {
-    this.#stalls = undefined
+    this.#stallDetector = undefined
     this.#beganAtMs = undefined
     this.#update(false)
   }
@@ -114,67 +114,78 @@ export class Reserver {
   }
 
   #update(challenge: boolean): void {
-    const head = this.#setting.head()
+    const head = this.#config.head()
     if (head === undefined) {
-      this.#end()
+      this.#cancelReservation()
       this.#stopTimer()
       return
     }
-    const nowMs = this.#setting.runtime.clock.now()
+    const nowMs = this.#config.runtime.clock.now()
     const waitedMs = Math.floor(nowMs - head.startedMs)
     const overtaken = this.#behindReaders || this.#overtakenAtMs >= head.startedMs
-    if (overtaken && waitedMs >= STARVING_MS) {
-      this.#refresh({ waitedMs, permits: this.#permitsFor(head, nowMs) }, nowMs, challenge)
+    if (overtaken && waitedMs >= STARVATION_THRESHOLD_MS) {
+      this.#refresh({ waitedMs, permits: this.#permitsToReserve(head, nowMs) }, nowMs, challenge)
       return
     }
-    this.#end()
-    if (overtaken) this.#startTimer(nowMs, STARVING_MS - waitedMs)
+    this.#cancelReservation()
+    if (overtaken) this.#startTimer(nowMs, STARVATION_THRESHOLD_MS - waitedMs)
   }
 
   /** While it gives way, a reservation stays in place, so that only a smaller request can use the gap. */
-  #permitsFor({ permits }: Claimant, nowMs: number): number {
+  #permitsToReserve({ permits }: ReservingWaiter, nowMs: number): number {
     const ours = this.#reservedAtMs !== undefined
-    if (permits === 1 || (!ours && this.#stalls === undefined)) return permits
-    const writes = permits === ALL_PERMITS
-    this.#stalls ??= new Stalls(nowMs, this.#setting.runtime.settings.lockWatchdogTimeout, writes)
-    this.#stalls.count(nowMs, ours)
-    if (!this.#stalls.givesWay(nowMs, this.#overtakenAtMs)) return permits
+    if (permits === 1 || (!ours && this.#stallDetector === undefined)) return permits
+    const isWriter = permits === ALL_PERMITS
+    this.#stallDetector ??= new StallDetector(
+      nowMs,
+      this.#config.runtime.settings.lockWatchdogTimeout,
+      isWriter,
+    )
+    this.#stallDetector.excludeDisplacedTime(nowMs, ours)
+    if (!this.#stallDetector.isSuspended(nowMs, this.#overtakenAtMs)) return permits
     // A writer admits readers again, but stays ahead of later writers.
-    if (writes) return 1
-    return this.#stalls.lends(nowMs) ? -permits : 0
+    if (isWriter) return 1
+    return this.#stallDetector.allowsSmallerReservations(nowMs) ? -permits : 0
   }
 
-  #refresh(terms: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number, challenge: boolean): void {
-    const sent = this.#sent
-    const sinceMs = this.#reservedAtMs
+  #refresh(request: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number, challenge: boolean): void {
+    const sent = this.#lastCommand
+    const reservedAtMs = this.#reservedAtMs
     const intervalMs = this.#intervalMs(nowMs)
     // The longer wait of the previous caller would hold back its own successor.
     const outdated =
       sent === undefined ||
-      terms.waitedMs < sent.operation.waitedMs ||
-      terms.permits !== sent.operation.permits
+      request.waitedMs < sent.operation.waitedMs ||
+      request.permits !== sent.operation.permits
     if (outdated || (sent.answered && (challenge || nowMs >= sent.atMs + intervalMs)))
-      this.#send(terms, nowMs)
-    const dueMs = (this.#sent?.atMs ?? nowMs) + intervalMs - nowMs
-    const retryMs = sinceMs === undefined ? Infinity : Math.max(FIRST_RETRY_MS, (nowMs - sinceMs) / 2)
+      this.#send(request, nowMs)
+    const dueMs = (this.#lastCommand?.atMs ?? nowMs) + intervalMs - nowMs
+    const retryMs = reservedAtMs === undefined ? Infinity : Math.max(MIN_RETRY_MS, (nowMs - reservedAtMs) / 2)
     this.#startTimer(nowMs, Math.min(dueMs > 0 ? dueMs : intervalMs, retryMs))
   }
 
   #intervalMs(nowMs: number): number {
     this.#beganAtMs ??= nowMs
-    if (nowMs - this.#beganAtMs >= SLOW_AFTER_MS) return SLOW_MS
-    return this.#reservedAtMs === undefined ? CHALLENGE_MS : REFRESH_MS
+    if (nowMs - this.#beganAtMs >= SLOW_AFTER_MS) return SLOW_INTERVAL_MS
+    return this.#reservedAtMs === undefined ? CHALLENGE_INTERVAL_MS : REFRESH_INTERVAL_MS
   }
 
-  #send(terms: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number): void {
-    const { runtime, family, name } = this.#setting
+  #send(request: Pick<ReservationSet, 'waitedMs' | 'permits'>, nowMs: number): void {
+    const { runtime, family, name } = this.#config
     const id = (this.#id ??= runtime.newOwner())
-    const operation: ReservationSet = { op: 'reservation.set', family, name, id, ...terms, ttlMs: TTL_MS }
+    const operation: ReservationSet = {
+      op: 'reservation.set',
+      family,
+      name,
+      id,
+      ...request,
+      ttlMs: RESERVATION_TTL_MS,
+    }
     const sent = { operation, atMs: nowMs, answered: false }
-    this.#sent = sent
+    this.#lastCommand = sent
     const settle = (ours: boolean): void => {
       sent.answered = true
-      if (this.#sent !== sent || ours === (this.#reservedAtMs !== undefined)) return
+      if (this.#lastCommand !== sent || ours === (this.#reservedAtMs !== undefined)) return
       this.#reservedAtMs = ours ? runtime.clock.now() : undefined
       // The stalls are kept: very distant waiters keep replacing each other, and must still give way.
       this.#update(false)
@@ -191,10 +202,13 @@ export class Reserver {
     )
   }
 
-  #end(): void {
-    if (this.#sent === undefined) return
-    this.#setting.runtime.compensations.abandon({ ...this.#sent.operation, ttlMs: 0 }, TTL_MS)
-    this.#sent = undefined
+  #cancelReservation(): void {
+    if (this.#lastCommand === undefined) return
+    this.#config.runtime.compensations.abandon(
+      { ...this.#lastCommand.operation, ttlMs: 0 },
+      RESERVATION_TTL_MS,
+    )
+    this.#lastCommand = undefined
     this.#reservedAtMs = undefined
   }
 
@@ -203,7 +217,7 @@ export class Reserver {
     if (this.#timerAtMs <= nowMs + ms) return
     this.#stopTimer()
     this.#timerAtMs = nowMs + ms
-    this.#timer = this.#setting.runtime.clock.setTimer(this.#onTime, Math.ceil(ms), false)
+    this.#timer = this.#config.runtime.clock.setTimer(this.#onTimer, Math.ceil(ms), false)
   }
 
   #stopTimer(): void {
@@ -212,11 +226,11 @@ export class Reserver {
     this.#timerAtMs = Infinity
   }
 
-  readonly #onTime = (): void => {
+  readonly #onTimer = (): void => {
     this.#stopTimer()
     this.#update(false)
     if (this.#reservedAtMs === undefined) return
-    const { head, subscribed, retry } = this.#setting
+    const { head, subscribed, retry } = this.#config
     // Giving way depends on the progress of the holders, which no message shows.
     if (!subscribed() || head()?.permits !== 1) retry()
   }
@@ -229,60 +243,63 @@ export class Reserver {
  *
  *     holding back ──no holder has left──▶ giving way ──the time is over, and overtaken again──▶ holding back
  */
-class Stalls {
-  readonly #longestMs: number
-  #limitMs = FIRST_STALL_MS
-  #untilMs: number
+class StallDetector {
+  readonly #maxTimeoutMs: number
+  #timeoutMs = INITIAL_STALL_TIMEOUT_MS
+  #phaseEndMs: number
   /** When giving way began; undefined while holding back. */
   #stalledAtMs: number | undefined
-  #holdingSinceMs: number
+  #holdingBackSinceMs: number
   /** Since when another waiter has had the reservation. */
   #displacedAtMs: number | undefined
-  #mostFree = 0
+  #maxFree = 0
   /** Slow holders are known to leave. A count alone does not distinguish them from one long job. */
-  #turnover: boolean
+  #turnoverSeen: boolean
 
   /** `namesHolders`: being overtaken proves that the previous holder has left. */
-  constructor(nowMs: number, longestMs: number, namesHolders: boolean) {
-    this.#longestMs = Math.max(longestMs, BLIND_STALL_MS)
-    this.#turnover = namesHolders
-    this.#holdingSinceMs = nowMs
-    this.#untilMs = nowMs + FIRST_STALL_MS
+  constructor(nowMs: number, maxTimeoutMs: number, repliesNameHolders: boolean) {
+    this.#maxTimeoutMs = Math.max(maxTimeoutMs, MAX_STALL_WITHOUT_TURNOVER_MS)
+    this.#turnoverSeen = repliesNameHolders
+    this.#holdingBackSinceMs = nowMs
+    this.#phaseEndMs = nowMs + INITIAL_STALL_TIMEOUT_MS
   }
 
-  progressed(nowMs: number, free: number | undefined): void {
+  recordProgress(nowMs: number, free: number | undefined): void {
     if (this.#stalledAtMs !== undefined || this.#displacedAtMs !== undefined) return
     // Without a free permit nobody is held back. Programs that ignore reservations make the number go up and down.
-    if (free !== undefined && free > 0 && free <= this.#mostFree) return
-    this.#turnover ||= (free ?? 0) > 0 && nowMs - this.#holdingSinceMs > FIRST_STALL_MS
-    this.#mostFree = Math.max(this.#mostFree, free ?? 0)
-    this.#untilMs = nowMs + this.#limitMs
+    if (free !== undefined && free > 0 && free <= this.#maxFree) return
+    this.#turnoverSeen ||= (free ?? 0) > 0 && nowMs - this.#holdingBackSinceMs > INITIAL_STALL_TIMEOUT_MS
+    this.#maxFree = Math.max(this.#maxFree, free ?? 0)
+    this.#phaseEndMs = nowMs + this.#timeoutMs
   }
 
   /** Stops the clock of holding back while another waiter has the reservation. */
-  count(nowMs: number, ours: boolean): void {
+  excludeDisplacedTime(nowMs: number, ours: boolean): void {
     const displacedMs = this.#stalledAtMs === undefined ? nowMs - (this.#displacedAtMs ?? nowMs) : 0
-    this.#untilMs += displacedMs
-    this.#holdingSinceMs += displacedMs
+    this.#phaseEndMs += displacedMs
+    this.#holdingBackSinceMs += displacedMs
     this.#displacedAtMs = ours ? undefined : nowMs
   }
 
   /** Whether smaller requests may reserve. The start of each gap is left to the callers that were held back. */
-  lends(nowMs: number): boolean {
-    return nowMs >= (this.#stalledAtMs ?? Infinity) + FIRST_STALL_MS
+  allowsSmallerReservations(nowMs: number): boolean {
+    return nowMs >= (this.#stalledAtMs ?? Infinity) + INITIAL_STALL_TIMEOUT_MS
   }
 
-  givesWay(nowMs: number, overtakenAtMs: number): boolean {
-    if (nowMs < this.#untilMs) return this.#stalledAtMs !== undefined
+  isSuspended(nowMs: number, overtakenAtMs: number): boolean {
+    if (nowMs < this.#phaseEndMs) return this.#stalledAtMs !== undefined
     if (this.#stalledAtMs === undefined) this.#stalledAtMs = nowMs
     else if (overtakenAtMs < this.#stalledAtMs) return true
     else {
       this.#stalledAtMs = undefined
-      this.#holdingSinceMs = nowMs
-      this.#mostFree = 0
-      this.#limitMs = Math.min(2 * this.#limitMs, this.#turnover ? this.#longestMs : BLIND_STALL_MS)
+      this.#holdingBackSinceMs = nowMs
+      this.#maxFree = 0
+      this.#timeoutMs = Math.min(
+        2 * this.#timeoutMs,
+        this.#turnoverSeen ? this.#maxTimeoutMs : MAX_STALL_WITHOUT_TURNOVER_MS,
+      )
     }
-    this.#untilMs = nowMs + this.#limitMs
+    this.#phaseEndMs = nowMs + this.#timeoutMs
     return this.#stalledAtMs !== undefined
   }
 }
@@ -300,68 +317,68 @@ export interface Releasable {
  *
  *     closed ──refused while no member is left──▶ open ──callers are admitted, or the request retries──▶ closed
  */
-export class Rounds<W extends { readonly permits: number }> {
+export class BackfillRounds<W extends { readonly permits: number }> {
   /** The callers of the current round, until they are refused or release. */
   readonly #members = new Map<W, 'trying' | 'holding'>()
-  #open = false
+  #canStart = false
   /** No member has tried or released since the large request's attempt began. */
-  #steady = true
+  #countIsReliable = true
   /** A round has begun, so the reservation is known to hold back permits. */
-  #begun = false
+  #anyRoundStarted = false
 
   /** Whether a round may begin. */
-  get open(): boolean {
-    return this.#open && this.#members.size === 0
+  get canStart(): boolean {
+    return this.#canStart && this.#members.size === 0
   }
 
   /** Adds a caller to the round. */
   admit(waiter: W): void {
     this.#members.set(waiter, 'trying')
-    this.#open = this.#steady = false
-    this.#begun = true
+    this.#canStart = this.#countIsReliable = false
+    this.#anyRoundStarted = true
   }
 
   /** Records a grant. Returns whether the caller is a member. */
-  granted(waiter: W): boolean {
+  recordGrant(waiter: W): boolean {
     if (!this.#members.has(waiter)) return false
     this.#members.set(waiter, 'holding')
     return true
   }
 
   /** Records the end of an attempt, which ends the membership unless it was granted. */
-  stopped(waiter: W): void {
+  recordAttemptEnd(waiter: W): void {
     if (this.#members.get(waiter) === 'trying') this.#members.delete(waiter)
   }
 
   /** Records that a member's grant is over. Returns whether that ends the round. */
-  released(waiter: W): boolean {
+  recordRelease(waiter: W): boolean {
     if (!this.#members.delete(waiter)) return false
-    this.#steady = false
+    this.#countIsReliable = false
     return this.#members.size === 0
   }
 
   /** Records that the large request begins an attempt. */
-  retrying(): void {
-    this.#open = false
-    this.#steady = ![...this.#members.values()].includes('trying')
+  recordHeadAttempt(): void {
+    this.#canStart = false
+    this.#countIsReliable = ![...this.#members.values()].includes('trying')
   }
 
   /**
    * Records a refusal of the large request. Returns how many permits would be free without the round, or undefined
    * if the reply does not show that. A round that counted as progress would keep the reservation from giving way.
    */
-  refused(free: number): number | undefined {
-    if (!this.#steady) return undefined
-    this.#open = this.#members.size === 0
+  recordHeadRefusal(free: number): number | undefined {
+    if (!this.#countIsReliable) return undefined
+    this.#canStart = this.#members.size === 0
     const total = [...this.#members.keys()].reduce((sum, { permits }) => sum + permits, free)
     // A lease ends locally a little before the store frees its permits.
-    return this.#begun && total < 1 ? undefined : total
+    return this.#anyRoundStarted && total < 1 ? undefined : total
   }
 
   /** Turns the members into ordinary holders, so that one that never releases cannot prevent later rounds. */
   reset(): void {
-    if (this.#members.size > 0) this.#steady = false
+    if (this.#members.size > 0) this.#countIsReliable = false
     this.#members.clear()
-    this.#open = this.#begun = false
+    this.#canStart = this.#anyRoundStarted = false
   }
 }

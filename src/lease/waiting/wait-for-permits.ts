@@ -1,25 +1,25 @@
 import type { Topic } from '../../engine/engine.js'
 import { beginWait } from '../commands/call-events.js'
 import type { LockRuntime } from './lock-runtime.js'
-import { PermitQueue, type Free, type Waiter } from './permit-queue.js'
+import { PermitQueue, type PermitAvailability, type PermitWaiter } from './permit-queue.js'
 
 /** The result of one attempt. */
-export interface Tried<G extends object> extends Free {
+export interface PermitAttemptResult<G extends object> extends PermitAvailability {
   /** Undefined if there were too few permits; `again` if the grant arrived too late and was undone. */
-  readonly grant: G | 'again' | undefined
+  readonly grant: G | 'retry' | undefined
 }
 
 /** One call in its process's permit queue. */
-export interface PermitWait<G extends object> {
+export interface PermitWaitContext<G extends object> {
   readonly runtime: LockRuntime
   readonly queue: PermitQueue
-  readonly call: Waiter
+  readonly call: PermitWaiter
   /** Tries once. */
-  attempt(): Promise<Tried<G>>
+  attempt(): Promise<PermitAttemptResult<G>>
 }
 
 /** This process's queue for a semaphore. `kind` separates the two semaphore types, which share a channel. */
-export function permitQueue(
+export function getPermitQueue(
   runtime: LockRuntime,
   kind: 'semaphore' | 'permits',
   { name, title }: { readonly name: string; readonly title: string },
@@ -31,28 +31,30 @@ export function permitQueue(
 }
 
 /** Waits until permits are granted. Returns undefined if the wait times out. @throws the last error */
-export async function waitForPermits<G extends object>(wait: PermitWait<G>): Promise<G | undefined> {
-  const { runtime, queue, call } = wait
-  let mine = queue.join(call)
+export async function waitForPermits<G extends object>(
+  context: PermitWaitContext<G>,
+): Promise<G | undefined> {
+  const { runtime, queue, call } = context
+  let mayAttempt = queue.join(call)
   try {
-    for (; ; mine = false) {
-      if (!mine) {
+    for (; ; mayAttempt = false) {
+      if (!mayAttempt) {
         beginWait(runtime, call)
-        mine = (await queue.turn(call)) === 'mine'
+        mayAttempt = (await queue.waitForTurn(call)) === 'turn'
       }
-      if (!mine) break
+      if (!mayAttempt) break
       const sinceMs = runtime.clock.now()
       try {
-        const tried = await wait.attempt()
-        if (tried.grant === 'again') queue.tooLate(call)
-        else queue.answered(call, tried)
-        if (typeof tried.grant === 'object') return tried.grant
+        const result = await context.attempt()
+        if (result.grant === 'retry') queue.recordLateGrant(call)
+        else queue.recordReply(call, result)
+        if (typeof result.grant === 'object') return result.grant
       } catch (error) {
-        queue.notServed({ call, error, sinceMs })
+        queue.recordFailure({ call, error, startedAtMs: sinceMs })
       }
       if (call.overdue) break
     }
-    queue.throwLastCause(call)
+    queue.throwIfFailed(call)
     return undefined
   } finally {
     queue.leave(call)

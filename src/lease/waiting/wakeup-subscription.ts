@@ -2,8 +2,8 @@ import { diagnose } from '../../diagnostics.js'
 import type { Engine, Hint, Subscription, Topic } from '../../engine/engine.js'
 
 /** What to listen for. */
-export interface ListeningTerms {
-  readonly messages: Pick<Engine, 'subscribe' | 'audience'>
+export interface WakeupSubscriptionConfig {
+  readonly pubSub: Pick<Engine, 'subscribe' | 'audience'>
   readonly title: string
   /** The topic to subscribe to; undefined if nothing is published. */
   readonly topic: Topic | undefined
@@ -14,15 +14,15 @@ export interface ListeningTerms {
 }
 
 /** The subscription that all callers of a queue share, from the first wait until the last caller leaves. */
-export class Listening {
-  readonly #terms: ListeningTerms
+export class WakeupSubscription {
+  readonly #config: WakeupSubscriptionConfig
   #topic: Topic | undefined
   #subscription: Subscription | undefined
   #live = false
 
-  constructor(terms: ListeningTerms) {
-    this.#terms = terms
-    this.#topic = terms.topic
+  constructor(config: WakeupSubscriptionConfig) {
+    this.#config = config
+    this.#topic = config.topic
   }
 
   /** Whether the subscription is delivering messages. */
@@ -34,33 +34,33 @@ export class Listening {
    * Subscribes, unless already subscribed. The acknowledgement acts as a wake-up, to cover anything published
    * before it.
    */
-  begin(): void {
+  subscribe(): void {
     const topic = this.#topic
     if (this.#subscription !== undefined || topic === undefined) return
-    const { messages, title, about } = this.#terms
-    const subscription = messages.subscribe(topic, this.#hear)
+    const { pubSub: messages, title, about } = this.#config
+    const subscription = messages.subscribe(topic, this.#onHint)
     this.#subscription = subscription
     void subscription.live.then((live) => {
       if (this.#subscription !== subscription) return
-      if (live) this.#hear('resync')
+      if (live) this.#onHint('resync')
       else if (subscription.silent !== true)
         diagnose(title, 'subscribe-failed', `No messages about ${about}: waiting by polling`)
     })
   }
 
   /** Switches to a new owner's channel, for lock types where each waiter has its own. */
-  follow(owner: string): void {
+  switchOwner(owner: string): void {
     if (this.#topic?.owner === undefined || this.#topic.owner === owner) return
-    this.end()
+    this.unsubscribe()
     this.#topic = { ...this.#topic, owner }
   }
 
   /** Tests the subscriber connection after a missed message, and reports a diagnostic if it was dead. */
-  checkLink(): void {
+  checkConnection(): void {
     void this.#subscription?.check?.().then((alive) => {
       if (!alive)
         diagnose(
-          this.#terms.title,
+          this.#config.title,
           'link-silent',
           'The link for messages was dead without a word; another one is opened',
         )
@@ -68,20 +68,20 @@ export class Listening {
   }
 
   /** The number of other subscribed connections; undefined if unknown. */
-  async others(): Promise<number | undefined> {
-    const count = this.#topic === undefined ? undefined : await this.#terms.messages.audience?.(this.#topic)
+  async countOtherSubscribers(): Promise<number | undefined> {
+    const count = this.#topic === undefined ? undefined : await this.#config.pubSub.audience?.(this.#topic)
     return count === undefined ? undefined : Math.max(0, count - (this.#live ? 1 : 0))
   }
 
   /** Unsubscribes. */
-  end(): void {
+  unsubscribe(): void {
     this.#subscription?.close()
     this.#subscription = undefined
     this.#live = false
   }
 
-  readonly #hear = (hint: Hint): void => {
+  readonly #onHint = (hint: Hint): void => {
     this.#live = hint !== 'down'
-    this.#terms.onHint(hint)
+    this.#config.onHint(hint)
   }
 }

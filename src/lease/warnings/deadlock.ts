@@ -30,7 +30,7 @@ const looked = new WeakSet<LockCall>()
  * to run under a lock.
  */
 export function tellCircles(waiting: readonly LockCall[]): void {
-  if (!waiting.some((call) => !looked.has(call) && call.from !== undefined)) return
+  if (!waiting.some((call) => !looked.has(call) && call.callerPath !== undefined)) return
   const knots = new Map<string, Knot[]>()
   for (const call of waiting) for (const holder of holdersAround(call)) tie(knots, holder, call)
   for (const call of waiting) {
@@ -51,7 +51,7 @@ function tie(knots: Map<string, Knot[]>, holder: Hold, call: LockCall): void {
 }
 
 /** The holds that the call runs under. */
-export function holdersAround({ from }: LockCall): ReadonlySet<Hold> {
+export function holdersAround({ callerPath: from }: LockCall): ReadonlySet<Hold> {
   const holders = new Set<Hold>()
   for (const step of leasesOn(from?.entered))
     if (step.lease?.live === true && typeOf(step.target).shared === undefined) holders.add(step.lease.hold)
@@ -63,7 +63,7 @@ function linksFrom(
   call: LockCall,
   knots: ReadonlyMap<string, readonly Knot[]>,
 ): readonly (Link & { readonly next: LockCall })[] {
-  const { target, parts } = call
+  const { target, group: parts } = call
   // A group call releases its partial grants, so it does not keep blocking others.
   if (parts !== undefined) return []
   return (knots.get(target.name) ?? []).flatMap(({ holder, calls }) => {

@@ -1,6 +1,6 @@
 import { asText } from '../../identity.js'
 import type { LockCall } from '../waiting/lock-call.js'
-import { look } from '../acquire/holders.js'
+import { inspectHolders } from '../acquire/holders.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf, type Target } from '../targets/target.js'
 import { HeldLease } from '../hold/lease.js'
@@ -32,7 +32,7 @@ function originOf(owner: string): string | undefined {
 
 /** Fetches and describes the holders that block the call. @throws the same errors as `look` */
 export async function whomOf(runtime: LockRuntime, call: LockCall): Promise<string> {
-  const { target, parts } = call
+  const { target, group: parts } = call
   if (typeOf(target).shared !== undefined) return permitsOf(runtime, call)
   if (parts === undefined) return seenInWords(runtime, target)
   const { locks } = parts
@@ -52,8 +52,8 @@ async function seenInWords(runtime: LockRuntime, target: Target): Promise<string
   // For a read/write lock, the caller may be blocked by the other side.
   const across = ACROSS[target.type]
   const seen =
-    (await look(runtime, target)) ??
-    (across === undefined ? undefined : await look(runtime, { ...target, type: across }))
+    (await inspectHolders(runtime, target)) ??
+    (across === undefined ? undefined : await inspectHolders(runtime, { ...target, type: across }))
   if (seen === undefined) return NOBODY
   const owners = [...seen.holders.keys()]
   const named = await Promise.all(owners.slice(0, NAMED).map((owner) => shown(runtime, owner)))

@@ -1,6 +1,6 @@
 import { diagnose, warn } from '../../diagnostics.js'
 import type { Call } from '../commands/call.js'
-import type { LockCall, Parts } from '../waiting/lock-call.js'
+import type { LockCall, LockGroup } from '../waiting/lock-call.js'
 import { HeldLease } from '../hold/lease.js'
 import { leasesOn } from '../hold/scope.js'
 import { UNNOTED } from '../commands/call-sites.js'
@@ -54,7 +54,7 @@ export function tellSelfWait(call: Call, holder: Pick<HeldLease, 'running' | 'or
  * Finds a lease from `acquire()` on any lock that the call wants. Leases with a running callback are skipped,
  * because the scope already covers them.
  */
-function bareHolder(runtime: LockRuntime, { target, parts }: LockCall): HeldLease | undefined {
+function bareHolder(runtime: LockRuntime, { target, group: parts }: LockCall): HeldLease | undefined {
   for (const part of parts?.locks ?? [{ runtime, target }])
     for (const lease of leasesOf(part)) if (isBare(lease)) return lease
   return undefined
@@ -65,7 +65,7 @@ function isBare(lease: HeldLease): boolean {
 }
 
 /** The leases of this process that block a call for this lock. */
-function leasesOf({ runtime, target }: Parts['locks'][number]): readonly HeldLease[] {
+function leasesOf({ runtime, target }: LockGroup['locks'][number]): readonly HeldLease[] {
   return runtime.watchdog
     .holds()
     .filter((hold) => sameLock(hold.target, target) && !readTogether(hold.target, target))
@@ -83,7 +83,7 @@ function readTogether(held: Target, wanted: Target): boolean {
  */
 function permitHolder(
   runtime: LockRuntime,
-  { target, from, permitCount, permits }: LockCall,
+  { target, callerPath: from, permitCount, permits }: LockCall,
 ): HeldLease | undefined {
   for (const step of leasesOn(from?.entered))
     if (step.lease?.live === true && sameLock(step.target, target)) return step.lease

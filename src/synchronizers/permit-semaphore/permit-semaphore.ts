@@ -268,8 +268,8 @@ export class LeasedSemaphore
       reentrant: false,
       owner: newPermits(permits),
       permits,
-      compete: takePermits,
-      from: this.#runtime.scope.current,
+      customWait: takePermits,
+      callerPath: this.#runtime.scope.current,
     }
     return acquire(this.#runtime, request, presented)
   }

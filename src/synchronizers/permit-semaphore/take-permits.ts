@@ -5,28 +5,32 @@ import type { Target } from '../../lease/targets/target.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import { attemptOnce } from '../../lease/acquire/wait.js'
 import { tellOtherTotal } from '../permit-counter.js'
-import { permitQueue, waitForPermits, type Tried } from '../../lease/waiting/wait-for-permits.js'
+import {
+  getPermitQueue,
+  waitForPermits,
+  type PermitAttemptResult,
+} from '../../lease/waiting/wait-for-permits.js'
 
 /** Acquires leased permits, in one attempt or through this process's queue. @throws as `acquire` */
 export async function takePermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
   if (call.options.waitTimeMs === 0) return attemptOnce(runtime, call, { attempt: tryPermits })
   const lease = await waitForPermits<HeldLease>({
     runtime,
-    queue: permitQueue(runtime, 'permits', call.target),
+    queue: getPermitQueue(runtime, 'permits', call.target),
     call,
     attempt: () => tried(runtime, call),
   })
   return lease ?? new Busy(undefined)
 }
 
-async function tried(runtime: LockRuntime, call: LockCall): Promise<Tried<HeldLease>> {
+async function tried(runtime: LockRuntime, call: LockCall): Promise<PermitAttemptResult<HeldLease>> {
   const result = await tryPermits(runtime, call)
-  const count = call.permitCount ?? { free: 0, nextMs: undefined }
+  const count = call.permitCount ?? { free: 0, nextExpiryMs: undefined }
   const grant = result instanceof Busy ? undefined : result
-  return { grant, held: typeof grant === 'object' ? grant.hold : undefined, ...count }
+  return { grant, releasable: typeof grant === 'object' ? grant.hold : undefined, ...count }
 }
 
-async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'again'> {
+async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
   const result = await attempt(runtime, call)
   const { permits, permitCount, target } = call
   const total = permitCount?.total

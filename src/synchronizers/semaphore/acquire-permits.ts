@@ -1,18 +1,22 @@
 import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
 import type { SemaphoreAcquireReply } from '../../engine/operations.js'
 import { NotInitialisedError } from '../../errors.js'
-import { awaitingNames } from '../../lease/acquire/awaiting.js'
+import { awaitingFunctionNames } from '../../lease/acquire/awaiting.js'
 import { Call } from '../../lease/commands/call.js'
 import { publishGranted, publishTimeout } from '../../lease/commands/call-events.js'
 import { admit, runCall } from '../../lease/commands/run-call.js'
 import { engineError, maybeApplied } from '../../lease/commands/failures.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
-import { HELD_BACK_MS, waitedMsOf } from '../../lease/waiting/reserver.js'
+import { RESERVED_RETRY_MS, waitedMsOf } from '../../lease/waiting/reserver.js'
 import { tellSelfWait } from '../../lease/warnings/self-wait.js'
 import { wantedInWords } from '../../lease/warnings/describe-holders.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
 import { tellMoreFree, tellTooFewFree } from '../permit-counter.js'
-import { permitQueue, waitForPermits, type Tried } from '../../lease/waiting/wait-for-permits.js'
+import {
+  getPermitQueue,
+  waitForPermits,
+  type PermitAttemptResult,
+} from '../../lease/waiting/wait-for-permits.js'
 import { REQUEST_MS, RESEND_MS, undo, wrongType, type Subject } from '../../lease/commands/request.js'
 import { HeldPermits, returning } from './held-permits.js'
 import { TooFew } from '../base-semaphore.js'
@@ -95,25 +99,25 @@ async function tryOnce(runtime: LockRuntime, call: PermitCall): Promise<HeldPerm
 async function waitInQueue(runtime: LockRuntime, call: PermitCall): Promise<HeldPermits | TooFew> {
   const grant = await waitForPermits<HeldPermits>({
     runtime,
-    queue: permitQueue(runtime, 'semaphore', call.subject),
+    queue: getPermitQueue(runtime, 'semaphore', call.subject),
     call,
     attempt: () => tried(runtime, call),
   })
   return grant ?? new TooFew(call.available)
 }
 
-async function tried(runtime: LockRuntime, call: PermitCall): Promise<Tried<HeldPermits>> {
+async function tried(runtime: LockRuntime, call: PermitCall): Promise<PermitAttemptResult<HeldPermits>> {
   const { left, heldBack } = await attempt(runtime, call)
-  if (heldBack === true) return { grant: undefined, free: 0, nextMs: HELD_BACK_MS }
+  if (heldBack === true) return { grant: undefined, free: 0, nextExpiryMs: RESERVED_RETRY_MS }
   if (left === undefined) {
     if (call.takeSelfWaitCheck(runtime.settings.lockWatchdogTimeout)) {
       const own = await ownPermits(runtime, call)
       if (own !== undefined) tellSelfWait(call, own)
     }
-    return { grant: undefined, free: call.available ?? 0, nextMs: Infinity }
+    return { grant: undefined, free: call.available ?? 0, nextExpiryMs: Infinity }
   }
   const grant = granted(runtime, call)
-  return { grant, held: grant, free: left, nextMs: Infinity }
+  return { grant, releasable: grant, free: left, nextExpiryMs: Infinity }
 }
 
 /**
@@ -121,7 +125,7 @@ async function tried(runtime: LockRuntime, call: PermitCall): Promise<Tried<Held
  * grants hold so many permits that releases by others cannot satisfy the call.
  */
 async function ownPermits({ openPermits }: LockRuntime, call: PermitCall): Promise<HeldPermits | undefined> {
-  const awaiting = await awaitingNames()
+  const awaiting = await awaitingFunctionNames()
   const held = [...openPermits.open()]
     .filter((grant) => grant instanceof HeldPermits)
     .filter(({ title }) => title === call.title)

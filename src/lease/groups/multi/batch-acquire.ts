@@ -1,18 +1,18 @@
 import { newDelivery } from '../../../engine/engine.js'
 import type { MultiAcquireReply } from '../../../engine/operations.js'
-import { leaseOfGrant, refuseTooShort, replaceOwner } from '../../acquire/attempt.js'
+import { createLease, throwIfLeaseTooShort, replaceOwner } from '../../acquire/attempt.js'
 import { Busy, LockCall } from '../../waiting/lock-call.js'
 import { maybeApplied } from '../../commands/failures.js'
 import type { HeldLease } from '../../hold/lease.js'
-import { wrongType } from '../../acquire/holders.js'
-import type { Member } from '../member.js'
+import { wrongLockTypeError } from '../../acquire/holders.js'
+import type { GroupMember } from '../member.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { waitedMsOf } from '../../waiting/reserver.js'
 import { wallOffset } from '../../hold/hold.js'
 
 /** The result of one script over all members. */
-export type TogetherResult =
-  | { readonly leases: ReadonlyMap<Member, HeldLease> }
+export type BatchResult =
+  | { readonly leases: ReadonlyMap<GroupMember, HeldLease> }
   /** Nothing was taken, because of the member at this index. */
   | { readonly busy: Busy; readonly index: number }
 
@@ -20,7 +20,7 @@ export type TogetherResult =
  * Whether one script can take all of these locks: re-entrant locks of one engine whose keys share a slot,
  * none of them entered, and no more than the engine's limit.
  */
-export function canGoTogether(members: readonly Member[]): boolean {
+export function canAcquireInBatch(members: readonly GroupMember[]): boolean {
   const [first] = members
   if (first === undefined || members.length < 2) return false
   const { runtime, target } = first
@@ -29,10 +29,10 @@ export function canGoTogether(members: readonly Member[]): boolean {
   const slot = engine.batchKey(target.name)
   return members.every(
     (member) =>
-      member.joins &&
+      member.batchable &&
       member.runtime === runtime &&
       engine.batchKey(member.target.name) === slot &&
-      !member.enclosed(),
+      !member.wouldReenter(),
   )
 }
 
@@ -40,18 +40,22 @@ export function canGoTogether(members: readonly Member[]): boolean {
  * Takes all of the locks by one script, or none.
  * @throws EngineError when it was not answered, WrongTypeError
  */
-export async function attemptTogether(
+export async function attemptBatch(
   runtime: LockRuntime,
   call: LockCall,
-  members: readonly Member[],
-): Promise<TogetherResult> {
+  members: readonly GroupMember[],
+): Promise<BatchResult> {
   const { commands, clock, settings, compensations } = runtime
   const { owner, options } = call
   const leaseMs = options.leaseMs ?? settings.lockWatchdogTimeout
   const names = members.map(({ target }) => target.name)
   const delivery = newDelivery()
   const wallOffsetMs = wallOffset(clock)
-  const send = { deadlineMs: call.attemptDeadline(commands.timeoutMs), keepAlive: true, interrupt: call }
+  const sendOptions = {
+    deadlineMs: call.attemptDeadline(commands.timeoutMs),
+    keepAlive: true,
+    interrupt: call,
+  }
   const undoAll = (): void => {
     for (const { target } of members) compensations.acquire(target, owner, leaseMs)
     replaceOwner(runtime, call)
@@ -59,7 +63,11 @@ export async function attemptTogether(
   let reply: MultiAcquireReply
   try {
     const waitedMs = waitedMsOf(call, clock.now())
-    reply = await commands.send({ op: 'multi.acquire', names, owner, leaseMs, waitedMs }, delivery, send)
+    reply = await commands.send(
+      { op: 'multi.acquire', names, owner, leaseMs, waitedMs },
+      delivery,
+      sendOptions,
+    )
   } catch (error) {
     if (delivery.sends > 0 && maybeApplied(error)) undoAll()
     throw error
@@ -68,47 +76,47 @@ export async function attemptTogether(
     // Another copy of the attempt may still be on its way over an old link.
     if (!delivery.once) undoAll()
     else if (reply.outcome === 'dead') replaceOwner(runtime, call)
-    return refused(reply, members)
+    return toBusyResult(reply, members)
   }
   const grant = {
     sentAtMs: delivery.firstSentAtMs,
     wallOffsetMs,
     ttlMs: leaseMs,
     givenMs: reply.givenMs,
-    once: delivery.once,
+    sentOnce: delivery.once,
     token: 0,
   }
-  const result = leasesOf(
+  const result = acceptAllOrNone(
     members.map((member) => {
-      const of = new LockCall(
+      const memberCall = new LockCall(
         member.target,
         { ...options, signal: undefined, maxHoldMs: Infinity },
         { clock, owner },
       )
-      return [member, leaseOfGrant(runtime, of, grant)] as const
+      return [member, createLease(runtime, memberCall, grant)] as const
     }),
   )
   if ('busy' in result) {
     replaceOwner(runtime, call)
     // A call that does not wait gets no second attempt, so fail on the first late grant.
-    refuseTooShort(call, clock.now() - delivery.firstSentAtMs, options.waitTimeMs === 0 ? 1 : undefined)
+    throwIfLeaseTooShort(call, clock.now() - delivery.firstSentAtMs, options.waitTimeMs === 0 ? 1 : undefined)
   }
   return result
 }
 
-function refused(
+function toBusyResult(
   reply: Exclude<MultiAcquireReply, { readonly outcome: 'granted' }>,
-  members: readonly Member[],
-): TogetherResult {
+  members: readonly GroupMember[],
+): BatchResult {
   const member = members[reply.index]
-  if (reply.outcome === 'foreign' && member !== undefined) throw wrongType(member.target, reply)
+  if (reply.outcome === 'foreign' && member !== undefined) throw wrongLockTypeError(member.target, reply)
   return { busy: new Busy(reply.outcome === 'busy' ? reply : undefined), index: reply.index }
 }
 
 /** The grants share one deadline, so they are accepted all or none. Expired ones have already been undone. */
-function leasesOf(results: readonly (readonly [Member, HeldLease | 'again'])[]): TogetherResult {
-  const leases = new Map<Member, HeldLease>()
-  for (const [member, result] of results) if (result !== 'again') leases.set(member, result)
+function acceptAllOrNone(results: readonly (readonly [GroupMember, HeldLease | 'retry'])[]): BatchResult {
+  const leases = new Map<GroupMember, HeldLease>()
+  for (const [member, result] of results) if (result !== 'retry') leases.set(member, result)
   if (leases.size === results.length) return { leases }
   for (const lease of leases.values()) void lease.release()
   return { busy: new Busy(undefined), index: 0 }

@@ -5,10 +5,10 @@ import type { HeldLease } from '../../hold/lease.js'
 import { endHold, judge, persist } from '../../hold/release.js'
 import type { HoldRuntime } from '../../hold/hold-runtime.js'
 import type { Hold } from '../../hold/hold.js'
-import { Pacer } from '../concurrency-limiter.js'
+import { ConcurrencyLimiter } from '../concurrency-limiter.js'
 
 /** An owner of one lock that is ended together with others. */
-interface Ending {
+interface PendingRelease {
   readonly runtime: HoldRuntime
   readonly hold: Hold
   readonly settle: (outcome: ReleaseOutcome | Promise<ReleaseOutcome>) => void
@@ -18,12 +18,12 @@ interface Ending {
  * Releases several leases; owners of re-entrant locks whose keys share a slot are ended by one script. Never
  * rejects.
  */
-export function releaseTogether(leases: readonly HeldLease[]): readonly Promise<ReleaseOutcome>[] {
-  const groups = new Map<string, Ending[]>()
-  const pacer = new Pacer()
+export function releaseInBatches(leases: readonly HeldLease[]): readonly Promise<ReleaseOutcome>[] {
+  const groups = new Map<string, PendingRelease[]>()
+  const limiter = new ConcurrencyLimiter()
   const outcomes = leases.map((lease) =>
     lease.releaseBy((runtime, hold) => {
-      if (!plain(hold)) return pacer.run(() => endHold(runtime, hold), 1, isUnknown)
+      if (!isBatchable(hold)) return limiter.run(() => endHold(runtime, hold), 1, isUnknown)
       return new Promise((settle) => {
         const key = `${runtime.clientId} ${hold.owner} ${runtime.commands.engine.batchKey(hold.target.name)}`
         const group = groups.get(key)
@@ -32,21 +32,21 @@ export function releaseTogether(leases: readonly HeldLease[]): readonly Promise<
       })
     }),
   )
-  for (const batch of [...groups.values()].flatMap(batchesOf)) {
-    const ending = pacer.run(
-      () => endAll(batch),
+  for (const batch of [...groups.values()].flatMap(splitIntoBatches)) {
+    const releasing = limiter.run(
+      () => releaseBatch(batch),
       batch.length,
-      (all) => all.some(isUnknown),
+      (results) => results.some(isUnknown),
     )
     batch.forEach(({ settle }, i) => {
-      settle(ending.then((all) => all[i] ?? 'unknown'))
+      settle(releasing.then((results) => results[i] ?? 'unknown'))
     })
   }
   return outcomes
 }
 
 /** Whether the hold needs no special handling and can be released in a batch. */
-function plain(hold: Hold): boolean {
+function isBatchable(hold: Hold): boolean {
   return hold.target.type === 'lock' && hold.lossReason === undefined && hold.keepMs === 0 && hold.idle
 }
 
@@ -55,32 +55,32 @@ function isUnknown(outcome: ReleaseOutcome): boolean {
 }
 
 /** Splits a group that is too large for one operation of its engine. */
-function batchesOf(group: readonly Ending[]): readonly (readonly Ending[])[] {
+function splitIntoBatches(group: readonly PendingRelease[]): readonly (readonly PendingRelease[])[] {
   const size = group[0]?.runtime.commands.engine.maxNames ?? group.length
   return Array.from({ length: Math.ceil(group.length / size) }, (_, i) =>
     group.slice(i * size, (i + 1) * size),
   )
 }
 
-async function endAll(batch: readonly Ending[]): Promise<readonly ReleaseOutcome[]> {
+async function releaseBatch(batch: readonly PendingRelease[]): Promise<readonly ReleaseOutcome[]> {
   const [first] = batch
   if (first === undefined) return []
   return batch.length === 1
     ? [await endHold(first.runtime, first.hold)]
-    : endByScript(first.runtime, first.hold.owner, batch)
+    : sendMultiRelease(first.runtime, first.hold.owner, batch)
 }
 
-function endByScript(
+function sendMultiRelease(
   runtime: HoldRuntime,
   owner: string,
-  batch: readonly Ending[],
+  batch: readonly PendingRelease[],
 ): Promise<readonly ReleaseOutcome[]> {
   const { commands, clock } = runtime
   const names = batch.map(({ hold }) => hold.target.name)
   const entombMs = batch.some(({ hold }) => !hold.once || hold.frozen) ? ENTOMB_MS : 0
   const delivery = newDelivery()
-  const send = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: true }
-  return commands.send({ op: 'multi.release', names, owner, entombMs }, delivery, send).then(
+  const sendOptions = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: true }
+  return commands.send({ op: 'multi.release', names, owner, entombMs }, delivery, sendOptions).then(
     ({ results }) => {
       const nowMs = clock.now()
       return batch.map(({ hold }, i) => judge(hold, { outcome: results[i] ?? 'gone' }, { delivery, nowMs }))
@@ -88,7 +88,9 @@ function endByScript(
     // Retry each hold separately. The copied delivery remembers that the batch may have been sent.
     (error: unknown) =>
       Promise.all(
-        batch.map(({ hold }) => persist({ runtime, hold, entombMs, delivery: { ...delivery } }, send, error)),
+        batch.map(({ hold }) =>
+          persist({ runtime, hold, entombMs, delivery: { ...delivery } }, sendOptions, error),
+        ),
       ),
   )
 }

@@ -1,20 +1,20 @@
 import type { Clock, Timer } from '../../../util/clock.js'
 import type { MemberLease } from '../member.js'
-import { paced } from '../concurrency-limiter.js'
+import { mapLimited } from '../concurrency-limiter.js'
 
 /** Keeps leases with a lease time alive while the rest of the members is being waited for. */
-export class KeepAlive {
+export class LeaseExtender {
   readonly #clock: Clock
   readonly #leaseMs: number
-  readonly #taken: ReadonlyMap<unknown, MemberLease>
+  readonly #leases: ReadonlyMap<unknown, MemberLease>
   #timer: Timer | undefined
 
   /** `taken` may grow while this runs. */
-  constructor(clock: Clock, leaseMs: number, taken: ReadonlyMap<unknown, MemberLease>) {
+  constructor(clock: Clock, leaseMs: number, leases: ReadonlyMap<unknown, MemberLease>) {
     this.#clock = clock
     this.#leaseMs = leaseMs
-    this.#taken = taken
-    this.#arm()
+    this.#leases = leases
+    this.#scheduleExtension()
   }
 
   /** Stops extending the leases. */
@@ -27,12 +27,12 @@ export class KeepAlive {
     if (this.#timer !== undefined) await lease.extend(this.#leaseMs)
   }
 
-  #arm(): void {
+  #scheduleExtension(): void {
     this.#timer = this.#clock.setTimer(
       () => {
         // Failures can be ignored, because the round finally checks that every lease is still held.
-        void Promise.allSettled(paced([...this.#taken.values()], (lease) => this.#extend(lease)))
-        this.#arm()
+        void Promise.allSettled(mapLimited([...this.#leases.values()], (lease) => this.#extend(lease)))
+        this.#scheduleExtension()
       },
       this.#leaseMs / 3,
       false,

@@ -1,67 +1,81 @@
 import type { ObjectType } from '../../../diagnostics.js'
 import type { ResolvedAcquireOptions } from '../../../options/options.js'
 import { Busy, LockCall } from '../../waiting/lock-call.js'
-import { remind } from '../../acquire/nesting-warnings.js'
+import { scheduleSelfWaitWarning } from '../../acquire/nesting-warnings.js'
 import { admit, runCall } from '../../commands/run-call.js'
-import { settleGroup } from '../group-call.js'
-import type { Member } from '../member.js'
+import { deliverGroupResult } from '../group-call.js'
+import type { GroupMember } from '../member.js'
 import { HeldMultiLease } from './multi-lease.js'
-import { Rounds, type Collected } from './multi-rounds.js'
+import { MultiLockRounds, type MemberLeases } from './multi-rounds.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { typeOf } from '../../targets/target.js'
 
 /** The locks to acquire together. */
-export interface MultiAcquisition {
+export interface MultiAcquireRequest {
   readonly title: string
   /** In the order in which the lease names them. */
-  readonly members: readonly Member[]
+  readonly members: readonly GroupMember[]
   /** In the order in which all callers of all processes take them. */
-  readonly sorted: readonly Member[]
+  readonly acquireOrder: readonly GroupMember[]
   readonly options: ResolvedAcquireOptions
 }
 
 /** Takes all members, or none. @throws what `acquire` throws */
 export async function acquireAll(
   runtime: LockRuntime,
-  wanted: MultiAcquisition,
+  request: MultiAcquireRequest,
 ): Promise<HeldMultiLease | Busy> {
-  const { title, members, options } = wanted
-  const entered = admit(runtime, wanted, () => enteredMember(wanted))
+  const { title, members, options } = request
+  const reentered = admit(runtime, request, () => findMemberToReenter(request))
   // A red lock among the members tracks its own servers.
-  const locks = members.filter(({ key }) => key === undefined)
+  const locks = members.filter(({ quorumKey: key }) => key === undefined)
   const call = new LockCall({ type: 'lock', name: title, title }, options, {
     clock: runtime.clock,
     owner: runtime.newOwner(),
-    nested: entered !== undefined,
-    outside:
-      options.within === undefined ? members.map((member) => member.outside()).find(Boolean) : undefined,
-    parts: { type: typeOfAll(members), locks, quorum: locks.length },
+    nested: reentered !== undefined,
+    blockingLease:
+      options.within === undefined
+        ? members.map((member) => member.blockingLease()).find(Boolean)
+        : undefined,
+    group: { type: eventTypeOf(members), locks, quorum: locks.length },
   })
-  remind(runtime, call)
+  scheduleSelfWaitWarning(runtime, call)
   return runCall(runtime, call, async () => {
-    const taken = await new Rounds(runtime, wanted.sorted, call).run()
-    return settleGroup(runtime, call, taken instanceof Busy ? taken : leaseOf(runtime, wanted, taken))
+    const acquired = await new MultiLockRounds(runtime, request.acquireOrder, call).run()
+    return deliverGroupResult(
+      runtime,
+      call,
+      acquired instanceof Busy ? acquired : createMultiLease(runtime, request, acquired),
+    )
   })
 }
 
 /**
  * The group's type in events. A sole member publishes its own release, so the group uses that member's type.
  */
-function typeOfAll([first, ...others]: readonly Member[]): ObjectType {
+function eventTypeOf([first, ...others]: readonly GroupMember[]): ObjectType {
   return first === undefined || others.length > 0 ? 'multiLock' : typeOf(first.target).toldAs
 }
 
 /** A member that the call re-enters. @throws TypeError if `within` belongs to none of the members */
-function enteredMember({ title, members, options: { within } }: MultiAcquisition): Member | undefined {
-  if (within === undefined) return members.find((member) => member.enclosed())
-  const named = members.find((member) => member.within(within) !== undefined)
+function findMemberToReenter({
+  title,
+  members,
+  options: { within },
+}: MultiAcquireRequest): GroupMember | undefined {
+  if (within === undefined) return members.find((member) => member.wouldReenter())
+  const named = members.find((member) => member.findOwnLease(within) !== undefined)
   if (named !== undefined) return named
   throw new TypeError(`within must be a lease of '${title}' or of a part of it, made by the same Holdfast`)
 }
 
-function leaseOf(runtime: LockRuntime, wanted: MultiAcquisition, taken: Collected): HeldMultiLease {
-  const { title, members, options } = wanted
-  const leases = members.flatMap((member) => taken.get(member) ?? [])
+function createMultiLease(
+  runtime: LockRuntime,
+  request: MultiAcquireRequest,
+  acquired: MemberLeases,
+): HeldMultiLease {
+  const { title, members, options } = request
+  const leases = members.flatMap((member) => acquired.get(member) ?? [])
   const owner = leases[0]?.owner ?? ''
   return new HeldMultiLease(
     runtime,

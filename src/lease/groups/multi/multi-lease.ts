@@ -3,9 +3,9 @@ import { LeaseLostError } from '../../../errors.js'
 import { GroupLease } from '../group-lease.js'
 import { HeldLease, type Lease } from '../../hold/lease.js'
 import type { MemberLease } from '../member.js'
-import { endedAsOne } from '../same-server.js'
-import { paced } from '../concurrency-limiter.js'
-import { releaseTogether } from './batch-release.js'
+import { correctSameServerOutcomes } from '../same-server.js'
+import { mapLimited } from '../concurrency-limiter.js'
+import { releaseInBatches } from './batch-release.js'
 
 /** One lease of several locks: held as long as all of them are. */
 export interface MultiLease extends Lease {
@@ -17,7 +17,13 @@ export interface MultiLease extends Lease {
 }
 
 /** From the best to the worst. */
-const OUTCOMES: readonly ReleaseOutcome[] = ['released', 'still-held', 'unknown', 'expired', 'stolen']
+const OUTCOMES_BY_SEVERITY: readonly ReleaseOutcome[] = [
+  'released',
+  'still-held',
+  'unknown',
+  'expired',
+  'stolen',
+]
 
 /** The lease of a multi-lock that users hold. */
 export class HeldMultiLease extends GroupLease implements MultiLease {
@@ -30,27 +36,29 @@ export class HeldMultiLease extends GroupLease implements MultiLease {
   }
 
   protected override async releaseMembers(): Promise<ReleaseOutcome> {
-    const single = this.members.filter((member) => member instanceof HeldLease)
-    const others = this.members.filter((member) => !(member instanceof HeldLease))
+    const singleLeases = this.members.filter((member) => member instanceof HeldLease)
+    const groupLeases = this.members.filter((member) => !(member instanceof HeldLease))
     const outcomes = await Promise.all([
-      ...releaseTogether(single),
-      ...paced(
-        others,
+      ...releaseInBatches(singleLeases),
+      ...mapLimited(
+        groupLeases,
         (member) => member.release(),
         (outcome) => outcome === 'unknown',
       ),
     ])
-    const leases = [...single, ...others]
-    const all = outcomes.flatMap((outcome, i) => {
+    const leases = [...singleLeases, ...groupLeases]
+    const releases = outcomes.flatMap((outcome, i) => {
       const lease = leases[i]
       return lease === undefined ? [] : { lease, outcome }
     })
-    const seen = new Set((await endedAsOne(all)).map(({ outcome }) => outcome))
-    return OUTCOMES.filter((outcome) => seen.has(outcome)).at(-1) ?? 'unknown'
+    const distinctOutcomes = new Set(
+      (await correctSameServerOutcomes(releases)).map(({ outcome }) => outcome),
+    )
+    return OUTCOMES_BY_SEVERITY.filter((outcome) => distinctOutcomes.has(outcome)).at(-1) ?? 'unknown'
   }
 
   override async raise(ms: number): Promise<void> {
-    const results = await Promise.allSettled(paced(this.members, (member) => member.raise(ms)))
+    const results = await Promise.allSettled(mapLimited(this.members, (member) => member.raise(ms)))
     const failed = results.filter((result) => result.status === 'rejected')
     if (failed.length > 0) this.assertLive()
     for (const { reason } of failed) if (reason instanceof LeaseLostError) throw reason

@@ -1,53 +1,55 @@
 import { diagnose, warn } from '../../../diagnostics.js'
-import { identify } from '../same-server.js'
-import type { QuorumLock, QuorumMember } from './quorum.js'
+import { identifyServer } from '../same-server.js'
+import type { QuorumLockConfig, QuorumMember } from './quorum.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 
-const checked = new WeakMap<LockRuntime, WeakSet<LockRuntime>>()
+const checkedPairs = new WeakMap<LockRuntime, WeakSet<LockRuntime>>()
 
 /**
  * Checks once, in the background, that the members are independent servers and that their number makes sense.
  */
-export function checkMembers(lock: QuorumLock): void {
+export function checkIndependence(lock: QuorumLockConfig): void {
   const { members } = lock
   members.forEach((one, i) => {
     members.slice(i + 1).forEach((other, j) => {
-      const known = checked.get(one.runtime) ?? new WeakSet<LockRuntime>()
-      if (known.has(other.runtime)) return
-      checked.set(one.runtime, known.add(other.runtime))
-      void compare(lock, { one, i }, { other, j: i + 1 + j })
+      const partners = checkedPairs.get(one.runtime) ?? new WeakSet<LockRuntime>()
+      if (partners.has(other.runtime)) return
+      checkedPairs.set(one.runtime, partners.add(other.runtime))
+      void warnIfDependent(lock, { one, i }, { other, j: i + 1 + j })
     })
   })
   const [first] = members
   if (first === undefined || (members.length % 2 === 1 && members.length > 1)) return
-  const known = checked.get(first.runtime) ?? new WeakSet<LockRuntime>()
-  if (known.has(first.runtime)) return
-  checked.set(first.runtime, known.add(first.runtime))
-  diagnose(lock.title, 'members', countMessage(members.length))
+  const partners = checkedPairs.get(first.runtime) ?? new WeakSet<LockRuntime>()
+  if (partners.has(first.runtime)) return
+  checkedPairs.set(first.runtime, partners.add(first.runtime))
+  diagnose(lock.title, 'members', memberCountMessage(members.length))
 }
 
-function countMessage(count: number): string {
+function memberCountMessage(count: number): string {
   return count === 1
     ? 'A lock over one server is no safer than a plain lock, which costs less'
     : `A lock over ${String(count)} servers bears no more failures than one over ${String(count - 1)}`
 }
 
-async function compare(
-  lock: QuorumLock,
+async function warnIfDependent(
+  lock: QuorumLockConfig,
   { one, i }: { readonly one: QuorumMember; readonly i: number },
   { other, j }: { readonly other: QuorumMember; readonly j: number },
 ): Promise<void> {
-  const [mine, theirs] = await Promise.all([identify(one), identify(other)])
-  if (mine === undefined || theirs === undefined) {
+  const [identity, otherIdentity] = await Promise.all([identifyServer(one), identifyServer(other)])
+  if (identity === undefined || otherIdentity === undefined) {
     // No answer, so check again on a later use.
-    checked.get(one.runtime)?.delete(other.runtime)
+    checkedPairs.get(one.runtime)?.delete(other.runtime)
     return
   }
-  const what =
-    mine.runId === theirs.runId ? 'are the same server' : 'have the same data (a primary and its replica)'
-  if (mine.runId !== theirs.runId && mine.dataId !== theirs.dataId) return
+  const relation =
+    identity.runId === otherIdentity.runId
+      ? 'are the same server'
+      : 'have the same data (a primary and its replica)'
+  if (identity.runId !== otherIdentity.runId && identity.dataId !== otherIdentity.dataId) return
   const message =
-    `Members ${String(i)} and ${String(j)} of lock '${lock.title}' ${what}: a majority of them proves nothing. ` +
+    `Members ${String(i)} and ${String(j)} of lock '${lock.title}' ${relation}: a majority of them proves nothing. ` +
     'Give each a server of its own, where more than tests depend on the lock'
   diagnose(lock.title, 'members', message)
   warn('HOLDFAST_MEMBERS', message, lock.title)

@@ -3,26 +3,26 @@ import type { ResolvedAcquireOptions } from '../../../options/options.js'
 import type { Call } from '../../commands/call.js'
 import { isServerTrouble } from '../../commands/failures.js'
 import { LockCall, type Busy } from '../../waiting/lock-call.js'
-import { remind, tellIfCarried } from '../../acquire/nesting-warnings.js'
+import { scheduleSelfWaitWarning, warnIfNotAwaited } from '../../acquire/nesting-warnings.js'
 import { LockQueue } from '../../waiting/lock-queue.js'
 import { admit, runCall } from '../../commands/run-call.js'
-import { settleGroup } from '../group-call.js'
-import { checkMembers } from './independence.js'
-import { GroupLease, partOf } from '../group-lease.js'
+import { deliverGroupResult } from '../group-call.js'
+import { checkIndependence } from './independence.js'
+import { GroupLease, findMemberLease } from '../group-lease.js'
 import { HeldLease } from '../../hold/lease.js'
 import { inTurn } from '../../commands/sibling-instances.js'
-import { insideOf, outsideOf } from '../../acquire/nesting.js'
-import { leaseTimeOf, type QuorumLock, type QuorumMember } from './quorum.js'
+import { findReenterableLease, findBlockingLease } from '../../acquire/nesting.js'
+import { initialTtlMs, type QuorumLockConfig, type QuorumMember } from './quorum.js'
 import { QuorumAttempt } from './quorum-attempt.js'
 import { HeldQuorumLease } from './quorum-lease.js'
-import { quorumTopic } from './quorum-subscription.js'
+import { quorumPubSub } from './quorum-subscription.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import type { LiveStep } from '../../hold/scope.js'
 import { typeOf } from '../../targets/target.js'
-import { attemptOnce, waitInQueue, type Attempting } from '../../acquire/wait.js'
+import { attemptOnce, waitInQueue, type AcquireStrategy } from '../../acquire/wait.js'
 
 /** How to take the lock. */
-export interface QuorumAcquisition {
+export interface QuorumAcquireRequest {
   readonly options: ResolvedAcquireOptions
   /** The call that this one is a part of. */
   readonly parent?: Call | undefined
@@ -39,28 +39,32 @@ class QuorumCall extends LockCall {
 /** Takes the lock on a majority of the members. @throws what `acquire` throws, and QuorumError */
 export async function acquireQuorum(
   runtime: LockRuntime,
-  lock: QuorumLock,
-  { options, parent }: QuorumAcquisition,
+  lock: QuorumLockConfig,
+  { options, parent }: QuorumAcquireRequest,
 ): Promise<HeldQuorumLease | Busy> {
   const { title } = lock
-  const enclosing = options.within === undefined ? enclosedQuorum(lock) : undefined
-  const entered = admit(runtime, { title, options }, () => enclosing?.lease ?? namedBy(lock, options))
-  checkMembers(lock)
+  const enclosing = options.within === undefined ? findReenterableVote(lock) : undefined
+  const reentered = admit(
+    runtime,
+    { title, options },
+    () => enclosing?.lease ?? leaseFromWithin(lock, options),
+  )
+  checkIndependence(lock)
   const call = new QuorumCall({ type: 'lock', name: title, title }, options, {
     clock: runtime.clock,
     owner: runtime.newOwner(),
-    nested: entered !== undefined,
+    nested: reentered !== undefined,
     parent,
-    outside: entered === undefined ? outsideQuorum(lock) : undefined,
-    parts: { type: 'redLock', locks: lock.members, quorum: lock.quorum },
+    blockingLease: reentered === undefined ? findBlockingVote(lock) : undefined,
+    group: { type: 'redLock', locks: lock.members, quorum: lock.quorum },
   })
-  remind(runtime, call)
-  const outer = entered?.voteOf instanceof HeldQuorumLease ? entered.voteOf : undefined
+  scheduleSelfWaitWarning(runtime, call)
+  const outer = reentered?.voteOf instanceof HeldQuorumLease ? reentered.voteOf : undefined
   return runCall(runtime, call, async () => {
-    const waiting = options.waitTimeMs === 0 ? attemptOnce : waitInQueue
-    const result = await waiting(runtime, call, attemptingOn(lock, outer))
-    if (result instanceof HeldQuorumLease && enclosing !== undefined) await tellIfCarried(call, enclosing)
-    return settleGroup(runtime, call, result)
+    const wait = options.waitTimeMs === 0 ? attemptOnce : waitInQueue
+    const result = await wait(runtime, call, quorumStrategy(lock, outer))
+    if (result instanceof HeldQuorumLease && enclosing !== undefined) await warnIfNotAwaited(call, enclosing)
+    return deliverGroupResult(runtime, call, result)
   })
 }
 
@@ -68,57 +72,64 @@ export async function acquireQuorum(
  * The member lease that `within` is or contains.
  * @throws TypeError if `within` is unrelated to the lock; LeaseLostError or NotHeldError if it is over
  */
-function namedBy({ title, members }: QuorumLock, { within }: ResolvedAcquireOptions): HeldLease | undefined {
+function leaseFromWithin(
+  { title, members }: QuorumLockConfig,
+  { within }: ResolvedAcquireOptions,
+): HeldLease | undefined {
   if (within === undefined) return undefined
   if ((within instanceof HeldLease || within instanceof GroupLease) && !within.live) within.assertHeld()
   for (const { runtime, target } of members) {
-    const part = partOf(within, runtime, target)
-    if (part !== undefined) return part
+    const memberLease = findMemberLease(within, runtime, target)
+    if (memberLease !== undefined) return memberLease
   }
   throw new TypeError(`within must be a lease of lock '${title}', made by the same Holdfast`)
 }
 
 /** The outer lease on a member that the calling code re-enters. */
-export function enclosedQuorum({ members, nesting }: QuorumLock): LiveStep | undefined {
-  return first(members, ({ runtime, target }) => insideOf(runtime, { target, nesting }))
+export function findReenterableVote({ members, nesting }: QuorumLockConfig): LiveStep | undefined {
+  return findOnMembers(members, ({ runtime, target }) => findReenterableLease(runtime, { target, nesting }))
 }
 
 /** The outer lease on a member that the calling code may not re-enter, and so has to wait for. */
-export function outsideQuorum({ members, nesting }: QuorumLock): LiveStep | undefined {
-  return first(members, ({ runtime, target }) => outsideOf(runtime, { target, nesting }))
+export function findBlockingVote({ members, nesting }: QuorumLockConfig): LiveStep | undefined {
+  return findOnMembers(members, ({ runtime, target }) => findBlockingLease(runtime, { target, nesting }))
 }
 
-function first(
-  members: QuorumLock['members'],
+function findOnMembers(
+  members: QuorumLockConfig['members'],
   find: (member: QuorumMember) => LiveStep | undefined,
 ): LiveStep | undefined {
   return members.map(find).find((step) => step !== undefined)
 }
 
-function attemptingOn(lock: QuorumLock, outer: HeldQuorumLease | undefined): Attempting<HeldQuorumLease> {
+function quorumStrategy(
+  lock: QuorumLockConfig,
+  outer: HeldQuorumLease | undefined,
+): AcquireStrategy<HeldQuorumLease> {
   // The prefix keeps the members' own locks, which have the same name, from counting as rivals.
   const name = `red ${lock.title}`
   return {
     attempt: (runtime, call) =>
-      inTurn<HeldQuorumLease | Busy | 'again'>({
+      inTurn<HeldQuorumLease | Busy | 'retry'>({
         name,
         who: runtime.commands,
         run: () => new QuorumAttempt(runtime, lock, { call, outer }).run(),
         isGrant: (result) => result instanceof HeldQuorumLease,
       }),
-    queue: (runtime, call) => {
-      const setting = {
-        messages: quorumTopic(lock, { name, who: runtime.commands }),
+    openQueue: (runtime, call) => {
+      const dependencies = {
+        pubSub: quorumPubSub(lock, { name, who: runtime.commands }),
         runtime,
         topic: typeOf(call.target).topic(call.target, call.owner),
       }
-      const make = (onEmpty: () => void): LockQueue => new LockQueue(call.target, { ...setting, onEmpty })
+      const createQueue = (onEmpty: () => void): LockQueue =>
+        new LockQueue(call.target, { ...dependencies, onEmpty })
       // A nested call gets its own queue, or it would wait behind callers that are waiting for its outer
       // lease.
-      return call.nested ? make(() => undefined) : runtime.sharedQueue(lock.key, make)
+      return call.nested ? createQueue(() => undefined) : runtime.sharedQueue(lock.key, createQueue)
     },
-    granted: (_runtime, { options }, queue) => {
-      queue.granted(leaseTimeOf(lock, options.leaseMs))
+    onGranted: (_runtime, { options }, queue) => {
+      queue.recordGrant(initialTtlMs(lock, options.leaseMs))
     },
   }
 }

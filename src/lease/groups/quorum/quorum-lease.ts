@@ -2,15 +2,15 @@ import type { ReleaseOutcome } from '../../../diagnostics.js'
 import type { MemberResult } from '../../../errors.js'
 import { GroupLease } from '../group-lease.js'
 import type { HeldLease, QuorumHold } from '../../hold/lease.js'
-import { endedAsOne, type Ended, type Freed } from '../same-server.js'
-import { troubleOf, type QuorumLock, type QuorumMember, type Unheard } from './quorum.js'
-import { MissingVote } from './vote-recovery.js'
+import { correctSameServerOutcomes, type MemberRelease, type ReleasedOwner } from '../same-server.js'
+import { quorumError, type QuorumLockConfig, type QuorumMember, type UnansweredAttempt } from './quorum.js'
+import { VoteRecovery } from './vote-recovery.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { sameLock } from '../../targets/target.js'
 
 /** What a lease over several servers begins with. */
-export interface QuorumLeaseTerms {
-  readonly lock: QuorumLock
+export interface QuorumLeaseConfig {
+  readonly lock: QuorumLockConfig
   readonly owner: string
   /** Undefined: kept alive by the watchdogs. */
   readonly leaseMs: number | undefined
@@ -22,82 +22,90 @@ export interface QuorumLeaseTerms {
 /** The lease of a lock over several servers that users hold: held as long as a majority of them is. */
 export class HeldQuorumLease extends GroupLease implements QuorumHold {
   readonly #runtime: LockRuntime
-  readonly #terms: QuorumLeaseTerms
+  readonly #config: QuorumLeaseConfig
   /** The votes by member index. A lost vote stays until it is replaced. */
   readonly #votes: Map<number, HeldLease>
   /**
    * The member index of each vote, including replaced ones: code running inside those looks up the successor.
    */
   readonly #indices = new WeakMap<HeldLease, number>()
-  readonly #missing = new Map<number, MissingVote>()
+  readonly #recoveries = new Map<number, VoteRecovery>()
   /** The releases of votes that never counted. Each resolves to the owners that it freed. */
-  readonly #uncounted: Promise<readonly Freed[]>[] = []
+  readonly #uncountedReleases: Promise<readonly ReleasedOwner[]>[] = []
 
-  constructor(runtime: LockRuntime, terms: QuorumLeaseTerms, votes: ReadonlyMap<number, HeldLease>) {
-    const { lock, owner, maxHoldMs } = terms
+  constructor(runtime: LockRuntime, config: QuorumLeaseConfig, votes: ReadonlyMap<number, HeldLease>) {
+    const { lock, owner, maxHoldMs } = config
     const { title, quorum } = lock
     super(runtime, { type: 'redLock', title, owner, quorum, maxHoldMs }, [...votes.values()])
     this.#runtime = runtime
-    this.#terms = terms
+    this.#config = config
     this.#votes = new Map(votes)
-    for (const [index, vote] of votes) this.#enrol(vote, index)
-    this.onWeaker = (lost) => {
-      for (const [index, vote] of this.#votes) if (vote === lost) this.miss(index)
+    for (const [index, vote] of votes) this.#registerVote(vote, index)
+    this.onMemberLost = (lost) => {
+      for (const [index, vote] of this.#votes) if (vote === lost) this.startRecovery(index)
     }
-    this.onOver = () => {
-      this.#endMissing()
+    this.onLost = () => {
+      this.#endRecoveries()
     }
-    for (const [index, vote] of this.#votes) if (!vote.live) this.miss(index)
+    for (const [index, vote] of this.#votes) if (!vote.live) this.startRecovery(index)
   }
 
   /** How much longer a majority of the votes lasts; undefined while the watchdogs renew them. */
-  get restMs(): number | undefined {
-    if (this.#terms.leaseMs === undefined && !this.expires) return undefined
-    const rests = [...this.#votes.values()].map(({ remaining }) => remaining).sort((a, b) => b - a)
-    return Math.floor(rests[this.quorum - 1] ?? 0)
+  get majorityRemainingMs(): number | undefined {
+    if (this.#config.leaseMs === undefined && !this.renewalStopped) return undefined
+    const remainingTimes = [...this.#votes.values()].map(({ remaining }) => remaining).sort((a, b) => b - a)
+    return Math.floor(remainingTimes[this.quorum - 1] ?? 0)
   }
 
   /**
    * Adds a vote that was granted after the majority was reached. It can make up for one that is lost later.
    */
-  admit(vote: HeldLease, index: number): void {
-    this.#missing.delete(index)
-    if (!this.join(vote, this.#votes.get(index))) {
-      this.dismiss(vote)
+  addVote(vote: HeldLease, index: number): void {
+    this.#recoveries.delete(index)
+    if (!this.addMember(vote, this.#votes.get(index))) {
+      this.releaseUncountedVote(vote)
       return
     }
     this.#votes.set(index, vote)
-    this.#enrol(vote, index)
-    if (this.expires) vote.letExpire()
+    this.#registerVote(vote, index)
+    if (this.renewalStopped) vote.letExpire()
   }
 
   /** Gives back a vote that never counted, since the lease is over. */
-  dismiss(vote: HeldLease): void {
-    this.#uncounted.push(vote.release().then((outcome) => (outcome === 'released' ? [vote] : [])))
+  releaseUncountedVote(vote: HeldLease): void {
+    this.#uncountedReleases.push(vote.release().then((outcome) => (outcome === 'released' ? [vote] : [])))
   }
 
   /** Undoes an unanswered attempt that may have won a vote, since the lease is over. */
-  undo(member: QuorumMember, { owner, undo }: Unheard): void {
-    this.#uncounted.push(Promise.resolve([{ owner, home: member }]))
+  undoUnanswered(member: QuorumMember, { owner, undo }: UnansweredAttempt): void {
+    this.#uncountedReleases.push(Promise.resolve([{ owner, home: member }]))
     undo()
   }
 
   /** Records that the lease has no known vote on this member, and starts trying to get one. */
-  miss(index: number, unheard?: Unheard): void {
-    const { lock, outer } = this.#terms
+  startRecovery(index: number, unanswered?: UnansweredAttempt): void {
+    const { lock, outer } = this.#config
     const member = lock.members[index]
     if (member === undefined) return
     if (!this.live) {
-      if (unheard !== undefined) this.undo(member, unheard)
+      if (unanswered !== undefined) this.undoUnanswered(member, unanswered)
       return
     }
-    const terms = { lease: this, lock, member, index, outer, lost: this.#votes.get(index), unheard }
-    this.#missing.set(index, new MissingVote(this.#runtime, terms))
+    const config = {
+      lease: this,
+      lock,
+      member,
+      index,
+      outer,
+      lostVote: this.#votes.get(index),
+      unanswered,
+    }
+    this.#recoveries.set(index, new VoteRecovery(this.#runtime, config))
   }
 
   /** The live vote on a server; null if there is none right now, undefined if the server is not a member. */
   voteOn({ runtime, target }: QuorumMember): HeldLease | null | undefined {
-    const index = this.#terms.lock.members.findIndex(
+    const index = this.#config.lock.members.findIndex(
       (member) => member.runtime === runtime && sameLock(member.target, target),
     )
     if (index < 0) return undefined
@@ -110,60 +118,60 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
   }
 
   /** Asks for proof that a majority of the votes has been held without a gap. Never rejects. */
-  async proveMajority(): Promise<boolean> {
-    return (await this.#askMost((vote) => vote.raise(1))) === undefined
+  async confirmMajority(): Promise<boolean> {
+    return (await this.#runOnMajority((vote) => vote.raise(1))) === undefined
   }
 
   /** Resolves as soon as a majority has released. The remaining releases finish in the background. */
   protected override releaseMembers(): Promise<ReleaseOutcome> {
-    this.#endMissing()
+    this.#endRecoveries()
     const releases = this.members.map((lease) => [lease, lease.release()] as const)
     return new Promise((resolve) => {
-      const all: Ended[] = []
+      const finished: MemberRelease[] = []
       for (const [lease, release] of releases)
         void release.then((outcome) => {
-          all.push({ lease, outcome })
-          const decided = this.#outcome(all)
+          finished.push({ lease, outcome })
+          const decided = this.#majorityOutcome(finished)
           if (decided !== undefined) resolve(decided)
-          else if (all.length === releases.length)
-            void Promise.all(this.#uncounted)
-              .then((others) => endedAsOne(all, others.flat()))
-              .then((ended) => {
-                resolve(this.#outcome(ended) ?? worst(ended))
+          else if (finished.length === releases.length)
+            void Promise.all(this.#uncountedReleases)
+              .then((others) => correctSameServerOutcomes(finished, others.flat()))
+              .then((corrected) => {
+                resolve(this.#majorityOutcome(corrected) ?? worstOutcome(corrected))
               })
         })
     })
   }
 
-  #endMissing(): void {
-    for (const missing of this.#missing.values()) missing.end()
-    this.#missing.clear()
+  #endRecoveries(): void {
+    for (const recovery of this.#recoveries.values()) recovery.end()
+    this.#recoveries.clear()
   }
 
-  #enrol(vote: HeldLease, index: number): void {
+  #registerVote(vote: HeldLease, index: number): void {
     this.#indices.set(vote, index)
     vote.voteFor(this)
   }
 
   /** The outcome on which a quorum of members agrees, if any. */
-  #outcome(all: readonly Ended[]): ReleaseOutcome | undefined {
-    const count = (...which: readonly ReleaseOutcome[]): number =>
-      all.filter(({ outcome }) => which.includes(outcome)).length
+  #majorityOutcome(finished: readonly MemberRelease[]): ReleaseOutcome | undefined {
+    const count = (...accepted: readonly ReleaseOutcome[]): number =>
+      finished.filter(({ outcome }) => accepted.includes(outcome)).length
     if (count('released') >= this.quorum) return 'released'
     return count('released', 'still-held') >= this.quorum ? 'still-held' : undefined
   }
 
   override async raise(ms: number): Promise<void> {
-    const results = await this.#askMost((vote) => vote.raise(ms))
+    const results = await this.#runOnMajority((vote) => vote.raise(ms))
     if (results !== undefined) {
       this.assertLive()
-      const size = this.#terms.lock.members.length
-      throw troubleOf({ title: this.lock, quorum: this.quorum, size }, results)
+      const size = this.#config.lock.members.length
+      throw quorumError({ title: this.lock, quorum: this.quorum, size }, results)
     }
   }
 
   /** Runs `ask` on every vote. Resolves to undefined once a quorum succeeds, otherwise to all the results. */
-  #askMost(ask: (vote: HeldLease) => Promise<void>): Promise<readonly MemberResult[] | undefined> {
+  #runOnMajority(action: (vote: HeldLease) => Promise<void>): Promise<readonly MemberResult[] | undefined> {
     return new Promise((resolve) => {
       const results: MemberResult[] = []
       const { size } = this.#votes
@@ -174,7 +182,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
         else if (results.length === size) resolve(results)
       }
       for (const [member, vote] of this.#votes)
-        ask(vote).then(
+        action(vote).then(
           () => {
             count({ member, outcome: 'granted' })
           },
@@ -186,8 +194,8 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
   }
 }
 
-function worst(all: readonly Ended[]): ReleaseOutcome {
-  for (const worse of ['unknown', 'stolen', 'expired'] as const)
-    if (all.some(({ outcome }) => outcome === worse)) return worse
+function worstOutcome(finished: readonly MemberRelease[]): ReleaseOutcome {
+  for (const candidate of ['unknown', 'stolen', 'expired'] as const)
+    if (finished.some(({ outcome }) => outcome === candidate)) return candidate
   return 'unknown'
 }

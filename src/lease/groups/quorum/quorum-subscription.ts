@@ -1,32 +1,32 @@
 import type { Engine, Hint, Subscription, Topic } from '../../../engine/engine.js'
 import { amongNeighbours, type Wanted } from '../../commands/sibling-instances.js'
-import type { QuorumLock } from './quorum.js'
+import type { QuorumLockConfig } from './quorum.js'
 import { typeOf } from '../../targets/target.js'
 
 /**
  * Subscribes on all members, and wakes the listener once a majority has published, as it does when a holder
  * releases. Messages from a minority come from undoing a failed attempt, and would only trigger another.
  */
-export function quorumTopic(lock: QuorumLock, wanted: Wanted): Pick<Engine, 'subscribe'> {
+export function quorumPubSub(lock: QuorumLockConfig, contender: Wanted): Pick<Engine, 'subscribe'> {
   return {
     subscribe: (_topic: Topic, listener: (hint: Hint) => void) =>
-      amongNeighbours(wanted, listenToAll(lock, listener)),
+      amongNeighbours(contender, subscribeOnAllMembers(lock, listener)),
   }
 }
 
-function listenToAll(lock: QuorumLock, listener: (hint: Hint) => void): Subscription {
-  const told = new Set<number>()
-  const up = new Set<number>()
-  const hear = (index: number, hint: Hint): void => {
+function subscribeOnAllMembers(lock: QuorumLockConfig, listener: (hint: Hint) => void): Subscription {
+  const notified = new Set<number>()
+  const subscribed = new Set<number>()
+  const onHint = (index: number, hint: Hint): void => {
     if (hint === 'down') {
-      told.delete(index)
-      if (up.delete(index) && up.size === lock.quorum - 1) listener('down')
+      notified.delete(index)
+      if (subscribed.delete(index) && subscribed.size === lock.quorum - 1) listener('down')
       return
     }
-    if (hint === 'resync') up.add(index)
-    told.add(index)
-    if (told.size < lock.quorum) return
-    told.clear()
+    if (hint === 'resync') subscribed.add(index)
+    notified.add(index)
+    if (notified.size < lock.quorum) return
+    notified.clear()
     listener(hint === 'resync' ? 'resync' : 'one')
   }
   const subscriptions = lock.members.flatMap(({ runtime, target }, index) => {
@@ -34,14 +34,14 @@ function listenToAll(lock: QuorumLock, listener: (hint: Hint) => void): Subscrip
     if (topic === undefined) return []
     return [
       runtime.commands.engine.subscribe(topic, (hint) => {
-        hear(index, hint)
+        onHint(index, hint)
       }),
     ]
   })
   // If too many members have no messaging by design to leave a quorum, missing messages are not a fault.
   const silent = subscriptions.filter((subscription) => subscription.silent).length
   return {
-    live: majorityLive(lock, subscriptions, up),
+    live: whenMajoritySubscribed(lock, subscriptions, subscribed),
     ...(silent > lock.members.length - lock.quorum ? { silent: true } : {}),
     check: async () => {
       const answers = subscriptions.map(async (subscription) => (await subscription.check?.()) ?? true)
@@ -53,19 +53,19 @@ function listenToAll(lock: QuorumLock, listener: (hint: Hint) => void): Subscrip
   }
 }
 
-function majorityLive(
-  lock: QuorumLock,
+function whenMajoritySubscribed(
+  lock: QuorumLockConfig,
   subscriptions: readonly Subscription[],
-  up: Set<number>,
+  subscribed: Set<number>,
 ): Promise<boolean> {
   return new Promise((resolve) => {
-    let down = 0
+    let failedCount = 0
     subscriptions.forEach(({ live }, index) => {
       void live.then((isLive) => {
-        if (isLive) up.add(index)
-        else down += 1
-        if (up.size >= lock.quorum) resolve(true)
-        else if (down > lock.members.length - lock.quorum) resolve(false)
+        if (isLive) subscribed.add(index)
+        else failedCount += 1
+        if (subscribed.size >= lock.quorum) resolve(true)
+        else if (failedCount > lock.members.length - lock.quorum) resolve(false)
       })
     })
   })

@@ -6,7 +6,7 @@ import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import type { Target } from '../../targets/target.js'
 
 /** A lock over several servers: the same re-entrant lock on each of them. */
-export interface QuorumLock {
+export interface QuorumLockConfig {
   readonly title: string
   readonly members: readonly QuorumMember[]
   /** The number of members that form a majority. */
@@ -34,29 +34,29 @@ export interface Vote {
 }
 
 /** What an attempt may have left on a member that did not answer it. */
-export interface Unheard {
+export interface UnansweredAttempt {
   readonly owner: string
   readonly undo: () => void
 }
 
-const SHORTEST_MS = 50
-const LONGEST_MS = 500
+const MIN_MEMBER_TIMEOUT_MS = 50
+const MAX_MEMBER_TIMEOUT_MS = 500
 
 /** How long an attempt waits for a member. Short relative to the lease, so a hung member cannot use it up. */
-export function memberTimeout(lock: QuorumLock, leaseMs: number | undefined): number {
+export function memberTimeoutMs(lock: QuorumLockConfig, leaseMs: number | undefined): number {
   if (lock.memberTimeoutMs !== undefined) return lock.memberTimeoutMs
-  const part = leaseTimeOf(lock, leaseMs) / 10
-  const commandMs = Math.min(...lock.members.map(({ runtime }) => runtime.settings.commandTimeout))
-  return Math.min(commandMs, LONGEST_MS, Math.max(SHORTEST_MS, part))
+  const leaseFractionMs = initialTtlMs(lock, leaseMs) / 10
+  const commandTimeoutMs = Math.min(...lock.members.map(({ runtime }) => runtime.settings.commandTimeout))
+  return Math.min(commandTimeoutMs, MAX_MEMBER_TIMEOUT_MS, Math.max(MIN_MEMBER_TIMEOUT_MS, leaseFractionMs))
 }
 
 /** The TTL that a grant begins with; without a lease time the shortest of the members' watchdogs counts. */
-export function leaseTimeOf(lock: QuorumLock, leaseMs: number | undefined): number {
+export function initialTtlMs(lock: QuorumLockConfig, leaseMs: number | undefined): number {
   return leaseMs ?? Math.min(...lock.members.map(({ runtime }) => runtime.settings.lockWatchdogTimeout))
 }
 
 /** The error when too few members have answered; a lock over one server fails as a plain one does. */
-export function troubleOf(
+export function quorumError(
   { title, quorum, size }: { readonly title: string; readonly quorum: number; readonly size: number },
   results: readonly MemberResult[],
 ): Error {

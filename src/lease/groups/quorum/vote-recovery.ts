@@ -2,7 +2,7 @@ import type { Timer } from '../../../util/clock.js'
 import { attempt, leaseMsOf } from '../../acquire/attempt.js'
 import { LockCall } from '../../waiting/lock-call.js'
 import { HeldLease } from '../../hold/lease.js'
-import { leaseTimeOf, type QuorumLock, type QuorumMember, type Unheard } from './quorum.js'
+import { initialTtlMs, type QuorumLockConfig, type QuorumMember, type UnansweredAttempt } from './quorum.js'
 import type { HeldQuorumLease } from './quorum-lease.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { RetryPauses } from '../../commands/retry.js'
@@ -11,20 +11,20 @@ import { RetryPauses } from '../../commands/retry.js'
  * Checking whether the outer lease has the vote costs no command, so it is done more often than asking a
  * server.
  */
-const LOOK_AROUND_MS = 1_000
+const OUTER_LEASE_POLL_MS = 1_000
 
 /** Describes the vote that a quorum lease is missing. */
-export interface MissingTerms {
+export interface VoteRecoveryConfig {
   readonly lease: HeldQuorumLease
-  readonly lock: QuorumLock
+  readonly lock: QuorumLockConfig
   readonly member: QuorumMember
   readonly index: number
   /** The outer lease of the same lock, if the lease is nested. */
   readonly outer: HeldQuorumLease | undefined
   /** The lost vote; undefined if the lease never had one on this member. */
-  readonly lost: HeldLease | undefined
+  readonly lostVote: HeldLease | undefined
   /** What an unanswered attempt may have left on the member. */
-  readonly unheard: Unheard | undefined
+  readonly unanswered: UnansweredAttempt | undefined
 }
 
 /**
@@ -41,82 +41,82 @@ export interface MissingTerms {
  * a lock that was force-released, or freed on several servers at once, could be reassembled vote by vote even
  * though others held it in between.
  */
-export class MissingVote {
+export class VoteRecovery {
   readonly #runtime: LockRuntime
-  readonly #terms: MissingTerms
+  readonly #config: VoteRecoveryConfig
   /** The owner that has the votes of the other servers. */
   #owner: string
   /** A copy of an acquire of this owner may be on its way. */
-  #unheard: Unheard | undefined
+  #unanswered: UnansweredAttempt | undefined
   /** Settles the debt that keeps the member's `Holdfast` from closing. */
-  #settle: (() => void) | undefined
-  #taken: HeldLease | undefined
+  #allowClose: (() => void) | undefined
+  #vote: HeldLease | undefined
   #timer: Timer | undefined
   /**
    * The first pauses are short, because the vote is usually blocked by another caller's failed attempt, which
    * is undone within milliseconds.
    */
-  readonly #pauses = new RetryPauses()
+  readonly #backoff = new RetryPauses()
 
-  constructor(runtime: LockRuntime, terms: MissingTerms) {
-    const { lost, lease, unheard } = terms
+  constructor(runtime: LockRuntime, config: VoteRecoveryConfig) {
+    const { lostVote: lost, lease, unanswered: unheard } = config
     this.#runtime = runtime
-    this.#terms = terms
+    this.#config = config
     this.#owner = unheard?.owner ?? lost?.hold.owner ?? lease.owner
-    this.#suppose(unheard)
-    this.#lookIn(lost === undefined ? this.#pauses.next(this.#periodMs) : 0)
+    this.#setUnanswered(unheard)
+    this.#scheduleRetry(lost === undefined ? this.#backoff.next(this.#maxIntervalMs) : 0)
   }
 
   /** Stops retrying and releases whatever was taken, because the lease is over. */
   end(): void {
     this.#timer?.cancel()
-    if (this.#taken !== undefined) this.#terms.lease.dismiss(this.#taken)
-    this.#undo()
+    if (this.#vote !== undefined) this.#config.lease.releaseUncountedVote(this.#vote)
+    this.#undoUnanswered()
   }
 
-  get #periodMs(): number {
-    const { lock, outer } = this.#terms
-    const renewalMs = leaseTimeOf(lock, undefined) / 3
-    return outer?.live === true ? Math.min(LOOK_AROUND_MS, renewalMs / 10) : renewalMs
+  get #maxIntervalMs(): number {
+    const { lock, outer } = this.#config
+    const renewalMs = initialTtlMs(lock, undefined) / 3
+    return outer?.live === true ? Math.min(OUTER_LEASE_POLL_MS, renewalMs / 10) : renewalMs
   }
 
-  #lookIn(ms: number): void {
-    const look = (): void => {
-      void this.#look()
+  #scheduleRetry(ms: number): void {
+    const retry = (): void => {
+      void this.#retry()
     }
-    this.#timer = this.#runtime.clock.setTimer(look, ms, false)
+    this.#timer = this.#runtime.clock.setTimer(retry, ms, false)
   }
 
-  async #look(): Promise<void> {
-    const { lease, index } = this.#terms
-    if (lease.live && this.#taken?.live !== true) this.#taken = await this.#take()
-    const taken = this.#taken
+  async #retry(): Promise<void> {
+    const { lease, index } = this.#config
+    if (lease.live && this.#vote?.live !== true) this.#vote = await this.#obtainVote()
+    const vote = this.#vote
     // Nothing relies on this vote yet, so its loss needs no warning.
-    taken?.muteLossWarning()
-    const counts = taken !== undefined && lease.live && (await lease.proveMajority()) && taken.live
+    vote?.muteLossWarning()
+    const confirmed = vote !== undefined && lease.live && (await lease.confirmMajority()) && vote.live
     if (!lease.live) this.end()
-    else if (counts) lease.admit(taken, index)
-    else this.#lookIn(this.#pauses.next(this.#periodMs))
+    else if (confirmed) lease.addVote(vote, index)
+    else this.#scheduleRetry(this.#backoff.next(this.#maxIntervalMs))
   }
 
   /** Takes the vote if it is free, or shares the outer lease's vote. */
-  #take(): Promise<HeldLease | undefined> | HeldLease | undefined {
-    const { member, outer } = this.#terms
-    const around = outer?.live === true ? outer.voteOn(member) : undefined
+  #obtainVote(): Promise<HeldLease | undefined> | HeldLease | undefined {
+    const { member, outer } = this.#config
+    const outerVote = outer?.live === true ? outer.voteOn(member) : undefined
     // If the outer lease lacks the vote too, leave the recovery to the outer lease.
-    return around === undefined ? this.#ask(member) : around?.beside()
+    return outerVote === undefined ? this.#requestVote(member) : outerVote?.beside()
   }
 
-  async #ask({ runtime, target }: QuorumMember): Promise<HeldLease | undefined> {
-    const leaseMs = this.#terms.lease.restMs
+  async #requestVote({ runtime, target }: QuorumMember): Promise<HeldLease | undefined> {
+    const leaseMs = this.#config.lease.majorityRemainingMs
     // A pending compensation for this owner would remove the vote again. Afterwards, its tombstone refuses
     // the owner for a while.
     if (runtime.closing || runtime.compensations.size > 0 || leaseMs === 0) return undefined
-    const setting = { clock: runtime.clock, owner: this.#owner, parent: 'background' } as const
-    const call = new LockCall(target, { ...ONCE, leaseMs }, setting)
-    if (this.#unheard !== undefined) call.markUnsure()
+    const config = { clock: runtime.clock, owner: this.#owner, parent: 'background' } as const
+    const call = new LockCall(target, { ...SINGLE_ATTEMPT_OPTIONS, leaseMs }, config)
+    if (this.#unanswered !== undefined) call.markUnsure()
     runtime.begin(call)
-    this.#keepOpen()
+    this.#delayClose()
     try {
       const result = await attempt(runtime, call)
       return result instanceof HeldLease ? result : undefined
@@ -126,7 +126,7 @@ export class MissingVote {
     } finally {
       // The attempt may have replaced an owner that was ended on this member.
       this.#owner = call.owner
-      this.#suppose(call.unsure ? this.#leftBy(call) : undefined)
+      this.#setUnanswered(call.unsure ? this.#toUnansweredAttempt(call) : undefined)
       runtime.finish(call)
     }
   }
@@ -134,30 +134,30 @@ export class MissingVote {
   /**
    * Records what may be left on the member, and keeps its `Holdfast` open while there is something to undo.
    */
-  #suppose(unheard: Unheard | undefined): void {
-    this.#unheard = unheard
-    if (unheard !== undefined) this.#keepOpen()
+  #setUnanswered(unanswered: UnansweredAttempt | undefined): void {
+    this.#unanswered = unanswered
+    if (unanswered !== undefined) this.#delayClose()
     else {
-      this.#settle?.()
-      this.#settle = undefined
+      this.#allowClose?.()
+      this.#allowClose = undefined
     }
   }
 
-  #keepOpen(): void {
-    this.#settle ??= this.#terms.member.runtime.owe(() => {
-      this.#undo()
+  #delayClose(): void {
+    this.#allowClose ??= this.#config.member.runtime.owe(() => {
+      this.#undoUnanswered()
     })
   }
 
-  #undo(): void {
-    const { lease, member } = this.#terms
-    const unheard = this.#unheard
-    if (unheard !== undefined) lease.undo(member, unheard)
-    this.#suppose(undefined)
+  #undoUnanswered(): void {
+    const { lease, member } = this.#config
+    const unanswered = this.#unanswered
+    if (unanswered !== undefined) lease.undoUnanswered(member, unanswered)
+    this.#setUnanswered(undefined)
   }
 
-  #leftBy(call: LockCall): Unheard {
-    const { runtime, target } = this.#terms.member
+  #toUnansweredAttempt(call: LockCall): UnansweredAttempt {
+    const { runtime, target } = this.#config.member
     const owner = this.#owner
     return {
       owner,
@@ -168,7 +168,7 @@ export class MissingVote {
   }
 }
 
-const ONCE = {
+const SINGLE_ATTEMPT_OPTIONS = {
   waitTimeMs: 0,
   signal: undefined,
   within: undefined,
