@@ -1,7 +1,7 @@
 import { channel, type Channel } from 'node:diagnostics_channel'
 import { toJsonValue } from './util/error-json.js'
 import type { LossReason } from './errors.js'
-import { aboutName } from './identity.js'
+import { withPrintableName } from './identity.js'
 
 /** Fields of every event. */
 export interface NamedEvent {
@@ -287,10 +287,10 @@ const diagnoses = channel('holdfast:diagnosis')
 /** Publishes a diagnosis, if anybody listens. */
 export function diagnose(lock: string, kind: DiagnosisEvent['kind'], message: string): void {
   if (diagnoses.hasSubscribers)
-    diagnoses.publish({ lock, kind, message: aboutName(message, lock) } satisfies DiagnosisEvent)
+    diagnoses.publish({ lock, kind, message: withPrintableName(message, lock) } satisfies DiagnosisEvent)
 }
 
 /** Emits a process warning. `lock`: the name that the message is about. */
 export function warn(code: string, message: string, lock?: string): void {
-  process.emitWarning(aboutName(message, lock), { type: 'HoldfastWarning', code })
+  process.emitWarning(withPrintableName(message, lock), { type: 'HoldfastWarning', code })
 }

@@ -1,5 +1,5 @@
 import { errorToJson, isFromHoldfast } from './util/error-json.js'
-import { aboutName, asText } from './identity.js'
+import { withPrintableName, printable } from './identity.js'
 import { isError } from './util/errors.js'
 
 /**
@@ -33,7 +33,7 @@ export abstract class HoldfastError extends Error {
 
   /** Made by Holdfast only. */
   constructor(message: string, lock: string | undefined, cause?: unknown) {
-    super(aboutName(message, lock), cause === undefined ? undefined : { cause })
+    super(withPrintableName(message, lock), cause === undefined ? undefined : { cause })
     this.lock = lock
   }
 
@@ -64,7 +64,7 @@ export class WaitTimeoutError extends HoldfastError {
   /** Made by Holdfast only. */
   constructor(lock: string, waitTime: number, seen: SeenHolder | string | undefined) {
     const holder = typeof seen === 'object' ? seen : undefined
-    const who = holder === undefined ? '' : ` by ${inWords(holder)}`
+    const who = holder === undefined ? '' : ` by ${formatHolder(holder)}`
     const what = typeof seen === 'string' ? seen : `Lock '${lock}' is still held${who}`
     // Such a short wait was probably meant in seconds.
     const unit = waitTime > 0 && waitTime < 50 ? '; times are in milliseconds' : ''
@@ -137,9 +137,12 @@ export class LeaseLostError extends HoldfastError {
     value?: unknown,
   ) {
     const { reason, leaseMs } = typeof loss === 'string' ? { reason: loss, leaseMs: undefined } : loss
-    const timed = reason === 'expired' && leaseMs !== undefined
+    const hasLeaseTime = reason === 'expired' && leaseMs !== undefined
     const advice = reason === 'unknown' ? '' : '. Stop its work: another holder may be running'
-    super(`The lease of '${lock}' is ${timed ? ranOut(leaseMs) : LOSS_TEXT[reason]}${advice}`, lock)
+    super(
+      `The lease of '${lock}' is ${hasLeaseTime ? expiryText(leaseMs) : LOSS_TEXT[reason]}${advice}`,
+      lock,
+    )
     this.reason = reason
     this.value = value
   }
@@ -152,7 +155,7 @@ export interface Loss {
   readonly leaseMs: number | undefined
 }
 
-function ranOut(leaseMs: number): string {
+function expiryText(leaseMs: number): string {
   // Such a short lease was probably meant in seconds.
   const unit = leaseMs < 1_000 ? '; times are in milliseconds' : ''
   return `lost: its time of ${String(leaseMs)} ms ran out before it was released${unit}`
@@ -226,9 +229,9 @@ export class QuorumError extends HoldfastError {
   /** Made by Holdfast only. */
   constructor(lock: string, quorum: number, members: readonly MemberResult[]) {
     const failed = members.filter((result) => result.outcome === 'error')
-    const which = failed.map(({ member, error }) => `member ${String(member)}: ${reasonOf(error)}`)
+    const failures = failed.map(({ member, error }) => `member ${String(member)}: ${messageOf(error)}`)
     super(
-      `Lock '${lock}' needs ${String(quorum)} of its members, but too few answered (${which.join('; ')})`,
+      `Lock '${lock}' needs ${String(quorum)} of its members, but too few answered (${failures.join('; ')})`,
       lock,
       failed[0]?.error,
     )
@@ -236,7 +239,7 @@ export class QuorumError extends HoldfastError {
   }
 }
 
-function reasonOf(error: unknown): string {
+function messageOf(error: unknown): string {
   return isError(error) ? error.message : String(error)
 }
 
@@ -294,8 +297,8 @@ export class WrongTypeError extends HoldfastError {
   constructor(lock: string, key: string, expected: string | Readonly<Record<'found', string>>) {
     super(
       typeof expected === 'string'
-        ? `Key '${asText(key)}' does not hold ${expected}, but other data; it was not touched. Choose another name, or a keyPrefix`
-        : `${asText(expected.found)}; it was not touched. All programs must use a name for the same type of object`,
+        ? `Key '${printable(key)}' does not hold ${expected}, but other data; it was not touched. Choose another name, or a keyPrefix`
+        : `${printable(expected.found)}; it was not touched. All programs must use a name for the same type of object`,
       lock,
     )
     this.key = key
@@ -318,7 +321,7 @@ export class StaleTokenError extends HoldfastError {
   /** Made by Holdfast only. */
   constructor(resource: string, token: number, floor: number) {
     super(
-      `The token ${String(token)} is stale: '${asText(resource)}' has seen ${String(floor)}. Stop, since a newer holder has taken over. ` +
+      `The token ${String(token)} is stale: '${printable(resource)}' has seen ${String(floor)}. Stop, since a newer holder has taken over. ` +
         `If every new token is refused, the lock's server has lost its data: call raiseToken(${String(floor)}) on the fenced lock`,
       undefined,
     )
@@ -334,9 +337,9 @@ export class ClosedError extends HoldfastError {
 
   /** Made by Holdfast only. `waiting`: the call was under way. */
   constructor(lock?: string, waiting = false) {
-    const cutOff =
+    const whileWaiting =
       'This Holdfast was closed while the call was still waiting: if that was not intended, an await is missing'
-    super(waiting ? cutOff : 'This Holdfast is closed: create a new instance to continue', lock)
+    super(waiting ? whileWaiting : 'This Holdfast is closed: create a new instance to continue', lock)
   }
 }
 
@@ -378,7 +381,7 @@ export function isHoldfastError<Code extends HoldfastErrorCode = HoldfastErrorCo
 }
 
 /** Error names come from these keys, because bundlers minify class names. */
-const NAMED = {
+const ERROR_CLASSES = {
   WaitTimeoutError,
   UnavailableError,
   LeaseLostError,
@@ -392,11 +395,11 @@ const NAMED = {
   StaleTokenError,
   ClosedError,
 }
-for (const [name, { prototype }] of Object.entries(NAMED))
+for (const [name, { prototype }] of Object.entries(ERROR_CLASSES))
   Object.defineProperty(prototype, 'name', { value: name, configurable: true, writable: true })
 
-function inWords({ holder, ttlMs, who }: SeenHolder): string {
+function formatHolder({ holder, ttlMs, who }: SeenHolder): string {
   const ttl = ttlMs < 0 ? 'no TTL' : `TTL ${String(ttlMs)} ms`
-  const owner = asText(holder)
+  const owner = printable(holder)
   return who === undefined ? `${owner} (${ttl})` : `${who} (owner ${owner}, ${ttl})`
 }

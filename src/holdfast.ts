@@ -8,7 +8,7 @@ import type { Lease } from './lease/hold/lease.js'
 import { Runtime } from './lease/runtime.js'
 import { LOCK_TYPES } from './lease/targets/lock-type-table.js'
 import type { Target } from './lease/targets/target.js'
-import { TokenLock, type FencedLock } from './locks/fenced-lock.js'
+import { FencedLockImpl, type FencedLock } from './locks/fenced-lock.js'
 import type {
   ExclusiveLock,
   FairLock,
@@ -20,28 +20,24 @@ import type {
   SpinLock,
   SpinLockOptions,
 } from './locks/lock.js'
-import { HolderLock, LeaseLock, type Reentry } from './locks/single-lock.js'
-import { Candidate, type Leader } from './locks/leader.js'
-import { MultiLockObject, type MultiLock } from './locks/multi-lock.js'
-import { quorumLockOf, RedLockObject, type RedLock, type RedLockOptions } from './locks/red-lock.js'
-import { CountedLatch, type CountDownLatch } from './synchronizers/count-down-latch.js'
+import { PlainLeaseLock, SingleLock, type Reentry } from './locks/single-lock.js'
+import { LeaderElection, type Leader } from './locks/leader.js'
+import { MultiLockImpl, type MultiLock } from './locks/multi-lock.js'
+import { createQuorumLock, RedLockImpl, type RedLock, type RedLockOptions } from './locks/red-lock.js'
+import { CountDownLatchImpl, type CountDownLatch } from './synchronizers/count-down-latch.js'
 import {
-  LeasedSemaphore,
+  PermitSemaphoreImpl,
   type PermitSemaphore,
   type PermitSemaphoreOptions,
 } from './synchronizers/permit-semaphore/permit-semaphore.js'
+import { SemaphoreImpl, type Semaphore, type SemaphoreOptions } from './synchronizers/semaphore/semaphore.js'
 import {
-  CountedSemaphore,
-  type Semaphore,
-  type SemaphoreOptions,
-} from './synchronizers/semaphore/semaphore.js'
-import {
-  checkMapped,
+  checkMappedName,
   checkName,
-  describe,
-  duration,
-  refuseUnknown,
-  wholeNumber,
+  describeValue,
+  checkDuration,
+  rejectUnknownKeys,
+  checkInteger,
 } from './options/option-checks.js'
 import {
   nestingOption,
@@ -101,7 +97,7 @@ const NESTING_KEYS: ReadonlySet<string> = new Set<keyof NestingOptions>(['nestin
 const PERMIT_SEMAPHORE_KEYS: ReadonlySet<string> = new Set<keyof PermitSemaphoreOptions>(['permits'])
 const CLOSE_KEYS: ReadonlySet<string> = new Set<keyof CloseOptions>(['drain'])
 const SPIN_KEYS: ReadonlySet<string> = new Set<keyof SpinLockOptions>(['backoff', 'nesting'])
-const BACKOFF = exponentialBackoff()
+const DEFAULT_BACKOFF = exponentialBackoff()
 
 /** Makes every lock. One per process and server is enough; it owns the watchdog and the subscriber connection. */
 export class Holdfast implements AsyncDisposable {
@@ -178,53 +174,53 @@ export class Holdfast implements AsyncDisposable {
 
   /** The re-entrant lock of this name. Cheap; make it anew as often as you like. @throws TypeError or RangeError for a bad name or option */
   lock(name: string, options: LockOptions = {}): Lock {
-    const reentry = reentryOptions(options, 'lock options')
-    return new HolderLock(this.#runtime, this.#target('lock', name), reentry)
+    const reentry = resolveReentry(options, 'lock options')
+    return new PlainLeaseLock(this.#runtime, this.#target('lock', name), reentry)
   }
 
   /** The lock of this name that serves its waiters in the order of their coming. @throws TypeError or RangeError for a bad name or option */
   fairLock(name: string, options: FairLockOptions = {}): FairLock {
-    const reentry = reentryOptions(options, 'fair lock options')
-    return new HolderLock(this.#runtime, this.#target('fair', name), reentry)
+    const reentry = resolveReentry(options, 'fair lock options')
+    return new PlainLeaseLock(this.#runtime, this.#target('fair', name), reentry)
   }
 
   /** The lock of this name whose leases carry a fencing token. @throws TypeError or RangeError for a bad name or option */
   fencedLock(name: string, options: NestingOptions = {}): FencedLock {
-    const nesting = onlyNesting(options, 'fenced lock options')
-    return new TokenLock(this.#runtime, this.#target('fenced', name), nesting)
+    const nesting = resolveNestingOptions(options, 'fenced lock options')
+    return new FencedLockImpl(this.#runtime, this.#target('fenced', name), nesting)
   }
 
   /** The office of this name: one leader among all who campaign for it. @throws TypeError or RangeError for a bad name */
   leader(name: string): Leader {
-    return new Candidate(this.#runtime, this.#target('leader', name))
+    return new LeaderElection(this.#runtime, this.#target('leader', name))
   }
 
   /** The lock of this name that is waited for by trying again. @throws TypeError or RangeError for a bad name or option */
   spinLock(name: string, options: SpinLockOptions = {}): SpinLock {
-    refuseUnknown(options, SPIN_KEYS, 'spin lock options')
-    const backoff = options.backoff === undefined ? BACKOFF : checkPolicy(options.backoff)
+    rejectUnknownKeys(options, SPIN_KEYS, 'spin lock options')
+    const backoff = options.backoff === undefined ? DEFAULT_BACKOFF : checkPolicy(options.backoff)
     const target = this.#target('spin', name)
-    return new LeaseLock<Lease>(this.#runtime, {
+    return new SingleLock<Lease>(this.#runtime, {
       target,
       reentrant: true,
       nesting: nestingOption(options.nesting),
       backoff,
-      present: (lease) => lease,
+      toPublicLease: (lease) => lease,
     })
   }
 
   /** The read/write lock of this name. @throws TypeError or RangeError for a bad name or option */
   readWriteLock(name: string, options: NestingOptions = {}): ReadWriteLock {
-    const reentry = { reentrant: true, nesting: onlyNesting(options, 'read/write lock options') }
-    const read = new HolderLock(this.#runtime, this.#target('read', name), reentry)
-    const write = new HolderLock(this.#runtime, this.#target('write', name), reentry)
+    const reentry = { reentrant: true, nesting: resolveNestingOptions(options, 'read/write lock options') }
+    const read = new PlainLeaseLock(this.#runtime, this.#target('read', name), reentry)
+    const write = new PlainLeaseLock(this.#runtime, this.#target('write', name), reentry)
     return { name, read, write }
   }
 
   /** The plain lock of this name. @throws TypeError or RangeError for a bad name or option */
   mutex(name: string, options: NestingOptions = {}): Mutex {
-    const reentry = { reentrant: false, nesting: onlyNesting(options, 'mutex options') }
-    return new HolderLock(this.#runtime, this.#target('mutex', name), reentry)
+    const reentry = { reentrant: false, nesting: resolveNestingOptions(options, 'mutex options') }
+    return new PlainLeaseLock(this.#runtime, this.#target('mutex', name), reentry)
   }
 
   /**
@@ -232,7 +228,7 @@ export class Holdfast implements AsyncDisposable {
    * once. @throws TypeError for what is no lock; RangeError for none, and for two kinds of lock under one name
    */
   multiLock(locks: readonly ExclusiveLock[]): MultiLock {
-    return new MultiLockObject(this.#runtime, locks)
+    return new MultiLockImpl(this.#runtime, locks)
   }
 
   /**
@@ -241,7 +237,7 @@ export class Holdfast implements AsyncDisposable {
    * @throws TypeError for what is no Holdfast, and for a bad name or option; RangeError for none, and for one given twice
    */
   redLock(name: string, members: readonly Holdfast[], options: RedLockOptions = {}): RedLock {
-    const checked = Holdfast.#checked(members)
+    const checked = Holdfast.#checkMembers(members)
     if (checked.length === 0) throw new RangeError('members must not be empty')
     if (new Set(checked).size < checked.length)
       throw new RangeError('members must be different Holdfasts, each on a server of its own')
@@ -251,26 +247,26 @@ export class Holdfast implements AsyncDisposable {
       const title = checked.length === 1 ? name : `${name} (member ${String(i)})`
       return { runtime: member.#runtime, target: { ...target, title } }
     })
-    return new RedLockObject(this.#runtime, quorumLockOf(name, quorumMembers, options))
+    return new RedLockImpl(this.#runtime, createQuorumLock(name, quorumMembers, options))
   }
 
   /** The semaphore of this name: a bare number of permits. @throws TypeError or RangeError for a bad name or option */
   semaphore(name: string, options: SemaphoreOptions = {}): Semaphore {
     this.#backing.engine.checkObject?.('semaphore')
-    return new CountedSemaphore(this.#runtime, { name: this.#nameOf(name), title: name }, options)
+    return new SemaphoreImpl(this.#runtime, { name: this.#storedName(name), title: name }, options)
   }
 
   /** The count-down latch of this name. @throws TypeError or RangeError for a bad name */
   countDownLatch(name: string): CountDownLatch {
     this.#backing.engine.checkObject?.('countDownLatch')
-    return new CountedLatch(this.#runtime, { name: this.#nameOf(name, 'latch'), title: name })
+    return new CountDownLatchImpl(this.#runtime, { name: this.#storedName(name, 'latch'), title: name })
   }
 
   /** The semaphore of this name whose permits have ids and leases. @throws TypeError or RangeError for a bad name or option */
   permitSemaphore(name: string, options: PermitSemaphoreOptions = {}): PermitSemaphore {
-    refuseUnknown(options, PERMIT_SEMAPHORE_KEYS, 'permit semaphore options')
-    const total = options.permits === undefined ? undefined : wholeNumber(options.permits, 'permits')
-    return new LeasedSemaphore(this.#runtime, { ...this.#target('permits', name), total })
+    rejectUnknownKeys(options, PERMIT_SEMAPHORE_KEYS, 'permit semaphore options')
+    const total = options.permits === undefined ? undefined : checkInteger(options.permits, 'permits')
+    return new PermitSemaphoreImpl(this.#runtime, { ...this.#target('permits', name), total })
   }
 
   /**
@@ -296,10 +292,10 @@ export class Holdfast implements AsyncDisposable {
    */
   async doctor(options: DoctorOptions = {}): Promise<DoctorReport> {
     const resolved = resolveDoctorOptions(options)
-    const members = options.members === undefined ? [] : Holdfast.#checked(options.members)
-    const patients = members.map((member) => member.#patient())
+    const members = options.members === undefined ? [] : Holdfast.#checkMembers(options.members)
+    const memberTargets = members.map((member) => member.#doctorTarget())
     if (this.#runtime.closing || members.some((member) => member.#runtime.closing)) throw new ClosedError()
-    return examineAll(this.#patient(), patients, resolved)
+    return examineAll(this.#doctorTarget(), memberTargets, resolved)
   }
 
   /**
@@ -355,8 +351,8 @@ export class Holdfast implements AsyncDisposable {
    */
   async close(options: CloseOptions = {}): Promise<void> {
     const given = isSignalName(options) ? {} : options
-    refuseUnknown(given, CLOSE_KEYS, 'close options')
-    const drainMs = duration(given.drain, 'drain', { min: 0, max: Number.MAX_SAFE_INTEGER })
+    rejectUnknownKeys(given, CLOSE_KEYS, 'close options')
+    const drainMs = checkDuration(given.drain, 'drain', { min: 0, max: Number.MAX_SAFE_INTEGER })
     const closed = this.#runtime.close(drainMs)
     await (this.#closed ??= closed.then(() => this.#backing.close()))
   }
@@ -366,30 +362,30 @@ export class Holdfast implements AsyncDisposable {
     await this.close()
   }
 
-  static #checked(members: readonly Holdfast[]): readonly Holdfast[] {
+  static #checkMembers(members: readonly Holdfast[]): readonly Holdfast[] {
     if (!Array.isArray(members))
-      throw new TypeError(`members must be an array of Holdfasts, but is ${describe(members)}`)
+      throw new TypeError(`members must be an array of Holdfasts, but is ${describeValue(members)}`)
     return (members as readonly unknown[]).map((member) => {
       if (typeof member === 'object' && member !== null && #runtime in member) return member
-      throw new TypeError(`members must hold Holdfasts, but one of them is ${describe(member)}`)
+      throw new TypeError(`members must hold Holdfasts, but one of them is ${describeValue(member)}`)
     })
   }
 
-  #patient(): Patient {
-    const nameOf = (name: string): string => this.#nameOf(name)
+  #doctorTarget(): Patient {
+    const nameOf = (name: string): string => this.#storedName(name)
     const { engine, userSupplied: lent } = this.#backing
     return { engine, lent, settings: this.#settings, nameOf }
   }
 
   #target(type: Target['type'], title: string): Target {
     this.#backing.engine.checkObject?.(LOCK_TYPES[type].toldAs)
-    return { type, name: this.#nameOf(title), title }
+    return { type, name: this.#storedName(title), title }
   }
 
   /** The base name in the engine. */
-  #nameOf(title: string, family?: Topic['family']): string {
+  #storedName(title: string, family?: Topic['family']): string {
     const { engine } = this.#backing
-    const mapped = checkMapped(this.#settings.nameMapper(checkName(title)), title)
+    const mapped = checkMappedName(this.#settings.nameMapper(checkName(title)), title)
     const name = engine.keyPrefix + this.#settings.keyPrefix + mapped
     engine.checkName(name, family)
     return name
@@ -401,14 +397,14 @@ function isSignalName(value: unknown): boolean {
   return typeof value === 'string' && value.startsWith('SIG')
 }
 
-function reentryOptions(options: LockOptions, what: string): Reentry {
-  refuseUnknown(options, LOCK_KEYS, what)
+function resolveReentry(options: LockOptions, label: string): Reentry {
+  rejectUnknownKeys(options, LOCK_KEYS, label)
   const { reentrant = true } = options
   if (typeof reentrant === 'boolean') return { reentrant, nesting: nestingOption(options.nesting) }
-  throw new TypeError(`reentrant must be a boolean, but is ${describe(reentrant)}`)
+  throw new TypeError(`reentrant must be a boolean, but is ${describeValue(reentrant)}`)
 }
 
-function onlyNesting(options: NestingOptions, what: string): Nesting | undefined {
-  refuseUnknown(options, NESTING_KEYS, what)
+function resolveNestingOptions(options: NestingOptions, label: string): Nesting | undefined {
+  rejectUnknownKeys(options, NESTING_KEYS, label)
   return nestingOption(options.nesting)
 }

@@ -1,5 +1,5 @@
 import { hostname } from 'node:os'
-import { describe, refuseUnknown } from './options/option-checks.js'
+import { describeValue, rejectUnknownKeys } from './options/option-checks.js'
 
 /**
  * What a `Holdfast` publishes about its process. Every store keeps exactly these fields, so manually created
@@ -31,76 +31,83 @@ export interface IdentityOptions {
 }
 
 /** Maximum lengths in UTF-16 code units. Control characters are not allowed. */
-export const IDENTITY_LENGTHS = { host: 255, name: 64, version: 64 } as const
+export const MAX_IDENTITY_LENGTHS = { host: 255, name: 64, version: 64 } as const
 
 /** The identity fields not specific to one `Holdfast`. */
-export type ToldIdentity = Omit<Identity, 'client' | 'since'>
+export type ProcessIdentity = Omit<Identity, 'client' | 'since'>
 
 const KEYS: ReadonlySet<string> = new Set<keyof IdentityOptions>(['name', 'version', 'host'])
-const CONTROL = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/u
-const EVERY_CONTROL = new RegExp(CONTROL, 'gu')
+const CONTROL_CHAR = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/u
+const ALL_CONTROL_CHARS = new RegExp(CONTROL_CHAR, 'gu')
 /** The name of a single object is never longer. */
-const MAX_WHOLE_NAME = 1_024
-const ABBREVIATED_NAME = 200
+const MAX_UNABBREVIATED_LENGTH = 1_024
+const ABBREVIATED_LENGTH = 200
 
 /** Validates the `identity` option; returns undefined if disabled. @throws TypeError or RangeError */
-export function identityOption(value: false | IdentityOptions | undefined): ToldIdentity | undefined {
+export function identityOption(value: false | IdentityOptions | undefined): ProcessIdentity | undefined {
   if (value === false) return undefined
   const options = value ?? {}
-  refuseUnknown(options, KEYS, 'identity options')
+  rejectUnknownKeys(options, KEYS, 'identity options')
   return {
-    host: word(options.host, 'host') ?? ownHost(),
+    host: checkIdentityField(options.host, 'host') ?? localHostName(),
     pid: process.pid,
-    name: word(options.name, 'name'),
-    version: word(options.version, 'version'),
+    name: checkIdentityField(options.name, 'name'),
+    version: checkIdentityField(options.version, 'version'),
   }
 }
 
 /** Whether a value is valid for this identity field. */
-export function isIdentityText(value: unknown, place: keyof typeof IDENTITY_LENGTHS): value is string {
+export function isValidIdentityField(
+  value: unknown,
+  field: keyof typeof MAX_IDENTITY_LENGTHS,
+): value is string {
   return (
     typeof value === 'string' &&
     value.length > 0 &&
-    value.length <= IDENTITY_LENGTHS[place] &&
-    !CONTROL.test(value)
+    value.length <= MAX_IDENTITY_LENGTHS[field] &&
+    !CONTROL_CHAR.test(value)
   )
 }
 
 /** Replaces control characters in untrusted text, such as a lock's owner, so it is safe to print. */
-export function asText(written: string): string {
-  return written.replace(EVERY_CONTROL, '?')
+export function printable(text: string): string {
+  return text.replace(ALL_CONTROL_CHARS, '?')
 }
 
 /**
  * Sanitises only `name` within a message: text from a server or callback may contain legitimate line breaks.
  * Abbreviates the name of a large multi-lock or watch, which lists all its members.
  */
-export function aboutName(message: string, name = ''): string {
-  return message.split(name).join(asText(abbreviated(name)))
+export function withPrintableName(message: string, name = ''): string {
+  return message.split(name).join(printable(abbreviated(name)))
 }
 
 function abbreviated(name: string): string {
-  if (name.length <= MAX_WHOLE_NAME) return name
-  const head = name.slice(0, ABBREVIATED_NAME).replace(/[\uD800-\uDBFF]$/, '')
+  if (name.length <= MAX_UNABBREVIATED_LENGTH) return name
+  const head = name.slice(0, ABBREVIATED_LENGTH).replace(/[\uD800-\uDBFF]$/, '')
   return `${head}… (${String(name.length)} characters)`
 }
 
 /** Formats an identity, e.g. `billing@host-3, pid 412`. */
-export function identityInWords({ name, host, pid }: Pick<Identity, 'name' | 'host' | 'pid'>): string {
+export function formatIdentity({ name, host, pid }: Pick<Identity, 'name' | 'host' | 'pid'>): string {
   return `${name === undefined ? '' : `${name}@`}${host}, pid ${String(pid)}`
 }
 
-function word(value: string | undefined, place: keyof typeof IDENTITY_LENGTHS): string | undefined {
-  if (value === undefined || isIdentityText(value, place)) return value
-  const option = `identity.${place}`
-  if (typeof value !== 'string') throw new TypeError(`${option} must be a string, but is ${describe(value)}`)
-  const most = String(IDENTITY_LENGTHS[place])
+function checkIdentityField(
+  value: string | undefined,
+  field: keyof typeof MAX_IDENTITY_LENGTHS,
+): string | undefined {
+  if (value === undefined || isValidIdentityField(value, field)) return value
+  const option = `identity.${field}`
+  if (typeof value !== 'string')
+    throw new TypeError(`${option} must be a string, but is ${describeValue(value)}`)
+  const maxLength = String(MAX_IDENTITY_LENGTHS[field])
   throw new RangeError(
-    `${option} must have 1 to ${most} characters, none of them a control character, but is ${describe(value)}`,
+    `${option} must have 1 to ${maxLength} characters, none of them a control character, but is ${describeValue(value)}`,
   )
 }
 
-function ownHost(): string {
-  const name = asText(hostname()).slice(0, IDENTITY_LENGTHS.host)
+function localHostName(): string {
+  const name = printable(hostname()).slice(0, MAX_IDENTITY_LENGTHS.host)
   return name === '' ? 'localhost' : name
 }

@@ -1,5 +1,11 @@
 import { OBJECT_KINDS, type ObjectKind } from '../engine/facts.js'
-import { checkName, describe, duration, LONGEST, refuseUnknown } from '../options/option-checks.js'
+import {
+  checkName,
+  describeValue,
+  checkDuration,
+  MAX_DURATION_MS,
+  rejectUnknownKeys,
+} from '../options/option-checks.js'
 
 /** What the doctor checks, and how. */
 export interface ExaminationOptions {
@@ -37,23 +43,23 @@ const CLOCK_TOLERANCE_MS = 1_000
 
 /** Validates all options except `members`. @throws TypeError or RangeError naming the option */
 export function resolveDoctorOptions(options: ExaminationOptions): ResolvedDoctorOptions {
-  refuseUnknown(options, KEYS, 'doctor options')
+  rejectUnknownKeys(options, KEYS, 'doctor options')
   const { objects, name = 'holdfast:doctor', clockTolerance } = options
-  const range = { min: 0, max: LONGEST }
+  const range = { min: 0, max: MAX_DURATION_MS }
   return {
     objects: objects === undefined ? OBJECT_KINDS : kinds(objects),
     named: objects !== undefined,
     name: checkName(name),
-    clockToleranceMs: duration(clockTolerance, 'clockTolerance', range) ?? CLOCK_TOLERANCE_MS,
+    clockToleranceMs: checkDuration(clockTolerance, 'clockTolerance', range) ?? CLOCK_TOLERANCE_MS,
   }
 }
 
 function kinds(value: unknown): readonly ObjectKind[] {
-  if (!Array.isArray(value)) throw new TypeError(`objects must be an array, but is ${describe(value)}`)
+  if (!Array.isArray(value)) throw new TypeError(`objects must be an array, but is ${describeValue(value)}`)
   const wrong: unknown = value.find((kind) => !KNOWN.has(kind))
   if (value.length === 0 || wrong !== undefined)
     throw new RangeError(
-      `objects must hold some of ${OBJECT_KINDS.join(', ')}, but ${value.length === 0 ? 'is empty' : `holds ${describe(wrong)}`}`,
+      `objects must hold some of ${OBJECT_KINDS.join(', ')}, but ${value.length === 0 ? 'is empty' : `holds ${describeValue(wrong)}`}`,
     )
   return [...new Set(value as readonly ObjectKind[])]
 }

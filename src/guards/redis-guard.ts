@@ -4,7 +4,7 @@ import { createPort } from '../stores/redis/clients/detect.js'
 import { type ClientPort, plainRun, PortError } from '../stores/redis/clients/adapter.js'
 import { guardPass, type GuardPassReply } from '../stores/redis/scripts.js'
 import { StaleTokenError, UnavailableError, WrongTypeError } from '../errors.js'
-import { describe, duration, refuseUnknown } from '../options/option-checks.js'
+import { describeValue, checkDuration, rejectUnknownKeys } from '../options/option-checks.js'
 import { checkResource, checkToken } from './token-floor.js'
 
 /** Settings of a `RedisGuard`. */
@@ -39,9 +39,10 @@ export class RedisGuard implements AsyncDisposable {
 
   /** On a client of yours: ioredis 5 or 6, node-redis 5 or 6, valkey-glide 2. No I/O; the client stays yours. @throws TypeError or RangeError */
   constructor(client: object, options: RedisGuardOptions = {}) {
-    refuseUnknown(options, KEYS, 'RedisGuard options')
+    rejectUnknownKeys(options, KEYS, 'RedisGuard options')
     this.#timeoutMs =
-      duration(options.commandTimeout, 'commandTimeout', { min: 1, max: Number.MAX_SAFE_INTEGER }) ?? 3_000
+      checkDuration(options.commandTimeout, 'commandTimeout', { min: 1, max: Number.MAX_SAFE_INTEGER }) ??
+      3_000
     this.#port = createPort(client)
     this.close = this.close.bind(this)
   }
@@ -160,5 +161,5 @@ function failed(error: unknown): GuardPassReply {
 
 function checkValue(value: unknown): string {
   if (typeof value === 'string' && value.isWellFormed()) return value
-  throw new TypeError(`The value must be a valid string, but is ${describe(value)}`)
+  throw new TypeError(`The value must be a valid string, but is ${describeValue(value)}`)
 }

@@ -1,5 +1,5 @@
 import { StaleTokenError } from '../errors.js'
-import { describe, refuseUnknown } from '../options/option-checks.js'
+import { describeValue, rejectUnknownKeys } from '../options/option-checks.js'
 import { hasErrorCode, isInMysqlTransaction, singleValue, type SqlQuery } from '../util/sql-query.js'
 import { checkResource, checkToken } from './token-floor.js'
 
@@ -59,11 +59,11 @@ export class SqlGuard {
 
   /** No I/O. @throws TypeError or RangeError for a bad table name */
   constructor(options: SqlGuardOptions = {}) {
-    refuseUnknown(options, KEYS, 'SqlGuard options')
+    rejectUnknownKeys(options, KEYS, 'SqlGuard options')
     const table = tableName(options.table)
     const { dialect = 'postgres' } = options
     if (!Object.hasOwn(DIALECTS, dialect))
-      throw new TypeError(`dialect must be 'postgres' or 'mysql', but is ${describe(dialect)}`)
+      throw new TypeError(`dialect must be 'postgres' or 'mysql', but is ${describeValue(dialect)}`)
     const { schema, seal, read, requireTransaction } = DIALECTS[dialect](table)
     this.schema = schema
     this.#seal = seal
@@ -114,12 +114,12 @@ function floorIn(result: unknown): number {
   const value = singleValue(result, 'token')
   const floor = typeof value === 'string' || typeof value === 'bigint' ? Number(value) : value
   if (typeof floor === 'number' && Number.isSafeInteger(floor)) return floor
-  const returned = value === undefined ? 'no token' : `the token ${describe(value)}`
+  const returned = value === undefined ? 'no token' : `the token ${describeValue(value)}`
   throw new TypeError(`The query must return one row with a whole-number token, but returned ${returned}`)
 }
 
 function tableName(table: unknown = 'holdfast_fence'): string {
-  if (typeof table !== 'string') throw new TypeError(`table must be a string, but is ${describe(table)}`)
+  if (typeof table !== 'string') throw new TypeError(`table must be a string, but is ${describeValue(table)}`)
   if (NAME.test(table)) return table
   throw new RangeError(`table must be a plain name in lower case, but is ${JSON.stringify(table)}`)
 }

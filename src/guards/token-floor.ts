@@ -1,5 +1,5 @@
 import { StaleTokenError } from '../errors.js'
-import { describe } from '../options/option-checks.js'
+import { describeValue } from '../options/option-checks.js'
 
 /**
  * The idea of fencing in its smallest form, for whatever one process alone writes: a floor under the tokens, that
@@ -30,7 +30,8 @@ export class TokenFloor {
 
 /** Checks a token: a whole number 1…2^53−1. @throws TypeError or RangeError */
 export function checkToken(token: unknown): number {
-  if (typeof token !== 'number') throw new TypeError(`A token must be a number, but is ${describe(token)}`)
+  if (typeof token !== 'number')
+    throw new TypeError(`A token must be a number, but is ${describeValue(token)}`)
   if (Number.isSafeInteger(token) && token > 0) return token
   throw new RangeError(`A token must be a whole number from 1 to 2^53−1, but is ${String(token)}`)
 }
@@ -38,7 +39,7 @@ export function checkToken(token: unknown): number {
 /** Checks the name of what is protected. @throws TypeError or RangeError */
 export function checkResource(name: unknown): string {
   if (typeof name !== 'string')
-    throw new TypeError(`The name of what is guarded must be a string, but is ${describe(name)}`)
+    throw new TypeError(`The name of what is guarded must be a string, but is ${describeValue(name)}`)
   if (name !== '' && name.isWellFormed()) return name
   throw new RangeError(`The name of what is guarded must be valid Unicode and not empty`)
 }

@@ -1,14 +1,14 @@
 import type { ObjectType } from '../diagnostics.js'
 import type { SurveyedLock, SurveyReply } from '../engine/operations.js'
 import { ClosedError, UnavailableError } from '../errors.js'
-import { globEscape, globLiteral, globMistake } from '../util/glob.js'
+import { globEscape, globLiteral, findGlobMistake } from '../util/glob.js'
 import type { Identity } from '../identity.js'
 import { MOST_ENTRIES, type Card } from '../lease/targets/presence-record.js'
 import { engineError, isRefusal, unavailable } from '../lease/commands/failures.js'
 import { LOCK_TYPES } from '../lease/targets/lock-type-table.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { describe, refuseUnknown } from '../options/option-checks.js'
-import { holderFrom, type Holder } from '../locks/holder.js'
+import { describeValue, rejectUnknownKeys } from '../options/option-checks.js'
+import { toHolder, type Holder } from '../locks/holder.js'
 
 /** Which locks to list. */
 export interface LocksOptions {
@@ -44,7 +44,7 @@ export interface LockInUse {
 }
 
 /** What an error names: the lock or the pattern that the caller asked for. */
-interface Subject {
+interface ErrorSubject {
   readonly noun: 'Lock' | 'Locks'
   readonly title: string
 }
@@ -53,13 +53,13 @@ const KEYS: ReadonlySet<string> = new Set<keyof LocksOptions>(['pattern'])
 
 /** Validates the options and returns the prefixed pattern. @throws TypeError or RangeError */
 export function resolvePattern(options: LocksOptions, prefix: string): string {
-  refuseUnknown(options, KEYS, 'locks options')
+  rejectUnknownKeys(options, KEYS, 'locks options')
   const { pattern = '*' } = options
   if (typeof pattern !== 'string')
-    throw new TypeError(`pattern must be a string, but is ${describe(pattern)}`)
-  const mistake = globMistake(pattern)
+    throw new TypeError(`pattern must be a string, but is ${describeValue(pattern)}`)
+  const mistake = findGlobMistake(pattern)
   if (mistake !== undefined)
-    throw new RangeError(`pattern must be a glob pattern, but ${describe(pattern)}: ${mistake}`)
+    throw new RangeError(`pattern must be a glob pattern, but ${describeValue(pattern)}: ${mistake}`)
   return globEscape(prefix) + pattern
 }
 
@@ -68,74 +68,86 @@ export async function* allLocks(
   runtime: LockRuntime,
   { pattern, prefix }: { readonly pattern: string; readonly prefix: string },
 ): AsyncGenerator<LockInUse, void, undefined> {
-  const told = new Set<string>()
-  const only = globLiteral(pattern)
-  const subject: Subject =
-    only === undefined
+  const yielded = new Set<string>()
+  const literalName = globLiteral(pattern)
+  const subject: ErrorSubject =
+    literalName === undefined
       ? { noun: 'Locks', title: pattern.slice(globEscape(prefix).length) }
-      : { noun: 'Lock', title: only.slice(prefix.length) }
-  const cards = await allCards(runtime, subject).catch((error: unknown) => {
-    if (only === undefined || !isRefused(error)) throw error
+      : { noun: 'Lock', title: literalName.slice(prefix.length) }
+  const allRecords = await fetchAllPresenceRecords(runtime, subject).catch((error: unknown) => {
+    if (literalName === undefined || !isForbidden(error)) throw error
     // A user without permission to list all processes may still look up this lock's holders.
     return undefined
   })
   // A literal name needs no scan.
-  const names = only === undefined ? runtime.commands.engine.names(pattern) : justOne(only)
-  for await (const page of reachable(runtime, names, subject)) {
-    const fresh = [...new Set(page)].filter((name) => !told.has(name))
-    const seen = await Promise.all(fresh.map((name) => look(runtime, name, only !== undefined)))
+  const names = literalName === undefined ? runtime.commands.engine.names(pattern) : singlePage(literalName)
+  for await (const page of withPublicErrors(runtime, names, subject)) {
+    const fresh = [...new Set(page)].filter((name) => !yielded.has(name))
+    const replies = await Promise.all(
+      fresh.map((name) => inspectLock(runtime, name, literalName !== undefined)),
+    )
     for (const [i, name] of fresh.entries()) {
-      const lock = seen[i]
+      const lock = replies[i]
       if (lock?.outcome !== 'held') continue
-      told.add(name)
-      const known = cards ?? (await cardsOf(runtime, lock.holders.keys()))
-      yield inUse({ name, title: name.slice(prefix.length), lock, cards: known })
+      yielded.add(name)
+      const records = allRecords ?? (await fetchPresenceRecords(runtime, lock.holders.keys()))
+      yield toLockInUse({ name, title: name.slice(prefix.length), lock, records })
     }
   }
 }
 
-async function* justOne(name: string): AsyncGenerator<readonly string[], void, undefined> {
+async function* singlePage(name: string): AsyncGenerator<readonly string[], void, undefined> {
   yield await Promise.resolve([name])
 }
 
 /** Reads one lock. With `must`, a permission error is thrown rather than skipped. */
-async function look(runtime: LockRuntime, name: string, must: boolean): Promise<SurveyReply> {
+async function inspectLock(
+  runtime: LockRuntime,
+  name: string,
+  throwIfForbidden: boolean,
+): Promise<SurveyReply> {
   try {
     return await runtime.commands.ask({ op: 'survey.look', name }, name)
   } catch (error) {
     // Skip names that the user has no permission for: they belong to someone else.
-    if (!must && isRefused(error)) return { outcome: 'none' }
+    if (!throwIfForbidden && isForbidden(error)) return { outcome: 'none' }
     throw error
   }
 }
 
-function isRefused(error: unknown): boolean {
+function isForbidden(error: unknown): boolean {
   return error instanceof UnavailableError && isRefusal(error)
 }
 
 /** Fetches the cards of all processes that publish one. */
-async function allCards(runtime: LockRuntime, subject: Subject): Promise<readonly Card[]> {
-  const cards = new Map<string, Card>()
-  for await (const clients of reachable(runtime, runtime.commands.engine.clients(), subject)) {
-    const told = await cardsOf(
+async function fetchAllPresenceRecords(
+  runtime: LockRuntime,
+  subject: ErrorSubject,
+): Promise<readonly Card[]> {
+  const records = new Map<string, Card>()
+  for await (const clients of withPublicErrors(runtime, runtime.commands.engine.clients(), subject)) {
+    const page = await fetchPresenceRecords(
       runtime,
       clients.map((client) => `${client}:`),
     )
-    for (const card of told) cards.set(card.identity.client, card)
+    for (const card of page) records.set(card.identity.client, card)
   }
-  return [...cards.values()]
+  return [...records.values()]
 }
 
-async function cardsOf({ acquaintances }: LockRuntime, owners: Iterable<string>): Promise<readonly Card[]> {
-  const cards = await Promise.all([...owners].map((owner) => acquaintances.cardOf(owner)))
-  return cards.filter((card) => card !== undefined)
+async function fetchPresenceRecords(
+  { acquaintances }: LockRuntime,
+  owners: Iterable<string>,
+): Promise<readonly Card[]> {
+  const records = await Promise.all([...owners].map((owner) => acquaintances.cardOf(owner)))
+  return records.filter((card) => card !== undefined)
 }
 
 /** Passes pages through, translating engine errors to public ones. */
-async function* reachable<T>(
+async function* withPublicErrors<T>(
   runtime: LockRuntime,
   pages: AsyncIterable<T>,
-  { noun, title }: Subject,
+  { noun, title }: ErrorSubject,
 ): AsyncGenerator<T, void, undefined> {
   try {
     for await (const page of pages) {
@@ -148,41 +160,46 @@ async function* reachable<T>(
   if (runtime.closed) throw new ClosedError()
 }
 
-interface Seen {
+interface InspectedLock {
   readonly name: string
   readonly title: string
   readonly lock: SurveyedLock
-  readonly cards: readonly Card[]
+  readonly records: readonly Card[]
 }
 
-function inUse({ name, title, lock, cards }: Seen): LockInUse {
+function toLockInUse({ name, title, lock, records: cards }: InspectedLock): LockInUse {
   const { type, ttlMs, holders, queue } = lock
   const live = [...holders].filter(([, count]) => count > 0)
   return {
     name: title,
     type: LOCK_TYPES[type].toldAs,
-    holders: live.map(([owner, holdCount]) => holderFrom({ owner, holdCount, ttlMs }, cardFor(owner, cards))),
+    holders: live.map(([owner, holdCount]) =>
+      toHolder({ owner, holdCount, ttlMs }, presenceRecordOf(owner, cards)),
+    ),
     remaining: ttlMs < 0 ? Infinity : ttlMs,
-    queue: queue.length > 0 ? queue.map((owner) => inLine(owner, name, cards)) : waitersFor(name, cards),
+    queue:
+      queue.length > 0
+        ? queue.map((owner) => queuedWaiter(owner, name, cards))
+        : publishedWaiters(name, cards),
   }
 }
 
 /** Finds an owner's card by its client id prefix or, for a permit, by the card's list of holds. */
-function cardFor(owner: string, cards: readonly Card[]): Card | undefined {
-  return cards.find(
+function presenceRecordOf(owner: string, records: readonly Card[]): Card | undefined {
+  return records.find(
     ({ identity, holding }) =>
       owner.startsWith(`${identity.client}:`) || holding.some((entry) => entry.owner === owner),
   )
 }
 
-function inLine(owner: string, name: string, cards: readonly Card[]): Waiter {
-  const card = cardFor(owner, cards)
-  const since = card?.waiting.find((entry) => entry.name === name)?.since
-  return { owner, process: card?.identity, since }
+function queuedWaiter(owner: string, name: string, records: readonly Card[]): Waiter {
+  const record = presenceRecordOf(owner, records)
+  const since = record?.waiting.find((entry) => entry.name === name)?.since
+  return { owner, process: record?.identity, since }
 }
 
-function waitersFor(name: string, cards: readonly Card[]): readonly Waiter[] {
-  const waiters = cards.flatMap(({ identity, waiting }) =>
+function publishedWaiters(name: string, records: readonly Card[]): readonly Waiter[] {
+  const waiters = records.flatMap(({ identity, waiting }) =>
     waiting
       .filter((entry) => entry.name === name)
       .flatMap(({ since, count = 1 }) => {

@@ -2,7 +2,7 @@ import type { LockTable } from '../engine/engine.js'
 import { ClosedError } from '../errors.js'
 import { engineError, located, unavailable } from '../lease/commands/failures.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { within } from '../util/timeouts.js'
+import { withTimeout } from '../util/timeouts.js'
 
 /** Asks the engine for its lock table; undefined if it has none. @throws UnavailableError, ClosedError */
 export async function lockTable({ closed, commands }: LockRuntime): Promise<LockTable | undefined> {
@@ -11,7 +11,7 @@ export async function lockTable({ closed, commands }: LockRuntime): Promise<Lock
   if (engine.lockTable === undefined) return undefined
   try {
     // The engine's own timeouts come first and name the cause. This timer keeps the process alive until then.
-    return await within(3 * timeoutMs, engine.lockTable(), true)
+    return await withTimeout(3 * timeoutMs, engine.lockTable(), true)
   } catch (error) {
     throw unavailable(located(engineError(error), engine), '*', 'Locks')
   }

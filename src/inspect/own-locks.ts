@@ -29,13 +29,15 @@ export interface OwnLock {
 export function ownLocks(runtime: Runtime): readonly OwnLock[] {
   const nowMs = runtime.clock.now()
   return [
-    ...runtime.watchdog.holds().map((hold) => ofHold(hold, nowMs)),
-    ...[...runtime.openPermits.open()].map((grant) => ofGrant(grant, nowMs)),
-    ...runtime.calls().flatMap((call) => (call.parent === undefined && !call.over ? [ofCall(call)] : [])),
+    ...runtime.watchdog.holds().map((hold) => describeHold(hold, nowMs)),
+    ...[...runtime.openPermits.open()].map((grant) => describeGrant(grant, nowMs)),
+    ...runtime
+      .calls()
+      .flatMap((call) => (call.parent === undefined && !call.over ? [describeCall(call)] : [])),
   ]
 }
 
-function ofHold({ target, owner, shown, leases, grantedAtMs }: Hold, nowMs: number): OwnLock {
+function describeHold({ target, owner, shown, leases, grantedAtMs }: Hold, nowMs: number): OwnLock {
   const origins = leases.flatMap((lease) => (lease instanceof HeldLease ? [lease.origin] : []))
   return {
     name: target.title,
@@ -49,7 +51,7 @@ function ofHold({ target, owner, shown, leases, grantedAtMs }: Hold, nowMs: numb
   }
 }
 
-function ofGrant({ title, permits, grantedMs, origin }: BarePermits, nowMs: number): OwnLock {
+function describeGrant({ title, permits, grantedMs, origin }: BarePermits, nowMs: number): OwnLock {
   const duration = nowMs - grantedMs
   const place = String(origin)
   return {
@@ -63,7 +65,7 @@ function ofGrant({ title, permits, grantedMs, origin }: BarePermits, nowMs: numb
   }
 }
 
-function ofCall({ title, type, waitedMs, site }: Call): OwnLock {
+function describeCall({ title, type, waitedMs, site }: Call): OwnLock {
   const place = String(site ?? UNNOTED)
   return { name: title, type, state: 'waiting', owner: undefined, holdCount: 0, duration: waitedMs, place }
 }

@@ -5,7 +5,7 @@ import type { Engine } from '../engine/engine.js'
 import { ClosedError } from '../errors.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
 import { ProcessRef } from '../util/process-ref.js'
-import { endedWithin } from '../util/timeouts.js'
+import { waitAtMost } from '../util/timeouts.js'
 import type { Call } from './commands/call.js'
 import { Chain } from './commands/linked-list.js'
 import { Commands } from './commands/commands.js'
@@ -280,7 +280,7 @@ export class Runtime implements LockRuntime {
   }
 
   async #within(ms: number, work: Promise<unknown>, clock: Clock = this.clock): Promise<void> {
-    await endedWithin(ms, work, { clock, keepAlive: true })
+    await waitAtMost(ms, work, { clock, keepAlive: true })
   }
 }
 

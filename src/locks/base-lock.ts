@@ -4,30 +4,30 @@ import { Busy } from '../lease/waiting/lock-call.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { waitTimeOf, type AcquireOptions } from '../options/options.js'
 import type { TryUsingResult, UnderLease } from './lock.js'
-import { argumentsOf, runUnder, type Workplace } from './run-with-lease.js'
+import { parseUsingArguments, runWithLease, type RunnableLease } from './run-with-lease.js'
 
 /** What `using` needs of a lease. */
-interface Usable extends Workplace {
+interface LeaseWithMinHold extends RunnableLease {
   waiveMinHold(): void
 }
 
 /** Implements `using` and `tryUsing` for all locks; subclasses supply the acquisition. */
-export abstract class UsableLock<L extends Lease, H extends Usable> {
+export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
   abstract readonly name: string
 
   protected abstract get runtime(): LockRuntime
   /** Acquires the lock. With `trying`, `waitTime` defaults to 0. */
-  protected abstract take(options: AcquireOptions | undefined, trying: boolean): Promise<H | Busy>
+  protected abstract acquireLease(options: AcquireOptions | undefined, trying: boolean): Promise<H | Busy>
   /** The lease as callers see it. */
-  protected abstract present(held: H): L
+  protected abstract toPublicLease(held: H): L
 
   using<T>(callback: UnderLease<T, L>): Promise<T>
   using<T>(options: AcquireOptions, callback: UnderLease<T, L>): Promise<T>
   async using<T>(first: AcquireOptions | UnderLease<T, L>, second?: UnderLease<T, L>): Promise<T> {
-    const { options, callback, waives } = argumentsOf(first, second)
+    const { options, callback, waiveMinHoldOnError: waives } = parseUsingArguments(first, second)
     const waitMs = waitTimeOf(options, this.runtime.settings)
-    const held = this.granted(await this.take(options, false), waitMs)
-    return this.work(held, callback, waives)
+    const held = this.leaseOrThrow(await this.acquireLease(options, false), waitMs)
+    return this.runAndRelease(held, callback, waives)
   }
 
   tryUsing<T>(callback: UnderLease<T, L>): Promise<TryUsingResult<T>>
@@ -36,14 +36,14 @@ export abstract class UsableLock<L extends Lease, H extends Usable> {
     first: AcquireOptions | UnderLease<T, L>,
     second?: UnderLease<T, L>,
   ): Promise<TryUsingResult<T>> {
-    const { options, callback, waives } = argumentsOf(first, second)
-    const result = await this.take(options, true)
+    const { options, callback, waiveMinHoldOnError: waives } = parseUsingArguments(first, second)
+    const result = await this.acquireLease(options, true)
     if (result instanceof Busy) return { acquired: false }
-    return { acquired: true, value: await this.work(result, callback, waives) }
+    return { acquired: true, value: await this.runAndRelease(result, callback, waives) }
   }
 
   /** Returns the lease, or throws if the lock was still busy after `waitMs`. @throws WaitTimeoutError */
-  protected granted(result: H | Busy, waitMs: number): H {
+  protected leaseOrThrow(result: H | Busy, waitMs: number): H {
     if (!(result instanceof Busy)) return result
     const { blocker: seen } = result
     const who = seen === undefined ? undefined : this.runtime.acquaintances.inWords(seen.holder)
@@ -51,8 +51,12 @@ export abstract class UsableLock<L extends Lease, H extends Usable> {
   }
 
   /** Runs a callback under a lease, then releases. With `waives`, a failure drops `minHold`. */
-  protected work<T>(held: H, callback: UnderLease<T, L>, waives: boolean): Promise<T> {
+  protected runAndRelease<T>(held: H, callback: UnderLease<T, L>, waives: boolean): Promise<T> {
     const failed = waives ? () => held.waiveMinHold() : undefined
-    return runUnder(held, this.present(held), { callback, settings: this.runtime.settings, failed })
+    return runWithLease(held, this.toPublicLease(held), {
+      callback,
+      settings: this.runtime.settings,
+      onFailure: failed,
+    })
   }
 }

@@ -3,9 +3,9 @@ import type { HeldLease } from '../lease/hold/lease.js'
 import { highestToken, raiseToken } from '../lease/acquire/holders.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import type { Target } from '../lease/targets/target.js'
-import { wholeNumber } from '../options/option-checks.js'
+import { checkInteger } from '../options/option-checks.js'
 import type { Nesting } from '../options/options.js'
-import { LeaseLock } from './single-lock.js'
+import { SingleLock } from './single-lock.js'
 import type { CountingLock } from './lock.js'
 
 /**
@@ -27,12 +27,12 @@ export interface FencedLock extends CountingLock<FencedLease> {
 }
 
 /** Implements `FencedLock`. */
-export class TokenLock extends LeaseLock<FencedLease> implements FencedLock {
+export class FencedLockImpl extends SingleLock<FencedLease> implements FencedLock {
   readonly #runtime: LockRuntime
   readonly #target: Target
 
   constructor(runtime: LockRuntime, target: Target, nesting?: Nesting) {
-    super(runtime, { target, reentrant: true, nesting, present: fenced })
+    super(runtime, { target, reentrant: true, nesting, toPublicLease: asFencedLease })
     this.#runtime = runtime
     this.#target = target
   }
@@ -44,11 +44,11 @@ export class TokenLock extends LeaseLock<FencedLease> implements FencedLock {
   async raiseToken(floor: number): Promise<number> {
     if (floor === Number.MAX_SAFE_INTEGER)
       throw new RangeError(`floor must leave room for a higher token, but is ${String(floor)}`)
-    return raiseToken(this.#runtime, this.#target, wholeNumber(floor, 'floor'))
+    return raiseToken(this.#runtime, this.#target, checkInteger(floor, 'floor'))
   }
 }
 
-function fenced(lease: HeldLease): FencedLease {
+function asFencedLease(lease: HeldLease): FencedLease {
   if (lease instanceof HeldFencedLease) return lease
   throw new TypeError(`The lease of lock '${lease.lock}' has no token`)
 }

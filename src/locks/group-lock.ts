@@ -10,11 +10,11 @@ import {
 } from '../options/options.js'
 import type { ExclusiveLock } from './lock.js'
 import type { Holder } from './holder.js'
-import { UsableLock } from './base-lock.js'
+import { BaseLock } from './base-lock.js'
 
 /** Base class of multi-locks and red locks. Cheap: no I/O and no registration until used. */
 export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
-  extends UsableLock<L, H>
+  extends BaseLock<L, H>
   implements ExclusiveLock<L>
 {
   override readonly name: string
@@ -35,11 +35,11 @@ export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
   async acquire(options?: AcquireOptions): Promise<L> {
     // Read this first: the caller may mutate the options during the wait.
     const waitMs = waitTimeOf(options, this.runtime.settings)
-    return this.granted(await this.take(options, false), waitMs)
+    return this.leaseOrThrow(await this.acquireLease(options, false), waitMs)
   }
 
   async tryAcquire(options?: AcquireOptions): Promise<L | null> {
-    const result = await this.take(options, true)
+    const result = await this.acquireLease(options, true)
     return result instanceof Busy ? null : result
   }
 
@@ -47,11 +47,11 @@ export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
    * Validates a call's options. `take` calls this rather than being wrapped by it, because call-site capture
    * counts stack frames.
    */
-  protected resolved(options: AcquireOptions | undefined, trying: boolean): ResolvedAcquireOptions {
+  protected resolveOptions(options: AcquireOptions | undefined, trying: boolean): ResolvedAcquireOptions {
     return resolveAcquireOptions(options, this.runtime.settings, trying)
   }
 
-  protected override present(held: H): L {
+  protected override toPublicLease(held: H): L {
     return held
   }
 }

@@ -29,27 +29,27 @@ export interface Holder {
 }
 
 /** Fetches a lock's holder, or its first reader. @throws what `look` throws */
-export async function holderOf(runtime: LockRuntime, target: Target): Promise<Holder | undefined> {
+export async function fetchHolder(runtime: LockRuntime, target: Target): Promise<Holder | undefined> {
   const seen = await inspectHolders(runtime, target)
   const [found] = [...(seen?.holders ?? [])].filter(([, count]) => count > 0)
   if (seen === undefined || found === undefined) return undefined
   const [owner, holdCount] = found
-  return holderFrom({ owner, holdCount, ttlMs: seen.ttlMs }, await runtime.acquaintances.cardOf(owner))
+  return toHolder({ owner, holdCount, ttlMs: seen.ttlMs }, await runtime.acquaintances.cardOf(owner))
 }
 
 /** Combines an observed owner with what its process has published. */
-export function holderFrom(
+export function toHolder(
   { owner, holdCount, ttlMs }: { readonly owner: string; readonly holdCount: number; readonly ttlMs: number },
-  card: Card | undefined,
+  presence: Card | undefined,
 ): Holder {
-  const entry = card?.holding.find((held) => held.owner === owner)
+  const entry = presence?.holding.find((held) => held.owner === owner)
   // Another process wrote the type, perhaps with a later version.
   const type = Object.values(LOCK_TYPES).find(({ toldAs }) => toldAs === entry?.type)
   return {
     owner,
     holdCount,
     remaining: ttlMs < 0 ? Infinity : ttlMs,
-    process: card?.identity,
+    process: presence?.identity,
     since: entry?.since,
     acquiredAs: type?.toldAs,
   }

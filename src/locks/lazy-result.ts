@@ -3,7 +3,7 @@ import { warn } from '../diagnostics.js'
 import { awaitingSite, UNNOTED } from '../lease/commands/call-sites.js'
 
 /** Where a result came from. */
-export interface Origin {
+export interface ResultOrigin {
   readonly title: string
   readonly callback: (...given: never[]) => unknown
   /** The `Holdfast` option of the same name. */
@@ -13,7 +13,7 @@ export interface Origin {
 }
 
 /** How many characters of a callback's source to quote. */
-const SHOWN = 80
+const MAX_QUOTED_LENGTH = 80
 
 const REMEDIES = {
   'an Observable': 'return lastValueFrom(observable)',
@@ -26,10 +26,10 @@ const REMEDIES = {
  * Callbacks already reported, by source text and by call site plus text: the same text may occur at many
  * sites.
  */
-const told = new Set<string>()
+const reported = new Set<string>()
 
 /** Warns about a result whose work has not started. @throws TypeError if `lazyResults` is `'error'` */
-export function refuseLazy(value: unknown, { title, callback, lazyResults, site }: Origin): void {
+export function checkLazyResult(value: unknown, { title, callback, lazyResults, site }: ResultOrigin): void {
   const kind = typeof value === 'object' && value !== null ? lazyKindOf(value) : undefined
   if (kind === undefined) return
   const code = Function.prototype.toString.call(callback)
@@ -37,12 +37,12 @@ export function refuseLazy(value: unknown, { title, callback, lazyResults, site 
   const message =
     `The work under '${title}' has given back ${kind}, which begins only when it is used: after the release, and ` +
     `without the lock. Use it inside of the callback: ${REMEDIES[kind]}. The callback: ` +
-    (text.length > SHOWN ? `${text.slice(0, SHOWN)}…` : text)
+    (text.length > MAX_QUOTED_LENGTH ? `${text.slice(0, MAX_QUOTED_LENGTH)}…` : text)
   if (lazyResults === 'error') throw new TypeError(message)
   const at = String(site ?? awaitingSite())
   // Hot paths do not record every call site. Without one, deduplicate by text: a later call will have it.
-  if (told.has(at === UNNOTED ? code : `${at} ${code}`)) return
-  told.add(code).add(`${at} ${code}`)
+  if (reported.has(at === UNNOTED ? code : `${at} ${code}`)) return
+  reported.add(code).add(`${at} ${code}`)
   warn('HOLDFAST_LAZY_RESULT', `${message}, at ${at}`, title)
 }
 
@@ -52,13 +52,13 @@ function lazyKindOf(value: object): keyof typeof REMEDIES | undefined {
     name in value && typeof Reflect.get(value, name) === 'function'
   // With `next` it is a Subject, which is already running.
   if (has('subscribe') && has('pipe') && !has('next')) return 'an Observable'
-  if (has('read') && has('pipe')) return isUsed(value) ? undefined : 'a stream'
-  if (has(Symbol.asyncIterator)) return isUsed(value) ? undefined : 'an async iterator'
+  if (has('read') && has('pipe')) return isConsumed(value) ? undefined : 'a stream'
+  if (has(Symbol.asyncIterator)) return isConsumed(value) ? undefined : 'an async iterator'
   return Object.prototype.toString.call(value) === '[object Generator]' ? 'a generator' : undefined
 }
 
 /** Whether a Node or web stream is being, or has been, consumed. */
-function isUsed(value: object): boolean {
+function isConsumed(value: object): boolean {
   return ['readableDidRead', 'readableFlowing', 'destroyed', 'locked'].some(
     (name) => name in value && Reflect.get(value, name) === true,
   )

@@ -8,8 +8,13 @@ import { isRefusal } from '../lease/commands/failures.js'
 import { typeOf, type Target } from '../lease/targets/target.js'
 import { WakeupSubscription } from '../lease/waiting/wakeup-subscription.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { abortSignal, duration, LONGEST, refuseUnknown } from '../options/option-checks.js'
-import { holderOf, type Holder } from './holder.js'
+import {
+  checkAbortSignal,
+  checkDuration,
+  MAX_DURATION_MS,
+  rejectUnknownKeys,
+} from '../options/option-checks.js'
+import { fetchHolder, type Holder } from './holder.js'
 
 /** The current leader. */
 export interface CurrentLeader extends Holder {
@@ -30,8 +35,8 @@ export interface ObserveOptions {
 }
 
 const KEYS: ReadonlySet<string> = new Set<keyof ObserveOptions>(['signal', 'pollInterval'])
-const POLL_MS = 1_000
-const LEFT = Symbol('left')
+const DEFAULT_POLL_MS = 1_000
+const STOPPED = Symbol('left')
 
 /** Fetches the leader and the token of the same term. @throws what `holderOf` throws */
 export async function currentLeader(
@@ -39,7 +44,7 @@ export async function currentLeader(
   target: Target,
 ): Promise<CurrentLeader | undefined> {
   for (let token = await highestToken(runtime, target); ;) {
-    const holder = await holderOf(runtime, target)
+    const holder = await fetchHolder(runtime, target)
     if (holder === undefined) return undefined
     const after = await highestToken(runtime, target)
     // An election between the two reads would have raised the token.
@@ -49,34 +54,35 @@ export async function currentLeader(
 }
 
 /** Validates the options and yields each change of leader. @throws TypeError or RangeError for bad options */
-export function changesOf(
+export function observeLeader(
   runtime: LockRuntime,
   target: Target,
   options: ObserveOptions = {},
 ): AsyncGenerator<CurrentLeader | undefined, void, undefined> {
-  refuseUnknown(options, KEYS, 'observe options')
-  const pollMs = duration(options.pollInterval, 'pollInterval', { min: 1, max: LONGEST }) ?? POLL_MS
-  const signal = options.signal === undefined ? undefined : abortSignal(options.signal)
-  const observation = new Observation(runtime, target, pollMs)
-  const changes = observation.changes(signal)
+  rejectUnknownKeys(options, KEYS, 'observe options')
+  const pollMs =
+    checkDuration(options.pollInterval, 'pollInterval', { min: 1, max: MAX_DURATION_MS }) ?? DEFAULT_POLL_MS
+  const signal = options.signal === undefined ? undefined : checkAbortSignal(options.signal)
+  const observer = new LeaderObserver(runtime, target, pollMs)
+  const changes = observer.changes(signal)
   const end = changes.return.bind(changes)
   // A generator's own `return` would wait for the next change.
   changes.return = (value) => {
-    observation.leave()
+    observer.stop()
     return end(value)
   }
   return changes
 }
 
 /** Reads the leader after each release message, and also polls, since elections are not published. */
-class Observation {
+class LeaderObserver {
   readonly #runtime: LockRuntime
   readonly #target: Target
   readonly #pollMs: number
   readonly #end = new Interrupt()
   readonly #listening: WakeupSubscription
   /** A wake-up has arrived since the last read. */
-  #told = false
+  #notified = false
   #wake: (() => void) | undefined
 
   constructor(runtime: LockRuntime, target: Target, pollMs: number) {
@@ -89,7 +95,7 @@ class Observation {
       topic: typeOf(target).topic(target),
       about: 'releases',
       onHint: () => {
-        this.#told = true
+        this.#notified = true
         this.#wake?.()
       },
     })
@@ -100,14 +106,14 @@ class Observation {
   ): AsyncGenerator<CurrentLeader | undefined, void, undefined> {
     const ends = [this.#runtime.closingSignal, ...(signal === undefined ? [] : [signal])]
     const heard = new AbortController()
-    for (const end of ends) this.#endWith(end, heard.signal)
+    for (const end of ends) this.#stopOnAbort(end, heard.signal)
     let last: CurrentLeader | 'nothing told' | undefined = 'nothing told'
     const pauses = new RetryPauses()
     try {
       this.#listening.subscribe()
       while (!this.#end.fired) {
-        const leader = await this.#look()
-        if (leader !== 'unknown' && !isSame(leader, last)) {
+        const leader = await this.#readLeader()
+        if (leader !== 'unknown' && !isSameLeader(leader, last)) {
           last = leader
           yield leader
         }
@@ -115,7 +121,7 @@ class Observation {
         // Poll faster while there is no leader: an election is likely soon.
         await this.#sleep(leader === undefined ? Math.min(pauses.next(), this.#pollMs) : this.#pollMs)
       }
-      if (this.#end.reason !== LEFT) throw this.#end.reason
+      if (this.#end.reason !== STOPPED) throw this.#end.reason
     } finally {
       heard.abort()
       this.#listening.unsubscribe()
@@ -123,11 +129,11 @@ class Observation {
   }
 
   /** Ends the iteration without an error. */
-  leave(): void {
-    this.#end.fire(LEFT)
+  stop(): void {
+    this.#end.fire(STOPPED)
   }
 
-  #endWith(signal: AbortSignal, heard: AbortSignal): void {
+  #stopOnAbort(signal: AbortSignal, heard: AbortSignal): void {
     const end = (): void => {
       this.#end.fire(abortReason(signal))
     }
@@ -135,8 +141,8 @@ class Observation {
     else signal.addEventListener('abort', end, { once: true, signal: heard })
   }
 
-  async #look(): Promise<CurrentLeader | 'unknown' | undefined> {
-    this.#told = false
+  async #readLeader(): Promise<CurrentLeader | 'unknown' | undefined> {
+    this.#notified = false
     try {
       return await currentLeader(this.#runtime, this.#target)
     } catch (error) {
@@ -146,7 +152,7 @@ class Observation {
   }
 
   async #sleep(ms: number): Promise<void> {
-    if (this.#told) return
+    if (this.#notified) return
     await sleep(this.#end, {
       clock: this.#runtime.clock,
       ms,
@@ -162,7 +168,7 @@ class Observation {
   }
 }
 
-function isSame(leader: CurrentLeader | undefined, last: CurrentLeader | string | undefined): boolean {
+function isSameLeader(leader: CurrentLeader | undefined, last: CurrentLeader | string | undefined): boolean {
   if (typeof last === 'string') return false
   return leader?.owner === last?.owner
 }

@@ -6,9 +6,9 @@ import type { HeldLease } from '../lease/hold/lease.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import type { Target } from '../lease/targets/target.js'
 import { resolveWaitOptions, type WaitOptions } from '../options/options.js'
-import { LeaseLock } from './single-lock.js'
-import { changesOf, currentLeader, type CurrentLeader, type ObserveOptions } from './leader-changes.js'
-import { argumentsOf } from './run-with-lease.js'
+import { SingleLock } from './single-lock.js'
+import { observeLeader, currentLeader, type CurrentLeader, type ObserveOptions } from './leader-changes.js'
+import { parseUsingArguments } from './run-with-lease.js'
 import { sleepUnlessAborted } from '../lease/commands/sleep.js'
 
 /** The leader's work. It should stop when `term.signal` aborts. */
@@ -50,30 +50,30 @@ export interface Leader {
 type CampaignOptions = WaitOptions & { readonly waitTime: number }
 
 /** Implements `Leader` as a fenced lock with no default time limits. */
-export class Candidate extends LeaseLock<Term> implements Leader {
+export class LeaderElection extends SingleLock<Term> implements Leader {
   readonly #target: Target
 
   constructor(runtime: LockRuntime, target: Target) {
     // Terms are open-ended, so the time limits configured for locks do not apply.
     const defaults = { ...runtime.settings, leaseTime: undefined, waitTime: undefined, maxHold: Infinity }
-    super(runtime, { target, reentrant: true, defaults, present: termOf })
+    super(runtime, { target, reentrant: true, defaults, toPublicLease: asTerm })
     this.#target = target
   }
 
   async campaign(options?: WaitOptions): Promise<Term> {
-    const { waitTime, ...rest } = this.#checked(options)
-    return termOf(this.granted(await this.take({ waitTime, ...rest }, false), waitTime))
+    const { waitTime, ...rest } = this.#resolveOptions(options)
+    return asTerm(this.leaseOrThrow(await this.acquireLease({ waitTime, ...rest }, false), waitTime))
   }
 
   run<T>(callback: UnderTerm<T>): Promise<T>
   run<T>(options: WaitOptions, callback: UnderTerm<T>): Promise<T>
   async run<T>(first: WaitOptions | UnderTerm<T>, second?: UnderTerm<T>): Promise<T> {
-    const { options, callback } = argumentsOf<UnderTerm<T>>(first, second)
-    const wanted = this.#checked(options)
+    const { options, callback } = parseUsingArguments<UnderTerm<T>>(first, second)
+    const campaignOptions = this.#resolveOptions(options)
     for (let led = false; ; led = true) {
-      const term = await this.#standBy(wanted, led)
+      const term = await this.#campaignThroughOutages(campaignOptions, led)
       try {
-        return await this.work(term, callback, false)
+        return await this.runAndRelease(term, callback, false)
       } catch (error) {
         if (!(await isLost(term))) throw error
         diagnose(this.name, 'term-lost', `The term was lost; campaigning again: ${String(error)}`)
@@ -86,16 +86,16 @@ export class Candidate extends LeaseLock<Term> implements Leader {
   }
 
   observe(options?: ObserveOptions): AsyncIterableIterator<CurrentLeader | undefined> {
-    return changesOf(this.runtime, this.#target, options)
+    return observeLeader(this.runtime, this.#target, options)
   }
 
   /** Campaigns through outages. A store that has never answered is reported, since its address may be wrong. */
-  async #standBy(options: CampaignOptions, led: boolean): Promise<HeldLease> {
+  async #campaignThroughOutages(options: CampaignOptions, led: boolean): Promise<HeldLease> {
     const { clock, closingSignal, commands } = this.runtime
     const pauses = new RetryPauses()
     for (;;) {
       try {
-        return this.granted(await this.take(options, false), options.waitTime)
+        return this.leaseOrThrow(await this.acquireLease(options, false), options.waitTime)
       } catch (error) {
         // A finite `waitTime` is over by now. A former leader outlasts the outage regardless.
         const continues = led || (commands.reached && options.waitTime === Infinity)
@@ -105,14 +105,14 @@ export class Candidate extends LeaseLock<Term> implements Leader {
     }
   }
 
-  #checked(options: WaitOptions | undefined): CampaignOptions {
+  #resolveOptions(options: WaitOptions | undefined): CampaignOptions {
     const { settings } = this.runtime
     resolveWaitOptions(options, settings, false)
     return { ...options, waitTime: options?.waitTime ?? Infinity }
   }
 }
 
-function termOf(lease: HeldLease): Term {
+function asTerm(lease: HeldLease): Term {
   if (lease instanceof HeldTerm) return lease
   throw new TypeError(`The lease of lock '${lease.lock}' is no term`)
 }

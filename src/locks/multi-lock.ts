@@ -5,13 +5,13 @@ import type { GroupMember } from '../lease/groups/member.js'
 import { mapLimited } from '../lease/groups/concurrency-limiter.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { sameLock } from '../lease/targets/target.js'
-import { describe } from '../options/option-checks.js'
+import { describeValue } from '../options/option-checks.js'
 import type { AcquireOptions } from '../options/options.js'
 import { GroupLock } from './group-lock.js'
 import type { Holder } from './holder.js'
-import { LeaseLock, ownerArgument } from './single-lock.js'
+import { SingleLock, checkOwner } from './single-lock.js'
 import type { ExclusiveLock } from './lock.js'
-import { RedLockObject } from './red-lock.js'
+import { RedLockImpl } from './red-lock.js'
 
 /**
  * Several locks acquired as one: all or none. `isLocked` is true if any member is held, since a caller would
@@ -21,58 +21,58 @@ import { RedLockObject } from './red-lock.js'
 export type MultiLock = ExclusiveLock<MultiLease>
 
 /** A lock passed by the caller, and the runtime's view of it. */
-interface Part {
+interface MemberLock {
   readonly lock: Pick<ExclusiveLock, 'isLocked' | 'holder' | 'isHeldBy' | 'remainingTime' | 'forceRelease'>
   readonly member: GroupMember
 }
 
 /** Implements `MultiLock`. */
-export class MultiLockObject extends GroupLock<MultiLease, HeldMultiLease> implements MultiLock {
-  readonly parts: readonly Part[]
+export class MultiLockImpl extends GroupLock<MultiLease, HeldMultiLease> implements MultiLock {
+  readonly memberLocks: readonly MemberLock[]
   readonly #members: readonly GroupMember[]
   readonly #sorted: readonly GroupMember[]
 
   /** @throws TypeError for a non-lock; RangeError for an empty list, or two types of lock with one name */
   constructor(runtime: LockRuntime, locks: readonly unknown[]) {
-    const parts = merged(partsOf(locks))
+    const parts = deduplicate(flattenLocks(locks))
     super(runtime, parts.map(({ member }) => member.target.title).join(' + '))
-    this.parts = parts
+    this.memberLocks = parts
     this.#members = parts.map(({ member }) => member)
-    this.#sorted = [...this.#members].sort(inOrder)
+    this.#sorted = [...this.#members].sort(compareMembers)
   }
 
   async isLocked(): Promise<boolean> {
-    const locked = await Promise.all(mapLimited(this.parts, ({ lock }) => lock.isLocked()))
+    const locked = await Promise.all(mapLimited(this.memberLocks, ({ lock }) => lock.isLocked()))
     return locked.includes(true)
   }
 
   async isHeldBy(owner: string): Promise<boolean> {
-    ownerArgument(owner)
-    const held = await Promise.all(mapLimited(this.parts, ({ lock }) => lock.isHeldBy(owner)))
+    checkOwner(owner)
+    const held = await Promise.all(mapLimited(this.memberLocks, ({ lock }) => lock.isHeldBy(owner)))
     return !held.includes(false)
   }
 
   async holder(): Promise<Holder | undefined> {
-    const holders = await Promise.all(mapLimited(this.parts, ({ lock }) => lock.holder()))
+    const holders = await Promise.all(mapLimited(this.memberLocks, ({ lock }) => lock.holder()))
     return holders.find((holder) => holder !== undefined)
   }
 
   async remainingTime(): Promise<number> {
-    const times = await Promise.all(mapLimited(this.parts, ({ lock }) => lock.remainingTime()))
+    const times = await Promise.all(mapLimited(this.memberLocks, ({ lock }) => lock.remainingTime()))
     return times.reduce((longest, time) => Math.max(longest, time))
   }
 
   async forceRelease(): Promise<boolean> {
-    const forced = await Promise.allSettled(mapLimited(this.parts, ({ lock }) => lock.forceRelease()))
+    const forced = await Promise.allSettled(mapLimited(this.memberLocks, ({ lock }) => lock.forceRelease()))
     for (const result of forced) if (result.status === 'rejected') throw result.reason
     return forced.some((result) => result.status === 'fulfilled' && result.value)
   }
 
-  protected override async take(
+  protected override async acquireLease(
     options: AcquireOptions | undefined,
     trying: boolean,
   ): Promise<HeldMultiLease | Busy> {
-    const resolved = this.resolved(options, trying)
+    const resolved = this.resolveOptions(options, trying)
     const request = {
       title: this.name,
       members: this.#members,
@@ -83,24 +83,25 @@ export class MultiLockObject extends GroupLock<MultiLease, HeldMultiLease> imple
   }
 }
 
-function partsOf(locks: unknown): readonly Part[] {
-  if (!Array.isArray(locks)) throw new TypeError(`locks must be an array of locks, but is ${describe(locks)}`)
+function flattenLocks(locks: unknown): readonly MemberLock[] {
+  if (!Array.isArray(locks))
+    throw new TypeError(`locks must be an array of locks, but is ${describeValue(locks)}`)
   if (locks.length === 0) throw new RangeError('locks must not be empty')
-  return locks.flatMap((lock: unknown): readonly Part[] => {
-    if (lock instanceof MultiLockObject) return lock.parts
-    if (lock instanceof LeaseLock || lock instanceof RedLockObject) return [{ lock, member: lock.enrolment }]
-    throw new TypeError(`locks must hold locks made by Holdfast, but one of them is ${describe(lock)}`)
+  return locks.flatMap((lock: unknown): readonly MemberLock[] => {
+    if (lock instanceof MultiLockImpl) return lock.memberLocks
+    if (lock instanceof SingleLock || lock instanceof RedLockImpl) return [{ lock, member: lock.asMember }]
+    throw new TypeError(`locks must hold locks made by Holdfast, but one of them is ${describeValue(lock)}`)
   })
 }
 
 /** A lock that was given twice is taken once. */
-function merged(parts: readonly Part[]): readonly Part[] {
-  const kept: Part[] = []
+function deduplicate(parts: readonly MemberLock[]): readonly MemberLock[] {
+  const kept: MemberLock[] = []
   const indicesByName = new Map<string, readonly number[]>()
   for (const part of parts) {
     const { name } = part.member.target
     const indices = indicesByName.get(name) ?? []
-    const index = indices.find((i) => kept[i] !== undefined && isSame(kept[i].member, part.member))
+    const index = indices.find((i) => kept[i] !== undefined && isSameMember(kept[i].member, part.member))
     if (index === undefined) indicesByName.set(name, [...indices, kept.push(part) - 1])
     else if (kept[index]?.member.reentrant === true && !part.member.reentrant) kept[index] = part
   }
@@ -108,7 +109,7 @@ function merged(parts: readonly Part[]): readonly Part[] {
 }
 
 /** @throws RangeError if they are two kinds of lock under one name */
-function isSame(one: GroupMember, other: GroupMember): boolean {
+function isSameMember(one: GroupMember, other: GroupMember): boolean {
   if (one.runtime !== other.runtime || one.quorumKey !== other.quorumKey) return false
   if (!sameLock(one.target, other.target)) return false
   if (one.target.type === other.target.type) return true
@@ -117,7 +118,7 @@ function isSame(one: GroupMember, other: GroupMember): boolean {
 }
 
 /** Sorts members the same way in every process, so that callers rarely block each other. */
-function inOrder({ target: one }: GroupMember, { target: other }: GroupMember): number {
+function compareMembers({ target: one }: GroupMember, { target: other }: GroupMember): number {
   if (one.name !== other.name) return one.name < other.name ? -1 : 1
   return one.type < other.type ? -1 : 1
 }

@@ -12,11 +12,11 @@ import {
 import type { HeldQuorumLease } from '../lease/groups/quorum/quorum-lease.js'
 import { quorumError, type QuorumLockConfig, type QuorumMember } from '../lease/groups/quorum/quorum.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { duration, refuseUnknown } from '../options/option-checks.js'
+import { checkDuration, rejectUnknownKeys } from '../options/option-checks.js'
 import { nestingOption, type AcquireOptions, type NestingOptions } from '../options/options.js'
 import { GroupLock } from './group-lock.js'
-import { holderOf, type Holder } from './holder.js'
-import { ownerArgument } from './single-lock.js'
+import { fetchHolder, type Holder } from './holder.js'
+import { checkOwner } from './single-lock.js'
 import type { ExclusiveLock } from './lock.js'
 
 /**
@@ -39,12 +39,12 @@ export interface RedLockOptions extends NestingOptions {
 const OPTION_KEYS: ReadonlySet<string> = new Set<keyof RedLockOptions>(['memberTimeout', 'nesting'])
 
 /** Makes the lock over these members. @throws TypeError or RangeError */
-export function quorumLockOf(
+export function createQuorumLock(
   name: string,
   members: readonly QuorumMember[],
   options: RedLockOptions,
 ): QuorumLockConfig {
-  refuseUnknown(options, OPTION_KEYS, 'red lock options')
+  rejectUnknownKeys(options, OPTION_KEYS, 'red lock options')
   const { memberTimeout } = options
   const ids = members.map(({ runtime }) => runtime.clientId)
   // A call must re-enter all members or none, so the strictest setting wins.
@@ -53,14 +53,14 @@ export function quorumLockOf(
     title: name,
     members,
     quorum: Math.floor(members.length / 2) + 1,
-    memberTimeoutMs: duration(memberTimeout, 'memberTimeout', { min: 1, max: Number.MAX_SAFE_INTEGER }),
+    memberTimeoutMs: checkDuration(memberTimeout, 'memberTimeout', { min: 1, max: Number.MAX_SAFE_INTEGER }),
     nesting: nestingOption(options.nesting) ?? (strict ? 'within' : 'context'),
     key: `red ${ids.join(' ')} ${name}`,
   }
 }
 
 /** Implements `RedLock`. */
-export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements RedLock {
+export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements RedLock {
   readonly #lock: QuorumLockConfig
 
   constructor(runtime: LockRuntime, lock: QuorumLockConfig) {
@@ -69,7 +69,7 @@ export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements 
   }
 
   /** This lock as a member of a multi-lock. */
-  get enrolment(): GroupMember {
+  get asMember(): GroupMember {
     const lock = this.#lock
     const { title, members, key } = lock
     return {
@@ -96,12 +96,12 @@ export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements 
   }
 
   async isHeldBy(owner: string): Promise<boolean> {
-    ownerArgument(owner)
+    checkOwner(owner)
     return this.#majority((seen) => seen?.holders.has(owner) === true)
   }
 
   async holder(): Promise<Holder | undefined> {
-    const holders = await this.#all(({ runtime, target }) => holderOf(runtime, target))
+    const holders = await this.#queryAll(({ runtime, target }) => fetchHolder(runtime, target))
     const times = (one: Holder): number => holders.filter((other) => other?.owner === one.owner).length
     const found = holders.filter((holder) => holder !== undefined && times(holder) >= this.#lock.quorum)
     // A process publishes its identity on only one of the servers.
@@ -109,24 +109,24 @@ export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements 
   }
 
   async remainingTime(): Promise<number> {
-    const looks = await this.#all((member) => inspectHolders(member.runtime, member.target))
-    const times = looks.map((seen) => (seen === undefined ? 0 : seen.ttlMs < 0 ? Infinity : seen.ttlMs))
+    const snapshots = await this.#queryAll((member) => inspectHolders(member.runtime, member.target))
+    const times = snapshots.map((seen) => (seen === undefined ? 0 : seen.ttlMs < 0 ? Infinity : seen.ttlMs))
     return times.sort((a, b) => b - a)[this.#lock.quorum - 1] ?? 0
   }
 
   async forceRelease(): Promise<boolean> {
-    const forced = await this.#all((member) => forceRelease(member.runtime, member.target))
+    const forced = await this.#queryAll((member) => forceRelease(member.runtime, member.target))
     return forced.includes(true)
   }
 
-  protected override async take(
+  protected override async acquireLease(
     options: AcquireOptions | undefined,
     trying: boolean,
   ): Promise<HeldQuorumLease | Busy> {
-    return acquireQuorum(this.runtime, this.#lock, { options: this.resolved(options, trying) })
+    return acquireQuorum(this.runtime, this.#lock, { options: this.resolveOptions(options, trying) })
   }
 
-  get #size(): { readonly title: string; readonly quorum: number; readonly size: number } {
+  get #quorumInfo(): { readonly title: string; readonly quorum: number; readonly size: number } {
     const { title, quorum, members } = this.#lock
     return { title, quorum, size: members.length }
   }
@@ -144,7 +144,7 @@ export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements 
         else if (votes.length === members.length)
           reject(
             quorumError(
-              this.#size,
+              this.#quorumInfo,
               votes.filter((one) => typeof one === 'object'),
             ),
           )
@@ -163,7 +163,7 @@ export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements 
   }
 
   /** Collects the members' replies; a majority must answer. @throws QuorumError */
-  async #all<T>(ask: (member: QuorumMember) => Promise<T>): Promise<readonly T[]> {
+  async #queryAll<T>(ask: (member: QuorumMember) => Promise<T>): Promise<readonly T[]> {
     const { members, quorum } = this.#lock
     if (this.runtime.closed) throw new ClosedError(this.name)
     const results = await Promise.allSettled(members.map(ask))
@@ -172,6 +172,6 @@ export class RedLockObject extends GroupLock<Lease, HeldQuorumLease> implements 
     const failed = results.flatMap((result, member): MemberResult[] =>
       result.status === 'rejected' ? [{ member, outcome: 'error', error: result.reason }] : [],
     )
-    throw quorumError(this.#size, failed)
+    throw quorumError(this.#quorumInfo, failed)
   }
 }

@@ -2,12 +2,12 @@ import { isAsyncFunction } from 'node:util/types'
 import { ClosedError, LeaseLostError, type LossReason } from '../errors.js'
 import type { CallSite } from '../lease/commands/call-sites.js'
 import type { WorkTerms } from '../lease/hold/lease.js'
-import { describe } from '../options/option-checks.js'
+import { describeValue } from '../options/option-checks.js'
 import type { AcquireOptions, ResolvedHoldfastOptions } from '../options/options.js'
-import { refuseLazy } from './lazy-result.js'
+import { checkLazyResult } from './lazy-result.js'
 
 /** A lease that work can run under. */
-export interface Workplace {
+export interface RunnableLease {
   /** The name of the object. */
   readonly lock: string
   /** Suppresses the process warning for a loss that is reported another way. */
@@ -25,18 +25,18 @@ export interface Workplace {
 }
 
 /** What to run, and with which settings. */
-interface Work<T, L> {
+interface RunOptions<T, L> {
   readonly callback: (lease: L) => T | PromiseLike<T>
   readonly settings: Pick<ResolvedHoldfastOptions, 'lazyResults'>
   /** Called before the release when the callback has failed. */
-  readonly failed?: (() => void) | undefined
+  readonly onFailure?: (() => void) | undefined
 }
 
 /** Runs the callback under a lease and releases it; see `using`. */
-export async function runUnder<T, L>(
-  lease: Workplace,
-  presented: L,
-  { callback, settings, failed }: Work<T, L>,
+export async function runWithLease<T, L>(
+  lease: RunnableLease,
+  publicLease: L,
+  { callback, settings, onFailure: failed }: RunOptions<T, L>,
 ): Promise<T> {
   let value: T
   let entered = false as boolean
@@ -44,11 +44,11 @@ export async function runUnder<T, L>(
   try {
     const work = (): T | PromiseLike<T> => {
       entered = true
-      return callback(presented)
+      return callback(publicLease)
     }
     value = await lease.work(work, { shows: isAsyncFunction(callback), open: false })
     const { lock: title, origin: site } = lease
-    refuseLazy(value, { title, callback, lazyResults: settings.lazyResults, site })
+    checkLazyResult(value, { title, callback, lazyResults: settings.lazyResults, site })
   } catch (error) {
     failed?.()
     await lease.release()
@@ -59,8 +59,9 @@ export async function runUnder<T, L>(
   const outcome = await lease.release()
   const reason = lossReason ?? (outcome === 'expired' || outcome === 'stolen' ? outcome : undefined)
   // Expiry after `confirm()` is not a loss: it may have come before the COMMIT, when nobody else could enter.
-  const excused = reason === 'expired' && lease.confirmed === true
-  if (reason !== undefined && !excused) throw new LeaseLostError(lease.lock, { reason, leaseMs }, value)
+  const expiredAfterConfirm = reason === 'expired' && lease.confirmed === true
+  if (reason !== undefined && !expiredAfterConfirm)
+    throw new LeaseLostError(lease.lock, { reason, leaseMs }, value)
   return value
 }
 
@@ -69,11 +70,11 @@ interface UsingArguments<C> {
   readonly options: AcquireOptions | undefined
   readonly callback: C
   /** Whether to drop `minHold` if the callback throws. */
-  readonly waives: boolean
+  readonly waiveMinHoldOnError: boolean
 }
 
 /** The arguments of `using`, with or without options. @throws TypeError */
-export function argumentsOf<C extends (...given: never[]) => unknown>(
+export function parseUsingArguments<C extends (...given: never[]) => unknown>(
   first: AcquireOptions | C,
   second: C | undefined,
 ): UsingArguments<C> {
@@ -83,7 +84,7 @@ export function argumentsOf<C extends (...given: never[]) => unknown>(
   if (typeof callback !== 'function') {
     // If the first argument is an options object, the second is the one at fault.
     const given: unknown = typeof first === 'object' ? second : first
-    throw new TypeError(`The callback must be a function, but is ${describe(given)}`)
+    throw new TypeError(`The callback must be a function, but is ${describeValue(given)}`)
   }
-  return { options, callback, waives: options?.minHoldOnError === false }
+  return { options, callback, waiveMinHoldOnError: options?.minHoldOnError === false }
 }

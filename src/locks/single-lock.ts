@@ -8,7 +8,7 @@ import type { GroupMember } from '../lease/groups/member.js'
 import { findReenterableLease, findBlockingLease } from '../lease/acquire/nesting.js'
 import { findMemberLease } from '../lease/groups/group-lease.js'
 import { typeOf, type Target } from '../lease/targets/target.js'
-import { describe } from '../options/option-checks.js'
+import { describeValue } from '../options/option-checks.js'
 import {
   resolveAcquireOptions,
   waitTimeOf,
@@ -16,9 +16,9 @@ import {
   type Nesting,
   type ResolvedHoldfastOptions,
 } from '../options/options.js'
-import { holderOf, type Holder } from './holder.js'
+import { fetchHolder, type Holder } from './holder.js'
 import type { CountingLock } from './lock.js'
-import { UsableLock } from './base-lock.js'
+import { BaseLock } from './base-lock.js'
 
 /** Whether and how a holder may re-enter a lock. */
 export interface Reentry {
@@ -28,27 +28,27 @@ export interface Reentry {
 }
 
 /** The configuration of a lock object. */
-export interface LockNature<L extends Lease> extends Reentry {
+export interface LockConfig<L extends Lease> extends Reentry {
   readonly target: Target
   readonly backoff?: BackoffPolicy | undefined
   /** Defaults for options that a call omits. @defaultValue the settings of the `Holdfast` */
   readonly defaults?: ResolvedHoldfastOptions | undefined
   /** Converts the internal lease to the type callers get. */
-  readonly present: (lease: HeldLease) => L
+  readonly toPublicLease: (lease: HeldLease) => L
 }
 
 /** Implements the lock interfaces. Cheap: no I/O and no registration until used. */
-export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> implements CountingLock<L> {
+export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implements CountingLock<L> {
   readonly #runtime: LockRuntime
-  readonly #nature: LockNature<L>
+  readonly #config: LockConfig<L>
   readonly #target: Target
   readonly #nesting: Nesting
 
-  constructor(runtime: LockRuntime, nature: LockNature<L>) {
+  constructor(runtime: LockRuntime, nature: LockConfig<L>) {
     super()
     this.#runtime = runtime
     this.#nesting = nature.nesting ?? runtime.settings.nesting
-    this.#nature = nature
+    this.#config = nature
     this.#target = nature.target
   }
 
@@ -57,9 +57,9 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
   }
 
   /** This lock as a member of a multi-lock. */
-  get enrolment(): GroupMember {
+  get asMember(): GroupMember {
     const runtime = this.#runtime
-    const { target, reentrant, backoff } = this.#nature
+    const { target, reentrant, backoff } = this.#config
     const nesting = this.#nesting
     return {
       runtime,
@@ -85,8 +85,8 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
   acquire(options?: AcquireOptions): Promise<L> {
     const waitMs = waitTimeOf(options, this.#runtime.settings)
     try {
-      return acquire(this.#runtime, this.#bare(options, false), (result) =>
-        this.#nature.present(this.granted(result, waitMs)),
+      return acquire(this.#runtime, this.#manualRequest(options, false), (result) =>
+        this.#config.toPublicLease(this.leaseOrThrow(result, waitMs)),
       )
     } catch (error) {
       return Promise.resolve().then(() => {
@@ -96,8 +96,8 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
   }
 
   async tryAcquire(options?: AcquireOptions): Promise<L | null> {
-    return acquire(this.#runtime, this.#bare(options, true), (result) =>
-      result instanceof Busy ? null : this.#nature.present(result),
+    return acquire(this.#runtime, this.#manualRequest(options, true), (result) =>
+      result instanceof Busy ? null : this.#config.toPublicLease(result),
     )
   }
 
@@ -106,18 +106,18 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
   }
 
   async isHeldBy(owner: string): Promise<boolean> {
-    return (await this.holdCount(ownerArgument(owner))) > 0
+    return (await this.holdCount(checkOwner(owner))) > 0
   }
 
   async holdCount(owner?: string): Promise<number> {
-    if (owner !== undefined) ownerArgument(owner)
+    if (owner !== undefined) checkOwner(owner)
     const seen = await inspectHolders(this.#runtime, this.#target)
     if (seen === undefined) return 0
     return owner === undefined ? Math.max(...seen.holders.values()) : (seen.holders.get(owner) ?? 0)
   }
 
   async holder(): Promise<Holder | undefined> {
-    return holderOf(this.#runtime, this.#target)
+    return fetchHolder(this.#runtime, this.#target)
   }
 
   async remainingTime(): Promise<number> {
@@ -134,26 +134,29 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
     return this.#runtime
   }
 
-  protected override take(options: AcquireOptions | undefined, trying: boolean): Promise<HeldLease | Busy> {
-    return acquire(this.#runtime, this.#wanted(options, trying), identity)
+  protected override acquireLease(
+    options: AcquireOptions | undefined,
+    trying: boolean,
+  ): Promise<HeldLease | Busy> {
+    return acquire(this.#runtime, this.#request(options, trying), identity)
   }
 
-  protected override present(lease: HeldLease): L {
-    return this.#nature.present(lease)
+  protected override toPublicLease(lease: HeldLease): L {
+    return this.#config.toPublicLease(lease)
   }
 
   /** Builds the request for `acquire` and `tryAcquire`, which return the lease. */
-  #bare(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
-    const wanted = this.#wanted(options, trying)
+  #manualRequest(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
+    const wanted = this.#request(options, trying)
     // Record the read, so that further reads in this async call tree can pass waiting writers.
     return typeOf(this.#target).reading === true
       ? { ...wanted, readStep: this.#runtime.scope.noteRead(this.#target) }
       : wanted
   }
 
-  #wanted(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
+  #request(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
     const { settings, scope } = this.#runtime
-    const { reentrant, backoff, defaults = settings } = this.#nature
+    const { reentrant, backoff, defaults = settings } = this.#config
     return {
       target: this.#target,
       nesting: this.#nesting,
@@ -166,22 +169,22 @@ export class LeaseLock<L extends Lease> extends UsableLock<L, HeldLease> impleme
 }
 
 /** A lock object with plain leases. */
-export class HolderLock extends LeaseLock<Lease> {
+export class PlainLeaseLock extends SingleLock<Lease> {
   /** A boolean `reentry` is short for `{ reentrant }`. */
   constructor(runtime: LockRuntime, target: Target, reentry: Reentry | boolean) {
     const { reentrant, nesting } = typeof reentry === 'boolean' ? { reentrant: reentry } : reentry
-    super(runtime, { target, reentrant, nesting, present: plain })
+    super(runtime, { target, reentrant, nesting, toPublicLease: asPlainLease })
   }
 }
 
-function plain(lease: HeldLease): Lease {
+function asPlainLease(lease: HeldLease): Lease {
   return lease
 }
 
 /** Checks an owner. @throws TypeError */
-export function ownerArgument(owner: unknown): string {
+export function checkOwner(owner: unknown): string {
   if (typeof owner === 'string' && owner !== '') return owner
-  throw new TypeError(`owner must be a non-empty string, but is ${describe(owner)}`)
+  throw new TypeError(`owner must be a non-empty string, but is ${describeValue(owner)}`)
 }
 
 function identity(result: HeldLease | Busy): HeldLease | Busy {

@@ -1,4 +1,4 @@
-import { describe, inRange } from './option-checks.js'
+import { describeValue, checkRange } from './option-checks.js'
 
 /** Options for PostgreSQL, MySQL and MariaDB. */
 export interface DatabaseOptions {
@@ -33,9 +33,9 @@ export interface ResolvedDatabase {
 /** The options that apply only to databases. */
 export const DATABASE_KEYS = ['table', 'createTable', 'connections'] as const
 
-const PART = String.raw`\w+|"(?:[^"\p{Cc}]|"")+"`
-const TABLE = new RegExp(`^(?:(${PART})\\.)?(${PART})$`, 'u')
-const MOST = 100
+const IDENTIFIER = String.raw`\w+|"(?:[^"\p{Cc}]|"")+"`
+const TABLE_NAME = new RegExp(`^(?:(${IDENTIFIER})\\.)?(${IDENTIFIER})$`, 'u')
+const MAX_CONNECTIONS = 100
 
 /**
  * Checks the options and fills in the defaults.
@@ -43,11 +43,12 @@ const MOST = 100
  */
 export function resolveDatabase({ table, createTable, connections }: DatabaseOptions): ResolvedDatabase {
   if (createTable !== undefined && typeof createTable !== 'boolean')
-    throw new TypeError(`createTable must be a boolean, but is ${describe(createTable)}`)
-  const most = connections === undefined ? 3 : inRange(connections, 'connections', { min: 1, max: MOST })
-  if (!Number.isInteger(most))
+    throw new TypeError(`createTable must be a boolean, but is ${describeValue(createTable)}`)
+  const poolSize =
+    connections === undefined ? 3 : checkRange(connections, 'connections', { min: 1, max: MAX_CONNECTIONS })
+  if (!Number.isInteger(poolSize))
     throw new RangeError(`connections must be a whole number, but is ${String(connections)}`)
-  return { table: parseTableName(table), createTable: createTable ?? true, connections: most }
+  return { table: parseTableName(table), createTable: createTable ?? true, connections: poolSize }
 }
 
 /** Writes a table's name as the option `table` accepts it. */
@@ -57,8 +58,8 @@ export function formatTableName({ schema, name }: TableName): string {
 }
 
 function parseTableName(table: unknown = 'holdfast_locks'): TableName {
-  if (typeof table !== 'string') throw new TypeError(`table must be a string, but is ${describe(table)}`)
-  const [, schema, name] = TABLE.exec(table) ?? []
+  if (typeof table !== 'string') throw new TypeError(`table must be a string, but is ${describeValue(table)}`)
+  const [, schema, name] = TABLE_NAME.exec(table) ?? []
   if (name === undefined)
     throw new RangeError(
       `table must be a name or schema.name, each made of letters, digits and _ or in double quotes, but is ${JSON.stringify(table)}`,

@@ -7,33 +7,34 @@ export interface Range {
 }
 
 /** The longest finite duration, in milliseconds. */
-export const LONGEST: number = Number.MAX_SAFE_INTEGER
+export const MAX_DURATION_MS: number = Number.MAX_SAFE_INTEGER
 
 /** Validates a count. @throws TypeError or RangeError naming the option, the bounds and the value */
-export function wholeNumber(value: unknown, option: string, min = 1): number {
+export function checkInteger(value: unknown, option: string, min = 1): number {
   if (typeof value !== 'number' || Number.isNaN(value))
-    throw new TypeError(`${option} must be a number, but is ${describe(value)}`)
+    throw new TypeError(`${option} must be a number, but is ${describeValue(value)}`)
   if (Number.isSafeInteger(value) && value >= min) return value
   throw new RangeError(
-    `${option} must be a whole number from ${String(min)} to ${String(LONGEST)}, but is ${String(value)}`,
+    `${option} must be a whole number from ${String(min)} to ${String(MAX_DURATION_MS)}, but is ${String(value)}`,
   )
 }
 
 /** Checks a lock's name; `what` begins the messages. @throws TypeError or RangeError */
-export function checkName(name: unknown, what = "A lock's name"): string {
-  if (typeof name !== 'string') throw new TypeError(`${what} must be a string, but is ${describe(name)}`)
-  if (name.length === 0) throw new RangeError(`${what} must not be empty`)
+export function checkName(name: unknown, label = "A lock's name"): string {
+  if (typeof name !== 'string')
+    throw new TypeError(`${label} must be a string, but is ${describeValue(name)}`)
+  if (name.length === 0) throw new RangeError(`${label} must not be empty`)
   if (!name.isWellFormed())
-    throw new RangeError(`${what} must be valid Unicode, but ${JSON.stringify(name)} has a lone surrogate`)
+    throw new RangeError(`${label} must be valid Unicode, but ${JSON.stringify(name)} has a lone surrogate`)
   // A UTF-16 code unit takes at most three bytes in UTF-8, so short names need no measuring.
   const bytes = name.length * 3 <= 1_024 ? 0 : Buffer.byteLength(name)
   if (bytes > 1_024)
-    throw new RangeError(`${what} must not exceed 1024 bytes in UTF-8, but has ${String(bytes)}`)
+    throw new RangeError(`${label} must not exceed 1024 bytes in UTF-8, but has ${String(bytes)}`)
   return name
 }
 
 /** Validates the result of `nameMapper`. @throws TypeError or RangeError naming the mapper */
-export function checkMapped(mapped: unknown, name: string): string {
+export function checkMappedName(mapped: unknown, name: string): string {
   if (mapped === name) return name
   try {
     return checkName(mapped)
@@ -47,22 +48,22 @@ export function checkMapped(mapped: unknown, name: string): string {
  * Checks a duration in milliseconds and rounds fractions up; undefined stays undefined.
  * @throws TypeError or RangeError
  */
-export function duration(value: number | undefined, option: string, range: Range): number | undefined {
-  return value === undefined ? undefined : Math.ceil(inRange(value, option, range))
+export function checkDuration(value: number | undefined, option: string, range: Range): number | undefined {
+  return value === undefined ? undefined : Math.ceil(checkRange(value, option, range))
 }
 
 /** Rejects unknown keys: ignoring a mistyped `leaseTime` would be dangerous. @throws TypeError */
-export function refuseUnknown(options: object, known: ReadonlySet<string>, what: string): void {
+export function rejectUnknownKeys(options: object, known: ReadonlySet<string>, label: string): void {
   if (typeof options !== 'object' || (options as object | null) === null || Array.isArray(options))
-    throw new TypeError(`${what} must be an object, but are ${describe(options)}`)
+    throw new TypeError(`${label} must be an object, but are ${describeValue(options)}`)
   for (const key of Object.keys(options)) {
     if (!known.has(key))
-      throw new TypeError(`Unknown key '${key}' in ${what}; known are ${[...known].join(', ')}`)
+      throw new TypeError(`Unknown key '${key}' in ${label}; known are ${[...known].join(', ')}`)
   }
 }
 
 /** Describes a value for an error message. */
-export function describe(value: unknown): string {
+export function describeValue(value: unknown): string {
   if (value === null) return 'null'
   switch (typeof value) {
     case 'string':
@@ -81,16 +82,16 @@ export function describe(value: unknown): string {
 }
 
 /** Checks a number. @throws TypeError or RangeError naming the option, its bounds and the value */
-export function inRange(value: unknown, option: string, { min, max }: Range): number {
+export function checkRange(value: unknown, option: string, { min, max }: Range): number {
   if (typeof value !== 'number' || Number.isNaN(value))
-    throw new TypeError(`${option} must be a number, but is ${describe(value)}`)
+    throw new TypeError(`${option} must be a number, but is ${describeValue(value)}`)
   if (value < min || value > max)
     throw new RangeError(`${option} must be from ${String(min)} to ${String(max)}, but is ${String(value)}`)
   return value
 }
 
 /** Checks a signal. @throws TypeError */
-export function abortSignal(value: unknown): AbortSignal {
+export function checkAbortSignal(value: unknown): AbortSignal {
   // Duck-typed, because test environments have their own AbortSignal class.
   const shape = value as Partial<AbortSignal> | null
   if (
@@ -100,5 +101,5 @@ export function abortSignal(value: unknown): AbortSignal {
     typeof shape.removeEventListener === 'function'
   )
     return value as AbortSignal
-  throw new TypeError(`signal must be an AbortSignal, but is ${describe(value)}`)
+  throw new TypeError(`signal must be an AbortSignal, but is ${describeValue(value)}`)
 }

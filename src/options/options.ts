@@ -5,14 +5,14 @@ import {
   type ResolvedDatabase,
 } from './database-options.js'
 import { systemClock, type Clock } from '../util/clock.js'
-import { identityOption, type IdentityOptions, type ToldIdentity } from '../identity.js'
+import { identityOption, type IdentityOptions, type ProcessIdentity } from '../identity.js'
 import {
-  abortSignal,
-  describe,
-  duration,
-  inRange,
-  LONGEST,
-  refuseUnknown,
+  checkAbortSignal,
+  describeValue,
+  checkDuration,
+  checkRange,
+  MAX_DURATION_MS,
+  rejectUnknownKeys,
   type Range,
 } from './option-checks.js'
 import {
@@ -229,7 +229,7 @@ export interface ResolvedHoldfastOptions {
   /** 0: never. */
   readonly longWait: number
   /** Undefined: no identity is published. */
-  readonly identity: ToldIdentity | undefined
+  readonly identity: ProcessIdentity | undefined
   readonly waitTime: number | undefined
   readonly leaseTime: number | undefined
   readonly clock: Clock
@@ -237,7 +237,7 @@ export interface ResolvedHoldfastOptions {
   readonly zookeeper: ResolvedZooKeeper
   readonly resolveFrom: string | undefined
   /** The options that the user set explicitly. */
-  readonly given: ReadonlySet<string>
+  readonly explicitKeys: ReadonlySet<string>
 }
 
 /** Acquire options, checked. */
@@ -259,8 +259,8 @@ export interface ResolvedWaitOptions {
   readonly pollMs: number | undefined
 }
 
-const FROM_ONE: Range = { min: 1, max: LONGEST }
-const TO_INFINITY: Range = { min: 0, max: Infinity }
+const POSITIVE_FINITE: Range = { min: 1, max: MAX_DURATION_MS }
+const ZERO_TO_INFINITY: Range = { min: 0, max: Infinity }
 
 const HOLDFAST_KEYS: ReadonlySet<string> = new Set<keyof HoldfastOptions>([
   'keyPrefix',
@@ -307,39 +307,42 @@ const DEFAULTS_KEYS: ReadonlySet<string> = new Set(['waitTime', 'leaseTime'])
  * @throws TypeError or RangeError naming the option
  */
 export function resolveHoldfastOptions(options: HoldfastOptions = {}): ResolvedHoldfastOptions {
-  refuseUnknown(options, HOLDFAST_KEYS, 'Holdfast options')
+  rejectUnknownKeys(options, HOLDFAST_KEYS, 'Holdfast options')
   const defaults = options.defaults === undefined ? {} : options.defaults
-  refuseUnknown(defaults, DEFAULTS_KEYS, 'defaults')
-  const commandTimeout = duration(options.commandTimeout, 'commandTimeout', FROM_ONE) ?? 3_000
+  rejectUnknownKeys(defaults, DEFAULTS_KEYS, 'defaults')
+  const commandTimeout = checkDuration(options.commandTimeout, 'commandTimeout', POSITIVE_FINITE) ?? 3_000
   return Object.freeze({
-    keyPrefix: options.keyPrefix === undefined ? '' : text(options.keyPrefix, 'keyPrefix'),
-    nameMapper: options.nameMapper === undefined ? identity : callable(options.nameMapper, 'nameMapper'),
+    keyPrefix: options.keyPrefix === undefined ? '' : checkString(options.keyPrefix, 'keyPrefix'),
+    nameMapper: options.nameMapper === undefined ? identity : checkFunction(options.nameMapper, 'nameMapper'),
     lockWatchdogTimeout:
-      duration(options.lockWatchdogTimeout, 'lockWatchdogTimeout', { min: 100, max: LONGEST }) ?? 30_000,
-    fairLockWaitTimeout: duration(options.fairLockWaitTimeout, 'fairLockWaitTimeout', FROM_ONE) ?? 300_000,
+      checkDuration(options.lockWatchdogTimeout, 'lockWatchdogTimeout', { min: 100, max: MAX_DURATION_MS }) ??
+      30_000,
+    fairLockWaitTimeout:
+      checkDuration(options.fairLockWaitTimeout, 'fairLockWaitTimeout', POSITIVE_FINITE) ?? 300_000,
     commandTimeout,
-    unavailableAfter: duration(options.unavailableAfter, 'unavailableAfter', TO_INFINITY) ?? 10_000,
-    maxHold: duration(options.maxHold, 'maxHold', { min: 1, max: Infinity }) ?? Infinity,
+    unavailableAfter: checkDuration(options.unavailableAfter, 'unavailableAfter', ZERO_TO_INFINITY) ?? 10_000,
+    maxHold: checkDuration(options.maxHold, 'maxHold', { min: 1, max: Infinity }) ?? Infinity,
     clockDrift:
       options.clockDrift === undefined
         ? 0.01
-        : inRange(options.clockDrift, 'clockDrift', { min: 0, max: 0.5 }),
+        : checkRange(options.clockDrift, 'clockDrift', { min: 0, max: 0.5 }),
     subscriber: subscriberOption(options.subscriber),
     shardedPubSub: autoOption(options.shardedPubSub, 'shardedPubSub'),
     batching: autoOption(options.batching, 'batching'),
     replication: resolveReplication(options.replication, commandTimeout),
-    handOff: options.handOff === undefined ? true : flag(options.handOff, 'handOff'),
+    handOff: options.handOff === undefined ? true : checkBoolean(options.handOff, 'handOff'),
     nesting: nestingOption(options.nesting) ?? 'context',
     lazyResults: lazyResultsOption(options.lazyResults),
     identity: identityOption(options.identity),
-    longWait: duration(options.longWait, 'longWait', TO_INFINITY) ?? 30_000,
-    waitTime: duration(defaults.waitTime, 'defaults.waitTime', TO_INFINITY),
-    leaseTime: duration(defaults.leaseTime, 'defaults.leaseTime', FROM_ONE),
+    longWait: checkDuration(options.longWait, 'longWait', ZERO_TO_INFINITY) ?? 30_000,
+    waitTime: checkDuration(defaults.waitTime, 'defaults.waitTime', ZERO_TO_INFINITY),
+    leaseTime: checkDuration(defaults.leaseTime, 'defaults.leaseTime', POSITIVE_FINITE),
     clock: options.clock === undefined ? systemClock : clockOption(options.clock),
     database: resolveDatabase(options),
     zookeeper: resolveZooKeeper(options.zookeeper),
-    resolveFrom: options.resolveFrom === undefined ? undefined : text(options.resolveFrom, 'resolveFrom'),
-    given: givenIn(options),
+    resolveFrom:
+      options.resolveFrom === undefined ? undefined : checkString(options.resolveFrom, 'resolveFrom'),
+    explicitKeys: explicitKeysOf(options),
   } satisfies ResolvedHoldfastOptions)
 }
 
@@ -353,25 +356,26 @@ export function resolveAcquireOptions(
   trying: boolean,
 ): ResolvedAcquireOptions {
   if (options === undefined && settings.waitTime === undefined && settings.leaseTime === undefined)
-    return trying ? plainTry(settings) : plainAcquire(settings)
+    return trying ? defaultTryOptions(settings) : defaultAcquireOptions(settings)
   const given = options === undefined ? {} : options
-  refuseUnknown(given, ACQUIRE_KEYS, 'acquire options')
-  if (given.minHoldOnError !== undefined) flag(given.minHoldOnError, 'minHoldOnError')
-  const leaseMs = duration(given.leaseTime, 'leaseTime', FROM_ONE) ?? settings.leaseTime
-  const minHoldMs = duration(given.minHold, 'minHold', { min: 0, max: LONGEST }) ?? 0
+  rejectUnknownKeys(given, ACQUIRE_KEYS, 'acquire options')
+  if (given.minHoldOnError !== undefined) checkBoolean(given.minHoldOnError, 'minHoldOnError')
+  const leaseMs = checkDuration(given.leaseTime, 'leaseTime', POSITIVE_FINITE) ?? settings.leaseTime
+  const minHoldMs = checkDuration(given.minHold, 'minHold', { min: 0, max: MAX_DURATION_MS }) ?? 0
   if (leaseMs !== undefined && minHoldMs > leaseMs)
     throw new RangeError(
       `minHold must not exceed leaseTime (${String(leaseMs)}), but is ${String(minHoldMs)}`,
     )
   return {
     waitTimeMs:
-      duration(given.waitTime, 'waitTime', TO_INFINITY) ?? (trying ? 0 : (settings.waitTime ?? Infinity)),
+      checkDuration(given.waitTime, 'waitTime', ZERO_TO_INFINITY) ??
+      (trying ? 0 : (settings.waitTime ?? Infinity)),
     leaseMs,
-    signal: given.signal === undefined ? undefined : abortSignal(given.signal),
+    signal: given.signal === undefined ? undefined : checkAbortSignal(given.signal),
     within: given.within,
     minHoldMs,
-    maxHoldMs: duration(given.maxHold, 'maxHold', { min: 1, max: Infinity }) ?? settings.maxHold,
-    pollMs: duration(given.pollInterval, 'pollInterval', FROM_ONE),
+    maxHoldMs: checkDuration(given.maxHold, 'maxHold', { min: 1, max: Infinity }) ?? settings.maxHold,
+    pollMs: checkDuration(given.pollInterval, 'pollInterval', POSITIVE_FINITE),
   }
 }
 
@@ -385,18 +389,18 @@ export function waitTimeOf(
   return options?.waitTime ?? settings.waitTime ?? Infinity
 }
 
-const plain = new WeakMap<
+const defaultOptionsCache = new WeakMap<
   ResolvedHoldfastOptions,
   { readonly once: ResolvedAcquireOptions; readonly long: ResolvedAcquireOptions }
 >()
 
-function plainOptions(settings: ResolvedHoldfastOptions): {
+function defaultOptions(settings: ResolvedHoldfastOptions): {
   readonly once: ResolvedAcquireOptions
   readonly long: ResolvedAcquireOptions
 } {
-  const known = plain.get(settings)
-  if (known !== undefined) return known
-  const rest = {
+  const cached = defaultOptionsCache.get(settings)
+  if (cached !== undefined) return cached
+  const common = {
     leaseMs: undefined,
     signal: undefined,
     within: undefined,
@@ -404,17 +408,17 @@ function plainOptions(settings: ResolvedHoldfastOptions): {
     maxHoldMs: settings.maxHold,
     pollMs: undefined,
   }
-  const made = { once: { ...rest, waitTimeMs: 0 }, long: { ...rest, waitTimeMs: Infinity } }
-  plain.set(settings, made)
-  return made
+  const created = { once: { ...common, waitTimeMs: 0 }, long: { ...common, waitTimeMs: Infinity } }
+  defaultOptionsCache.set(settings, created)
+  return created
 }
 
-function plainTry(settings: ResolvedHoldfastOptions): ResolvedAcquireOptions {
-  return plainOptions(settings).once
+function defaultTryOptions(settings: ResolvedHoldfastOptions): ResolvedAcquireOptions {
+  return defaultOptions(settings).once
 }
 
-function plainAcquire(settings: ResolvedHoldfastOptions): ResolvedAcquireOptions {
-  return plainOptions(settings).long
+function defaultAcquireOptions(settings: ResolvedHoldfastOptions): ResolvedAcquireOptions {
+  return defaultOptions(settings).long
 }
 
 /**
@@ -427,33 +431,34 @@ export function resolveWaitOptions(
   trying: boolean,
 ): ResolvedWaitOptions {
   const options = given === undefined ? {} : given
-  refuseUnknown(options, WAIT_KEYS, 'wait options')
+  rejectUnknownKeys(options, WAIT_KEYS, 'wait options')
   const { waitTime, signal, pollInterval } = options
   return {
-    waitTimeMs: duration(waitTime, 'waitTime', TO_INFINITY) ?? (trying ? 0 : (settings.waitTime ?? Infinity)),
-    signal: signal === undefined ? undefined : abortSignal(signal),
-    pollMs: duration(pollInterval, 'pollInterval', FROM_ONE),
+    waitTimeMs:
+      checkDuration(waitTime, 'waitTime', ZERO_TO_INFINITY) ?? (trying ? 0 : (settings.waitTime ?? Infinity)),
+    signal: signal === undefined ? undefined : checkAbortSignal(signal),
+    pollMs: checkDuration(pollInterval, 'pollInterval', POSITIVE_FINITE),
   }
 }
 
-function givenIn(options: object): ReadonlySet<string> {
+function explicitKeysOf(options: object): ReadonlySet<string> {
   return new Set(Object.entries(options).flatMap(([key, value]) => (value === undefined ? [] : [key])))
 }
 
-function text(value: unknown, option: string): string {
+function checkString(value: unknown, option: string): string {
   if (typeof value !== 'string' || !value.isWellFormed())
-    throw new TypeError(`${option} must be a valid string, but is ${describe(value)}`)
+    throw new TypeError(`${option} must be a valid string, but is ${describeValue(value)}`)
   return value
 }
 
-function flag(value: unknown, option: string): boolean {
+function checkBoolean(value: unknown, option: string): boolean {
   if (typeof value === 'boolean') return value
-  throw new TypeError(`${option} must be a boolean, but is ${describe(value)}`)
+  throw new TypeError(`${option} must be a boolean, but is ${describeValue(value)}`)
 }
 
-function callable(value: unknown, option: string): (name: string) => string {
+function checkFunction(value: unknown, option: string): (name: string) => string {
   if (typeof value !== 'function')
-    throw new TypeError(`${option} must be a function, but is ${describe(value)}`)
+    throw new TypeError(`${option} must be a function, but is ${describeValue(value)}`)
   return value as (name: string) => string
 }
 
@@ -461,32 +466,32 @@ function subscriberOption(value: unknown): 'auto' | 'off' | object {
   if (value === undefined || value === 'auto') return 'auto'
   if (value === 'off') return 'off'
   if (typeof value === 'object' && value !== null) return value
-  throw new TypeError(`subscriber must be 'auto', 'off' or a client, but is ${describe(value)}`)
+  throw new TypeError(`subscriber must be 'auto', 'off' or a client, but is ${describeValue(value)}`)
 }
 
 function autoOption(value: unknown, option: string): 'auto' | 'on' | 'off' {
   if (value === undefined) return 'auto'
   if (value === 'auto' || value === 'on' || value === 'off') return value
-  throw new TypeError(`${option} must be 'auto', 'on' or 'off', but is ${describe(value)}`)
+  throw new TypeError(`${option} must be 'auto', 'on' or 'off', but is ${describeValue(value)}`)
 }
 
 /** Validates the `nesting` option. @throws TypeError */
 export function nestingOption(value: unknown): Nesting | undefined {
   if (value === undefined || value === 'context' || value === 'within') return value
-  throw new TypeError(`nesting must be 'context' or 'within', but is ${describe(value)}`)
+  throw new TypeError(`nesting must be 'context' or 'within', but is ${describeValue(value)}`)
 }
 
 function lazyResultsOption(value: unknown): 'warn' | 'error' {
   if (value === undefined) return 'warn'
   if (value === 'warn' || value === 'error') return value
-  throw new TypeError(`lazyResults must be 'warn' or 'error', but is ${describe(value)}`)
+  throw new TypeError(`lazyResults must be 'warn' or 'error', but is ${describeValue(value)}`)
 }
 
 function clockOption(value: unknown): Clock {
   const shape = value as Partial<Clock> | null
-  const parts = [shape?.now, shape?.wall, shape?.uptime, shape?.setTimer]
-  if (parts.every((part) => typeof part === 'function')) return value as Clock
-  throw new TypeError(`clock must be a Clock, but is ${describe(value)}`)
+  const methods = [shape?.now, shape?.wall, shape?.uptime, shape?.setTimer]
+  if (methods.every((part) => typeof part === 'function')) return value as Clock
+  throw new TypeError(`clock must be a Clock, but is ${describeValue(value)}`)
 }
 
 function identity(name: string): string {

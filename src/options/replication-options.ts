@@ -1,4 +1,10 @@
-import { describe, duration, LONGEST, refuseUnknown, wholeNumber } from './option-checks.js'
+import {
+  describeValue,
+  checkDuration,
+  MAX_DURATION_MS,
+  rejectUnknownKeys,
+  checkInteger,
+} from './option-checks.js'
 
 /** How a grant waits for the server's replicas. */
 export interface ReplicationOptions {
@@ -25,7 +31,7 @@ export interface ResolvedReplication {
 }
 
 const KEYS: ReadonlySet<string> = new Set<keyof ReplicationOptions>(['acks', 'timeout'])
-const WORDS: ReadonlySet<unknown> = new Set(['any', 'majority', 'all'])
+const ACKS_KEYWORDS: ReadonlySet<unknown> = new Set(['any', 'majority', 'all'])
 
 /**
  * Checks the option and fills in the defaults.
@@ -36,22 +42,22 @@ export function resolveReplication(
   commandTimeout: number,
 ): ResolvedReplication {
   const options = given === undefined ? {} : given
-  refuseUnknown(options, KEYS, 'replication')
+  rejectUnknownKeys(options, KEYS, 'replication')
   const timeoutMs =
-    duration(options.timeout, 'replication.timeout', { min: 1, max: LONGEST }) ??
+    checkDuration(options.timeout, 'replication.timeout', { min: 1, max: MAX_DURATION_MS }) ??
     Math.max(1, Math.min(1_000, Math.floor(commandTimeout / 3)))
   if (options.timeout !== undefined && timeoutMs >= commandTimeout)
     throw new RangeError(
       `replication.timeout must be less than commandTimeout (${String(commandTimeout)}), but is ${String(timeoutMs)}`,
     )
-  return { acks: acksOf(options.acks), timeoutMs, explicit: options.acks !== undefined }
+  return { acks: checkAcks(options.acks), timeoutMs, explicit: options.acks !== undefined }
 }
 
-function acksOf(acks: unknown): ResolvedReplication['acks'] {
+function checkAcks(acks: unknown): ResolvedReplication['acks'] {
   if (acks === undefined) return 'any'
-  if (WORDS.has(acks)) return acks as 'any' | 'majority' | 'all'
-  if (typeof acks === 'number') return wholeNumber(acks, 'replication.acks', 0)
+  if (ACKS_KEYWORDS.has(acks)) return acks as 'any' | 'majority' | 'all'
+  if (typeof acks === 'number') return checkInteger(acks, 'replication.acks', 0)
   throw new TypeError(
-    `replication.acks must be a number, 'any', 'majority' or 'all', but is ${describe(acks)}`,
+    `replication.acks must be a number, 'any', 'majority' or 'all', but is ${describeValue(acks)}`,
   )
 }

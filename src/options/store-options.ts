@@ -2,11 +2,11 @@ import { DATABASE_KEYS } from './database-options.js'
 import type { ResolvedHoldfastOptions } from './options.js'
 
 /** A kind of store. */
-type Store = 'redis' | 'database' | 'zookeeper'
+type StoreKind = 'redis' | 'database' | 'zookeeper'
 
 /** Options that mean nothing on a kind of store, and what is there instead. */
-const MISPLACED: Readonly<
-  Record<Store, readonly { readonly keys: readonly string[]; readonly why: string }[]>
+const INAPPLICABLE_OPTIONS: Readonly<
+  Record<StoreKind, readonly { readonly keys: readonly string[]; readonly why: string }[]>
 > = {
   redis: [
     { keys: DATABASE_KEYS, why: 'is for databases, and this is a client of Redis' },
@@ -32,9 +32,12 @@ const MISPLACED: Readonly<
 }
 
 /** Refuses what would have no effect. @throws TypeError */
-export function refuseMisplaced({ given }: ResolvedHoldfastOptions, store: Store): void {
-  for (const { keys, why } of MISPLACED[store]) {
-    const misplaced = keys.find((key) => given.has(key))
-    if (misplaced !== undefined) throw new TypeError(`${misplaced} ${why}`)
+export function rejectInapplicableOptions(
+  { explicitKeys: given }: ResolvedHoldfastOptions,
+  store: StoreKind,
+): void {
+  for (const { keys, why } of INAPPLICABLE_OPTIONS[store]) {
+    const inapplicable = keys.find((key) => given.has(key))
+    if (inapplicable !== undefined) throw new TypeError(`${inapplicable} ${why}`)
   }
 }

@@ -1,4 +1,4 @@
-import { describe, refuseUnknown, wholeNumber } from './option-checks.js'
+import { describeValue, rejectUnknownKeys, checkInteger } from './option-checks.js'
 
 /** PEM data, as text or bytes. */
 export type Pem = string | Uint8Array
@@ -86,33 +86,33 @@ const ACLS = ['open', 'creator'] as const
 
 /** Checks the options and fills in the defaults. @throws TypeError or RangeError naming the option */
 export function resolveZooKeeper(options: ZooKeeperOptions = {}): ResolvedZooKeeper {
-  refuseUnknown(options, KEYS, 'zookeeper options')
+  rejectUnknownKeys(options, KEYS, 'zookeeper options')
   const { login, acl = 'open', tls, maxEphemeralBytes: bytes, createRoot = true } = options
   if (typeof createRoot !== 'boolean')
-    throw new TypeError(`zookeeper.createRoot must be a boolean, but is ${describe(createRoot)}`)
-  if (tls !== undefined) refuseUnknown(tls, TLS_KEYS, 'zookeeper.tls options')
+    throw new TypeError(`zookeeper.createRoot must be a boolean, but is ${describeValue(createRoot)}`)
+  if (tls !== undefined) rejectUnknownKeys(tls, TLS_KEYS, 'zookeeper.tls options')
   return {
     login: login === undefined ? undefined : oneOf(LOGINS, login, 'zookeeper.login'),
     acl: oneOf(ACLS, acl, 'zookeeper.acl'),
     tls: tls === undefined ? undefined : resolveTls(tls),
-    maxEphemeralBytes: bytes === undefined ? undefined : wholeNumber(bytes, 'zookeeper.maxEphemeralBytes'),
+    maxEphemeralBytes: bytes === undefined ? undefined : checkInteger(bytes, 'zookeeper.maxEphemeralBytes'),
     createRoot,
   }
 }
 
 function resolveTls(tls: TlsOptions): ResolvedTls {
   const given = Object.entries(tls).filter(([, value]) => value !== undefined)
-  return Object.fromEntries(given.map(([key, value]) => [key, pem(value, `zookeeper.tls.${key}`)]))
+  return Object.fromEntries(given.map(([key, value]) => [key, checkPem(value, `zookeeper.tls.${key}`)]))
 }
 
-function pem(value: unknown, option: string): string {
+function checkPem(value: unknown, option: string): string {
   if (typeof value === 'string') return value
   if (value instanceof Uint8Array) return Buffer.from(value).toString()
-  throw new TypeError(`${option} must be text or bytes, but is ${describe(value)}`)
+  throw new TypeError(`${option} must be text or bytes, but is ${describeValue(value)}`)
 }
 
-function oneOf<T extends string>(words: readonly T[], value: unknown, option: string): T {
-  const word = words.find((one) => one === value)
-  if (word !== undefined) return word
-  throw new TypeError(`${option} must be '${words.join("' or '")}', but is ${describe(value)}`)
+function oneOf<T extends string>(choices: readonly T[], value: unknown, option: string): T {
+  const choice = choices.find((one) => one === value)
+  if (choice !== undefined) return choice
+  throw new TypeError(`${option} must be '${choices.join("' or '")}', but is ${describeValue(value)}`)
 }

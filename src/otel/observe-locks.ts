@@ -1,5 +1,5 @@
 import { metrics, trace, type Meter, type Tracer } from '@opentelemetry/api'
-import { describe, refuseUnknown } from '../options/option-checks.js'
+import { describeValue, rejectUnknownKeys } from '../options/option-checks.js'
 import { attributesBy, type Naming } from './attributes.js'
 import { listen } from './channels.js'
 import { LockMetrics } from './lock-metrics.js'
@@ -31,7 +31,7 @@ const KEYS: ReadonlySet<string> = new Set<keyof ObserveOptions>(['meter', 'trace
  * @throws TypeError for bad options
  */
 export function observeLocks(options: ObserveOptions = {}): () => void {
-  refuseUnknown(options, KEYS, 'options of observeLocks')
+  rejectUnknownKeys(options, KEYS, 'options of observeLocks')
   const meter = checked(options.meter, 'meter', 'createHistogram')
   const tracer = checked(options.tracer, 'tracer', 'startSpan')
   const attributes = attributesBy(checkedNames(options.names))
@@ -58,11 +58,11 @@ function checked<T extends Meter | Tracer>(
   const shape = value as Partial<T> | null
   if (typeof shape === 'object' && typeof shape?.[method] === 'function') return value
   const kind = option === 'meter' ? 'Meter, as getMeter() gives one,' : 'Tracer, as getTracer() gives one,'
-  throw new TypeError(`${option} must be a ${kind} or false, but is ${describe(value)}`)
+  throw new TypeError(`${option} must be a ${kind} or false, but is ${describeValue(value)}`)
 }
 
 function checkedNames(names: ObserveOptions['names']): Naming {
   if (names === undefined) return false
   if (typeof names === 'boolean' || typeof names === 'function') return names
-  throw new TypeError(`names must be a boolean or a function, but is ${describe(names)}`)
+  throw new TypeError(`names must be a boolean or a function, but is ${describeValue(names)}`)
 }

@@ -1,6 +1,6 @@
 import { parseAddress, type Address } from './address/address.js'
 import { removeSecrets } from './address/secrets.js'
-import { packagesFrom } from '../util/client-library.js'
+import { createPackageLoader } from '../util/client-library.js'
 import { warn } from '../diagnostics.js'
 import { advised } from './redis/clients/shared/advice.js'
 import { connectTo } from './redis/clients/connect.js'
@@ -15,14 +15,14 @@ import { inMemory } from './memory/backend.js'
 import { onDatabase } from './sql/backend.js'
 import { onRedis } from './redis/backend.js'
 import { reachZooKeeper } from './zookeeper/backend.js'
-import { refuseMisplaced } from '../options/store-options.js'
+import { rejectInapplicableOptions } from '../options/store-options.js'
 
 const nothing = (): Promise<void> => Promise.resolve()
 
 /** An engine on a client or a pool of the user's, which stays theirs. @throws TypeError for what is none */
 export function onClient(client: unknown, settings: ResolvedHoldfastOptions): Backend {
   const driver = isRedisClient(client) ? undefined : sqlDriverOf(client)
-  refuseMisplaced(settings, driver === undefined ? 'redis' : 'database')
+  rejectInapplicableOptions(settings, driver === undefined ? 'redis' : 'database')
   return driver === undefined ? onRedis(client, settings) : onDatabase(driver, settings, true)
 }
 
@@ -57,21 +57,21 @@ async function reach(
   const limitMs = Math.max(settings.commandTimeout, settings.unavailableAfter)
   switch (address.store) {
     case 'memory': {
-      const clock = settings.given.has('clock') ? settings.clock : undefined
+      const clock = settings.explicitKeys.has('clock') ? settings.clock : undefined
       return { backend: inMemory(address.name, clock), abandon: nothing }
     }
     case 'postgres':
     case 'mysql': {
-      refuseMisplaced(settings, 'database')
-      const driver = await openSql(url, limitMs, packagesFrom(settings.resolveFrom))
+      rejectInapplicableOptions(settings, 'database')
+      const driver = await openSql(url, limitMs, createPackageLoader(settings.resolveFrom))
       return { backend: new PreparedBackend((own) => onDatabase(driver, own, false)), abandon: nothing }
     }
     case 'zookeeper':
-      refuseMisplaced(settings, 'zookeeper')
+      rejectInapplicableOptions(settings, 'zookeeper')
       return reachZooKeeper(url, settings, limitMs)
     case 'redis': {
-      refuseMisplaced(settings, 'redis')
-      const own = await connectTo(url, limitMs, packagesFrom(settings.resolveFrom))
+      rejectInapplicableOptions(settings, 'redis')
+      const own = await connectTo(url, limitMs, createPackageLoader(settings.resolveFrom))
       const close = (): Promise<void> => own.close()
       return {
         backend: new PreparedBackend((resolved) => ({

@@ -1,11 +1,11 @@
 import { WaitTimeoutError } from '../errors.js'
 import type { TryUsingResult } from '../locks/lock.js'
-import { runUnder, type Workplace } from '../locks/run-with-lease.js'
+import { runWithLease, type RunnableLease } from '../locks/run-with-lease.js'
 import { waitTimeOf, type ResolvedHoldfastOptions, type WaitOptions } from '../options/options.js'
-import { wantedOf, workOf, type Wanted } from './call-arguments.js'
+import { parsePermitArguments, parsePermitUsingArguments, type PermitArguments } from './call-arguments.js'
 
 /** The result of a call that ended without its permits. */
-export class TooFew {
+export class TooFewPermits {
   /** How many were free at the last check, if that is known. */
   readonly available: number | undefined
 
@@ -15,7 +15,7 @@ export class TooFew {
 }
 
 /** The four ways to acquire permits, which are the same with and without leases. `H` is what the caller holds. */
-export abstract class UsableSemaphore<H extends Workplace, O extends WaitOptions> {
+export abstract class BaseSemaphore<H extends RunnableLease, O extends WaitOptions> {
   abstract readonly name: string
   readonly #settings: ResolvedHoldfastOptions
 
@@ -24,39 +24,39 @@ export abstract class UsableSemaphore<H extends Workplace, O extends WaitOptions
   }
 
   /** Takes the permits. `trying` makes one attempt the default. */
-  protected abstract take(wanted: Wanted<O>, trying: boolean): Promise<H | TooFew>
+  protected abstract take(wanted: PermitArguments<O>, trying: boolean): Promise<H | TooFewPermits>
   /** Says what was missing at a time-out, in words that follow the semaphore's name. */
-  protected abstract shortage(permits: number, found: TooFew): string
+  protected abstract describeShortage(permits: number, found: TooFewPermits): string
 
   async acquire(...given: readonly unknown[]): Promise<H> {
-    return this.#acquire(wantedOf<O>(given))
+    return this.#acquire(parsePermitArguments<O>(given))
   }
 
   async tryAcquire(...given: readonly unknown[]): Promise<H | null> {
-    const result = await this.take(wantedOf<O>(given), true)
-    return result instanceof TooFew ? null : result
+    const result = await this.take(parsePermitArguments<O>(given), true)
+    return result instanceof TooFewPermits ? null : result
   }
 
   async using<T>(...given: readonly unknown[]): Promise<T> {
-    const work = workOf<(held: H) => T | PromiseLike<T>, O>(given)
+    const work = parsePermitUsingArguments<(held: H) => T | PromiseLike<T>, O>(given)
     const held = await this.#acquire(work)
     // The `await` keeps the caller in the async stack trace of the callback.
-    return await runUnder(held, held, { callback: work.callback, settings: this.#settings })
+    return await runWithLease(held, held, { callback: work.callback, settings: this.#settings })
   }
 
   async tryUsing<T>(...given: readonly unknown[]): Promise<TryUsingResult<T>> {
-    const work = workOf<(held: H) => T | PromiseLike<T>, O>(given)
+    const work = parsePermitUsingArguments<(held: H) => T | PromiseLike<T>, O>(given)
     const held = await this.take(work, true)
-    if (held instanceof TooFew) return { acquired: false }
-    const value = await runUnder(held, held, { callback: work.callback, settings: this.#settings })
+    if (held instanceof TooFewPermits) return { acquired: false }
+    const value = await runWithLease(held, held, { callback: work.callback, settings: this.#settings })
     return { acquired: true, value }
   }
 
-  async #acquire(wanted: Wanted<O>): Promise<H> {
+  async #acquire(wanted: PermitArguments<O>): Promise<H> {
     const waitMs = waitTimeOf(wanted.options, this.#settings)
     const result = await this.take(wanted, false)
-    if (!(result instanceof TooFew)) return result
-    const what = `Semaphore '${this.name}' ${this.shortage(wanted.permits, result)}`
+    if (!(result instanceof TooFewPermits)) return result
+    const what = `Semaphore '${this.name}' ${this.describeShortage(wanted.permits, result)}`
     throw new WaitTimeoutError(this.name, waitMs, what)
   }
 }

@@ -2,11 +2,11 @@ import { WaitTimeoutError } from '../errors.js'
 import { publishGranted, publishTimeout, tellUnannounced } from '../lease/commands/call-events.js'
 import { admit, runCall } from '../lease/commands/run-call.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { wholeNumber } from '../options/option-checks.js'
+import { checkInteger } from '../options/option-checks.js'
 import { resolveWaitOptions, type WaitOptions } from '../options/options.js'
 import { LatchQueue, LatchCall } from '../lease/waiting/latch-queue.js'
 import { ask, change, newRequest, type Noted, type Send, type Subject } from '../lease/commands/request.js'
-import { ttlOf, type TrySetOptions } from './call-arguments.js'
+import { resolveTtlMs, type TrySetOptions } from './call-arguments.js'
 
 /**
  * A counter that releases all waiters at zero, on the same key as Redisson's `RCountDownLatch`. A latch that
@@ -53,7 +53,7 @@ export interface CountDownLatch {
 }
 
 /** Implements `CountDownLatch`. Cheap: no I/O and no registration until used. */
-export class CountedLatch implements CountDownLatch {
+export class CountDownLatchImpl implements CountDownLatch {
   readonly #runtime: LockRuntime
   readonly #subject: Subject
 
@@ -69,13 +69,13 @@ export class CountedLatch implements CountDownLatch {
   }
 
   async trySetCount(count: number, options?: TrySetOptions): Promise<boolean> {
-    const whole = wholeNumber(count, 'count', 0)
-    const ttlMs = ttlOf('trySetCount', options)
+    const whole = checkInteger(count, 'count', 0)
+    const ttlMs = resolveTtlMs('trySetCount', options)
     const on = newRequest(this.#runtime, this.#subject)
     const { outcome } = await this.#change(on, (delivery, terms) =>
       this.#runtime.commands.send({ op: 'latch.set', ...on, count: whole, ttlMs }, delivery, terms),
     )
-    this.#told(outcome)
+    this.#reportIfUnpublished(outcome)
     return outcome !== 'kept'
   }
 
@@ -84,7 +84,7 @@ export class CountedLatch implements CountDownLatch {
     const reply = await this.#change(on, (delivery, terms) =>
       this.#runtime.commands.send({ op: 'latch.countDown', ...on }, delivery, terms),
     )
-    this.#told(reply.outcome)
+    this.#reportIfUnpublished(reply.outcome)
     return reply.outcome === 'counted' ? reply.left : 0
   }
 
@@ -98,7 +98,7 @@ export class CountedLatch implements CountDownLatch {
   }
 
   async wait(options?: WaitOptions): Promise<void> {
-    const waiter = this.#waiter(options, false)
+    const waiter = this.#newWaiter(options, false)
     if (await this.#wait(waiter)) return
     const { waitTimeMs } = waiter.options
     const left = waiter.count === undefined ? '' : `: ${String(waiter.count)} to go,`
@@ -106,7 +106,7 @@ export class CountedLatch implements CountDownLatch {
   }
 
   async tryWait(options?: WaitOptions): Promise<boolean> {
-    return this.#wait(this.#waiter(options, true))
+    return this.#wait(this.#newWaiter(options, true))
   }
 
   async delete(): Promise<boolean> {
@@ -114,11 +114,11 @@ export class CountedLatch implements CountDownLatch {
     const { outcome } = await this.#change(on, (delivery, terms) =>
       this.#runtime.commands.send({ op: 'latch.delete', ...on }, delivery, terms),
     )
-    this.#told(outcome)
+    this.#reportIfUnpublished(outcome)
     return outcome !== 'missing'
   }
 
-  #waiter(options: WaitOptions | undefined, trying: boolean): LatchCall {
+  #newWaiter(options: WaitOptions | undefined, trying: boolean): LatchCall {
     const { settings, clock } = this.#runtime
     const resolved = resolveWaitOptions(options, settings, trying)
     admit(this.#runtime, { title: this.name, options: resolved })
@@ -141,7 +141,7 @@ export class CountedLatch implements CountDownLatch {
     const { name } = this.#subject
     return runtime.sharedQueue(`latch ${name}`, (onEmpty) => {
       const topic = { family: 'latch', name } as const
-      const read: Look = (delivery, terms) =>
+      const read: ReadCount = (delivery, terms) =>
         runtime.commands.send({ op: 'latch.inspect', name }, delivery, terms)
       return new LatchQueue(runtime, { subject: this.#subject, topic, readCount: read, onEmpty })
     })
@@ -157,9 +157,9 @@ export class CountedLatch implements CountDownLatch {
     })
   }
 
-  #told(outcome: string): void {
+  #reportIfUnpublished(outcome: string): void {
     tellUnannounced(this.name, 'the count', outcome)
   }
 }
 
-type Look = ConstructorParameters<typeof LatchQueue>[1]['readCount']
+type ReadCount = ConstructorParameters<typeof LatchQueue>[1]['readCount']

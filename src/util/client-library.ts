@@ -18,13 +18,13 @@ export function isMissing(error: unknown): boolean {
 }
 
 /** A required package, or undefined for the `{ default: {} }` that Vite 7 puts in the place of a missing one. */
-export function unlessStub(library: unknown): unknown {
+export function undefinedIfStub(library: unknown): unknown {
   const exported = library as { default?: unknown }
   return Object.keys(exported).length === 1 && isDeepStrictEqual(exported.default, {}) ? undefined : library
 }
 
 /** For the `catch` around the import of a package: undefined if it is not installed. @throws what else went wrong */
-export function unlessMissing(error: unknown): unknown {
+export function undefinedIfMissing(error: unknown): unknown {
   if (isMissing(error)) return undefined
   throw error
 }
@@ -46,13 +46,13 @@ export async function importOutsideJest(name: string, error: unknown): Promise<u
 }
 
 /** What esbuild writes as ESM has no `require`, which CommonJS packages need. */
-const IN_ESM =
+const ESM_BUNDLE_ADVICE =
   '. Write the bundle as CommonJS, or give it a `require`: see "Bundles" in docs/clients.md of the package holdfast'
 
 /** A package that is there and does not work is nobody's server. */
-export function unloadable(name: string, error: unknown): TypeError {
+export function loadFailure(name: string, error: unknown): TypeError {
   const why = isError(error) ? error.message : String(error)
-  const advice = why.startsWith('Dynamic require of') ? IN_ESM : ''
+  const advice = why.startsWith('Dynamic require of') ? ESM_BUNDLE_ADVICE : ''
   const what = `Holdfast.connect() finds the package '${name}', but cannot load it`
   return new TypeError(`${what}: ${why}${advice}`, { cause: error })
 }
@@ -61,12 +61,14 @@ export function unloadable(name: string, error: unknown): TypeError {
  * Returns a loader that finds packages as the module at `location` would, or undefined without a location.
  * @throws TypeError if the location is not an absolute path or a file URL
  */
-export function packagesFrom(location: string | undefined): ((name: string) => Promise<unknown>) | undefined {
+export function createPackageLoader(
+  location: string | undefined,
+): ((name: string) => Promise<unknown>) | undefined {
   if (location === undefined) return undefined
   if (!location.startsWith('file:') && !process.getBuiltinModule('node:path').isAbsolute(location))
     throw new TypeError(
       `resolveFrom must be an absolute path or a file URL, but is ${JSON.stringify(location)}`,
     )
   const load = process.getBuiltinModule('node:module').createRequire(location)
-  return (name) => Promise.resolve(name).then<unknown>(load).catch(unlessMissing)
+  return (name) => Promise.resolve(name).then<unknown>(load).catch(undefinedIfMissing)
 }

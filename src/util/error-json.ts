@@ -30,34 +30,34 @@ export function isFromHoldfast(value: unknown): value is Error & { readonly code
 
 /** Returns an error's name, code, message, own fields and causes. */
 export function errorToJson(error: Error): unknown {
-  return new JsonCopy().ofOwnError(error)
+  return new JsonCopy().copyHoldfastError(error)
 }
 
 /** Returns a copy of any value that `JSON.stringify` accepts. Errors in it keep their message and causes. */
 export function toJsonValue(value: unknown): unknown {
-  return new JsonCopy().of(value)
+  return new JsonCopy().copy(value)
 }
 
 /** One conversion, with the state that detects cycles and limits the size. */
 class JsonCopy {
   readonly #ancestors = new Set<object>()
-  #values = 0
+  #valueCount = 0
 
-  ofOwnError(error: Error): unknown {
-    return this.#inside(error, () => this.#error(error, Object.keys(error)))
+  copyHoldfastError(error: Error): unknown {
+    return this.#descend(error, () => this.#error(error, Object.keys(error)))
   }
 
-  of(value: unknown): unknown {
-    this.#values += 1
+  copy(value: unknown): unknown {
+    this.#valueCount += 1
     if (typeof value === 'bigint' || typeof value === 'symbol') return value.toString()
     if (typeof value === 'function') return undefined
     if (typeof value !== 'object' || value === null) return value
-    return this.#inside(value, () => this.#object(value))
+    return this.#descend(value, () => this.#object(value))
   }
 
-  #inside(value: object, copy: () => unknown): unknown {
+  #descend(value: object, copy: () => unknown): unknown {
     if (this.#ancestors.has(value)) return '[Circular]'
-    if (this.#ancestors.size >= MAX_DEPTH || this.#values > MAX_VALUES) return '[Truncated]'
+    if (this.#ancestors.size >= MAX_DEPTH || this.#valueCount > MAX_VALUES) return '[Truncated]'
     this.#ancestors.add(value)
     try {
       return copy()
@@ -71,11 +71,11 @@ class JsonCopy {
 
   #object(value: object): unknown {
     if (isFromHoldfast(value)) return this.#error(value, Object.keys(value))
-    if (isError(value)) return this.#foreignError(value)
-    if (Array.isArray(value)) return value.map((item) => this.of(item))
+    if (isError(value)) return this.#externalError(value)
+    if (Array.isArray(value)) return value.map((item) => this.copy(item))
     // What remains is the user's data, such as a callback's result. Its `toJSON` may be there to omit secrets.
     const json: unknown = hasToJson(value) ? value.toJSON() : value
-    if (json !== value) return this.of(json)
+    if (json !== value) return this.copy(json)
     // Sockets and most clients are event emitters.
     return value instanceof EventEmitter ? placeholderFor(value) : this.#fields(value, Object.keys(value))
   }
@@ -84,8 +84,8 @@ class JsonCopy {
     const { name, code, message, stack, cause, errors } = error as Readonly<Record<string, unknown>>
     const others = fields.filter((field) => !['message', 'cause', 'errors', 'stack'].includes(field))
     const json = {
-      name: this.of(name),
-      code: this.of(code),
+      name: this.copy(name),
+      code: this.copy(code),
       message: typeof message === 'string' ? redact(message) : undefined,
       ...this.#fields(error, others),
       ...(errors === undefined ? {} : { errors: this.#cause(errors) }),
@@ -94,7 +94,7 @@ class JsonCopy {
     return typeof stack === 'string' ? withStack(json, redact(stack)) : json
   }
 
-  #foreignError(error: object): object {
+  #externalError(error: object): object {
     const isScalar = (field: string): boolean =>
       ['string', 'number'].includes(typeof Reflect.get(error, field))
     return this.#error(error, CAUSE_FIELDS.filter(isScalar))
@@ -103,14 +103,14 @@ class JsonCopy {
   /** A cause that is not an error gets the same allowlist: it may be a client's options. */
   #cause(cause: unknown): unknown {
     if (typeof cause === 'string') return redact(cause)
-    if (Array.isArray(cause)) return this.#inside(cause, () => cause.map((item) => this.#cause(item)))
-    if (typeof cause !== 'object' || cause === null || isError(cause)) return this.of(cause)
-    this.#values += 1
-    return this.#inside(cause, () => (isPlain(cause) ? this.#foreignError(cause) : placeholderFor(cause)))
+    if (Array.isArray(cause)) return this.#descend(cause, () => cause.map((item) => this.#cause(item)))
+    if (typeof cause !== 'object' || cause === null || isError(cause)) return this.copy(cause)
+    this.#valueCount += 1
+    return this.#descend(cause, () => (isPlain(cause) ? this.#externalError(cause) : placeholderFor(cause)))
   }
 
   #fields(value: object, fields: readonly string[]): object {
-    return Object.fromEntries(fields.map((field) => [field, this.of(Reflect.get(value, field))]))
+    return Object.fromEntries(fields.map((field) => [field, this.copy(Reflect.get(value, field))]))
   }
 }
 

@@ -5,15 +5,15 @@
 
 interface Token {
   /** Tests one character; undefined for `*`. */
-  readonly fits: ((character: string) => boolean) | undefined
+  readonly matches: ((character: string) => boolean) | undefined
 }
 
 /** Why a pattern is probably not what its author meant, or undefined. */
-export function globMistake(pattern: string): string | undefined {
+export function findGlobMistake(pattern: string): string | undefined {
   const characters = bytesOf(pattern)
   for (let at = 0; at < characters.length; at += 1) {
     if (characters[at] === '[') {
-      const set = setAt(characters, at)
+      const set = parseSet(characters, at)
       if (set === undefined) return "its '[' is never closed"
       if (set.ranges.length === 0) return 'it has an empty set'
       // Redis matches single bytes, but such a character has several, and how they compare depends on the
@@ -41,19 +41,19 @@ export function globLiteral(pattern: string): string | undefined {
 
 /** Compiles a pattern that has passed `globMistake`. */
 export function globMatcher(pattern: string): (text: string) => boolean {
-  const tokens = tokensOf(pattern)
-  return (text) => fits(tokens, bytesOf(text))
+  const tokens = tokenize(pattern)
+  return (text) => matchesTokens(tokens, bytesOf(text))
 }
 
-function fits(tokens: readonly Token[], text: readonly string[]): boolean {
+function matchesTokens(tokens: readonly Token[], text: readonly string[]): boolean {
   let [token, at, star, retry] = [0, 0, -1, 0]
   while (at < text.length) {
     const current = tokens[token]
-    if (current !== undefined && current.fits === undefined) {
+    if (current !== undefined && current.matches === undefined) {
       star = token
       token += 1
       retry = at
-    } else if (current?.fits?.(text[at] ?? '') === true) {
+    } else if (current?.matches?.(text[at] ?? '') === true) {
       token += 1
       at += 1
     } else if (star >= 0) {
@@ -63,24 +63,24 @@ function fits(tokens: readonly Token[], text: readonly string[]): boolean {
       token = star + 1
     } else return false
   }
-  return tokens.slice(token).every((rest) => rest.fits === undefined)
+  return tokens.slice(token).every((rest) => rest.matches === undefined)
 }
 
-function tokensOf(pattern: string): readonly Token[] {
+function tokenize(pattern: string): readonly Token[] {
   const tokens: Token[] = []
   const characters = bytesOf(pattern)
   for (let at = 0; at < characters.length; at += 1) {
     const character = characters[at] ?? ''
-    if (character === '*') tokens.push({ fits: undefined })
-    else if (character === '?') tokens.push({ fits: () => true })
+    if (character === '*') tokens.push({ matches: undefined })
+    else if (character === '?') tokens.push({ matches: () => true })
     else if (character === '[') {
-      const set = setAt(characters, at)
+      const set = parseSet(characters, at)
       if (set === undefined) return tokens
-      tokens.push({ fits: (other) => isIn(set, other) })
+      tokens.push({ matches: (other) => setContains(set, other) })
       at = set.end
     } else {
       const literal = character === '\\' ? characters[(at += 1)] : character
-      tokens.push({ fits: (other) => other === literal })
+      tokens.push({ matches: (other) => other === literal })
     }
   }
   return tokens
@@ -94,17 +94,17 @@ function bytesOf(text: string): readonly string[] {
 interface CharacterSet {
   /** The index of the closing `]`. */
   readonly end: number
-  readonly not: boolean
+  readonly negated: boolean
   readonly ranges: readonly (readonly [from: string, to: string])[]
 }
 
 /** Parses the set at `start` as Redis does; undefined if it is unclosed. */
-function setAt(pattern: readonly string[], start: number): CharacterSet | undefined {
-  const not = pattern[start + 1] === '^'
+function parseSet(pattern: readonly string[], start: number): CharacterSet | undefined {
+  const negated = pattern[start + 1] === '^'
   const ranges: (readonly [string, string])[] = []
-  for (let at = start + (not ? 2 : 1); at < pattern.length; at += 1) {
+  for (let at = start + (negated ? 2 : 1); at < pattern.length; at += 1) {
     const [first = '', second, third] = pattern.slice(at, at + 3)
-    if (first === ']') return { end: at, not, ranges }
+    if (first === ']') return { end: at, negated, ranges }
     if (first === '\\' && second !== undefined) {
       ranges.push([second, second])
       at += 1
@@ -117,6 +117,6 @@ function setAt(pattern: readonly string[], start: number): CharacterSet | undefi
   return undefined
 }
 
-function isIn({ not, ranges }: CharacterSet, character: string): boolean {
+function setContains({ negated: not, ranges }: CharacterSet, character: string): boolean {
   return ranges.some(([from, to]) => from <= character && character <= to) !== not
 }

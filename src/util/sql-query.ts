@@ -1,5 +1,5 @@
 /** Statements on the caller's own connection, through any driver or ORM. */
-import { describe } from '../options/option-checks.js'
+import { describeValue } from '../options/option-checks.js'
 
 /**
  * Runs one statement with the values of its placeholders, e.g. `(text, values) => client.query(text, values)`.
@@ -26,7 +26,7 @@ const TRANSACTION_IN_PROGRESS = '1568'
 export function singleValue(result: unknown, column: string): unknown {
   let value: unknown = Array.isArray(result) ? result : fieldOf(result, 'rows')
   if (!Array.isArray(value))
-    throw new TypeError(`The query must return the rows, or { rows }, but returned ${describe(result)}`)
+    throw new TypeError(`The query must return the rows, or { rows }, but returned ${describeValue(result)}`)
   for (let depth = 0; depth < MAX_DEPTH && typeof value === 'object' && value !== null; depth++) {
     if (ArrayBuffer.isView(value))
       return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString()

@@ -4,12 +4,12 @@ import { systemClock, type Clock } from './clock.js'
  * Awaits `work`, but rejects after `limitMs`: clients wait forever on a server that accepts connections and
  * never replies.
  */
-export function within<T>(limitMs: number, work: Promise<T>, keepAlive: boolean): Promise<T> {
+export function withTimeout<T>(timeoutMs: number, work: Promise<T>, keepAlive: boolean): Promise<T> {
   return new Promise((resolve, reject) => {
-    const late = (): void => {
-      reject(new Error(`no answer within ${String(limitMs)} ms`))
+    const onTimeout = (): void => {
+      reject(new Error(`no answer within ${String(timeoutMs)} ms`))
     }
-    const timer = systemClock.setTimer(late, limitMs, keepAlive)
+    const timer = systemClock.setTimer(onTimeout, timeoutMs, keepAlive)
     work
       .finally(() => {
         timer.cancel()
@@ -19,13 +19,13 @@ export function within<T>(limitMs: number, work: Promise<T>, keepAlive: boolean)
 }
 
 /** Resolves when `work` settles, or after `limitMs`. */
-export function endedWithin(
-  limitMs: number,
+export function waitAtMost(
+  timeoutMs: number,
   work: Promise<unknown>,
   { clock, keepAlive }: { readonly clock: Clock; readonly keepAlive: boolean },
 ): Promise<void> {
   return new Promise((resolve) => {
-    const timer = clock.setTimer(resolve, limitMs, keepAlive)
+    const timer = clock.setTimer(resolve, timeoutMs, keepAlive)
     const ended = (): void => {
       timer.cancel()
       resolve()
@@ -35,6 +35,6 @@ export function endedWithin(
 }
 
 /** The pause after so many earlier ones: each is twice as long as the one before, up to the longest. */
-export function backoffMs(before: number, firstMs: number, longestMs: number): number {
-  return Math.min(firstMs * 2 ** before, longestMs)
+export function backoffMs(attempt: number, firstMs: number, maxMs: number): number {
+  return Math.min(firstMs * 2 ** attempt, maxMs)
 }

@@ -1,5 +1,5 @@
 import { diagnose, warn } from '../diagnostics.js'
-import { asText } from '../identity.js'
+import { printable } from '../identity.js'
 import { isError } from '../util/errors.js'
 import { awaitingFunctionNames } from '../lease/acquire/awaiting.js'
 import { giveBackFrame, takeFrame, type HolderFrame } from '../lease/hold/holder-frame.js'
@@ -72,7 +72,7 @@ export class Callbacks {
   /** Tells of an error; never throws. */
   report(error: unknown, change: Change | undefined): void {
     const why = isError(error) ? error.message : String(error)
-    const what = change === undefined ? 'cannot look' : `a callback for '${asText(change.key)}' failed`
+    const what = change === undefined ? 'cannot look' : `a callback for '${printable(change.key)}' failed`
     const message = `The watch of ${this.#title}: ${what}: ${why}`
     diagnose(this.#title, change === undefined ? 'watch-trouble' : 'watch-callback', message)
     if (this.#forErrors.length === 0) this.#warnOnce(message)

@@ -1,6 +1,6 @@
 import type { Clock } from '../util/clock.js'
 import type { DataTopic, Engine, News, Subscription } from '../engine/engine.js'
-import { endedWithin } from '../util/timeouts.js'
+import { waitAtMost } from '../util/timeouts.js'
 
 /** What an ear tells. */
 export interface EarEvents {
@@ -45,7 +45,7 @@ export class Ear {
         if (await subscription.live) silent.delete(topic)
       }),
     )
-    await endedWithin(limitMs, opening, { clock: this.#clock, keepAlive: false })
+    await waitAtMost(limitMs, opening, { clock: this.#clock, keepAlive: false })
   }
 
   /** A write was not told: finds out whether anything can be. */

@@ -2,7 +2,7 @@ import type { Timer } from '../util/clock.js'
 import { diagnose } from '../diagnostics.js'
 import { EngineError, newDelivery, type DataTopic, type News } from '../engine/engine.js'
 import type { Look, Operation, ReplyOf, WatchNoticesReply } from '../engine/operations.js'
-import { asText } from '../identity.js'
+import { printable } from '../identity.js'
 import { Interrupt } from '../lease/commands/interrupt.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { Schedule, type Scheduled } from '../lease/hold/schedule.js'
@@ -234,7 +234,7 @@ export class Observer {
     diagnose(
       title,
       'watch-missed',
-      `The watch of ${title} found a change of '${asText(key)}' that it had not been told`,
+      `The watch of ${title} found a change of '${printable(key)}' that it had not been told`,
     )
   }
 
@@ -341,7 +341,7 @@ export class Observer {
     if (exact || type === 'stream' || this.#sampled.has(key)) return
     this.#sampled.add(key)
     const { title, exactBytes } = this.#task
-    const why = `'${asText(key)}' is larger than ${String(exactBytes)} bytes and compared by a sample`
+    const why = `'${printable(key)}' is larger than ${String(exactBytes)} bytes and compared by a sample`
     diagnose(title, 'watch-sampled', `The watch of ${title}: ${why}`)
   }
 

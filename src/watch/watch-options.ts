@@ -1,6 +1,11 @@
-import { globMistake } from '../util/glob.js'
+import { findGlobMistake } from '../util/glob.js'
 import type { ExclusiveLock } from '../locks/lock.js'
-import { abortSignal, describe, duration, refuseUnknown } from '../options/option-checks.js'
+import {
+  checkAbortSignal,
+  describeValue,
+  checkDuration,
+  rejectUnknownKeys,
+} from '../options/option-checks.js'
 import type { WatchCallback, WatchErrorCallback } from './change.js'
 
 /** What to watch: a key, several, or all that fit a pattern in Redis' glob syntax. */
@@ -70,7 +75,7 @@ const KNOWN: ReadonlySet<string> = new Set<keyof WatchOptions>([
 
 /** Checks the options of a watch and fills in the defaults. @throws TypeError or RangeError naming the option */
 export function resolveWatchOptions(options: WatchOptions = {}): ResolvedWatchOptions {
-  refuseUnknown(options, KNOWN, 'watch options')
+  rejectUnknownKeys(options, KNOWN, 'watch options')
   return {
     onChange: callbacks(options.onChange, 'onChange'),
     onDelete: callbacks(options.onDelete, 'onDelete'),
@@ -78,9 +83,9 @@ export function resolveWatchOptions(options: WatchOptions = {}): ResolvedWatchOp
     onError: callbacks(options.onError, 'onError'),
     intervalMs: options.interval === undefined ? 1_000 : checkInterval(options.interval),
     notifications: notificationsOption(options.notifications),
-    exactBytes: duration(options.exactUpTo, 'exactUpTo', { min: 0, max: LONGEST }) ?? 65_536,
-    buffer: duration(options.buffer, 'buffer', { min: 1, max: LONGEST }) ?? 1_000,
-    signal: options.signal === undefined ? undefined : abortSignal(options.signal),
+    exactBytes: checkDuration(options.exactUpTo, 'exactUpTo', { min: 0, max: LONGEST }) ?? 65_536,
+    buffer: checkDuration(options.buffer, 'buffer', { min: 1, max: LONGEST }) ?? 1_000,
+    signal: options.signal === undefined ? undefined : checkAbortSignal(options.signal),
     keepAlive: keepAliveOption(options.keepAlive),
     under: options.under === undefined ? undefined : lockOption(options.under),
   }
@@ -89,7 +94,7 @@ export function resolveWatchOptions(options: WatchOptions = {}): ResolvedWatchOp
 /** Checks an interval. @throws TypeError or RangeError */
 export function checkInterval(value: number): number {
   // Not undefined here, so that there is a result.
-  return duration(value, 'interval', { min: 10, max: LONGEST }) ?? value
+  return checkDuration(value, 'interval', { min: 10, max: LONGEST }) ?? value
 }
 
 /** Checks what to watch: the pattern, or the keys without doubles. @throws TypeError or RangeError */
@@ -100,10 +105,10 @@ export function resolveWatchKeys(keys: WatchKeys): string | readonly string[] {
     return [...new Set(keys.map(checkKey))]
   }
   if (typeof keys !== 'object' || (keys as object | null) === null)
-    throw new TypeError(`What is watched must be a key, keys or { pattern }, but is ${describe(keys)}`)
-  refuseUnknown(keys, new Set(['pattern']), 'what is watched')
+    throw new TypeError(`What is watched must be a key, keys or { pattern }, but is ${describeValue(keys)}`)
+  rejectUnknownKeys(keys, new Set(['pattern']), 'what is watched')
   const pattern = checkKey(keys.pattern, 'A pattern')
-  const mistake = globMistake(pattern)
+  const mistake = findGlobMistake(pattern)
   if (mistake !== undefined) throw new RangeError(`The pattern ${JSON.stringify(pattern)} is bad: ${mistake}`)
   return pattern
 }
@@ -111,7 +116,7 @@ export function resolveWatchKeys(keys: WatchKeys): string | readonly string[] {
 /** Checks the callback of `on`. @throws TypeError */
 export function checkCallback<F>(value: F, what: string): F {
   if (typeof value === 'function') return value
-  throw new TypeError(`${what} must be a function, but is ${describe(value)}`)
+  throw new TypeError(`${what} must be a function, but is ${describeValue(value)}`)
 }
 
 function isList(keys: WatchKeys): keys is readonly string[] {
@@ -120,7 +125,8 @@ function isList(keys: WatchKeys): keys is readonly string[] {
 
 function checkKey(value: unknown, what: unknown = 'A key'): string {
   const name = typeof what === 'string' ? what : 'A key'
-  if (typeof value !== 'string') throw new TypeError(`${name} must be a string, but is ${describe(value)}`)
+  if (typeof value !== 'string')
+    throw new TypeError(`${name} must be a string, but is ${describeValue(value)}`)
   if (value.length === 0) throw new RangeError(`${name} must not be empty`)
   if (!value.isWellFormed())
     throw new RangeError(`${name} must be valid Unicode, but ${JSON.stringify(value)} has a lone surrogate`)
@@ -136,13 +142,13 @@ function callbacks<F>(value: F | readonly F[] | undefined, option: string): read
 function notificationsOption(value: unknown): 'auto' | 'off' {
   if (value === undefined || value === 'auto') return 'auto'
   if (value === 'off') return 'off'
-  throw new TypeError(`notifications must be 'auto' or 'off', but is ${describe(value)}`)
+  throw new TypeError(`notifications must be 'auto' or 'off', but is ${describeValue(value)}`)
 }
 
 function keepAliveOption(value: unknown): boolean {
   if (value === undefined) return true
   if (typeof value === 'boolean') return value
-  throw new TypeError(`keepAlive must be a boolean, but is ${describe(value)}`)
+  throw new TypeError(`keepAlive must be a boolean, but is ${describeValue(value)}`)
 }
 
 function lockOption(value: unknown): ExclusiveLock {
@@ -153,5 +159,5 @@ function lockOption(value: unknown): ExclusiveLock {
     typeof shape.tryAcquire === 'function'
   )
     return value as ExclusiveLock
-  throw new TypeError(`under must be a lock, but is ${describe(value)}`)
+  throw new TypeError(`under must be a lock, but is ${describeValue(value)}`)
 }

@@ -2,7 +2,7 @@ import { abortReason, isError } from '../util/errors.js'
 import { diagnose } from '../diagnostics.js'
 import { globEscape } from '../util/glob.js'
 import { ClosedError, HoldfastError, UnavailableError } from '../errors.js'
-import { aboutName } from '../identity.js'
+import { withPrintableName } from '../identity.js'
 import type { Lease } from '../lease/hold/lease.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import type { ExclusiveLock } from '../locks/lock.js'
@@ -384,7 +384,7 @@ export class DataWatch implements Watch {
     if (error instanceof HoldfastError) return error
     const why = isError(error) ? error.message : String(error)
     const terms = { outcome: 'not-applied', cause: error } as const
-    const message = aboutName(`The watch of ${this.#title}: ${why}`, this.#title)
+    const message = withPrintableName(`The watch of ${this.#title}: ${why}`, this.#title)
     return new UnavailableError(message, undefined, terms)
   }
 }

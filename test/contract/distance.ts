@@ -4,7 +4,7 @@ import { afterAll, beforeAll } from 'vitest'
 import { pause } from '../../src/util/clock.js'
 import type { Engine } from '../../src/engine/engine.js'
 import { Holdfast, ManualClock } from '../../src/index.js'
-import { HolderLock } from '../../src/locks/single-lock.js'
+import { PlainLeaseLock } from '../../src/locks/single-lock.js'
 import { startProxy } from '../support/proxy.js'
 import { Watched } from './together.js'
 
@@ -34,8 +34,8 @@ export interface Site extends AsyncDisposable {
 /** The engine, through which a test can write what another process would. */
 export function engineOf(holdfast: Holdfast): Engine {
   const lock = holdfast.lock('any')
-  if (!(lock instanceof HolderLock)) throw new TypeError('expected a HolderLock')
-  return lock.enrolment.runtime.commands.engine
+  if (!(lock instanceof PlainLeaseLock)) throw new TypeError('expected a PlainLeaseLock')
+  return lock.asMember.runtime.commands.engine
 }
 
 interface Server {

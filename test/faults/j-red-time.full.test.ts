@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { ManualClock } from '../../src/util/clock.js'
 import { MemoryStore } from '../../src/stores/memory/store.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { quorumLockOf, RedLockObject } from '../../src/locks/red-lock.js'
+import { createQuorumLock, RedLockImpl } from '../../src/locks/red-lock.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'
 import { eventually } from '../support/eventually.js'
 import { StagedEngine, watched } from '../support/staged-engine.js'
@@ -94,7 +94,7 @@ function slowRed(delays: readonly Delay[], clockDrift: number) {
   return {
     clock,
     stores,
-    red: new RedLockObject(first.runtime, quorumLockOf(NAME, members, { memberTimeout: 10_000 })),
+    red: new RedLockImpl(first.runtime, createQuorumLock(NAME, members, { memberTimeout: 10_000 })),
   }
 }
 

@@ -4,7 +4,7 @@ import { MemoryStore } from '../../src/stores/memory/store.js'
 import { EngineError, type Delivery } from '../../src/engine/engine.js'
 import type { Operation, ReplyOf } from '../../src/engine/operations.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { HolderLock } from '../../src/locks/single-lock.js'
+import { PlainLeaseLock } from '../../src/locks/single-lock.js'
 import { ManualClock } from '../../src/util/clock.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
 
@@ -52,15 +52,15 @@ export interface Stage {
   readonly store: MemoryStore
   readonly engine: StagedEngine
   readonly runtime: Runtime
-  readonly lock: (name?: string) => HolderLock
+  readonly lock: (name?: string) => PlainLeaseLock
 }
 
-function lockOn(runtime: Runtime, name: string): HolderLock {
-  return new HolderLock(runtime, { type: 'lock', name, title: name }, true)
+function lockOn(runtime: Runtime, name: string): PlainLeaseLock {
+  return new PlainLeaseLock(runtime, { type: 'lock', name, title: name }, true)
 }
 
 /** Another runtime on the same store: somebody else's process. */
-export function elsewhere({ store, clock }: Stage): HolderLock {
+export function elsewhere({ store, clock }: Stage): PlainLeaseLock {
   return lockOn(new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })), 'x')
 }
 

@@ -2,7 +2,7 @@
 import { ManualClock } from '../../src/util/clock.js'
 import { MemoryStore } from '../../src/stores/memory/store.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { quorumLockOf, RedLockObject } from '../../src/locks/red-lock.js'
+import { createQuorumLock, RedLockImpl } from '../../src/locks/red-lock.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
 import { StagedEngine, type Direction } from './staged-engine.js'
 
@@ -13,9 +13,9 @@ export interface StagedQuorum {
   /** Of the first member, which the lock belongs to. */
   readonly runtime: Runtime
   readonly runtimes: readonly Runtime[]
-  readonly red: RedLockObject
+  readonly red: RedLockImpl
   /** The same lock for another program. */
-  readonly others: () => RedLockObject
+  readonly others: () => RedLockImpl
 }
 
 /** `apart`: each member has a server of its own; else all are one server, as in development. */
@@ -38,7 +38,7 @@ export function stageQuorum({
     }))
     const [runtime] = runtimes
     if (runtime === undefined) throw new Error('there is no member')
-    return { runtime, runtimes, red: new RedLockObject(runtime, quorumLockOf('x', members, {})) }
+    return { runtime, runtimes, red: new RedLockImpl(runtime, createQuorumLock('x', members, {})) }
   }
   return {
     clock,

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module'
 import { runInNewContext } from 'node:vm'
 import { expect, it } from 'vitest'
-import { isMissing, unlessStub } from '../../src/util/client-library.js'
+import { isMissing, undefinedIfStub } from '../../src/util/client-library.js'
 
 it('recognises a missing package by an error from another realm, as under Jest', () => {
   expect(isMissing(runInNewContext("Object.assign(new Error(), { code: 'MODULE_NOT_FOUND' })"))).toBe(true)
@@ -25,10 +25,10 @@ it("recognises ncc's substitute for a missing package in an ESM bundle, but not 
 })
 
 it('takes the empty module that Vite 7 substitutes for a missing package', () => {
-  expect(unlessStub({ default: {} })).toBeUndefined()
+  expect(undefinedIfStub({ default: {} })).toBeUndefined()
 })
 
 it.for(['ioredis', 'redis', 'pg', 'mysql2', 'postgres', 'mariadb'])('accepts the real %s', (name) => {
   const library: unknown = createRequire(import.meta.url)(name)
-  expect(unlessStub(library)).toBe(library)
+  expect(undefinedIfStub(library)).toBe(library)
 })

@@ -5,21 +5,21 @@ import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { FREE } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { HolderLock } from '../../src/locks/single-lock.js'
+import { PlainLeaseLock } from '../../src/locks/single-lock.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
 import { elsewhere, stage, StagedEngine, watched, type Stage } from '../support/staged-engine.js'
 
-function fairLock({ runtime }: Pick<Stage, 'runtime'>): HolderLock {
-  return new HolderLock(runtime, { type: 'fair', name: 'x', title: 'x' }, true)
+function fairLock({ runtime }: Pick<Stage, 'runtime'>): PlainLeaseLock {
+  return new PlainLeaseLock(runtime, { type: 'fair', name: 'x', title: 'x' }, true)
 }
 
 /** Of another process. */
-function fairElsewhere({ store, clock }: Stage): HolderLock {
+function fairElsewhere({ store, clock }: Stage): PlainLeaseLock {
   return fairLock({ runtime: new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })) })
 }
 
 /** A process that is subscribed but loses every message. Its requests take 60 ms to arrive. */
-function deafElsewhere({ store, clock }: Stage, options: HoldfastOptions = {}): HolderLock {
+function deafElsewhere({ store, clock }: Stage, options: HoldfastOptions = {}): PlainLeaseLock {
   const engine = new StagedEngine(store)
   engine.direction = (_operation, run) => pause(clock, 60, true).then(run)
   const subscribe = engine.subscribe.bind(engine)

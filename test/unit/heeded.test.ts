@@ -5,7 +5,7 @@ import { MemoryStore } from '../../src/stores/memory/store.js'
 import type { Lease } from '../../src/index.js'
 import { HeldLease } from '../../src/lease/hold/lease.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { RedLockObject, quorumLockOf } from '../../src/locks/red-lock.js'
+import { RedLockImpl, createQuorumLock } from '../../src/locks/red-lock.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'
 import { StagedEngine } from '../support/staged-engine.js'
 
@@ -13,9 +13,9 @@ test('the members of a lease over several servers are heeded if that one is', as
   const clock = new ManualClock()
   const runtime = new Runtime(new StagedEngine(new MemoryStore(clock)), resolveHoldfastOptions({ clock }))
   const target = { type: 'lock', name: 'x', title: 'x' } as const
-  const lease: Lease = await new RedLockObject(
+  const lease: Lease = await new RedLockImpl(
     runtime,
-    quorumLockOf('x', [{ runtime, target }], {}),
+    createQuorumLock('x', [{ runtime, target }], {}),
   ).acquire()
   const work = lease.run(() => new Promise(() => undefined))
   await clock.advance(0)

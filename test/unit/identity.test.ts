@@ -1,7 +1,7 @@
 /** What a process tells of itself: how it is said, written and read. */
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { IDENTITY_LENGTHS, identityInWords, identityOption, type Identity } from '../../src/identity.js'
+import { MAX_IDENTITY_LENGTHS, formatIdentity, identityOption, type Identity } from '../../src/identity.js'
 import { Holdfast } from '../../src/index.js'
 import { readCard, writeCard, type CardEntry } from '../../src/lease/targets/presence-record.js'
 
@@ -81,7 +81,7 @@ describe('the card', () => {
       unknown
     >
     expect(readCard(CLIENT, JSON.stringify(card))).toBeDefined()
-    const wrong = { host: 'a\x1b[2J', pid: -1, name: 'x'.repeat(IDENTITY_LENGTHS.name + 1), version: 5 }
+    const wrong = { host: 'a\x1b[2J', pid: -1, name: 'x'.repeat(MAX_IDENTITY_LENGTHS.name + 1), version: 5 }
     const others = { since: '1', holding: [{}], waiting: 'none', more: null }
     const counted = { waiting: [{ type: 'lock', name: 'a', since: 1, count: 1.5 }] }
     for (const [key, value] of Object.entries({ ...wrong, ...others, ...counted }))
@@ -97,6 +97,6 @@ describe('the card', () => {
 })
 
 it('is said in words', () => {
-  expect(identityInWords(ME)).toBe('billing@host-3, pid 412')
-  expect(identityInWords({ ...ME, name: undefined })).toBe('host-3, pid 412')
+  expect(formatIdentity(ME)).toBe('billing@host-3, pid 412')
+  expect(formatIdentity({ ...ME, name: undefined })).toBe('host-3, pid 412')
 })

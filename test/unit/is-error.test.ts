@@ -2,7 +2,7 @@
 import { runInNewContext } from 'node:vm'
 import { expect, test } from 'vitest'
 import { reasonOf } from '../../src/stores/sql/connections/errors.js'
-import { unloadable } from '../../src/util/client-library.js'
+import { loadFailure } from '../../src/util/client-library.js'
 
 const foreign = runInNewContext("new Error('connect ECONNREFUSED')") as Error
 
@@ -11,5 +11,5 @@ test("a database connection's error from another realm keeps its reason", () => 
 })
 
 test("a client's load error from another realm keeps its message", () => {
-  expect(unloadable('pg', foreign).message).toMatch(/cannot load it: connect ECONNREFUSED$/)
+  expect(loadFailure('pg', foreign).message).toMatch(/cannot load it: connect ECONNREFUSED$/)
 })

@@ -29,7 +29,7 @@ async function readsBy(size: number, work: (multi: MultiLock, holdfast: Holdfast
   const { holdfast, locks } = await open(size)
   let reads = 0
   for (const lock of locks) {
-    const { target } = (lock as unknown as { enrolment: { target: { name: string } } }).enrolment
+    const { target } = (lock as unknown as { asMember: { target: { name: string } } }).asMember
     const { name } = target
     Object.defineProperty(target, 'name', { get: () => (reads++, name) })
   }

@@ -3,14 +3,14 @@ import { describe, expect, it } from 'vitest'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
-import { CountedLatch } from '../../src/synchronizers/count-down-latch.js'
+import { CountDownLatchImpl } from '../../src/synchronizers/count-down-latch.js'
 import { noConnection, stage, unavailable, watched, type Stage } from '../support/staged-engine.js'
 
 const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
 
 function scene(options: HoldfastOptions = {}) {
   const staged = stage(options)
-  const latch = () => new CountedLatch(staged.runtime, { name: 'x', title: 'x' })
+  const latch = () => new CountDownLatchImpl(staged.runtime, { name: 'x', title: 'x' })
   return {
     ...staged,
     latch,
@@ -20,7 +20,7 @@ function scene(options: HoldfastOptions = {}) {
 
 function elsewhere({ store, clock }: Stage) {
   const runtime = new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock }))
-  return new CountedLatch(runtime, { name: 'x', title: 'x' })
+  return new CountDownLatchImpl(runtime, { name: 'x', title: 'x' })
 }
 
 function silent({ store }: Stage, count: number | undefined): void {

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import type { RenewReply } from '../../src/engine/operations.js'
 import type { Lease } from '../../src/index.js'
-import { LeasedSemaphore } from '../../src/synchronizers/permit-semaphore/permit-semaphore.js'
+import { PermitSemaphoreImpl } from '../../src/synchronizers/permit-semaphore/permit-semaphore.js'
 import { elsewhere, stage, watched, type Stage } from '../support/staged-engine.js'
 
 /** A little more than `commandTimeout`. */
@@ -49,7 +49,7 @@ const HOLDS: readonly (readonly [what: string, hold: (scene: Stage) => Promise<L
     'permits',
     ({ runtime }) => {
       const target = { type: 'permits', name: 'seats', title: 'seats', total: 3 } as const
-      return new LeasedSemaphore(runtime, target).acquire(2)
+      return new PermitSemaphoreImpl(runtime, target).acquire(2)
     },
   ],
 ]

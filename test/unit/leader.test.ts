@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { EngineError } from '../../src/engine/engine.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { Candidate } from '../../src/locks/leader.js'
+import { LeaderElection } from '../../src/locks/leader.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
 import { stage, unavailable, watched } from '../support/staged-engine.js'
 
@@ -12,7 +12,7 @@ const TARGET = { type: 'leader', name: 'x', title: 'x' } as const
 function election(options?: HoldfastOptions) {
   const scene = stage(options)
   const { clock, store } = scene
-  const operator = new Candidate(
+  const operator = new LeaderElection(
     new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })),
     TARGET,
   )
@@ -20,7 +20,7 @@ function election(options?: HoldfastOptions) {
     new Promise((resolve) => {
       clock.setTimer(resolve, ms)
     })
-  return { ...scene, pause, operator, leader: new Candidate(scene.runtime, TARGET) }
+  return { ...scene, pause, operator, leader: new LeaderElection(scene.runtime, TARGET) }
 }
 
 it.each(['returns', 'throws'])('work that %s before its loss is noticed is begun again', async (how) => {

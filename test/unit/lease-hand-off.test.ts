@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import type { AcquireOptions, HoldfastOptions, Lease } from '../../src/index.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { HolderLock } from '../../src/locks/single-lock.js'
+import { PlainLeaseLock } from '../../src/locks/single-lock.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'
 import { elsewhere, silence, stage, watched, type Stage } from '../support/staged-engine.js'
 
@@ -185,7 +185,7 @@ function testGoesOn(): () => boolean {
 }
 
 async function endlesslyIn(runtime: Runtime, goesOn: () => boolean, work: () => void): Promise<void> {
-  const lock = new HolderLock(runtime, { type: 'lock', name: 'x', title: 'x' }, true)
+  const lock = new PlainLeaseLock(runtime, { type: 'lock', name: 'x', title: 'x' }, true)
   while (goesOn())
     await lock.using(async () => {
       work()

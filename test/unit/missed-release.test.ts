@@ -1,7 +1,7 @@
 /** When a waiter has the link for messages tested: only if one should have come. */
 import { expect, it } from 'vitest'
 import { Runtime } from '../../src/lease/runtime.js'
-import { HolderLock } from '../../src/locks/single-lock.js'
+import { PlainLeaseLock } from '../../src/locks/single-lock.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'
 import { elsewhere, stage, watched, type Stage } from '../support/staged-engine.js'
@@ -79,8 +79,8 @@ it('a mutex may be held by programs that tell nobody', async () => {
   const link = listen(scene, true)
   const target = { type: 'mutex', name: 'm', title: 'm' } as const
   const other = new Runtime(new MemoryEngine(scene.store), resolveHoldfastOptions({ clock: scene.clock }))
-  const lease = await new HolderLock(other, target, false).acquire()
-  const waiter = watched(new HolderLock(scene.runtime, target, false).acquire())
+  const lease = await new PlainLeaseLock(other, target, false).acquire()
+  const waiter = watched(new PlainLeaseLock(scene.runtime, target, false).acquire())
   await scene.clock.advance(1_000)
   await lease.release()
   await scene.clock.advance(1_000)

@@ -4,7 +4,7 @@ import { MemoryStore } from '../../src/stores/memory/store.js'
 import { FREE } from '../../src/engine/model/state.js'
 import type { Lease } from '../../src/index.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { RedLockObject, quorumLockOf } from '../../src/locks/red-lock.js'
+import { RedLockImpl, createQuorumLock } from '../../src/locks/red-lock.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'
 import { StagedEngine, type Direction } from '../support/staged-engine.js'
 
@@ -23,7 +23,7 @@ async function held() {
   if (first === undefined) throw new Error('there is no engine')
   const target = { type: 'lock', name: 'x', title: 'x' } as const
   const members = runtimes.map((runtime) => ({ runtime, target }))
-  const lease: Lease = await new RedLockObject(first, quorumLockOf('x', members, {})).acquire()
+  const lease: Lease = await new RedLockImpl(first, createQuorumLock('x', members, {})).acquire()
   await clock.advance(0)
   const lose = (place: number): void => stores[place]?.write('x', FREE)
   const taken = () => stores.map((store) => store.read('x').value !== undefined)

@@ -4,16 +4,16 @@ import { EngineError } from '../../src/engine/engine.js'
 import { ReplicationError, UnavailableError } from '../../src/errors.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { HolderLock } from '../../src/locks/single-lock.js'
-import { MultiLockObject, type MultiLock } from '../../src/locks/multi-lock.js'
+import { PlainLeaseLock } from '../../src/locks/single-lock.js'
+import { MultiLockImpl, type MultiLock } from '../../src/locks/multi-lock.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'
-import { CountedSemaphore } from '../../src/synchronizers/semaphore/semaphore.js'
+import { SemaphoreImpl } from '../../src/synchronizers/semaphore/semaphore.js'
 import { elsewhere, silence, stage, watched, type Direction, type Stage } from '../support/staged-engine.js'
 
 const LIMITS = { unavailableAfter: 5_000, commandTimeout: 1_000 }
 
 function both(scene: Stage, names: readonly string[] = ['x', 'y']): MultiLock {
-  return new MultiLockObject(
+  return new MultiLockImpl(
     scene.runtime,
     names.map((name) => scene.lock(name)),
   )
@@ -24,8 +24,8 @@ function processOf(scene: Stage): Runtime {
   return new Runtime(new MemoryEngine(scene.store), resolveHoldfastOptions({ clock: scene.clock }))
 }
 
-function lockOf(runtime: Runtime, name: string): HolderLock {
-  return new HolderLock(runtime, { type: 'lock', name, title: name }, true)
+function lockOf(runtime: Runtime, name: string): PlainLeaseLock {
+  return new PlainLeaseLock(runtime, { type: 'lock', name, title: name }, true)
 }
 
 it('tells every caller without a time limit when the server was away long enough', async () => {
@@ -73,8 +73,8 @@ it('a server that refuses for good is not asked again', async () => {
   const refusal = new EngineError('NOPERM', { kind: 'refused', outcome: 'not-applied' })
   const isAcquire = ({ op }: Operation): boolean => op.endsWith('.acquire')
   scene.engine.direction = (operation, run) => (isAcquire(operation) ? Promise.reject(refusal) : run())
-  const fair = new HolderLock(scene.runtime, { type: 'fair', name: 'y', title: 'y' }, true)
-  const call = watched(new MultiLockObject(scene.runtime, [scene.lock('x'), fair]).acquire())
+  const fair = new PlainLeaseLock(scene.runtime, { type: 'fair', name: 'y', title: 'y' }, true)
+  const call = watched(new MultiLockImpl(scene.runtime, [scene.lock('x'), fair]).acquire())
   await scene.clock.advance(10)
   expect(call.error).toBeInstanceOf(UnavailableError)
 })
@@ -104,7 +104,7 @@ describe('a last attempt that was cut short does not hide that replicas were mis
   it('from who wants bare permits', async () => {
     const scene = stage(LIMITS)
     scene.engine.direction = silentAfterFirst('semaphore.acquire', () => Promise.reject(missing))
-    const semaphore = new CountedSemaphore(scene.runtime, { name: 's', title: 's' }, { permits: 1 })
+    const semaphore = new SemaphoreImpl(scene.runtime, { name: 's', title: 's' }, { permits: 1 })
     const call = watched(semaphore.acquire({ waitTime: 800 }))
     await scene.clock.advance(900)
     expect(call.error).toBeInstanceOf(ReplicationError)
@@ -126,7 +126,7 @@ function silentAfterFirst(
 it('keeps what it has taken for a lease time while it waits for the rest', async () => {
   const random = vi.spyOn(Math, 'random').mockReturnValue(0.999)
   const scene = stage()
-  const locks = new MultiLockObject(
+  const locks = new MultiLockImpl(
     scene.runtime,
     ['a', 'b', 'c'].map((name) => scene.lock(name)),
   )
@@ -157,7 +157,7 @@ describe('while one lock is held for long, those who want both leave the other f
     const calls = Array.from({ length: 3 }, () => {
       const runtime = processOf(scene)
       return watched(
-        new MultiLockObject(runtime, [lockOf(runtime, 'x'), lockOf(runtime, 'y')]).using(() => 'done'),
+        new MultiLockImpl(runtime, [lockOf(runtime, 'x'), lockOf(runtime, 'y')]).using(() => 'done'),
       )
     })
     await scene.clock.advance(20_000)

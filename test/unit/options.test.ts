@@ -2,7 +2,12 @@ import { hostname } from 'node:os'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { systemClock } from '../../src/util/clock.js'
-import { checkName, describe as inWords, duration, refuseUnknown } from '../../src/options/option-checks.js'
+import {
+  checkName,
+  describeValue as inWords,
+  checkDuration,
+  rejectUnknownKeys,
+} from '../../src/options/option-checks.js'
 import { resolveAcquireOptions, resolveHoldfastOptions } from '../../src/options/options.js'
 
 describe('the settings of a Holdfast', () => {
@@ -133,7 +138,7 @@ describe('times', () => {
   test('are taken inside their range and rounded up', () => {
     fc.assert(
       fc.property(fc.double({ min: 1, max: Number.MAX_SAFE_INTEGER, noNaN: true }), (ms) => {
-        const taken = duration(ms, 'ms', range) ?? NaN
+        const taken = checkDuration(ms, 'ms', range) ?? NaN
         expect(Number.isInteger(taken)).toBe(true)
         expect(taken).toBeGreaterThanOrEqual(ms)
         expect(taken - ms).toBeLessThan(1)
@@ -149,7 +154,7 @@ describe('times', () => {
     )
     fc.assert(
       fc.property(outside, (ms) => {
-        expect(() => duration(ms, 'the time', range)).toThrow(
+        expect(() => checkDuration(ms, 'the time', range)).toThrow(
           `the time must be from 1 to 9007199254740991, but is ${String(ms)}`,
         )
       }),
@@ -161,7 +166,7 @@ describe('times', () => {
       fc.property(
         fc.oneof(fc.string(), fc.boolean(), fc.constant(null), fc.object(), fc.bigInt()),
         (value) => {
-          expect(() => duration(value as unknown as number, 'the time', range)).toThrow(TypeError)
+          expect(() => checkDuration(value as unknown as number, 'the time', range)).toThrow(TypeError)
         },
       ),
     )
@@ -190,12 +195,12 @@ describe('names', () => {
 
 test('unknown keys are refused, those of the prototype are none', () => {
   const known = new Set(['a', 'b'])
-  expect(() => refuseUnknown({ a: 1, c: 2 }, known, 'options')).toThrow(
+  expect(() => rejectUnknownKeys({ a: 1, c: 2 }, known, 'options')).toThrow(
     "Unknown key 'c' in options; known are a, b",
   )
-  expect(() => refuseUnknown(Object.create({ c: 2 }) as object, known, 'options')).not.toThrow()
+  expect(() => rejectUnknownKeys(Object.create({ c: 2 }) as object, known, 'options')).not.toThrow()
   for (const value of [null, [], 'a', 5])
-    expect(() => refuseUnknown(value as object, known, 'options')).toThrow(/options must be an object/)
+    expect(() => rejectUnknownKeys(value as object, known, 'options')).toThrow(/options must be an object/)
 })
 
 test('values are described in a few words', () => {

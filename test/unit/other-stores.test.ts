@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest'
 import type { Subscription } from '../../src/engine/engine.js'
 import type { Operation } from '../../src/engine/operations.js'
-import { MultiLockObject } from '../../src/locks/multi-lock.js'
+import { MultiLockImpl } from '../../src/locks/multi-lock.js'
 import { hear } from '../contract/hear.js'
 import { elsewhere, stage, watched, type StagedEngine } from '../support/staged-engine.js'
 
@@ -53,7 +53,7 @@ describe('an engine that gives less time than it is asked for', () => {
   test('is believed of several locks', async () => {
     const { engine, lock, runtime } = stage()
     limit(engine, 'multi.acquire')
-    const lease = await new MultiLockObject(runtime, [lock('a'), lock('b')]).acquire(LONG)
+    const lease = await new MultiLockImpl(runtime, [lock('a'), lock('b')]).acquire(LONG)
     expect(lease.remaining).toBeLessThan(6_000)
   })
 })

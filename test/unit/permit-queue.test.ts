@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
-import { CountedSemaphore, type SemaphoreOptions } from '../../src/synchronizers/semaphore/semaphore.js'
+import { SemaphoreImpl, type SemaphoreOptions } from '../../src/synchronizers/semaphore/semaphore.js'
 import { hear } from '../contract/hear.js'
 import { noConnection, silence, stage, unavailable, watched, type Stage } from '../support/staged-engine.js'
 
@@ -12,14 +12,14 @@ const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
 function scene(options: HoldfastOptions = {}) {
   const staged = stage(options)
   const semaphore = (permits?: number) =>
-    new CountedSemaphore(staged.runtime, { name: 'x', title: 'x' }, { permits })
+    new SemaphoreImpl(staged.runtime, { name: 'x', title: 'x' }, { permits })
   return { ...staged, semaphore, count: () => countOf(staged) }
 }
 
 /** The same semaphore in another process. */
 function elsewhere({ store, clock }: Stage, options: SemaphoreOptions = {}) {
   const runtime = new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock }))
-  return new CountedSemaphore(runtime, { name: 'x', title: 'x' }, options)
+  return new SemaphoreImpl(runtime, { name: 'x', title: 'x' }, options)
 }
 
 function countOf({ store }: Stage): number | undefined {

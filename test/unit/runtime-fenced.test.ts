@@ -1,6 +1,6 @@
 /** Tokens when answers are missing. */
 import { expect, it } from 'vitest'
-import { TokenLock } from '../../src/locks/fenced-lock.js'
+import { FencedLockImpl } from '../../src/locks/fenced-lock.js'
 import {
   noConnection,
   silence,
@@ -10,8 +10,8 @@ import {
   type Stage,
 } from '../support/staged-engine.js'
 
-function fencedOn({ runtime }: Stage): TokenLock {
-  return new TokenLock(runtime, { type: 'fenced', name: 'x', title: 'x' })
+function fencedOn({ runtime }: Stage): FencedLockImpl {
+  return new FencedLockImpl(runtime, { type: 'fenced', name: 'x', title: 'x' })
 }
 
 /** Executes it, and loses the answer. */

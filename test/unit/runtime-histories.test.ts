@@ -10,7 +10,7 @@ import { MemoryStore } from '../../src/stores/memory/store.js'
 import type { Operation, ReplyOf } from '../../src/engine/operations.js'
 import type { Lease } from '../../src/lease/hold/lease.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { HolderLock } from '../../src/locks/single-lock.js'
+import { PlainLeaseLock } from '../../src/locks/single-lock.js'
 import { resolveHoldfastOptions, type AcquireOptions } from '../../src/options/options.js'
 
 const SEEDS = 40
@@ -95,7 +95,7 @@ class History {
     while (!this.#stopped) {
       const type = this.#pick(NAMES)
       const runtime = this.#at(Math.floor(this.random() * 3))
-      const lock = new HolderLock(runtime, { type, name: type, title: type }, type === 'lock')
+      const lock = new PlainLeaseLock(runtime, { type, name: type, title: type }, type === 'lock')
       try {
         await this.#use(lock)
       } catch {
@@ -104,7 +104,7 @@ class History {
     }
   }
 
-  async #use(lock: HolderLock): Promise<void> {
+  async #use(lock: PlainLeaseLock): Promise<void> {
     const options = this.#options()
     if (this.random() < 0.5) {
       await lock.using(options, (lease) => this.#hold(lock, lease, 0))
@@ -119,7 +119,7 @@ class History {
     }
   }
 
-  async #hold(lock: HolderLock, lease: Lease, depth: number): Promise<void> {
+  async #hold(lock: PlainLeaseLock, lease: Lease, depth: number): Promise<void> {
     const { random } = this
     const nested = (options: AcquireOptions): Promise<unknown> =>
       lock.using(options, (inner) => this.#hold(lock, inner, depth + 1)).catch(() => undefined)

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { NotHeldError } from '../../src/errors.js'
 import type { Operation } from '../../src/engine/operations.js'
 import type { Lease } from '../../src/lease/hold/lease.js'
-import { HolderLock } from '../../src/locks/single-lock.js'
+import { PlainLeaseLock } from '../../src/locks/single-lock.js'
 import {
   elsewhere,
   noConnection,
@@ -122,7 +122,7 @@ function delayed({ engine, clock }: Stage, op: Operation['op'], ms: number): voi
 
 it('a read inside of a write tries for its own waitTime to reach the server', async () => {
   const { clock, engine, runtime } = stage()
-  const side = (type: 'read' | 'write') => new HolderLock(runtime, { type, name: 'x', title: 'x' }, true)
+  const side = (type: 'read' | 'write') => new PlainLeaseLock(runtime, { type, name: 'x', title: 'x' }, true)
   const writing = await side('write').acquire()
   engine.direction = () => unavailable('not-applied')
   const call = watched(writing.run(() => side('read').acquire({ waitTime: 20_000 })))

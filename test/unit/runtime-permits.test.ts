@@ -5,13 +5,13 @@ import { UnavailableError } from '../../src/errors.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'
-import { LeasedSemaphore } from '../../src/synchronizers/permit-semaphore/permit-semaphore.js'
+import { PermitSemaphoreImpl } from '../../src/synchronizers/permit-semaphore/permit-semaphore.js'
 import { silence, stage, unavailable, watched, type Stage } from '../support/staged-engine.js'
 
 const NAME = 'downloads'
 
-function semaphore({ runtime }: Stage, total = 3): LeasedSemaphore {
-  return new LeasedSemaphore(runtime, { type: 'permits', name: NAME, title: NAME, total })
+function semaphore({ runtime }: Stage, total = 3): PermitSemaphoreImpl {
+  return new PermitSemaphoreImpl(runtime, { type: 'permits', name: NAME, title: NAME, total })
 }
 
 const asked = ({ engine }: Stage, op: Operation['op']) =>
@@ -216,7 +216,7 @@ describe('large and small requests', () => {
         new RangeError(`permits must not be more than semaphore '${NAME}' has in all (3), but is 4`),
       )
     }
-    const other = new LeasedSemaphore(scene.runtime, { type: 'permits', name: NAME, title: NAME })
+    const other = new PermitSemaphoreImpl(scene.runtime, { type: 'permits', name: NAME, title: NAME })
     const waiting = watched(other.acquire(4))
     await scene.clock.advance(10_000)
     expect(waiting.settled).toBe(false)
@@ -482,7 +482,7 @@ describe('the watchdog', () => {
 
 describe('updateLeaseTime', () => {
   const others = ({ store, clock }: Stage) =>
-    new LeasedSemaphore(new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })), {
+    new PermitSemaphoreImpl(new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })), {
       type: 'permits',
       name: NAME,
       title: NAME,

@@ -5,7 +5,7 @@ import type { HeldLease, Lease } from '../../src/lease/hold/lease.js'
 import { reads, Scope } from '../../src/lease/hold/scope.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
-import { HolderLock } from '../../src/locks/single-lock.js'
+import { PlainLeaseLock } from '../../src/locks/single-lock.js'
 import { resolveHoldfastOptions } from '../../src/options/options.js'
 import { elsewhere, stage, watched, type Stage } from '../support/staged-engine.js'
 
@@ -19,8 +19,8 @@ afterEach(() => {
 })
 
 /** Only who reads leaves notes in the path. */
-const reader = ({ runtime }: Stage, name = 'x'): HolderLock =>
-  new HolderLock(runtime, { type: 'read', name, title: name }, true)
+const reader = ({ runtime }: Stage, name = 'x'): PlainLeaseLock =>
+  new PlainLeaseLock(runtime, { type: 'read', name, title: name }, true)
 
 it('who does not read leaves nothing in the async contexts of the process', async () => {
   const scene = stage()
@@ -32,7 +32,7 @@ it('who does not read leaves nothing in the async contexts of the process', asyn
 it('the path of a loop of failing attempts does not grow', async () => {
   const scene = stage()
   const stranger = new Runtime(new MemoryEngine(scene.store), resolveHoldfastOptions({ clock: scene.clock }))
-  await new HolderLock(stranger, { type: 'write', name: 'x', title: 'x' }, true).acquire()
+  await new PlainLeaseLock(stranger, { type: 'write', name: 'x', title: 'x' }, true).acquire()
   for (let i = 0; i < 30; i++) {
     expect(await reader(scene).tryAcquire()).toBeNull()
     await reader(scene)

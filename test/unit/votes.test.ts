@@ -2,17 +2,17 @@
 import { expect, it } from 'vitest'
 import { EngineError, newDelivery } from '../../src/engine/engine.js'
 import { NotHeldError } from '../../src/errors.js'
-import { HolderLock } from '../../src/locks/single-lock.js'
-import { MultiLockObject } from '../../src/locks/multi-lock.js'
-import type { RedLockObject } from '../../src/locks/red-lock.js'
+import { PlainLeaseLock } from '../../src/locks/single-lock.js'
+import { MultiLockImpl } from '../../src/locks/multi-lock.js'
+import type { RedLockImpl } from '../../src/locks/red-lock.js'
 import { silence, watched, type Direction } from '../support/staged-engine.js'
 import { after, lateGrants, stageQuorum, type StagedQuorum } from '../support/staged-quorum.js'
 
 const APART = { apart: true }
 
-function together(scene: StagedQuorum, red: RedLockObject): MultiLockObject {
+function together(scene: StagedQuorum, red: RedLockImpl): MultiLockImpl {
   const target = { type: 'lock', name: 'plain', title: 'plain' } as const
-  return new MultiLockObject(scene.runtime, [new HolderLock(scene.runtime, target, true), red])
+  return new MultiLockImpl(scene.runtime, [new PlainLeaseLock(scene.runtime, target, true), red])
 }
 
 it('a vote whose answer comes late counts within a second all the same', async () => {

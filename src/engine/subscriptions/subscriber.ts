@@ -1,6 +1,6 @@
 import { systemClock, type Timer } from '../../util/clock.js'
 import { isError } from '../../util/errors.js'
-import { backoffMs, within } from '../../util/timeouts.js'
+import { backoffMs, withTimeout } from '../../util/timeouts.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from './subscriber-adapter.js'
 
 /** What a link tells its subscriber. */
@@ -159,7 +159,7 @@ export class Subscriber implements SubscriberPort {
       })
       this.#link = link
       this.#latest = link
-      await within(PATIENCE_MS, link.ready, false)
+      await withTimeout(PATIENCE_MS, link.ready, false)
       if (this.#closed) throw this.#errors.closed()
       return link
     } catch (cause) {
@@ -246,7 +246,7 @@ export class Subscriber implements SubscriberPort {
     // A refusal is an answer, too, and a link that breaks tells that by itself.
     const answer = link.ping().catch(() => undefined)
     try {
-      await within(PATIENCE_MS, answer, false).catch(() => within(GRACE_MS, answer, false))
+      await withTimeout(PATIENCE_MS, answer, false).catch(() => withTimeout(GRACE_MS, answer, false))
       return true
     } catch {
       if (this.#link === link) this.#fail(new Error(SILENT))

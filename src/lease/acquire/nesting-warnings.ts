@@ -1,5 +1,5 @@
 import { diagnose, warn } from '../../diagnostics.js'
-import { asText } from '../../identity.js'
+import { printable } from '../../identity.js'
 import { isAwaitedByHolder } from './awaiting.js'
 import type { LockCall } from '../waiting/lock-call.js'
 import type { HeldLease } from '../hold/lease.js'
@@ -78,7 +78,7 @@ function warnOnce(code: string, site: string, message: () => string): string | u
   const key = `${code} ${site}`
   if (emittedWarnings.has(key)) return undefined
   emittedWarnings.add(key)
-  const sanitized = asText(message())
+  const sanitized = printable(message())
   warn(code, sanitized)
   return sanitized
 }

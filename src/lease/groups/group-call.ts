@@ -1,4 +1,4 @@
-import { endedWithin } from '../../util/timeouts.js'
+import { waitAtMost } from '../../util/timeouts.js'
 import { publishGranted, publishTimeout } from '../commands/call-events.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
 import type { GroupLease } from './group-lease.js'
@@ -38,5 +38,5 @@ export async function releasePartialGrants(
     (outcome) => outcome === 'unknown',
   )
   if (releases.length > 0)
-    await endedWithin(PARTIAL_RELEASE_TIMEOUT_MS, Promise.all(releases), { clock, keepAlive: true })
+    await waitAtMost(PARTIAL_RELEASE_TIMEOUT_MS, Promise.all(releases), { clock, keepAlive: true })
 }

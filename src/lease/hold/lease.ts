@@ -3,7 +3,7 @@ import { events, type ReleaseOutcome } from '../../diagnostics.js'
 import { EngineError, newDelivery } from '../../engine/engine.js'
 import type { RenewReply } from '../../engine/operations.js'
 import { LeaseLostError, NotHeldError, type LossReason } from '../../errors.js'
-import { describe, duration } from '../../options/option-checks.js'
+import { describeValue, checkDuration } from '../../options/option-checks.js'
 import type { SqlQuery } from '../../util/sql-query.js'
 import { retry } from '../commands/retry.js'
 import { unavailable, worthRetrying } from '../commands/failures.js'
@@ -301,7 +301,7 @@ export class HeldLease implements Lease, HoldLease {
   async confirm(query: SqlQuery): Promise<void> {
     const { engine } = this.#runtime.commands
     if (typeof query !== 'function')
-      throw new TypeError(`confirm needs a function that runs a statement, but got ${describe(query)}`)
+      throw new TypeError(`confirm needs a function that runs a statement, but got ${describeValue(query)}`)
     if (engine.confirm === undefined) throw new TypeError(NO_TRANSACTIONS)
     this.#look()
     this.assertLive()
@@ -517,7 +517,7 @@ export class HeldLease implements Lease, HoldLease {
 
 /** Checks what `extend` is given. @throws TypeError or RangeError */
 export function extendTime(ms: number): number {
-  const ttlMs = duration(ms, 'ms', EXTEND_RANGE)
+  const ttlMs = checkDuration(ms, 'ms', EXTEND_RANGE)
   if (ttlMs === undefined) throw new TypeError('ms must be a number, but is undefined')
   return ttlMs
 }

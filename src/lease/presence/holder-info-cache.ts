@@ -1,5 +1,5 @@
 import { EngineError, newDelivery } from '../../engine/engine.js'
-import { identityInWords } from '../../identity.js'
+import { formatIdentity } from '../../identity.js'
 import type { Commands } from '../commands/commands.js'
 import { readCard, type Card } from '../targets/presence-record.js'
 
@@ -56,7 +56,7 @@ export class Acquaintances {
     // arrival is unknown, so the result is a lower bound.
     const toldMs = held === undefined ? 0 : card.at - held.since + nowMs - heardMs
     const seconds = Math.floor(Math.max(toldMs, nowMs - (this.#metMs.get(owner) ?? nowMs)) / 1_000)
-    return `${identityInWords(card.identity)}${seconds > 0 ? `, for at least ${String(seconds)} s` : ''}`
+    return `${formatIdentity(card.identity)}${seconds > 0 ? `, for at least ${String(seconds)} s` : ''}`
   }
 
   /**

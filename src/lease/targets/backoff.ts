@@ -1,4 +1,4 @@
-import { describe, duration, refuseUnknown } from '../../options/option-checks.js'
+import { describeValue, checkDuration, rejectUnknownKeys } from '../../options/option-checks.js'
 
 /**
  * How the waiter of a spin lock paces its attempts. Make one object and give it to as many locks as you like.
@@ -41,9 +41,9 @@ const EXPONENTIAL_KEYS: ReadonlySet<string> = new Set<keyof ExponentialBackoffOp
  * @throws TypeError or RangeError naming the option
  */
 export function exponentialBackoff(options: ExponentialBackoffOptions = {}): BackoffPolicy {
-  refuseUnknown(options, EXPONENTIAL_KEYS, 'back-off options')
-  const max = duration(options.max, 'max', RANGE) ?? 128
-  const initial = duration(options.initial, 'initial', RANGE) ?? 1
+  rejectUnknownKeys(options, EXPONENTIAL_KEYS, 'back-off options')
+  const max = checkDuration(options.max, 'max', RANGE) ?? 128
+  const initial = checkDuration(options.initial, 'initial', RANGE) ?? 1
   const factor = factorOption(options.factor)
   if (initial > max)
     throw new RangeError(`initial must not exceed max (${String(max)}), but is ${String(initial)}`)
@@ -52,7 +52,7 @@ export function exponentialBackoff(options: ExponentialBackoffOptions = {}): Bac
 
 /** The same pause every time. @defaultValue 64, as Redisson's. @throws TypeError or RangeError */
 export function constantBackoff(ms = 64): BackoffPolicy {
-  const pause = duration(ms, 'ms', RANGE) ?? 64
+  const pause = checkDuration(ms, 'ms', RANGE) ?? 64
   const sequence = { next: () => pause }
   return { sequence: () => sequence }
 }
@@ -72,7 +72,7 @@ function growing(initial: number, factor: number, max: number): BackoffSequence 
 
 function factorOption(factor: unknown = 2): number {
   if (typeof factor !== 'number' || Number.isNaN(factor))
-    throw new TypeError(`factor must be a number, but is ${describe(factor)}`)
+    throw new TypeError(`factor must be a number, but is ${describeValue(factor)}`)
   if (factor < RANGE.min || factor > RANGE.max)
     throw new RangeError(`factor must be from 1 to 2^53−1, but is ${String(factor)}`)
   return factor
@@ -81,7 +81,7 @@ function factorOption(factor: unknown = 2): number {
 /** Validates a policy supplied by the caller. @throws TypeError */
 export function checkPolicy(policy: unknown): BackoffPolicy {
   if (hasMethod(policy, 'sequence')) return policy as BackoffPolicy
-  throw new TypeError(`backoff must be an object with a method sequence, but is ${describe(policy)}`)
+  throw new TypeError(`backoff must be an object with a method sequence, but is ${describeValue(policy)}`)
 }
 
 /** The pauses of one call, validated as the policy returns them. The sequence is created on first use. */
@@ -100,14 +100,17 @@ export class BackoffPauses {
   next(): number {
     this.#sequence ??= this.#begin()
     const ms: unknown = this.#sequence.next()
-    if (typeof ms !== 'number') throw new TypeError(`A back-off must be a number, but is ${describe(ms)}`)
-    return duration(ms, 'A back-off', RANGE) ?? ms
+    if (typeof ms !== 'number')
+      throw new TypeError(`A back-off must be a number, but is ${describeValue(ms)}`)
+    return checkDuration(ms, 'A back-off', RANGE) ?? ms
   }
 
   #begin(): BackoffSequence {
     const sequence: unknown = this.#policy.sequence()
     if (hasMethod(sequence, 'next')) return sequence as BackoffSequence
-    throw new TypeError(`sequence() must give an object with a method next, but gave ${describe(sequence)}`)
+    throw new TypeError(
+      `sequence() must give an object with a method next, but gave ${describeValue(sequence)}`,
+    )
   }
 }
 

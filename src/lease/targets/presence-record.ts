@@ -1,4 +1,4 @@
-import { isIdentityText, type Identity } from '../../identity.js'
+import { isValidIdentityField, type Identity } from '../../identity.js'
 
 /** A lock that a process holds, or waits for. */
 export interface CardEntry {
@@ -61,10 +61,16 @@ export function readCard(client: string, text: string): Card | undefined {
   const value = text.length > LONGEST ? undefined : parsed(text)
   if (typeof value !== 'object' || value === null) return undefined
   const { host, pid, name, version, since, at, holding, waiting, more } = value as Fields
-  if (!isIdentityText(host, 'host') || !isCount(pid) || pid > MOST_PID || !isCount(since) || !isCount(at))
+  if (
+    !isValidIdentityField(host, 'host') ||
+    !isCount(pid) ||
+    pid > MOST_PID ||
+    !isCount(since) ||
+    !isCount(at)
+  )
     return undefined
-  if (name !== undefined && !isIdentityText(name, 'name')) return undefined
-  if (version !== undefined && !isIdentityText(version, 'version')) return undefined
+  if (name !== undefined && !isValidIdentityField(name, 'name')) return undefined
+  if (version !== undefined && !isValidIdentityField(version, 'version')) return undefined
   if (!areEntries(holding) || !areEntries(waiting) || !isCount(more)) return undefined
   return { identity: { client, host, pid, name, version, since }, at, holding, waiting, more }
 }

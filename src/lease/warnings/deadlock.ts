@@ -1,5 +1,5 @@
 import { diagnose, warn } from '../../diagnostics.js'
-import { asText } from '../../identity.js'
+import { printable } from '../../identity.js'
 import type { LockCall } from '../waiting/lock-call.js'
 import { leasesOn } from '../hold/scope.js'
 import { UNNOTED } from '../commands/call-sites.js'
@@ -101,7 +101,7 @@ function tell(circle: readonly Link[]): void {
   const links = circle.map(({ call, holder }, i) => {
     // Each call runs under the hold that the previous call waits for.
     const outer = circle.at(i - 1)?.holder ?? holder
-    return asText(`'${call.title}' at ${String(call.site ?? UNNOTED)} under '${outer.target.title}'`)
+    return printable(`'${call.title}' at ${String(call.site ?? UNNOTED)} under '${outer.target.title}'`)
   })
   const message =
     `Calls wait for each other's locks: ${links.join(', and ')}. If the holders await them, that has no end: take locks ` +

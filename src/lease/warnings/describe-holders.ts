@@ -1,4 +1,4 @@
-import { asText } from '../../identity.js'
+import { printable } from '../../identity.js'
 import type { LockCall } from '../waiting/lock-call.js'
 import { inspectHolders } from '../acquire/holders.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
@@ -44,7 +44,7 @@ export async function whomOf(runtime: LockRuntime, call: LockCall): Promise<stri
   )
   const held = told
     .filter(({ words }) => words !== NOBODY)
-    .map(({ title, words }) => `for '${asText(title)}', which ${words}`)
+    .map(({ title, words }) => `for '${printable(title)}', which ${words}`)
   return held.length === 0 ? NOBODY : `waits ${held.join('; ')}`
 }
 
@@ -67,7 +67,7 @@ async function shown({ acquaintances }: LockRuntime, owner: string): Promise<str
   if (origin !== undefined) return `${owner}, which is this process at ${origin}`
   await acquaintances.cardOf(owner)
   const who = acquaintances.inWords(owner)
-  const text = asText(owner)
+  const text = printable(owner)
   return who === undefined ? text : `${who} (owner ${text})`
 }
 

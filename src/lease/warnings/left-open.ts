@@ -1,6 +1,6 @@
 import { systemClock, type Timer } from '../../util/clock.js'
 import { warn, diagnose } from '../../diagnostics.js'
-import { asText } from '../../identity.js'
+import { printable } from '../../identity.js'
 import { HeldLease } from '../hold/lease.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import type { BarePermits } from '../hold/open-permits.js'
@@ -27,7 +27,7 @@ export function tellLeftOpen(runtime: LockRuntime): () => void {
   const report = (message: string | undefined): void => {
     if (message === undefined) return
     cancel()
-    warn('HOLDFAST_LEFT_OPEN', asText(message))
+    warn('HOLDFAST_LEFT_OPEN', printable(message))
   }
   const watchClock = (): void => {
     const sinceMs = clock.now()

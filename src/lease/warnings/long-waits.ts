@@ -1,6 +1,6 @@
 import { diagnose, warn } from '../../diagnostics.js'
 import { EngineError } from '../../engine/engine.js'
-import { asText } from '../../identity.js'
+import { printable } from '../../identity.js'
 import type { Call } from '../commands/call.js'
 import { LockCall } from '../waiting/lock-call.js'
 import { holdersAround, tellCircles } from './deadlock.js'
@@ -123,7 +123,9 @@ export class LongWaits {
  */
 function orderHint(call: Call): string {
   const around =
-    call instanceof LockCall ? [...holdersAround(call)].map(({ target }) => `'${asText(target.title)}'`) : []
+    call instanceof LockCall
+      ? [...holdersAround(call)].map(({ target }) => `'${printable(target.title)}'`)
+      : []
   return around.length === 0
     ? ''
     : `The call runs under ${around.join(', ')}. If whoever has '${call.title}' waits for that, take locks in the same order ` +

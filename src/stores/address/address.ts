@@ -1,5 +1,5 @@
 // The parser for the addresses of all stores. It does no I/O.
-import { describe } from '../../options/option-checks.js'
+import { describeValue } from '../../options/option-checks.js'
 import type { AddressWarning } from './parameters.js'
 import { redisAddress, type RedisAddress } from './redis.js'
 import { mysqlAddress, postgresAddress, type MysqlAddress, type PostgresAddress } from './sql.js'
@@ -60,7 +60,7 @@ export function describeAddress(address: string): AddressDescription {
 
 /** Parses an address of any store. `env` supplies PostgreSQL's variables. @throws TypeError that contains no secret */
 export function parseAddress(given: string, env: NodeJS.ProcessEnv = process.env): Address {
-  if (typeof given !== 'string') throw invalid(`must be a string, but is ${describe(given)}`)
+  if (typeof given !== 'string') throw invalid(`must be a string, but is ${describeValue(given)}`)
   const text = unwrap(given).replace(/^jdbc:/i, '')
   const scheme = /^([^:]*):/.exec(text)?.[1]?.toLowerCase() ?? ''
   if (scheme === 'memory') return memoryAddress(trimEnd(text).slice('memory:'.length))

@@ -1,7 +1,7 @@
 import { EngineError } from '../../engine/engine.js'
 import type { ForeignReply } from '../../engine/operations.js'
 import { isError } from '../../util/errors.js'
-import { within } from '../../util/timeouts.js'
+import { withTimeout } from '../../util/timeouts.js'
 import { PortError, type ScriptCall } from './clients/adapter.js'
 import { unsafeInCluster } from './names.js'
 
@@ -43,7 +43,7 @@ export function failed(error: unknown): ForeignReply {
 /** A question that all wait for must not wait for ever: a link may be half open. Rejects with {@link PortError} only. */
 export async function bounded<T>(limitMs: number, question: Promise<T>): Promise<T> {
   try {
-    return await within(limitMs, question, false)
+    return await withTimeout(limitMs, question, false)
   } catch (error) {
     if (error instanceof PortError) throw error
     throw new PortError('No answer in time', { kind: 'connection', outcome: 'not-applied', cause: error })

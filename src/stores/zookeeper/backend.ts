@@ -7,7 +7,7 @@ import { ZooKeeperStore } from './znodes/store.js'
 import { isError } from '../../util/errors.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'
 import { PreparedBackend, type ConnectedBackend } from '../../engine/backend.js'
-import { refuseMisplaced } from '../../options/store-options.js'
+import { rejectInapplicableOptions } from '../../options/store-options.js'
 
 /** Opens a session with the ensemble of an address. @throws TypeError for a bad address; rejects with what went wrong last */
 export async function reachZooKeeper(
@@ -35,7 +35,7 @@ export function examineZooKeeper(
   settings: ResolvedHoldfastOptions,
 ): Promise<EnsembleExamination> | undefined {
   if (parseAddress(url).store !== 'zookeeper') return undefined
-  refuseMisplaced(settings, 'zookeeper')
+  rejectInapplicableOptions(settings, 'zookeeper')
   return storeAt(url, settings, settings.commandTimeout).examine(settings.commandTimeout)
 }
 

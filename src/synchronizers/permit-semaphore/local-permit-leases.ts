@@ -7,14 +7,14 @@ import { wallOffset, type Hold } from '../../lease/hold/hold.js'
  * Keeps local leases in step while their permits are released or changed by id: a lease must not appear held
  * once one of its permits is gone.
  */
-export class PermitHolders {
+export class LocalPermitLeases {
   readonly #runtime: LockRuntime
   readonly #holds: readonly Hold[]
   readonly #sentAtMs: number
   readonly #wallOffsetMs: number
 
   constructor(runtime: LockRuntime, target: Target, ids: readonly string[]) {
-    const wanted = new Set(ids)
+    const affectedIds = new Set(ids)
     this.#runtime = runtime
     this.#sentAtMs = runtime.clock.now()
     this.#wallOffsetMs = wallOffset(runtime.clock)
@@ -24,22 +24,22 @@ export class PermitHolders {
         (hold) =>
           hold.target.type === 'permits' &&
           hold.target.name === target.name &&
-          hold.owner.split(',').some((id) => wanted.has(id)),
+          hold.owner.split(',').some((id) => affectedIds.has(id)),
       )
   }
 
   /** Call before sending the release: the leases are in doubt until the engine replies. */
-  doubt(): void {
+  markInDoubt(): void {
     for (const hold of this.#holds) hold.suspect()
   }
 
   /** Rechecks each lease with the engine, which may not have released the permits. */
-  askAgain(): void {
+  recheck(): void {
     for (const hold of this.#holds) this.#runtime.watchdog.renewSoon(hold)
   }
 
   /** Marks the leases as lost: the permits are gone. */
-  lose(): void {
+  markLost(): void {
     for (const hold of this.#holds) {
       // The caller already knows, so skip the warning about an unnoticed loss.
       for (const lease of leasesOf(hold)) lease.muteLossWarning()
@@ -59,7 +59,7 @@ export class PermitHolders {
   }
 
   /** Runs a command on one permit after its lease's pending commands, so that replies stay in order. */
-  inTurn<T>(command: () => Promise<T>): Promise<T> {
+  serially<T>(command: () => Promise<T>): Promise<T> {
     const [hold] = this.#holds
     return hold === undefined ? command() : hold.serially(command)
   }
@@ -68,7 +68,7 @@ export class PermitHolders {
    * Records that the permit expires `ttlMs` after the request. Only a single-permit lease can be extended by
    * this.
    */
-  updated(ttlMs: number): void {
+  recordNewTtl(ttlMs: number): void {
     for (const hold of this.#holds) {
       hold.cut(ttlMs, this.#sentAtMs)
       if (hold.owner.includes(',')) continue

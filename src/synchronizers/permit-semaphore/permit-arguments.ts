@@ -1,12 +1,12 @@
-import { describe, refuseUnknown } from '../../options/option-checks.js'
+import { describeValue, rejectUnknownKeys } from '../../options/option-checks.js'
 import { type AcquireOptions } from '../../options/options.js'
-import type { Wanted } from '../call-arguments.js'
+import type { PermitArguments } from '../call-arguments.js'
 
 /** How to acquire permits. All times are milliseconds; fractions are rounded up. */
 export type PermitOptions = Omit<AcquireOptions, 'within' | 'minHold' | 'minHoldOnError'>
 
 /** The most permits one call may acquire or release: each is a separate entry in Redis. */
-const MOST_PERMITS = 1_000
+const MAX_PERMITS_PER_CALL = 1_000
 
 const PERMIT_KEYS: ReadonlySet<string> = new Set<keyof PermitOptions>([
   'waitTime',
@@ -17,37 +17,37 @@ const PERMIT_KEYS: ReadonlySet<string> = new Set<keyof PermitOptions>([
 ])
 
 /** The parsed arguments of `acquire`. */
-export type LeasedPermits = Wanted<AcquireOptions>
+export type LeasedPermitArguments = PermitArguments<AcquireOptions>
 
 /** Validates the arguments of `acquire`. @throws TypeError or RangeError */
-export function checked<W extends LeasedPermits>(wanted: W): W {
-  const { permits, options } = wanted
-  if (options !== undefined) refuseUnknown(options, PERMIT_KEYS, 'permit options')
-  if (permits <= MOST_PERMITS) return wanted
+export function checkPermitArguments<W extends LeasedPermitArguments>(args: W): W {
+  const { permits, options } = args
+  if (options !== undefined) rejectUnknownKeys(options, PERMIT_KEYS, 'permit options')
+  if (permits <= MAX_PERMITS_PER_CALL) return args
   throw new RangeError(
-    `permits must not be more than ${String(MOST_PERMITS)} in one call, but is ${String(permits)}`,
+    `permits must not be more than ${String(MAX_PERMITS_PER_CALL)} in one call, but is ${String(permits)}`,
   )
 }
 
 /** Validates and lowercases a permit id. @throws TypeError or RangeError */
-export function permitId(value: unknown): string {
+export function checkPermitId(value: unknown): string {
   if (typeof value !== 'string')
-    throw new TypeError(`A permit's id must be a string, but is ${describe(value)}`)
+    throw new TypeError(`A permit's id must be a string, but is ${describeValue(value)}`)
   if (/^[0-9a-f]{32}$/i.test(value)) return value.toLowerCase()
   throw new RangeError(`A permit's id must be 32 hex characters, but is ${JSON.stringify(value)}`)
 }
 
 /** Validates permit ids. @throws TypeError or RangeError, also for an empty list or duplicates */
-export function permitIds(value: unknown): readonly string[] {
+export function checkPermitIds(value: unknown): readonly string[] {
   if (!Array.isArray(value))
-    throw new TypeError(`The ids of permits must be an array, but are ${describe(value)}`)
+    throw new TypeError(`The ids of permits must be an array, but are ${describeValue(value)}`)
   if (value.length === 0) throw new RangeError('The ids of permits must not be empty')
-  if (value.length > MOST_PERMITS)
+  if (value.length > MAX_PERMITS_PER_CALL)
     throw new RangeError(
-      `The ids of permits must not be more than ${String(MOST_PERMITS)}, but are ${String(value.length)}`,
+      `The ids of permits must not be more than ${String(MAX_PERMITS_PER_CALL)}, but are ${String(value.length)}`,
     )
   // Not `map`, which leaves out the holes of a sparse list.
-  const ids = Array.from(value as readonly unknown[], permitId)
+  const ids = Array.from(value as readonly unknown[], checkPermitId)
   const seen = new Set<string>()
   for (const id of ids) {
     if (seen.has(id)) throw new RangeError(`The ids of permits must differ, but ${id} is there twice`)

@@ -10,15 +10,21 @@ import { HeldPermitLease, type PermitLease } from '../../lease/hold/lease-subtyp
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import { typeOf, type Target } from '../../lease/targets/target.js'
 import type { TryUsingResult, UnderLease } from '../../locks/lock.js'
-import { wholeNumber } from '../../options/option-checks.js'
+import { checkInteger } from '../../options/option-checks.js'
 import { resolveAcquireOptions, type AcquireOptions } from '../../options/options.js'
-import { deleteNumber } from '../permit-counter.js'
-import { returning } from '../semaphore/held-permits.js'
-import { checked, permitId, permitIds, type LeasedPermits, type PermitOptions } from './permit-arguments.js'
-import { PermitHolders } from './local-permit-leases.js'
+import { deleteCounter } from '../permit-counter.js'
+import { releaseCommand } from '../semaphore/held-permits.js'
+import {
+  checkPermitArguments,
+  checkPermitId,
+  checkPermitIds,
+  type LeasedPermitArguments,
+  type PermitOptions,
+} from './permit-arguments.js'
+import { LocalPermitLeases } from './local-permit-leases.js'
 import { takePermits } from './take-permits.js'
 import { ask, change, type Subject } from '../../lease/commands/request.js'
-import { TooFew, UsableSemaphore } from '../base-semaphore.js'
+import { TooFewPermits, BaseSemaphore } from '../base-semaphore.js'
 
 /** Options of a permit semaphore. */
 export interface PermitSemaphoreOptions {
@@ -160,8 +166,8 @@ export interface PermitSemaphore {
 }
 
 /** Implements `PermitSemaphore`. Cheap: no I/O and no registration until used. */
-export class LeasedSemaphore
-  extends UsableSemaphore<HeldPermitLease, AcquireOptions>
+export class PermitSemaphoreImpl
+  extends BaseSemaphore<HeldPermitLease, AcquireOptions>
   implements PermitSemaphore
 {
   readonly #runtime: LockRuntime
@@ -182,32 +188,32 @@ export class LeasedSemaphore
   }
 
   async release(id: string): Promise<void> {
-    await this.#giveAll([permitId(id)])
+    await this.#releaseAllOrThrow([checkPermitId(id)])
   }
 
   async releaseAll(ids: readonly string[]): Promise<void> {
-    await this.#giveAll(permitIds(ids))
+    await this.#releaseAllOrThrow(checkPermitIds(ids))
   }
 
   async tryRelease(ids: readonly string[]): Promise<number> {
-    return (await this.#give(permitIds(ids), false)).number
+    return (await this.#sendRelease(checkPermitIds(ids), false)).number
   }
 
   async updateLeaseTime(id: string, ms: number): Promise<boolean> {
     const leaseMs = extendTime(ms)
-    const permit = permitId(id)
-    const holders = new PermitHolders(this.#runtime, this.#target, [permit])
+    const permit = checkPermitId(id)
+    const holders = new LocalPermitLeases(this.#runtime, this.#target, [permit])
     holders.shorten(leaseMs)
-    const { outcome } = await holders.inTurn(() =>
-      this.#change({ op: 'permits.update', ...this.#noted(), id: permit, leaseMs }),
+    const { outcome } = await holders.serially(() =>
+      this.#change({ op: 'permits.update', ...this.#newRequest(), id: permit, leaseMs }),
     )
-    if (outcome === 'updated') holders.updated(leaseMs)
-    else holders.lose()
+    if (outcome === 'updated') holders.recordNewTtl(leaseMs)
+    else holders.markLost()
     return outcome === 'updated'
   }
 
   async remainingTime(id: string): Promise<number> {
-    const reply = await this.#ask({ op: 'permits.rest', name: this.#target.name, id: permitId(id) })
+    const reply = await this.#query({ op: 'permits.rest', name: this.#target.name, id: checkPermitId(id) })
     return reply.outcome === 'held' ? reply.ttlMs : 0
   }
 
@@ -228,22 +234,24 @@ export class LeasedSemaphore
   }
 
   async trySet(permits: number): Promise<boolean> {
-    const number = wholeNumber(permits, 'permits', 0)
-    const reply = await this.#change({ op: 'permits.try-set', ...this.#noted(), permits: number })
-    return this.#told(reply).outcome !== 'exists'
+    const number = checkInteger(permits, 'permits', 0)
+    const reply = await this.#change({ op: 'permits.try-set', ...this.#newRequest(), permits: number })
+    return this.#reportIfUnpublished(reply).outcome !== 'exists'
   }
 
   async set(permits: number): Promise<void> {
-    const number = wholeNumber(permits, 'permits', 0)
-    this.#told(await this.#change({ op: 'permits.set', ...this.#noted(), permits: number }))
+    const number = checkInteger(permits, 'permits', 0)
+    this.#reportIfUnpublished(
+      await this.#change({ op: 'permits.set', ...this.#newRequest(), permits: number }),
+    )
   }
 
   async add(permits: number): Promise<void> {
     if (permits === 0) throw new RangeError('permits must be a whole number other than 0, but is 0')
     const { total } = this.#target
-    const number = wholeNumber(permits, 'permits', Number.MIN_SAFE_INTEGER)
-    const reply = await this.#change({ op: 'permits.add', ...this.#noted(), permits: number, total })
-    const { outcome } = this.#told(reply)
+    const number = checkInteger(permits, 'permits', Number.MIN_SAFE_INTEGER)
+    const reply = await this.#change({ op: 'permits.add', ...this.#newRequest(), permits: number, total })
+    const { outcome } = this.#reportIfUnpublished(reply)
     if (outcome === 'overflow')
       throw new RangeError(
         `permits must not bring semaphore '${this.name}' beyond ±${String(Number.MAX_SAFE_INTEGER)}, but is ${String(permits)}`,
@@ -253,15 +261,18 @@ export class LeasedSemaphore
   async delete(): Promise<boolean> {
     // Counting first purges the expired permits that dead processes left behind.
     await this.#count()
-    return this.#told(await deleteNumber(this.#runtime, this.#subject)).outcome !== 'missing'
+    return this.#reportIfUnpublished(await deleteCounter(this.#runtime, this.#subject)).outcome !== 'missing'
   }
 
-  protected override shortage(permits: number): string {
+  protected override describeShortage(permits: number): string {
     return `still has ${permits === 1 ? 'no permit' : `fewer than ${String(permits)} permits`} available`
   }
 
-  protected override take(wanted: LeasedPermits, trying: boolean): Promise<HeldPermitLease | TooFew> {
-    const { permits, options } = checked(wanted)
+  protected override take(
+    wanted: LeasedPermitArguments,
+    trying: boolean,
+  ): Promise<HeldPermitLease | TooFewPermits> {
+    const { permits, options } = checkPermitArguments(wanted)
     const request = {
       target: this.#target,
       options: resolveAcquireOptions(options, this.#runtime.settings, trying),
@@ -271,42 +282,42 @@ export class LeasedSemaphore
       customWait: takePermits,
       callerPath: this.#runtime.scope.current,
     }
-    return acquire(this.#runtime, request, presented)
+    return acquire(this.#runtime, request, asPermitLease)
   }
 
-  async #giveAll(ids: readonly string[]): Promise<void> {
-    const { number, once } = await this.#give(ids, true)
+  async #releaseAllOrThrow(ids: readonly string[]): Promise<void> {
+    const { number, once } = await this.#sendRelease(ids, true)
     // If the command was resent, an earlier copy may have released the permits.
-    if (number === 0 && once) throw new NotHeldError(this.name, notOut(ids, this.name))
+    if (number === 0 && once) throw new NotHeldError(this.name, notHeldMessage(ids, this.name))
   }
 
-  async #give(
+  async #sendRelease(
     ids: readonly string[],
     all: boolean,
   ): Promise<{ readonly number: number; readonly once: boolean }> {
-    const holders = new PermitHolders(this.#runtime, this.#target, ids)
+    const holders = new LocalPermitLeases(this.#runtime, this.#target, ids)
     const deliveries: Delivery[] = []
-    holders.doubt()
+    holders.markInDoubt()
     try {
       const reply = await ask(this.#runtime, this.#subject, (delivery, terms) => {
         deliveries.push(delivery)
         const operation = { op: 'permits.give', name: this.#target.name, ids, all } as const
         return this.#runtime.commands.send(operation, delivery, terms)
       })
-      const none = this.#told(reply).outcome === 'none'
+      const none = this.#reportIfUnpublished(reply).outcome === 'none'
       // If an all-or-none release of several permits was refused, some may still be held.
-      if (!none || !all || ids.length === 1) holders.lose()
+      if (!none || !all || ids.length === 1) holders.markLost()
       return { number: reply.outcome === 'none' ? 0 : reply.number, once: sentOnce(deliveries) }
     } finally {
-      holders.askAgain()
+      holders.recheck()
     }
   }
 
   #count(): Promise<Exclude<PermitsCountReply, { readonly outcome: 'foreign' }>> {
-    return this.#ask({ op: 'permits.count', name: this.#target.name })
+    return this.#query({ op: 'permits.count', name: this.#target.name })
   }
 
-  #ask<O extends Asking>(
+  #query<O extends PermitQuery>(
     operation: O,
   ): Promise<Exclude<ReplyOf<O>, { readonly outcome: 'foreign' | 'dead' }>> {
     return ask(this.#runtime, this.#subject, (delivery, terms) =>
@@ -317,35 +328,35 @@ export class LeasedSemaphore
   /**
    * Applies a change at most once. Without a reply, cancels the request so that a late copy has no effect.
    */
-  #change<C extends Change>(
+  #change<C extends PermitChange>(
     operation: C,
   ): Promise<Exclude<ReplyOf<C>, { readonly outcome: 'foreign' | 'dead' }>> {
     const { request } = operation
     return change(this.#runtime, this.#subject, {
       send: (delivery, terms) => this.#runtime.commands.send(operation, delivery, terms),
-      undo: returning(this.#runtime, { subject: this.#subject, request, permits: 0 }),
+      undo: releaseCommand(this.#runtime, { subject: this.#subject, request, permits: 0 }),
     })
   }
 
-  #noted(): { readonly name: string; readonly request: string } {
+  #newRequest(): { readonly name: string; readonly request: string } {
     return { name: this.#target.name, request: this.#runtime.newOwner() }
   }
 
-  #told<R extends { readonly outcome: string }>(reply: R): R {
+  #reportIfUnpublished<R extends { readonly outcome: string }>(reply: R): R {
     tellUnannounced(this.name, 'what became free', reply.outcome)
     return reply
   }
 }
 
-type Asking = Extract<Operation, { readonly op: 'permits.count' | 'permits.rest' }>
-type Change = Extract<
+type PermitQuery = Extract<Operation, { readonly op: 'permits.count' | 'permits.rest' }>
+type PermitChange = Extract<
   Operation,
   { readonly op: 'permits.set' | 'permits.try-set' | 'permits.add' | 'permits.update' }
 >
 
-function presented(result: HeldLease | Busy): HeldPermitLease | TooFew {
+function asPermitLease(result: HeldLease | Busy): HeldPermitLease | TooFewPermits {
   if (result instanceof HeldPermitLease) return result
-  if (result instanceof Busy) return new TooFew()
+  if (result instanceof Busy) return new TooFewPermits()
   throw new TypeError('The lease is not one of permits')
 }
 
@@ -354,7 +365,7 @@ function sentOnce(deliveries: readonly Delivery[]): boolean {
   return sent.length === 1 && sent.every(({ once }) => once)
 }
 
-function notOut(ids: readonly string[], name: string): string {
+function notHeldMessage(ids: readonly string[], name: string): string {
   const [id = ''] = ids
   return ids.length === 1
     ? `Permit ${id} of semaphore '${name}' is not held: it was released, has expired, or never existed`

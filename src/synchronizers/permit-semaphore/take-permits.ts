@@ -4,7 +4,7 @@ import type { HeldLease } from '../../lease/hold/lease.js'
 import type { Target } from '../../lease/targets/target.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import { attemptOnce } from '../../lease/acquire/wait.js'
-import { tellOtherTotal } from '../permit-counter.js'
+import { warnIfTotalDiffers } from '../permit-counter.js'
 import {
   getPermitQueue,
   waitForPermits,
@@ -18,12 +18,12 @@ export async function takePermits(runtime: LockRuntime, call: LockCall): Promise
     runtime,
     queue: getPermitQueue(runtime, 'permits', call.target),
     call,
-    attempt: () => tried(runtime, call),
+    attempt: () => attemptFromQueue(runtime, call),
   })
   return lease ?? new Busy(undefined)
 }
 
-async function tried(runtime: LockRuntime, call: LockCall): Promise<PermitAttemptResult<HeldLease>> {
+async function attemptFromQueue(runtime: LockRuntime, call: LockCall): Promise<PermitAttemptResult<HeldLease>> {
   const result = await tryPermits(runtime, call)
   const count = call.permitCount ?? { free: 0, nextExpiryMs: undefined }
   const grant = result instanceof Busy ? undefined : result
@@ -35,8 +35,8 @@ async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLea
   const { permits, permitCount, target } = call
   const total = permitCount?.total
   if (total === undefined) return result
-  tellOtherTotal(runtime, { title: target.title, option: target.total }, total)
-  if (result instanceof Busy) refuseHopeless(target, permits, total)
+  warnIfTotalDiffers(runtime, { title: target.title, configuredPermits: target.total }, total)
+  if (result instanceof Busy) rejectIfAboveTotal(target, permits, total)
   return result
 }
 
@@ -44,7 +44,7 @@ async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLea
  * With the `permits` option, rejects a request above the total, which would wait forever. A total of 0 or
  * less means paused, so requests within the option still wait.
  */
-function refuseHopeless(target: Target, permits: number, total: number): void {
+function rejectIfAboveTotal(target: Target, permits: number, total: number): void {
   const { total: option } = target
   if (option === undefined || permits <= total || (permits <= option && total < 1)) return
   const why =

@@ -11,15 +11,15 @@ import { RESERVED_RETRY_MS, waitedMsOf } from '../../lease/waiting/reserver.js'
 import { tellSelfWait } from '../../lease/warnings/self-wait.js'
 import { wantedInWords } from '../../lease/warnings/describe-holders.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
-import { tellMoreFree, tellTooFewFree } from '../permit-counter.js'
+import { warnIfMoreThanConfigured, warnIfPermitsMissing } from '../permit-counter.js'
 import {
   getPermitQueue,
   waitForPermits,
   type PermitAttemptResult,
 } from '../../lease/waiting/wait-for-permits.js'
 import { REQUEST_MS, RESEND_MS, undo, wrongType, type Subject } from '../../lease/commands/request.js'
-import { HeldPermits, returning } from './held-permits.js'
-import { TooFew } from '../base-semaphore.js'
+import { HeldPermits, releaseCommand } from './held-permits.js'
+import { TooFewPermits } from '../base-semaphore.js'
 
 /** A request for permits. */
 export interface PermitAcquisition {
@@ -35,11 +35,11 @@ class PermitCall extends Call<ResolvedWaitOptions> {
   readonly subject: Subject
   readonly permits: number
   readonly initial: number
-  readonly option: number | undefined
+  readonly configuredPermits: number | undefined
   /** The request id, reused across attempts as long as they get replies. */
   request: string
   /** When the first command with an unknown outcome was sent. */
-  unsureSinceMs: number | undefined = undefined
+  outcomeUnknownSinceMs: number | undefined = undefined
   available: number | undefined = undefined
 
   constructor(runtime: LockRuntime, { subject, permits, initial, options }: PermitAcquisition) {
@@ -47,7 +47,7 @@ class PermitCall extends Call<ResolvedWaitOptions> {
     this.subject = subject
     this.permits = permits
     this.initial = initial ?? -1
-    this.option = initial
+    this.configuredPermits = initial
     this.request = runtime.newOwner()
   }
 
@@ -60,7 +60,7 @@ class PermitCall extends Call<ResolvedWaitOptions> {
   }
 
   get unsure(): boolean {
-    return this.unsureSinceMs !== undefined
+    return this.outcomeUnknownSinceMs !== undefined
   }
 
   override async whom({ commands }: LockRuntime): Promise<string> {
@@ -77,13 +77,14 @@ class PermitCall extends Call<ResolvedWaitOptions> {
  */
 export async function acquirePermits(
   runtime: LockRuntime,
-  wanted: PermitAcquisition,
-): Promise<HeldPermits | TooFew> {
-  const { subject, options } = wanted
+  acquisition: PermitAcquisition,
+): Promise<HeldPermits | TooFewPermits> {
+  const { subject, options } = acquisition
   admit(runtime, { title: subject.title, options })
-  const call = new PermitCall(runtime, wanted)
+  const call = new PermitCall(runtime, acquisition)
   const take = options.waitTimeMs === 0 ? tryOnce : waitInQueue
-  const work = async (): Promise<HeldPermits | TooFew> => settled(runtime, call, await take(runtime, call))
+  const work = async (): Promise<HeldPermits | TooFewPermits> =>
+    finishCall(runtime, call, await take(runtime, call))
   try {
     return await runCall(runtime, call, work)
   } finally {
@@ -91,32 +92,32 @@ export async function acquirePermits(
   }
 }
 
-async function tryOnce(runtime: LockRuntime, call: PermitCall): Promise<HeldPermits | TooFew> {
+async function tryOnce(runtime: LockRuntime, call: PermitCall): Promise<HeldPermits | TooFewPermits> {
   const { left } = await attempt(runtime, call)
-  return left === undefined ? new TooFew(call.available) : granted(runtime, call)
+  return left === undefined ? new TooFewPermits(call.available) : createGrant(runtime, call)
 }
 
-async function waitInQueue(runtime: LockRuntime, call: PermitCall): Promise<HeldPermits | TooFew> {
+async function waitInQueue(runtime: LockRuntime, call: PermitCall): Promise<HeldPermits | TooFewPermits> {
   const grant = await waitForPermits<HeldPermits>({
     runtime,
     queue: getPermitQueue(runtime, 'semaphore', call.subject),
     call,
-    attempt: () => tried(runtime, call),
+    attempt: () => attemptFromQueue(runtime, call),
   })
-  return grant ?? new TooFew(call.available)
+  return grant ?? new TooFewPermits(call.available)
 }
 
-async function tried(runtime: LockRuntime, call: PermitCall): Promise<PermitAttemptResult<HeldPermits>> {
+async function attemptFromQueue(runtime: LockRuntime, call: PermitCall): Promise<PermitAttemptResult<HeldPermits>> {
   const { left, heldBack } = await attempt(runtime, call)
   if (heldBack === true) return { grant: undefined, free: 0, nextExpiryMs: RESERVED_RETRY_MS }
   if (left === undefined) {
     if (call.takeSelfWaitCheck(runtime.settings.lockWatchdogTimeout)) {
-      const own = await ownPermits(runtime, call)
+      const own = await findBlockingOwnGrant(runtime, call)
       if (own !== undefined) tellSelfWait(call, own)
     }
     return { grant: undefined, free: call.available ?? 0, nextExpiryMs: Infinity }
   }
-  const grant = granted(runtime, call)
+  const grant = createGrant(runtime, call)
   return { grant, releasable: grant, free: left, nextExpiryMs: Infinity }
 }
 
@@ -124,16 +125,19 @@ async function tried(runtime: LockRuntime, call: PermitCall): Promise<PermitAtte
  * Detects a self-wait. Returns a local grant whose callback awaits this call, or one from `acquire()` if such
  * grants hold so many permits that releases by others cannot satisfy the call.
  */
-async function ownPermits({ openPermits }: LockRuntime, call: PermitCall): Promise<HeldPermits | undefined> {
+async function findBlockingOwnGrant(
+  { openPermits }: LockRuntime,
+  call: PermitCall,
+): Promise<HeldPermits | undefined> {
   const awaiting = await awaitingFunctionNames()
   const held = [...openPermits.open()]
     .filter((grant) => grant instanceof HeldPermits)
     .filter(({ title }) => title === call.title)
-  const around = held.find(({ frame }) => frame !== undefined && awaiting.has(frame.name))
-  if (around !== undefined || call.initial < 0) return around
-  const bare = held.filter(({ running }) => !running)
-  const left = bare.reduce((rest, { permits }) => rest - permits, call.initial)
-  return left < call.permits ? bare[0] : undefined
+  const enclosing = held.find(({ frame }) => frame !== undefined && awaiting.has(frame.name))
+  if (enclosing !== undefined || call.initial < 0) return enclosing
+  const manualGrants = held.filter(({ running }) => !running)
+  const left = manualGrants.reduce((rest, { permits }) => rest - permits, call.initial)
+  return left < call.permits ? manualGrants[0] : undefined
 }
 
 /** Makes one attempt. `left` is absent if too few permits were free, or if they are reserved. */
@@ -145,8 +149,8 @@ async function attempt(
   const reply = await send(runtime, call, delivery)
   call.attemptAnswered()
   if (reply.outcome === 'granted') {
-    call.unsureSinceMs = undefined
-    tellMoreFree(runtime, call, reply.left + call.permits)
+    call.outcomeUnknownSinceMs = undefined
+    warnIfMoreThanConfigured(runtime, call, reply.left + call.permits)
     return { left: reply.left }
   }
   // No copy has been applied yet, but a late one could take permits unnoticed, since only the head of the
@@ -155,8 +159,8 @@ async function attempt(
   switch (reply.outcome) {
     case 'busy':
       call.available = reply.available
-      tellMoreFree(runtime, call, reply.available)
-      tellTooFewFree(runtime, call, reply.available)
+      warnIfMoreThanConfigured(runtime, call, reply.available)
+      warnIfPermitsMissing(runtime, call, reply.available)
       return {}
     case 'reserved':
       call.available = 0
@@ -181,9 +185,9 @@ async function send(
 ): Promise<SemaphoreAcquireReply> {
   const { commands, clock } = runtime
   // The server's record of the request may have expired, so a resend could be applied twice.
-  if (clock.now() >= (call.unsureSinceMs ?? Infinity) + RESEND_MS) replaceRequest(runtime, call)
+  if (clock.now() >= (call.outcomeUnknownSinceMs ?? Infinity) + RESEND_MS) replaceRequest(runtime, call)
   const { permits, initial, request } = call
-  const limitMs = (call.unsureSinceMs ?? Infinity) + RESEND_MS
+  const limitMs = (call.outcomeUnknownSinceMs ?? Infinity) + RESEND_MS
   const { name } = call.subject
   const deadlineMs = Math.min(call.attemptDeadline(commands.timeoutMs), limitMs)
   const waitedMs = waitedMsOf(call, clock.now())
@@ -198,7 +202,8 @@ async function send(
       // The permits were taken but not replicated, so a failover could forget them. Undo, and use a new
       // request.
       replaceRequest(runtime, call)
-    } else if (delivery.sends > 0 && maybeApplied(error)) call.unsureSinceMs ??= delivery.firstSentAtMs
+    } else if (delivery.sends > 0 && maybeApplied(error))
+      call.outcomeUnknownSinceMs ??= delivery.firstSentAtMs
     call.attemptFailed(error)
     throw call.fired ? error : engineError(error)
   }
@@ -208,21 +213,28 @@ async function send(
 function replaceRequest(runtime: LockRuntime, call: PermitCall): void {
   abandonRequest(runtime, call)
   call.request = runtime.newOwner()
-  call.unsureSinceMs = undefined
+  call.outcomeUnknownSinceMs = undefined
 }
 
 /** Undoes what the request may have done, or may do yet. */
 function abandonRequest(runtime: LockRuntime, { subject, request }: PermitCall): void {
-  undo(runtime, subject, returning(runtime, { subject, request, permits: 0 }))
+  undo(runtime, subject, releaseCommand(runtime, { subject, request, permits: 0 }))
 }
 
-function granted(runtime: LockRuntime, { subject, request, permits, site: origin }: PermitCall): HeldPermits {
+function createGrant(
+  runtime: LockRuntime,
+  { subject, request, permits, site: origin }: PermitCall,
+): HeldPermits {
   return new HeldPermits(runtime, { subject, request, permits, origin })
 }
 
 /** Hands the result over, if the caller still wants it. */
-function settled(runtime: LockRuntime, call: PermitCall, result: HeldPermits | TooFew): HeldPermits | TooFew {
-  if (result instanceof TooFew) {
+function finishCall(
+  runtime: LockRuntime,
+  call: PermitCall,
+  result: HeldPermits | TooFewPermits,
+): HeldPermits | TooFewPermits {
+  if (result instanceof TooFewPermits) {
     publishTimeout(runtime, call)
     return result
   }

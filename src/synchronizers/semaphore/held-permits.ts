@@ -5,11 +5,11 @@ import type { BarePermits } from '../../lease/hold/open-permits.js'
 import { giveBackFrame, takeFrame, type HolderFrame } from '../../lease/hold/holder-frame.js'
 import { UNNOTED, type CallSite } from '../../lease/commands/call-sites.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
-import type { Workplace } from '../../locks/run-with-lease.js'
+import type { RunnableLease } from '../../locks/run-with-lease.js'
 import { Repeated, REQUEST_MS, type Send, type Subject } from '../../lease/commands/request.js'
 
 /** How long an unanswered release is retried in the background, unless a copy was already sent. */
-const PERSIST_MS = 300_000
+const RELEASE_RETRY_MS = 300_000
 
 /** A handle to acquired permits. They have no lease: if this process dies, they are lost. */
 export interface SemaphoreGrant extends AsyncDisposable {
@@ -26,7 +26,7 @@ export interface SemaphoreGrant extends AsyncDisposable {
 }
 
 /** Identifies acquired permits. */
-export interface Taken {
+export interface AcquiredPermits {
   readonly subject: Subject
   /** The id of the acquiring request, reused for the release. */
   readonly request: string
@@ -36,7 +36,7 @@ export interface Taken {
 }
 
 /** Implements `SemaphoreGrant`. */
-export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
+export class HeldPermits implements SemaphoreGrant, BarePermits, RunnableLease {
   /** Bare permits have no lease to lose. */
   readonly lossReason = undefined
   readonly ownTimeMs = undefined
@@ -44,18 +44,18 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
   readonly request: string
   /** The holder frame awaiting the callback, while one is running. */
   frame: HolderFrame | undefined = undefined
-  #onOver: (() => void) | undefined = undefined
+  #onRelease: (() => void) | undefined = undefined
   readonly #runtime: LockRuntime
-  readonly #taken: Taken
+  readonly #acquired: AcquiredPermits
   readonly grantedMs: number
   readonly origin: CallSite | string
   #release: Promise<GiveBackOutcome> | undefined
 
-  constructor(runtime: LockRuntime, taken: Taken) {
+  constructor(runtime: LockRuntime, taken: AcquiredPermits) {
     this.permits = taken.permits
     this.request = taken.request
     this.#runtime = runtime
-    this.#taken = taken
+    this.#acquired = taken
     this.grantedMs = runtime.clock.now()
     this.origin = taken.origin ?? UNNOTED
     runtime.openPermits.add(this)
@@ -66,7 +66,7 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
   }
 
   get title(): string {
-    return this.#taken.subject.title
+    return this.#acquired.subject.title
   }
 
   /** The name of the semaphore, for the code that runs under the permits. */
@@ -102,21 +102,21 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
   /** Bound, so that it can be passed on: `promise.finally(grant.release)`. */
   readonly release = (): Promise<GiveBackOutcome> => {
     if (this.#release !== undefined) return this.#release
-    this.#release = this.#giveBack().then((outcome) => this.#published(outcome))
-    this.#onOver?.()
+    this.#release = this.#sendRelease().then((outcome) => this.#publishRelease(outcome))
+    this.#onRelease?.()
     return this.#release
   }
 
   /** Calls back when the release begins. */
   onceOver(listener: () => void): void {
-    this.#onOver = listener
+    this.#onRelease = listener
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.release()
   }
 
-  #published(outcome: GiveBackOutcome): GiveBackOutcome {
+  #publishRelease(outcome: GiveBackOutcome): GiveBackOutcome {
     if (events.release.hasSubscribers) {
       const { clock, commands } = this.#runtime
       const { semaphore: lock, request: owner } = this
@@ -126,18 +126,18 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
     return outcome
   }
 
-  async #giveBack(): Promise<GiveBackOutcome> {
+  async #sendRelease(): Promise<GiveBackOutcome> {
     const runtime = this.#runtime
     const { clock, commands } = runtime
-    const repeated = new Repeated(runtime, returning(runtime, this.#taken))
+    const repeated = new Repeated(runtime, releaseCommand(runtime, this.#acquired))
     runtime.beginRelease()
     try {
-      return outcomeOf(this.semaphore, await repeated.answer(clock.now() + commands.timeoutMs, true))
+      return releaseOutcome(this.semaphore, await repeated.answer(clock.now() + commands.timeoutMs, true))
     } catch {
       runtime.compensations.background(
         this.semaphore,
         'A return of permits got no answer and is repeated',
-        () => repeated.answer(clock.now() + PERSIST_MS, false),
+        () => repeated.answer(clock.now() + RELEASE_RETRY_MS, false),
       )
       return 'unknown'
     } finally {
@@ -148,15 +148,15 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, Workplace {
 }
 
 /** Builds the release command. With 0 permits, it undoes whatever the request took. */
-export function returning(
+export function releaseCommand(
   { commands }: LockRuntime,
-  { subject: { name }, request, permits }: Taken,
+  { subject: { name }, request, permits }: AcquiredPermits,
 ): Send<SemaphoreEndReply> {
   return (delivery, terms) =>
     commands.send({ op: 'semaphore.end', name, request, permits, requestMs: REQUEST_MS }, delivery, terms)
 }
 
-function outcomeOf(title: string, { outcome }: SemaphoreEndReply): GiveBackOutcome {
+function releaseOutcome(title: string, { outcome }: SemaphoreEndReply): GiveBackOutcome {
   tellUnannounced(title, 'the release', outcome)
   return outcome === 'gone' || outcome === 'foreign' ? 'gone' : 'released'
 }

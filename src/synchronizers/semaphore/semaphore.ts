@@ -1,14 +1,14 @@
 import { tellUnannounced } from '../../lease/commands/call-events.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import type { TryUsingResult } from '../../locks/lock.js'
-import { refuseUnknown, wholeNumber } from '../../options/option-checks.js'
+import { rejectUnknownKeys, checkInteger } from '../../options/option-checks.js'
 import { resolveWaitOptions, type WaitOptions } from '../../options/options.js'
-import { returning, type HeldPermits, type SemaphoreGrant } from './held-permits.js'
+import { releaseCommand, type HeldPermits, type SemaphoreGrant } from './held-permits.js'
 import { acquirePermits } from './acquire-permits.js'
-import { deleteNumber } from '../permit-counter.js'
+import { deleteCounter } from '../permit-counter.js'
 import { ask, change, newRequest, type Noted, type Send, type Subject } from '../../lease/commands/request.js'
-import { ttlOf, type TrySetOptions, type Wanted } from '../call-arguments.js'
-import { UsableSemaphore, type TooFew } from '../base-semaphore.js'
+import { resolveTtlMs, type TrySetOptions, type PermitArguments } from '../call-arguments.js'
+import { BaseSemaphore, type TooFewPermits } from '../base-semaphore.js'
 
 /** Options of a semaphore. */
 export interface SemaphoreOptions {
@@ -112,7 +112,7 @@ export interface Semaphore {
 const SEMAPHORE_KEYS: ReadonlySet<string> = new Set<keyof SemaphoreOptions>(['permits'])
 
 /** Implements `Semaphore`. Cheap: no I/O and no registration until used. */
-export class CountedSemaphore extends UsableSemaphore<HeldPermits, WaitOptions> implements Semaphore {
+export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> implements Semaphore {
   readonly #runtime: LockRuntime
   readonly #subject: Subject
   readonly #initial: number | undefined
@@ -123,10 +123,10 @@ export class CountedSemaphore extends UsableSemaphore<HeldPermits, WaitOptions> 
     options: SemaphoreOptions,
   ) {
     super(runtime.settings)
-    refuseUnknown(options, SEMAPHORE_KEYS, 'semaphore options')
+    rejectUnknownKeys(options, SEMAPHORE_KEYS, 'semaphore options')
     this.#runtime = runtime
     this.#subject = { what: 'Semaphore', ...target }
-    this.#initial = options.permits === undefined ? undefined : wholeNumber(options.permits, 'permits')
+    this.#initial = options.permits === undefined ? undefined : checkInteger(options.permits, 'permits')
     this.release = this.release.bind(this)
   }
 
@@ -135,13 +135,13 @@ export class CountedSemaphore extends UsableSemaphore<HeldPermits, WaitOptions> 
   }
 
   async release(permits = 1): Promise<void> {
-    const back = wholeNumber(permits, 'permits')
+    const count = checkInteger(permits, 'permits')
     // With the `permits` option, do not create a missing counter: the released count would become the total.
-    await this.#add(back, this.#initial === undefined ? 0 : -1)
+    await this.#add(count, this.#initial === undefined ? 0 : -1)
   }
 
   async releaseIfExists(permits = 1): Promise<boolean> {
-    return this.#add(wholeNumber(permits, 'permits'), -1)
+    return this.#add(checkInteger(permits, 'permits'), -1)
   }
 
   async drain(): Promise<number> {
@@ -163,38 +163,38 @@ export class CountedSemaphore extends UsableSemaphore<HeldPermits, WaitOptions> 
   }
 
   async trySet(permits: number, options?: TrySetOptions): Promise<boolean> {
-    const count = wholeNumber(permits, 'permits', 0)
-    const ttlMs = ttlOf('trySet', options)
+    const count = checkInteger(permits, 'permits', 0)
+    const ttlMs = resolveTtlMs('trySet', options)
     const on = newRequest(this.#runtime, this.#subject)
     const { outcome } = await this.#change(on, (delivery, terms) =>
       this.#runtime.commands.send({ op: 'semaphore.set', ...on, permits: count, ttlMs }, delivery, terms),
     )
-    this.#told(outcome)
+    this.#reportIfUnpublished(outcome)
     return outcome !== 'kept'
   }
 
   async add(permits: number): Promise<void> {
     if (permits === 0) throw new RangeError('permits must be a whole number other than 0, but is 0')
-    const change = wholeNumber(permits, 'permits', Number.MIN_SAFE_INTEGER)
+    const change = checkInteger(permits, 'permits', Number.MIN_SAFE_INTEGER)
     await this.#add(change, this.#initial ?? 0)
   }
 
   async delete(): Promise<boolean> {
-    const { outcome } = await deleteNumber(this.#runtime, this.#subject)
-    this.#told(outcome)
+    const { outcome } = await deleteCounter(this.#runtime, this.#subject)
+    this.#reportIfUnpublished(outcome)
     return outcome !== 'missing'
   }
 
-  protected override shortage(permits: number, { available }: TooFew): string {
+  protected override describeShortage(permits: number, { available }: TooFewPermits): string {
     const free =
       available === undefined ? '' : `; ${available === 1 ? '1 is' : `${String(available)} are`} free`
     return `has ${permits === 1 ? 'no permit' : `fewer than ${String(permits)} permits`}${free},`
   }
 
   protected override take(
-    { permits, options }: Wanted<WaitOptions>,
+    { permits, options }: PermitArguments<WaitOptions>,
     trying: boolean,
-  ): Promise<HeldPermits | TooFew> {
+  ): Promise<HeldPermits | TooFewPermits> {
     const initial = this.#initial
     if (initial !== undefined && permits > initial)
       throw new RangeError(
@@ -214,7 +214,7 @@ export class CountedSemaphore extends UsableSemaphore<HeldPermits, WaitOptions> 
     const { outcome } = await this.#change(on, (delivery, terms) =>
       this.#runtime.commands.send({ op: 'semaphore.add', ...on, permits, initial }, delivery, terms),
     )
-    this.#told(outcome)
+    this.#reportIfUnpublished(outcome)
     if (outcome === 'overflow')
       throw new RangeError(
         `Semaphore '${this.name}' cannot hold ${String(permits)} permits more: the count would exceed ±(2^53−1)`,
@@ -226,11 +226,11 @@ export class CountedSemaphore extends UsableSemaphore<HeldPermits, WaitOptions> 
     { request }: Noted,
     send: Send<R>,
   ): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
-    const undo = returning(this.#runtime, { subject: this.#subject, request, permits: 0 })
+    const undo = releaseCommand(this.#runtime, { subject: this.#subject, request, permits: 0 })
     return change(this.#runtime, this.#subject, { send, undo })
   }
 
-  #told(outcome: string): void {
+  #reportIfUnpublished(outcome: string): void {
     tellUnannounced(this.name, 'the permits', outcome)
   }
 }

@@ -4,9 +4,9 @@ import { checkCertificates } from '../../address/tls-options.js'
 import {
   importOutsideJest,
   isMissing,
-  unlessMissing,
-  unlessStub,
-  unloadable,
+  undefinedIfMissing,
+  undefinedIfStub,
+  loadFailure,
 } from '../../../util/client-library.js'
 import { pause, systemClock } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
@@ -15,7 +15,7 @@ import { isRefusal, UnknownToLibrary, type Handshake, type Troubles } from './sh
 import { openGlide } from './glide/connect.js'
 import { openIoredis } from './ioredis/connect.js'
 import { openNodeRedis } from './node-redis/connect.js'
-import { within } from '../../../util/timeouts.js'
+import { withTimeout } from '../../../util/timeouts.js'
 import { whyNot } from './diagnose.js'
 
 /** A client that we made ourselves, and how to close it. */
@@ -56,62 +56,62 @@ const LIBRARIES: readonly {
 const PACKAGES = {
   ioredis: async (): Promise<unknown> => {
     try {
-      return unlessStub(require('ioredis'))
+      return undefinedIfStub(require('ioredis'))
     } catch (error) {
       if (isMissing(error)) return undefined
     }
     try {
       return await import('ioredis')
     } catch (error) {
-      return unlessMissing(error)
+      return undefinedIfMissing(error)
     }
   },
   redis: async (): Promise<unknown> => {
     try {
-      return unlessStub(require('redis'))
+      return undefinedIfStub(require('redis'))
     } catch (error) {
       if (isMissing(error)) return undefined
     }
     try {
       return await import('redis')
     } catch (error) {
-      return unlessMissing(error)
+      return undefinedIfMissing(error)
     }
   },
   '@valkey/valkey-glide': async (): Promise<unknown> => {
     try {
-      return unlessStub(require('@valkey/valkey-glide'))
+      return undefinedIfStub(require('@valkey/valkey-glide'))
     } catch (error) {
       if (isMissing(error)) return undefined
     }
     try {
       return await import('@valkey/valkey-glide')
     } catch (error) {
-      return unlessMissing(error)
+      return undefinedIfMissing(error)
     }
   },
   iovalkey: async (): Promise<unknown> => {
     try {
-      return unlessStub(require('iovalkey'))
+      return undefinedIfStub(require('iovalkey'))
     } catch (error) {
       if (isMissing(error)) return undefined
     }
     try {
       return await import('iovalkey')
     } catch (error) {
-      return unlessMissing(error)
+      return undefinedIfMissing(error)
     }
   },
   '@redis/client': async (): Promise<unknown> => {
     try {
-      return unlessStub(require('@redis/client'))
+      return undefinedIfStub(require('@redis/client'))
     } catch (error) {
       if (isMissing(error)) return undefined
     }
     try {
       return await import('@redis/client')
     } catch (error) {
-      return unlessMissing(error)
+      return undefinedIfMissing(error)
     }
   },
 } as const
@@ -127,7 +127,7 @@ export async function connectTo(url: string, limitMs: number, find: Find = insta
   let unable: UnknownToLibrary | undefined
   for (const { name, open } of LIBRARIES) {
     const library = await find(name).catch((error: unknown) => {
-      throw unloadable(name, error)
+      throw loadFailure(name, error)
     })
     if (library === undefined) continue
     try {
@@ -195,7 +195,7 @@ async function attempt(opening: Opening, endMs: number): Promise<OwnClient | Fai
   try {
     const remainingMs = Math.max(Math.ceil(endMs - systemClock.now()), 1)
     const answering = troubles === undefined ? client : Promise.race([client, troubles.refused])
-    return { client: await within(remainingMs, answering, true), close: () => opening.close() }
+    return { client: await withTimeout(remainingMs, answering, true), close: () => opening.close() }
   } catch (error) {
     const reported = troubles?.last()
     await opening.close()

@@ -5,7 +5,7 @@ import { obstacleFrom } from './errors.js'
 import { OwnLink } from './shared/resp-connection.js'
 import { ReplyError, type Reply } from './shared/resp.js'
 import { advised } from './shared/advice.js'
-import { within } from '../../../util/timeouts.js'
+import { withTimeout } from '../../../util/timeouts.js'
 
 /** For one server: whoever waits for this has waited for long. */
 const ASK_WITHIN_MS = 1_000
@@ -70,7 +70,7 @@ async function trouble(
     await question((args) => link.command(args))
   }
   try {
-    await within(ASK_WITHIN_MS, asking(), true)
+    await withTimeout(ASK_WITHIN_MS, asking(), true)
     return undefined
   } catch (error) {
     const at = `${host}:${String(port)}`

@@ -4,7 +4,7 @@ import { isError } from '../../../util/errors.js'
 import type { Asked, Examination, ExaminationOrder, SilentServer } from '../../../engine/facts.js'
 import { PortError, type ChannelKind, type ClientPort } from '../clients/adapter.js'
 import type { SubscriberEvents, SubscriberPort } from '../clients/adapter.js'
-import { within } from '../../../util/timeouts.js'
+import { withTimeout } from '../../../util/timeouts.js'
 import { bounded } from '../errors.js'
 import { SHARDED_PROBE } from '../topology.js'
 import { NEEDS } from './requirements.js'
@@ -53,7 +53,7 @@ async function whyNotReady(port: ClientPort, limitMs: number): Promise<string | 
     const ready = new Promise<void>((resolve) => {
       withdraw = port.onceReady(resolve)
     })
-    await within(limitMs, ready, true).catch(ignore)
+    await withTimeout(limitMs, ready, true).catch(ignore)
     withdraw()
   }
   switch (port.readiness) {
@@ -121,7 +121,7 @@ async function listening(
   try {
     const link = subscriber(DEAF, sharded)
     try {
-      await within(limitMs, link.subscribe(name, kind), true)
+      await withTimeout(limitMs, link.subscribe(name, kind), true)
       await link.unsubscribe(name, kind)
     } finally {
       void link.close()

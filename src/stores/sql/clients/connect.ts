@@ -1,7 +1,7 @@
 import { parseAddressOf } from '../../address/address.js'
 import type { MysqlAddress, PostgresAddress } from '../../address/sql.js'
 import { checkCertificates } from '../../address/tls-options.js'
-import { importOutsideJest, unloadable } from '../../../util/client-library.js'
+import { importOutsideJest, loadFailure } from '../../../util/client-library.js'
 import { systemClock } from '../../../util/clock.js'
 import { Connections } from '../connections/connections.js'
 import { mariadbDriver, type MariadbModule } from './mariadb.js'
@@ -79,7 +79,7 @@ async function driverFor<Address>(
 ): Promise<SqlDriver> {
   for (const { name, open } of libraries) {
     const library = await find(name).catch((error: unknown) => {
-      throw unloadable(name, error)
+      throw loadFailure(name, error)
     })
     if (library !== undefined) return open(library as never, address)
   }

@@ -1,4 +1,4 @@
-import { within } from '../../../util/timeouts.js'
+import { withTimeout } from '../../../util/timeouts.js'
 import type { SqlAnswer, SqlConnection, SqlValue } from '../connections/port.js'
 
 /** What an adapter does with the connection of its library. */
@@ -81,7 +81,7 @@ export class OwnConnection implements SqlConnection {
   async end(): Promise<void> {
     await this.#last.catch(() => undefined)
     // Whoever waits for this may have nothing else that keeps the process alive.
-    if (!this.#closed) await within(GOODBYE_MS, this.#line.quit(), true).catch(() => undefined)
+    if (!this.#closed) await withTimeout(GOODBYE_MS, this.#line.quit(), true).catch(() => undefined)
     this.destroy()
   }
 
@@ -97,7 +97,7 @@ export class OwnConnection implements SqlConnection {
 
   /** A pooler knows whose statement is to be cancelled only while the link is there. */
   async #cutAfter(cancelled: Promise<unknown>): Promise<void> {
-    await within(GOODBYE_MS, cancelled, false).catch(() => undefined)
+    await withTimeout(GOODBYE_MS, cancelled, false).catch(() => undefined)
     this.#line.cut()
   }
 
@@ -110,7 +110,7 @@ export class OwnConnection implements SqlConnection {
     if (signal?.aborted) abort()
     signal?.addEventListener('abort', abort)
     try {
-      await within(limitMs, Promise.race([handshake, aborted]), false)
+      await withTimeout(limitMs, Promise.race([handshake, aborted]), false)
       if (this.#pending.size === 0) this.#line.keepAlive(false)
       return this
     } catch (error) {

@@ -2,7 +2,7 @@
  * Locks and reads a row in the caller's transaction. Each statement returns one text value, which no column-name mapping or
  * type parser changes, and has no placeholders, whose syntax differs by library.
  */
-import { describe } from '../../../options/option-checks.js'
+import { describeValue } from '../../../options/option-checks.js'
 import { isInMysqlTransaction, singleValue, type SqlQuery } from '../../../util/sql-query.js'
 import type { SqlDriver } from '../connections/port.js'
 import type { RowId } from '../dialects/dialect.js'
@@ -59,7 +59,7 @@ async function select(query: SqlQuery, expressions: readonly string[]): Promise<
   const text = `SELECT concat_ws(' ', '${MARKER}', ${expressions.join(', ')}) AS ${MARKER}`
   const value = singleValue(await query(text, []), MARKER)
   if (typeof value === 'string' && value.startsWith(`${MARKER} `)) return value.split(' ').slice(1)
-  const returned = value === undefined ? 'no row' : describe(value)
+  const returned = value === undefined ? 'no row' : describeValue(value)
   throw new TypeError(
     `confirm needs a function that runs its statement on the database that has the locks and returns the rows, but it returned ${returned}`,
   )

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { within } from '../../../util/timeouts.js'
+import { withTimeout } from '../../../util/timeouts.js'
 import type { SqlDriver } from '../connections/port.js'
 import { LINK_ERRORS, PostgresLink, PROOF_MS, type Tell } from '../notifications/postgres-link.js'
 
@@ -18,15 +18,15 @@ export async function sendMessage({ listener, tell, limitMs }: Messenger): Promi
   const nothing = (): void => undefined
   const link = new PostgresLink(listener, { onMessage: nothing, onDrop: nothing }, tell)
   try {
-    await within(limitMs, link.ready, true)
-    await within(limitMs + PROOF_MS, link.subscribe(channel), true)
+    await withTimeout(limitMs, link.ready, true)
+    await withTimeout(limitMs + PROOF_MS, link.subscribe(channel), true)
     return true
   } catch (error) {
     if (LINK_ERRORS.refused(error)) return false
     throw error
   } finally {
     // A pooler keeps the connection, and what it listens to, for others.
-    await within(limitMs, link.unsubscribe(channel), true).catch(nothing)
+    await withTimeout(limitMs, link.unsubscribe(channel), true).catch(nothing)
     link.close()
   }
 }

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto'
 import { systemClock, type Timer } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
 import type { LinkErrors, LinkHandlers, SubscriberLink } from '../../../engine/subscriptions/subscriber.js'
-import { within } from '../../../util/timeouts.js'
+import { withTimeout } from '../../../util/timeouts.js'
 import { lifetimeOf, REPLACE_RETRY_MS } from '../connections/lifetime.js'
 import type { SqlConnection, SqlDriver } from '../connections/port.js'
 
@@ -108,7 +108,8 @@ export class PostgresLink implements SubscriberLink {
     try {
       next = await this.#open()
       // The iteration also visits channels that are added meanwhile.
-      for (const channel of this.#channels) await within(LISTEN_MS, next.run(`LISTEN ${channel}`, []), false)
+      for (const channel of this.#channels)
+        await withTimeout(LISTEN_MS, next.run(`LISTEN ${channel}`, []), false)
       this.#adopt(next)
       // Notifications from before the successor's LISTEN may still be on their way.
       systemClock.setTimer(() => void previous?.end(), PROOF_MS, false)
@@ -130,7 +131,7 @@ export class PostgresLink implements SubscriberLink {
     await this.#listen(this.#probe)
     // Over this connection a pooler might hand it to the same process of the server, which would answer with the message.
     await this.#tell(this.#probe)
-    return within(PROOF_MS, heard, false).then(
+    return withTimeout(PROOF_MS, heard, false).then(
       () => true,
       () => false,
     )

@@ -1,6 +1,6 @@
 /** ZooKeeper's four-letter commands, which need no session and work without a quorum. */
 import type { ConnectionOptions } from 'node:tls'
-import { within } from '../../../util/timeouts.js'
+import { withTimeout } from '../../../util/timeouts.js'
 import { dial, isReset, type Endpoint } from './endpoints.js'
 
 /** Far more than `srvr` and `conf` return. */
@@ -49,7 +49,7 @@ export async function sendCommand(command: string, { endpoint, tls, limitMs }: P
     socket.once('close', () => resolve(text))
   })
   try {
-    return await within(limitMs, reply, true)
+    return await withTimeout(limitMs, reply, true)
   } finally {
     socket.destroy()
   }

@@ -1,5 +1,5 @@
 import { pause, type Clock } from '../../../util/clock.js'
-import { within } from '../../../util/timeouts.js'
+import { withTimeout } from '../../../util/timeouts.js'
 import { Connection, lossOf, type Answer, type Welcome } from './connection.js'
 import { ConnectFailures } from './connect-failures.js'
 import { LookupTimeoutError, type Endpoint } from './endpoints.js'
@@ -224,7 +224,7 @@ export class LiveSession implements Session {
     this.#finish(why)
     // What is under way is answered before.
     if (isUp && this.#connection !== undefined)
-      await within(FAREWELL_MS, this.#connection.request(CLOSE), true).catch(() => undefined)
+      await withTimeout(FAREWELL_MS, this.#connection.request(CLOSE), true).catch(() => undefined)
     this.#connection?.close(why)
   }
 

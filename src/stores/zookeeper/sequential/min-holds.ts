@@ -1,6 +1,6 @@
 import type { Clock } from '../../../util/clock.js'
 import { warn } from '../../../diagnostics.js'
-import { aboutName } from '../../../identity.js'
+import { withPrintableName } from '../../../identity.js'
 import type { Claim } from './local-entry.js'
 
 const CODE = 'HOLDFAST_MIN_HOLD'
@@ -12,7 +12,7 @@ const active = new Set<MinHolds>()
 function warnNow(code: string, message: string, lock?: string): void {
   process.emit(
     'warning',
-    Object.assign(new Error(aboutName(message, lock)), { name: 'HoldfastWarning', code }),
+    Object.assign(new Error(withPrintableName(message, lock)), { name: 'HoldfastWarning', code }),
   )
 }
 

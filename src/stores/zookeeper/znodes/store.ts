@@ -1,4 +1,4 @@
-import type { ToldIdentity } from '../../../identity.js'
+import type { ProcessIdentity } from '../../../identity.js'
 import type { EnsembleExamination } from '../../../engine/facts.js'
 import type { LineSession, LineStore } from '../sequential/adapter.js'
 import { formatHost } from '../../address/syntax.js'
@@ -17,7 +17,7 @@ export class ZooKeeperStore implements LineStore {
   readonly #settings: StoreSettings
   readonly #process: string
 
-  constructor(settings: StoreSettings, identity: ToldIdentity | undefined) {
+  constructor(settings: StoreSettings, identity: ProcessIdentity | undefined) {
     const { servers, root } = settings.address
     this.address = servers.map(formatHost).join(',') + root
     this.#settings = settings

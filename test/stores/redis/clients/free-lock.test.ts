@@ -30,7 +30,7 @@ it.each(['lock', 'mutex'] as const)(
         return sendCommand(command, stream)
       }
       const lease = await lock.acquire()
-      expect(ways[0]?.at(-1)).toMatch(/holder-lock\.ts/)
+      expect(ways[0]?.at(-1)).toMatch(/single-lock\.ts/)
       expect(ways[0]?.length).toBeLessThanOrEqual(10)
       await lease.release()
     } finally {

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { globEscape, globMatcher, globMistake } from '../../../../src/util/glob.js'
+import { globEscape, globMatcher, findGlobMistake } from '../../../../src/util/glob.js'
 import { raw } from '../../../support/raw.js'
 import { startRedis } from '../../../support/server.js'
 
@@ -23,7 +23,7 @@ test('patterns without a mistake mean what they mean to Redis', async () => {
   let fitting = 0
   await fc.assert(
     fc.asyncProperty(good, async (pattern) => {
-      if (globMistake(pattern) !== undefined) return
+      if (findGlobMistake(pattern) !== undefined) return
       const theirs = ((await link.command('KEYS', pattern)) as string[]).sort()
       fitting += theirs.length
       expect(all.filter(globMatcher(pattern)).sort(), pattern).toEqual(theirs)
@@ -35,7 +35,7 @@ test('patterns without a mistake mean what they mean to Redis', async () => {
 
 test('an escaped text fits itself and nothing else', () => {
   for (const text of texts) {
-    expect(globMistake(globEscape(text))).toBeUndefined()
+    expect(findGlobMistake(globEscape(text))).toBeUndefined()
     expect(texts.filter(globMatcher(globEscape(text))).every((other) => other === text)).toBe(true)
     expect(globMatcher(globEscape(text))(text)).toBe(true)
   }
@@ -51,7 +51,7 @@ test.each([
   ['[aü]', 'it has a character outside ASCII in a set'],
   ['[a-ü]', 'it has a character outside ASCII in a set'],
 ])('the pattern %s is refused: %s', (pattern, mistake) => {
-  expect(globMistake(pattern)).toBe(mistake)
+  expect(findGlobMistake(pattern)).toBe(mistake)
 })
 
 test('many stars end in time', () => {

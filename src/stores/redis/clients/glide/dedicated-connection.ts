@@ -4,7 +4,7 @@ import type { GlideConfig } from './client.js'
 import { OwnLink, type Answers, type OwnLinkEvents, type Target } from '../shared/resp-connection.js'
 import { PortError } from '../adapter.js'
 import { ReplyError, type Reply } from '../shared/resp.js'
-import { within } from '../../../../util/timeouts.js'
+import { withTimeout } from '../../../../util/timeouts.js'
 
 /** A host and its port. */
 export type Address = readonly [host: string, port: number]
@@ -115,7 +115,7 @@ export class GlideLink {
     if (this.#closed) throw new Error('The connection was closed')
     const link = new OwnLink(targetOf(config, address), this.#forwarded(), this.#answers)
     this.#link = link
-    await within(
+    await withTimeout(
       config.advancedConfiguration?.connectionTimeout ?? CONNECT_WITHIN_MS,
       greet(link, config),
       false,

@@ -1,4 +1,4 @@
-import { within } from '../../../../util/timeouts.js'
+import { withTimeout } from '../../../../util/timeouts.js'
 import { replyCode } from '../errors.js'
 import { PortError, type RawReply, type ServerLink } from '../adapter.js'
 
@@ -109,8 +109,8 @@ export class Probes {
     let link: ServerLink | undefined
     try {
       link = this.#source.openLink()
-      await within(TRIAL_MS, link.ready, false)
-      return await within(TRIAL_MS, link.command(command).then(answered, verdictOf), false)
+      await withTimeout(TRIAL_MS, link.ready, false)
+      return await withTimeout(TRIAL_MS, link.command(command).then(answered, verdictOf), false)
     } catch {
       return undefined
     } finally {

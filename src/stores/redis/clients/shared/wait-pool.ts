@@ -4,7 +4,7 @@ import { toWaitError } from '../errors.js'
 import { PortError, type Demand, type Primaries, type RawReply } from '../adapter.js'
 import type { ScriptCall, ServerLink, WaitedReply } from '../adapter.js'
 import { runScript, type ScriptLink } from './run-script.js'
-import { within } from '../../../../util/timeouts.js'
+import { withTimeout } from '../../../../util/timeouts.js'
 
 /** A connection of our own to one primary, which runs scripts. */
 export type WaitLink = ScriptLink & ServerLink
@@ -120,7 +120,7 @@ class WaitConnection {
     try {
       if (this.#link !== undefined && this.#link.readiness !== 'ready') this.close()
       const link = (this.#link ??= this.#open())
-      if (link.readiness !== 'ready') await within(limitMs, link.ready, false)
+      if (link.readiness !== 'ready') await withTimeout(limitMs, link.ready, false)
       return link
     } catch (error) {
       this.close()
@@ -137,10 +137,10 @@ class WaitConnection {
     const running = Promise.all(batch.map((item) => settled(link, item)))
     const waiting = askWait(link, batch)
     try {
-      const results = await within(limitMs, running, false)
+      const results = await withTimeout(limitMs, running, false)
       const late = batch.some(({ delivery }, index) => delivery.sends > (sendsBefore[index] ?? 0) + 1)
-      const first = await within(limitMs, waiting, false)
-      const waited = late ? await within(limitMs, askWait(link, batch), false) : first
+      const first = await withTimeout(limitMs, waiting, false)
+      const waited = late ? await withTimeout(limitMs, askWait(link, batch), false) : first
       // Behind Sentinels this may be an old primary, whose replicas follow another one: the next connection looks it up.
       const isShort = batch.some(({ demand }) => demand.acks > waited.acks)
       if (!link.cluster && isShort && waited.trouble?.kind !== 'refused') this.close()
