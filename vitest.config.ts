@@ -2,6 +2,13 @@ import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
 import { todaysSources } from './test/compat/releases/todays-sources.js'
+import { BINDINGS } from './test/contract/bindings.js'
+import { writeBindings } from './tools/test/write-bindings.mjs'
+
+writeBindings(fileURLToPath(new URL('.', import.meta.url)), BINDINGS)
+
+/** Matches a folder of test/ and its counterpart among the files that `writeBindings` generates. */
+const withBindings = (pattern: string): string[] => [pattern, `.cache/${pattern}`]
 
 /** Other releases of the clients than those installed here, by the names under which tests import them: see tools/test/clients.mjs. */
 const clients = JSON.parse(process.env['HOLDFAST_CLIENTS'] ?? '{}') as Record<string, string>
@@ -28,7 +35,8 @@ const later = process.env['HOLDFAST_TESTS'] === 'quick' ? ['**/*.full.test.ts'] 
 /** Vitest starts large files first. The contract file of each SQL server is tiny, but runs longest by far. */
 class ContractsFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = ({ moduleId }: TestSpecification): number => (moduleId.endsWith('/contract.test.ts') ? 0 : 1)
+    const rank = ({ moduleId }: TestSpecification): number =>
+      /\/sql\/\w+\/contract\./.test(moduleId) ? 0 : 1
     return (await super.sort(files)).sort((a, b) => rank(a) - rank(b))
   }
 }
@@ -56,12 +64,12 @@ export default defineConfig({
         resolve: sources,
         test: {
           name: 'holdfast',
-          include: ['test/**/*.test.ts'],
+          include: withBindings('test/**/*.test.ts'),
           exclude: [
             'test/e2e/{package,cli}/**',
             'test/compat/{redisson,releases}/**',
             'test/stores/redis/native/**',
-            ...Object.values(serverProjects).map((folder) => `${folder}/**`),
+            ...Object.values(serverProjects).flatMap((folder) => withBindings(`${folder}/**`)),
             ...later,
           ],
         },
@@ -69,7 +77,12 @@ export default defineConfig({
       // Real ones, where they can be had. The first start of each takes some seconds.
       ...Object.entries(serverProjects).map(([name, folder]) => ({
         extends: true as const,
-        test: { name, include: [`${folder}/**/*.test.ts`], testTimeout: 60_000, hookTimeout: 120_000 },
+        test: {
+          name,
+          include: withBindings(`${folder}/**/*.test.ts`),
+          testTimeout: 60_000,
+          hookTimeout: 120_000,
+        },
       })),
       // A server that has commands of its own for what scripts do, where one can be had.
       {

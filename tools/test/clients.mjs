@@ -12,13 +12,14 @@ import { runVitest } from './vitest.mjs'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const { peerDependencies, devDependencies } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-/** As the files are named that are about one client. */
-const NAMES = ['ioredis5', 'ioredis6', 'node-redis5', 'node-redis6', 'glide']
-const CONTRACTS = [...NAMES, 'related-clients'].map((name) => `test/contract/${name}.`)
+/** Targets in test/contract/bindings.ts. */
+const CLIENTS = ['ioredis5', 'ioredis6', 'node-redis5', 'node-redis6', 'glide']
+const bindingsOf = (suite) => CLIENTS.map((client) => `test/stores/redis/${client}/${suite}.`)
+const COMMON = [...bindingsOf('contract'), ...bindingsOf('adapter'), 'test/contract/related-clients.']
 /** What is run on the releases of each end. Other tests of the clients use, or hide, what the oldest ones do not have. */
 const FILES = {
-  oldest: [...CONTRACTS, ...[...NAMES, 'connecting'].map((name) => `test/stores/redis/clients/${name}.`)],
-  newest: [...CONTRACTS, 'test/stores/redis/clients/'],
+  oldest: [...COMMON, 'test/stores/redis/clients/connecting.'],
+  newest: [...COMMON, ...bindingsOf('no-connection'), 'test/stores/redis/clients/'],
 }
 const ENDS = Object.keys(FILES)
 const GLIDE = '@valkey/valkey-glide'

@@ -37,6 +37,7 @@ const MATRIX_FOLDERS = [
   ...['clients', 'cluster', 'doctor', 'replication', 'scripts', 'sentinel', 'topologies'].map(
     (name) => `test/stores/redis/${name}/`,
   ),
+  '.cache/test/stores/redis/',
 ]
 const INTEROP_FILES = ['redisson-4', 'redisson-3', 'redisson-3-18'].map(
   (name) => `test/compat/redisson/${name}.test.ts`,
@@ -172,7 +173,7 @@ async function quick() {
 async function full() {
   await vitest('full run', [...MAIN_PROJECTS, FULL])
   const hasReleases = await ifThere('compatibility with the released commits', ensureRelease, () => true)
-  const args = hasReleases ? [] : ['--exclude', '**/releases.test.ts']
+  const args = hasReleases ? [] : ['--exclude', '**/releases.*']
   await sqlServers(args)
   await ifThere(
     'the tests on ZooKeeper',

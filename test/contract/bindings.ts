@@ -1,0 +1,81 @@
+/**
+ * Which shared suite runs on which client or server, and in which run: `npm test` (quick) or `npm run test:full`.
+ *
+ * Each entry becomes the test file `.cache/test/stores/STORE/TARGET/SUITE[.full].test.ts`, so entries run in parallel
+ * and are selected like any other file: `npm test -- postgres/rows`. `test/stores/STORE/bind.ts` maps the names to code.
+ *
+ * vitest.config.ts loads this file, so it must not import any suite.
+ */
+
+const REDIS_CLIENTS = [
+  'ioredis5',
+  'ioredis6',
+  'node-redis5',
+  'node-redis6',
+  'node-redis5-pool',
+  'node-redis6-pool',
+  'glide',
+] as const
+const DATABASES = ['postgres', 'mysql', 'mariadb'] as const
+
+export const BINDINGS = {
+  redis: {
+    // plan.ts chooses the objects and topologies for each client and run.
+    contract: { quick: REDIS_CLIENTS, full: REDIS_CLIENTS },
+    adapter: { quick: ['ioredis6', 'node-redis6', 'glide'], full: ['ioredis5', 'node-redis5'] },
+    'moving-slot': { quick: ['ioredis6'], full: ['ioredis5', 'node-redis5', 'node-redis6', 'glide'] },
+    'no-connection': { quick: ['ioredis6'], full: ['ioredis5', 'node-redis5', 'node-redis6', 'glide'] },
+    // The quick run covers waiters for a plain lock, the full run all other waiters.
+    starvation: { quick: ['ioredis6'], full: ['ioredis6'] },
+  },
+  sql: {
+    contract: { full: DATABASES },
+    starvation: { full: DATABASES },
+    standby: { full: ['postgres', 'mariadb'] },
+    batches: { full: DATABASES },
+    table: { full: DATABASES },
+    costs: { full: ['postgres', 'mariadb'] },
+    histories: { full: ['postgres', 'mariadb'] },
+    'histories-short': { full: ['postgres', 'mariadb'] },
+    demo: { full: ['postgres', 'mariadb'] },
+    // Faults.
+    exclusion: { full: DATABASES },
+    'faulty-server': { full: DATABASES },
+    links: { full: DATABASES },
+    settings: { full: DATABASES },
+    rows: { full: ['postgres', 'mariadb'] },
+    silence: { full: ['postgres', 'mariadb'] },
+    innodb: { full: ['mysql', 'mariadb'] },
+    // PostgreSQL runs these from files in test/stores/sql/postgres, which add tests of their own.
+    confirm: { full: ['mysql', 'mariadb'] },
+    'sql-guard': { full: ['mysql', 'mariadb'] },
+    server: { full: ['mysql', 'mariadb'] },
+    releases: { full: ['mariadb'] },
+  },
+  zookeeper: {
+    'contract-lock': { full: ['3.8'] },
+    'contract-fair': { full: ['3.8'] },
+    'contract-latch': { full: ['3.8'] },
+    'contract-fenced': { full: ['3.9'] },
+    'contract-group': { full: ['3.9'] },
+    'contract-leader': { full: ['3.9'] },
+    'contract-permits': { full: ['3.9'] },
+    'contract-read-write': { full: ['3.9'] },
+    starvation: { full: ['3.8'] },
+    standby: { full: ['3.8'] },
+  },
+} as const
+
+/** The test run that an entry belongs to. */
+export type Run = 'quick' | 'full'
+
+type Table = typeof BINDINGS
+type TargetsOf<Row> = Extract<Row[keyof Row], readonly string[]>[number]
+
+/** For each suite of a store, a function that declares its tests for any target that the table lists. */
+export type Binders<Store extends keyof Table> = {
+  readonly [Suite in keyof Table[Store]]: (
+    target: TargetsOf<Table[Store][Suite]>,
+    run: Run,
+  ) => void | Promise<void>
+}

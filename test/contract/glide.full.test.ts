@@ -1,3 +1,0 @@
-import { overClient } from './over-client.js'
-
-overClient('valkey-glide 2', 'rest')

@@ -1,3 +1,0 @@
-import { overClient } from './over-client.js'
-
-overClient('ioredis 5', 'rest')

@@ -1,3 +1,0 @@
-import { overClient } from './over-client.js'
-
-overClient('node-redis 5 pool', 'sample')

@@ -1,0 +1,53 @@
+/** Declares the Redis entries of test/contract/bindings.ts. */
+import { Redis as Redis6 } from 'ioredis'
+import { Redis as Redis5 } from 'ioredis5'
+import { describe } from 'vitest'
+import type { Binders } from '../../contract/bindings.js'
+import { sitesOn } from '../../contract/distance.js'
+import { overClient } from '../../contract/over-client.js'
+import { starvationSuite } from '../../contract/starvation.suite.js'
+import { startRedis } from '../../support/server.js'
+import { describeGlide } from './clients/glide.suite.js'
+import { describeIoredis } from './clients/ioredis.suite.js'
+import { describeMessages } from './clients/messages.suite.js'
+import { describeNoConnection } from './clients/no-connection.suite.js'
+import { describeReadiness } from './clients/readiness.suite.js'
+import { describeRefusals } from './clients/refusals.suite.js'
+import { describeScripts } from './clients/scripts.suite.js'
+import { IOREDIS_5, IOREDIS_6, NODE_REDIS_5, NODE_REDIS_6, VALKEY_GLIDE_2 } from './clients/variants.js'
+import { movingSlot } from './cluster/moving-slot.suite.js'
+
+const CLIENTS = {
+  ioredis5: { name: 'ioredis 5', library: 'ioredis5', variants: IOREDIS_5 },
+  ioredis6: { name: 'ioredis 6', library: 'ioredis', variants: IOREDIS_6 },
+  'node-redis5': { name: 'node-redis 5', library: 'redis5', variants: NODE_REDIS_5 },
+  'node-redis6': { name: 'node-redis 6', library: 'redis', variants: NODE_REDIS_6 },
+  'node-redis5-pool': { name: 'node-redis 5 pool' },
+  'node-redis6-pool': { name: 'node-redis 6 pool' },
+  glide: { name: 'valkey-glide 2', library: '@valkey/valkey-glide', variants: VALKEY_GLIDE_2 },
+} as const
+
+export const BINDERS: Binders<'redis'> = {
+  contract: (client, run) => overClient(CLIENTS[client].name, run === 'quick' ? 'sample' : 'rest'),
+  adapter: (client) => {
+    const { name, variants } = CLIENTS[client]
+    describeScripts(variants)
+    describeRefusals(variants)
+    describeReadiness(variants)
+    describeMessages(variants)
+    if (client === 'ioredis5') describeIoredis(name, Redis5 as unknown as typeof Redis6)
+    if (client === 'ioredis6') describeIoredis(name, Redis6)
+    if (client === 'glide') describeGlide(variants)
+  },
+  'moving-slot': (client) => movingSlot([CLIENTS[client].name]),
+  'no-connection': (client) => describeNoConnection([CLIENTS[client].library]),
+  // The suite connects by URL, and Holdfast.connect() prefers ioredis.
+  starvation: (_client, run) => {
+    describe('on Redis', () => {
+      starvationSuite({
+        open: sitesOn(startRedis),
+        only: (waiter) => (run === 'quick' ? waiter === 'lock' : waiter !== 'lock'),
+      })
+    })
+  },
+}

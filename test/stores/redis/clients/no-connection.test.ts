@@ -1,3 +1,0 @@
-import { describeNoConnection } from './no-connection.suite.js'
-
-describeNoConnection(['ioredis'])

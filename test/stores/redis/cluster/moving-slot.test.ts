@@ -1,3 +1,0 @@
-import { movingSlot } from './moving-slot.suite.js'
-
-movingSlot(['ioredis 6'])

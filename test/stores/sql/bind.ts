@@ -1,0 +1,79 @@
+/** Declares the SQL entries of test/contract/bindings.ts. */
+import { sharedObjectsSuite } from '../../compat/releases/shared-objects.suite.js'
+import { ServerStore } from '../../compat/releases/stores.js'
+import type { Binders } from '../../contract/bindings.js'
+import { sitesOn } from '../../contract/distance.js'
+import { contractsOverDatabase, POOLS } from '../../contract/over-database.js'
+import { standbySuite } from '../../contract/standby.suite.js'
+import { starvationSuite } from '../../contract/starvation.suite.js'
+import { describeDemo } from '../../e2e/demo/on-database.js'
+import { exclusionFaults } from '../../faults/databases/exclusion.suite.js'
+import { innodbFaults } from '../../faults/databases/innodb.suite.js'
+import { linkFaults } from '../../faults/databases/links.suite.js'
+import { rowFaults } from '../../faults/databases/rows.suite.js'
+import { MARIADB, MYSQL, POSTGRES } from '../../faults/databases/scene.js'
+import { serverFaults } from '../../faults/databases/server.suite.js'
+import { settingFaults } from '../../faults/databases/settings.suite.js'
+import { historiesOnDatabase } from '../../properties/databases.suite.js'
+import { MYSQL_CLIENTS, POSTGRES_CLIENTS } from '../../support/databases/clients.js'
+import { describeServer } from '../../support/databases/server.suite.js'
+import { silenceTests } from '../../support/databases/silence.suite.js'
+import { batchesOn } from './batches.suite.js'
+import { confirmSuite } from './confirm.suite.js'
+import { costsOn } from './costs.suite.js'
+import { mysqlGuardSuite } from './mysql-guard.suite.js'
+import { connectUser } from './mysql-user.js'
+import { tableSuite } from './table.suite.js'
+
+const DATABASES = { postgres: POSTGRES, mysql: MYSQL, mariadb: MARIADB }
+const DRIVERS = { postgres: 'pg', mysql: 'mysql2', mariadb: 'mysql2' } as const
+
+/** Returns a function that starts the server without durable writes. */
+function fastServer(db: keyof typeof DATABASES, settings: Record<string, number> = {}) {
+  return () => DATABASES[db].start({ fast: true, settings })
+}
+
+export const BINDERS: Binders<'sql'> = {
+  contract: (db) =>
+    contractsOverDatabase(
+      `on ${DATABASES[db].name} over ${DRIVERS[db]}`,
+      fastServer(db, { max_connections: 400 }),
+      { openPool: POOLS[DRIVERS[db]], messages: db === 'postgres' },
+    ),
+  starvation: (db) => starvationSuite({ open: sitesOn(fastServer(db)) }),
+  standby: (db) => standbySuite(fastServer(db)),
+  batches: (db) => batchesOn(DATABASES[db]),
+  table: (db) => tableSuite(fastServer(db), DRIVERS[db]),
+  // On PostgreSQL, each transaction also sets its idle timeout.
+  costs: (db) => costsOn(DATABASES[db], { together: db === 'postgres' ? 10 : 8 }),
+  histories: (db) =>
+    historiesOnDatabase(`on ${DATABASES[db].name}`, {
+      start: fastServer(db),
+      openPool: POOLS[DRIVERS[db]],
+      numRuns: 60,
+    }),
+  'histories-short': (db) =>
+    historiesOnDatabase(`on ${DATABASES[db].name}`, {
+      start: fastServer(db),
+      openPool: POOLS[DRIVERS[db]],
+      numRuns: 15,
+    }),
+  demo: (db) =>
+    describeDemo(
+      () => DATABASES[db].start({}),
+      db === 'postgres' ? POSTGRES_CLIENTS.pg : MYSQL_CLIENTS.mysql2,
+    ),
+  exclusion: (db) => exclusionFaults(DATABASES[db]),
+  'faulty-server': (db) => serverFaults(DATABASES[db]),
+  links: (db) => linkFaults(DATABASES[db]),
+  settings: (db) => settingFaults(DATABASES[db]),
+  rows: (db) => rowFaults(DATABASES[db]),
+  silence: (db) => silenceTests(fastServer(db), POOLS[DRIVERS[db]]),
+  innodb: (db) => innodbFaults(DATABASES[db]),
+  confirm: (db) => confirmSuite(fastServer(db), { pool: DRIVERS[db], connect: connectUser }),
+  'sql-guard': (db) => mysqlGuardSuite(fastServer(db)),
+  server: (db) =>
+    describeServer(`a ${DATABASES[db].name} of the tests`, () => DATABASES[db].start({}), MYSQL_CLIENTS),
+  // SQL row format 1: see test/compat/releases/README.md.
+  releases: (db) => sharedObjectsSuite('c80bc81', new ServerStore('mysql', fastServer(db))),
+}

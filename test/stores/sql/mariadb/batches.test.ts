@@ -1,4 +1,0 @@
-import { MARIADB } from '../../../faults/databases/scene.js'
-import { batchesOn } from '../batches.suite.js'
-
-batchesOn(MARIADB)

@@ -1,4 +1,0 @@
-import { MARIADB } from '../../../faults/databases/scene.js'
-import { serverFaults } from '../../../faults/databases/server.suite.js'
-
-serverFaults(MARIADB)

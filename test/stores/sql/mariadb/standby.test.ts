@@ -1,4 +1,0 @@
-import { standbySuite } from '../../../contract/standby.suite.js'
-import { startMariadb } from '../../../support/databases/mysql.js'
-
-standbySuite(() => startMariadb({ fast: true }))

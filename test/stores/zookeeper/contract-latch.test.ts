@@ -1,3 +1,0 @@
-import { contractsOverZookeeper } from '../../contract/over-zookeeper.js'
-
-contractsOverZookeeper('3.8', ['latch'])
