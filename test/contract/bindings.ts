@@ -61,8 +61,9 @@ export const BINDINGS = {
     'contract-leader': { full: ['3.9'] },
     'contract-permits': { full: ['3.9'] },
     'contract-read-write': { full: ['3.9'] },
-    starvation: { full: ['3.8'] },
-    standby: { full: ['3.8'] },
+    // The default is 3.8, or the installation that HOLDFAST_ZOOKEEPER names.
+    starvation: { full: ['default'] },
+    standby: { full: ['default'] },
   },
 } as const
 

@@ -5,13 +5,13 @@ import ts from 'typescript'
 import { expect, test } from 'vitest'
 
 /** Each is a folder of tests with the servers of its name. */
-const DATABASES = ['postgres', 'mysql', 'mariadb', 'pgbouncer']
+const DATABASES = ['postgres', 'mysql', 'mariadb', 'pgbouncer'].map((name) => `stores/sql/${name}`)
 
 const page = readFileSync(new URL('../../faults/README.md', import.meta.url), 'utf8')
 const faults = fileURLToPath(new URL('../../faults/', import.meta.url))
 
 /** Where the tests of faults with plain numbers are. */
-const FOLDERS = ['faults', 'zookeeper/faults']
+const FOLDERS = ['faults', 'stores/zookeeper/faults']
 
 /** The numbers of each group of the list. They never change. */
 const ROWS: Readonly<Record<string, readonly number[]>> = {
@@ -107,7 +107,7 @@ function textOf(file: string): string {
 }
 
 function testsIn(folder: string, file: string): readonly { readonly file: string; readonly title: string }[] {
-  const name = file.replace(/^faults\//, '').replace(/(\.full)?\.(test|suite)\.ts$/, '')
+  const name = file.replace(/^(faults|stores\/sql)\//, '').replace(/(\.full)?\.(test|suite)\.ts$/, '')
   return titlesIn(folder + file).map((title) => ({ file: name, title }))
 }
 
@@ -132,7 +132,7 @@ test.each(Object.entries(ROWS))('group %s has all of its rows', (group, numbers)
 test('the list has all faults of databases, and each of their suites is declared', () => {
   const numbers = new Set(rows.flatMap(({ number }) => /^S(\d+)$/.exec(number)?.[1] ?? []))
   expect([...numbers].map(Number)).toEqual(Array.from({ length: LAST_OF_DATABASES }, (_, i) => i + 1))
-  const declared = DATABASES.flatMap((name) => filesIn(name))
+  const declared = ['stores/sql/bind.ts', ...DATABASES.flatMap((name) => filesIn(name))]
     .map(textOf)
     .join('\n')
   for (const { file } of onDatabases)
@@ -156,7 +156,8 @@ test('no title is used twice', () => {
 
 test('nothing outside of these files calls itself the test of a fault', () => {
   const others = readdirSync(`${faults}..`, { recursive: true, encoding: 'utf8' }).filter(
-    (file) => /\.(test|suite)\.ts$/.test(file) && !/^(faults|zookeeper\/faults|docs)\//.test(file),
+    (file) =>
+      /\.(test|suite)\.ts$/.test(file) && !/^(faults|stores\/zookeeper\/faults|e2e\/docs)\//.test(file),
   )
   const claims = others.filter((file) =>
     /['"`]fault I?\d+: /.test(readFileSync(`${faults}../${file}`, 'utf8')),

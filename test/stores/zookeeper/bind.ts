@@ -15,9 +15,9 @@ export const BINDERS: Binders<'zookeeper'> = {
   'contract-leader': (version) => contractsOverZookeeper(version, ['leader']),
   'contract-permits': (version) => contractsOverZookeeper(version, ['permits']),
   'contract-read-write': (version) => contractsOverZookeeper(version, ['read-write', 'multi-lock']),
-  starvation: (version) => {
-    const start = () => startZookeeper({ version, properties: { 'zookeeper.forceSync': 'no' } })
+  starvation: () => {
+    const start = () => startZookeeper({ properties: { 'zookeeper.forceSync': 'no' } })
     starvationSuite({ open: sitesOn(start), ordered: true })
   },
-  standby: (version) => standbySuite(() => startZookeeper({ version })),
+  standby: () => standbySuite(() => startZookeeper()),
 }
