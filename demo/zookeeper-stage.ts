@@ -49,7 +49,7 @@ export async function counterOnZooKeeper(
   own = false,
 ): Promise<{ readonly counter: Counter; readonly close: () => Promise<void> }> {
   const address = parseZooKeeperAddress(url + COUNTERS)
-  const times = { timeoutMs: PATIENCE_MS, openWithinMs: PATIENCE_MS }
+  const times = { timeoutMs: PATIENCE_MS, openTimeoutMs: PATIENCE_MS }
   const session = await openSession({ address, acl: 'open', clock: systemClock, ...times })
   if (own) await session.create(COUNTER, Buffer.from('0'), 'ephemeral')
   return {

@@ -1,10 +1,10 @@
 /** The coordinator's own way to ZooKeeper: past all proxies, in a session of its own. */
-import type { StoredPlace } from '../src/stores/zookeeper/sequential/adapter.js'
-import { stateIn } from '../src/stores/zookeeper/sequential/counter-data.js'
+import type { QueueNode } from '../src/stores/zookeeper/sequential/adapter.js'
+import { decodeCounter } from '../src/stores/zookeeper/sequential/counter-data.js'
 import { sharesOf } from '../src/engine/model/sequence-queue.js'
 import type { Session } from '../src/stores/zookeeper/clients/session.js'
-import { unless } from '../src/stores/zookeeper/znodes/errors.js'
-import { ZooKeeperLine } from '../src/stores/zookeeper/znodes/session.js'
+import { ignoreCodes } from '../src/stores/zookeeper/znodes/errors.js'
+import { ZnodeSession } from '../src/stores/zookeeper/znodes/session.js'
 import { ask } from '../test/support/zookeeper/server.js'
 import { openAt } from '../test/support/zookeeper/session.js'
 import type { View } from './control.js'
@@ -24,7 +24,7 @@ interface Server {
 
 interface Opened {
   readonly session: Session
-  readonly line: ZooKeeperLine
+  readonly line: ZnodeSession
 }
 
 export class PlacesControl implements Overseer {
@@ -55,7 +55,7 @@ export class PlacesControl implements Overseer {
   async look(thing: Thing): Promise<View> {
     // A leader that was stopped, and goes on, answers reads and `sync` until it hears that there is another. It commits nothing.
     const { session } = await this.#open()
-    await unless('NoNode', session.multi([{ op: 'check', path: '/' }]))
+    await ignoreCodes('NoNode', session.multi([{ op: 'check', path: '/' }]))
     const { holding, waiting } = await this.#find(thing)
     const queue = thing.kind === 'fair' ? await this.#fieldsOf(waiting) : []
     const fields = thing.kind === 'permits' ? holding.map(({ id }) => id) : await this.#fieldsOf(holding)
@@ -73,7 +73,7 @@ export class PlacesControl implements Overseer {
       for (const place of holding) {
         const [field] = thing.kind === 'permits' ? [place.id] : await this.#fieldsOf([place])
         // Who came since then is left alone.
-        if (field !== undefined && fields.has(field)) await line.leave(place)
+        if (field !== undefined && fields.has(field)) await line.deleteNode(place)
       }
       return [...fields]
     })
@@ -88,15 +88,18 @@ export class PlacesControl implements Overseer {
   async keys(): Promise<RemainingKey[]> {
     return insist(async () => {
       const { line } = await this.#open()
-      const names = (await line.names()).filter((name) => !name.startsWith('~'))
+      const names = (await line.listNames()).filter((name) => !name.startsWith('~'))
       const found: RemainingKey[] = []
       for (const name of names) {
-        const { places } = await line.look(name, true)
+        const { nodes: places } = await line.listQueue(name, true)
         for (const { path } of places) found.push({ key: path.slice(1), ttlMs: FOREVER_MS })
-        for (const { id } of await line.permits.all(name))
+        for (const { id } of await line.permits.list(name))
           found.push({ key: `permit ${id} of ${name}`, ttlMs: FOREVER_MS })
         for (const kind of ['latch', 'permits'] as const) {
-          const { value } = stateIn({ ...(await line.texts.read(name, kind)), strange: false })
+          const { value } = decodeCounter({
+            ...(await line.counters.read(name, kind)),
+            hasUnrelatedData: false,
+          })
           if (value?.kind === 'count')
             found.push({ key: name, ttlMs: FOREVER_MS, value: String(value.count) })
         }
@@ -120,19 +123,19 @@ export class PlacesControl implements Overseer {
     kind,
     name,
     permits,
-  }: Thing): Promise<{ readonly holding: readonly StoredPlace[]; readonly waiting: readonly StoredPlace[] }> {
+  }: Thing): Promise<{ readonly holding: readonly QueueNode[]; readonly waiting: readonly QueueNode[] }> {
     const { line } = await this.#open()
     if (kind === 'permits') {
-      const all = [...(await line.permits.all(name))].sort((a, b) => (a.number - b.number) | 0)
+      const all = [...(await line.permits.list(name))].sort((a, b) => (a.number - b.number) | 0)
       return { holding: all.slice(0, permits), waiting: all.slice(permits) }
     }
-    return sharesOf((await line.look(name, true)).places)
+    return sharesOf((await line.listQueue(name, true)).nodes)
   }
 
   /** As the checks know them. Those whose places have ended meanwhile are left out. */
-  async #fieldsOf(places: readonly StoredPlace[]): Promise<readonly string[]> {
+  async #fieldsOf(places: readonly QueueNode[]): Promise<readonly string[]> {
     const { line } = await this.#open()
-    const owners = await Promise.all(places.map((place) => line.ownerOf(place)))
+    const owners = await Promise.all(places.map((place) => line.readOwner(place)))
     return owners.flatMap((owner, i) => {
       if (owner === undefined) return []
       return places[i]?.kind === 'write' ? `${owner}:write` : owner
@@ -141,10 +144,10 @@ export class PlacesControl implements Overseer {
 
   async #open(): Promise<Opened> {
     const opened = await this.#opened?.catch(() => undefined)
-    if (opened !== undefined && opened.session.state !== 'over') return opened
+    if (opened !== undefined && opened.session.state !== 'ended') return opened
     this.#opened = openAt(this.#url, { timeoutMs: SESSION_MS }).then((session) => ({
       session,
-      line: new ZooKeeperLine(session, ''),
+      line: new ZnodeSession(session, ''),
     }))
     return this.#opened
   }

@@ -44,8 +44,8 @@ export const ZOOKEEPER_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'stores/zookeeper/sequential/locks.ts',
-        from: `if (error.outcome === 'unknown') claim.doubt()`,
-        to: `if (error.outcome !== 'unknown') claim.doubt()`,
+        from: `if (error.outcome === 'unknown') entry.markUnknown()`,
+        to: `if (error.outcome !== 'unknown') entry.markUnknown()`,
       },
     ],
     faults: [ZOOKEEPER_FAULTS.lostAnswers],

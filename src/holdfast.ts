@@ -52,7 +52,7 @@ import { lockTable } from './inspect/lock-table.js'
 import { ownLocks, type OwnLock } from './inspect/own-locks.js'
 import { PreparedBackend, type Backend } from './engine/backend.js'
 import { connectBackend, onClient } from './stores/connect.js'
-import { examineZooKeeper } from './stores/zookeeper/backend.js'
+import { collectZooKeeperFacts } from './stores/zookeeper/backend.js'
 import {
   resolveWatchKeys,
   resolveWatchOptions,
@@ -158,7 +158,7 @@ export class Holdfast implements AsyncDisposable {
     settings?: HoldfastOptions,
   ): Promise<DoctorReport> {
     resolveDoctorOptions(options)
-    const ensemble = await examineZooKeeper(url, resolveHoldfastOptions(settings))
+    const ensemble = await collectZooKeeperFacts(url, resolveHoldfastOptions(settings))
     if (ensemble !== undefined) return reportOnEnsemble(ensemble)
     let holdfast: Holdfast | undefined
     try {

@@ -14,7 +14,7 @@ import { PreparedBackend, type Backend, type ConnectedBackend } from '../engine/
 import { inMemory } from './memory/backend.js'
 import { onDatabase } from './sql/backend.js'
 import { onRedis } from './redis/backend.js'
-import { reachZooKeeper } from './zookeeper/backend.js'
+import { connectZooKeeper } from './zookeeper/backend.js'
 import { rejectInapplicableOptions } from '../options/store-options.js'
 
 const nothing = (): Promise<void> => Promise.resolve()
@@ -68,7 +68,7 @@ async function reach(
     }
     case 'zookeeper':
       rejectInapplicableOptions(settings, 'zookeeper')
-      return reachZooKeeper(url, settings, limitMs)
+      return connectZooKeeper(url, settings, limitMs)
     case 'redis': {
       rejectInapplicableOptions(settings, 'redis')
       const own = await connectTo(url, limitMs, createPackageLoader(settings.resolveFrom))

@@ -2,15 +2,15 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { vi } from 'vitest'
 import { Holdfast, type HoldfastOptions } from '../../src/index.js'
 import { newDelivery, type Delivery } from '../../src/engine/engine.js'
-import { LineEngine } from '../../src/stores/zookeeper/engine.js'
-import type { LineSession } from '../../src/stores/zookeeper/sequential/adapter.js'
-import { stateIn, type TextKind } from '../../src/stores/zookeeper/sequential/counter-data.js'
+import { ZooKeeperEngine } from '../../src/stores/zookeeper/engine.js'
+import type { SessionAdapter } from '../../src/stores/zookeeper/sequential/adapter.js'
+import { decodeCounter, type CounterKind } from '../../src/stores/zookeeper/sequential/counter-data.js'
 import { sharesOf, type PlaceKind } from '../../src/engine/model/sequence-queue.js'
 import { at } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
 import type { Session } from '../../src/stores/zookeeper/clients/session.js'
-import { partOf } from '../../src/stores/zookeeper/znodes/layout.js'
-import { ZooKeeperLine } from '../../src/stores/zookeeper/znodes/session.js'
+import { encodeName } from '../../src/stores/zookeeper/znodes/layout.js'
+import { ZnodeSession } from '../../src/stores/zookeeper/znodes/session.js'
 import type { DatabaseServer } from '../support/databases/server.js'
 import { eventually } from '../support/eventually.js'
 import { openAt } from '../support/zookeeper/session.js'
@@ -58,28 +58,28 @@ export async function zookeeperWorld(
 /** Another program, with a session of its own. */
 class View {
   readonly #session: Session
-  readonly #line: LineSession
+  readonly #line: SessionAdapter
   /** When others than the Holdfasts of this process end what they hold. */
   readonly #ends = new Map<string, number>()
 
   constructor(session: Session) {
     this.#session = session
-    this.#line = new ZooKeeperLine(session, 'elsewhere 1')
+    this.#line = new ZnodeSession(session, 'elsewhere 1')
   }
 
   async read(name: string, engines: Engines): Promise<Stored | undefined> {
-    const line = await this.#line.look(name, true)
-    if (line.strange) {
-      const { names } = await this.#session.children(`/${partOf(name)}`)
+    const line = await this.#line.listQueue(name, true)
+    if (line.hasUnrelatedData) {
+      const { names } = await this.#session.children(`/${encodeName(name)}`)
       const kind = (['latch', 'permits'] as const).find((one) => names.includes(one))
       if (kind !== undefined) return this.#readNumber(name, kind)
       if (names.includes(THEIRS.list)) return { value: ['theirs'], ttlMs: FOREVER_MS }
       return { value: { 'item:42': '3' }, ttlMs: FOREVER_MS }
     }
-    const { holding } = sharesOf(line.places)
+    const { holding } = sharesOf(line.nodes)
     const [first] = holding
     if (first === undefined) return undefined
-    const owners = await Promise.all(holding.map((place) => this.#line.ownerOf(place)))
+    const owners = await Promise.all(holding.map((place) => this.#line.readOwner(place)))
     const told = await engines.survey(name, owners[0] ?? '')
     const value: Record<string, unknown> = first.kind === 'lock' ? {} : { mode: first.kind }
     holding.forEach(({ kind }, i) => {
@@ -91,7 +91,7 @@ class View {
   }
 
   async store(name: string, type: 'list' | 'hash'): Promise<void> {
-    const path = `/${partOf(name)}`
+    const path = `/${encodeName(name)}`
     await this.#session.create(path, Buffer.alloc(0), 'container').catch(() => undefined)
     await this.#session.create(`${path}/${THEIRS[type]}`, Buffer.from('3'), 'persistent')
     await this.#clearPlaces(name)
@@ -100,13 +100,14 @@ class View {
   async take(name: string, owner: string, { kind, ttlMs }: { kind: Kind; ttlMs: number }): Promise<void> {
     await this.clear(name)
     const id = crypto.randomUUID()
-    const { place } = await this.#line.enter({ name, owner, id, kind: placeKindOf(kind) })
+    const { place } = await this.#line.enqueue({ name, owner, id, kind: placeKindOf(kind) })
     this.#ends.set(owner, performance.now() + ttlMs)
-    if (ttlMs < 2 ** 31) setTimeout(() => void this.#line.leave(place).catch(() => undefined), ttlMs).unref()
+    if (ttlMs < 2 ** 31)
+      setTimeout(() => void this.#line.deleteNode(place).catch(() => undefined), ttlMs).unref()
   }
 
   async clear(name: string): Promise<void> {
-    const path = `/${partOf(name)}`
+    const path = `/${encodeName(name)}`
     await this.#clearPlaces(name)
     for (const theirs of Object.values(THEIRS))
       await this.#session.delete(`${path}/${theirs}`).catch(() => undefined)
@@ -116,8 +117,8 @@ class View {
     return this.#session.close()
   }
 
-  async #readNumber(name: string, kind: TextKind): Promise<Stored | undefined> {
-    const stored = stateIn(await this.#line.texts.read(name, kind))
+  async #readNumber(name: string, kind: CounterKind): Promise<Stored | undefined> {
+    const stored = decodeCounter(await this.#line.counters.read(name, kind))
     const { value, expiresAtMs } = at(stored, Date.now())
     if (value?.kind !== 'count') return undefined
     return {
@@ -127,8 +128,8 @@ class View {
   }
 
   async #clearPlaces(name: string): Promise<void> {
-    const { places } = await this.#line.look(name, true)
-    await Promise.all(places.map((place) => this.#line.leave(place)))
+    const { nodes: places } = await this.#line.listQueue(name, true)
+    await Promise.all(places.map((place) => this.#line.deleteNode(place)))
   }
 }
 
@@ -141,15 +142,15 @@ function placeKindOf(kind: Kind): PlaceKind {
 class Engines {
   operations = 0
   /** By what the owners of their locks begin with. */
-  readonly #byClient = new Map<string, LineEngine>()
+  readonly #byClient = new Map<string, ZooKeeperEngine>()
   readonly #asked = new WeakSet<Operation>()
   /** Whoever had to stand in line takes the place back by a release, which nobody has asked for. */
   readonly #queued = new Set<string>()
 
   constructor() {
     // Called with the engine that it belongs to, further down.
-    const { value: execute } = Object.getOwnPropertyDescriptor(LineEngine.prototype, 'execute') as {
-      value: (this: LineEngine, operation: Operation, delivery: Delivery) => Promise<unknown>
+    const { value: execute } = Object.getOwnPropertyDescriptor(ZooKeeperEngine.prototype, 'execute') as {
+      value: (this: ZooKeeperEngine, operation: Operation, delivery: Delivery) => Promise<unknown>
     }
     const count = (operation: Operation): void => {
       const undone =
@@ -158,8 +159,8 @@ class Engines {
         this.operations += 1
     }
     const [byClient, queued] = [this.#byClient, this.#queued]
-    vi.spyOn(LineEngine.prototype, 'execute').mockImplementation(async function (
-      this: LineEngine,
+    vi.spyOn(ZooKeeperEngine.prototype, 'execute').mockImplementation(async function (
+      this: ZooKeeperEngine,
       operation,
       delivery,
     ) {

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
-import { isWithin } from '../../src/stores/zookeeper/sequential/permits/permits.js'
+import { fitsInTotal } from '../../src/stores/zookeeper/sequential/permits/permits.js'
 import { isExhausted } from '../../src/engine/model/sequence-queue.js'
-import { placeAt } from '../../src/stores/zookeeper/znodes/layout.js'
+import { parseQueueNode } from '../../src/stores/zookeeper/znodes/layout.js'
 
 const hex = fc.uuid().map((uuid) => uuid.replaceAll('-', ''))
 const prefixes = fc.oneof(
@@ -20,7 +20,7 @@ function digits(number: number): string {
 test('the lock nodes of Curator, go-zookeeper and kazoo are parsed with their number', () => {
   fc.assert(
     fc.property(prefixes, fc.integer(), (prefix, number) => {
-      expect(placeAt(`/job/${prefix}${digits(number)}`)).toMatchObject({ kind: 'lock', number })
+      expect(parseQueueNode(`/job/${prefix}${digits(number)}`)).toMatchObject({ kind: 'lock', number })
     }),
   )
 })
@@ -28,7 +28,7 @@ test('the lock nodes of Curator, go-zookeeper and kazoo are parsed with their nu
 test.each(['block-0000000001', '_c_1-latch-0000000001', 'a__lock__', 'a-lock-1', 'leases'])(
   '%s is not a queue node',
   (name) => {
-    expect(placeAt(`/job/${name}`)).toBeUndefined()
+    expect(parseQueueNode(`/job/${name}`)).toBeUndefined()
   },
 )
 
@@ -39,6 +39,6 @@ test('the last sequence number and the negative ones give no order', () => {
 test('a permit with the last sequence number counts an older one with a negative number', () => {
   const permit = (number: number) => ({ id: String(number), kind: 'permit', number, path: '' }) as const
   const [older, mine] = [permit(-(2 ** 31)), permit(2 ** 31 - 1)]
-  expect(isWithin([older, mine], [mine], 1)).toBe(false)
-  expect(isWithin([older, mine], [mine], 2)).toBe(true)
+  expect(fitsInTotal([older, mine], [mine], 1)).toBe(false)
+  expect(fitsInTotal([older, mine], [mine], 2)).toBe(true)
 })

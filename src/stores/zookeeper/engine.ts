@@ -5,28 +5,28 @@ import { abandon, newDelivery, noteAnswered, noteSending, type Delivery } from '
 import { EngineError, type Engine, type Hint, type Subscription, type Topic } from '../../engine/engine.js'
 import type { AnyExamination, ExaminationOrder } from '../../engine/facts.js'
 import type { ForeignReply, Operation, PresenceOperation, ReplyOf } from '../../engine/operations.js'
-import { Claims, sessionOver } from './sequential/local-entries.js'
+import { LocalEntries, sessionEndedError } from './sequential/local-entries.js'
 import {
   fairHandlers,
   fencedHandlers,
   lockHandlers,
   readWriteHandlers,
-  type Lines,
+  type LockServices,
 } from './sequential/handlers.js'
-import { Hints } from './sequential/wake-ups.js'
-import { LineLocks } from './sequential/locks.js'
-import { LineView } from './sequential/inspector.js'
+import { WakeUps } from './sequential/wake-ups.js'
+import { QueueLocks } from './sequential/locks.js'
+import { QueueInspector } from './sequential/inspector.js'
 import { multiHandlers } from './sequential/multi-lock.js'
-import { applyToLatch, Numbers } from './sequential/counters.js'
+import { applyToLatch, Counters } from './sequential/counters.js'
 import { permitsHandlers } from './sequential/permits/handlers.js'
 import { deleteTotal } from './sequential/permits/totals.js'
 import { Permits } from './sequential/permits/permits.js'
 import { Reservations } from './sequential/permits/reservations.js'
-import type { LineSession, LineStore } from './sequential/adapter.js'
-import { Sessions } from './sequential/session-manager.js'
+import type { SessionAdapter, StoreAdapter } from './sequential/adapter.js'
+import { SessionManager } from './sequential/session-manager.js'
 
 /** The handlers without their types, whose product is too large for the compiler. */
-const BY_NAME: Readonly<Record<string, unknown>> = {
+const HANDLERS: Readonly<Record<string, unknown>> = {
   ...lockHandlers,
   ...fairHandlers,
   ...fencedHandlers,
@@ -34,17 +34,21 @@ const BY_NAME: Readonly<Record<string, unknown>> = {
   ...multiHandlers,
   ...permitsHandlers,
 }
-type Handler<O extends Operation> = (operation: O, delivery: Delivery, lines: Lines) => Promise<ReplyOf<O>>
+type Handler<O extends Operation> = (
+  operation: O,
+  delivery: Delivery,
+  services: LockServices,
+) => Promise<ReplyOf<O>>
 
 /** What is there instead of the objects that exist for the sake of other stores. */
-const INSTEAD: Readonly<Partial<Record<ObjectType, string>>> = {
+const ALTERNATIVES: Readonly<Partial<Record<ObjectType, string>>> = {
   mutex: 'use lock()',
   spinLock: 'use lock(), whose waiters are told of each release',
   semaphore: 'use permitSemaphore(), whose permits come back when their process ends',
   redLock: 'use lock(): the store is a majority by itself',
 }
 /** What only looks. */
-const READS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
+const READ_ONLY_OPS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'lock.inspect',
   'read.inspect',
   'write.inspect',
@@ -55,81 +59,90 @@ const READS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'survey.look',
 ])
 /** Whoever is given names asks for all of them at once. */
-const LISTED = 50
+const NAMES_PER_PAGE = 50
 
 /** `index` is set if the operation has several names. */
-type ForeignAt = ForeignReply & { readonly index?: number }
+type IndexedForeignReply = ForeignReply & { readonly index?: number }
 
-function isForeignReply(reply: unknown): reply is ForeignAt {
+function isForeignReply(reply: unknown): reply is IndexedForeignReply {
   return typeof reply === 'object' && reply !== null && 'outcome' in reply && reply.outcome === 'foreign'
 }
 
 /** What the engine works with. */
-export interface LineEngineOptions {
+export interface ZooKeeperEngineOptions {
   readonly clock: Clock
   /** How long a list waits for a connection, since it has no deadline of its own. */
-  readonly patienceMs: number
+  readonly listTimeoutMs: number
 }
 
 /** The engine for stores that keep places in order, and end them with the session of their owner. */
-export class LineEngine implements Engine {
+export class ZooKeeperEngine implements Engine {
   readonly name: string
   readonly keyPrefix = ''
   readonly ordered = true
   readonly unreferenced = true
-  readonly #store: LineStore
+  readonly #store: StoreAdapter
   readonly #clock: Clock
-  readonly #patienceMs: number
-  readonly #sessions: Sessions
-  readonly #claims: Claims
-  readonly #hints: Hints
+  readonly #listTimeoutMs: number
+  readonly #sessions: SessionManager
+  readonly #entries: LocalEntries
+  readonly #wakeUps: WakeUps
   readonly #reservations: Reservations
-  readonly #parts: Lines & { readonly permits: Permits; readonly numbers: Numbers }
-  readonly #lost = new Set<() => void>()
-  readonly #linked = new Set<() => void>()
-  #leaving = false
+  readonly #services: LockServices & { readonly permits: Permits; readonly counters: Counters }
+  readonly #sessionLostListeners = new Set<() => void>()
+  readonly #connectionListeners = new Set<() => void>()
+  #closing = false
 
-  constructor(store: LineStore, session: LineSession, { clock, patienceMs }: LineEngineOptions) {
+  constructor(
+    store: StoreAdapter,
+    session: SessionAdapter,
+    { clock, listTimeoutMs }: ZooKeeperEngineOptions,
+  ) {
     this.name = store.name
     this.#store = store
     this.#clock = clock
-    this.#patienceMs = patienceMs
-    this.#hints = new Hints(() => this.connected)
-    this.#claims = new Claims(clock, {
+    this.#listTimeoutMs = listTimeoutMs
+    this.#wakeUps = new WakeUps(() => this.connected)
+    this.#entries = new LocalEntries(clock, {
       // Who waits in this process may have no place yet, since only the first does.
-      onLeft: (claim) => {
-        this.#hints.tell({ family: claim.family, name: claim.name })
+      onReleased: (entry) => {
+        this.#wakeUps.notify({ family: entry.family, name: entry.name })
       },
       onEmpty: () => {
-        if (this.#leaving) void this.#sessions.close()
+        if (this.#closing) void this.#sessions.close()
       },
     })
-    this.#sessions = new Sessions(
+    this.#sessions = new SessionManager(
       { store, clock, first: session },
       {
         onDown: () => {
-          this.#hints.tellAll('down')
-          if (this.#leaving) this.#giveUpLater()
+          this.#wakeUps.notifyAll('down')
+          if (this.#closing) this.#closeIfStillDisconnected()
         },
         onUp: () => {
-          this.#hints.tellAll('resync')
-          for (const listener of [...this.#linked]) listener()
+          this.#wakeUps.notifyAll('resync')
+          for (const listener of [...this.#connectionListeners]) listener()
         },
-        onOver: () => {
-          for (const listener of [...this.#lost]) listener()
-          this.#claims.forgetAll()
+        onEnded: () => {
+          for (const listener of [...this.#sessionLostListeners]) listener()
+          this.#entries.forgetAll()
         },
       },
     )
-    const setting = { clock, sessions: this.#sessions, claims: this.#claims, hints: this.#hints }
-    const numbers = new Numbers(setting)
-    this.#reservations = new Reservations(setting)
-    const permits = new Permits(setting, numbers, this.#reservations)
-    this.#parts = { locks: new LineLocks(setting), view: new LineView(setting), permits, numbers }
+    const dependencies = { clock, sessions: this.#sessions, entries: this.#entries, wakeUps: this.#wakeUps }
+    const counters = new Counters(dependencies)
+    this.#reservations = new Reservations(dependencies)
+    const permits = new Permits(dependencies, counters, this.#reservations)
+    this.#services = {
+      locks: new QueueLocks(dependencies),
+      inspector: new QueueInspector(dependencies),
+      permits,
+      counters,
+    }
   }
 
   get connected(): boolean {
-    return this.#sessions.present.state === 'up'
+    return this.#sessions.current.state === 'up'
   }
 
   get closed(): boolean {
@@ -137,48 +150,48 @@ export class LineEngine implements Engine {
   }
 
   get whereabouts(): { readonly address: string; readonly trouble: Error | undefined } {
-    return { address: this.#store.address, trouble: this.#sessions.present.trouble }
+    return { address: this.#store.address, trouble: this.#sessions.current.lastError }
   }
 
   /** A session is proven by writes, and each proof lasts for a time only. */
   get trustMs(): number {
-    return this.#sessions.present.trustMs
+    return this.#sessions.current.validityMs
   }
 
   onLinkChange(listener: () => void): () => void {
-    this.#linked.add(listener)
-    return () => this.#linked.delete(listener)
+    this.#connectionListeners.add(listener)
+    return () => this.#connectionListeners.delete(listener)
   }
 
   onSessionLost(listener: () => void): () => void {
-    this.#lost.add(listener)
-    return () => this.#lost.delete(listener)
+    this.#sessionLostListeners.add(listener)
+    return () => this.#sessionLostListeners.delete(listener)
   }
 
   async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
-    const first = delivery.sends === 0
+    const isFirstSend = delivery.sends === 0
     // Writes are noted when they are sent. Without a note, whoever gives up is told that there was no connection.
-    if (this.connected && READS.has(operation.op)) noteSending(delivery, this.#clock.now())
+    if (this.connected && READ_ONLY_OPS.has(operation.op)) noteSending(delivery, this.#clock.now())
     const reply = await this.#execute(operation, delivery).catch((error: unknown) => {
       // A session that was closed to remove a stuck node has a successor.
       const replaced = error instanceof EngineError && error.kind === 'closed' && !this.closed
-      throw replaced ? sessionOver(error.outcome) : error
+      throw replaced ? sessionEndedError(error.outcome) : error
     })
     // Nothing is ever sent twice, and what was not answered is looked for.
-    noteAnswered(delivery, first)
-    return (isForeignReply(reply) ? await this.#described(operation, reply) : reply) as ReplyOf<O>
+    noteAnswered(delivery, isFirstSend)
+    return (isForeignReply(reply) ? await this.#withDescription(operation, reply) : reply) as ReplyOf<O>
   }
 
   /** Adds what the name holds to the reply. If that cannot be read, the reply stays as it is. */
-  async #described(operation: Operation, reply: ForeignAt): Promise<ForeignAt> {
+  async #withDescription(operation: Operation, reply: IndexedForeignReply): Promise<IndexedForeignReply> {
     const names = 'names' in operation ? operation.names : 'name' in operation ? [operation.name] : []
     const name = names[reply.index ?? 0]
     if (name === undefined) return reply
-    return { ...reply, found: await this.#sessions.present.describe(name).catch(() => undefined) }
+    return { ...reply, found: await this.#sessions.current.describe(name).catch(() => undefined) }
   }
 
   subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
-    return this.#hints.add(topic, listener)
+    return this.#wakeUps.add(topic, listener)
   }
 
   listenTo(): Subscription {
@@ -186,21 +199,22 @@ export class LineEngine implements Engine {
   }
 
   async *names(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
-    const fits = globMatcher(pattern)
-    const names = (await (await this.#soon()).names()).filter(fits)
-    for (let from = 0; from < names.length; from += LISTED) yield names.slice(from, from + LISTED)
+    const matches = globMatcher(pattern)
+    const names = (await (await this.#connectedSession()).listNames()).filter(matches)
+    for (let from = 0; from < names.length; from += NAMES_PER_PAGE)
+      yield names.slice(from, from + NAMES_PER_PAGE)
   }
 
   async *clients(): AsyncGenerator<readonly string[], void, undefined> {
-    yield await (await this.#soon()).clients()
+    yield await (await this.#connectedSession()).listClients()
   }
 
-  async #soon(): Promise<LineSession> {
+  async #connectedSession(): Promise<SessionAdapter> {
     const delivery = newDelivery()
-    const late = (): void => {
+    const onTimeout = (): void => {
       abandon(delivery)
     }
-    const timer = this.#clock.setTimer(late, this.#patienceMs, true)
+    const timer = this.#clock.setTimer(onTimeout, this.#listTimeoutMs, true)
     try {
       return await this.#sessions.ready(delivery)
     } finally {
@@ -218,32 +232,33 @@ export class LineEngine implements Engine {
   }
 
   checkObject(type: ObjectType): void {
-    const instead = INSTEAD[type]
-    if (instead !== undefined) throw new TypeError(`There is no ${type}() on ${this.name}: ${instead}`)
+    const alternative = ALTERNATIVES[type]
+    if (alternative !== undefined)
+      throw new TypeError(`There is no ${type}() on ${this.name}: ${alternative}`)
   }
 
   checkWatch(): void {
     throw new TypeError(`watch() tells of writes to Redis or Valkey, and this is ${this.name}`)
   }
 
-  examine({ limitMs }: ExaminationOrder): Promise<AnyExamination> {
-    return this.#store.examine(limitMs)
+  examine({ limitMs: timeoutMs }: ExaminationOrder): Promise<AnyExamination> {
+    return this.#store.collectFacts(timeoutMs)
   }
 
   /** What is still held ends by itself: others must not enter under work that goes on. */
   async close(): Promise<void> {
-    this.#leaving = true
-    this.#claims.minHolds.warnOfExit()
-    if (this.#claims.isEmpty) await this.#sessions.close()
-    else if (!this.connected) this.#giveUpLater()
+    this.#closing = true
+    this.#entries.minHolds.warnOfExit()
+    if (this.#entries.isEmpty) await this.#sessions.close()
+    else if (!this.connected) this.#closeIfStillDisconnected()
   }
 
   /** Without a connection for so long, what is held cannot be ended before its session is. */
-  #giveUpLater(): void {
-    const giveUp = (): void => {
+  #closeIfStillDisconnected(): void {
+    const closeIfDisconnected = (): void => {
       if (!this.connected) void this.#sessions.close()
     }
-    this.#clock.setTimer(giveUp, this.trustMs, false)
+    this.#clock.setTimer(closeIfDisconnected, this.trustMs, false)
   }
 
   async #execute(operation: Operation, delivery: Delivery): Promise<unknown> {
@@ -253,7 +268,7 @@ export class LineEngine implements Engine {
       case 'presence.end':
         return this.#presence(operation, delivery)
       case 'server.identify': {
-        const id = await (await this.#sessions.ready(delivery)).identify()
+        const id = await (await this.#sessions.ready(delivery)).readDataId()
         return { runId: id, dataId: id }
       }
       case 'latch.set':
@@ -261,10 +276,10 @@ export class LineEngine implements Engine {
       case 'latch.cancel':
       case 'latch.delete':
       case 'latch.inspect':
-        return applyToLatch(operation, delivery, this.#parts.numbers)
+        return applyToLatch(operation, delivery, this.#services.counters)
       // This deletes a permit semaphore, since the engine has no other kind.
       case 'semaphore.delete':
-        return deleteTotal(this.#parts.numbers, operation, delivery)
+        return deleteTotal(this.#services.counters, operation, delivery)
       // What was deleted has given nobody anything that could be taken back.
       case 'semaphore.end':
         return { outcome: 'marked' }
@@ -272,13 +287,13 @@ export class LineEngine implements Engine {
       case 'reservation.set':
         return this.#reservations.set(operation, delivery)
       case 'survey.look':
-        return this.#parts.view.survey(operation.name, delivery)
+        return this.#services.inspector.inspectAny(operation.name, delivery)
       default: {
         // The compiler cannot see that handler and reply belong to this operation; the table pairs them.
-        const handler = BY_NAME[operation.op] as Handler<Operation> | undefined
-        if (handler !== undefined) return handler(operation, delivery, this.#parts)
-        const why = `${operation.op} is not offered on ${this.name}`
-        throw new EngineError(why, { kind: 'refused', outcome: 'not-applied' })
+        const handler = HANDLERS[operation.op] as Handler<Operation> | undefined
+        if (handler !== undefined) return handler(operation, delivery, this.#services)
+        const reason = `${operation.op} is not offered on ${this.name}`
+        throw new EngineError(reason, { kind: 'refused', outcome: 'not-applied' })
       }
     }
   }
@@ -287,14 +302,14 @@ export class LineEngine implements Engine {
     const session = await this.#sessions.ready(delivery)
     switch (operation.op) {
       case 'presence.tell':
-        await session.tell(operation.client, operation.card)
+        await session.publishPresence(operation.client, operation.card)
         return { outcome: 'told' }
       case 'presence.ask': {
-        const card = await session.cardOf(operation.client)
+        const card = await session.readPresence(operation.client)
         return card === undefined ? { outcome: 'unknown' } : { outcome: 'known', card }
       }
       case 'presence.end':
-        await session.forget(operation.client)
+        await session.deletePresence(operation.client)
         return { outcome: 'forgotten' }
     }
   }

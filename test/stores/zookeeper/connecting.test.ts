@@ -4,7 +4,7 @@ import { cpSync, renameSync, rmSync } from 'node:fs'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
-import { LONGEST_FRAME } from '../../../src/stores/zookeeper/clients/jute.js'
+import { MAX_FRAME_BYTES } from '../../../src/stores/zookeeper/clients/jute.js'
 import { Holdfast } from '../../../src/index.js'
 import { resolveNames } from '../../support/zookeeper/dns.js'
 import { openAt } from '../../support/zookeeper/session.js'
@@ -56,7 +56,7 @@ describe('a host name with several addresses', () => {
     const port = await listen('127.0.0.2', 0, (socket) => socket.destroy())
     await listen('127.0.0.3', port, (socket) => socket.resume().end('HTTP/1.1 400 Bad Request\r\n\r\n'))
     resolveNames({ 'ensemble.test': ['127.0.0.2', '127.0.0.3'] })
-    await expect(openAt(`zookeeper://ensemble.test:${port}`, { openWithinMs: 2_000 })).rejects.toThrow(
+    await expect(openAt(`zookeeper://ensemble.test:${port}`, { openTimeoutMs: 2_000 })).rejects.toThrow(
       /at 127\.0\.0\.2: .* maxClientCnxns.*; .* at 127\.0\.0\.3: the reply is not from ZooKeeper/,
     )
   })
@@ -79,7 +79,7 @@ describe('a connection that drops after the handshake', () => {
 
   test('is retried only until the time limit', async () => {
     const port = await listen('127.0.0.1', 0, (socket) => forward(socket, /\/always/))
-    await expect(openAt(`zookeeper://127.0.0.1:${port}/always`, { openWithinMs: 1_000 })).rejects.toThrow(
+    await expect(openAt(`zookeeper://127.0.0.1:${port}/always`, { openTimeoutMs: 1_000 })).rejects.toThrow(
       /^No connection to ZooKeeper to open a session within 1000 ms: /,
     )
   })
@@ -132,7 +132,7 @@ test('a restore from backup leaves no released lock behind, and keeps the locks 
 test('an oversized listing fails alone, and the connection stays open', async () => {
   const url = `${scene.server.url}/crowded`
   await using session = await openAt(url, { timeoutMs: 60_000 })
-  const name = 'x'.repeat(LONGEST_FRAME / 32)
+  const name = 'x'.repeat(MAX_FRAME_BYTES / 32)
   for (let i = 0; i < 33; i++) await session.create(`/${i}${name}`, NO_DATA, 'persistent')
   let drops = 0
   session.listen({ onDown: () => (drops += 1) })

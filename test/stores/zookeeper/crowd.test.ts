@@ -1,7 +1,7 @@
 /** What it takes the servers to serve many who wait, and one after the other. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast } from '../../../src/index.js'
-import { Listings } from '../../../src/stores/zookeeper/znodes/listings.js'
+import { SharedListings } from '../../../src/stores/zookeeper/znodes/listings.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { ask, startZookeeper } from '../../support/zookeeper/server.js'
 import { openAt } from '../../support/zookeeper/session.js'
@@ -61,7 +61,7 @@ test('callers who come at the same time share a list, and all are in it', async 
     asked += 1
     return children(path)
   }
-  const listings = new Listings(session)
+  const listings = new SharedListings(session)
   const entries = Array.from({ length: 50 }, async () => {
     const creating = session.create(
       `/listed/_c_${crypto.randomUUID()}-lock-`,
@@ -70,11 +70,11 @@ test('callers who come at the same time share a list, and all are in it', async 
     )
     const listing = listings.list('/listed')
     const { path } = await creating
-    expect((await listing).places.map((place) => place.path)).toContain(path)
+    expect((await listing).nodes.map((place) => place.path)).toContain(path)
   })
   await Promise.all(entries)
   expect(asked).toBe(2)
-  expect((await listings.list('/listed')).places).toHaveLength(50)
+  expect((await listings.list('/listed')).nodes).toHaveLength(50)
   expect(asked).toBe(3)
 })
 

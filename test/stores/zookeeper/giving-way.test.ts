@@ -2,10 +2,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
-import { Claim } from '../../../src/stores/zookeeper/sequential/local-entry.js'
+import { LocalEntry } from '../../../src/stores/zookeeper/sequential/local-entry.js'
 import { StalledReaders } from '../../../src/stores/zookeeper/sequential/stalled-readers.js'
 import type { ReservationSet } from '../../../src/engine/operations.js'
-import { ZooKeeperLine } from '../../../src/stores/zookeeper/znodes/session.js'
+import { ZnodeSession } from '../../../src/stores/zookeeper/znodes/session.js'
 import { ManualClock, type Holdfast } from '../../../src/index.js'
 import { engineOf } from '../../contract/distance.js'
 import { eventually } from '../../support/eventually.js'
@@ -76,7 +76,7 @@ describe.concurrent('a reservation', () => {
   })
 
   test('is deleted by a held-back caller only if it is not refreshed', async () => {
-    const line = new ZooKeeperLine(scene.other, 'elsewhere 1')
+    const line = new ZnodeSession(scene.other, 'elsewhere 1')
     const semaphore = (await scene.holdfast()).permitSemaphore('stale', { permits: 1 })
     const terms = { id: 'other:1', waitedMs: LONG_MS, permits: 1, ttlMs: 200 }
     const entrant = { name: 'stale', kind: 'reservation', id: crypto.randomUUID(), owner: terms.id } as const
@@ -106,9 +106,9 @@ describe.concurrent('a reservation', () => {
 describe.concurrent('a reader behind a waiting writer', () => {
   /** Two active readers, a writer, and a reader that waits, with a manual clock for the last one. */
   async function queue(name: string) {
-    const line = new ZooKeeperLine(scene.other, 'elsewhere 1')
+    const line = new ZnodeSession(scene.other, 'elsewhere 1')
     const entrant = (kind: 'read' | 'write') => ({ name, kind, id: crypto.randomUUID(), owner: 'other:1' })
-    const enter = async (kind: 'read' | 'write') => (await line.enter(entrant(kind))).place
+    const enter = async (kind: 'read' | 'write') => (await line.enqueue(entrant(kind))).place
     const [first, second] = [
       await enter('read'),
       await enter('read'),
@@ -116,36 +116,36 @@ describe.concurrent('a reader behind a waiting writer', () => {
       await enter('read'),
     ]
     const clock = new ManualClock()
-    const [readers, claim] = [new StalledReaders(clock), new Claim(entrant('read'), line)]
+    const [readers, claim] = [new StalledReaders(clock), new LocalEntry(entrant('read'), line)]
     const checkAfter = async (ms: number) => {
       await clock.advance(ms)
-      return readers.check(claim, await line.look(name))
+      return readers.check(claim, await line.listQueue(name))
     }
     return { line, entrant, first, second, checkAfter }
   }
 
   test('joins an active reader only when none has left for five seconds', async () => {
     const { line, first, second, checkAfter } = await queue('leaving')
-    expect(await checkAfter(0)).toEqual({ afterMs: 5_000 })
-    await line.leave(first)
-    expect(await checkAfter(5_000)).toEqual({ afterMs: 5_000 })
+    expect(await checkAfter(0)).toEqual({ recheckAfterMs: 5_000 })
+    await line.deleteNode(first)
+    expect(await checkAfter(5_000)).toEqual({ recheckAfterMs: 5_000 })
     expect(await checkAfter(5_000)).toEqual({ beside: second })
   })
 
   test('waits twice as long as the writer had waited when it was last passed', async () => {
     const { line, entrant, first, checkAfter } = await queue('doubling')
     await sleep(2_700)
-    await line.enterBeside(entrant('read'), first)
+    await line.createBeside(entrant('read'), first)
     await checkAfter(0)
-    expect(await checkAfter(5_000)).toHaveProperty('afterMs')
+    expect(await checkAfter(5_000)).toHaveProperty('recheckAfterMs')
     expect(await checkAfter(LONG_MS)).toHaveProperty('beside')
   })
 
   test('never joins a reader that runs inside a write', async () => {
     const { line, entrant, first, checkAfter } = await queue('downgrade')
-    await line.enterBeside(entrant('write'), first)
+    await line.createBeside(entrant('write'), first)
     await checkAfter(0)
-    expect(await checkAfter(LONG_MS)).toEqual({ afterMs: Infinity })
+    expect(await checkAfter(LONG_MS)).toEqual({ recheckAfterMs: Infinity })
   })
 })
 

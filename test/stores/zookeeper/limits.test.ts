@@ -6,7 +6,7 @@ import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../src/util/clock.js'
 import { newDelivery } from '../../../src/engine/engine.js'
-import { LineEngine } from '../../../src/stores/zookeeper/engine.js'
+import { ZooKeeperEngine } from '../../../src/stores/zookeeper/engine.js'
 import { parseZooKeeperAddress } from '../../../src/stores/zookeeper/clients/open-session.js'
 import { ZooKeeperStore } from '../../../src/stores/zookeeper/znodes/store.js'
 import { Holdfast, UnavailableError } from '../../../src/index.js'
@@ -79,12 +79,12 @@ describe('zookeeper.maxEphemeralBytes', () => {
   })
 
   test('keeps counting a node that passes to the next local owner', async () => {
-    const settings = { timeoutMs: 30_000, openWithinMs: 10_000, clock: systemClock, acl: 'open' } as const
+    const settings = { timeoutMs: 30_000, openTimeoutMs: 10_000, clock: systemClock, acl: 'open' } as const
     const address = parseZooKeeperAddress(scene.server.url)
     const store = new ZooKeeperStore({ ...settings, address, maxEphemeralBytes: bytesOf('b5') }, undefined)
     const session = await store.open(true)
     onTestFinished(() => session.close())
-    const engine = new LineEngine(store, session, { clock: systemClock, patienceMs: 3_000 })
+    const engine = new ZooKeeperEngine(store, session, { clock: systemClock, listTimeoutMs: 3_000 })
     const terms = { name: 'b5', owner: 'a:1', leaseMs: 30_000 }
     const acquire = (name: string) =>
       engine.execute({ ...terms, op: 'lock.acquire', name, count: 1 }, newDelivery())

@@ -53,7 +53,7 @@ it('a session is found behind servers that take connections and say nothing', as
   const hosts = [...Array<number>(2).fill(port), server.port].map((one) => `127.0.0.1:${one}`)
   await using session = await openAt(`zookeeper://${hosts.join(',')}`, {
     timeoutMs: 3_600_000,
-    openWithinMs: 6_000,
+    openTimeoutMs: 6_000,
   })
   expect(session.state).toBe('up')
   await new Promise((resolve) => silent.close(resolve))
@@ -69,7 +69,7 @@ it('a session goes on soon although a server that was being started has taken a 
   })
   await new Promise<void>((resolve) => door.listen(0, '127.0.0.1', resolve))
   const { port } = door.address() as AddressInfo
-  const patient = { timeoutMs: 3_600_000, openWithinMs: 60_000 }
+  const patient = { timeoutMs: 3_600_000, openTimeoutMs: 60_000 }
   await using session = await openAt(`zookeeper://127.0.0.1:${port}`, patient)
   const { id } = session
   links[0]?.destroy()

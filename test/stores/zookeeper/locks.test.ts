@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { Holdfast, type HoldfastOptions } from '../../../src/index.js'
 import { systemClock } from '../../../src/util/clock.js'
 import { newDelivery, type Hint } from '../../../src/engine/engine.js'
-import { LineEngine } from '../../../src/stores/zookeeper/engine.js'
+import { ZooKeeperEngine } from '../../../src/stores/zookeeper/engine.js'
 import { parseZooKeeperAddress } from '../../../src/stores/zookeeper/clients/open-session.js'
 import type { Session } from '../../../src/stores/zookeeper/clients/session.js'
 import { ZooKeeperStore } from '../../../src/stores/zookeeper/znodes/store.js'
@@ -223,9 +223,12 @@ test('permits that another program has added before, as Curator does, are counte
 test('a change of permits is told once, however often a waiter has looked before', async () => {
   const name = newName()
   const permit = await (await connect()).permitSemaphore(name, { permits: 1 }).acquire()
-  const settings = { timeoutMs: 30_000, openWithinMs: 10_000, clock: systemClock, acl: 'open' } as const
+  const settings = { timeoutMs: 30_000, openTimeoutMs: 10_000, clock: systemClock, acl: 'open' } as const
   const store = new ZooKeeperStore({ address: parseZooKeeperAddress(server.url), ...settings }, undefined)
-  const engine = new LineEngine(store, await store.open(true), { clock: systemClock, patienceMs: 3_000 })
+  const engine = new ZooKeeperEngine(store, await store.open(true), {
+    clock: systemClock,
+    listTimeoutMs: 3_000,
+  })
   onTestFinished(() => engine.close())
   const hints: Hint[] = []
   engine.subscribe({ family: 'semaphore', name }, (hint) => hints.push(hint))

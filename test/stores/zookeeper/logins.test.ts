@@ -107,7 +107,7 @@ describe('whoever logs in', () => {
   })
 
   it('is refused with a wrong password, at once', async () => {
-    const opening = openAt(urlFor('ann:wrong', 'd'), { login: 'sasl', openWithinMs: 600_000 })
+    const opening = openAt(urlFor('ann:wrong', 'd'), { login: 'sasl', openTimeoutMs: 600_000 })
     await expect(opening).rejects.toMatchObject({ code: 'AuthFailed' })
   })
 })
@@ -132,12 +132,12 @@ describe('a connection with TLS', () => {
     resolveNames({ 'ensemble.test': ['127.0.0.1'], 'other.test': ['127.0.0.1'] })
     await using session = await openAt(`zookeepers://ensemble.test:${securePort}`, { tls: { ca } })
     expect(session.state).toBe('up')
-    const opening = openAt(`zookeepers://other.test:${securePort}`, { tls: { ca }, openWithinMs: 2_500 })
+    const opening = openAt(`zookeepers://other.test:${securePort}`, { tls: { ca }, openTimeoutMs: 2_500 })
     await expect(opening).rejects.toMatchObject({ cause: { code: 'ERR_TLS_CERT_ALTNAME_INVALID' } })
   })
 
   it('is not made to a server that nobody vouches for', async () => {
-    const opening = openAt(secureUrl(), { openWithinMs: 2_500 })
+    const opening = openAt(secureUrl(), { openTimeoutMs: 2_500 })
     await expect(opening).rejects.toMatchObject({
       code: 'ConnectionLoss',
       cause: { code: 'DEPTH_ZERO_SELF_SIGNED_CERT' },

@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { ZOOKEEPER_VERSIONS } from '../../../tools/servers/zookeeper.mjs'
-import type { Step, WatchEvent } from '../../../src/stores/zookeeper/clients/session.js'
+import type { MultiOp, WatchEvent } from '../../../src/stores/zookeeper/clients/session.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { openAt } from '../../support/zookeeper/session.js'
 import { startZookeeper } from '../../support/zookeeper/server.js'
@@ -61,7 +61,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
 
     it('does several steps or none, and says which one failed', async () => {
       await using session = await openAt(ownUrl())
-      const steps: Step[] = [
+      const steps: MultiOp[] = [
         { op: 'create', path: '/a', data, mode: 'container' },
         { op: 'create', path: '/a/b-', data, mode: 'persistent-sequential' },
         { op: 'setData', path: '/a', data: Buffer.from('more'), version: 0 },
@@ -69,7 +69,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
       ]
       await expect(session.multi([...steps, { op: 'delete', path: '/missing' }])).rejects.toMatchObject({
         code: 'NoNode',
-        step: 4,
+        opIndex: 4,
         message: expect.stringMatching(/delete \/tests\/\d+\/missing/) as string,
       })
       expect((await session.children('/')).names).toEqual([])
@@ -84,18 +84,18 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
 
     it('was last proven by the last write, a check alone among them, and by no read', async () => {
       await using session = await openAt(ownUrl())
-      expect(session.proof).toBeUndefined()
-      const { stat, proof } = await session.create('/node', data, 'ephemeral')
-      expect(session.proof).toBe(proof)
+      expect(session.validity).toBeUndefined()
+      const { stat, validity: proof } = await session.create('/node', data, 'ephemeral')
+      expect(session.validity).toBe(proof)
       await session.getData('/node')
       await session.sync('/node')
       await expect(session.delete('/missing')).rejects.toMatchObject({ code: 'NoNode' })
-      expect(session.proof).toBe(proof)
+      expect(session.validity).toBe(proof)
       const later = await session.multi([{ op: 'check', path: '/node' }])
-      expect(session.proof).toBe(later.proof)
-      expect(later.proof.sentAtMs).toBeGreaterThan(proof.sentAtMs)
-      expect(later.proof.lastsMs).toBeCloseTo((session.timeoutMs * 2) / 3)
-      expect((await session.multi([])).proof.lastsMs).toBe(0)
+      expect(session.validity).toBe(later.validity)
+      expect(later.validity.sentAtMs).toBeGreaterThan(proof.sentAtMs)
+      expect(later.validity.durationMs).toBeCloseTo((session.timeoutMs * 2) / 3)
+      expect((await session.multi([])).validity.durationMs).toBe(0)
       // It was committed, so the next transaction is not the one behind the create.
       expect((await session.setData('/node', data)).stat.mzxid).toBeGreaterThan(stat.czxid + 1)
     })
@@ -109,15 +109,15 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
       const url = ownUrl()
       const session = await openAt(url)
       const told: string[] = []
-      session.listen({ onOver: ({ code }) => told.push(code) })
+      session.listen({ onEnded: ({ code }) => told.push(code) })
       await session.create('/node', data, 'ephemeral')
       await session.getData('/node', (event) => told.push(event))
       void session.getData('/node', (event) => told.push(`late ${event}`))
       const last = session.create('/other', data, 'persistent')
       await Promise.all([session.close(), session.close()])
       expect((await last).path).toBe('/other')
-      expect(told).toEqual(['over', 'Closed', 'late over'])
-      expect(session.state).toBe('over')
+      expect(told).toEqual(['ended', 'Closed', 'late ended'])
+      expect(session.state).toBe('ended')
       await expect(session.getData('/other')).rejects.toMatchObject({
         code: 'Closed',
         outcome: 'not-applied',

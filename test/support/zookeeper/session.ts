@@ -1,11 +1,17 @@
 import { systemClock } from '../../../src/util/clock.js'
 import { openSession, parseZooKeeperAddress } from '../../../src/stores/zookeeper/clients/open-session.js'
-import type { Session, SessionSettings } from '../../../src/stores/zookeeper/clients/session.js'
+import type { Session, SessionConfig } from '../../../src/stores/zookeeper/clients/session.js'
 
 /** Opens a session that ends with the block it was opened in. */
-export async function openAt(url: string, settings: Partial<SessionSettings> = {}): Promise<OpenedSession> {
+export async function openAt(url: string, settings: Partial<SessionConfig> = {}): Promise<OpenedSession> {
   const address = parseZooKeeperAddress(url)
-  const usual = { address, timeoutMs: 10_000, openWithinMs: 15_000, clock: systemClock, acl: 'open' } as const
+  const usual = {
+    address,
+    timeoutMs: 10_000,
+    openTimeoutMs: 15_000,
+    clock: systemClock,
+    acl: 'open',
+  } as const
   const session = await openSession({ ...usual, ...settings })
   return Object.assign(session, { [Symbol.asyncDispose]: () => session.close() })
 }

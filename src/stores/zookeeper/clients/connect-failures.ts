@@ -2,7 +2,7 @@ import type { ConnectionOptions } from 'node:tls'
 import { describeEndpoint, type Endpoint } from './endpoints.js'
 import { readStatus } from './four-letter-words.js'
 
-const DIAGNOSIS_MS = 1_000
+const DIAGNOSIS_TIMEOUT_MS = 1_000
 const DROPPED = 'the server dropped the connection during the handshake'
 
 /** A server closed the connection instead of answering the handshake. It never says why. */
@@ -21,7 +21,7 @@ export class HandshakeDroppedError extends Error {
 
   /** Narrows the cause down with `srvr`. Never rejects. */
   async diagnose(): Promise<Error> {
-    const probe = { endpoint: this.#endpoint, tls: this.#tls, limitMs: DIAGNOSIS_MS }
+    const probe = { endpoint: this.#endpoint, tls: this.#tls, timeoutMs: DIAGNOSIS_TIMEOUT_MS }
     const status = await readStatus(probe).catch(() => undefined)
     const reasons = {
       'no-quorum': 'it has no quorum, or is still starting',
@@ -55,7 +55,7 @@ export class ConnectFailures {
 
   /** One error for all recorded failures, or undefined if there are none. */
   summary(): Error | undefined {
-    return summaryOf([...this.#byAddress])
+    return summarize([...this.#byAddress])
   }
 
   /** Like `summary`, but first probes the servers that dropped the handshake. Takes up to a second. */
@@ -64,15 +64,15 @@ export class ConnectFailures {
       async ([address, error]) =>
         [address, error instanceof HandshakeDroppedError ? await error.diagnose() : error] as const,
     )
-    return summaryOf(await Promise.all(diagnosed))
+    return summarize(await Promise.all(diagnosed))
   }
 }
 
-function summaryOf(failures: readonly (readonly [string, Error])[]): Error | undefined {
+function summarize(failures: readonly (readonly [string, Error])[]): Error | undefined {
   const last = failures.at(-1)?.[1]
   if (failures.every(([, { message }]) => message === last?.message)) return last
-  const each = failures.map(([address, { message }]) =>
+  const messages = failures.map(([address, { message }]) =>
     message.includes(address) ? message : `${address}: ${message}`,
   )
-  return new Error(each.sort().join('; '), { cause: last })
+  return new Error(messages.sort().join('; '), { cause: last })
 }

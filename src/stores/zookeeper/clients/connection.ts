@@ -3,44 +3,44 @@ import type { ConnectionOptions } from 'node:tls'
 import type { Clock, Timer } from '../../../util/clock.js'
 import { HandshakeDroppedError } from './connect-failures.js'
 import { dial, isReset, type Endpoint } from './endpoints.js'
-import { errorOfCode, ZooKeeperError } from './errors.js'
-import { FrameSplitter, JuteReader, JuteWriter, LONGEST_FRAME, type Frame } from './jute.js'
+import { serverError, ZooKeeperError } from './errors.js'
+import { FrameSplitter, JuteReader, JuteWriter, MAX_FRAME_BYTES, type Frame } from './jute.js'
 import {
-  greeted,
-  heard,
-  pingEveryMs,
-  proofOf,
-  silenceMs,
-  type Heard,
-  type Moment,
+  pingsAfterHandshake,
+  recordPing,
+  pingIntervalMs,
+  validityOfWrite,
+  replyTimeoutMs,
+  type AnsweredPing,
+  type ClockReading,
 } from './session-validity.js'
 import { PING, XID, type Request } from './requests.js'
-import type { Proof } from './session.js'
+import type { SessionValidity } from './session.js'
 
 /** What a session shows to its next server. */
-export interface Credentials {
+export interface SessionCredentials {
   /** 0n: there is no session yet. */
   readonly id: bigint
   readonly password: Buffer
 }
 
 /** What a server gives in return. */
-export interface Welcome extends Credentials {
+export interface ConnectResponse extends SessionCredentials {
   readonly timeoutMs: number
 }
 
 /** Where a connection goes, and what it says first. */
-export interface Hello {
+export interface ConnectParameters {
   readonly server: Endpoint
   /** Undefined: no TLS. */
   readonly tls: ConnectionOptions | undefined
-  readonly credentials: Credentials
+  readonly credentials: SessionCredentials
   /** Asked for as the session's time-out. */
-  readonly timeoutMs: number
+  readonly sessionTimeoutMs: number
   /** The last transaction that was seen: a server that is behind refuses. */
   readonly lastZxid: bigint
   /** For the way there and the answer. */
-  readonly limitMs: number
+  readonly handshakeTimeoutMs: number
 }
 
 /** The events of a connection. */
@@ -52,70 +52,70 @@ export interface ConnectionEvents {
 }
 
 /** An answer, and what it proves if it is that of a write. */
-export interface Answer<T> {
+export interface Reply<T> {
   readonly value: T
-  readonly proof: Proof
+  readonly validity: SessionValidity
 }
 
 /** A request on its way. */
-interface Asked {
+interface PendingRequest {
   readonly xid: number
   readonly request: Request<unknown>
-  readonly proof: Proof
+  readonly validity: SessionValidity
   readonly resolve: (value: unknown) => void
   readonly reject: (error: ZooKeeperError) => void
 }
 
 /** The server's own limit, unless its operator has raised `jute.maxbuffer`: it hangs up on whoever sends more. */
-const LONGEST_REQUEST = 0xfffff
-const LENGTH_SIZE = 4
+const MAX_REQUEST_BYTES = 0xfffff
+const LENGTH_PREFIX_BYTES = 4
 const PROTOCOL_VERSION = 0
 const READ_ONLY = false
 const NO_SESSION = 0n
-const HIGHEST_INT = 2 ** 31 - 1
+const MAX_INT32 = 2 ** 31 - 1
 const SESSION_MOVED = -118
 
 /** One connection to one server, used until it breaks. It keeps the process alive while an answer is due, and no longer. */
 export class Connection {
   /** What the server gives; rejects if it does not greet in time, or with `SessionExpired`. */
-  readonly greeted: Promise<Welcome>
-  #welcome: (given: Welcome) => void = () => undefined
-  #refuse: (cause: Error) => void = () => undefined
-  readonly #hello: Hello
+  readonly handshake: Promise<ConnectResponse>
+  #resolveHandshake: (response: ConnectResponse) => void = () => undefined
+  #rejectHandshake: (cause: Error) => void = () => undefined
+  readonly #parameters: ConnectParameters
   readonly #clock: Clock
   readonly #events: ConnectionEvents
   readonly #socket: Socket
   readonly #splitter = new FrameSplitter()
-  readonly #asked: Asked[] = []
+  readonly #pending: PendingRequest[] = []
   /** When the pings were sent that have no answer yet. */
-  readonly #pings: Moment[] = []
-  #state: 'greeting' | 'open' | 'gone' = 'greeting'
-  #isMute = false
+  readonly #unansweredPings: ClockReading[] = []
+  #state: 'handshake' | 'open' | 'closed' = 'handshake'
+  #handshakeTimedOut = false
   #timer: Timer
-  #timeoutMs: number
+  #sessionTimeoutMs: number
   /** Pings that were answered. */
-  #heard: readonly Heard[] = []
+  #answeredPings: readonly AnsweredPing[] = []
   #lastXid = 0
   #lastZxid: bigint
 
-  constructor(hello: Hello, clock: Clock, events: ConnectionEvents) {
-    this.#hello = hello
+  constructor(parameters: ConnectParameters, clock: Clock, events: ConnectionEvents) {
+    this.#parameters = parameters
     this.#clock = clock
     this.#events = events
-    this.#lastZxid = hello.lastZxid
-    this.#timeoutMs = hello.timeoutMs
-    this.greeted = new Promise((resolve, reject) => {
-      this.#welcome = resolve
-      this.#refuse = reject
+    this.#lastZxid = parameters.lastZxid
+    this.#sessionTimeoutMs = parameters.sessionTimeoutMs
+    this.handshake = new Promise((resolve, reject) => {
+      this.#resolveHandshake = resolve
+      this.#rejectHandshake = reject
     })
-    this.greeted.catch(() => undefined)
-    const late = (): void => {
-      this.#isMute = true
-      this.close(new Error(`the handshake timed out after ${Math.ceil(hello.limitMs)} ms`))
+    this.handshake.catch(() => undefined)
+    const onTimeout = (): void => {
+      this.#handshakeTimedOut = true
+      this.close(new Error(`the handshake timed out after ${Math.ceil(parameters.handshakeTimeoutMs)} ms`))
     }
     // If this throws, no timer is left behind.
-    this.#socket = this.#connect(hello)
-    this.#timer = clock.setTimer(late, hello.limitMs, false)
+    this.#socket = this.#connect(parameters)
+    this.#timer = clock.setTimer(onTimeout, parameters.handshakeTimeoutMs, false)
   }
 
   /** Whether requests may be sent. */
@@ -124,8 +124,8 @@ export class Connection {
   }
 
   /** Whether it was given up since the server said nothing at all. */
-  get isMute(): boolean {
-    return this.#isMute
+  get handshakeTimedOut(): boolean {
+    return this.#handshakeTimedOut
   }
 
   /** The last transaction of which an answer has told. */
@@ -134,59 +134,59 @@ export class Connection {
   }
 
   /** Sends a request behind those before it. Rejects with {@link ZooKeeperError}. */
-  request<T>(request: Request<T>): Promise<Answer<T>> {
-    if (this.#state !== 'open') return Promise.reject(lossOf(request.what, 'not-applied'))
+  request<T>(request: Request<T>): Promise<Reply<T>> {
+    if (this.#state !== 'open') return Promise.reject(connectionLossError(request.description, 'not-applied'))
     const xid = request.xid ?? this.#nextXid()
-    const frame = frameOf(request, xid)
-    const size = frame.length - LENGTH_SIZE
-    if (size > LONGEST_REQUEST) return Promise.reject(requestTooLarge(request, size))
-    const proof = proofOf(this.#heard, this.#now(), this.#timeoutMs)
+    const frame = encodeRequest(request, xid)
+    const size = frame.length - LENGTH_PREFIX_BYTES
+    if (size > MAX_REQUEST_BYTES) return Promise.reject(requestTooLarge(request, size))
+    const validity = validityOfWrite(this.#answeredPings, this.#now(), this.#sessionTimeoutMs)
     this.#write(frame)
-    if (this.#asked.length === 0) this.#socket.ref()
+    if (this.#pending.length === 0) this.#socket.ref()
     return new Promise((resolve, reject) => {
-      const answer = (value: unknown): void => resolve({ value: value as T, proof })
-      this.#asked.push({ xid, request, proof, resolve: answer, reject })
+      const onReply = (value: unknown): void => resolve({ value: value as T, validity })
+      this.#pending.push({ xid, request, validity, resolve: onReply, reject })
     })
   }
 
   /** Ends it, and tells so with this cause. */
   close(cause: Error): void {
-    const was = this.#state
-    if (was === 'gone') return
-    this.#state = 'gone'
+    const previousState = this.#state
+    if (previousState === 'closed') return
+    this.#state = 'closed'
     this.#timer.cancel()
     this.#socket.destroy()
-    this.#refuse(cause)
-    if (was === 'open') this.#events.onLost(cause)
-    for (const { request, reject } of this.#asked.splice(0))
-      reject(lossOf(request.what, request.isWrite ? 'unknown' : 'not-applied', cause))
+    this.#rejectHandshake(cause)
+    if (previousState === 'open') this.#events.onLost(cause)
+    for (const { request, reject } of this.#pending.splice(0))
+      reject(connectionLossError(request.description, request.isWrite ? 'unknown' : 'not-applied', cause))
   }
 
-  #connect({ server, tls }: Hello): Socket {
+  #connect({ server, tls }: ConnectParameters): Socket {
     const socket = dial(server, tls)
     socket.unref()
-    socket.once(tls === undefined ? 'connect' : 'secureConnect', () => this.#greet())
-    socket.on('data', (chunk: Buffer) => this.#take(chunk))
+    socket.once(tls === undefined ? 'connect' : 'secureConnect', () => this.#sendConnectRequest())
+    socket.on('data', (chunk: Buffer) => this.#onData(chunk))
     socket.on('error', (error: Error) => (isReset(error) ? this.#closedByServer(error) : this.close(error)))
     socket.on('close', () => this.#closedByServer())
     return socket
   }
 
   #closedByServer(cause?: Error): void {
-    const { server, tls } = this.#hello
-    if (this.#state === 'greeting') this.close(new HandshakeDroppedError(server, tls, cause))
+    const { server, tls } = this.#parameters
+    if (this.#state === 'handshake') this.close(new HandshakeDroppedError(server, tls, cause))
     else this.close(new Error('the server dropped the connection', cause && { cause }))
   }
 
-  #greet(): void {
-    const { credentials, timeoutMs } = this.#hello
-    this.#heard = greeted(this.#now())
-    const hello = new JuteWriter().int(PROTOCOL_VERSION).long(this.#lastZxid)
-    hello
-      .int(Math.min(Math.ceil(timeoutMs), HIGHEST_INT))
+  #sendConnectRequest(): void {
+    const { credentials, sessionTimeoutMs } = this.#parameters
+    this.#answeredPings = pingsAfterHandshake(this.#now())
+    const request = new JuteWriter().int(PROTOCOL_VERSION).long(this.#lastZxid)
+    request
+      .int(Math.min(Math.ceil(sessionTimeoutMs), MAX_INT32))
       .long(credentials.id)
       .buffer(credentials.password)
-    this.#write(hello.bool(READ_ONLY).frame())
+    this.#write(request.bool(READ_ONLY).frame())
   }
 
   /** The requests of one turn of the event loop leave together. */
@@ -198,39 +198,39 @@ export class Connection {
     this.#socket.write(frame)
   }
 
-  #now(): Moment {
-    return { atMs: this.#clock.now(), wallMs: this.#clock.wall() }
+  #now(): ClockReading {
+    return { monotonicMs: this.#clock.now(), wallMs: this.#clock.wall() }
   }
 
   #nextXid(): number {
-    this.#lastXid = this.#lastXid === HIGHEST_INT ? 1 : this.#lastXid + 1
+    this.#lastXid = this.#lastXid === MAX_INT32 ? 1 : this.#lastXid + 1
     return this.#lastXid
   }
 
   /** What came while this process stood still is read before the server is judged. */
-  #pingLater(): void {
+  #schedulePing(): void {
     const ping = (): void => void setImmediate(() => this.#ping())
-    this.#timer = this.#clock.setTimer(ping, pingEveryMs(this.#timeoutMs), false)
+    this.#timer = this.#clock.setTimer(ping, pingIntervalMs(this.#sessionTimeoutMs), false)
   }
 
   #ping(): void {
-    if (this.#state === 'gone') return
+    if (this.#state === 'closed') return
     const now = this.#now()
-    const unanswered = [this.#asked[0]?.proof.sentAtMs, this.#pings[0]?.atMs]
-    const silentMs = now.atMs - Math.min(...unanswered.map((atMs) => atMs ?? now.atMs))
-    if (silentMs > silenceMs(this.#timeoutMs)) {
+    const unanswered = [this.#pending[0]?.validity.sentAtMs, this.#unansweredPings[0]?.monotonicMs]
+    const silentMs = now.monotonicMs - Math.min(...unanswered.map((atMs) => atMs ?? now.monotonicMs))
+    if (silentMs > replyTimeoutMs(this.#sessionTimeoutMs)) {
       this.close(new Error(`the server sent no answer for ${Math.floor(silentMs)} ms`))
       return
     }
-    this.#pings.push(now)
-    this.#write(frameOf(PING, XID.ping))
-    this.#pingLater()
+    this.#unansweredPings.push(now)
+    this.#write(encodeRequest(PING, XID.ping))
+    this.#schedulePing()
   }
 
-  #take(chunk: Buffer): void {
+  #onData(chunk: Buffer): void {
     try {
-      for (const frame of this.#splitter.take(chunk)) {
-        if (this.#state === 'greeting') this.#readGreeting(new JuteReader(frame.bytes))
+      for (const frame of this.#splitter.push(chunk)) {
+        if (this.#state === 'handshake') this.#readConnectResponse(new JuteReader(frame.bytes))
         else if (this.#state === 'open') this.#readMessage(frame)
       }
     } catch (error) {
@@ -239,91 +239,102 @@ export class Connection {
   }
 
   /** Some servers give a new session in silence when the old one is over. */
-  #readGreeting(from: JuteReader): void {
-    from.int()
-    const given = { timeoutMs: from.int(), id: from.long(), password: from.buffer() }
-    const wantedId = this.#hello.credentials.id
-    if (given.timeoutMs <= 0 || (wantedId !== NO_SESSION && given.id !== wantedId))
+  #readConnectResponse(reader: JuteReader): void {
+    reader.int()
+    const response = { timeoutMs: reader.int(), id: reader.long(), password: reader.buffer() }
+    const requestedId = this.#parameters.credentials.id
+    if (response.timeoutMs <= 0 || (requestedId !== NO_SESSION && response.id !== requestedId))
       throw new ZooKeeperError('SessionExpired', 'The ZooKeeper session has expired')
     this.#timer.cancel()
-    this.#timeoutMs = given.timeoutMs
+    this.#sessionTimeoutMs = response.timeoutMs
     this.#state = 'open'
     // No ping before the login: some servers want that first.
-    this.#pingLater()
-    this.#welcome(given)
+    this.#schedulePing()
+    this.#resolveHandshake(response)
   }
 
   #readMessage({ bytes, size }: Frame): void {
-    const from = new JuteReader(bytes)
-    const [xid, zxid, error] = [from.int(), from.long(), from.int()]
+    const reader = new JuteReader(bytes)
+    const [xid, zxid, error] = [reader.int(), reader.long(), reader.int()]
     if (xid === XID.ping) this.#readPing()
-    else if (xid === XID.event) this.#readEvent(from)
+    else if (xid === XID.event) this.#readEvent(reader)
     else {
       if (zxid > this.#lastZxid) this.#lastZxid = zxid
-      this.#readAnswer(xid, (request) => {
+      this.#readReply(xid, (request) => {
         if (error === SESSION_MOVED)
           throw new Error('the session has moved to another connection (SessionMoved)')
-        if (error !== 0) return errorOfCode(error, request.what)
-        return size > LONGEST_FRAME ? replyTooLarge(request, size) : resultOf(request, from)
+        if (error !== 0) return serverError(error, request.description)
+        return size > MAX_FRAME_BYTES ? replyTooLarge(request, size) : decodeResult(request, reader)
       })
     }
   }
 
   #readPing(): void {
-    const sent = this.#pings.shift()
+    const sent = this.#unansweredPings.shift()
     if (sent === undefined) throw new Error('the server answered a ping that was not sent')
-    this.#heard = heard(this.#heard, { sent, answeredAtMs: this.#clock.now() }, this.#timeoutMs)
+    this.#answeredPings = recordPing(
+      this.#answeredPings,
+      { sent, answeredAtMs: this.#clock.now() },
+      this.#sessionTimeoutMs,
+    )
   }
 
-  #readEvent(from: JuteReader): void {
-    const event = from.int()
-    from.int()
-    this.#events.onEvent(event, from.string())
+  #readEvent(reader: JuteReader): void {
+    const event = reader.int()
+    reader.int()
+    this.#events.onEvent(event, reader.string())
   }
 
   /** Replies arrive in request order. If `decode` throws, the request stays pending and is rejected with the connection. */
-  #readAnswer(xid: number, decode: (request: Request<unknown>) => unknown): void {
-    const [asked] = this.#asked
-    if (asked?.xid !== xid) throw new Error(`the server answered request ${xid} out of order`)
-    const answer = decode(asked.request)
-    this.#asked.shift()
-    if (this.#asked.length === 0) this.#socket.unref()
-    if (answer instanceof ZooKeeperError) asked.reject(answer)
-    else asked.resolve(answer)
+  #readReply(xid: number, decode: (request: Request<unknown>) => unknown): void {
+    const [pending] = this.#pending
+    if (pending?.xid !== xid) throw new Error(`the server answered request ${xid} out of order`)
+    const result = decode(pending.request)
+    this.#pending.shift()
+    if (this.#pending.length === 0) this.#socket.unref()
+    if (result instanceof ZooKeeperError) pending.reject(result)
+    else pending.resolve(result)
   }
 }
 
-function frameOf(request: Request<unknown>, xid: number): Buffer {
+function encodeRequest(request: Request<unknown>, xid: number): Buffer {
   const frame = new JuteWriter().int(xid).int(request.op)
   request.write(frame)
   return frame.frame()
 }
 
 /** The answer to a `multi` has the error of a step inside. */
-function resultOf(request: Request<unknown>, from: JuteReader): unknown {
+function decodeResult(request: Request<unknown>, reader: JuteReader): unknown {
   try {
-    return request.read(from)
+    return request.read(reader)
   } catch (error) {
     if (error instanceof ZooKeeperError) return error
     throw error
   }
 }
 
-function requestTooLarge({ what }: Request<unknown>, size: number): ZooKeeperError {
-  const why = `${size} bytes, and ZooKeeper accepts at most ${LONGEST_REQUEST} (jute.maxbuffer)`
-  return new ZooKeeperError('TooLarge', `The request is too large to ${what}: ${why}`)
+function requestTooLarge({ description }: Request<unknown>, size: number): ZooKeeperError {
+  const reason = `${size} bytes, and ZooKeeper accepts at most ${MAX_REQUEST_BYTES} (jute.maxbuffer)`
+  return new ZooKeeperError('TooLarge', `The request is too large to ${description}: ${reason}`)
 }
 
-function replyTooLarge({ what }: Request<unknown>, size: number): ZooKeeperError {
-  const why = `${size} bytes, and Holdfast reads at most ${LONGEST_FRAME}`
+function replyTooLarge({ description }: Request<unknown>, size: number): ZooKeeperError {
+  const reason = `${size} bytes, and Holdfast reads at most ${MAX_FRAME_BYTES}`
   const hint = 'Unused lock nodes pile up if new names appear faster than znode.container.maxPerMinute'
-  return new ZooKeeperError('TooLarge', `ZooKeeper's reply is too large to ${what}: ${why}. ${hint}`)
+  return new ZooKeeperError(
+    'TooLarge',
+    `ZooKeeper's reply is too large to ${description}: ${reason}. ${hint}`,
+  )
 }
 
 /** The error for a request that has no answer, since there is no connection any more. */
-export function lossOf(what: string, outcome: 'not-applied' | 'unknown', cause?: Error): ZooKeeperError {
-  const why = cause === undefined ? '' : `: ${cause.message}`
-  return new ZooKeeperError('ConnectionLoss', `No connection to ZooKeeper to ${what}${why}`, {
+export function connectionLossError(
+  description: string,
+  outcome: 'not-applied' | 'unknown',
+  cause?: Error,
+): ZooKeeperError {
+  const reason = cause === undefined ? '' : `: ${cause.message}`
+  return new ZooKeeperError('ConnectionLoss', `No connection to ZooKeeper to ${description}${reason}`, {
     outcome,
     cause,
   })

@@ -15,7 +15,7 @@ export interface Endpoint extends Host {
 export class LookupTimeoutError extends Error {}
 
 /** Resolves a server to all its addresses, in the resolver's order. */
-export function resolveEndpoints(server: Host, limitMs: number): Promise<readonly Endpoint[]> {
+export function resolveEndpoints(server: Host, timeoutMs: number): Promise<readonly Endpoint[]> {
   const { host } = server
   if (isIP(host) !== 0) return Promise.resolve([{ ...server, ip: host }])
   // Loaded on first use, which keeps it out of the library's load time.
@@ -23,9 +23,9 @@ export function resolveEndpoints(server: Host, limitMs: number): Promise<readonl
   // The same hints as `net.connect`.
   const hints = process.platform === 'win32' ? 0 : dns.ADDRCONFIG
   return new Promise((resolve, reject) => {
-    const late = (): void =>
-      reject(new LookupTimeoutError(`the DNS lookup of ${host} timed out after ${Math.ceil(limitMs)} ms`))
-    const timer = systemClock.setTimer(late, limitMs, false)
+    const onTimeout = (): void =>
+      reject(new LookupTimeoutError(`the DNS lookup of ${host} timed out after ${Math.ceil(timeoutMs)} ms`))
+    const timer = systemClock.setTimer(onTimeout, timeoutMs, false)
     dns.lookup(host, { all: true, hints }, (error: Error | null, records: readonly LookupAddress[]) => {
       timer.cancel()
       if (error) reject(error)
@@ -35,7 +35,7 @@ export function resolveEndpoints(server: Host, limitMs: number): Promise<readonl
 }
 
 /** Splits endpoints by address family, IPv4 first. The two groups are usually the same servers. */
-export function byFamily(endpoints: readonly Endpoint[]): readonly (readonly Endpoint[])[] {
+export function groupByFamily(endpoints: readonly Endpoint[]): readonly (readonly Endpoint[])[] {
   return [4, 6]
     .map((family) => endpoints.filter(({ ip }) => isIP(ip) === family))
     .filter((group) => group.length > 0)

@@ -1,5 +1,5 @@
 import { ZooKeeperError } from './errors.js'
-import type { Step, StepResult } from './session.js'
+import type { MultiOp, MultiOpResult } from './session.js'
 
 /** The counter that the server appends to a sequential node: ten characters, or eleven if it is negative. */
 const SEQUENCE = /^-?\d{9,10}$/
@@ -9,28 +9,28 @@ const SEQUENCE = /^-?\d{9,10}$/
  * The backup contains the session too, so the server lets it resume and keeps such a node for as long as the process lives.
  * Comparing zxids does not reveal a restore: a restored ensemble elects a leader, whose new epoch can overtake the client's.
  */
-export class OwnNodes {
+export class EphemeralTracker {
   readonly #created = new Set<string>()
   /** Creates that are in flight, or whose reply was lost. */
-  readonly #unconfirmed = new Set<Step>()
+  readonly #unconfirmed = new Set<MultiOp>()
 
   /** Records the effect of a write. Call it in the turn in which the write is sent. */
-  track(steps: readonly Step[], reply: Promise<readonly StepResult[]>): void {
-    const creates = steps.filter(isEphemeralCreate)
-    for (const step of creates) this.#unconfirmed.add(step)
-    const applied = (results: readonly StepResult[]): void => {
-      for (const [i, step] of steps.entries()) {
-        if (step.op === 'delete') this.#created.delete(step.path)
-        else if (this.#unconfirmed.delete(step)) this.#created.add(results[i]?.path ?? step.path)
+  track(ops: readonly MultiOp[], reply: Promise<readonly MultiOpResult[]>): void {
+    const creates = ops.filter(isEphemeralCreate)
+    for (const op of creates) this.#unconfirmed.add(op)
+    const onApplied = (results: readonly MultiOpResult[]): void => {
+      for (const [i, op] of ops.entries()) {
+        if (op.op === 'delete') this.#created.delete(op.path)
+        else if (this.#unconfirmed.delete(op)) this.#created.add(results[i]?.path ?? op.path)
       }
     }
-    const failed = (error: unknown): void => {
+    const onFailed = (error: unknown): void => {
       if (!(error instanceof ZooKeeperError) || error.outcome === 'unknown') return
-      for (const step of creates) this.#unconfirmed.delete(step)
-      const missing = error.code === 'NoNode' ? steps[error.step ?? 0] : undefined
+      for (const op of creates) this.#unconfirmed.delete(op)
+      const missing = error.code === 'NoNode' ? ops[error.opIndex ?? 0] : undefined
       if (missing !== undefined) this.#created.delete(missing.path)
     }
-    reply.then(applied, failed)
+    reply.then(onApplied, onFailed)
   }
 
   /**
@@ -41,22 +41,22 @@ export class OwnNodes {
     const lost = new Set(this.#unconfirmed)
     return (listed) => {
       const unknown = new Set(listed.filter((path) => !this.#created.has(path)))
-      for (const step of this.#unconfirmed)
+      for (const op of this.#unconfirmed)
         for (const path of unknown) {
-          if (!mayHaveCreated(step, path)) continue
+          if (!mayHaveCreated(op, path)) continue
           unknown.delete(path)
           this.#created.add(path)
-          if (lost.has(step)) this.#unconfirmed.delete(step)
+          if (lost.has(op)) this.#unconfirmed.delete(op)
         }
       return [...unknown]
     }
   }
 }
 
-function isEphemeralCreate(step: Step): boolean {
-  return step.op === 'create' && step.mode.startsWith('ephemeral')
+function isEphemeralCreate(op: MultiOp): boolean {
+  return op.op === 'create' && op.mode.startsWith('ephemeral')
 }
 
-function mayHaveCreated({ path: requested }: Step, path: string): boolean {
+function mayHaveCreated({ path: requested }: MultiOp, path: string): boolean {
   return path === requested || (path.startsWith(requested) && SEQUENCE.test(path.slice(requested.length)))
 }

@@ -27,11 +27,11 @@ export type ZooKeeperErrorCode =
   | 'Other'
 
 /** What is known about a request without a result. */
-export interface ZooKeeperTrouble {
+export interface ZooKeeperErrorDetails {
   /** `unknown`: it may have been carried out. @defaultValue `not-applied` */
   readonly outcome?: 'not-applied' | 'unknown'
   /** Which step of a `multi` failed, counted from 0. */
-  readonly step?: number | undefined
+  readonly opIndex?: number | undefined
   readonly cause?: unknown
 }
 
@@ -42,14 +42,14 @@ export class ZooKeeperError extends Error {
   /** Whether the request may have been carried out. Only a `ConnectionLoss`, or the end of the session, leaves that open. */
   readonly outcome: 'not-applied' | 'unknown'
   /** Which step of a `multi` failed, counted from 0; none of them was carried out. */
-  readonly step: number | undefined
+  readonly opIndex: number | undefined
 
-  constructor(code: ZooKeeperErrorCode, message: string, trouble: ZooKeeperTrouble = {}) {
-    const { outcome = 'not-applied', step, cause } = trouble
+  constructor(code: ZooKeeperErrorCode, message: string, details: ZooKeeperErrorDetails = {}) {
+    const { outcome = 'not-applied', opIndex, cause } = details
     super(message, cause === undefined ? undefined : { cause })
     this.code = code
     this.outcome = outcome
-    this.step = step
+    this.opIndex = opIndex
   }
 }
 
@@ -86,8 +86,8 @@ const SERVER_ERRORS: Readonly<Record<number, readonly [ZooKeeperErrorCode, strin
 }
 
 /** Builds the error for a request that the server answered with this error number. */
-export function errorOfCode(number: number, what: string, step?: number): ZooKeeperError {
+export function serverError(number: number, description: string, opIndex?: number): ZooKeeperError {
   const [code, cause] = SERVER_ERRORS[number] ?? ['Other', 'see the server log']
   const name = code === 'Other' ? `error ${number}` : `${code} (${number})`
-  return new ZooKeeperError(code, `ZooKeeper refused to ${what} with ${name}: ${cause}`, { step })
+  return new ZooKeeperError(code, `ZooKeeper refused to ${description} with ${name}: ${cause}`, { opIndex })
 }

@@ -4,14 +4,14 @@ import { withTimeout } from '../../../util/timeouts.js'
 import { dial, isReset, type Endpoint } from './endpoints.js'
 
 /** Far more than `srvr` and `conf` return. */
-const LONGEST_REPLY = 64 * 2 ** 10
+const MAX_REPLY_LENGTH = 64 * 2 ** 10
 
 /** Where to send a command, and how long to wait for the reply. */
-export interface Probe {
+export interface ProbeOptions {
   readonly endpoint: Endpoint
   /** Undefined without TLS. */
   readonly tls: ConnectionOptions | undefined
-  readonly limitMs: number
+  readonly timeoutMs: number
 }
 
 /** What `srvr` shows. `rejecting`: the server closed the connection without a reply. */
@@ -21,7 +21,7 @@ export interface ServerStatus {
 }
 
 /** Reads a server's status. Rejects if the server is unreachable or is not ZooKeeper. */
-export async function readStatus(probe: Probe): Promise<ServerStatus> {
+export async function readStatus(probe: ProbeOptions): Promise<ServerStatus> {
   const reply = await sendCommand('srvr', probe)
   return { state: stateOf(reply), version: /^Zookeeper version: ([\d.]+)/m.exec(reply)?.[1] }
 }
@@ -35,21 +35,24 @@ function stateOf(reply: string): ServerStatus['state'] {
 }
 
 /** Sends a command, and returns the reply. It is empty if the server closes the connection without one. */
-export async function sendCommand(command: string, { endpoint, tls, limitMs }: Probe): Promise<string> {
+export async function sendCommand(
+  command: string,
+  { endpoint, tls, timeoutMs }: ProbeOptions,
+): Promise<string> {
   const socket = dial(endpoint, tls).setEncoding('utf8')
   const reply = new Promise<string>((resolve, reject) => {
     let text = ''
     socket.once(tls === undefined ? 'connect' : 'secureConnect', () => socket.write(command))
-    socket.on('data', (piece: string) => {
-      text += piece
-      if (text.length > LONGEST_REPLY) reject(new Error('the reply is too long to be from ZooKeeper'))
+    socket.on('data', (chunk: string) => {
+      text += chunk
+      if (text.length > MAX_REPLY_LENGTH) reject(new Error('the reply is too long to be from ZooKeeper'))
     })
     // Some servers reset the connection right after their reply.
     socket.on('error', (error: Error) => (text === '' && !isReset(error) ? reject(error) : resolve(text)))
     socket.once('close', () => resolve(text))
   })
   try {
-    return await withTimeout(limitMs, reply, true)
+    return await withTimeout(timeoutMs, reply, true)
   } finally {
     socket.destroy()
   }

@@ -1,38 +1,38 @@
-const FIRST_SIZE = 256
+const INITIAL_BUFFER_BYTES = 256
 /** The largest reply that is buffered, in bytes. */
-export const LONGEST_FRAME: number = 16 * 1024 * 1024
+export const MAX_FRAME_BYTES: number = 16 * 1024 * 1024
 /** The size of a reply's header: request id, zxid and error number. */
-const HEADER_SIZE = 16
-const NONE = -1
+const REPLY_HEADER_BYTES = 16
+const NULL_LENGTH = -1
 
 /** Puts the values of one frame in a row, as Jute does, ZooKeeper's own format: big-endian, with lengths in front. */
 export class JuteWriter {
-  #bytes = Buffer.allocUnsafe(FIRST_SIZE)
+  #bytes = Buffer.allocUnsafe(INITIAL_BUFFER_BYTES)
   /** The frame's own length comes first. */
   #length = 4
 
   int(value: number): this {
-    const at = this.#room(4)
-    this.#bytes.writeInt32BE(value, at)
+    const offset = this.#reserve(4)
+    this.#bytes.writeInt32BE(value, offset)
     return this
   }
 
   long(value: bigint): this {
-    const at = this.#room(8)
-    this.#bytes.writeBigInt64BE(value, at)
+    const offset = this.#reserve(8)
+    this.#bytes.writeBigInt64BE(value, offset)
     return this
   }
 
   bool(value: boolean): this {
-    const at = this.#room(1)
-    this.#bytes[at] = value ? 1 : 0
+    const offset = this.#reserve(1)
+    this.#bytes[offset] = value ? 1 : 0
     return this
   }
 
   buffer(value: Uint8Array): this {
     this.int(value.length)
-    const at = this.#room(value.length)
-    this.#bytes.set(value, at)
+    const offset = this.#reserve(value.length)
+    this.#bytes.set(value, offset)
     return this
   }
 
@@ -52,22 +52,22 @@ export class JuteWriter {
     return this.#bytes.subarray(0, this.#length)
   }
 
-  #room(size: number): number {
-    const at = this.#length
+  #reserve(size: number): number {
+    const offset = this.#length
     this.#length += size
     if (this.#length > this.#bytes.length) {
       const larger = Buffer.allocUnsafe(Math.max(this.#length, this.#bytes.length * 2))
-      larger.set(this.#bytes.subarray(0, at))
+      larger.set(this.#bytes.subarray(0, offset))
       this.#bytes = larger
     }
-    return at
+    return offset
   }
 }
 
 /** Takes the values of one frame apart. Throws where the frame is too short for what it says. */
 export class JuteReader {
   readonly #bytes: Buffer
-  #at = 0
+  #offset = 0
 
   /** `bytes`: without the frame's own length. */
   constructor(bytes: Buffer) {
@@ -84,8 +84,8 @@ export class JuteReader {
 
   /** A long as a number: exact up to 2⁵³. */
   number(): number {
-    const at = this.#skip(8)
-    return this.#bytes.readInt32BE(at) * 2 ** 32 + this.#bytes.readUInt32BE(at + 4)
+    const offset = this.#skip(8)
+    return this.#bytes.readInt32BE(offset) * 2 ** 32 + this.#bytes.readUInt32BE(offset + 4)
   }
 
   bool(): boolean {
@@ -94,40 +94,40 @@ export class JuteReader {
 
   /** A copy; empty for none. */
   buffer(): Buffer {
-    return Buffer.from(this.#piece())
+    return Buffer.from(this.#slice())
   }
 
   /** Empty for none. */
   string(): string {
-    return this.#piece().toString()
+    return this.#slice().toString()
   }
 
   strings(): string[] {
     const values: string[] = []
-    for (let left = this.int(); left > 0; left--) values.push(this.string())
+    for (let remaining = this.int(); remaining > 0; remaining--) values.push(this.string())
     return values
   }
 
-  #piece(): Buffer {
+  #slice(): Buffer {
     const length = this.int()
-    const at = this.#skip(length === NONE ? 0 : length)
-    return this.#bytes.subarray(at, this.#at)
+    const offset = this.#skip(length === NULL_LENGTH ? 0 : length)
+    return this.#bytes.subarray(offset, this.#offset)
   }
 
   #skip(size: number): number {
-    const at = this.#at
-    if (size < 0 || size > this.#bytes.length - at)
+    const offset = this.#offset
+    if (size < 0 || size > this.#bytes.length - offset)
       throw new Error(
-        `a reply is damaged: a field needs ${size} bytes, but only ${this.#bytes.length - at} remain`,
+        `a reply is damaged: a field needs ${size} bytes, but only ${this.#bytes.length - offset} remain`,
       )
-    this.#at = at + size
-    return at
+    this.#offset = offset + size
+    return offset
   }
 }
 
 /** One message, without its length prefix. */
 export interface Frame {
-  /** Only the header if `size` exceeds {@link LONGEST_FRAME}. */
+  /** Only the header if `size` exceeds {@link MAX_FRAME_BYTES}. */
   readonly bytes: Buffer
   readonly size: number
 }
@@ -135,45 +135,45 @@ export interface Frame {
 /** Splits a connection's bytes into frames. A byte is copied once or twice, however many chunks a frame arrives in. */
 export class FrameSplitter {
   #chunks: Buffer[] = []
-  #size = 0
+  #bufferedBytes = 0
   /** How many bytes must be buffered before the next frame, or its length, can be read. */
-  #needed = 4
+  #neededBytes = 4
   /** How many bytes of an oversized frame are still to be discarded. */
-  #skipping = 0
+  #bytesToDiscard = 0
   /** The first frame is a short handshake. A huge length there is the text of another protocol. */
   #isFirst = true
 
   /** Returns the frames that this chunk completes. Throws on an impossible length. */
-  take(chunk: Buffer): readonly Frame[] {
+  push(chunk: Buffer): readonly Frame[] {
     const kept = this.#skip(chunk)
     if (kept.length > 0) this.#chunks.push(kept)
-    this.#size += kept.length
+    this.#bufferedBytes += kept.length
     const frames: Frame[] = []
-    if (this.#size < this.#needed) return frames
+    if (this.#bufferedBytes < this.#neededBytes) return frames
     let rest = this.#chunks.length === 1 ? kept : Buffer.concat(this.#chunks)
-    while (rest.length >= (this.#needed = this.#neededFor(rest))) {
-      const frame = { bytes: rest.subarray(4, this.#needed), size: rest.readInt32BE() }
+    while (rest.length >= (this.#neededBytes = this.#neededFor(rest))) {
+      const frame = { bytes: rest.subarray(4, this.#neededBytes), size: rest.readInt32BE() }
       frames.push(frame)
       this.#isFirst = false
-      this.#skipping = frame.size - frame.bytes.length
-      rest = this.#skip(rest.subarray(this.#needed))
+      this.#bytesToDiscard = frame.size - frame.bytes.length
+      rest = this.#skip(rest.subarray(this.#neededBytes))
     }
     this.#chunks = rest.length === 0 ? [] : [rest]
-    this.#size = rest.length
+    this.#bufferedBytes = rest.length
     return frames
   }
 
   #skip(bytes: Buffer): Buffer {
-    const count = Math.min(this.#skipping, bytes.length)
-    this.#skipping -= count
+    const count = Math.min(this.#bytesToDiscard, bytes.length)
+    this.#bytesToDiscard -= count
     return count === 0 ? bytes : bytes.subarray(count)
   }
 
   #neededFor(bytes: Buffer): number {
     if (bytes.length < 4) return 4
     const size = bytes.readInt32BE()
-    if (size < 0 || (size > LONGEST_FRAME && this.#isFirst))
+    if (size < 0 || (size > MAX_FRAME_BYTES && this.#isFirst))
       throw new Error('the reply is not from ZooKeeper: check the port, and whether it expects TLS')
-    return 4 + (size > LONGEST_FRAME ? HEADER_SIZE : size)
+    return 4 + (size > MAX_FRAME_BYTES ? REPLY_HEADER_BYTES : size)
   }
 }

@@ -1,38 +1,38 @@
 import { pause, type Clock } from '../../../util/clock.js'
 import { withTimeout } from '../../../util/timeouts.js'
-import { Connection, lossOf, type Answer, type Welcome } from './connection.js'
+import { Connection, connectionLossError, type Reply, type ConnectResponse } from './connection.js'
 import { ConnectFailures } from './connect-failures.js'
 import { LookupTimeoutError, type Endpoint } from './endpoints.js'
 import { hasCode, ZooKeeperError } from './errors.js'
 import { logIn, type Login } from './login.js'
-import { OwnNodes } from './ephemeral-tracker.js'
-import { silenceMs } from './session-validity.js'
+import { EphemeralTracker } from './ephemeral-tracker.js'
+import { replyTimeoutMs } from './session-validity.js'
 import { CLOSE, NodeRequests, setWatches, type Request } from './requests.js'
 import { ServerList } from './server-list.js'
 import type {
   Children,
-  Created,
+  CreatedNode,
   CreateMode,
   NodeData,
-  Proof,
+  SessionValidity,
   Session,
   SessionListener,
-  SessionSettings,
+  SessionConfig,
   Stat,
-  Step,
-  StepResult,
+  MultiOp,
+  MultiOpResult,
   Watcher,
-  Written,
+  WriteResult,
 } from './session.js'
 import { Watches } from './watches.js'
 
 const NO_PASSWORD = Buffer.alloc(16)
 const NO_DATA = Buffer.alloc(0)
 /** Java's client begins a new packet there, too. */
-const LETTERS_OF_WATCHES = 100_000
-const FAREWELL_MS = 2_000
+const MAX_WATCH_BATCH_LENGTH = 100_000
+const CLOSE_TIMEOUT_MS = 2_000
 /** A server that is being started may take a connection and never say anything on it. */
-const GREETING_MS = 2_000
+const INITIAL_HANDSHAKE_TIMEOUT_MS = 2_000
 /** A server that does not support `getEphemerals` drops the connection, so it must not be asked on every reconnect. */
 const MAX_FAILED_AUDITS = 2
 
@@ -42,17 +42,17 @@ const MAX_FAILED_AUDITS = 2
  *   down ──a server greets, and has the login──▶ up ──the connection breaks──▶ down
  *   down, up ──a server says that it has ended, or close()──▶ over
  */
-export class LiveSession implements Session {
-  readonly #settings: SessionSettings
+export class ClientSession implements Session {
+  readonly #config: SessionConfig
   readonly #clock: Clock
   readonly #login: Login | undefined
   readonly #servers: ServerList
-  readonly #nodes: NodeRequests
+  readonly #requests: NodeRequests
   readonly #watches = new Watches()
-  readonly #own = new OwnNodes()
+  readonly #ephemerals = new EphemeralTracker()
   readonly #failures = new ConnectFailures()
   readonly #listeners = new Set<SessionListener>()
-  #given: Welcome
+  #negotiated: ConnectResponse
   /** The present one, or the one that may become it. */
   #connection: Connection | undefined
   #lastZxid = 0n
@@ -60,109 +60,109 @@ export class LiveSession implements Session {
   #downSinceMs: number
   #wasUp = false
   /** Why it is over. */
-  #end: ZooKeeperError | undefined
-  #closed: Promise<void> | undefined
-  #proof: Proof | undefined
-  #trouble: Error | undefined
+  #endReason: ZooKeeperError | undefined
+  #closing: Promise<void> | undefined
+  #validity: SessionValidity | undefined
+  #lastError: Error | undefined
   /** How many servers in a row have said nothing. */
-  #mute = 0
+  #timedOutAttempts = 0
   #failedAudits = 0
 
   /** Looks for a server at once. */
-  constructor(settings: SessionSettings) {
-    const { address, login = 'digest' } = settings
+  constructor(config: SessionConfig) {
+    const { address, login = 'digest' } = config
     const { user, password = '' } = address
-    this.#settings = settings
-    this.#clock = settings.clock
-    this.#login = user === undefined ? undefined : { user, password, by: login }
+    this.#config = config
+    this.#clock = config.clock
+    this.#login = user === undefined ? undefined : { user, password, method: login }
     this.#servers = new ServerList(address.servers)
-    this.#nodes = new NodeRequests(address.root, settings.acl)
-    this.#given = { id: 0n, password: NO_PASSWORD, timeoutMs: settings.timeoutMs }
+    this.#requests = new NodeRequests(address.root, config.acl)
+    this.#negotiated = { id: 0n, password: NO_PASSWORD, timeoutMs: config.timeoutMs }
     this.#downSinceMs = this.#clock.now()
-    void this.#seek()
+    void this.#connect()
   }
 
   get id(): bigint {
-    return this.#given.id
+    return this.#negotiated.id
   }
 
   get timeoutMs(): number {
-    return this.#given.timeoutMs
+    return this.#negotiated.timeoutMs
   }
 
   get state(): Session['state'] {
     return this.#state
   }
 
-  get proof(): Proof | undefined {
-    return this.#proof
+  get validity(): SessionValidity | undefined {
+    return this.#validity
   }
 
-  get trouble(): Error | undefined {
-    return this.#trouble
+  get lastError(): Error | undefined {
+    return this.#lastError
   }
 
   /** Like `trouble`, but first probes the servers that dropped the handshake. */
   async diagnose(): Promise<Error | undefined> {
-    return (await this.#failures.diagnose()) ?? this.#trouble
+    return (await this.#failures.diagnose()) ?? this.#lastError
   }
 
-  create(path: string, data: Uint8Array, mode: CreateMode): Promise<Written<Created>> {
-    const reply = this.#write(this.#nodes.create(path, data, mode))
-    this.#own.track(
+  create(path: string, data: Uint8Array, mode: CreateMode): Promise<WriteResult<CreatedNode>> {
+    const reply = this.#write(this.#requests.create(path, data, mode))
+    this.#ephemerals.track(
       [{ op: 'create', path, data, mode }],
       reply.then((created) => [created]),
     )
     return reply
   }
 
-  setData(path: string, data: Uint8Array, version?: number): Promise<Written<{ readonly stat: Stat }>> {
-    return this.#write(this.#nodes.setData(path, data, version))
+  setData(path: string, data: Uint8Array, version?: number): Promise<WriteResult<{ readonly stat: Stat }>> {
+    return this.#write(this.#requests.setData(path, data, version))
   }
 
-  delete(path: string, version?: number): Promise<Written<object>> {
-    const reply = this.#write(this.#nodes.delete(path, version))
-    this.#own.track(
+  delete(path: string, version?: number): Promise<WriteResult<object>> {
+    const reply = this.#write(this.#requests.delete(path, version))
+    this.#ephemerals.track(
       [{ op: 'delete', path }],
       reply.then(() => []),
     )
     return reply
   }
 
-  multi(steps: readonly Step[]): Promise<Written<{ readonly results: readonly StepResult[] }>> {
+  multi(ops: readonly MultiOp[]): Promise<WriteResult<{ readonly results: readonly MultiOpResult[] }>> {
     // A server would do nothing even in a session that is over.
-    if (steps.length === 0)
-      return Promise.resolve({ results: [], proof: { sentAtMs: this.#clock.now(), lastsMs: 0 } })
-    const reply = this.#write(this.#nodes.multi(steps))
-    this.#own.track(
-      steps,
+    if (ops.length === 0)
+      return Promise.resolve({ results: [], validity: { sentAtMs: this.#clock.now(), durationMs: 0 } })
+    const reply = this.#write(this.#requests.multi(ops))
+    this.#ephemerals.track(
+      ops,
       reply.then(({ results }) => results),
     )
     return reply
   }
 
   children(path: string, watcher?: Watcher): Promise<Children> {
-    const watch = watcher && (() => this.#watches.add('children', this.#nodes.at(path), watcher))
-    return this.#read(this.#nodes.children(path, watcher !== undefined), watch)
+    const watch = watcher && (() => this.#watches.add('children', this.#requests.serverPath(path), watcher))
+    return this.#read(this.#requests.children(path, watcher !== undefined), watch)
   }
 
   getData(path: string, watcher?: Watcher): Promise<NodeData> {
-    const watch = watcher && (() => this.#watches.add('data', this.#nodes.at(path), watcher))
-    return this.#read(this.#nodes.getData(path, watcher !== undefined), watch)
+    const watch = watcher && (() => this.#watches.add('data', this.#requests.serverPath(path), watcher))
+    return this.#read(this.#requests.getData(path, watcher !== undefined), watch)
   }
 
   async sync(path: string): Promise<void> {
-    await this.ask(this.#nodes.sync(path))
+    await this.send(this.#requests.sync(path))
   }
 
   /** The server checks the parent's ACL before it checks for the node, so an ancestor that exists may answer `NoAuth`. */
   async ensureRoot(): Promise<void> {
-    const nodes = new NodeRequests('', this.#settings.acl)
-    const names = this.#settings.address.root.split('/')
+    const requests = new NodeRequests('', this.#config.acl)
+    const names = this.#config.address.root.split('/')
     let refusal: ZooKeeperError | undefined
     for (let depth = 2; depth <= names.length; depth++) {
       try {
-        await this.ask(nodes.create(names.slice(0, depth).join('/'), NO_DATA, 'persistent'))
+        await this.send(requests.create(names.slice(0, depth).join('/'), NO_DATA, 'persistent'))
         refusal = undefined
       } catch (error) {
         if (hasCode(error, 'NoAuth')) refusal = error
@@ -186,7 +186,7 @@ export class LiveSession implements Session {
   }
 
   unwatch(path: string, watcher: Watcher): void {
-    this.#watches.remove(this.#nodes.at(path), watcher)
+    this.#watches.remove(this.#requests.serverPath(path), watcher)
   }
 
   listen(listener: SessionListener): () => void {
@@ -194,9 +194,9 @@ export class LiveSession implements Session {
     return () => this.#listeners.delete(listener)
   }
 
-  whenUp(limitMs: number): Promise<void> {
+  whenUp(timeoutMs: number): Promise<void> {
     if (this.#state === 'up') return Promise.resolve()
-    if (this.#end !== undefined) return Promise.reject(this.#end)
+    if (this.#endReason !== undefined) return Promise.reject(this.#endReason)
     return new Promise((resolve, reject) => {
       const settle = (then: () => void): void => {
         stop()
@@ -205,50 +205,54 @@ export class LiveSession implements Session {
       }
       const stop = this.listen({
         onUp: () => settle(resolve),
-        onOver: (why) => settle(() => reject(why)),
+        onEnded: (reason) => settle(() => reject(reason)),
       })
-      const late = (): void =>
-        settle(() => reject(lossOf(`open a session within ${limitMs} ms`, 'not-applied', this.#trouble)))
-      const timer = this.#clock.setTimer(late, limitMs, false)
+      const onTimeout = (): void =>
+        settle(() =>
+          reject(
+            connectionLossError(`open a session within ${timeoutMs} ms`, 'not-applied', this.#lastError),
+          ),
+        )
+      const timer = this.#clock.setTimer(onTimeout, timeoutMs, false)
     })
   }
 
   close(): Promise<void> {
-    this.#closed ??= this.#sayFarewell()
-    return this.#closed
+    this.#closing ??= this.#closeSession()
+    return this.#closing
   }
 
-  async #sayFarewell(): Promise<void> {
+  async #closeSession(): Promise<void> {
     const isUp = this.#state === 'up'
-    const why = new ZooKeeperError('Closed', 'The ZooKeeper session was closed')
-    this.#finish(why)
+    const reason = new ZooKeeperError('Closed', 'The ZooKeeper session was closed')
+    this.#finish(reason)
     // What is under way is answered before.
     if (isUp && this.#connection !== undefined)
-      await withTimeout(FAREWELL_MS, this.#connection.request(CLOSE), true).catch(() => undefined)
-    this.#connection?.close(why)
+      await withTimeout(CLOSE_TIMEOUT_MS, this.#connection.request(CLOSE), true).catch(() => undefined)
+    this.#connection?.close(reason)
   }
 
-  async #write<T extends object>(request: Request<T>): Promise<Written<T>> {
-    const { value, proof } = await this.ask(request)
-    this.#proof = proof
-    return { ...value, proof }
+  async #write<T extends object>(request: Request<T>): Promise<WriteResult<T>> {
+    const { value, validity } = await this.send(request)
+    this.#validity = validity
+    return { ...value, validity }
   }
 
   /** `watch` is called before anything behind the answer is read: the event may be the next. */
   async #read<T>(request: Request<T>, watch: (() => void) | undefined): Promise<T> {
-    const read: Request<T>['read'] = (from) => {
-      const value = request.read(from)
+    const read: Request<T>['read'] = (reader) => {
+      const value = request.read(reader)
       watch?.()
       return value
     }
-    return (await this.ask({ ...request, read })).value
+    return (await this.send({ ...request, read })).value
   }
 
   /** Sends it in the same turn. */
-  async ask<T>(request: Request<T>): Promise<Answer<T>> {
-    if (this.#end !== undefined) throw this.#end
+  async send<T>(request: Request<T>): Promise<Reply<T>> {
+    if (this.#endReason !== undefined) throw this.#endReason
     if (this.#state !== 'up' || this.#connection === undefined)
-      throw lossOf(request.what, 'not-applied', this.#trouble)
+      throw connectionLossError(request.description, 'not-applied', this.#lastError)
     try {
       return await this.#connection.request(request)
     } catch (error) {
@@ -259,58 +263,63 @@ export class LiveSession implements Session {
   }
 
   /** Tries one address after another until one accepts the session, or the session is over. */
-  async #seek(): Promise<void> {
-    while (this.#end === undefined) {
+  async #connect(): Promise<void> {
+    while (this.#endReason === undefined) {
       let endpoint: Endpoint | undefined
       this.#connection = undefined
       try {
-        endpoint = await this.#servers.next(this.#greetingLimitMs())
+        endpoint = await this.#servers.next(this.#handshakeTimeoutMs())
         await this.#open(endpoint)
         return
       } catch (error) {
         this.#attemptFailed(endpoint, error as Error)
       }
-      await this.#pause(this.#servers.failed())
+      await this.#pause(this.#servers.recordFailure())
     }
   }
 
   #attemptFailed(endpoint: Endpoint | undefined, error: Error): void {
     this.#failures.add(endpoint, error, this.#servers.size)
-    this.#trouble = this.#failures.summary()
+    this.#lastError = this.#failures.summary()
     this.#connection?.close(error)
-    if (this.#connection?.isMute === true || error instanceof LookupTimeoutError) this.#mute += 1
+    if (this.#connection?.handshakeTimedOut === true || error instanceof LookupTimeoutError)
+      this.#timedOutAttempts += 1
     if (hasCode(error, 'SessionExpired') || (hasCode(error, 'AuthFailed') && !this.#wasUp))
       this.#expire(error)
   }
 
   async #open(server: Endpoint): Promise<void> {
     // The session may have been closed during the DNS lookup.
-    if (this.#end !== undefined) return
+    if (this.#endReason !== undefined) return
     // A rebuilt or restored server rejects a client that has seen a later zxid, without saying whether its session is over.
     if (this.#clock.now() - this.#downSinceMs > this.timeoutMs) this.#lastZxid = 0n
-    const hello = {
+    const parameters = {
       server,
-      tls: this.#settings.address.tls ? (this.#settings.tls ?? {}) : undefined,
-      credentials: this.#given,
-      timeoutMs: this.#settings.timeoutMs,
+      tls: this.#config.address.tls ? (this.#config.tls ?? {}) : undefined,
+      credentials: this.#negotiated,
+      sessionTimeoutMs: this.#config.timeoutMs,
       lastZxid: this.#lastZxid,
-      limitMs: this.#greetingLimitMs(),
+      handshakeTimeoutMs: this.#handshakeTimeoutMs(),
     }
-    const connection = new Connection(hello, this.#clock, {
-      onEvent: (event, path) => this.#watches.tell(event, path),
-      onLost: (cause) => this.#lose(connection, cause),
+    const connection = new Connection(parameters, this.#clock, {
+      onEvent: (event, path) => this.#watches.dispatch(event, path),
+      onLost: (cause) => this.#onConnectionLost(connection, cause),
     })
     this.#connection = connection
-    this.#given = await connection.greeted
+    this.#negotiated = await connection.handshake
     if (this.#login !== undefined) await logIn(connection, this.#login)
     this.#adopt(connection)
   }
 
   /** Each server has its turn in time, and more time in every round in which none has spoken: there may be none that is quicker. */
-  #greetingLimitMs(): number {
+  #handshakeTimeoutMs(): number {
     const { size } = this.#servers
-    const firstMs = Math.min(silenceMs(this.timeoutMs), this.#settings.openWithinMs / size, GREETING_MS)
-    return Math.min(this.timeoutMs, firstMs * 2 ** Math.floor(this.#mute / size))
+    const initialMs = Math.min(
+      replyTimeoutMs(this.timeoutMs),
+      this.#config.openTimeoutMs / size,
+      INITIAL_HANDSHAKE_TIMEOUT_MS,
+    )
+    return Math.min(this.timeoutMs, initialMs * 2 ** Math.floor(this.#timedOutAttempts / size))
   }
 
   /** Goes on over a connection. What was watched, and what others have written, is known before anything that is asked from now on. */
@@ -320,49 +329,49 @@ export class LiveSession implements Session {
     const isResumed = this.#wasUp
     this.#state = 'up'
     this.#wasUp = true
-    this.#mute = 0
-    this.#trouble = undefined
+    this.#timedOutAttempts = 0
+    this.#lastError = undefined
     this.#failures.clear()
-    const failed = (): void => undefined
-    for (const portion of this.#watches.portions(LETTERS_OF_WATCHES))
-      connection.request(setWatches(this.#lastZxid, portion)).catch(failed)
+    const ignore = (): void => undefined
+    for (const batch of this.#watches.batches(MAX_WATCH_BATCH_LENGTH))
+      connection.request(setWatches(this.#lastZxid, batch)).catch(ignore)
     const synced = this.sync('/')
-    synced.then(() => this.#servers.served(), failed)
-    if (isResumed && this.#failedAudits < MAX_FAILED_AUDITS) this.#deleteRestoredNodes(synced).catch(failed)
+    synced.then(() => this.#servers.recordSuccess(), ignore)
+    if (isResumed && this.#failedAudits < MAX_FAILED_AUDITS) this.#deleteRestoredNodes(synced).catch(ignore)
     for (const listener of [...this.#listeners]) listener.onUp?.()
   }
 
   /** Deletes the nodes that a restore from backup has brought back. After a failure, the next reconnect tries again. */
   async #deleteRestoredNodes(synced: Promise<void>): Promise<void> {
-    const restoredAmong = this.#own.audit()
+    const findRestored = this.#ephemerals.audit()
     await synced
     this.#failedAudits += 1
-    const { value: listed } = await this.ask(this.#nodes.ephemerals())
+    const { value: listed } = await this.send(this.#requests.ephemerals())
     this.#failedAudits = 0
-    await Promise.all(restoredAmong(listed).map((path) => this.delete(path)))
+    await Promise.all(findRestored(listed).map((path) => this.delete(path)))
   }
 
-  #lose(connection: Connection, cause: Error): void {
+  #onConnectionLost(connection: Connection, cause: Error): void {
     if (this.#state !== 'up' || connection !== this.#connection) return
     this.#state = 'down'
     this.#downSinceMs = this.#clock.now()
-    this.#trouble = cause
+    this.#lastError = cause
     if (connection.lastZxid > this.#lastZxid) this.#lastZxid = connection.lastZxid
     for (const listener of [...this.#listeners]) listener.onDown?.(cause)
-    void this.#pause(this.#servers.failed()).then(() => this.#seek())
+    void this.#pause(this.#servers.recordFailure()).then(() => this.#connect())
   }
 
-  #expire(why: ZooKeeperError): void {
-    this.#finish(why)
-    this.#connection?.close(why)
+  #expire(reason: ZooKeeperError): void {
+    this.#finish(reason)
+    this.#connection?.close(reason)
   }
 
-  #finish(why: ZooKeeperError): void {
-    if (this.#end !== undefined) return
-    this.#end = why
-    this.#state = 'over'
+  #finish(reason: ZooKeeperError): void {
+    if (this.#endReason !== undefined) return
+    this.#endReason = reason
+    this.#state = 'ended'
     this.#watches.end()
-    for (const listener of [...this.#listeners]) listener.onOver?.(why)
+    for (const listener of [...this.#listeners]) listener.onEnded?.(reason)
   }
 
   #pause(ms: number): Promise<void> {

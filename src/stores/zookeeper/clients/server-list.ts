@@ -1,9 +1,9 @@
 import { backoffMs } from '../../../util/timeouts.js'
 import type { Host } from '../../address/syntax.js'
-import { byFamily, resolveEndpoints, type Endpoint } from './endpoints.js'
+import { groupByFamily, resolveEndpoints, type Endpoint } from './endpoints.js'
 
-const FIRST_PAUSE_MS = 50
-const LONGEST_PAUSE_MS = 1_000
+const INITIAL_BACKOFF_MS = 50
+const MAX_BACKOFF_MS = 1_000
 
 /**
  * Cycles through every address of every server, in random order so that clients spread over the ensemble. Each round
@@ -12,12 +12,12 @@ const LONGEST_PAUSE_MS = 1_000
 export class ServerList {
   readonly #servers: readonly Host[]
   /** How many addresses each server had at its last lookup. */
-  readonly #sizes = new Map<Host, number>()
+  readonly #addressCounts = new Map<Host, number>()
   /** The current server's addresses that have not been tried yet. */
   #untried: Endpoint[] = []
   #last: Endpoint | undefined
-  #next = 0
-  #failed = 0
+  #nextIndex = 0
+  #failedServers = 0
 
   constructor(servers: readonly Host[]) {
     this.#servers = shuffled(servers)
@@ -25,37 +25,37 @@ export class ServerList {
 
   /** The number of attempts in one round, as far as it is known. */
   get size(): number {
-    return this.#servers.reduce((sum, server) => sum + (this.#sizes.get(server) ?? 1), 0)
+    return this.#servers.reduce((sum, server) => sum + (this.#addressCounts.get(server) ?? 1), 0)
   }
 
   /** Returns the next address to try. Rejects if its host name does not resolve within `limitMs`. */
-  async next(limitMs: number): Promise<Endpoint> {
-    if (this.#untried.length === 0) this.#untried = await this.#resolveNextServer(limitMs)
+  async next(timeoutMs: number): Promise<Endpoint> {
+    if (this.#untried.length === 0) this.#untried = await this.#resolveNextServer(timeoutMs)
     this.#last = this.#untried.shift()
     if (this.#last === undefined) throw new Error('the host name has no IP address')
     return this.#last
   }
 
   /** Records a failed attempt. Returns the backoff before the next one, which is 0 within a round. */
-  failed(): number {
+  recordFailure(): number {
     if (this.#untried.length > 0) return 0
-    this.#failed += 1
-    const rounds = this.#failed / this.#servers.length
+    this.#failedServers += 1
+    const rounds = this.#failedServers / this.#servers.length
     if (!Number.isInteger(rounds)) return 0
-    return backoffMs(rounds - 1, FIRST_PAUSE_MS, LONGEST_PAUSE_MS) * (0.5 + Math.random() / 2)
+    return backoffMs(rounds - 1, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS) * (0.5 + Math.random() / 2)
   }
 
   /** Records that the current address works. The untried ones may be stale by the time it fails. */
-  served(): void {
-    this.#failed = 0
+  recordSuccess(): void {
+    this.#failedServers = 0
     this.#untried = []
   }
 
-  async #resolveNextServer(limitMs: number): Promise<Endpoint[]> {
-    const server = this.#servers[this.#next++ % this.#servers.length]
+  async #resolveNextServer(timeoutMs: number): Promise<Endpoint[]> {
+    const server = this.#servers[this.#nextIndex++ % this.#servers.length]
     if (server === undefined) throw new RangeError('An ensemble needs at least one server')
-    const endpoints = byFamily(await resolveEndpoints(server, limitMs)).flatMap(shuffled)
-    this.#sizes.set(server, Math.max(1, endpoints.length))
+    const endpoints = groupByFamily(await resolveEndpoints(server, timeoutMs)).flatMap(shuffled)
+    this.#addressCounts.set(server, Math.max(1, endpoints.length))
     // The address that has just failed goes last.
     const isLast = ({ ip, port }: Endpoint): number =>
       Number(ip === this.#last?.ip && port === this.#last.port)

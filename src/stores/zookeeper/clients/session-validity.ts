@@ -1,4 +1,4 @@
-import type { Proof } from './session.js'
+import type { SessionValidity } from './session.js'
 
 /**
  * The leader ends a session when it has not heard of it for its whole time-out T. Of clients at other servers it hears only with
@@ -11,57 +11,68 @@ import type { Proof } from './session.js'
  *    knew of that ping when it took the write. With steady pings and quick answers this is a little more than ⅔ T after the write,
  *    and it never counts for more than that.
  */
-const PING_EVERY = 1 / 15
-const SILENT = 1 / 6
-const HEARTBEAT = 1 / 4
-const PROVEN = 2 / 3
+const PING_INTERVAL_RATIO = 1 / 15
+const REPLY_TIMEOUT_RATIO = 1 / 6
+const LEADER_LAG_RATIO = 1 / 4
+const MAX_VALIDITY_RATIO = 2 / 3
 
 /** The pause between two pings. */
-export function pingEveryMs(timeoutMs: number): number {
-  return timeoutMs * PING_EVERY
+export function pingIntervalMs(timeoutMs: number): number {
+  return timeoutMs * PING_INTERVAL_RATIO
 }
 
 /** How long a server may leave something without an answer. */
-export function silenceMs(timeoutMs: number): number {
-  return timeoutMs * SILENT
+export function replyTimeoutMs(timeoutMs: number): number {
+  return timeoutMs * REPLY_TIMEOUT_RATIO
 }
 
 /** A moment on two clocks: the monotonic one stands still while the machine sleeps, and the other may be set. */
-export interface Moment {
-  readonly atMs: number
+export interface ClockReading {
+  readonly monotonicMs: number
   readonly wallMs: number
 }
 
 /** A ping that was answered. */
-export interface Heard {
-  readonly sent: Moment
+export interface AnsweredPing {
+  readonly sent: ClockReading
   readonly answeredAtMs: number
 }
 
 /** What is known after a greeting: of that the leader itself has heard before it was answered. */
-export function greeted(sent: Moment): readonly Heard[] {
+export function pingsAfterHandshake(sent: ClockReading): readonly AnsweredPing[] {
   return [{ sent, answeredAtMs: -Infinity }]
 }
 
 /** Adds a ping, and forgets those that will not count any more. */
-export function heard(before: readonly Heard[], ping: Heard, timeoutMs: number): readonly Heard[] {
-  const known = before.filter((one) => isKnown(one, ping.answeredAtMs, timeoutMs))
-  return [...before.slice(Math.max(0, known.length - 1)), ping]
+export function recordPing(
+  pings: readonly AnsweredPing[],
+  ping: AnsweredPing,
+  timeoutMs: number,
+): readonly AnsweredPing[] {
+  const known = pings.filter((earlier) => hasReachedLeader(earlier, ping.answeredAtMs, timeoutMs))
+  return [...pings.slice(Math.max(0, known.length - 1)), ping]
 }
 
 /** What a write proves that is sent now, if it is answered. */
-export function proofOf(pings: readonly Heard[], now: Moment, timeoutMs: number): Proof {
-  const last = pings.filter((ping) => isKnown(ping, now.atMs, timeoutMs)).at(-1)
-  const leftMs = last === undefined ? 0 : timeoutMs - passed(last.sent, now)
-  return { sentAtMs: now.atMs, lastsMs: Math.max(0, Math.min(timeoutMs * PROVEN, leftMs)) }
+export function validityOfWrite(
+  pings: readonly AnsweredPing[],
+  now: ClockReading,
+  timeoutMs: number,
+): SessionValidity {
+  const last = pings.filter((ping) => hasReachedLeader(ping, now.monotonicMs, timeoutMs)).at(-1)
+  const remainingMs = last === undefined ? 0 : timeoutMs - elapsedMs(last.sent, now)
+  return {
+    sentAtMs: now.monotonicMs,
+    durationMs: Math.max(0, Math.min(timeoutMs * MAX_VALIDITY_RATIO, remainingMs)),
+  }
 }
 
 /** Whether the leader surely knows of it. */
-function isKnown({ answeredAtMs }: Heard, nowMs: number, timeoutMs: number): boolean {
-  return answeredAtMs <= nowMs - timeoutMs * HEARTBEAT
+function hasReachedLeader({ answeredAtMs }: AnsweredPing, nowMs: number, timeoutMs: number): boolean {
+  return answeredAtMs <= nowMs - timeoutMs * LEADER_LAG_RATIO
 }
 
 /** The longest time that may have passed. */
-function passed(since: Moment, now: Moment): number {
-  return Math.max(now.atMs - since.atMs, now.wallMs - since.wallMs)
+function elapsedMs(since: ClockReading, now: ClockReading): number {
+  return Math.max(now.monotonicMs - since.monotonicMs, now.wallMs - since.wallMs)
 }

@@ -4,13 +4,13 @@ import type { ZooKeeperAddress } from '../../address/zookeeper.js'
 import type { ZooKeeperError } from './errors.js'
 
 /** What a session needs to know. */
-export interface SessionSettings {
+export interface SessionConfig {
   /** From `parseZooKeeperAddress`. */
   readonly address: ZooKeeperAddress
   /** Asked for as the session's time-out; the servers may give less or more. */
   readonly timeoutMs: number
   /** How long to look for a server that gives a session. */
-  readonly openWithinMs: number
+  readonly openTimeoutMs: number
   readonly clock: Clock
   /** Who may use the nodes that are made: everybody, or only who logs in as this session does. */
   readonly acl: 'open' | 'creator'
@@ -41,24 +41,24 @@ export interface Session {
   readonly id: bigint
   /** After how long without a sign of life the servers end the session. They say it, anew with each connection. */
   readonly timeoutMs: number
-  /** `down`: there is no connection now, and the next one is looked for. `over`: see {@link SessionListener.onOver}. */
-  readonly state: 'up' | 'down' | 'over'
+  /** `down`: there is no connection now, and the next one is looked for. `over`: see {@link SessionListener.onEnded}. */
+  readonly state: 'up' | 'down' | 'ended'
   /** What the last committed write has proven; undefined before the first one. */
-  readonly proof: Proof | undefined
+  readonly validity: SessionValidity | undefined
   /** What went wrong last on the way to a server, for messages; undefined since all went well. */
-  readonly trouble: Error | undefined
+  readonly lastError: Error | undefined
 
   /** Makes a node (`create2`, or `createContainer`). */
-  create(path: string, data: Uint8Array, mode: CreateMode): Promise<Written<Created>>
-  /** Replaces the data of a node; `stat.mzxid` is the number of this write. `version` as in {@link Step}. */
-  setData(path: string, data: Uint8Array, version?: number): Promise<Written<{ readonly stat: Stat }>>
-  /** Removes a node. `version` as in {@link Step}. */
-  delete(path: string, version?: number): Promise<Written<object>>
+  create(path: string, data: Uint8Array, mode: CreateMode): Promise<WriteResult<CreatedNode>>
+  /** Replaces the data of a node; `stat.mzxid` is the number of this write. `version` as in {@link MultiOp}. */
+  setData(path: string, data: Uint8Array, version?: number): Promise<WriteResult<{ readonly stat: Stat }>>
+  /** Removes a node. `version` as in {@link MultiOp}. */
+  delete(path: string, version?: number): Promise<WriteResult<object>>
   /**
    * Carries out all steps or none. If one fails, the error has its code and its number as `step`. One `check` alone is a committed
    * write, too, which changes nothing. No steps prove nothing.
    */
-  multi(steps: readonly Step[]): Promise<Written<{ readonly results: readonly StepResult[] }>>
+  multi(ops: readonly MultiOp[]): Promise<WriteResult<{ readonly results: readonly MultiOpResult[] }>>
 
   /** The names of a node's children, in no order, as this server knows them (`getChildren2`). */
   children(path: string, watcher?: Watcher): Promise<Children>
@@ -73,7 +73,7 @@ export interface Session {
   /** Nobody waits for this watcher any more. Harmless if it was called, or never set. */
   unwatch(path: string, watcher: Watcher): void
   /** Resolves when there is a connection; rejects after `limitMs`, or when the session is over. */
-  whenUp(limitMs: number): Promise<void>
+  whenUp(timeoutMs: number): Promise<void>
   /** Hears what becomes of the session. Returns how to stop. */
   listen(listener: SessionListener): () => void
   /**
@@ -93,22 +93,22 @@ export interface SessionListener {
    * The session is over: the servers have ended it, or it was closed (`Closed`). All watchers have been called with `over`
    * before. It is told once, and never by a guess: without any server the state stays `down`.
    */
-  onOver?(why: ZooKeeperError): void
+  onEnded?(reason: ZooKeeperError): void
 }
 
 /**
  * What a committed write proves: until `sentAtMs + lastsMs` the servers have not ended the session, and nobody else can have got
  * what its ephemeral nodes hold. An allowance for the drift of clocks has to be taken off. Reads, pings and new connections prove nothing.
  */
-export interface Proof {
+export interface SessionValidity {
   /** Monotonic milliseconds right before the write was sent. */
   readonly sentAtMs: number
   /** Two thirds of the session's time-out; less if pings were late shortly before the write; 0: nothing. */
-  readonly lastsMs: number
+  readonly durationMs: number
 }
 
 /** The result of a committed write, with what it has proven. */
-export type Written<T> = T & { readonly proof: Proof }
+export type WriteResult<T> = T & { readonly validity: SessionValidity }
 
 /** How long a node is to last, and whether the server puts a number of ten digits behind its name. */
 export type CreateMode =
@@ -120,14 +120,14 @@ export type CreateMode =
   | 'container'
 
 /** A node that was made. */
-export interface Created {
+export interface CreatedNode {
   /** The path of the new node, including the number of a sequential one. */
   readonly path: string
   readonly stat: Stat
 }
 
 /** One step of a `multi`. `version`: that of the data, which a node must still have; @defaultValue any */
-export type Step =
+export type MultiOp =
   | { readonly op: 'check'; readonly path: string; readonly version?: number | undefined }
   | { readonly op: 'create'; readonly path: string; readonly data: Uint8Array; readonly mode: CreateMode }
   | {
@@ -139,7 +139,7 @@ export type Step =
   | { readonly op: 'delete'; readonly path: string; readonly version?: number | undefined }
 
 /** What came of the step of the same number: the `path` of a `create`, the `stat` of a `setData`. */
-export interface StepResult {
+export interface MultiOpResult {
   readonly path?: string | undefined
   readonly stat?: Stat | undefined
 }
@@ -178,7 +178,7 @@ export interface Stat {
  * What has happened to a watched node; `children`: one of them has come or gone; `over`: the session is, and nothing more will be told.
  * A watcher is called at most once, perhaps before its caller has seen the answer. One whose request rejected is never called.
  */
-export type WatchEvent = 'deleted' | 'changed' | 'children' | 'over'
+export type WatchEvent = 'deleted' | 'changed' | 'children' | 'ended'
 
 /** Hears once that a node has changed. */
 export type Watcher = (event: WatchEvent) => void

@@ -6,50 +6,53 @@ import type {
   EnsembleSession,
 } from '../../../engine/facts.js'
 import { hasCode } from '../clients/errors.js'
-import { openSession, refuseMistakes } from '../clients/open-session.js'
-import type { Session, SessionSettings } from '../clients/session.js'
-import { nameIn, placeAt } from '../znodes/layout.js'
-import { examineHost, messageOf, tryLock } from './probes.js'
+import { openSession, validateSessionConfig } from '../clients/open-session.js'
+import type { Session, SessionConfig } from '../clients/session.js'
+import { decodeName, parseQueueNode } from '../znodes/layout.js'
+import { probeHost, messageOf, probeLock } from './probes.js'
 
 /** The most names that are examined. */
-const MOST = 100
+const MAX_NAMES = 100
 /** What Holdfast and Curator put below a name besides places. */
-const OURS: ReadonlySet<string> = new Set(['latch', 'permits', 'leases', 'locks'])
+const KNOWN_CHILDREN: ReadonlySet<string> = new Set(['latch', 'permits', 'leases', 'locks'])
 
 /** Examines the servers and the root. Needs neither an existing session nor a quorum. @throws TypeError for invalid settings */
-export async function examine(settings: SessionSettings, limitMs: number): Promise<EnsembleExamination> {
-  refuseMistakes(settings)
-  const { address, tls = {} } = settings
-  const how = { tls: address.tls ? tls : undefined, limitMs }
+export async function collectFacts(config: SessionConfig, timeoutMs: number): Promise<EnsembleExamination> {
+  validateSessionConfig(config)
+  const { address, tls = {} } = config
+  const probeOptions = { tls: address.tls ? tls : undefined, timeoutMs }
   // One connection at a time to each server, so that the probes alone cannot exhaust maxClientCnxns.
-  const hosts = await Promise.all(address.servers.map((server) => examineHost(server, how)))
-  const session = await asked(examineSession(settings, limitMs))
+  const hosts = await Promise.all(address.servers.map((server) => probeHost(server, probeOptions)))
+  const session = await attempt(collectSessionFacts(config, timeoutMs))
   return { ensemble: { servers: hosts.flat(), session, path: address.root, user: address.user } }
 }
 
 /** Uses its own session, because the session of the locks cannot see above its root. */
-async function examineSession(settings: SessionSettings, limitMs: number): Promise<EnsembleSession> {
-  const whole = { ...settings, address: { ...settings.address, root: '' }, openWithinMs: limitMs }
-  const session = await openSession(whole)
+async function collectSessionFacts(config: SessionConfig, timeoutMs: number): Promise<EnsembleSession> {
+  const unrooted = { ...config, address: { ...config.address, root: '' }, openTimeoutMs: timeoutMs }
+  const session = await openSession(unrooted)
   try {
-    const { root } = settings.address
-    const [members, path] = await Promise.all([asked(membersOf(session)), asked(examinePath(session, root))])
-    const trial = await tryLock(session, root)
-    return { wantedMs: settings.timeoutMs, givenMs: session.timeoutMs, members, path, trial }
+    const { root } = config.address
+    const [members, path] = await Promise.all([
+      attempt(countVotingMembers(session)),
+      attempt(inspectRoot(session, root)),
+    ])
+    const trial = await probeLock(session, root)
+    return { wantedMs: config.timeoutMs, givenMs: session.timeoutMs, members, path, trial }
   } finally {
     await session.close()
   }
 }
 
 /** Counts the voting servers. A standalone server names none. */
-async function membersOf(session: Session): Promise<number> {
+async function countVotingMembers(session: Session): Promise<number> {
   const { data } = await session.getData('/zookeeper/config')
   return data.toString().match(/^server\.\d+=(?!.*:observer)/gm)?.length ?? 1
 }
 
-async function examinePath(session: Session, root: string): Promise<EnsemblePath> {
+async function inspectRoot(session: Session, root: string): Promise<EnsemblePath> {
   try {
-    return await examineNames(session, root, (await session.children(root)).names)
+    return await inspectChildren(session, root, (await session.children(root)).names)
   } catch (error) {
     if (hasCode(error, 'NoNode')) return 'missing'
     if (hasCode(error, 'NoAuth')) return 'unreadable'
@@ -58,34 +61,43 @@ async function examinePath(session: Session, root: string): Promise<EnsemblePath
   }
 }
 
-async function examineNames(session: Session, root: string, names: readonly string[]): Promise<EnsemblePath> {
+async function inspectChildren(
+  session: Session,
+  root: string,
+  names: readonly string[],
+): Promise<EnsemblePath> {
   // These nodes are Holdfast's own records, not locks.
-  const seen = names.filter((name) => !name.startsWith('~')).slice(0, MOST)
+  const sampled = names.filter((name) => !name.startsWith('~')).slice(0, MAX_NAMES)
   const kinds = await Promise.all(
-    seen.map(async (part) => [part, await kindOf(session, root, part)] as const),
+    sampled.map(async (znodeName) => [znodeName, await classifyZnode(session, root, znodeName)] as const),
   )
-  const those = (kind: 'foreign' | 'shut'): readonly string[] =>
-    kinds.flatMap(([part, found]) => (found === kind ? [part] : []))
-  return { foreign: those('foreign'), shut: those('shut') }
+  const namesOfKind = (kind: 'foreign' | 'unreadable'): readonly string[] =>
+    kinds.flatMap(([znodeName, found]) => (found === kind ? [znodeName] : []))
+  return { foreign: namesOfKind('foreign'), shut: namesOfKind('unreadable') }
 }
 
 /** Whether the node of a name is that of a lock; `shut`: it belongs to another user. */
-async function kindOf(session: Session, root: string, part: string): Promise<'ours' | 'foreign' | 'shut'> {
+async function classifyZnode(
+  session: Session,
+  root: string,
+  znodeName: string,
+): Promise<'holdfast' | 'foreign' | 'unreadable'> {
   try {
-    const listed = await session.children(`${root}/${part}`)
-    const fits = (name: string): boolean => OURS.has(name) || placeAt(`/${name}`) !== undefined
-    return nameIn(part) !== undefined && listed.names.every(fits) ? 'ours' : 'foreign'
+    const listed = await session.children(`${root}/${znodeName}`)
+    const isKnownChild = (name: string): boolean =>
+      KNOWN_CHILDREN.has(name) || parseQueueNode(`/${name}`) !== undefined
+    return decodeName(znodeName) !== undefined && listed.names.every(isKnownChild) ? 'holdfast' : 'foreign'
   } catch (error) {
     // One that is gone by now was empty.
-    if (hasCode(error, 'NoNode')) return 'ours'
-    if (hasCode(error, 'NoAuth')) return 'shut'
+    if (hasCode(error, 'NoNode')) return 'holdfast'
+    if (hasCode(error, 'NoAuth')) return 'unreadable'
     if (hasCode(error, 'TooLarge')) return 'foreign'
     throw error
   }
 }
 
 /** Resolves to the result, or to the reason why there is none. Never rejects. */
-export async function asked<T>(work: Promise<T>): Promise<Asked<T>> {
+export async function attempt<T>(work: Promise<T>): Promise<Asked<T>> {
   try {
     return { value: await work }
   } catch (error) {

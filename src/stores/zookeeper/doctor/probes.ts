@@ -3,9 +3,9 @@ import { randomUUID } from 'node:crypto'
 import { isError } from '../../../util/errors.js'
 import type { EnsembleServer, SilentServer, TrialFailure } from '../../../engine/facts.js'
 import { formatHost, type Host } from '../../address/syntax.js'
-import { byFamily, describeEndpoint, resolveEndpoints } from '../clients/endpoints.js'
+import { groupByFamily, describeEndpoint, resolveEndpoints } from '../clients/endpoints.js'
 import { hasCode } from '../clients/errors.js'
-import { readStatus, sendCommand, type Probe } from '../clients/four-letter-words.js'
+import { readStatus, sendCommand, type ProbeOptions } from '../clients/four-letter-words.js'
 import type { Session } from '../clients/session.js'
 
 const NO_DATA = Buffer.alloc(0)
@@ -16,18 +16,18 @@ type ServerFacts = EnsembleServer | SilentServer
  * Probes each address of a server's host name, in the first address family that answers: `localhost` must not count as two
  * servers, of which one is down. Never rejects.
  */
-export async function examineHost(
+export async function probeHost(
   server: Host,
-  how: Omit<Probe, 'endpoint'>,
+  options: Omit<ProbeOptions, 'endpoint'>,
 ): Promise<readonly ServerFacts[]> {
   let unreachable: readonly ServerFacts[] | undefined
   try {
-    for (const endpoints of byFamily(await resolveEndpoints(server, how.limitMs))) {
+    for (const endpoints of groupByFamily(await resolveEndpoints(server, options.timeoutMs))) {
       const describe = endpoints.length === 1 ? formatHost : describeEndpoint
       const facts = await Promise.all(
-        endpoints.map((endpoint) => examineServer(describe(endpoint), { ...how, endpoint })),
+        endpoints.map((endpoint) => probeServer(describe(endpoint), { ...options, endpoint })),
       )
-      if (facts.some((one) => !('down' in one))) return facts
+      if (facts.some((fact) => !('down' in fact))) return facts
       unreachable ??= facts
     }
   } catch (error) {
@@ -36,12 +36,12 @@ export async function examineHost(
   return unreachable ?? [{ address: formatHost(server), down: 'the host name has no IP address' }]
 }
 
-async function examineServer(address: string, probe: Probe): Promise<ServerFacts> {
+async function probeServer(address: string, probe: ProbeOptions): Promise<ServerFacts> {
   try {
     const status = await readStatus(probe)
-    const settings = status.state === 'serving' ? await sendCommand('conf', probe) : ''
-    const tickMs = /^tickTime=(\d+)$/m.exec(settings)?.[1]
-    const hidesSettings = settings.includes('not in the whitelist')
+    const config = status.state === 'serving' ? await sendCommand('conf', probe) : ''
+    const tickMs = /^tickTime=(\d+)$/m.exec(config)?.[1]
+    const hidesSettings = config.includes('not in the whitelist')
     return { address, ...status, tickMs: tickMs === undefined ? undefined : Number(tickMs), hidesSettings }
   } catch (error) {
     return { address, down: messageOf(error) }
@@ -52,18 +52,19 @@ async function examineServer(address: string, probe: Probe): Promise<ServerFacts
  * Acquires, renews and releases a lock with the requests that a real one uses. Resolves to undefined if that works.
  * If `root` is missing, the trial runs in its closest ancestor, where the first real lock would have to create it.
  */
-export async function tryLock(session: Session, root: string): Promise<TrialFailure | undefined> {
+export async function probeLock(session: Session, root: string): Promise<TrialFailure | undefined> {
   try {
-    await takeAndRelease(session, `${root}/~doctor-${randomUUID()}`)
+    await acquireAndRelease(session, `${root}/~doctor-${randomUUID()}`)
     return undefined
   } catch (error) {
-    if (hasCode(error, 'NoNode') && root !== '') return tryLock(session, root.slice(0, root.lastIndexOf('/')))
+    if (hasCode(error, 'NoNode') && root !== '')
+      return probeLock(session, root.slice(0, root.lastIndexOf('/')))
     const kind = hasCode(error, 'NoAuth') ? 'acl' : hasCode(error, 'QuotaExceeded') ? 'quota' : 'other'
     return { kind, parent: root === '' ? '/' : root, why: messageOf(error) }
   }
 }
 
-async function takeAndRelease(session: Session, parent: string): Promise<void> {
+async function acquireAndRelease(session: Session, parent: string): Promise<void> {
   await session.create(parent, NO_DATA, 'container')
   try {
     const { path } = await session.create(

@@ -15,136 +15,141 @@ import type {
   Release,
   ReleaseReply,
 } from '../../../engine/operations.js'
-import type { LineLocks, Taken } from './locks.js'
-import type { LineView } from './inspector.js'
+import type { QueueLocks, AcquireResult } from './locks.js'
+import type { QueueInspector } from './inspector.js'
 
 /** What there is to be done with lines. */
-export interface Lines {
-  readonly locks: LineLocks
-  readonly view: LineView
+export interface LockServices {
+  readonly locks: QueueLocks
+  readonly inspector: QueueInspector
 }
 
-type Table<O extends LockOperation | FairOperation | FencedOperation | ReadWriteOperation> = Handlers<
+type HandlerTable<O extends LockOperation | FairOperation | FencedOperation | ReadWriteOperation> = Handlers<
   O,
-  [Delivery, Lines],
+  [Delivery, LockServices],
   true
 >
-type Granted = Extract<Taken, { readonly outcome: 'granted' }>
+type Granted = Extract<AcquireResult, { readonly outcome: 'granted' }>
 
 const PLAIN = { kind: 'lock', tokens: false, waits: true } as const
 const READ = { ...PLAIN, kind: 'read' } as const
 const WRITE = { ...PLAIN, kind: 'write' } as const
-const TOKENS = { ...PLAIN, tokens: true } as const
+const FENCED = { ...PLAIN, tokens: true } as const
 
 /** The re-entrant lock. */
-export const lockHandlers: Table<LockOperation> = {
+export const lockHandlers: HandlerTable<LockOperation> = {
   'lock.acquire': async (operation, delivery, { locks }) =>
-    untold(await locks.acquire({ ...PLAIN, ...operation }, delivery)),
+    withoutToken(await locks.acquire({ ...PLAIN, ...operation }, delivery)),
   'lock.leave': (operation, _, { locks }) =>
-    Promise.resolve({ outcome: locks.leave({ ...PLAIN, ...operation }) }),
+    Promise.resolve({ outcome: locks.lowerCount({ ...PLAIN, ...operation }) }),
   'lock.pass': async (operation, delivery, { locks }) => {
-    const taken = await pass(operation, { tokens: false, delivery, locks })
-    return taken.outcome === 'granted' ? { outcome: 'granted' } : taken
+    const result = await pass(operation, { tokens: false, delivery, locks })
+    return result.outcome === 'granted' ? { outcome: 'granted' } : result
   },
   'lock.release': (operation, delivery, { locks }) => release('lock', operation, { delivery, locks }),
   'lock.renew': (operation, delivery, { locks }) => locks.renew('lock', operation, delivery),
-  'lock.inspect': ({ name }, delivery, { view }) => view.inspect(name, 'lock', delivery),
-  'lock.force': (operation, delivery, { view }) => force('lock', operation, { delivery, view }),
+  'lock.inspect': ({ name }, delivery, { inspector }) => inspector.inspect(name, 'lock', delivery),
+  'lock.force': (operation, delivery, { inspector }) =>
+    force('lock', operation, { delivery, view: inspector }),
 }
 
 /** The fair lock: each caller has a place of its own. */
-export const fairHandlers: Table<FairOperation> = {
+export const fairHandlers: HandlerTable<FairOperation> = {
   'fair.acquire': async ({ join, ...operation }, delivery, { locks }) =>
-    untold(await locks.acquire({ ...PLAIN, ...operation, waits: join, count: 1 }, delivery)),
+    withoutToken(await locks.acquire({ ...PLAIN, ...operation, waits: join, count: 1 }, delivery)),
   'fair.abandon': async ({ name, owner }, delivery, { locks }) => {
-    const left = await locks.release({ kind: 'lock', name, owner }, 0, delivery)
-    return { outcome: left ? 'left' : 'none' }
+    const deleted = await locks.release({ kind: 'lock', name, owner }, 0, delivery)
+    return { outcome: deleted ? 'left' : 'none' }
   },
   // A place ends with its process.
   'fair.skip': () => Promise.resolve({ outcome: 'kept' }),
   'fair.release': (operation, delivery, { locks }) => release('lock', operation, { delivery, locks }),
-  'fair.force': (operation, delivery, { view }) => force('lock', operation, { delivery, view }),
+  'fair.force': (operation, delivery, { inspector }) =>
+    force('lock', operation, { delivery, view: inspector }),
 }
 
 /** The fenced lock, whose tokens are the numbers of the store's own writes. */
-export const fencedHandlers: Table<FencedOperation> = {
+export const fencedHandlers: HandlerTable<FencedOperation> = {
   'fenced.acquire': async (operation, delivery, { locks }) => {
-    const taken = await locks.acquire({ ...TOKENS, ...operation }, delivery)
-    return taken.outcome === 'granted' ? checked(operation.name, taken) : taken
+    const result = await locks.acquire({ ...FENCED, ...operation }, delivery)
+    return result.outcome === 'granted' ? checkGrantedToken(operation.name, result) : result
   },
   'fenced.pass': async (operation, delivery, { locks }) => {
-    const taken = await pass(operation, { tokens: true, delivery, locks })
-    return taken.outcome === 'granted' ? checked(operation.name, taken) : taken
+    const result = await pass(operation, { tokens: true, delivery, locks })
+    return result.outcome === 'granted' ? checkGrantedToken(operation.name, result) : result
   },
-  'fenced.token': async ({ name }, delivery, { view }) => known(name, await view.token(name, delivery)),
-  'fenced.raise': async ({ name, floor }, delivery, { view }) =>
-    known(name, await view.raise(name, floor, delivery)),
+  'fenced.token': async ({ name }, delivery, { inspector }) =>
+    tokenReply(name, await inspector.readToken(name, delivery)),
+  'fenced.raise': async ({ name, floor }, delivery, { inspector }) =>
+    tokenReply(name, await inspector.raiseToken(name, floor, delivery)),
 }
 
 /** Both sides of the read/write lock stand in one line. */
-export const readWriteHandlers: Table<ReadWriteOperation> = {
+export const readWriteHandlers: HandlerTable<ReadWriteOperation> = {
   'read.acquire': async ({ writer, ...operation }, delivery, { locks }) => {
-    const wanted = { ...READ, ...operation, reads: operation.reads === true }
-    return untold(
-      await (writer === '' ? locks.acquire(wanted, delivery) : locks.join(wanted, writer, delivery)),
+    const request = { ...READ, ...operation, reads: operation.reads === true }
+    return withoutToken(
+      await (writer === '' ? locks.acquire(request, delivery) : locks.joinWriter(request, writer, delivery)),
     )
   },
   'read.leave': (operation, _, { locks }) =>
-    Promise.resolve({ outcome: locks.leave({ ...READ, ...operation }) }),
+    Promise.resolve({ outcome: locks.lowerCount({ ...READ, ...operation }) }),
   'read.release': (operation, delivery, { locks }) => release('read', operation, { delivery, locks }),
   'read.renew': (operation, delivery, { locks }) => locks.renew('read', operation, delivery),
-  'read.inspect': ({ name }, delivery, { view }) => view.inspect(name, 'read', delivery),
-  'read.force': (operation, delivery, { view }) => force('read', operation, { delivery, view }),
+  'read.inspect': ({ name }, delivery, { inspector }) => inspector.inspect(name, 'read', delivery),
+  'read.force': (operation, delivery, { inspector }) =>
+    force('read', operation, { delivery, view: inspector }),
   'write.acquire': async (operation, delivery, { locks }) =>
-    untold(await locks.acquire({ ...WRITE, ...operation }, delivery)),
+    withoutToken(await locks.acquire({ ...WRITE, ...operation }, delivery)),
   'write.leave': (operation, _, { locks }) =>
-    Promise.resolve({ outcome: locks.leave({ ...WRITE, ...operation }) }),
+    Promise.resolve({ outcome: locks.lowerCount({ ...WRITE, ...operation }) }),
   'write.release': (operation, delivery, { locks }) => release('write', operation, { delivery, locks }),
   'write.renew': (operation, delivery, { locks }) => locks.renew('write', operation, delivery),
-  'write.inspect': ({ name }, delivery, { view }) => view.inspect(name, 'write', delivery),
-  'write.force': (operation, delivery, { view }) => force('write', operation, { delivery, view }),
+  'write.inspect': ({ name }, delivery, { inspector }) => inspector.inspect(name, 'write', delivery),
+  'write.force': (operation, delivery, { inspector }) =>
+    force('write', operation, { delivery, view: inspector }),
 }
 
-interface At {
+interface HandlerContext {
   readonly delivery: Delivery
-  readonly locks: LineLocks
+  readonly locks: QueueLocks
 }
 
 async function release(
   kind: PlaceKind,
   { name, owner, keepMs }: Release<string>,
-  { delivery, locks }: At,
+  { delivery, locks }: HandlerContext,
 ): Promise<ReleaseReply> {
-  const left = await locks.release({ kind, name, owner }, keepMs, delivery)
-  return { outcome: left ? 'released' : 'gone' }
+  const deleted = await locks.release({ kind, name, owner }, keepMs, delivery)
+  return { outcome: deleted ? 'released' : 'gone' }
 }
 
 async function force(
   kind: PlaceKind,
   { name, owners }: Force<string>,
-  { delivery, view }: { readonly delivery: Delivery; readonly view: LineView },
+  { delivery, view: inspector }: { readonly delivery: Delivery; readonly view: QueueInspector },
 ): Promise<ForceReply> {
-  return { outcome: await view.force(name, { kind, owners }, delivery) }
+  return { outcome: await inspector.force(name, { kind, owners }, delivery) }
 }
 
 async function pass(
   { name, owner, nextOwner, leaseMs }: Pass<string>,
-  { tokens, delivery, locks }: At & { readonly tokens: boolean },
+  { tokens, delivery, locks }: HandlerContext & { readonly tokens: boolean },
 ): Promise<Granted | Extract<PassReply, { readonly outcome: 'gone' }>> {
   const to = { kind: 'lock', name, owner: nextOwner, leaseMs, tokens } as const
-  const taken = await locks.pass({ kind: 'lock', name, owner }, to, delivery)
-  return taken.outcome === 'granted' ? taken : { outcome: 'gone' }
+  const result = await locks.pass({ kind: 'lock', name, owner }, to, delivery)
+  return result.outcome === 'granted' ? result : { outcome: 'gone' }
 }
 
 /** A lock without tokens says nothing of them. */
-function untold(taken: Taken): AcquireReply {
-  return taken.outcome === 'granted' ? { outcome: 'granted' } : taken
+function withoutToken(result: AcquireResult): AcquireReply {
+  return result.outcome === 'granted' ? { outcome: 'granted' } : result
 }
 
-function checked(name: string, granted: Granted): Granted | BadTokenReply {
+function checkGrantedToken(name: string, granted: Granted): Granted | BadTokenReply {
   return Number.isSafeInteger(granted.token) ? granted : { outcome: 'badToken', key: name }
 }
 
-function known(name: string, token: number): { outcome: 'known'; token: number } | BadTokenReply {
+function tokenReply(name: string, token: number): { outcome: 'known'; token: number } | BadTokenReply {
   return Number.isSafeInteger(token) ? { outcome: 'known', token } : { outcome: 'badToken', key: name }
 }

@@ -3,52 +3,52 @@ import { noteSending, type Delivery } from '../../../engine/delivery.js'
 import { EngineError } from '../../../engine/engine.js'
 import { sharesOf, type PlaceKind } from '../../../engine/model/sequence-queue.js'
 import type { InspectReply, SurveyReply } from '../../../engine/operations.js'
-import type { Claims } from './local-entries.js'
-import { isForeign, restOf, UNKNOWN_MS, type LineSetting } from './shared.js'
-import type { StoredPlace } from './adapter.js'
-import type { Sessions } from './session-manager.js'
+import type { LocalEntries } from './local-entries.js'
+import { isWrongType, remainingMs, UNKNOWN_TTL_MS, type QueueDependencies } from './shared.js'
+import type { QueueNode } from './adapter.js'
+import type { SessionManager } from './session-manager.js'
 
 /** The most owners that a reply lists. */
-const MOST = 100
+const MAX_LISTED_OWNERS = 100
 
 /** Permits are the only other things of ours that somebody holds. */
-function permitsAmong(out: readonly StoredPlace[]): SurveyReply {
-  const holders = new Map(out.slice(0, MOST).map(({ id }) => [id, 1]))
+function permitsReply(permits: readonly QueueNode[]): SurveyReply {
+  const holders = new Map(permits.slice(0, MAX_LISTED_OWNERS).map(({ id }) => [id, 1]))
   if (holders.size === 0) return { outcome: 'none' }
-  return { outcome: 'held', type: 'permits', ttlMs: UNKNOWN_MS, holders, queue: [] }
+  return { outcome: 'held', type: 'permits', ttlMs: UNKNOWN_TTL_MS, holders, queue: [] }
 }
 
 /** Locks from outside: who has them, and how to take them away. */
-export class LineView {
+export class QueueInspector {
   readonly #clock: Clock
-  readonly #sessions: Sessions
-  readonly #claims: Claims
+  readonly #sessions: SessionManager
+  readonly #entries: LocalEntries
 
-  constructor({ clock, sessions, claims }: LineSetting) {
+  constructor({ clock, sessions, entries }: QueueDependencies) {
     this.#clock = clock
     this.#sessions = sessions
-    this.#claims = claims
+    this.#entries = entries
   }
 
   /** Who holds a lock. */
   async inspect(name: string, kind: PlaceKind, delivery: Delivery): Promise<InspectReply> {
     const session = await this.#sessions.ready(delivery)
-    const line = await session.look(name)
-    if (isForeign(line, kind)) return { outcome: 'foreign' }
-    const holding = sharesOf(line.places).holding.filter((place) => place.kind === kind)
-    const owners = await Promise.all(holding.map((place) => session.ownerOf(place)))
+    const queue = await session.listQueue(name)
+    if (isWrongType(queue, kind)) return { outcome: 'foreign' }
+    const holding = sharesOf(queue.nodes).holding.filter((node) => node.kind === kind)
+    const owners = await Promise.all(holding.map((node) => session.readOwner(node)))
     const holders = new Map<string, number>()
-    let untilMs = 0
-    holding.forEach((place, i) => {
+    let expiresAtMs = 0
+    holding.forEach((node, i) => {
       const owner = owners[i]
       if (owner === undefined) return
-      const claim = this.#claims.find({ name, kind, owner })
-      holders.set(owner, claim?.count ?? 1)
+      const entry = this.#entries.find({ name, kind, owner })
+      holders.set(owner, entry?.count ?? 1)
       // There is one time for all, and that of another process's holder is not known.
-      untilMs = Math.max(untilMs, claim?.untilMs ?? Infinity)
+      expiresAtMs = Math.max(expiresAtMs, entry?.expiresAtMs ?? Infinity)
     })
     if (holders.size === 0) return { outcome: 'free' }
-    return { outcome: 'held', ttlMs: restOf({ untilMs }, this.#clock.now()), holders }
+    return { outcome: 'held', ttlMs: remainingMs({ expiresAtMs }, this.#clock.now()), holders }
   }
 
   /** Ends the places of these owners, whoever has them. */
@@ -58,54 +58,56 @@ export class LineView {
     delivery: Delivery,
   ): Promise<'freed' | 'none' | 'foreign'> {
     const session = await this.#sessions.ready(delivery)
-    const line = await session.look(name)
-    if (isForeign(line, kind)) return 'foreign'
-    const { holding } = sharesOf(line.places)
+    const queue = await session.listQueue(name)
+    if (isWrongType(queue, kind)) return 'foreign'
+    const { holding } = sharesOf(queue.nodes)
     // A reader inside of a writer is none of the lock's readers yet.
-    if (holding.some((place) => place.kind === 'write') && kind === 'read') return 'none'
+    if (holding.some((node) => node.kind === 'write') && kind === 'read') return 'none'
     noteSending(delivery, this.#clock.now())
-    const ended = await Promise.all(
-      holding.map(async (place) => {
-        if (place.kind !== kind) return false
-        const owner = await session.ownerOf(place)
-        return owner !== undefined && owners.includes(owner) && session.leave(place)
+    const deleted = await Promise.all(
+      holding.map(async (node) => {
+        if (node.kind !== kind) return false
+        const owner = await session.readOwner(node)
+        return owner !== undefined && owners.includes(owner) && session.deleteNode(node)
       }),
     )
-    return ended.includes(true) ? 'freed' : 'none'
+    return deleted.includes(true) ? 'freed' : 'none'
   }
 
   /** The highest token that was given, as far as the store remembers. */
-  async token(name: string, delivery: Delivery): Promise<number> {
+  async readToken(name: string, delivery: Delivery): Promise<number> {
     const session = await this.#sessions.ready(delivery)
-    return (await session.look(name)).token
+    return (await session.listQueue(name)).token
   }
 
   /** Tokens are the numbers of the store's own writes, which nobody can raise. Gives one that is below all later tokens. */
-  async raise(name: string, floor: number, delivery: Delivery): Promise<number> {
+  async raiseToken(name: string, minimum: number, delivery: Delivery): Promise<number> {
     const session = await this.#sessions.ready(delivery)
     noteSending(delivery, this.#clock.now())
-    const token = await session.countWrites()
-    if (token >= floor) return token
+    const token = await session.nextZxid()
+    if (token >= minimum) return token
     throw new EngineError(
-      `the tokens of '${name}' are the numbers of the store's own writes, which are at ${String(token)} and cannot be raised to ${String(floor)}`,
+      `the tokens of '${name}' are the numbers of the store's own writes, which are at ${String(token)} and cannot be raised to ${String(minimum)}`,
       { kind: 'refused', outcome: 'not-applied' },
     )
   }
 
   /** What anybody sees who looks at a name. */
-  async survey(name: string, delivery: Delivery): Promise<SurveyReply> {
+  async inspectAny(name: string, delivery: Delivery): Promise<SurveyReply> {
     const session = await this.#sessions.ready(delivery)
-    const line = await session.look(name)
-    const { holding, waiting } = sharesOf(line.places)
+    const snapshot = await session.listQueue(name)
+    const { holding, waiting } = sharesOf(snapshot.nodes)
     const [first] = holding
-    if (line.strange) return permitsAmong(await session.permits.all(name))
+    if (snapshot.hasUnrelatedData) return permitsReply(await session.permits.list(name))
     if (first === undefined || first.kind === 'permit' || first.kind === 'reservation')
       return { outcome: 'none' }
-    const seen = await this.inspect(name, first.kind, delivery)
-    if (seen.outcome !== 'held') return { outcome: 'none' }
-    const owners = await Promise.all(waiting.slice(0, MOST).map((place) => session.ownerOf(place)))
+    const inspection = await this.inspect(name, first.kind, delivery)
+    if (inspection.outcome !== 'held') return { outcome: 'none' }
+    const owners = await Promise.all(
+      waiting.slice(0, MAX_LISTED_OWNERS).map((node) => session.readOwner(node)),
+    )
     const queue = owners.filter((owner) => owner !== undefined)
     const type = first.kind === 'lock' && queue.length > 0 ? 'fair' : first.kind
-    return { ...seen, type, queue }
+    return { ...inspection, type, queue }
   }
 }

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto'
 import type { Clock, Timer } from '../../../util/clock.js'
 import type { Topic } from '../../../engine/engine.js'
 import type { PlaceKind } from '../../../engine/model/sequence-queue.js'
-import type { Entrant, LineSession, Reservation, StoredPlace } from './adapter.js'
+import type { NodeSpec, SessionAdapter, PathAllocation, QueueNode } from './adapter.js'
 
 const FAMILIES: Readonly<Record<PlaceKind, Topic['family']>> = {
   lock: 'lock',
@@ -13,20 +13,20 @@ const FAMILIES: Readonly<Record<PlaceKind, Topic['family']>> = {
 }
 
 /** Who wants what. */
-export type Claimant = Omit<Entrant, 'id'>
+export type EntryKey = Omit<NodeSpec, 'id'>
 
-type ClaimState = 'new' | 'unsure' | 'waiting' | 'held' | 'ended'
+type EntryState = 'new' | 'unknown' | 'waiting' | 'held' | 'ended'
 
 /** Where another claim stands; without a state it is a new one's. */
-interface Standing {
+interface InheritedNode {
   readonly id: string
-  readonly place: StoredPlace | undefined
-  readonly state?: ClaimState
+  readonly node: QueueNode | undefined
+  readonly state?: EntryState
 }
 
 /** The time that taking a place has proved, and the wall clock when that was sent. */
-interface EntryProof {
-  readonly provenAtMs: number
+interface CreateConfirmation {
+  readonly confirmedAtMs: number
   readonly wallMs: number
 }
 
@@ -37,49 +37,49 @@ interface EntryProof {
  *      ▲ └──no answer──▶ unsure ──found──▲
  *      └────────not found──┘
  */
-export class Claim implements Entrant {
+export class LocalEntry implements NodeSpec {
   readonly name: string
   readonly kind: PlaceKind
   readonly owner: string
   /** The claim's place ends with this session. */
-  readonly session: LineSession
+  readonly session: SessionAdapter
   /** The owner's hold count. */
   count = 1
   /** The proof from taking the place. A place that was found again after a lost answer has none. */
-  entry: EntryProof | undefined
+  creation: CreateConfirmation | undefined
   /** When a write last proved that the owner holds. */
-  provenAtMs = 0
+  confirmedAtMs = 0
   /** When the hold expires; `Infinity` while the owner waits. */
-  untilMs: number = Infinity
+  expiresAtMs: number = Infinity
   /** A release before this time leaves the place closed until then. */
-  keepUntilMs = 0
+  minHoldUntilMs = 0
   /** When the owner released a place that stays closed. A renewal sent before that does not extend it. */
-  keptAtMs: number = -Infinity
+  expirySetAtMs: number = -Infinity
   /** When the owner first entered the line. */
-  sinceMs = 0
+  enqueuedAtMs = 0
   /** How long the owner had waited when it joined a reader, past waiting writers. */
-  patienceMs = 0
+  overtookAfterMs = 0
   #timer: Timer | undefined
-  #reservation: Reservation | undefined
-  #dismissal: Promise<void> | undefined
-  #state: ClaimState
+  #allocation: PathAllocation | undefined
+  #discarding: Promise<void> | undefined
+  #state: EntryState
   #id: string
-  #place: StoredPlace | undefined
+  #node: QueueNode | undefined
   #watched: { readonly id: string; readonly owner: string; readonly stop: () => void } | undefined
   #tail: Promise<unknown> = Promise.resolve()
 
   /** `from`: it has the place of another one, which is about to end. */
-  constructor({ name, kind, owner }: Claimant, session: LineSession, from?: Standing) {
+  constructor({ name, kind, owner }: EntryKey, session: SessionAdapter, from?: InheritedNode) {
     this.name = name
     this.kind = kind
     this.owner = owner
     this.session = session
     this.#state = from?.state ?? 'new'
     this.#id = from?.id ?? this.#newId()
-    this.#place = from?.place
+    this.#node = from?.node
   }
 
-  get state(): ClaimState {
+  get state(): EntryState {
     return this.#state
   }
 
@@ -88,13 +88,13 @@ export class Claim implements Entrant {
     return this.#id
   }
 
-  get place(): StoredPlace | undefined {
-    return this.#place
+  get node(): QueueNode | undefined {
+    return this.#node
   }
 
   /** Whether the claim is being ended, and belongs to nobody any more. */
-  get dismissed(): boolean {
-    return this.#dismissal !== undefined
+  get isDiscarded(): boolean {
+    return this.#discarding !== undefined
   }
 
   /** Where its waiters listen. */
@@ -103,7 +103,7 @@ export class Claim implements Entrant {
   }
 
   /** Runs what is asked of this owner after what was asked before: its caller may have given up, but the store is still at it. */
-  inTurn<T>(work: () => Promise<T>): Promise<T> {
+  serialize<T>(work: () => Promise<T>): Promise<T> {
     const result = this.#tail.then(work)
     this.#tail = result.catch(() => undefined)
     return result
@@ -114,119 +114,119 @@ export class Claim implements Entrant {
    * whose creation was never confirmed.
    * @throws EngineError if the session has reached its limit
    */
-  reserve(): void {
-    if (this.#state !== 'ended') this.#reservation ??= this.session.reserve(this)
+  allocate(): void {
+    if (this.#state !== 'ended') this.#allocation ??= this.session.allocate(this)
   }
 
   /** Moves the reservation from a claim whose place this one takes over. */
-  inherit(from: Claim): void {
-    this.#reservation = from.#surrender()
+  takeAllocation(from: LocalEntry): void {
+    this.#allocation = from.#detachAllocation()
   }
 
-  #surrender(): Reservation | undefined {
-    const reservation = this.#reservation
-    this.#reservation = undefined
-    return reservation
+  #detachAllocation(): PathAllocation | undefined {
+    const allocation = this.#allocation
+    this.#allocation = undefined
+    return allocation
   }
 
   /** Sets the claim's place without changing its state. */
-  stand(place: StoredPlace | undefined): void {
-    this.#place = place
+  setNode(node: QueueNode | undefined): void {
+    this.#node = node
   }
 
   /** The owner has taken this place by a write sent at `sentAtMs`, and waits in it. */
-  enter(place: StoredPlace, proof: EntryProof, sentAtMs: number): void {
-    this.entry = proof
-    this.sinceMs ||= sentAtMs
-    this.wait(place)
+  markEnqueued(node: QueueNode, confirmation: CreateConfirmation, sentAtMs: number): void {
+    this.creation = confirmation
+    this.enqueuedAtMs ||= sentAtMs
+    this.markWaiting(node)
   }
 
   /** The owner waits in this place. */
-  wait(place: StoredPlace): void {
-    this.#place = place
+  markWaiting(node: QueueNode): void {
+    this.#node = node
     this.#state = 'waiting'
   }
 
   /** No answer came: it may have a place or none. */
-  doubt(): void {
-    this.#state = 'unsure'
+  markUnknown(): void {
+    this.#state = 'unknown'
   }
 
   /** The owner holds until `untilMs`. An existing hold is never shortened. */
-  hold(untilMs: number): void {
-    this.untilMs = this.#state === 'held' ? Math.max(this.untilMs, untilMs) : untilMs
+  markHeld(expiresAtMs: number): void {
+    this.expiresAtMs = this.#state === 'held' ? Math.max(this.expiresAtMs, expiresAtMs) : expiresAtMs
     this.#state = 'held'
     this.unwatch()
   }
 
   /** A write has proved that the owner holds. */
-  prove(atMs: number): void {
-    this.provenAtMs = atMs
+  setConfirmedAt(atMs: number): void {
+    this.confirmedAtMs = atMs
   }
 
   /** The owner has entered or left a nested hold. */
-  recount(count: number): void {
+  setCount(count: number): void {
     this.count = count
   }
 
   /** The owner passes waiting writers after it has waited so long; 0 if it passes nobody. */
-  notePatience(ms: number): void {
-    this.patienceMs = ms
+  setOvertookAfter(ms: number): void {
+    this.overtookAfterMs = ms
   }
 
   /** The owner has released, but its place stays closed until `untilMs`. The expiry has to be scheduled anew. */
-  keep(untilMs: number, nowMs: number): void {
-    this.untilMs = untilMs
-    this.keptAtMs = nowMs
+  setExpiry(expiresAtMs: number, nowMs: number): void {
+    this.expiresAtMs = expiresAtMs
+    this.expirySetAtMs = nowMs
     this.#timer?.cancel()
   }
 
   /** When the owner releases, its place is to stay closed until `untilMs`. */
-  keepAfterRelease(untilMs: number): void {
-    this.keepUntilMs = untilMs
+  setMinHoldUntil(untilMs: number): void {
+    this.minHoldUntilMs = untilMs
   }
 
   /** Calls back when the hold expires, however often it is extended before. */
   scheduleExpiry(clock: Clock, onExpiry: () => void): void {
     const check = (): void => {
-      if (clock.now() < this.untilMs) this.scheduleExpiry(clock, onExpiry)
+      if (clock.now() < this.expiresAtMs) this.scheduleExpiry(clock, onExpiry)
       else onExpiry()
     }
-    this.#timer = clock.setTimer(check, this.untilMs - clock.now(), false)
+    this.#timer = clock.setTimer(check, this.expiresAtMs - clock.now(), false)
   }
 
   /** Starts `dismiss` on the first call. Later calls share its promise. */
-  dismissOnce(dismiss: () => Promise<void>): Promise<void> {
-    return (this.#dismissal ??= dismiss())
+  discardOnce(discard: () => Promise<void>): Promise<void> {
+    return (this.#discarding ??= discard())
   }
 
   /** There is no such place: the next one has another id. */
-  renew(): void {
+  reset(): void {
     this.unwatch()
     this.#state = 'new'
     this.#id = this.#newId()
-    this.#place = undefined
-    this.entry = undefined
+    this.#node = undefined
+    this.creation = undefined
   }
 
   /** The owner of the place that is watched, if it is this one and nothing has happened to it. */
-  watches(place: StoredPlace): string | undefined {
-    return this.#watched?.id === place.id ? this.#watched.owner : undefined
+  watchedOwner(node: QueueNode): string | undefined {
+    return this.#watched?.id === node.id ? this.#watched.owner : undefined
   }
 
   /** Watches a place from now on, and no other. `onChange` is told once. */
-  async watch(place: StoredPlace, onChange: () => void): Promise<string | undefined> {
+  async watch(node: QueueNode, onChange: () => void): Promise<string | undefined> {
     this.unwatch()
     const watch = { changed: false }
-    const seen = await this.session.watch(place, () => {
+    const result = await this.session.watch(node, () => {
       watch.changed = true
-      if (this.#watched?.id === place.id) this.#watched = undefined
+      if (this.#watched?.id === node.id) this.#watched = undefined
       onChange()
     })
-    if (seen === undefined) return undefined
+    if (result === undefined) return undefined
     // The change may be reported before the answer arrives.
-    if (!watch.changed) this.#watched = { id: place.id, ...seen }
-    return seen.owner
+    if (!watch.changed) this.#watched = { id: node.id, ...result }
+    return result.owner
   }
 
   unwatch(): void {
@@ -238,7 +238,7 @@ export class Claim implements Entrant {
   end(): void {
     this.#state = 'ended'
     this.#timer?.cancel()
-    this.#reservation?.free()
+    this.#allocation?.free()
     this.unwatch()
   }
 

@@ -1,12 +1,12 @@
 import type { Clock } from '../../../util/clock.js'
 import { warn } from '../../../diagnostics.js'
 import { withPrintableName } from '../../../identity.js'
-import type { Claim } from './local-entry.js'
+import type { LocalEntry } from './local-entry.js'
 
-const CODE = 'HOLDFAST_MIN_HOLD'
+const WARNING_CODE = 'HOLDFAST_MIN_HOLD'
 
 /** The instances with pending claims. They share one `exit` listener, so that many of them do not trip Node's leak warning. */
-const active = new Set<MinHolds>()
+const instancesWithPending = new Set<MinHolds>()
 
 /** `process.emitWarning` waits for the next tick, which never comes during `exit`. */
 function warnNow(code: string, message: string, lock?: string): void {
@@ -17,7 +17,7 @@ function warnNow(code: string, message: string, lock?: string): void {
 }
 
 function onExit(): void {
-  for (const minHolds of [...active]) minHolds.warnOfExit(warnNow)
+  for (const minHolds of [...instancesWithPending]) minHolds.warnOfExit(warnNow)
 }
 
 /**
@@ -26,20 +26,20 @@ function onExit(): void {
  */
 export class MinHolds {
   readonly #clock: Clock
-  readonly #pending = new Set<Claim>()
+  readonly #pending = new Set<LocalEntry>()
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  add(claim: Claim): void {
-    if (active.size === 0) process.on('exit', onExit)
-    active.add(this)
-    this.#pending.add(claim)
+  add(entry: LocalEntry): void {
+    if (instancesWithPending.size === 0) process.on('exit', onExit)
+    instancesWithPending.add(this)
+    this.#pending.add(entry)
   }
 
-  delete(claim: Claim): void {
-    if (this.#pending.delete(claim) && this.#pending.size === 0) this.#clear()
+  delete(entry: LocalEntry): void {
+    if (this.#pending.delete(entry) && this.#pending.size === 0) this.#clear()
   }
 
   /** Warns that the process is exiting, or probably about to. */
@@ -59,13 +59,13 @@ export class MinHolds {
   /** Emits one warning for all pending claims, and none for them later. */
   #warn(emit: typeof warn, consequence: string): void {
     const nowMs = this.#clock.now()
-    const [first, ...others] = [...this.#pending].filter(({ untilMs }) => untilMs > nowMs)
+    const [first, ...others] = [...this.#pending].filter(({ expiresAtMs }) => expiresAtMs > nowMs)
     this.#clear()
     if (first === undefined) return
     const more = others.length === 0 ? '' : ` (and ${String(others.length)} more)`
-    const remainingMs = String(Math.ceil(first.untilMs - nowMs))
+    const remainingMs = String(Math.ceil(first.expiresAtMs - nowMs))
     emit(
-      CODE,
+      WARNING_CODE,
       `Lock '${first.name}'${more} has ${remainingMs} ms of its minHold left. ${consequence}`,
       first.name,
     )
@@ -73,6 +73,6 @@ export class MinHolds {
 
   #clear(): void {
     this.#pending.clear()
-    if (active.delete(this) && active.size === 0) process.off('exit', onExit)
+    if (instancesWithPending.delete(this) && instancesWithPending.size === 0) process.off('exit', onExit)
   }
 }

@@ -7,54 +7,54 @@ import {
   type Delivery,
 } from '../../../engine/delivery.js'
 import type { Handlers, MultiAcquire, MultiAcquireReply, MultiOperation } from '../../../engine/operations.js'
-import type { Lines } from './handlers.js'
-import type { Taken } from './locks.js'
+import type { LockServices } from './handlers.js'
+import type { AcquireResult } from './locks.js'
 
 /** Several locks at once: all are asked for at the same time, and given back unless all are had. */
-export const multiHandlers: Handlers<MultiOperation, [Delivery, Lines], true> = {
+export const multiHandlers: Handlers<MultiOperation, [Delivery, LockServices], true> = {
   'multi.acquire': acquireAll,
   'multi.release': async ({ names, owner }, delivery, { locks }) => {
-    const ended = names.map((name) => locks.release({ kind: 'lock', name, owner }, 0, delivery))
-    return { results: (await Promise.all(ended)).map((left) => (left ? 'released' : 'gone')) }
+    const releases = names.map((name) => locks.release({ kind: 'lock', name, owner }, 0, delivery))
+    return { results: (await Promise.all(releases)).map((deleted) => (deleted ? 'released' : 'gone')) }
   },
 }
 
 async function acquireAll(
   { names, owner, leaseMs }: MultiAcquire,
   delivery: Delivery,
-  { locks }: Lines,
+  { locks }: LockServices,
 ): Promise<MultiAcquireReply> {
   // Whoever holds one does not stand in the line of another.
-  const wanted = { kind: 'lock', owner, leaseMs, count: 1, tokens: false, waits: false } as const
-  const parts = names.map((name) => ({ name, delivery: newDelivery() }))
+  const request = { kind: 'lock', owner, leaseMs, count: 1, tokens: false, waits: false } as const
+  const attempts = names.map((name) => ({ name, delivery: newDelivery() }))
   setAbandonListener(delivery, () => {
-    for (const part of parts) abandon(part.delivery)
+    for (const attempt of attempts) abandon(attempt.delivery)
   })
-  const all = await Promise.allSettled(
-    parts.map((part) => locks.acquire({ ...wanted, name: part.name }, part.delivery)),
+  const results = await Promise.allSettled(
+    attempts.map((attempt) => locks.acquire({ ...request, name: attempt.name }, attempt.delivery)),
   )
   setAbandonListener(delivery, undefined)
   countSendings(delivery, 1)
   noteSendTimes(
     delivery,
-    Math.min(...parts.map((part) => part.delivery.firstSentAtMs)),
-    Math.max(...parts.map((part) => part.delivery.lastSentAtMs)),
+    Math.min(...attempts.map((attempt) => attempt.delivery.firstSentAtMs)),
+    Math.max(...attempts.map((attempt) => attempt.delivery.lastSentAtMs)),
   )
-  const index = all.findIndex((one) => !isGranted(one))
-  const inTheWay = all[index]
-  if (inTheWay === undefined) return { outcome: 'granted' }
+  const index = results.findIndex((result) => !isGranted(result))
+  const firstFailure = results[index]
+  if (firstFailure === undefined) return { outcome: 'granted' }
   // What cannot be given back now is given back in the background.
-  const taken = names.filter((_, i) => all[i]?.status === 'rejected' || isGranted(all[i]))
+  const possiblyHeld = names.filter((_, i) => results[i]?.status === 'rejected' || isGranted(results[i]))
   await Promise.allSettled(
-    taken.map((name) => locks.release({ kind: 'lock', name, owner }, 0, newDelivery())),
+    possiblyHeld.map((name) => locks.release({ kind: 'lock', name, owner }, 0, newDelivery())),
   )
-  if (inTheWay.status === 'rejected') throw inTheWay.reason
-  const { value } = inTheWay
+  if (firstFailure.status === 'rejected') throw firstFailure.reason
+  const { value } = firstFailure
   if (value.outcome === 'foreign') return { outcome: 'foreign', index }
   const { ttlMs, holder } = 'holder' in value ? value : { ttlMs: -1, holder: '' }
   return { outcome: 'busy', index, ttlMs, holder }
 }
 
-function isGranted(one: PromiseSettledResult<Taken> | undefined): boolean {
-  return one?.status === 'fulfilled' && one.value.outcome === 'granted'
+function isGranted(result: PromiseSettledResult<AcquireResult> | undefined): boolean {
+  return result?.status === 'fulfilled' && result.value.outcome === 'granted'
 }

@@ -1,54 +1,54 @@
 import { pause, type Clock } from '../../../util/clock.js'
 import { setAbandonListener, type Delivery } from '../../../engine/delivery.js'
 import { EngineError, givenUp } from '../../../engine/engine.js'
-import type { LineSession, LineStore } from './adapter.js'
+import type { SessionAdapter, StoreAdapter } from './adapter.js'
 
 /** The pause before a store that gave no session is asked again. */
-const PAUSE_MS = 500
+const RETRY_DELAY_MS = 500
 
 /** Where sessions come from. */
-export interface SessionsSetting {
-  readonly store: LineStore
+export interface SessionManagerDependencies {
+  readonly store: StoreAdapter
   /** The first session, which is open already. */
-  readonly first: LineSession
+  readonly first: SessionAdapter
   readonly clock: Clock
 }
 
-/** The events that {@link Sessions} reports to the engine. */
-export interface SessionEvents {
+/** The events that {@link SessionManager} reports to the engine. */
+export interface SessionManagerListener {
   /** There is no connection now. */
   onDown(): void
   /** There is one, in the old session or in a new one. */
   onUp(): void
   /** The session is over, and with it all that it held. */
-  onOver(): void
+  onEnded(): void
 }
 
 /** The session with a store, and the next one when that is over. */
-export class Sessions {
-  readonly #store: LineStore
+export class SessionManager {
+  readonly #store: StoreAdapter
   readonly #clock: Clock
-  readonly #events: SessionEvents
-  #present: LineSession
+  readonly #listener: SessionManagerListener
+  #current: SessionAdapter
   /** Told when there may be something new for those who wait for a connection. */
-  readonly #waiting = new Set<() => void>()
+  readonly #waiters = new Set<() => void>()
   /** Why the store gives no more sessions, until somebody asks again; and how often it has refused. */
   #refusal: EngineError | undefined
-  #refusals = 0
-  #seeking = false
+  #refusalCount = 0
+  #opening = false
   #closed = false
 
-  constructor({ store, first, clock }: SessionsSetting, events: SessionEvents) {
+  constructor({ store, first, clock }: SessionManagerDependencies, listener: SessionManagerListener) {
     this.#store = store
     this.#clock = clock
-    this.#events = events
-    this.#present = first
+    this.#listener = listener
+    this.#current = first
     this.#listen(first)
   }
 
   /** The last one that was opened, whatever became of it. */
-  get present(): LineSession {
-    return this.#present
+  get current(): SessionAdapter {
+    return this.#current
   }
 
   get closed(): boolean {
@@ -58,91 +58,91 @@ export class Sessions {
   /**
    * The session, as soon as it has a connection. Rejects with {@link EngineError} when the operation is given up, or the store refuses.
    */
-  async ready(delivery: Delivery): Promise<LineSession> {
-    const refusals = this.#refusals
-    while (this.#present.state !== 'up') {
-      if (this.#closed) throw closed()
+  async ready(delivery: Delivery): Promise<SessionAdapter> {
+    const refusalCountAtStart = this.#refusalCount
+    while (this.#current.state !== 'up') {
+      if (this.#closed) throw closedError()
       if (delivery.abandoned) throw givenUp()
       if (this.#refusal !== undefined) {
         // An older one says nothing about now.
-        if (this.#refusals > refusals) throw this.#refusal
-        void this.#seek()
+        if (this.#refusalCount > refusalCountAtStart) throw this.#refusal
+        void this.#openNext()
       }
-      await this.#change(delivery)
+      await this.#nextChange(delivery)
     }
     if (delivery.abandoned) throw givenUp()
-    return this.#present
+    return this.#current
   }
 
   /** Ends the session, and opens no other. */
   async close(): Promise<void> {
     this.#closed = true
     this.#wake()
-    await this.#present.close()
+    await this.#current.close()
   }
 
   /** Resolves when something may have changed. */
-  #change(delivery: Delivery): Promise<void> {
+  #nextChange(delivery: Delivery): Promise<void> {
     return new Promise((resolve) => {
-      const go = (): void => {
-        this.#waiting.delete(go)
+      const wake = (): void => {
+        this.#waiters.delete(wake)
         setAbandonListener(delivery, undefined)
         resolve()
       }
-      this.#waiting.add(go)
-      setAbandonListener(delivery, go)
+      this.#waiters.add(wake)
+      setAbandonListener(delivery, wake)
     })
   }
 
   #wake(): void {
-    for (const go of [...this.#waiting]) go()
+    for (const wake of [...this.#waiters]) wake()
   }
 
-  #listen(session: LineSession): void {
+  #listen(session: SessionAdapter): void {
     session.listen({
       onDown: () => {
-        this.#events.onDown()
+        this.#listener.onDown()
       },
       onUp: () => {
-        this.#events.onUp()
+        this.#listener.onUp()
         this.#wake()
       },
-      onOver: () => {
-        this.#events.onOver()
-        void this.#seek()
+      onEnded: () => {
+        this.#listener.onEnded()
+        void this.#openNext()
       },
     })
   }
 
   /** Opens the next session, however long that takes. */
-  async #seek(): Promise<void> {
-    if (this.#seeking) return
-    this.#seeking = true
-    while (!this.#closed && this.#present.state === 'over') {
+  async #openNext(): Promise<void> {
+    if (this.#opening) return
+    this.#opening = true
+    while (!this.#closed && this.#current.state === 'ended') {
       try {
-        await this.#begin(await this.#store.open(false))
+        await this.#adopt(await this.#store.open(false))
       } catch (error) {
         if (error instanceof EngineError && error.kind === 'refused') {
           this.#refusal = error
-          this.#refusals += 1
+          this.#refusalCount += 1
           break
         }
-        await pause(this.#clock, PAUSE_MS, false)
+        await pause(this.#clock, RETRY_DELAY_MS, false)
       }
     }
-    this.#seeking = false
+    this.#opening = false
     this.#wake()
   }
 
-  async #begin(session: LineSession): Promise<void> {
+  async #adopt(session: SessionAdapter): Promise<void> {
     if (this.#closed) return session.close()
-    this.#present = session
+    this.#current = session
     this.#refusal = undefined
     this.#listen(session)
-    if (session.state === 'up') this.#events.onUp()
+    if (session.state === 'up') this.#listener.onUp()
   }
 }
 
-function closed(): EngineError {
+function closedError(): EngineError {
   return new EngineError('The session was closed', { kind: 'closed', outcome: 'not-applied' })
 }

@@ -1,13 +1,13 @@
 import type { Clock } from '../../../util/clock.js'
 import { firstOf, isExhausted, sharesOf, Stall } from '../../../engine/model/sequence-queue.js'
-import type { Claim } from './local-entry.js'
-import type { Line, StoredPlace } from './adapter.js'
+import type { LocalEntry } from './local-entry.js'
+import type { QueueSnapshot, QueueNode } from './adapter.js'
 
 /** The shortest time that a reader waits behind a writer before it joins an active reader, which may depend on it. */
-export const PATIENCE_MS = 5_000
+export const MIN_OVERTAKE_WAIT_MS = 5_000
 
 /** An active reader to join now, or the time until the next check. */
-export type Passage = { readonly beside: StoredPlace } | { readonly afterMs: number }
+export type OvertakeDecision = { readonly beside: QueueNode } | { readonly recheckAfterMs: number }
 
 /**
  * Decides when a reader passes waiting writers to join a reader of another process. That reader may be waiting
@@ -15,33 +15,34 @@ export type Passage = { readonly beside: StoredPlace } | { readonly afterMs: num
  */
 export class StalledReaders {
   readonly #clock: Clock
-  readonly #stalls = new WeakMap<Claim, Stall>()
+  readonly #stalls = new WeakMap<LocalEntry, Stall>()
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
   /** Checks the queue for a reader that waits behind a writer. */
-  async check(claim: Claim, { places }: Line): Promise<Passage> {
-    const { holding, waiting } = sharesOf(places)
+  async check(entry: LocalEntry, { nodes }: QueueSnapshot): Promise<OvertakeDecision> {
+    const { holding, waiting } = sharesOf(nodes)
     const [beside] = holding
     const writer = firstOf(waiting)
     const onlyReaders = holding.every(({ kind }) => kind === 'read')
-    if (beside === undefined || writer === undefined || !onlyReaders || places.some(hasNoOrder)) {
-      this.#stalls.delete(claim)
-      return { afterMs: Infinity }
+    if (beside === undefined || writer === undefined || !onlyReaders || nodes.some(hasNoOrder)) {
+      this.#stalls.delete(entry)
+      return { recheckAfterMs: Infinity }
     }
-    const stall = this.#stalls.get(claim) ?? new Stall()
-    this.#stalls.set(claim, stall)
+    const stall = this.#stalls.get(entry) ?? new Stall()
+    this.#stalls.set(entry, stall)
     const stalledMs = stall.observe(holding, this.#clock.now())
-    const patienceMs = stalledMs < PATIENCE_MS ? PATIENCE_MS : await patienceFor(claim, holding, writer)
-    if (stalledMs < patienceMs) return { afterMs: patienceMs - stalledMs }
-    claim.notePatience(stalledMs)
+    const requiredWaitMs =
+      stalledMs < MIN_OVERTAKE_WAIT_MS ? MIN_OVERTAKE_WAIT_MS : await requiredStallMs(entry, holding, writer)
+    if (stalledMs < requiredWaitMs) return { recheckAfterMs: requiredWaitMs - stalledMs }
+    entry.setOvertookAfter(stalledMs)
     return { beside }
   }
 }
 
-function hasNoOrder({ number }: StoredPlace): boolean {
+function hasNoOrder({ number }: QueueNode): boolean {
   return isExhausted(number)
 }
 
@@ -49,15 +50,18 @@ function hasNoOrder({ number }: StoredPlace): boolean {
  * Twice as long as the writer had waited when it was last passed. With a fixed time, longer reads would always
  * overlap and the writer would starve.
  */
-async function patienceFor(
-  { session }: Claim,
-  readers: readonly StoredPlace[],
-  writer: StoredPlace,
+async function requiredStallMs(
+  { session }: LocalEntry,
+  readers: readonly QueueNode[],
+  writer: QueueNode,
 ): Promise<number> {
-  const [queuedAt, ...enteredAt] = await Promise.all(
-    [writer, ...readers].map((one) => session.createdAt(one)),
+  const [queuedAtMs, ...readersCreatedAtMs] = await Promise.all(
+    [writer, ...readers].map((node) => session.readCreationTime(node)),
   )
   // If one of these nodes has been deleted meanwhile, the queue is moving.
-  if (queuedAt === undefined || enteredAt.includes(undefined)) return Infinity
-  return Math.max(PATIENCE_MS, ...enteredAt.map((at = 0) => 2 * (at - queuedAt)))
+  if (queuedAtMs === undefined || readersCreatedAtMs.includes(undefined)) return Infinity
+  return Math.max(
+    MIN_OVERTAKE_WAIT_MS,
+    ...readersCreatedAtMs.map((createdAtMs = 0) => 2 * (createdAtMs - queuedAtMs)),
+  )
 }

@@ -1,79 +1,92 @@
-import type { Reservation } from '../sequential/adapter.js'
-import type { NewText, StoredText, TextKind, TextStore } from '../sequential/counter-data.js'
+import type { PathAllocation } from '../sequential/adapter.js'
+import type { CounterWrite, StoredCounter, CounterKind, CounterStore } from '../sequential/counter-data.js'
 import { ZooKeeperError, type ZooKeeperErrorCode } from '../clients/errors.js'
-import type { Session, Step } from '../clients/session.js'
+import type { Session, MultiOp } from '../clients/session.js'
 import type { EphemeralBudget } from './ephemeral-budget.js'
-import { engineErrorOf, unless } from './errors.js'
-import { partOf } from './layout.js'
+import { toEngineError, ignoreCodes } from './errors.js'
+import { encodeName } from './layout.js'
 
-const NOTHING = Buffer.alloc(0)
+const NO_DATA = Buffer.alloc(0)
 /** What says that somebody else was faster. */
-const LATE: ReadonlySet<ZooKeeperErrorCode> = new Set<ZooKeeperErrorCode>([
+const CONFLICT_CODES: ReadonlySet<ZooKeeperErrorCode> = new Set<ZooKeeperErrorCode>([
   'NoNode',
   'NodeExists',
   'BadVersion',
 ])
 /** Whatever is below a name besides its text. */
-const BESIDE: Readonly<Record<TextKind, readonly string[]>> = { latch: [], permits: ['leases', 'locks'] }
+const ALLOWED_SIBLINGS: Readonly<Record<CounterKind, readonly string[]>> = {
+  latch: [],
+  permits: ['leases', 'locks'],
+}
 
 /** A node below that of the name. Each write counts up the version of the one above, which goes on where the text is made anew. */
-export class ZooKeeperTexts implements TextStore {
+export class CounterZnodes implements CounterStore {
   readonly #session: Session
-  readonly #makeParent: (path: string) => Promise<void>
+  readonly #createParent: (path: string) => Promise<void>
   readonly #budget: EphemeralBudget
   /** The ephemeral nodes that this session has or may have, by path. Each write replaces the entry. */
-  readonly #ephemeral = new Map<string, { readonly reservation: Reservation }>()
+  readonly #ephemeral = new Map<string, { readonly allocation: PathAllocation }>()
 
-  constructor(session: Session, makeParent: (path: string) => Promise<void>, budget: EphemeralBudget) {
+  constructor(session: Session, createParent: (path: string) => Promise<void>, budget: EphemeralBudget) {
     this.#budget = budget
     this.#session = session
-    this.#makeParent = makeParent
+    this.#createParent = createParent
   }
 
-  async read(name: string, kind: TextKind, onChange?: () => void): Promise<StoredText> {
-    const path = `/${partOf(name)}`
+  async read(name: string, kind: CounterKind, onChange?: () => void): Promise<StoredCounter> {
+    const path = `/${encodeName(name)}`
     const entry = this.#ephemeral.get(`${path}/${kind}`)
     // In this order: what is written over that version has seen this text.
-    const [above, text] = await Promise.all([
-      unless('NoNode', this.#session.children(path)),
-      unless('NoNode', this.#session.getData(`${path}/${kind}`, onChange)),
+    const [parent, counter] = await Promise.all([
+      ignoreCodes('NoNode', this.#session.children(path)),
+      ignoreCodes('NoNode', this.#session.getData(`${path}/${kind}`, onChange)),
     ])
-    if (text?.stat.ephemeralOwner !== this.#session.id) this.#free(`${path}/${kind}`, entry)
-    const strange = above?.names.some((one) => one !== kind && !BESIDE[kind].includes(one)) ?? false
-    const hasQueue = above?.names.includes('locks') ?? false
-    return { text: text?.data.toString(), version: above?.stat.version ?? -1, strange, hasQueue }
+    if (counter?.stat.ephemeralOwner !== this.#session.id) this.#free(`${path}/${kind}`, entry)
+    const hasUnrelatedData =
+      parent?.names.some((child) => child !== kind && !ALLOWED_SIBLINGS[kind].includes(child)) ?? false
+    const hasQueue = parent?.names.includes('locks') ?? false
+    return {
+      json: counter?.data.toString(),
+      version: parent?.stat.version ?? -1,
+      hasUnrelatedData,
+      hasQueue,
+    }
   }
 
-  async write(name: string, kind: TextKind, { text, lasting, before }: NewText): Promise<boolean> {
-    const above = `/${partOf(name)}`
-    if (before.version < 0) {
-      await this.#makeParent(above)
+  async write(
+    name: string,
+    kind: CounterKind,
+    { json, persistent, previous }: CounterWrite,
+  ): Promise<boolean> {
+    const parentPath = `/${encodeName(name)}`
+    if (previous.version < 0) {
+      await this.#createParent(parentPath)
       return false
     }
-    const path = `${above}/${kind}`
-    const mode = lasting ? 'persistent' : 'ephemeral'
+    const path = `${parentPath}/${kind}`
+    const mode = persistent ? 'persistent' : 'ephemeral'
     // Made anew, since it may have to last longer or shorter than before.
-    const steps: Step[] = [{ op: 'setData', path: above, data: NOTHING, version: before.version }]
-    if (before.text !== undefined) steps.push({ op: 'delete', path })
-    if (text !== undefined) steps.push({ op: 'create', path, data: Buffer.from(text), mode })
+    const ops: MultiOp[] = [{ op: 'setData', path: parentPath, data: NO_DATA, version: previous.version }]
+    if (previous.json !== undefined) ops.push({ op: 'delete', path })
+    if (json !== undefined) ops.push({ op: 'create', path, data: Buffer.from(json), mode })
     const entry = this.#ephemeral.get(path)
-    const isEphemeral = text !== undefined && !lasting
+    const isEphemeral = json !== undefined && !persistent
     if (isEphemeral)
-      this.#ephemeral.set(path, { reservation: entry?.reservation ?? this.#budget.reserve(path) })
+      this.#ephemeral.set(path, { allocation: entry?.allocation ?? this.#budget.allocate(path) })
     try {
-      await this.#session.multi(steps)
+      await this.#session.multi(ops)
       if (!isEphemeral) this.#free(path, entry)
       return true
     } catch (error) {
-      if (error instanceof ZooKeeperError && LATE.has(error.code)) return false
-      throw engineErrorOf(error)
+      if (error instanceof ZooKeeperError && CONFLICT_CODES.has(error.code)) return false
+      throw toEngineError(error)
     }
   }
 
   /** Frees the room of a node that is not this session's any more, unless a later write may have recreated it. */
-  #free(path: string, entry: { readonly reservation: Reservation } | undefined): void {
+  #free(path: string, entry: { readonly allocation: PathAllocation } | undefined): void {
     if (entry === undefined || this.#ephemeral.get(path) !== entry) return
-    entry.reservation.free()
+    entry.allocation.free()
     this.#ephemeral.delete(path)
   }
 }

@@ -1,10 +1,10 @@
 import { EngineError } from '../../../engine/engine.js'
-import type { Reservation } from '../sequential/adapter.js'
+import type { PathAllocation } from '../sequential/adapter.js'
 
 /** Just below the default `jute.maxbuffer` of 1 MiB. The rest is room for the process's presence node. */
-const DEFAULT_BYTES = 1_000_000
+const DEFAULT_LIMIT_BYTES = 1_000_000
 /** A transaction stores each path after its length. */
-const LENGTH_BYTES = 4
+const LENGTH_PREFIX_BYTES = 4
 
 /**
  * Limits the size of a session's ephemeral paths. ZooKeeper ends a session with one transaction that lists them all. A server
@@ -13,28 +13,28 @@ const LENGTH_BYTES = 4
  */
 export class EphemeralBudget {
   readonly #root: string
-  readonly #limit: number
-  #used = 0
+  readonly #limitBytes: number
+  #usedBytes = 0
 
-  constructor(root: string, limit: number = DEFAULT_BYTES) {
+  constructor(root: string, limitBytes: number = DEFAULT_LIMIT_BYTES) {
     this.#root = root
-    this.#limit = limit
+    this.#limitBytes = limitBytes
   }
 
   /** Reserves room for a node that is about to be created. @throws EngineError if there is none */
-  reserve(path: string): Reservation {
-    let bytes = LENGTH_BYTES + Buffer.byteLength(this.#root + path)
-    if (this.#used + bytes > this.#limit)
+  allocate(path: string): PathAllocation {
+    let bytes = LENGTH_PREFIX_BYTES + Buffer.byteLength(this.#root + path)
+    if (this.#usedBytes + bytes > this.#limitBytes)
       throw new EngineError(
-        `The paths of this session's ephemeral nodes take ${String(this.#used)} bytes, and ${String(bytes)} more would exceed ` +
-          `zookeeper.maxEphemeralBytes (${String(this.#limit)}), which protects the ZooKeeper servers. ` +
+        `The paths of this session's ephemeral nodes take ${String(this.#usedBytes)} bytes, and ${String(bytes)} more would exceed ` +
+          `zookeeper.maxEphemeralBytes (${String(this.#limitBytes)}), which protects the ZooKeeper servers. ` +
           'Hold and wait for fewer locks at once, shorten their names, or spread them over several Holdfast instances',
         { kind: 'refused', outcome: 'not-applied' },
       )
-    this.#used += bytes
+    this.#usedBytes += bytes
     return {
       free: () => {
-        this.#used -= bytes
+        this.#usedBytes -= bytes
         bytes = 0
       },
     }

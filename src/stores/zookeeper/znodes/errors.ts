@@ -2,23 +2,24 @@ import { EngineError, type EngineErrorKind } from '../../../engine/engine.js'
 import { hasCode, ZooKeeperError, type ZooKeeperErrorCode } from '../clients/errors.js'
 
 /** What another try may mend. */
-const PASSING: ReadonlySet<ZooKeeperErrorCode> = new Set<ZooKeeperErrorCode>([
+const RETRYABLE_CODES: ReadonlySet<ZooKeeperErrorCode> = new Set<ZooKeeperErrorCode>([
   'ConnectionLoss',
   'SessionExpired',
 ])
 
 /** The error for those who know no store. An answer that only means something within a recipe has to be dealt with before. */
-export function engineErrorOf(error: unknown): EngineError {
+export function toEngineError(error: unknown): EngineError {
   if (!(error instanceof ZooKeeperError)) throw error
   const { message, code } = error
-  const kind: EngineErrorKind = code === 'Closed' ? 'closed' : PASSING.has(code) ? 'unavailable' : 'refused'
+  const kind: EngineErrorKind =
+    code === 'Closed' ? 'closed' : RETRYABLE_CODES.has(code) ? 'unavailable' : 'refused'
   // What a session that is over may have done ends with it.
   const outcome = code === 'SessionExpired' ? 'not-applied' : error.outcome
   return new EngineError(message, { kind, outcome, cause: error })
 }
 
 /** Resolves to undefined for these error codes; rejects with {@link EngineError} for any other error. */
-export async function unless<T>(
+export async function ignoreCodes<T>(
   codes: ZooKeeperErrorCode | readonly ZooKeeperErrorCode[],
   work: Promise<T>,
 ): Promise<T | undefined> {
@@ -26,21 +27,21 @@ export async function unless<T>(
     return await work
   } catch (error) {
     if (hasCode(error, ...[codes].flat())) return undefined
-    throw engineErrorOf(error)
+    throw toEngineError(error)
   }
 }
 
 /** Awaits `work`, and turns the client's errors into {@link EngineError}. */
-export async function engineErrors<T>(work: Promise<T>): Promise<T> {
+export async function withEngineErrors<T>(work: Promise<T>): Promise<T> {
   try {
     return await work
   } catch (error) {
-    throw engineErrorOf(error)
+    throw toEngineError(error)
   }
 }
 
 /** What was written is there, whatever became of the list that was asked for behind it. */
-export function afterWriting(error: unknown): never {
+export function rethrowAsUnknownOutcome(error: unknown): never {
   if (!(error instanceof ZooKeeperError)) throw error
   throw new ZooKeeperError(error.code, error.message, { outcome: 'unknown', cause: error.cause })
 }

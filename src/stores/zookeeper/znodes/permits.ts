@@ -1,82 +1,82 @@
-import type { PermitStore, Proven, StoredPlace } from '../sequential/adapter.js'
-import type { Proof, Session, Step } from '../clients/session.js'
-import { afterWriting, engineErrors, unless } from './errors.js'
-import { dataOf, newPlace, partOf, placeAt } from './layout.js'
+import type { PermitStore, Confirmation, QueueNode } from '../sequential/adapter.js'
+import type { SessionValidity, Session, MultiOp } from '../clients/session.js'
+import { rethrowAsUnknownOutcome, withEngineErrors, ignoreCodes } from './errors.js'
+import { encodeOwner, nodePathPrefix, encodeName, parseQueueNode } from './layout.js'
 
 /** What a session does with permits. */
-export interface PermitSetting {
+export interface PermitZnodesDependencies {
   readonly session: Session
   /** Where this process is, for operators. */
-  readonly process: string
-  readonly makeParent: (path: string) => Promise<void>
-  readonly proven: (proof: Proof) => Proven
+  readonly processLabel: string
+  readonly createParent: (path: string) => Promise<void>
+  readonly toConfirmation: (proof: SessionValidity) => Confirmation
 }
 
 /** Permits as those of Curator's semaphore: a node each, below `leases`. An id is the UUID of its node without dashes. */
-export class ZooKeeperPermits implements PermitStore {
-  readonly #setting: PermitSetting
+export class PermitZnodes implements PermitStore {
+  readonly #dependencies: PermitZnodesDependencies
 
-  constructor(setting: PermitSetting) {
-    this.#setting = setting
+  constructor(dependencies: PermitZnodesDependencies) {
+    this.#dependencies = dependencies
   }
 
-  async all(name: string, onChange?: () => void): Promise<readonly StoredPlace[]> {
-    const { session } = this.#setting
-    const path = leasesOf(name)
+  async list(name: string, onChange?: () => void): Promise<readonly QueueNode[]> {
+    const { session } = this.#dependencies
+    const path = leasesPath(name)
     const [, listed] = await Promise.all([
-      unless('NoNode', session.sync('/')),
-      unless('NoNode', session.children(path, onChange)),
+      ignoreCodes('NoNode', session.sync('/')),
+      ignoreCodes('NoNode', session.children(path, onChange)),
     ])
-    return permitsAt(path, listed?.names ?? [])
+    return parsePermits(path, listed?.names ?? [])
   }
 
-  async add(
+  async create(
     name: string,
     ids: readonly string[],
-  ): Promise<Proven & { readonly all: readonly StoredPlace[] }> {
-    const { session, process, makeParent, proven } = this.#setting
-    const path = leasesOf(name)
-    const steps = ids.map((id): Step => ({
+  ): Promise<Confirmation & { readonly all: readonly QueueNode[] }> {
+    const { session, processLabel, createParent, toConfirmation } = this.#dependencies
+    const path = leasesPath(name)
+    const ops = ids.map((id): MultiOp => ({
       op: 'create',
-      path: newPermit(name, id),
-      data: dataOf(id, process),
+      path: permitPathPrefix(name, id),
+      data: encodeOwner(id, processLabel),
       mode: 'ephemeral-sequential',
     }))
     for (;;) {
       // The list shows whoever was before, since it is asked for behind.
-      const adding = session.multi(steps)
+      const adding = session.multi(ops)
       const listing = session.children(path)
       listing.catch(() => undefined)
-      const added = await unless('NoNode', adding)
+      const added = await ignoreCodes('NoNode', adding)
       if (added !== undefined) {
-        const { names } = await engineErrors(listing.catch(afterWriting))
-        return { all: permitsAt(path, names), ...proven(added.proof) }
+        const { names } = await withEngineErrors(listing.catch(rethrowAsUnknownOutcome))
+        return { all: parsePermits(path, names), ...toConfirmation(added.validity) }
       }
-      await makeParent(`/${partOf(name)}`)
-      await makeParent(path)
+      await createParent(`/${encodeName(name)}`)
+      await createParent(path)
     }
   }
 
-  async end(permits: readonly StoredPlace[]): Promise<boolean> {
-    const { session } = this.#setting
-    const steps = permits.map(({ path }) => ({ op: 'delete', path }) as const)
-    return (await unless('NoNode', session.multi(steps))) !== undefined
+  async deleteAll(permits: readonly QueueNode[]): Promise<boolean> {
+    const { session } = this.#dependencies
+    const ops = permits.map(({ path }) => ({ op: 'delete', path }) as const)
+    return (await ignoreCodes('NoNode', session.multi(ops))) !== undefined
   }
 }
 
 /** The path of a new permit, without its number. */
-export function newPermit(name: string, id: string): string {
-  return newPlace(leasesOf(name), { name, kind: 'permit', id: uuidOf(id), owner: id })
+export function permitPathPrefix(name: string, id: string): string {
+  return nodePathPrefix(leasesPath(name), { name, kind: 'permit', id: uuidOf(id), owner: id })
 }
 
-function leasesOf(name: string): string {
-  return `/${partOf(name)}/leases`
+function leasesPath(name: string): string {
+  return `/${encodeName(name)}/leases`
 }
 
-function permitsAt(path: string, names: readonly string[]): readonly StoredPlace[] {
+function parsePermits(path: string, names: readonly string[]): readonly QueueNode[] {
   return names.flatMap((name) => {
-    const place = placeAt(`${path}/${name}`)
-    return place === undefined ? [] : [{ ...place, id: place.id.replaceAll('-', '') }]
+    const node = parseQueueNode(`${path}/${name}`)
+    return node === undefined ? [] : [{ ...node, id: node.id.replaceAll('-', '') }]
   })
 }
 

@@ -1,252 +1,274 @@
 import { randomUUID } from 'node:crypto'
 import { EngineError } from '../../../engine/engine.js'
 import type {
-  ProofTerms,
-  Entrant,
-  Line,
-  LineSession,
-  LineSessionListener,
-  Proven,
-  Reservation,
-  StoredPlace,
+  ConfirmOptions,
+  NodeSpec,
+  QueueSnapshot,
+  SessionAdapter,
+  SessionAdapterListener,
+  Confirmation,
+  PathAllocation,
+  QueueNode,
 } from '../sequential/adapter.js'
 import { ZooKeeperError } from '../clients/errors.js'
-import type { Proof, Session, Step } from '../clients/session.js'
+import type { SessionValidity, Session, MultiOp } from '../clients/session.js'
 import { EphemeralBudget } from './ephemeral-budget.js'
-import { afterWriting, engineErrorOf, engineErrors, unless } from './errors.js'
-import { Listings } from './listings.js'
-import { newPermit, ZooKeeperPermits } from './permits.js'
-import { newReservation, ZooKeeperReservations } from './reservations.js'
-import { ZooKeeperTexts } from './counters.js'
+import { rethrowAsUnknownOutcome, toEngineError, withEngineErrors, ignoreCodes } from './errors.js'
+import { SharedListings } from './listings.js'
+import { permitPathPrefix, PermitZnodes } from './permits.js'
+import { reservationPathPrefix, ReservationZnodes } from './reservations.js'
+import { CounterZnodes } from './counters.js'
 import {
-  dataOf,
+  encodeOwner,
   describeChildren,
-  nameIn,
-  newPlace,
-  ownerIn,
-  partOf,
-  placeAt,
-  placeBeside,
+  decodeName,
+  nodePathPrefix,
+  decodeOwner,
+  encodeName,
+  parseQueueNode,
+  pathBeside,
 } from './layout.js'
 
-const NOTHING = Buffer.alloc(0)
-const PROVEN = 2 / 3
+const NO_DATA = Buffer.alloc(0)
+const VALIDITY_RATIO = 2 / 3
 /** No name is encoded so: what is not locked lies here. */
-const PROCESSES = '/~processes'
-const IDENTITY = '/~id'
-const WRITES = '/~writes-'
+const PRESENCE_PATH = '/~processes'
+const DATA_ID_PATH = '/~id'
+const ZXID_PROBE_PREFIX = '/~writes-'
 /** As long as the suffix that the server appends to a sequential node. */
-const SEQUENCE = '0000000000'
+const SEQUENCE_PLACEHOLDER = '0000000000'
 /** With `acl: 'creator'`, the presence nodes of another user are unreadable. Its processes then count as unknown. */
-const HIDDEN = ['NoNode', 'NoAuth'] as const
+const UNREADABLE_CODES = ['NoNode', 'NoAuth'] as const
 
 /** The root node on the server, and the option `zookeeper.maxEphemeralBytes`. */
-export interface LineLimits {
+export interface ZnodeSessionOptions {
   readonly root?: string
   readonly maxEphemeralBytes?: number | undefined
 }
 
 /** Places as ephemeral, sequential nodes below one node for each name. */
-export class ZooKeeperLine implements LineSession {
-  readonly trustMs: number
-  readonly texts: ZooKeeperTexts
-  readonly permits: ZooKeeperPermits
-  readonly reservations: ZooKeeperReservations
+export class ZnodeSession implements SessionAdapter {
+  readonly validityMs: number
+  readonly counters: CounterZnodes
+  readonly permits: PermitZnodes
+  readonly reservations: ReservationZnodes
   readonly #session: Session
-  readonly #listings: Listings
+  readonly #listings: SharedListings
   /** Where this process is, for operators. */
-  readonly #process: string
+  readonly #processLabel: string
   readonly #root: string
   readonly #budget: EphemeralBudget
 
-  constructor(session: Session, process: string, { root = '', maxEphemeralBytes }: LineLimits = {}) {
+  constructor(
+    session: Session,
+    processLabel: string,
+    { root = '', maxEphemeralBytes }: ZnodeSessionOptions = {},
+  ) {
     this.#root = root
     this.#budget = new EphemeralBudget(root, maxEphemeralBytes)
     this.#session = session
-    this.#listings = new Listings(session)
-    this.#process = process
-    const makeParent = (path: string): Promise<void> => this.#makeParent(path)
-    this.texts = new ZooKeeperTexts(session, makeParent, this.#budget)
-    const proven = (proof: Proof): Proven => this.#proven(proof)
-    this.permits = new ZooKeeperPermits({ session, process, makeParent, proven })
-    this.reservations = new ZooKeeperReservations(session, makeParent)
-    this.trustMs = session.timeoutMs * PROVEN
+    this.#listings = new SharedListings(session)
+    this.#processLabel = processLabel
+    const createParent = (path: string): Promise<void> => this.#createParent(path)
+    this.counters = new CounterZnodes(session, createParent, this.#budget)
+    const toConfirmation = (validity: SessionValidity): Confirmation => this.#toConfirmation(validity)
+    this.permits = new PermitZnodes({
+      session,
+      processLabel,
+      createParent,
+      toConfirmation,
+    })
+    this.reservations = new ReservationZnodes(session, createParent)
+    this.validityMs = session.timeoutMs * VALIDITY_RATIO
   }
 
-  get state(): LineSession['state'] {
+  get state(): SessionAdapter['state'] {
     return this.#session.state
   }
 
-  get trouble(): Error | undefined {
-    return this.#session.trouble
+  get lastError(): Error | undefined {
+    return this.#session.lastError
   }
 
-  listen(listener: LineSessionListener): () => void {
+  listen(listener: SessionAdapterListener): () => void {
     return this.#session.listen(listener)
   }
 
-  reserve(entrant: Entrant): Reservation {
-    return this.#budget.reserve(newPath(entrant) + SEQUENCE)
+  allocate(spec: NodeSpec): PathAllocation {
+    return this.#budget.allocate(pathPrefixOf(spec) + SEQUENCE_PLACEHOLDER)
   }
 
-  async enter(entrant: Entrant): Promise<Proven & { readonly place: StoredPlace; readonly line: Line }> {
-    const path = lineOf(entrant.name)
-    const data = dataOf(entrant.owner, this.#process)
-    const [created, line] = await this.#below(path, () => {
+  async enqueue(
+    spec: NodeSpec,
+  ): Promise<Confirmation & { readonly place: QueueNode; readonly line: QueueSnapshot }> {
+    const path = lockPath(spec.name)
+    const data = encodeOwner(spec.owner, this.#processLabel)
+    const [created, queue] = await this.#withParent(path, () => {
       // Both leave in this turn, and the server keeps their order: the list shows whoever was before.
-      const creating = this.#session.create(newPlace(path, entrant), data, 'ephemeral-sequential')
+      const creating = this.#session.create(nodePathPrefix(path, spec), data, 'ephemeral-sequential')
       const listing = this.#listings.list(path)
       listing.catch(() => undefined)
-      return creating.then(async (made) => [made, await listing.catch(afterWriting)] as const)
+      return creating.then(async (result) => [result, await listing.catch(rethrowAsUnknownOutcome)] as const)
     })
-    const place = placeAt(created.path)
-    if (place === undefined) throw new TypeError(`ZooKeeper has made ${created.path}, which is no place`)
-    return { place, line, ...this.#proven(created.proof) }
+    const node = parseQueueNode(created.path)
+    if (node === undefined) throw new TypeError(`ZooKeeper has made ${created.path}, which is no place`)
+    return { place: node, line: queue, ...this.#toConfirmation(created.validity) }
   }
 
-  async enterBeside(
-    entrant: Entrant,
-    beside: StoredPlace,
-  ): Promise<(Proven & { readonly place: StoredPlace }) | undefined> {
-    const path = placeBeside(beside, entrant)
-    const place = placeAt(path)
-    const data = dataOf(entrant.owner, this.#process)
-    const done = await unless(
+  async createBeside(
+    spec: NodeSpec,
+    beside: QueueNode,
+  ): Promise<(Confirmation & { readonly place: QueueNode }) | undefined> {
+    const path = pathBeside(beside, spec)
+    const node = parseQueueNode(path)
+    const data = encodeOwner(spec.owner, this.#processLabel)
+    const result = await ignoreCodes(
       'NoNode',
       this.#session.multi([
         { op: 'check', path: beside.path },
         { op: 'create', path, data, mode: 'ephemeral' },
       ]),
     )
-    return done && place && { place, ...this.#proven(done.proof) }
+    return result && node && { place: node, ...this.#toConfirmation(result.validity) }
   }
 
-  async look(name: string, fresh = false): Promise<Line> {
-    const path = lineOf(name)
+  async listQueue(name: string, fresh = false): Promise<QueueSnapshot> {
+    const path = lockPath(name)
     const synced = fresh ? this.#session.sync(path) : undefined
     synced?.catch(() => undefined)
-    const line = await unless('NoNode', this.#listings.list(path))
-    if (synced !== undefined) await engineErrors(synced)
-    return line ?? { places: [], strange: false, token: 0 }
+    const queue = await ignoreCodes('NoNode', this.#listings.list(path))
+    if (synced !== undefined) await withEngineErrors(synced)
+    return queue ?? { nodes: [], hasUnrelatedData: false, token: 0 }
   }
 
   async watch(
-    place: StoredPlace,
+    node: QueueNode,
     onChange: () => void,
   ): Promise<{ readonly owner: string; readonly stop: () => void } | undefined> {
-    const found = await unless('NoNode', this.#session.getData(place.path, onChange))
+    const found = await ignoreCodes('NoNode', this.#session.getData(node.path, onChange))
     if (found === undefined) return undefined
     const stop = (): void => {
-      this.#session.unwatch(place.path, onChange)
+      this.#session.unwatch(node.path, onChange)
     }
-    return { owner: ownerIn(found.data, place), stop }
+    return { owner: decodeOwner(found.data, node), stop }
   }
 
-  async ownerOf(place: StoredPlace): Promise<string | undefined> {
-    const found = await unless('NoNode', this.#session.getData(place.path))
-    return found && ownerIn(found.data, place)
+  async readOwner(node: QueueNode): Promise<string | undefined> {
+    const found = await ignoreCodes('NoNode', this.#session.getData(node.path))
+    return found && decodeOwner(found.data, node)
   }
 
-  async createdAt({ path }: StoredPlace): Promise<number | undefined> {
-    return (await unless('NoNode', this.#session.getData(path)))?.stat.ctime
+  async readCreationTime({ path }: QueueNode): Promise<number | undefined> {
+    return (await ignoreCodes('NoNode', this.#session.getData(path)))?.stat.ctime
   }
 
-  async provePlace(
-    { path }: StoredPlace,
-    { owner, token }: ProofTerms,
-  ): Promise<(Proven & { readonly token: number }) | undefined> {
-    const own: Step =
+  async confirmNode(
+    { path }: QueueNode,
+    { owner, issueToken }: ConfirmOptions,
+  ): Promise<(Confirmation & { readonly token: number }) | undefined> {
+    const nodeOp: MultiOp =
       owner === undefined
         ? { op: 'check', path }
-        : { op: 'setData', path, data: dataOf(owner, this.#process) }
-    const counted = token ? await this.#countedStep(path.slice(0, path.lastIndexOf('/'))) : []
-    const done = await unless('NoNode', this.#session.multi([own, ...counted]))
-    if (done === undefined) return undefined
-    return { ...this.#proven(done.proof), token: token ? (done.results.at(-1)?.stat?.mzxid ?? 0) : 0 }
+        : { op: 'setData', path, data: encodeOwner(owner, this.#processLabel) }
+    const tokenOps = issueToken ? await this.#tokenOps(path.slice(0, path.lastIndexOf('/'))) : []
+    const result = await ignoreCodes('NoNode', this.#session.multi([nodeOp, ...tokenOps]))
+    if (result === undefined) return undefined
+    return {
+      ...this.#toConfirmation(result.validity),
+      token: issueToken ? (result.results.at(-1)?.stat?.mzxid ?? 0) : 0,
+    }
   }
 
-  async prove(places: readonly StoredPlace[]): Promise<Proven & { readonly gone: ReadonlySet<StoredPlace> }> {
-    const gone = new Set<StoredPlace>()
+  async confirmNodes(
+    nodes: readonly QueueNode[],
+  ): Promise<Confirmation & { readonly missing: ReadonlySet<QueueNode> }> {
+    const missing = new Set<QueueNode>()
     for (;;) {
-      const left = places.filter((place) => !gone.has(place))
+      const remaining = nodes.filter((node) => !missing.has(node))
       try {
-        const { proof } = await this.#session.multi(left.map(({ path }) => ({ op: 'check', path })))
-        return { ...this.#proven(proof), gone }
+        const { validity } = await this.#session.multi(remaining.map(({ path }) => ({ op: 'check', path })))
+        return { ...this.#toConfirmation(validity), missing }
       } catch (error) {
         // A missing node fails the whole transaction, and the error names its step.
-        const missing = error instanceof ZooKeeperError && error.code === 'NoNode' ? error.step : undefined
-        const place = left[missing ?? -1]
-        if (place === undefined) throw engineErrorOf(error)
-        gone.add(place)
+        const missingIndex =
+          error instanceof ZooKeeperError && error.code === 'NoNode' ? error.opIndex : undefined
+        const node = remaining[missingIndex ?? -1]
+        if (node === undefined) throw toEngineError(error)
+        missing.add(node)
       }
     }
   }
 
-  async leave({ path }: StoredPlace): Promise<boolean> {
-    return (await unless('NoNode', this.#session.delete(path))) !== undefined
+  async deleteNode({ path }: QueueNode): Promise<boolean> {
+    return (await ignoreCodes('NoNode', this.#session.delete(path))) !== undefined
   }
 
   /** The counter belongs to the parent node, and the server refuses to delete a node that has children. */
   async resetSequence(name: string): Promise<void> {
-    const path = lineOf(name)
+    const path = lockPath(name)
     try {
-      await unless(['NoNode', 'NotEmpty'], this.#session.delete(path))
+      await ignoreCodes(['NoNode', 'NotEmpty'], this.#session.delete(path))
     } catch (error) {
       if (!(error instanceof EngineError) || error.kind !== 'refused') throw error
-      const why = `The sequence numbers of ${this.#root}${path} are used up. Delete that node to restart them`
-      throw new EngineError(`${why}: ${error.message}`, error)
+      const reason = `The sequence numbers of ${this.#root}${path} are used up. Delete that node to restart them`
+      throw new EngineError(`${reason}: ${error.message}`, error)
     }
   }
 
   async describe(name: string): Promise<string> {
-    const path = lineOf(name)
-    const children = await unless('NoNode', this.#session.children(path))
+    const path = lockPath(name)
+    const children = await ignoreCodes('NoNode', this.#session.children(path))
     return `Node '${this.#root}${path}' holds ${describeChildren(children?.names ?? [])}`
   }
 
-  async countWrites(): Promise<number> {
-    const reservation = this.#budget.reserve(WRITES + SEQUENCE)
+  async nextZxid(): Promise<number> {
+    const allocation = this.#budget.allocate(ZXID_PROBE_PREFIX + SEQUENCE_PLACEHOLDER)
     try {
-      const made = await this.#below('/', () => this.#session.create(WRITES, NOTHING, 'ephemeral-sequential'))
-      await unless('NoNode', this.#session.delete(made.path))
-      return made.stat.czxid
+      const result = await this.#withParent('/', () =>
+        this.#session.create(ZXID_PROBE_PREFIX, NO_DATA, 'ephemeral-sequential'),
+      )
+      await ignoreCodes('NoNode', this.#session.delete(result.path))
+      return result.stat.czxid
     } finally {
-      reservation.free()
+      allocation.free()
     }
   }
 
-  async names(): Promise<readonly string[]> {
-    const children = await unless('NoNode', this.#session.children('/'))
-    return children?.names.flatMap((part) => nameIn(part) ?? []) ?? []
+  async listNames(): Promise<readonly string[]> {
+    const children = await ignoreCodes('NoNode', this.#session.children('/'))
+    return children?.names.flatMap((znodeName) => decodeName(znodeName) ?? []) ?? []
   }
 
-  async tell(client: string, card: string): Promise<void> {
-    const path = `${PROCESSES}/${client}`
-    const data = Buffer.from(card)
-    if ((await unless('NoNode', this.#session.setData(path, data))) !== undefined) return
-    await this.#below(PROCESSES, () => this.#session.create(path, data, 'ephemeral'))
+  async publishPresence(client: string, record: string): Promise<void> {
+    const path = `${PRESENCE_PATH}/${client}`
+    const data = Buffer.from(record)
+    if ((await ignoreCodes('NoNode', this.#session.setData(path, data))) !== undefined) return
+    await this.#withParent(PRESENCE_PATH, () => this.#session.create(path, data, 'ephemeral'))
   }
 
-  async cardOf(client: string): Promise<string | undefined> {
-    const found = await unless(HIDDEN, this.#session.getData(`${PROCESSES}/${partOf(client)}`))
+  async readPresence(client: string): Promise<string | undefined> {
+    const found = await ignoreCodes(
+      UNREADABLE_CODES,
+      this.#session.getData(`${PRESENCE_PATH}/${encodeName(client)}`),
+    )
     return found?.data.toString()
   }
 
-  async clients(): Promise<readonly string[]> {
-    return (await unless(HIDDEN, this.#session.children(PROCESSES)))?.names ?? []
+  async listClients(): Promise<readonly string[]> {
+    return (await ignoreCodes(UNREADABLE_CODES, this.#session.children(PRESENCE_PATH)))?.names ?? []
   }
 
-  async forget(client: string): Promise<void> {
-    await unless('NoNode', this.#session.delete(`${PROCESSES}/${client}`))
+  async deletePresence(client: string): Promise<void> {
+    await ignoreCodes('NoNode', this.#session.delete(`${PRESENCE_PATH}/${client}`))
   }
 
-  async identify(): Promise<string> {
+  async readDataId(): Promise<string> {
     for (;;) {
-      const found = await unless('NoNode', this.#session.getData(IDENTITY))
+      const found = await ignoreCodes('NoNode', this.#session.getData(DATA_ID_PATH))
       if (found !== undefined) return found.data.toString()
-      await engineErrors(this.#session.ensureRoot())
+      await withEngineErrors(this.#session.ensureRoot())
       const id = Buffer.from(randomUUID())
-      await unless(['NodeExists', 'NoNode'], this.#session.create(IDENTITY, id, 'persistent'))
+      await ignoreCodes(['NodeExists', 'NoNode'], this.#session.create(DATA_ID_PATH, id, 'persistent'))
     }
   }
 
@@ -255,44 +277,44 @@ export class ZooKeeperLine implements LineSession {
   }
 
   /** What a shorter proof gives away is taken off its beginning. */
-  #proven({ sentAtMs, lastsMs }: Proof): Proven {
-    return { provenAtMs: sentAtMs - Math.max(0, this.trustMs - lastsMs) }
+  #toConfirmation({ sentAtMs, durationMs }: SessionValidity): Confirmation {
+    return { confirmedAtMs: sentAtMs - Math.max(0, this.validityMs - durationMs) }
   }
 
   /** Writes to the node above the places, and nothing else to it: its number is a token, and wakes nobody. */
-  async #countedStep(path: string): Promise<readonly Step[]> {
-    const found = await unless('NoNode', this.#session.getData(path))
-    return [{ op: 'setData', path, data: found?.data ?? NOTHING }]
+  async #tokenOps(path: string): Promise<readonly MultiOp[]> {
+    const found = await ignoreCodes('NoNode', this.#session.getData(path))
+    return [{ op: 'setData', path, data: found?.data ?? NO_DATA }]
   }
 
   /** Makes what is missing above a new node first. */
-  async #below<T>(path: string, work: () => Promise<T>): Promise<T> {
+  async #withParent<T>(path: string, work: () => Promise<T>): Promise<T> {
     for (;;) {
-      const done = await unless('NoNode', work())
-      if (done !== undefined) return done
-      await this.#makeParent(path)
+      const result = await ignoreCodes('NoNode', work())
+      if (result !== undefined) return result
+      await this.#createParent(path)
     }
   }
 
-  async #makeParent(path: string): Promise<void> {
-    if (path === '/') return engineErrors(this.#session.ensureRoot())
+  async #createParent(path: string): Promise<void> {
+    if (path === '/') return withEngineErrors(this.#session.ensureRoot())
     try {
-      await this.#session.create(path, NOTHING, 'container')
+      await this.#session.create(path, NO_DATA, 'container')
     } catch (error) {
       if (!(error instanceof ZooKeeperError)) throw error
       // An operator has deleted the root, or Curator had created it as a container. Its ancestors may be gone too.
-      if (error.code === 'NoNode') await this.#makeParent('/')
-      else if (error.code !== 'NodeExists') throw engineErrorOf(error)
+      if (error.code === 'NoNode') await this.#createParent('/')
+      else if (error.code !== 'NodeExists') throw toEngineError(error)
     }
   }
 }
 
-function newPath(entrant: Entrant): string {
-  const { name, kind, id } = entrant
-  if (kind === 'permit') return newPermit(name, id)
-  return kind === 'reservation' ? newReservation(entrant) : newPlace(lineOf(name), entrant)
+function pathPrefixOf(spec: NodeSpec): string {
+  const { name, kind, id } = spec
+  if (kind === 'permit') return permitPathPrefix(name, id)
+  return kind === 'reservation' ? reservationPathPrefix(spec) : nodePathPrefix(lockPath(name), spec)
 }
 
-function lineOf(name: string): string {
-  return `/${partOf(name)}`
+function lockPath(name: string): string {
+  return `/${encodeName(name)}`
 }

@@ -1,40 +1,40 @@
 import type { ProcessIdentity } from '../../../identity.js'
 import type { EnsembleExamination } from '../../../engine/facts.js'
-import type { LineSession, LineStore } from '../sequential/adapter.js'
+import type { SessionAdapter, StoreAdapter } from '../sequential/adapter.js'
 import { formatHost } from '../../address/syntax.js'
 import { openSession } from '../clients/open-session.js'
-import type { SessionSettings } from '../clients/session.js'
-import { examine } from '../doctor/collect-facts.js'
-import { engineErrorOf } from './errors.js'
-import { ZooKeeperLine, type LineLimits } from './session.js'
+import type { SessionConfig } from '../clients/session.js'
+import { collectFacts } from '../doctor/collect-facts.js'
+import { toEngineError } from './errors.js'
+import { ZnodeSession, type ZnodeSessionOptions } from './session.js'
 
-type StoreSettings = SessionSettings & Pick<LineLimits, 'maxEphemeralBytes'>
+type StoreConfig = SessionConfig & Pick<ZnodeSessionOptions, 'maxEphemeralBytes'>
 
 /** An ensemble of ZooKeeper's servers. */
-export class ZooKeeperStore implements LineStore {
+export class ZooKeeperStore implements StoreAdapter {
   readonly name = 'zookeeper'
   readonly address: string
-  readonly #settings: StoreSettings
-  readonly #process: string
+  readonly #config: StoreConfig
+  readonly #processLabel: string
 
-  constructor(settings: StoreSettings, identity: ProcessIdentity | undefined) {
-    const { servers, root } = settings.address
+  constructor(config: StoreConfig, identity: ProcessIdentity | undefined) {
+    const { servers, root } = config.address
     this.address = servers.map(formatHost).join(',') + root
-    this.#settings = settings
-    this.#process = identity === undefined ? '' : `${identity.host} ${String(identity.pid)}`
+    this.#config = config
+    this.#processLabel = identity === undefined ? '' : `${identity.host} ${String(identity.pid)}`
   }
 
-  async open(keepAlive: boolean): Promise<LineSession> {
-    const { address, maxEphemeralBytes } = this.#settings
+  async open(keepAlive: boolean): Promise<SessionAdapter> {
+    const { address, maxEphemeralBytes } = this.#config
     try {
-      const session = await openSession(this.#settings, keepAlive)
-      return new ZooKeeperLine(session, this.#process, { root: address.root, maxEphemeralBytes })
+      const session = await openSession(this.#config, keepAlive)
+      return new ZnodeSession(session, this.#processLabel, { root: address.root, maxEphemeralBytes })
     } catch (error) {
-      throw engineErrorOf(error)
+      throw toEngineError(error)
     }
   }
 
-  examine(limitMs: number): Promise<EnsembleExamination> {
-    return examine(this.#settings, limitMs)
+  collectFacts(timeoutMs: number): Promise<EnsembleExamination> {
+    return collectFacts(this.#config, timeoutMs)
   }
 }

@@ -55,8 +55,8 @@ test('fault 125: a session goes on at another server when its own is silent', as
   silent.pause()
   await expect(session.getData('/node')).rejects.toMatchObject({ code: 'ConnectionLoss' })
   await session.whenUp(10_000)
-  const { proof } = await session.multi([{ op: 'check', path: '/node' }])
-  expect(proof.lastsMs).toBeGreaterThan(0)
+  const { validity: proof } = await session.multi([{ op: 'check', path: '/node' }])
+  expect(proof.durationMs).toBeGreaterThan(0)
   const others = followers.filter((one) => one !== silent)
   expect(await serverOf(session, others)).not.toBe(silent)
   expect((await session.getData('/node')).stat.ephemeralOwner).toBe(stat.ephemeralOwner)
@@ -82,7 +82,7 @@ test.each(ZOOKEEPER_VERSIONS)(
       await sleep(50)
     }
     await ensemble.cutOff(follower)
-    const { sentAtMs = 0, lastsMs = 0 } = holder.proof ?? {}
+    const { sentAtMs = 0, durationMs: lastsMs = 0 } = holder.validity ?? {}
     expect(lastsMs).toBeGreaterThan(0)
     expect(sentAtMs + lastsMs).toBeLessThan(await ended)
   },

@@ -23,7 +23,7 @@ function toldOf(session: Session): string[] {
   session.listen({
     onDown: () => told.push('down'),
     onUp: () => told.push('up'),
-    onOver: ({ code }) => told.push(code),
+    onEnded: ({ code }) => told.push(code),
   })
   return told
 }
@@ -53,7 +53,7 @@ test('fault 128: a session that the servers have ended is over, and not only wit
   await expect(session.whenUp(10)).rejects.toThrow(/within 10 ms: the server dropped the connection/)
   cable.retarget(scene.server.port)
   await expect(session.whenUp(10_000)).rejects.toMatchObject({ code: 'SessionExpired' })
-  expect(told).toEqual(['down', 'over', 'SessionExpired'])
+  expect(told).toEqual(['down', 'ended', 'SessionExpired'])
 })
 
 test('fault 129: servers that were set up anew have ended the session, and no other takes its place', async () => {
@@ -64,7 +64,7 @@ test('fault 129: servers that were set up anew have ended the session, and no ot
   await fresh.kill()
   rmSync(join(fresh.dir, 'data'), { recursive: true })
   await fresh.start()
-  await eventually(() => session.state === 'over', 'the session is over')
+  await eventually(() => session.state === 'ended', 'the session is over')
   expect(told).toEqual(['down', 'SessionExpired'])
 })
 

@@ -65,11 +65,15 @@ function open(id = 0n): Connection {
   const hello = { server: { host: '127.0.0.1', ip: '127.0.0.1', port }, tls: undefined, lastZxid: 0n }
   const credentials = { id, password: Buffer.alloc(16) }
   const events = { onEvent: () => undefined, onLost: () => undefined }
-  return new Connection({ ...hello, credentials, timeoutMs: 30_000, limitMs: 300 }, systemClock, events)
+  return new Connection(
+    { ...hello, credentials, sessionTimeoutMs: 30_000, handshakeTimeoutMs: 300 },
+    systemClock,
+    events,
+  )
 }
 
 async function askAll(connection: Connection): Promise<PromiseSettledResult<unknown>[]> {
-  await connection.greeted
+  await connection.handshake
   const requests = [
     nodes.getData('/a', false),
     nodes.children('/', false),
@@ -145,19 +149,19 @@ describe('a connection', () => {
 
   it('leaves a server that takes connections and says nothing', async () => {
     play = () => undefined
-    await expect(open().greeted).rejects.toThrow(/handshake timed out after 300 ms/)
+    await expect(open().handshake).rejects.toThrow(/handshake timed out after 300 ms/)
   })
 
   it('takes a new session for the end of the old one', async () => {
     say(greeting)
-    await expect(open(SESSION.id + 1n).greeted).rejects.toMatchObject({ code: 'SessionExpired' })
-    await expect(open(SESSION.id).greeted).resolves.toMatchObject(SESSION)
+    await expect(open(SESSION.id + 1n).handshake).rejects.toMatchObject({ code: 'SessionExpired' })
+    await expect(open(SESSION.id).handshake).resolves.toMatchObject(SESSION)
   })
 
   it('refuses a request that the server would hang up on, and goes on', async () => {
     say(greeting, Buffer.concat(answers))
     const connection = open()
-    await connection.greeted
+    await connection.handshake
     const large = connection.request(nodes.create('/large', Buffer.alloc(2 ** 20), 'persistent'))
     await expect(large).rejects.toMatchObject({ code: 'TooLarge', outcome: 'not-applied' })
     await expect(large).rejects.toThrow(/create \/base\/large: \d{7} bytes.*1048575 \(jute.maxbuffer\)/)

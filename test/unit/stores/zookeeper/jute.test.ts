@@ -4,7 +4,7 @@ import {
   FrameSplitter,
   JuteReader,
   JuteWriter,
-  LONGEST_FRAME,
+  MAX_FRAME_BYTES,
 } from '../../../../src/stores/zookeeper/clients/jute.js'
 
 type Value =
@@ -80,7 +80,7 @@ describe('the values of a frame', () => {
       fc.property(fc.array(values, { maxLength: 5 }), fc.array(fc.nat(50)), (messages, lengths) => {
         const splitter = new FrameSplitter()
         const bytes = Buffer.concat(messages.map(frameOf))
-        const frames = piecesOf(bytes, lengths).flatMap((piece) => splitter.take(piece))
+        const frames = piecesOf(bytes, lengths).flatMap((piece) => splitter.push(piece))
         expect(frames.map((frame, i) => readBack(frame.bytes, messages[i] ?? []))).toEqual(
           messages.map((message) => message.map(({ value }) => value)),
         )
@@ -117,14 +117,19 @@ describe('the values of a frame', () => {
 
 it('keeps only the header of an oversized frame, wherever the chunks end', () => {
   const text = (value: string): Buffer => frameOf([{ type: 'string', value }])
-  const oversized = new JuteWriter().int(7).long(8n).int(0).buffer(Buffer.alloc(LONGEST_FRAME, 0xff)).frame()
+  const oversized = new JuteWriter()
+    .int(7)
+    .long(8n)
+    .int(0)
+    .buffer(Buffer.alloc(MAX_FRAME_BYTES, 0xff))
+    .frame()
   const bytes = Buffer.concat([text('before'), oversized, text('after')])
   const lengths = fc.array(fc.nat(12), { maxLength: 6 })
   fc.assert(
     fc.property(lengths, lengths, (first, last) => {
       const splitter = new FrameSplitter()
       const pieces = [...piecesOf(bytes.subarray(0, -30), first), ...piecesOf(bytes.subarray(-30), last)]
-      const frames = pieces.flatMap((piece) => splitter.take(piece))
+      const frames = pieces.flatMap((piece) => splitter.push(piece))
       expect(frames.map((frame) => [frame.size, frame.bytes.toString('hex')])).toEqual([
         [10, text('before').toString('hex', 4)],
         [oversized.length - 4, oversized.toString('hex', 4, 20)],
@@ -139,7 +144,7 @@ describe('a stream that is not from ZooKeeper', () => {
   it.each(['HTTP/1.1 400 Bad Request', '\xff\xff\xff\xff', '-ERR unknown command'])(
     'is refused: %j',
     (answer) => {
-      expect(() => new FrameSplitter().take(Buffer.from(answer, 'latin1'))).toThrow(/not from ZooKeeper/)
+      expect(() => new FrameSplitter().push(Buffer.from(answer, 'latin1'))).toThrow(/not from ZooKeeper/)
     },
   )
 })

@@ -1,11 +1,11 @@
 import { setImmediate as tick } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import { ZooKeeperError } from '../../../../src/stores/zookeeper/clients/errors.js'
-import { OwnNodes } from '../../../../src/stores/zookeeper/clients/ephemeral-tracker.js'
-import type { Step } from '../../../../src/stores/zookeeper/clients/session.js'
+import { EphemeralTracker } from '../../../../src/stores/zookeeper/clients/ephemeral-tracker.js'
+import type { MultiOp } from '../../../../src/stores/zookeeper/clients/session.js'
 
 const NODE = '/job/lock-0000000007'
-const create = (): Step => ({
+const create = (): MultiOp => ({
   op: 'create',
   path: '/job/lock-',
   data: Buffer.alloc(0),
@@ -13,11 +13,11 @@ const create = (): Step => ({
 })
 const lost = new ZooKeeperError('ConnectionLoss', 'lost', { outcome: 'unknown' })
 
-type Write = readonly [readonly Step[], ZooKeeperError | 'applied' | 'in flight']
+type Write = readonly [readonly MultiOp[], ZooKeeperError | 'applied' | 'in flight']
 const created: Write = [[create()], 'applied']
-const remove: Step = { op: 'delete', path: NODE }
+const remove: MultiOp = { op: 'delete', path: NODE }
 
-async function record(own: OwnNodes, [steps, outcome]: Write): Promise<void> {
+async function record(own: EphemeralTracker, [steps, outcome]: Write): Promise<void> {
   const reply = new Promise<{ path: string }[]>((resolve, reject) => {
     if (outcome === 'applied') resolve([{ path: NODE }])
     else if (outcome !== 'in flight') reject(outcome)
@@ -42,19 +42,19 @@ it.each<[string, readonly Write[], boolean]>([
           { op: 'check', path: '/other' },
           { op: 'check', path: NODE },
         ],
-        new ZooKeeperError('NoNode', 'gone', { step: 1 }),
+        new ZooKeeperError('NoNode', 'gone', { opIndex: 1 }),
       ],
     ],
     true,
   ],
 ])('judges whether a listed node that %s was restored', async (_case, writes, isRestored) => {
-  const own = new OwnNodes()
+  const own = new EphemeralTracker()
   for (const write of writes) await record(own, write)
   expect(own.audit()([NODE])).toEqual(isRestored ? [NODE] : [])
 })
 
 it('adopts the node of a lost create, and recognises it after its deletion', async () => {
-  const own = new OwnNodes()
+  const own = new EphemeralTracker()
   await record(own, [[create()], lost])
   expect([own.audit()([NODE]), own.audit()([NODE])]).toEqual([[], []])
   await record(own, [[remove], 'applied'])

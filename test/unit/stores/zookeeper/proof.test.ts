@@ -1,59 +1,61 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import {
-  greeted,
-  heard,
-  pingEveryMs,
-  proofOf,
-  type Heard,
-  type Moment,
+  pingsAfterHandshake,
+  recordPing,
+  pingIntervalMs,
+  validityOfWrite,
+  type AnsweredPing,
+  type ClockReading,
 } from '../../../../src/stores/zookeeper/clients/session-validity.js'
 
 const T = 30_000
 const WALL = 1_700_000_000_000
 
 /** A moment of a machine that has not slept. */
-function at(ms: number): Moment {
-  return { atMs: ms, wallMs: WALL + ms }
+function at(ms: number): ClockReading {
+  return { monotonicMs: ms, wallMs: WALL + ms }
 }
 
 /** Pings that were answered after so many milliseconds, one after the other. */
-function pinged(untilMs: number, everyMs = pingEveryMs(T), answerMs = 5): readonly Heard[] {
-  let pings = greeted(at(0))
+function pinged(untilMs: number, everyMs = pingIntervalMs(T), answerMs = 5): readonly AnsweredPing[] {
+  let pings = pingsAfterHandshake(at(0))
   for (let sentAtMs = everyMs; sentAtMs + answerMs <= untilMs; sentAtMs += everyMs)
-    pings = heard(pings, { sent: at(sentAtMs), answeredAtMs: sentAtMs + answerMs }, T)
+    pings = recordPing(pings, { sent: at(sentAtMs), answeredAtMs: sentAtMs + answerMs }, T)
   return pings
 }
 
 describe('what a committed write proves', () => {
   it('is two thirds of the time-out while pings are steady', () => {
     for (const atMs of [0, 1_000, 10_000, 100_500])
-      expect(proofOf(pinged(atMs), at(atMs), T)).toEqual({ sentAtMs: atMs, lastsMs: (T * 2) / 3 })
+      expect(validityOfWrite(pinged(atMs), at(atMs), T)).toEqual({ sentAtMs: atMs, durationMs: (T * 2) / 3 })
   })
 
   it('is less when this process was silent before', () => {
     const atMs = 60_000 + 15_000
-    expect(proofOf(pinged(60_010), at(atMs), T).lastsMs).toBe(60_000 + T - atMs)
+    expect(validityOfWrite(pinged(60_010), at(atMs), T).durationMs).toBe(60_000 + T - atMs)
   })
 
   it('is less when answers take long', () => {
-    const [quick, slow] = [5, 4_000].map((ms) => proofOf(pinged(60_000, pingEveryMs(T), ms), at(60_000), T))
-    expect(slow?.lastsMs).toBeLessThan(quick?.lastsMs ?? 0)
+    const [quick, slow] = [5, 4_000].map((ms) =>
+      validityOfWrite(pinged(60_000, pingIntervalMs(T), ms), at(60_000), T),
+    )
+    expect(slow?.durationMs).toBeLessThan(quick?.durationMs ?? 0)
   })
 
   it('is nothing after a silence that the session may not have outlived', () => {
-    expect(proofOf(pinged(60_010), at(60_000 + T), T).lastsMs).toBe(0)
+    expect(validityOfWrite(pinged(60_010), at(60_000 + T), T).durationMs).toBe(0)
   })
 
   it('is less when the machine has slept, though its clock has not noticed', () => {
     const [asleepMs, lastMs] = [15_000, 52_000]
     const woken = { ...at(60_000), wallMs: at(60_000 + asleepMs).wallMs }
-    expect(proofOf(pinged(60_000), woken, T).lastsMs).toBe(lastMs + T - (60_000 + asleepMs))
+    expect(validityOfWrite(pinged(60_000), woken, T).durationMs).toBe(lastMs + T - (60_000 + asleepMs))
   })
 
   it('is the same when the clock on the wall is set back', () => {
     const set = { ...at(60_000), wallMs: 0 }
-    expect(proofOf(pinged(60_000), set, T).lastsMs).toBe((T * 2) / 3)
+    expect(validityOfWrite(pinged(60_000), set, T).durationMs).toBe((T * 2) / 3)
   })
 
   it('keeps only pings that may still count', () => {
@@ -77,7 +79,7 @@ interface Story {
 
 /** Stories of clients that pause so, over links of this kind. */
 function storyWith(pauseMs: fc.Arbitrary<number>, wayMs: fc.Arbitrary<number>): fc.Arbitrary<Story> {
-  const ping = { pauseMs, writeMs: fc.nat(pingEveryMs(T)), thereMs: wayMs, backMs: wayMs }
+  const ping = { pauseMs, writeMs: fc.nat(pingIntervalMs(T)), thereMs: wayMs, backMs: wayMs }
   return fc.record({
     beatMs: fc.oneof(fc.constant(T / 4), fc.integer({ min: T / 30, max: T / 4 })),
     phaseMs: fc.nat(T / 4),
@@ -85,7 +87,7 @@ function storyWith(pauseMs: fc.Arbitrary<number>, wayMs: fc.Arbitrary<number>): 
   })
 }
 
-const usually = fc.constant(pingEveryMs(T))
+const usually = fc.constant(pingIntervalMs(T))
 const steady = storyWith(usually, fc.nat(T / 24))
 /** Now and then the process stands still, or the link is slow. */
 const troubled = storyWith(
@@ -95,12 +97,12 @@ const troubled = storyWith(
 
 /** What a holder takes for a proof, and for how long. */
 interface Rule {
-  readonly proofAt: typeof proofOf
+  readonly proofAt: typeof validityOfWrite
   /** `pings`: an answered ping counts as much as a committed write. */
   readonly from: 'writes' | 'pings'
 }
 
-const ours: Rule = { proofAt: proofOf, from: 'writes' }
+const ours: Rule = { proofAt: validityOfWrite, from: 'writes' }
 
 /**
  * The time between the end of what is proven and the end of the session, for the worst moment of a cut between server and leader:
@@ -108,8 +110,8 @@ const ours: Rule = { proofAt: proofOf, from: 'writes' }
  */
 function marginsOf({ pings: sendings, ...beat }: Story, { proofAt, from }: Rule): number[] {
   const arrivals = [0]
-  let answers: readonly Heard[] = []
-  let pings = greeted(at(0))
+  let answers: readonly AnsweredPing[] = []
+  let pings = pingsAfterHandshake(at(0))
   let [pingedMs, arrivedMs, answeredAtMs, lastEndMs] = [0, 0, 0, T]
   const margins: number[] = []
   for (const { pauseMs, writeMs, thereMs, backMs } of sendings) {
@@ -120,9 +122,9 @@ function marginsOf({ pings: sendings, ...beat }: Story, { proofAt, from }: Rule)
     answers = [...answers, { sent: at(pingedMs), answeredAtMs }]
     arrivals.push(arrivedMs)
     const nowMs = pingedMs + writeMs
-    for (const ping of answers) if (ping.answeredAtMs <= nowMs) pings = heard(pings, ping, T)
+    for (const ping of answers) if (ping.answeredAtMs <= nowMs) pings = recordPing(pings, ping, T)
     answers = answers.filter((ping) => ping.answeredAtMs > nowMs)
-    const { sentAtMs, lastsMs } = proofAt(pings, at(nowMs), T)
+    const { sentAtMs, durationMs: lastsMs } = proofAt(pings, at(nowMs), T)
     arrivedMs = Math.max(arrivedMs, nowMs + thereMs)
     const endMs = toldAt(arrivals, arrivedMs, beat) + T
     // Nothing is written in a session that is over.
@@ -156,9 +158,9 @@ describe('a holder that counts from committed writes', () => {
   })
 
   it('has nearly two thirds of the time-out in steady times', () => {
-    const proofAt: typeof proofOf = (...known) => {
-      const proof = proofOf(...known)
-      expect(proof.lastsMs).toBeGreaterThan(T * 0.58)
+    const proofAt: typeof validityOfWrite = (...known) => {
+      const proof = validityOfWrite(...known)
+      expect(proof.durationMs).toBeGreaterThan(T * 0.58)
       return proof
     }
     fc.assert(fc.property(steady, (story) => void marginsOf(story, { ...ours, proofAt })))
@@ -166,7 +168,7 @@ describe('a holder that counts from committed writes', () => {
 
   const lasting = (lastsMs: number): Rule => ({
     ...ours,
-    proofAt: (_, { atMs }) => ({ sentAtMs: atMs, lastsMs }),
+    proofAt: (_, { monotonicMs: atMs }) => ({ sentAtMs: atMs, durationMs: lastsMs }),
   })
   it.each([
     ['from answered pings', steady, { ...ours, from: 'pings' } satisfies Rule],

@@ -10,7 +10,7 @@ const listOf = (...hosts: string[]): ServerList =>
 async function round(list: ServerList): Promise<string[]> {
   const tried: string[] = []
   do tried.push(await list.next(50).then(({ ip }) => ip, String))
-  while (list.failed() === 0)
+  while (list.recordFailure() === 0)
   return tried
 }
 
@@ -39,9 +39,9 @@ it('after a working connection fails, resolves again and tries its address last'
   resolveNames(records)
   const list = listOf('all.test')
   const { ip } = await list.next(50)
-  list.served()
+  list.recordSuccess()
   records['all.test'] = [ip, C]
-  list.failed()
+  list.recordFailure()
   expect(await round(list)).toEqual([C, ip])
 })
 
@@ -56,13 +56,13 @@ it('moves on when a lookup fails or times out', async () => {
 
 it('backs off after each failed round, longer each time, up to a second', () => {
   const list = listOf(A, B, C)
-  const pauses = Array.from({ length: 60 }, () => list.failed())
+  const pauses = Array.from({ length: 60 }, () => list.recordFailure())
   expect(pauses.filter((ms) => ms === 0)).toHaveLength(40)
   const [first = 0, ...more] = pauses.filter((ms) => ms > 0)
   expect(first).toBeLessThanOrEqual(50)
   expect(more.at(-1)).toBeGreaterThanOrEqual(500)
   expect(Math.max(...more)).toBeLessThanOrEqual(1_000)
-  list.served()
-  expect([list.failed(), list.failed()]).toEqual([0, 0])
-  expect(list.failed()).toBeLessThanOrEqual(50)
+  list.recordSuccess()
+  expect([list.recordFailure(), list.recordFailure()]).toEqual([0, 0])
+  expect(list.recordFailure()).toBeLessThanOrEqual(50)
 })

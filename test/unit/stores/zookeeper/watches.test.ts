@@ -9,7 +9,7 @@ it('all that is watched is told to a new server, in portions that it takes', () 
   for (const path of paths) watches.add('data', path, nobody)
   for (const path of paths.slice(0, 3)) watches.add('children', path, nobody)
   watches.add('data', '/longer than a portion may be, but there', nobody)
-  const portions = [...watches.portions(35)]
+  const portions = [...watches.batches(35)]
   expect(portions.flatMap(({ data }) => data)).toEqual([...paths, '/longer than a portion may be, but there'])
   expect(portions.flatMap(({ children }) => children)).toEqual(paths.slice(0, 3))
   expect(portions.map(({ data, children }) => data.length + children.length)).toEqual([3, 3, 3, 1, 1, 3])
@@ -20,5 +20,5 @@ it('nothing is told to a new server if nothing is watched any more', () => {
   watches.add('data', '/a', nobody)
   watches.add('children', '/a', nobody)
   watches.remove('/a', nobody)
-  expect([...watches.portions(35)]).toEqual([])
+  expect([...watches.batches(35)]).toEqual([])
 })

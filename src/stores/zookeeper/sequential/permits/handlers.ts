@@ -1,13 +1,13 @@
 import type { Delivery } from '../../../../engine/engine.js'
 import type { Handlers, PermitsOperation } from '../../../../engine/operations.js'
-import type { Numbers } from '../counters.js'
+import type { Counters } from '../counters.js'
 import { addToTotal, setTotal } from './totals.js'
 import type { Permits } from './permits.js'
 
 /** The semaphore whose permits have ids and leases. */
 export const permitsHandlers: Handlers<
   PermitsOperation,
-  [Delivery, { readonly permits: Permits; readonly numbers: Numbers }],
+  [Delivery, { readonly permits: Permits; readonly counters: Counters }],
   true
 > = {
   'permits.acquire': (operation, delivery, { permits }) => permits.acquire(operation, delivery),
@@ -15,11 +15,11 @@ export const permitsHandlers: Handlers<
     outcome: (await permits.release(name, owner, delivery)) ? 'released' : 'gone',
   }),
   'permits.renew': (operation, delivery, { permits }) => permits.renew(operation, delivery),
-  'permits.give': (operation, delivery, { permits }) => permits.give(operation, delivery),
+  'permits.give': (operation, delivery, { permits }) => permits.releaseByIds(operation, delivery),
   'permits.update': (operation, delivery, { permits }) => permits.update(operation, delivery),
-  'permits.rest': ({ name, id }, delivery, { permits }) => permits.rest(name, id, delivery),
+  'permits.rest': ({ name, id }, delivery, { permits }) => permits.remainingTime(name, id, delivery),
   'permits.count': ({ name }, delivery, { permits }) => permits.count(name, delivery),
-  'permits.set': (operation, delivery, { numbers }) => setTotal(numbers, operation, delivery),
-  'permits.try-set': (operation, delivery, { numbers }) => setTotal(numbers, operation, delivery),
-  'permits.add': (operation, delivery, { numbers }) => addToTotal(numbers, operation, delivery),
+  'permits.set': (operation, delivery, { counters }) => setTotal(counters, operation, delivery),
+  'permits.try-set': (operation, delivery, { counters }) => setTotal(counters, operation, delivery),
+  'permits.add': (operation, delivery, { counters }) => addToTotal(counters, operation, delivery),
 }

@@ -4,12 +4,12 @@ import { isBefore, Stall } from '../../../../engine/model/sequence-queue.js'
 import { isHeldBack, reserve, type Availability } from '../../../../engine/model/reservation.js'
 import { FREE, type KeyState } from '../../../../engine/model/state.js'
 import type { PermitsAcquire, ReservationReplies, ReservationSet } from '../../../../engine/operations.js'
-import type { Claim } from '../local-entry.js'
-import type { Claims } from '../local-entries.js'
-import type { Hints } from '../wake-ups.js'
-import type { LineSetting } from '../shared.js'
-import type { LineSession, PermitQueue, StoredReservation } from '../adapter.js'
-import type { Sessions } from '../session-manager.js'
+import type { LocalEntry } from '../local-entry.js'
+import type { LocalEntries } from '../local-entries.js'
+import type { WakeUps } from '../wake-ups.js'
+import type { QueueDependencies } from '../shared.js'
+import type { SessionAdapter, PermitQueue, StoredReservation } from '../adapter.js'
+import type { SessionManager } from '../session-manager.js'
 
 type SetReply = ReservationReplies['reservation.set']
 
@@ -29,48 +29,52 @@ export type Admission = 'reserved' | { readonly onGrant: () => void }
  */
 export class Reservations {
   readonly #clock: Clock
-  readonly #sessions: Sessions
-  readonly #claims: Claims
-  readonly #hints: Hints
+  readonly #sessions: SessionManager
+  readonly #entries: LocalEntries
+  readonly #wakeUps: WakeUps
   /** The paths of other processes' reservations that are being checked for expiry. */
-  readonly #checked = new Set<string>()
-  readonly #stalls = new WeakMap<Claim, { readonly stall: Stall; readonly limitMs: number }>()
+  readonly #expiring = new Set<string>()
+  readonly #stalls = new WeakMap<LocalEntry, { readonly stall: Stall; readonly limitMs: number }>()
 
-  constructor({ clock, sessions, claims, hints }: LineSetting) {
+  constructor({ clock, sessions, entries, wakeUps }: QueueDependencies) {
     this.#clock = clock
     this.#sessions = sessions
-    this.#claims = claims
-    this.#hints = hints
+    this.#entries = entries
+    this.#wakeUps = wakeUps
   }
 
   /** Makes, refreshes or ends a reservation. */
   async set(operation: ReservationSet, delivery: Delivery): Promise<SetReply> {
-    const claimant = { name: operation.name, kind, owner: operation.id } as const
+    const key = { name: operation.name, kind, owner: operation.id } as const
     if (operation.ttlMs === 0) {
-      const claim = this.#claims.find(claimant)
-      if (claim !== undefined) void this.#claims.dismiss(claim)
+      const entry = this.#entries.find(key)
+      if (entry !== undefined) void this.#entries.discard(entry)
       return { outcome: 'ended' }
     }
     const session = await this.#sessions.ready(delivery)
-    return this.#claims.inTurn(claimant, session, async (claim) => {
+    return this.#entries.serialize(key, session, async (entry) => {
       noteSending(delivery, this.#clock.now())
       try {
-        return await this.#set(claim, operation)
+        return await this.#set(entry, operation)
       } catch (error) {
-        void this.#claims.dismiss(claim)
+        void this.#entries.discard(entry)
         throw error
       }
     })
   }
 
   /** Decides whether a request for which there is room must leave it to a longer waiter. */
-  async admit(session: LineSession, request: PermitsAcquire, room: Availability): Promise<Admission> {
+  async admit(
+    session: SessionAdapter,
+    request: PermitsAcquire,
+    availability: Availability,
+  ): Promise<Admission> {
     const { name } = request
-    const watch = this.#hints.watchFor({ family: 'semaphore', name }, 'queue')
+    const watch = this.#wakeUps.watchFor({ family: 'semaphore', name }, 'queue')
     const queue = await session.reservations.list(name, { onChange: watch?.onChange })
-    if (queue.reservations.length + queue.others.length > 0) watch?.begun()
+    if (queue.reservations.length + queue.otherWaiters.length > 0) watch?.markActive()
     const current = await this.#current(session, name, queue)
-    if (isHeldBack(stateOf(current), request, room)) return 'reserved'
+    if (isHeldBack(stateOf(current), request, availability)) return 'reserved'
     const onGrant = (): void => {
       // The next local waiter inherits the reservation, but must queue behind other programs' waiters.
       // A smaller request that reports the same wait has only overtaken the waiter.
@@ -78,65 +82,67 @@ export class Reservations {
         current !== undefined &&
         (request.waitedMs ?? 0) >= current.waitedMs &&
         request.owner.split(',').length >= current.permits
-      const claim = served && queue.others.length > 0 && this.#claims.find({ name, kind, owner: current.id })
-      if (claim) void this.#claims.dismiss(claim)
+      const entry =
+        served && queue.otherWaiters.length > 0 && this.#entries.find({ name, kind, owner: current.id })
+      if (entry) void this.#entries.discard(entry)
     }
     return { onGrant }
   }
 
-  async #set(claim: Claim, operation: ReservationSet): Promise<SetReply> {
-    const { session, name } = claim
+  async #set(entry: LocalEntry, operation: ReservationSet): Promise<SetReply> {
+    const { session, name } = entry
     const queue = await session.reservations.list(name)
     const current = await this.#current(session, name, queue)
     const { reply } = reserve(stateOf(current), operation, 0)
     if (reply.outcome === 'theirs') {
-      await this.#claims.leave(claim)
+      await this.#entries.deleteNode(entry)
       return reply
     }
-    if (current !== undefined && current.id !== operation.id) await session.leave(current.place)
-    if (claim.place !== undefined) {
+    if (current !== undefined && current.id !== operation.id) await session.deleteNode(current.node)
+    if (entry.node !== undefined) {
       const kept =
-        !(await this.#givesWay(claim, queue)) && (await session.reservations.update(claim.place, operation))
-      if (!kept) this.#claims.abandonPlace(claim)
+        !(await this.#shouldRequeue(entry, queue)) &&
+        (await session.reservations.update(entry.node, operation))
+      if (!kept) this.#entries.abandonNode(entry)
     }
-    if (claim.place === undefined) {
-      claim.reserve()
-      claim.doubt()
-      claim.stand(await session.reservations.create(claim, operation))
+    if (entry.node === undefined) {
+      entry.allocate()
+      entry.markUnknown()
+      entry.setNode(await session.reservations.create(entry, operation))
     }
-    this.#claims.grant(claim, this.#clock.now() + operation.ttlMs)
+    this.#entries.grant(entry, this.#clock.now() + operation.ttlMs)
     return reply
   }
 
   /** Whether to move to the end of the queue, because the holders may depend on another program's waiter behind us. */
-  async #givesWay(claim: Claim, { others }: PermitQueue): Promise<boolean> {
-    const { place, session, name } = claim
-    if (place === undefined || !others.some(({ number }) => isBefore(place.number, number))) return false
-    const { stall, limitMs } = this.#stalls.get(claim) ?? { stall: new Stall(), limitMs: FIRST_STALL_MS }
-    const stalled = stall.observe(await session.permits.all(name), this.#clock.now()) >= limitMs
-    this.#stalls.set(claim, stalled ? { stall: new Stall(), limitMs: 2 * limitMs } : { stall, limitMs })
+  async #shouldRequeue(entry: LocalEntry, { otherWaiters }: PermitQueue): Promise<boolean> {
+    const { node, session, name } = entry
+    if (node === undefined || !otherWaiters.some(({ number }) => isBefore(node.number, number))) return false
+    const { stall, limitMs } = this.#stalls.get(entry) ?? { stall: new Stall(), limitMs: FIRST_STALL_MS }
+    const stalled = stall.observe(await session.permits.list(name), this.#clock.now()) >= limitMs
+    this.#stalls.set(entry, stalled ? { stall: new Stall(), limitMs: 2 * limitMs } : { stall, limitMs })
     return stalled
   }
 
   /** The reservation in force. If several were created at once, the first one counts. */
   async #current(
-    session: LineSession,
+    session: SessionAdapter,
     name: string,
     { reservations: [first] }: PermitQueue,
   ): Promise<StoredReservation | undefined> {
     const current = first && (await session.reservations.read(first))
-    if (current !== undefined && this.#claims.find({ name, kind, owner: current.id }) === undefined)
+    if (current !== undefined && this.#entries.find({ name, kind, owner: current.id }) === undefined)
       this.#expireLater(session, current)
     return current
   }
 
   /** Deletes a reservation unless it is refreshed within its TTL. This compares no clocks of different hosts. */
-  #expireLater(session: LineSession, reservation: StoredReservation): void {
-    const { path } = reservation.place
-    if (this.#checked.has(path)) return
-    this.#checked.add(path)
+  #expireLater(session: SessionAdapter, reservation: StoredReservation): void {
+    const { path } = reservation.node
+    if (this.#expiring.has(path)) return
+    this.#expiring.add(path)
     const expire = (): void => {
-      this.#checked.delete(path)
+      this.#expiring.delete(path)
       // After a failure, the next caller that is held back starts another check.
       session.reservations.deleteIfUnchanged(reservation).catch(() => undefined)
     }
