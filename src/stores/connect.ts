@@ -13,7 +13,7 @@ import type { ResolvedHoldfastOptions } from '../options/options.js'
 import { PreparedBackend, type Backend, type ConnectedBackend } from '../engine/backend.js'
 import { inMemory } from './memory/backend.js'
 import { onDatabase } from './sql/backend.js'
-import { onRedis } from './redis/backend.js'
+import { createRedisBackend } from './redis/backend.js'
 import { connectZooKeeper } from './zookeeper/backend.js'
 import { rejectInapplicableOptions } from '../options/store-options.js'
 
@@ -23,7 +23,7 @@ const nothing = (): Promise<void> => Promise.resolve()
 export function onClient(client: unknown, settings: ResolvedHoldfastOptions): Backend {
   const driver = isRedisClient(client) ? undefined : sqlDriverOf(client)
   rejectInapplicableOptions(settings, driver === undefined ? 'redis' : 'database')
-  return driver === undefined ? onRedis(client, settings) : onDatabase(driver, settings, true)
+  return driver === undefined ? createRedisBackend(client, settings) : onDatabase(driver, settings, true)
 }
 
 /** Connects to the store of an address. @throws TypeError for a bad address or option; UnavailableError */
@@ -75,7 +75,7 @@ async function reach(
       const close = (): Promise<void> => own.close()
       return {
         backend: new PreparedBackend((resolved) => ({
-          ...onRedis(own.client, resolved, false),
+          ...createRedisBackend(own.client, resolved, false),
           close,
         })),
         abandon: close,

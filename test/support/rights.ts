@@ -1,13 +1,13 @@
 /** What a user may do who has the rules of docs/deploy.md. `test/stores/redis/doctor/acl-lines.test.ts` compares the page with the same table. */
 import type { ObjectKind } from '../../src/engine/facts.js'
-import { NEEDS } from '../../src/stores/redis/doctor/requirements.js'
+import { ACL_REQUIREMENTS } from '../../src/stores/redis/doctor/requirements.js'
 
 /** Whoever uses any object. */
 const BASE = ['evalsha', 'eval', 'publish', 'subscribe', 'unsubscribe', 'ping', 'info', 'wait']
 
 /** The documented rights for these objects, whose names fit the pattern; each is a word of `ACL SETUSER`. */
 export function documentedRights(objects: readonly ObjectKind[], names: string): readonly string[] {
-  const needs = objects.map((object) => NEEDS[object])
+  const needs = objects.map((object) => ACL_REQUIREMENTS[object])
   const rights = [
     ...[...BASE, ...needs.flatMap(({ commands }) => commands)].map((command) => `+${command}`),
     `~${names}`,

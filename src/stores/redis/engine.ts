@@ -15,29 +15,29 @@ import { needsReplicas } from '../../engine/grants.js'
 import type { Handlers, Operation, ReplyOf } from '../../engine/operations.js'
 import { PortError, type ClientPort } from './clients/adapter.js'
 import type { RawReply, SubscriberEvents, SubscriberPort } from './clients/adapter.js'
-import { ConfirmedGrants } from './replicated-grants.js'
-import { examine } from './doctor/collect-facts.js'
-import { bounded } from './errors.js'
-import { FirstLogin } from './first-login.js'
-import { fairCommands } from './handlers/fair.js'
-import { fencedCommands } from './handlers/fenced.js'
-import { latchCommands } from './handlers/latch.js'
-import { lockCommands, reservationCommands, spinCommands } from './handlers/lock.js'
-import { multiCommands } from './handlers/multi.js'
-import { mutexCommands } from './handlers/mutex.js'
-import { permitsCommands } from './handlers/permits.js'
-import { readWriteCommands } from './handlers/read-write.js'
-import { semaphoreCommands } from './handlers/semaphore.js'
-import { presenceCommands, serverCommands } from './handlers/server.js'
-import { splitLook, splitMulti, splitRenewal } from './handlers/split.js'
-import { surveyCommands } from './handlers/list.js'
-import { watchCommands } from './handlers/watch.js'
+import { ReplicatedGrants } from './replicated-grants.js'
+import { collectFacts } from './doctor/collect-facts.js'
+import { withReplyTimeout } from './errors.js'
+import { FirstLoginGuard } from './first-login.js'
+import { fairHandlers } from './handlers/fair.js'
+import { fencedHandlers } from './handlers/fenced.js'
+import { latchHandlers } from './handlers/latch.js'
+import { lockHandlers, reservationHandlers, spinHandlers } from './handlers/lock.js'
+import { multiHandlers } from './handlers/multi.js'
+import { mutexHandlers } from './handlers/mutex.js'
+import { permitsHandlers } from './handlers/permits.js'
+import { readWriteHandlers } from './handlers/read-write.js'
+import { semaphoreHandlers } from './handlers/semaphore.js'
+import { presenceHandlers, serverHandlers } from './handlers/server.js'
+import { splitSnapshot, splitMulti, splitRenewal } from './handlers/split.js'
+import { listHandlers } from './handlers/list.js'
+import { watchHandlers } from './handlers/watch.js'
 import type { ScriptRunner } from './handlers/script-runner.js'
-import { channelOf, keyspaceChannel, presenceKey, unsafeInCluster } from './names.js'
-import { Replication, type ReplicationSetting } from './replication.js'
-import { scan } from './scan.js'
-import { ScriptRoute, ScriptSender } from './script-sender.js'
-import { SwitchOver } from './switchover.js'
+import { channelOf, keyspaceChannelPrefix, presenceKey, clusterNameProblem } from './names.js'
+import { ReplicaTracker, type ReplicationConfig } from './replication.js'
+import { scanKeys } from './scan.js'
+import { ScriptRouter, ScriptSender } from './script-sender.js'
+import { SwitchoverFallback } from './switchover.js'
 import { Topology, type Batching } from './topology.js'
 import { Subscriptions, type Listener } from '../../engine/subscriptions/subscriptions.js'
 
@@ -57,171 +57,181 @@ export interface RedisEngineOptions {
   /** Whether different names may share a script. `'auto'`: if their keys are known to reach one server. */
   readonly batching?: Batching | undefined
   /** What grants wait for; undefined: nothing. */
-  readonly replication?: ReplicationSetting | undefined
+  readonly replication?: ReplicationConfig | undefined
   /** How long a connection of our own may be silent. */
-  readonly patienceMs?: number | undefined
+  readonly commandTimeoutMs?: number | undefined
 }
 
-const PATIENCE_MS = 3_000
+const DEFAULT_COMMAND_TIMEOUT_MS = 3_000
 const HANDLERS: Handlers<Operation, [ScriptRunner, Delivery], true> = {
-  ...lockCommands,
-  ...reservationCommands,
-  ...readWriteCommands,
-  ...mutexCommands,
-  ...semaphoreCommands,
-  ...permitsCommands,
-  ...latchCommands,
-  ...splitMulti(multiCommands),
-  ...serverCommands,
-  ...presenceCommands,
-  ...fairCommands,
-  ...fencedCommands,
-  ...spinCommands,
-  ...surveyCommands,
-  ...watchCommands,
-  'watch.look': splitLook(watchCommands['watch.look']),
-  'lock.renew': splitRenewal(lockCommands['lock.renew']),
-  'mutex.renew': splitRenewal(mutexCommands['mutex.renew']),
-  'permits.renew': splitRenewal(permitsCommands['permits.renew']),
-  'read.renew': splitRenewal(readWriteCommands['read.renew']),
-  'write.renew': splitRenewal(readWriteCommands['write.renew']),
+  ...lockHandlers,
+  ...reservationHandlers,
+  ...readWriteHandlers,
+  ...mutexHandlers,
+  ...semaphoreHandlers,
+  ...permitsHandlers,
+  ...latchHandlers,
+  ...splitMulti(multiHandlers),
+  ...serverHandlers,
+  ...presenceHandlers,
+  ...fairHandlers,
+  ...fencedHandlers,
+  ...spinHandlers,
+  ...listHandlers,
+  ...watchHandlers,
+  'watch.look': splitSnapshot(watchHandlers['watch.look']),
+  'lock.renew': splitRenewal(lockHandlers['lock.renew']),
+  'mutex.renew': splitRenewal(mutexHandlers['mutex.renew']),
+  'permits.renew': splitRenewal(permitsHandlers['permits.renew']),
+  'read.renew': splitRenewal(readWriteHandlers['read.renew']),
+  'write.renew': splitRenewal(readWriteHandlers['write.renew']),
 }
 /**
  * The handlers without their types, whose product is too large for the compiler.
- * See {@link HANDLERS}: `lock.acquire` is in {@link lockCommands}, and so on.
+ * See {@link HANDLERS}: `lock.acquire` is in {@link lockHandlers}, and so on.
  */
-const BY_NAME: Readonly<Record<string, unknown>> = HANDLERS
-const NOT_LIVE: Subscription = { live: Promise.resolve(false), close: () => undefined }
+const UNTYPED_HANDLERS: Readonly<Record<string, unknown>> = HANDLERS
+const INACTIVE_SUBSCRIPTION: Subscription = { live: Promise.resolve(false), close: () => undefined }
 /** The user asked for polling, which is not a fault. */
-const POLLING: Subscription = { ...NOT_LIVE, silent: true }
+const POLLING_SUBSCRIPTION: Subscription = { ...INACTIVE_SUBSCRIPTION, silent: true }
 
 /** The engine on Redis or Valkey: one Lua script per operation, messages by publish and subscribe. */
 export class RedisEngine implements Engine {
   readonly name: string
   readonly keyPrefix: string
   readonly linked = true
-  readonly #port: ClientPort
-  readonly #login: FirstLogin
-  readonly #route: ScriptRoute
+  readonly #adapter: ClientPort
+  readonly #login: FirstLoginGuard
+  readonly #router: ScriptRouter
   readonly #runner: ScriptRunner
   /** Runs the scripts of grants, which replicas may have to confirm. */
-  readonly #confirming: ScriptRunner
-  readonly #replication: Replication | undefined
+  readonly #grantRunner: ScriptRunner
+  readonly #replication: ReplicaTracker | undefined
   /** Set once a grant has used Holdfast's own connection, or the server has answered as a replica. */
-  #switchOver: SwitchOver | undefined
-  readonly #patienceMs: number
+  #switchover: SwitchoverFallback | undefined
+  readonly #commandTimeoutMs: number
   readonly #subscriptions: Subscriptions | undefined
   readonly #options: RedisEngineOptions
-  #tellsAudience = true
+  #canCountSubscribers = true
 
-  constructor(port: ClientPort, options: RedisEngineOptions) {
-    this.name = `redis (${port.client})`
-    this.keyPrefix = port.keyPrefix
-    this.#port = port
-    this.#login = new FirstLogin(port)
+  constructor(adapter: ClientPort, options: RedisEngineOptions) {
+    this.name = `redis (${adapter.client})`
+    this.keyPrefix = adapter.keyPrefix
+    this.#adapter = adapter
+    this.#login = new FirstLoginGuard(adapter)
     this.#options = options
-    const { replication, clock, patienceMs = PATIENCE_MS } = options
-    this.#patienceMs = patienceMs
-    const sharded = port.cluster ? SHARDED[options.shardedPubSub ?? 'auto'] : false
-    const topology = new Topology(port, options.batching ?? 'auto', patienceMs)
-    const route = new ScriptRoute(port, { clock, topology, sharded, onReadonly: this.#onReadonly })
-    this.#route = route
-    this.#runner = new ScriptSender(route)
-    this.#confirming = this.#runner
+    const { replication, clock, commandTimeoutMs: patienceMs = DEFAULT_COMMAND_TIMEOUT_MS } = options
+    this.#commandTimeoutMs = patienceMs
+    const sharded = adapter.cluster ? SHARDED_BY_OPTION[options.shardedPubSub ?? 'auto'] : false
+    const topology = new Topology(adapter, options.batching ?? 'auto', patienceMs)
+    const router = new ScriptRouter(adapter, { clock, topology, sharded, onReadonly: this.#onReadonly })
+    this.#router = router
+    this.#runner = new ScriptSender(router)
+    this.#grantRunner = this.#runner
     if (replication !== undefined && replication.acks !== 0) {
-      const counted = new Replication(port, { setting: replication, clock, patienceMs })
-      this.#replication = counted
-      const grants = new ConfirmedGrants({
-        port,
-        replication: counted,
-        failed: route.failed,
-        onOwnConnection: this.#expectSwitchOver,
-        run: route.run,
+      const tracker = new ReplicaTracker(adapter, { config: replication, clock, patienceMs })
+      this.#replication = tracker
+      const grants = new ReplicatedGrants({
+        adapter,
+        replication: tracker,
+        translateError: router.translateError,
+        onDedicatedConnection: this.#enableSwitchoverFallback,
+        run: router.run,
       })
-      this.#confirming = new ScriptSender(route, grants)
+      this.#grantRunner = new ScriptSender(router, grants)
     }
     const { subscriber } = options
     if (subscriber !== undefined)
-      this.#subscriptions = new Subscriptions((events) => subscriber(events, route.sharded === true), clock)
+      this.#subscriptions = new Subscriptions((events) => subscriber(events, router.sharded === true), clock)
   }
 
   execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
     if (this.#login.mustWatch(delivery))
       return this.#login.watch(delivery, () => this.execute(operation, delivery))
-    if (this.#port.readiness !== 'ready' || this.#route.sharded === undefined)
-      return this.#later(operation, delivery)
+    if (this.#adapter.readiness !== 'ready' || this.#router.sharded === undefined)
+      return this.#executeWhenReady(operation, delivery)
     // The compiler cannot see that handler and reply belong to this operation; the table pairs them.
-    const handler = BY_NAME[operation.op] as Handler<O>
-    this.#route.topology.start()
-    if (needsReplicas(operation)) return handler(operation, this.#confirming, delivery)
-    if (this.#switchOver === undefined) return handler(operation, this.#runner, delivery)
-    return this.#switchOver.run(operation, (runner, own) => handler(operation, runner, own), delivery)
+    const handler = UNTYPED_HANDLERS[operation.op] as Handler<O>
+    this.#router.topology.start()
+    if (needsReplicas(operation)) return handler(operation, this.#grantRunner, delivery)
+    if (this.#switchover === undefined) return handler(operation, this.#runner, delivery)
+    return this.#switchover.run(
+      operation,
+      (runner, attemptDelivery) => handler(operation, runner, attemptDelivery),
+      delivery,
+    )
   }
 
   get connected(): boolean {
-    return this.#port.readiness === 'ready'
+    return this.#adapter.readiness === 'ready'
   }
 
   get closed(): boolean {
-    return this.#port.readiness === 'closed'
+    return this.#adapter.readiness === 'closed'
   }
 
   onClosed(listener: () => void): () => void {
-    return this.#port.onClosed?.(listener) ?? (() => undefined)
+    return this.#adapter.onClosed?.(listener) ?? (() => undefined)
   }
 
   get whereabouts(): { readonly address: string; readonly trouble: Error | undefined } {
-    return { address: this.#port.entry, trouble: this.#port.obstacle }
+    return { address: this.#adapter.entry, trouble: this.#adapter.obstacle }
   }
 
   reopen(): void {
-    this.#port.reopen?.()
+    this.#adapter.reopen?.()
   }
 
   onLinkChange(listener: () => void): () => void {
-    return this.#port.onLinkChange(listener)
+    return this.#adapter.onLinkChange(listener)
   }
 
   subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
-    if (this.#subscriptions === undefined) return POLLING
+    if (this.#subscriptions === undefined) return POLLING_SUBSCRIPTION
     // Nobody listens before the first attempt, which has asked the servers.
-    if (this.#route.sharded === undefined) return NOT_LIVE
+    if (this.#router.sharded === undefined) return INACTIVE_SUBSCRIPTION
     const { family, name, owner } = topic
-    const own = channelOf(topic)
+    const channel = channelOf(topic)
     return owner === undefined
-      ? this.#subscriptions.add(own, listener)
-      : this.#subscriptions.addBoth(own, channelOf({ family, name }), listener)
+      ? this.#subscriptions.add(channel, listener)
+      : this.#subscriptions.addBoth(channel, channelOf({ family, name }), listener)
   }
 
   async audience(topic: Topic): Promise<number | undefined> {
     // In a cluster each node knows its own listeners only.
-    if (this.#port.cluster || !this.#tellsAudience) return undefined
+    if (this.#adapter.cluster || !this.#canCountSubscribers) return undefined
     try {
-      return countIn(await bounded(this.#patienceMs, this.#port.ask(['PUBSUB', 'NUMSUB', channelOf(topic)])))
+      return parseSubscriberCount(
+        await withReplyTimeout(
+          this.#commandTimeoutMs,
+          this.#adapter.ask(['PUBSUB', 'NUMSUB', channelOf(topic)]),
+        ),
+      )
     } catch (error) {
       // Nobody depends on it.
-      if (error instanceof PortError && error.kind === 'refused') this.#tellsAudience = false
+      if (error instanceof PortError && error.kind === 'refused') this.#canCountSubscribers = false
       return undefined
     }
   }
 
   listenTo({ kind, name }: DataTopic, listener: DataListener): Subscription {
     // In a cluster each node tells of its own keys only, and to those who listen there.
-    if (this.#port.cluster) return NOT_LIVE
-    const prefix = keyspaceChannel(this.#port.database)
-    const heard: Listener = (hint, message) => {
+    if (this.#adapter.cluster) return INACTIVE_SUBSCRIPTION
+    const prefix = keyspaceChannelPrefix(this.#adapter.database)
+    const onMessage: Listener = (hint, message) => {
       if (message !== undefined)
         listener({ key: message.channel.slice(prefix.length), event: message.payload })
       else if (hint === 'resync' || hint === 'down') listener(hint)
     }
     return (
-      this.#subscriptions?.add(prefix + name, heard, kind === 'pattern' ? 'pattern' : 'channel') ?? NOT_LIVE
+      this.#subscriptions?.add(prefix + name, onMessage, kind === 'pattern' ? 'pattern' : 'channel') ??
+      INACTIVE_SUBSCRIPTION
     )
   }
 
   async *names(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
-    await this.#route.topology.checkScan()
-    yield* scan(this.#port, pattern, this.#patienceMs)
+    await this.#router.topology.checkScan()
+    yield* scanKeys(this.#adapter, pattern, this.#commandTimeoutMs)
   }
 
   async *clients(): AsyncGenerator<readonly string[], void, undefined> {
@@ -230,80 +240,82 @@ export class RedisEngine implements Engine {
   }
 
   batchKey(name: string): string {
-    return this.#route.topology.batchKey(name)
+    return this.#router.topology.batchKey(name)
   }
 
   checkName(name: string, family?: Topic['family']): void {
-    const why = this.#port.cluster ? unsafeInCluster(name, family) : undefined
-    if (why !== undefined) throw new RangeError(`Name '${name}' cannot be used in a cluster: ${why}`)
+    const problem = this.#adapter.cluster ? clusterNameProblem(name, family) : undefined
+    if (problem !== undefined) throw new RangeError(`Name '${name}' cannot be used in a cluster: ${problem}`)
   }
 
-  checkWatch(what: string | readonly string[]): void {
-    if (this.#port.cluster && typeof what === 'string')
-      throw new RangeError(`The pattern '${what}' cannot be watched in a cluster: give the keys by name`)
+  checkWatch(patternOrKeys: string | readonly string[]): void {
+    if (this.#adapter.cluster && typeof patternOrKeys === 'string')
+      throw new RangeError(
+        `The pattern '${patternOrKeys}' cannot be watched in a cluster: give the keys by name`,
+      )
   }
 
   examine(order: ExaminationOrder): Promise<Examination> {
     const { clock, subscriber, shardedPubSub = 'auto' } = this.#options
-    return examine({ port: this.#port, clock, subscriber, shardedPubSub }, order)
+    return collectFacts({ adapter: this.#adapter, clock, subscriber, shardedPubSub }, order)
   }
 
   async close(): Promise<void> {
     await this.#subscriptions?.close()
-    await this.#port.close()
+    await this.#adapter.close()
   }
 
   readonly #onReadonly = (): void => {
-    this.#replication?.doubtRole()
-    this.#expectSwitchOver()
+    this.#replication?.suspectReplica()
+    this.#enableSwitchoverFallback()
   }
 
   /** A cluster's old primary redirects the client instead. */
-  readonly #expectSwitchOver = (): void => {
-    if (this.#port.cluster) return
-    this.#switchOver ??= new SwitchOver(this.#route, {
-      overClient: this.#runner,
+  readonly #enableSwitchoverFallback = (): void => {
+    if (this.#adapter.cluster) return
+    this.#switchover ??= new SwitchoverFallback(this.#router, {
+      clientRunner: this.#runner,
       replication: this.#replication,
-      limitMs: this.#patienceMs,
+      commandTimeoutMs: this.#commandTimeoutMs,
     })
   }
 
   /** Waits until the client takes commands; nothing is left in its offline queue. */
-  async #later<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
-    while (this.#port.readiness === 'waiting' && !delivery.abandoned) {
+  async #executeWhenReady<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
+    while (this.#adapter.readiness === 'waiting' && !delivery.abandoned) {
       await new Promise<void>((resolve) => {
-        const withdraw = this.#port.onceReady(resolve)
+        const removeListener = this.#adapter.onceReady(resolve)
         setAbandonListener(delivery, () => {
-          withdraw()
+          removeListener()
           resolve()
         })
       })
       setAbandonListener(delivery, undefined)
     }
     if (delivery.abandoned) throw givenUp()
-    const { readiness, client } = this.#port
+    const { readiness, client } = this.#adapter
     if (readiness === 'closed')
       throw new EngineError(`The ${client} client is closed, or its connect() was never called`, {
         kind: 'closed',
         outcome: 'not-applied',
       })
     if (readiness === 'subscriber')
-      throw new EngineError(SUBSCRIBER_HINT, { kind: 'refused', outcome: 'not-applied' })
+      throw new EngineError(SUBSCRIBER_MODE_MESSAGE, { kind: 'refused', outcome: 'not-applied' })
     // The first operation in a cluster asks how messages go there, as Redisson does: both sides must do the same.
-    if (this.#route.sharded === undefined) {
-      await this.#route.learnSharding(this.#patienceMs)
-      return this.#later(operation, delivery)
+    if (this.#router.sharded === undefined) {
+      await this.#router.detectShardedPubSub(this.#commandTimeoutMs)
+      return this.#executeWhenReady(operation, delivery)
     }
     return this.execute(operation, delivery)
   }
 }
 
 /** The number in a channel and how many listen to it. */
-function countIn(reply: RawReply): number | undefined {
+function parseSubscriberCount(reply: RawReply): number | undefined {
   const count = Array.isArray(reply) ? Number(reply[1]) : NaN
   return Number.isNaN(count) ? undefined : count
 }
 
-const SHARDED = { auto: undefined, on: true, off: false } as const
-const SUBSCRIBER_HINT =
+const SHARDED_BY_OPTION = { auto: undefined, on: true, off: false } as const
+const SUBSCRIBER_MODE_MESSAGE =
   'The client is in subscriber mode and takes no other commands: pass a client of its own (Holdfast opens its subscriber itself)'

@@ -6,14 +6,14 @@ import type { ClientPort } from './clients/adapter.js'
  * Fails operations at once if the server refuses the password of a client that has never been ready, which
  * indicates a mistake in the configuration. Later refusals are retried, since the password may be in rotation.
  */
-export class FirstLogin {
-  readonly #port: ClientPort
+export class FirstLoginGuard {
+  readonly #adapter: ClientPort
   readonly #watched = new Set<Delivery>()
   /** Whether an operation has succeeded. */
   #accepted = false
 
-  constructor(port: ClientPort) {
-    this.#port = port
+  constructor(adapter: ClientPort) {
+    this.#adapter = adapter
   }
 
   /** Whether to pass an operation to {@link watch}: none has succeeded yet, and this one is not being watched. */
@@ -28,7 +28,7 @@ export class FirstLogin {
     const execution = execute()
     let stop: (() => void) | undefined
     const refused = new Promise<never>((_resolve, reject) => {
-      stop = this.#port.onLoginRefused?.((error) => {
+      stop = this.#adapter.onLoginRefused?.((error) => {
         if (this.#accepted) return
         const outcome = delivery.sends === 0 ? 'not-applied' : 'unknown'
         reject(new EngineError(error.message, { kind: 'refused', outcome, cause: error.cause ?? error }))

@@ -6,7 +6,7 @@
 import type { Topic } from '../../engine/engine.js'
 
 /** Redisson's prefix form: `prefix:{name}`, or `prefix:name` if the name brings braces of its own. */
-export function prefixed(prefix: string, name: string): string {
+export function prefixedName(prefix: string, name: string): string {
   return name.includes('{') ? `${prefix}:${name}` : `${prefix}:{${name}}`
 }
 
@@ -16,57 +16,57 @@ export function prefixed(prefix: string, name: string): string {
  * [Listening](../../lease/waiting/listening.ts), then [LockQueue](../../lease/waiting/lock-queue.ts).
  */
 export function lockChannel(name: string): string {
-  return prefixed('redisson_lock__channel', name)
+  return prefixedName('redisson_lock__channel', name)
 }
 
 /** Marks an ended owner of a re-entrant lock, so that its late acquires are refused. */
-export function lockTombstone(name: string, owner: string): string {
-  return `${prefixed('redisson_unlock_latch', name)}:${owner}`
+export function lockTombstoneKey(name: string, owner: string): string {
+  return `${prefixedName('redisson_unlock_latch', name)}:${owner}`
 }
 
 /** The channel on which both sides of a read/write lock are told of releases. */
 export function readWriteChannel(name: string): string {
-  return prefixed('redisson_rwlock', name)
+  return prefixedName('redisson_rwlock', name)
 }
 
 /** The counter of a fenced lock's tokens. */
-export function fencedToken(name: string): string {
-  return prefixed('redisson_lock_token', name)
+export function fencingTokenKey(name: string): string {
+  return prefixedName('redisson_lock_token', name)
 }
 
 /** The waiters of a fair lock, in the order of their coming. */
-export function fairQueue(name: string): string {
-  return prefixed('redisson_lock_queue', name)
+export function fairQueueKey(name: string): string {
+  return prefixedName('redisson_lock_queue', name)
 }
 
 /** Until when the place of each of them is kept. */
-export function fairDeadlines(name: string): string {
-  return prefixed('redisson_lock_timeout', name)
+export function fairDeadlinesKey(name: string): string {
+  return prefixedName('redisson_lock_timeout', name)
 }
 
 /** The channel on which a mutex's release is told; plain locks of other libraries do not publish. */
 export function mutexChannel(name: string): string {
-  return prefixed('holdfast_mutex__channel', name)
+  return prefixedName('holdfast_mutex__channel', name)
 }
 
 /** Marks an ended token of a mutex. */
-export function mutexTombstone(name: string, owner: string): string {
-  return `${prefixed('holdfast_mutex_tombstone', name)}:${owner}`
+export function mutexTombstoneKey(name: string, owner: string): string {
+  return `${prefixedName('holdfast_mutex_tombstone', name)}:${owner}`
 }
 
 /** The channel on which permits that became free are told. */
 export function semaphoreChannel(name: string): string {
-  return prefixed('redisson_sc', name)
+  return prefixedName('redisson_sc', name)
 }
 
 /** Redisson's suffix form: `{name}:suffix`, or `name:suffix` if the name brings braces of its own. */
-export function suffixed(name: string, suffix: string): string {
+export function suffixedName(name: string, suffix: string): string {
   return name.includes('{') ? `${name}:${suffix}` : `{${name}}:${suffix}`
 }
 
 /** The permits that are out, beside the number of those that are not. */
-export function permitLeases(name: string): string {
-  return suffixed(name, 'timeout')
+export function permitLeasesKey(name: string): string {
+  return suffixedName(name, 'timeout')
 }
 
 /** The channel of a latch. Redisson puts braces around the name whether it has some or not. */
@@ -76,25 +76,25 @@ export function latchChannel(name: string): string {
 
 /** Notes what became of a request to an object without owners, so that its copies change nothing. */
 export function requestKey(name: string, request: string): string {
-  return `${prefixed('holdfast_request', name)}:${request}`
+  return `${prefixedName('holdfast_request', name)}:${request}`
 }
 
 /** The reservation of an object. It shares the prefix of tombstones or requests, which ACL rules for the object allow. */
 export function reservationKey(family: Topic['family'], name: string): string {
   // `a` and `{a}` are different objects with the same prefixed form.
   const suffix = name.includes('{') ? 'reservation:tagged' : 'reservation'
-  if (family === 'mutex') return mutexTombstone(name, suffix)
-  return family === 'semaphore' ? requestKey(name, suffix) : lockTombstone(name, suffix)
+  if (family === 'mutex') return mutexTombstoneKey(name, suffix)
+  return family === 'semaphore' ? requestKey(name, suffix) : lockTombstoneKey(name, suffix)
 }
 
 /** Which round of a latch it is, among the notes of its requests, none of which has such a name. */
-export function roundKey(name: string): string {
+export function latchRoundKey(name: string): string {
   return requestKey(name, 'round')
 }
 
 /** What the handlers of a watch under a lock have handled. */
-export function watchMarks(name: string): string {
-  return prefixed('holdfast_watch', name)
+export function watchCheckpointsKey(name: string): string {
+  return prefixedName('holdfast_watch', name)
 }
 
 /** What a process tells of itself, by what the owners of its locks begin with. */
@@ -103,7 +103,7 @@ export function presenceKey(client: string): string {
 }
 
 /** Before a key, or a pattern of keys: the channel on which the server tells what is done to it. */
-export function keyspaceChannel(database: number): string {
+export function keyspaceChannelPrefix(database: number): string {
   return `__keyspace@${String(database)}__:`
 }
 
@@ -125,7 +125,7 @@ export function channelOf({ family, name, owner }: Topic): string {
 }
 
 /** Why a name cannot be used in a cluster, or undefined: the keys derived from it would fall into different slots. */
-export function unsafeInCluster(name: string, family?: Topic['family']): string | undefined {
+export function clusterNameProblem(name: string, family?: Topic['family']): string | undefined {
   const open = name.indexOf('{')
   // Its channel would have the braces twice, and so another hash tag than its key.
   if (open !== -1 && family === 'latch') return `a latch's name must not contain '{'`

@@ -1,25 +1,25 @@
 import { newDelivery, noteNoEffect, type Delivery } from '../../engine/delivery.js'
 import { isForbidden, isUnknown } from './clients/errors.js'
 import { PortError, type ClientPort, type RawReply } from './clients/adapter.js'
-import { failed } from './errors.js'
+import { translateError } from './errors.js'
 
-type Words = readonly string[]
+type CommandArgs = readonly string[]
 
 /** A string key, and what it must hold. */
-export interface Held {
+export interface ExpectedValue {
   readonly key: string
   readonly value: string
 }
 
 /** In the order of preference: Valkey has the one, Redis the other. */
-const DELETERS = [
-  { name: 'DELIFEQ', words: ({ key, value }: Held): Words => ['DELIFEQ', key, value] },
-  { name: 'DELEX', words: ({ key, value }: Held): Words => ['DELEX', key, 'IFEQ', value] },
+const DELETE_COMMANDS = [
+  { name: 'DELIFEQ', words: ({ key, value }: ExpectedValue): CommandArgs => ['DELIFEQ', key, value] },
+  { name: 'DELEX', words: ({ key, value }: ExpectedValue): CommandArgs => ['DELEX', key, 'IFEQ', value] },
 ] as const
 
 /** What commands of the server's own came to. `told`: the message behind them was published. */
-export interface Done {
-  readonly told: boolean
+export interface NativeResult {
+  readonly published: boolean
 }
 
 /**
@@ -27,15 +27,15 @@ export interface Done {
  * that does the same. Whether they are there is asked by name, with the first use; until then, and wherever they do not
  * do it, scripts do.
  */
-export class Natives {
-  readonly #port: ClientPort
+export class NativeCommands {
+  readonly #adapter: ClientPort
   /** The server's command for a conditional delete; undefined until that is known. */
-  #deleter: (typeof DELETERS)[number] | 'none' | undefined
-  #canSet = true
-  #asking = false
+  #deleteCommand: (typeof DELETE_COMMANDS)[number] | 'none' | undefined
+  #supportsSetIfEqual = true
+  #probing = false
 
-  constructor(port: ClientPort) {
-    this.#port = port
+  constructor(adapter: ClientPort) {
+    this.#adapter = adapter
   }
 
   /**
@@ -43,85 +43,103 @@ export class Natives {
    * Resolves with undefined if it surely did nothing: the script then says why, as if nothing had been sent. Rejects with
    * `EngineError` only.
    */
-  delete(held: Held, message: Words, delivery: Delivery): Promise<Done | undefined> | undefined {
-    const deleter = this.#known()
-    if (deleter === undefined) return undefined
+  delete(
+    expected: ExpectedValue,
+    message: CommandArgs,
+    delivery: Delivery,
+  ): Promise<NativeResult | undefined> | undefined {
+    const deleteCommand = this.#supportedDeleteCommand()
+    if (deleteCommand === undefined) return undefined
     const unable = (): void => {
-      this.#deleter = 'none'
+      this.#deleteCommand = 'none'
     }
-    return this.#send({ words: deleter.words(held), key: held.key, message, unable }, delivery)
+    return this.#send(
+      {
+        command: deleteCommand.words(expected),
+        key: expected.key,
+        publishCommand: message,
+        onUnsupported: unable,
+      },
+      delivery,
+    )
   }
 
   /** Puts another value with a TTL in the place of the value, if the server has a command for that. */
   set(
-    held: Held,
+    expected: ExpectedValue,
     { value, ttlMs }: { readonly value: string; readonly ttlMs: number },
-    { message, delivery }: { readonly message: Words; readonly delivery: Delivery },
-  ): Promise<Done | undefined> | undefined {
-    if (this.#known() === undefined || !this.#canSet) return undefined
-    const words = ['SET', held.key, value, 'IFEQ', held.value, 'PX', String(ttlMs)]
+    { message, delivery }: { readonly message: CommandArgs; readonly delivery: Delivery },
+  ): Promise<NativeResult | undefined> | undefined {
+    if (this.#supportedDeleteCommand() === undefined || !this.#supportsSetIfEqual) return undefined
+    const words = ['SET', expected.key, value, 'IFEQ', expected.value, 'PX', String(ttlMs)]
     const unable = (): void => {
-      this.#canSet = false
+      this.#supportsSetIfEqual = false
     }
-    return this.#send({ words, key: held.key, message, unable }, delivery)
+    return this.#send(
+      { command: words, key: expected.key, publishCommand: message, onUnsupported: unable },
+      delivery,
+    )
   }
 
-  #known(): (typeof DELETERS)[number] | undefined {
-    if (this.#deleter === undefined && !this.#asking) void this.#ask()
-    return this.#deleter === 'none' ? undefined : this.#deleter
+  #supportedDeleteCommand(): (typeof DELETE_COMMANDS)[number] | undefined {
+    if (this.#deleteCommand === undefined && !this.#probing) void this.#probe()
+    return this.#deleteCommand === 'none' ? undefined : this.#deleteCommand
   }
 
-  async #ask(): Promise<void> {
-    this.#asking = true
+  async #probe(): Promise<void> {
+    this.#probing = true
     try {
-      const reply = await this.#port.ask(['COMMAND', 'INFO', ...DELETERS.map(({ name }) => name)])
-      this.#deleter = DELETERS.find((_, index) => isThere(reply, index)) ?? 'none'
+      const reply = await this.#adapter.ask(['COMMAND', 'INFO', ...DELETE_COMMANDS.map(({ name }) => name)])
+      this.#deleteCommand = DELETE_COMMANDS.find((_, index) => isCommandListed(reply, index)) ?? 'none'
     } catch (error) {
       // After trouble with the link it is asked again.
-      if (!(error instanceof PortError) || error.kind === 'refused') this.#deleter = 'none'
+      if (!(error instanceof PortError) || error.kind === 'refused') this.#deleteCommand = 'none'
     } finally {
-      this.#asking = false
+      this.#probing = false
     }
   }
 
-  async #send({ words, key, message, unable }: Sending, delivery: Delivery): Promise<Done | undefined> {
-    const doing = this.#port.command(words, key, delivery)
+  async #send(
+    { command: words, key, publishCommand: message, onUnsupported: unable }: NativeRequest,
+    delivery: Delivery,
+  ): Promise<NativeResult | undefined> {
+    const reply = this.#adapter.command(words, key, delivery)
     // In one write with the command, since the waiters would hear of it a round trip later otherwise. Should the key hold
     // something else, one of them looks in vain.
-    const telling = this.#port.command(message, key, newDelivery()).then(hasWorked, hasFailed)
+    const published = this.#adapter.command(message, key, newDelivery()).then(returnTrue, returnFalse)
     try {
-      if (isDone(await doing)) return { told: await telling }
+      if (isApplied(await reply)) return { published: await published }
     } catch (error) {
-      if (!(error instanceof PortError) || error.outcome === 'unknown') failed(error)
+      if (!(error instanceof PortError) || error.outcome === 'unknown') translateError(error)
       // One key that holds something else says nothing of the next.
-      else if (error.kind === 'refused' && isForGood(error.message)) unable()
+      else if (error.kind === 'refused' && isPermanentRefusal(error.message)) unable()
     }
     noteNoEffect(delivery)
     return undefined
   }
 }
 
-interface Sending {
-  readonly words: Words
+interface NativeRequest {
+  readonly command: CommandArgs
   readonly key: string
-  readonly message: Words
+  readonly publishCommand: CommandArgs
   /** Called when the server will not do it, whoever asks. */
-  readonly unable: () => void
+  readonly onUnsupported: () => void
 }
 
 /** Whether the server does not know the command in this form, or does not let the user have it. */
-function isForGood(why: string): boolean {
-  return isUnknown(why) || isForbidden(why) || /syntax error|wrong number of arguments/i.test(why)
+function isPermanentRefusal(message: string): boolean {
+  return isUnknown(message) || isForbidden(message) || /syntax error|wrong number of arguments/i.test(message)
 }
 
-const hasWorked = (): boolean => true
-const hasFailed = (): boolean => false
+const returnTrue = (): boolean => true
+const returnFalse = (): boolean => false
 
-function isDone(reply: RawReply): boolean {
+function isApplied(reply: RawReply): boolean {
   return reply === 1 || reply === 'OK'
 }
 
-function isThere(reply: RawReply, index: number): boolean {
+function isCommandListed(reply: RawReply, index: number): boolean {
   const entry = Array.isArray(reply) ? (reply as readonly RawReply[])[index] : undefined
   return Array.isArray(entry) && entry.length > 0
 }

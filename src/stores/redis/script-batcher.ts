@@ -5,26 +5,26 @@ import type { BatchScript } from './script.js'
 import type { Topology } from './topology.js'
 
 /** What is about the server or the link, and not about one of the calls. */
-const OF_ALL: ReadonlySet<string> = new Set(['connection', 'unavailable', 'closed'])
+const CONNECTION_WIDE_ERRORS: ReadonlySet<string> = new Set(['connection', 'unavailable', 'closed'])
 
 /**
  * Lets calls of one script share a command if they are made in one turn of the event loop: to get to a script
  * costs the server more than what most of them do. Calls are executed in the order in which they are made.
  */
-export class Batches {
-  readonly #port: ClientPort
+export class ScriptBatcher {
+  readonly #adapter: ClientPort
   readonly #topology: Topology
   readonly #onRefused: (error: unknown) => void
   /** Calls that wait for others, or for the end of the turn. */
   #batch: Batch | undefined
   /** How many calls there were in this turn, and in the last one with any. */
-  #calls = 0
-  #callsBefore = 0
+  #callsThisTick = 0
+  #callsLastTick = 0
 
   /** `onRefused`: called if the server rejects a batch, whose calls are then sent singly. */
-  constructor(port: ClientPort, topology: Topology, onRefused: (error: unknown) => void) {
+  constructor(adapter: ClientPort, topology: Topology, onRefused: (error: unknown) => void) {
     this.#topology = topology
-    this.#port = port
+    this.#adapter = adapter
     this.#onRefused = onRefused
   }
 
@@ -32,77 +32,80 @@ export class Batches {
    * Lets a call wait for others of its turn. `script`: for many such calls, undefined: there is none. Undefined: it is to be
    * sent now, and by itself.
    */
-  join<R>(call: ScriptCall, run: Run<R>, script: BatchScript | undefined): Promise<R> | undefined {
-    if (script === undefined || !this.#topology.mayBeSingle) {
-      this.#send()
+  enqueue<R>(call: ScriptCall, run: Run<R>, script: BatchScript | undefined): Promise<R> | undefined {
+    if (script === undefined || !this.#topology.mayBeSingleServer) {
+      this.#flush()
       return undefined
     }
-    this.#calls += 1
-    if (this.#calls === 1) {
-      process.nextTick(this.#endTurn)
+    this.#callsThisTick += 1
+    if (this.#callsThisTick === 1) {
+      process.nextTick(this.#endTick)
       // Mostly it remains the only one. Where calls come in crowds, the server is still busy with the last one.
-      if (this.#callsBefore < 2) return undefined
+      if (this.#callsLastTick < 2) return undefined
     }
     return new Promise((resolve, reject) => {
-      this.#add(script, new Call(this.#port, { call, run, resolve, reject }))
+      this.#add(script, new BatchedCall(this.#adapter, { call, run, resolve, reject }))
     })
   }
 
-  #add(script: BatchScript, call: SomeCall): void {
+  #add(script: BatchScript, call: AnyBatchedCall): void {
     if (this.#batch?.script !== script) {
-      this.#send()
+      this.#flush()
       this.#batch = { script, calls: [] }
     }
     this.#batch.calls.push(call)
-    if (this.#batch.calls.length === script.most) this.#send()
+    if (this.#batch.calls.length === script.maxCalls) this.#flush()
   }
 
-  readonly #endTurn = (): void => {
-    this.#callsBefore = this.#calls
-    this.#calls = 0
-    this.#send()
+  readonly #endTick = (): void => {
+    this.#callsLastTick = this.#callsThisTick
+    this.#callsThisTick = 0
+    this.#flush()
   }
 
-  #send(): void {
+  #flush(): void {
     const batch = this.#batch
     if (batch === undefined) return
     this.#batch = undefined
     // Who gave up in the same turn is answered without being sent, and must not keep the others from going together.
     const calls = batch.calls.filter(({ delivery }) => !delivery.abandoned)
-    for (const call of batch.calls) if (call.delivery.abandoned) call.runAlone()
+    for (const call of batch.calls) if (call.delivery.abandoned) call.sendIndividually()
     // The client may have been closed in the same turn, and would keep what it cannot send.
-    if (this.#port.readiness !== 'ready') for (const call of calls) call.fail(linkLost(), true)
-    else if (calls.length > 1 && this.#topology.isSingle())
-      this.#sendTogether({ script: batch.script, calls })
-    else for (const call of calls) call.runAlone()
+    if (this.#adapter.readiness !== 'ready') for (const call of calls) call.fail(connectionLostError(), true)
+    else if (calls.length > 1 && this.#topology.isSingleServer())
+      this.#sendBatch({ script: batch.script, calls })
+    else for (const call of calls) call.sendIndividually()
   }
 
-  #sendTogether({ script: { script }, calls }: Batch): void {
-    const delivery = new SharedDelivery(calls)
+  #sendBatch({ script: { script }, calls }: Batch): void {
+    const delivery = new BatchDelivery(calls)
     // Twice as fast as `flatMap`.
     const [keys, args]: [string[], string[]] = [[], []]
     for (const { call } of calls) {
       keys.push(...call.keys)
       args.push(...call.args)
     }
-    const words = { script, keys, args }
-    void this.#port.run<undefined>(words, {
+    const combined = { script, keys, args }
+    void this.#adapter.run<undefined>(combined, {
       delivery,
       decode: (reply) => {
         const replies = Array.isArray(reply) ? (reply as readonly RawReply[]) : []
         for (const [index, call] of calls.entries()) {
-          const own = replies[index] ?? null
+          const callReply = replies[index] ?? null
           // A script that failed may have failed half-way.
-          call.answer(own, own !== null && delivery.once)
+          call.complete(callReply, callReply !== null && delivery.once)
         }
         return undefined
       },
       failed: (error) => {
-        const ofAll = !(error instanceof PortError) || isQueued(error) || OF_ALL.has(error.kind)
-        if (!ofAll) this.#onRefused(error)
+        const affectsAllCalls =
+          !(error instanceof PortError) ||
+          isQueuedInTransaction(error) ||
+          CONNECTION_WIDE_ERRORS.has(error.kind)
+        if (!affectsAllCalls) this.#onRefused(error)
         for (const call of calls) {
-          if (ofAll) call.fail(error, delivery.once)
-          else call.answer(null, delivery.once)
+          if (affectsAllCalls) call.fail(error, delivery.once)
+          else call.complete(null, delivery.once)
         }
         return undefined
       },
@@ -113,12 +116,15 @@ export class Batches {
 
 interface Batch {
   readonly script: BatchScript
-  readonly calls: SomeCall[]
+  readonly calls: AnyBatchedCall[]
 }
 
-type SomeCall = Pick<Call<unknown>, 'call' | 'delivery' | 'answer' | 'fail' | 'runAlone' | 'markSent'>
+type AnyBatchedCall = Pick<
+  BatchedCall<unknown>,
+  'call' | 'delivery' | 'complete' | 'fail' | 'sendIndividually' | 'markSent'
+>
 
-interface CallParts<R> {
+interface PendingCall<R> {
   readonly call: ScriptCall
   readonly run: Run<R>
   readonly resolve: (reply: R | Promise<R>) => void
@@ -126,28 +132,28 @@ interface CallParts<R> {
 }
 
 /** One of the calls, and whoever waits for it. */
-class Call<R> {
-  readonly #port: ClientPort
-  readonly #parts: CallParts<R>
-  readonly #unsent: boolean
+class BatchedCall<R> {
+  readonly #adapter: ClientPort
+  readonly #pending: PendingCall<R>
+  readonly #isFirstSend: boolean
 
-  constructor(port: ClientPort, parts: CallParts<R>) {
-    this.#port = port
-    this.#parts = parts
-    this.#unsent = parts.run.delivery.sends === 0
+  constructor(adapter: ClientPort, pending: PendingCall<R>) {
+    this.#adapter = adapter
+    this.#pending = pending
+    this.#isFirstSend = pending.run.delivery.sends === 0
   }
 
   get call(): ScriptCall {
-    return this.#parts.call
+    return this.#pending.call
   }
 
   get delivery(): Delivery {
-    return this.#parts.run.delivery
+    return this.#pending.run.delivery
   }
 
   markSent({ sends, firstSentAtMs }: Delivery): void {
     const { delivery } = this
-    noteSendTimes(delivery, this.#unsent ? firstSentAtMs : delivery.firstSentAtMs, firstSentAtMs)
+    noteSendTimes(delivery, this.#isFirstSend ? firstSentAtMs : delivery.firstSentAtMs, firstSentAtMs)
     countSendings(delivery, sends)
     noteOnce(delivery, false)
   }
@@ -156,24 +162,24 @@ class Call<R> {
    * Settles the call with its part of the reply. Null means that it failed or was not executed: it is then sent alone,
    * to learn why.
    */
-  answer(reply: RawReply, once: boolean): void {
-    noteOnce(this.delivery, this.#unsent && once)
+  complete(reply: RawReply, once: boolean): void {
+    noteOnce(this.delivery, this.#isFirstSend && once)
     if (reply === null) {
       noteNoEffect(this.delivery)
-      if (this.#port.readiness === 'ready') this.runAlone()
-      else this.fail(linkLost(this.delivery.once ? 'not-applied' : 'unknown'), once)
+      if (this.#adapter.readiness === 'ready') this.sendIndividually()
+      else this.fail(connectionLostError(this.delivery.once ? 'not-applied' : 'unknown'), once)
       return
     }
     this.#settle(({ decode }) => decode(reply))
   }
 
   fail(error: unknown, once: boolean): void {
-    noteOnce(this.delivery, this.#unsent && once)
+    noteOnce(this.delivery, this.#isFirstSend && once)
     this.#settle(({ failed }) => failed(error))
   }
 
   #settle(outcome: (run: Run<R>) => R): void {
-    const { resolve, reject, run } = this.#parts
+    const { resolve, reject, run } = this.#pending
     try {
       resolve(outcome(run))
     } catch (error) {
@@ -181,20 +187,20 @@ class Call<R> {
     }
   }
 
-  runAlone(): void {
-    this.#parts.resolve(this.#port.run(this.call, this.#parts.run))
+  sendIndividually(): void {
+    this.#pending.resolve(this.#adapter.run(this.call, this.#pending.run))
   }
 }
 
 /** The delivery of a whole batch. Once one call is abandoned the batch is not sent (again), and each call goes by itself. */
-class SharedDelivery implements Delivery {
+class BatchDelivery implements Delivery {
   sends = 0
   firstSentAtMs = 0
   lastSentAtMs = 0
   once = false
-  readonly #calls: readonly SomeCall[]
+  readonly #calls: readonly AnyBatchedCall[]
 
-  constructor(calls: readonly SomeCall[]) {
+  constructor(calls: readonly AnyBatchedCall[]) {
     this.#calls = calls
   }
 
@@ -204,11 +210,11 @@ class SharedDelivery implements Delivery {
 }
 
 /** Whether the calls stand in somebody's transaction, where each would stand once more if it were sent alone. */
-function isQueued({ kind, outcome, cause }: PortError): boolean {
+function isQueuedInTransaction({ kind, outcome, cause }: PortError): boolean {
   return kind === 'refused' && outcome === 'unknown' && cause === undefined
 }
 
-function linkLost(outcome: 'not-applied' | 'unknown' = 'not-applied'): PortError {
+function connectionLostError(outcome: 'not-applied' | 'unknown' = 'not-applied'): PortError {
   return new PortError('The link went down before the call could be sent', {
     kind: 'connection',
     outcome,

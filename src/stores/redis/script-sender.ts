@@ -1,18 +1,18 @@
 import type { Clock } from '../../util/clock.js'
 import type { Delivery } from '../../engine/engine.js'
 import type { ForeignReply } from '../../engine/operations.js'
-import { Batches } from './script-batcher.js'
+import { ScriptBatcher } from './script-batcher.js'
 import { replyCode } from './clients/errors.js'
 import { PortError, type ClientPort, type RawReply, type Run, type ScriptCall } from './clients/adapter.js'
 import { settingIn } from './clients/replies.js'
-import { bounded, failed, isCrossSlot } from './errors.js'
+import { withReplyTimeout, translateError, isCrossSlot } from './errors.js'
 import type { ScriptRunner } from './handlers/script-runner.js'
-import { Natives } from './native-commands.js'
-import { routedBy, type ScriptDefinition } from './script.js'
-import { SHARDED_PROBE, type Topology } from './topology.js'
+import { NativeCommands } from './native-commands.js'
+import { withRoutingKey, type ScriptDefinition } from './script.js'
+import { SHARDED_PUBSUB_PROBE, type Topology } from './topology.js'
 
-/** What a {@link ScriptRoute} is made of, besides its port. */
-interface RouteOptions {
+/** What a {@link ScriptRouter} is made of, besides its port. */
+interface ScriptRouterOptions {
   readonly clock: Clock
   readonly topology: Topology
   readonly sharded: boolean | undefined
@@ -21,9 +21,9 @@ interface RouteOptions {
 }
 
 /** Sends scripts over Holdfast's own connections instead of the client's. */
-export interface OwnConnections {
+export interface DedicatedSender {
   /** Whether this call can use the client's connection after all. */
-  needsNothing(call: ScriptCall): boolean
+  canUseClientConnection(call: ScriptCall): boolean
   run<A, R>(
     definition: ScriptDefinition<A, R>,
     call: ScriptCall,
@@ -32,25 +32,25 @@ export interface OwnConnections {
 }
 
 /** What is known of the servers that scripts are sent to. */
-export class ScriptRoute {
-  readonly port: ClientPort
+export class ScriptRouter {
+  readonly adapter: ClientPort
   readonly clock: Clock
-  readonly natives: Natives
-  readonly batches: Batches
+  readonly nativeCommands: NativeCommands
+  readonly batcher: ScriptBatcher
   /** Whether messages go by the slot of their channel. It is undefined until the servers have been asked. */
   sharded: boolean | undefined
   readonly topology: Topology
   readonly #onReadonly: () => void
-  #asking: Promise<void> | undefined
+  #probing: Promise<void> | undefined
 
-  constructor(port: ClientPort, { clock, topology, sharded, onReadonly }: RouteOptions) {
-    this.port = port
+  constructor(adapter: ClientPort, { clock, topology, sharded, onReadonly }: ScriptRouterOptions) {
+    this.adapter = adapter
     this.clock = clock
-    this.natives = new Natives(port)
+    this.nativeCommands = new NativeCommands(adapter)
     this.sharded = sharded
     this.topology = topology
     this.#onReadonly = onReadonly
-    this.batches = new Batches(port, topology, this.#learnFrom)
+    this.batcher = new ScriptBatcher(adapter, topology, this.#observeError)
   }
 
   /** Runs a script in its place among the others of its turn. */
@@ -59,35 +59,35 @@ export class ScriptRoute {
     call: ScriptCall,
     delivery: Delivery,
   ): Promise<R | ForeignReply> => {
-    const run: Run<R | ForeignReply> = { delivery, decode, failed: this.failed }
-    return this.batches.join(call, run, batch) ?? this.port.run(call, run)
+    const run: Run<R | ForeignReply> = { delivery, decode, failed: this.translateError }
+    return this.batcher.enqueue(call, run, batch) ?? this.adapter.run(call, run)
   }
 
   /** Turns a port's error into the reply or the error that the runtime knows. */
-  readonly failed = (error: unknown): ForeignReply => {
-    this.#learnFrom(error)
-    return failed(error)
+  readonly translateError = (error: unknown): ForeignReply => {
+    this.#observeError(error)
+    return translateError(error)
   }
 
   /** Asks the servers whether they have sharded messages. Concurrent callers share one question. */
-  learnSharding(patienceMs: number): Promise<void> {
-    return (this.#asking ??= this.#askForShards(patienceMs).finally(() => {
-      this.#asking = undefined
+  detectShardedPubSub(timeoutMs: number): Promise<void> {
+    return (this.#probing ??= this.#probeShardedPubSub(timeoutMs).finally(() => {
+      this.#probing = undefined
     }))
   }
 
-  async #askForShards(patienceMs: number): Promise<void> {
+  async #probeShardedPubSub(timeoutMs: number): Promise<void> {
     try {
-      await bounded(patienceMs, this.port.ask(SHARDED_PROBE))
+      await withReplyTimeout(timeoutMs, this.adapter.ask(SHARDED_PUBSUB_PROBE))
       this.sharded = true
     } catch (error) {
-      if (!(error instanceof PortError) || error.kind !== 'refused') failed(error)
+      if (!(error instanceof PortError) || error.kind !== 'refused') translateError(error)
       this.sharded = false
     }
   }
 
-  readonly #learnFrom = (error: unknown): void => {
-    if (isCrossSlot(error)) this.topology.noteSlots()
+  readonly #observeError = (error: unknown): void => {
+    if (isCrossSlot(error)) this.topology.recordCrossSlotError()
     else if (replyCode(error) === 'READONLY') this.#onReadonly()
   }
 }
@@ -95,52 +95,56 @@ export class ScriptRoute {
 /** Sends the scripts of operations, over the client's connection unless `own` is given. */
 export class ScriptSender implements ScriptRunner {
   readonly cluster: boolean
-  readonly natives: Natives
+  readonly nativeCommands: NativeCommands
   readonly topology: Topology
-  readonly #route: ScriptRoute
-  readonly #own: OwnConnections | undefined
+  readonly #router: ScriptRouter
+  readonly #dedicated: DedicatedSender | undefined
 
-  constructor(route: ScriptRoute, own?: OwnConnections) {
-    this.cluster = route.port.cluster
-    this.natives = route.natives
-    this.#route = route
-    this.topology = route.topology
-    this.#own = own
+  constructor(router: ScriptRouter, dedicated?: DedicatedSender) {
+    this.cluster = router.adapter.cluster
+    this.nativeCommands = router.nativeCommands
+    this.#router = router
+    this.topology = router.topology
+    this.#dedicated = dedicated
   }
 
   get publish(): string {
-    return this.#route.sharded === true ? 'SPUBLISH' : 'PUBLISH'
+    return this.#router.sharded === true ? 'SPUBLISH' : 'PUBLISH'
   }
 
   now(): number {
-    return Math.floor(this.#route.clock.wall())
+    return Math.floor(this.#router.clock.wall())
   }
 
-  async setting(name: string): Promise<string | undefined> {
+  async readConfig(name: string): Promise<string | undefined> {
     try {
-      return settingIn(await this.#route.port.ask(['CONFIG', 'GET', name]))
+      return settingIn(await this.#router.adapter.ask(['CONFIG', 'GET', name]))
     } catch (error) {
-      if (!(error instanceof PortError) || error.kind !== 'refused') failed(error)
+      if (!(error instanceof PortError) || error.kind !== 'refused') translateError(error)
       return undefined
     }
   }
 
-  async command(words: readonly string[], key: string, delivery: Delivery): Promise<RawReply | ForeignReply> {
+  async command(args: readonly string[], key: string, delivery: Delivery): Promise<RawReply | ForeignReply> {
     try {
-      return await this.#route.port.command(words, key, delivery)
+      return await this.#router.adapter.command(args, key, delivery)
     } catch (error) {
-      return this.#route.failed(error)
+      return this.#router.translateError(error)
     }
   }
 
-  beside(name: string): Pick<ScriptRunner, 'send'> {
+  routedTo(name: string): Pick<ScriptRunner, 'send'> {
     const { topology } = this
-    if (topology.bySlot || topology.isSingle()) return this
+    if (topology.enforcesSlots || topology.isSingleServer()) return this
     return {
       send: async (definition, args, delivery) => {
         if (topology.needsProbe) await topology.probe()
         // A proxy may ignore hash tags, and then hashes a side key to another shard than its name.
-        return this.send(topology.mayBeSingle ? definition : routedBy(name, definition), args, delivery)
+        return this.send(
+          topology.mayBeSingleServer ? definition : withRoutingKey(name, definition),
+          args,
+          delivery,
+        )
       },
     }
   }
@@ -150,10 +154,11 @@ export class ScriptSender implements ScriptRunner {
     const { keys, args: values } = encode(args)
     const call = { script, keys, args: values }
     // Nearly always there is nothing to wait for, and that way has no promise more than any other.
-    if (this.#own?.needsNothing(call) === false) return this.#own.run(definition, call, delivery)
+    if (this.#dedicated?.canUseClientConnection(call) === false)
+      return this.#dedicated.run(definition, call, delivery)
     // This repeats `ScriptRoute.run`, to save a call on the way to the server.
-    const { port, batches, failed } = this.#route
+    const { adapter: port, batcher: batches, translateError: failed } = this.#router
     const run: Run<R | ForeignReply> = { delivery, decode, failed }
-    return batches.join(call, run, batch) ?? port.run(call, run)
+    return batches.enqueue(call, run, batch) ?? port.run(call, run)
   }
 }

@@ -32,7 +32,7 @@ export interface EncodedArguments {
 export interface BatchScript {
   readonly script: Script
   /** How many calls one command is made of, so that the server is not kept from others for long. */
-  readonly most: number
+  readonly maxCalls: number
 }
 
 /** A script with its arguments `A` and its outcomes `R`. */
@@ -48,7 +48,7 @@ export interface ScriptDefinition<A, R> {
 const routedScripts = new Map<Script, Script>()
 
 /** Returns the script with an extra first key, which it ignores. Proxies route a script by its first key. */
-export function routedBy<A, R>(
+export function withRoutingKey<A, R>(
   key: string,
   { script, encode, decode }: ScriptDefinition<A, R>,
 ): ScriptDefinition<A, R> {
@@ -68,27 +68,31 @@ export function hasStatus(reply: RawReply, status: number, length: number): repl
 }
 
 /** Whether the reply is a list that begins with this status and has at least this many elements. */
-export function hasOpenStatus(reply: RawReply, status: number, least: number): reply is readonly RawReply[] {
-  return isList(reply) && reply[0] === status && reply.length >= least
+export function hasVariadicStatus(
+  reply: RawReply,
+  status: number,
+  minLength: number,
+): reply is readonly RawReply[] {
+  return isList(reply) && reply[0] === status && reply.length >= minLength
 }
 
 /** The integer at `index` of a list. */
 export function integerAt(script: string, reply: readonly RawReply[], index: number): number {
   const value = reply[index]
-  if (typeof value !== 'number') throw unexpected(script, reply)
+  if (typeof value !== 'number') throw unexpectedReply(script, reply)
   return value
 }
 
 /** The string at `index` of a list. */
 export function stringAt(script: string, reply: readonly RawReply[], index: number): string {
   const value = reply[index]
-  if (typeof value !== 'string') throw unexpected(script, reply)
+  if (typeof value !== 'string') throw unexpectedReply(script, reply)
   return value
 }
 
 /** The integers of a list from `start` on. */
 export function integersFrom(script: string, reply: RawReply, start: number): readonly number[] {
-  if (!isList(reply)) throw unexpected(script, reply)
+  if (!isList(reply)) throw unexpectedReply(script, reply)
   const values: number[] = []
   for (let index = start; index < reply.length; index += 1) values.push(integerAt(script, reply, index))
   return values
@@ -96,14 +100,14 @@ export function integersFrom(script: string, reply: RawReply, start: number): re
 
 /** The strings of a list from `start` on. */
 export function stringsFrom(script: string, reply: RawReply, start: number): readonly string[] {
-  if (!isList(reply)) throw unexpected(script, reply)
+  if (!isList(reply)) throw unexpectedReply(script, reply)
   const values: string[] = []
   for (let index = start; index < reply.length; index += 1) values.push(stringAt(script, reply, index))
   return values
 }
 
 /** The error for a reply that the script's header does not declare. */
-export function unexpected(script: string, reply: RawReply): Error {
+export function unexpectedReply(script: string, reply: RawReply): Error {
   return new Error(`The script ${script} gave a reply that it does not declare: ${JSON.stringify(reply)}`)
 }
 

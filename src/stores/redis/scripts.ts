@@ -2,13 +2,13 @@
 import {
   type ScriptDefinition,
   LuaScript,
-  hasOpenStatus,
+  hasVariadicStatus,
   hasStatus,
   integerAt,
   integersFrom,
   stringAt,
   stringsFrom,
-  unexpected,
+  unexpectedReply,
 } from './script.js'
 
 const bare = {
@@ -500,13 +500,13 @@ end`,
 
 /** The arguments of {@link doctorProbe}. */
 export interface DoctorProbeArgs {
-  readonly place: string
-  readonly words: readonly string[]
+  readonly unused: string
+  readonly commands: readonly string[]
 }
 
 /** What {@link doctorProbe} answers. */
 export interface DoctorProbeReply {
-  readonly answers: readonly string[]
+  readonly errors: readonly string[]
 }
 
 /**
@@ -529,10 +529,10 @@ end
 return errors`,
   ),
   encode: (a) => ({
-    keys: [a.place],
-    args: [...a.words],
+    keys: [a.unused],
+    args: [...a.commands],
   }),
-  decode: (reply) => ({ answers: stringsFrom('doctor/probe', reply, 0) }),
+  decode: (reply) => ({ errors: stringsFrom('doctor/probe', reply, 0) }),
 }
 
 /** The arguments of {@link fairAbandon}. */
@@ -541,7 +541,7 @@ export interface FairAbandonArgs {
   readonly tombstone: string
   readonly queue: string
   readonly deadlines: string
-  readonly spare: string
+  readonly scratch: string
   readonly owner: string
   readonly waitMs: number
   readonly entombMs: number
@@ -586,7 +586,7 @@ end
 return 1`,
   ),
   encode: (a) => ({
-    keys: [a.lock, a.tombstone, a.queue, a.deadlines, a.spare],
+    keys: [a.lock, a.tombstone, a.queue, a.deadlines, a.scratch],
     args: [
       a.owner,
       String(a.waitMs),
@@ -601,7 +601,7 @@ return 1`,
     if (reply === 1) return bare.left
     if (reply === 2) return bare.unannounced
     if (reply === 0) return bare.none
-    throw unexpected('fair/abandon', reply)
+    throw unexpectedReply('fair/abandon', reply)
   },
 }
 
@@ -611,7 +611,7 @@ export interface FairAcquireArgs {
   readonly tombstone: string
   readonly queue: string
   readonly deadlines: string
-  readonly spare: string
+  readonly scratch: string
   readonly owner: string
   readonly leaseMs: number
   readonly waitMs: number
@@ -689,7 +689,7 @@ end
 return {2, estimatedWaitMs, ttlMs, holder, head or owner, headRemainingMs}`,
   ),
   encode: (a) => ({
-    keys: [a.lock, a.tombstone, a.queue, a.deadlines, a.spare],
+    keys: [a.lock, a.tombstone, a.queue, a.deadlines, a.scratch],
     args: [
       a.owner,
       String(a.leaseMs),
@@ -723,7 +723,7 @@ return {2, estimatedWaitMs, ttlMs, holder, head or owner, headRemainingMs}`,
     }
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
-    throw unexpected('fair/acquire', reply)
+    throw unexpectedReply('fair/acquire', reply)
   },
 }
 
@@ -772,7 +772,7 @@ return 1`,
     if (reply === 1) return bare.freed
     if (reply === 2) return bare.unannounced
     if (reply === 0) return bare.none
-    throw unexpected('fair/force', reply)
+    throw unexpectedReply('fair/force', reply)
   },
 }
 
@@ -831,7 +831,7 @@ return published and 1 or 2`,
     if (reply === 2) return bare.unannounced
     if (reply === 0) return bare.gone
     if (reply === -1) return bare.taken
-    throw unexpected('fair/release', reply)
+    throw unexpectedReply('fair/release', reply)
   },
 }
 
@@ -886,7 +886,7 @@ return skipped and 1 or 0`,
   decode: (reply) => {
     if (reply === 1) return bare.skipped
     if (reply === 0) return bare.kept
-    throw unexpected('fair/skip', reply)
+    throw unexpectedReply('fair/skip', reply)
   },
 }
 
@@ -958,7 +958,7 @@ ${include.lastToken}
 ${fencedAcquireBody}`,
   ),
   batch: {
-    most: 32,
+    maxCalls: 32,
     script: new LuaScript(
       'fenced/acquire, many',
       `${include.reservation}
@@ -999,7 +999,7 @@ return replies`,
     if (reply === -3) return bare.foreign
     if (reply === -4) return bare.badToken
     if (reply === -5) return bare.reserved
-    throw unexpected('fenced/acquire', reply)
+    throw unexpectedReply('fenced/acquire', reply)
   },
 }
 
@@ -1075,7 +1075,7 @@ return {1, string.format('%.0f', token)}`,
     if (reply === -2) return bare.dead
     if (reply === -4) return bare.badToken
     if (reply === -5) return bare.reserved
-    throw unexpected('fenced/pass', reply)
+    throw unexpectedReply('fenced/pass', reply)
   },
 }
 
@@ -1120,7 +1120,7 @@ return {1, string.format('%.0f', token)}`,
       }
     }
     if (reply === -4) return bare.badToken
-    throw unexpected('fenced/raise', reply)
+    throw unexpectedReply('fenced/raise', reply)
   },
 }
 
@@ -1160,7 +1160,7 @@ return {1, string.format('%.0f', token)}`,
       }
     }
     if (reply === -4) return bare.badToken
-    throw unexpected('fenced/token', reply)
+    throw unexpectedReply('fenced/token', reply)
   },
 }
 
@@ -1216,7 +1216,7 @@ return reply`,
     args: [String(a.token), a.step, a.value],
   }),
   decode: (reply) => {
-    if (hasOpenStatus(reply, 1, 1)) {
+    if (hasVariadicStatus(reply, 1, 1)) {
       return {
         outcome: 'passed',
         values: stringsFrom('guard/pass', reply, 1),
@@ -1229,7 +1229,7 @@ return reply`,
       }
     }
     if (reply === -3) return bare.foreign
-    throw unexpected('guard/pass', reply)
+    throw unexpectedReply('guard/pass', reply)
   },
 }
 
@@ -1278,7 +1278,7 @@ return 1`,
   decode: (reply) => {
     if (reply === 1) return bare.undone
     if (reply === 0) return bare.marked
-    throw unexpected('latch/cancel', reply)
+    throw unexpectedReply('latch/cancel', reply)
   },
 }
 
@@ -1354,7 +1354,7 @@ return {1, '0'}`,
     if (reply === 2) return bare.unannounced
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
-    throw unexpected('latch/count-down', reply)
+    throw unexpectedReply('latch/count-down', reply)
   },
 }
 
@@ -1408,7 +1408,7 @@ return 1`,
     if (reply === 0) return bare.missing
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
-    throw unexpected('latch/delete', reply)
+    throw unexpectedReply('latch/delete', reply)
   },
 }
 
@@ -1453,7 +1453,7 @@ return {1, value}`,
     }
     if (reply === 0) return bare.missing
     if (reply === -3) return bare.foreign
-    throw unexpected('latch/inspect', reply)
+    throw unexpectedReply('latch/inspect', reply)
   },
 }
 
@@ -1528,7 +1528,7 @@ return 1`,
     if (reply === 0) return bare.kept
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
-    throw unexpected('latch/set', reply)
+    throw unexpectedReply('latch/set', reply)
   },
 }
 
@@ -1598,7 +1598,7 @@ ${include.owners}
 ${lockAcquireBody}`,
   ),
   batch: {
-    most: 32,
+    maxCalls: 32,
     script: new LuaScript(
       'lock/acquire, many',
       `${include.reservation}
@@ -1631,7 +1631,7 @@ return replies`,
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
     if (reply === -5) return bare.reserved
-    throw unexpected('lock/acquire', reply)
+    throw unexpectedReply('lock/acquire', reply)
   },
 }
 
@@ -1662,7 +1662,7 @@ return 1`,
   }),
   decode: (reply) => {
     if (reply === 1) return bare.entombed
-    throw unexpected('lock/entomb', reply)
+    throw unexpectedReply('lock/entomb', reply)
   },
 }
 
@@ -1706,7 +1706,7 @@ return 1`,
     if (reply === 1) return bare.freed
     if (reply === 2) return bare.unannounced
     if (reply === 0) return bare.none
-    throw unexpected('lock/force', reply)
+    throw unexpectedReply('lock/force', reply)
   },
 }
 
@@ -1747,7 +1747,7 @@ return reply`,
     args: [],
   }),
   decode: (reply) => {
-    if (hasOpenStatus(reply, 1, 2)) {
+    if (hasVariadicStatus(reply, 1, 2)) {
       return {
         outcome: 'held',
         ttlMs: integerAt('lock/inspect', reply, 1),
@@ -1756,7 +1756,7 @@ return reply`,
     }
     if (reply === 0) return bare.free
     if (reply === -3) return bare.foreign
-    throw unexpected('lock/inspect', reply)
+    throw unexpectedReply('lock/inspect', reply)
   },
 }
 
@@ -1797,7 +1797,7 @@ return 1`,
     if (reply === 1) return bare.kept
     if (reply === 0) return bare.gone
     if (reply === -1) return bare.taken
-    throw unexpected('lock/leave', reply)
+    throw unexpectedReply('lock/leave', reply)
   },
 }
 
@@ -1858,7 +1858,7 @@ return 1`,
     if (reply === -1) return bare.taken
     if (reply === -2) return bare.dead
     if (reply === -5) return bare.reserved
-    throw unexpected('lock/pass', reply)
+    throw unexpectedReply('lock/pass', reply)
   },
 }
 
@@ -1906,7 +1906,7 @@ ${include.tombstone}
 ${lockReleaseBody}`,
   ),
   batch: {
-    most: 32,
+    maxCalls: 32,
     script: new LuaScript(
       'lock/release, many',
       `${include.releaseOwner}
@@ -1931,7 +1931,7 @@ return replies`,
     if (reply === 2) return bare.unannounced
     if (reply === 0) return bare.gone
     if (reply === -1) return bare.taken
-    throw unexpected('lock/release', reply)
+    throw unexpectedReply('lock/release', reply)
   },
 }
 
@@ -2014,7 +2014,7 @@ end)`,
     if (reply === 1) return bare.ours
     if (reply === 0) return bare.theirs
     if (reply === 2) return bare.ended
-    throw unexpected('lock/reserve', reply)
+    throw unexpectedReply('lock/reserve', reply)
   },
 }
 
@@ -2108,7 +2108,7 @@ return 1`,
         index: integerAt('multi/acquire', reply, 1),
       }
     }
-    throw unexpected('multi/acquire', reply)
+    throw unexpectedReply('multi/acquire', reply)
   },
 }
 
@@ -2223,7 +2223,7 @@ export const mutexAcquire: ScriptDefinition<MutexAcquireArgs, MutexAcquireReply>
 ${mutexAcquireBody}`,
   ),
   batch: {
-    most: 32,
+    maxCalls: 32,
     script: new LuaScript(
       'mutex/acquire, many',
       `${include.reservation}
@@ -2253,7 +2253,7 @@ return replies`,
     }
     if (reply === -2) return bare.dead
     if (reply === -5) return bare.reserved
-    throw unexpected('mutex/acquire', reply)
+    throw unexpectedReply('mutex/acquire', reply)
   },
 }
 
@@ -2294,7 +2294,7 @@ return 1`,
     if (reply === 1) return bare.freed
     if (reply === 2) return bare.unannounced
     if (reply === 0) return bare.none
-    throw unexpected('mutex/force', reply)
+    throw unexpectedReply('mutex/force', reply)
   },
 }
 
@@ -2333,7 +2333,7 @@ return {1, redis.call('pttl', KEYS[1]), holder}`,
       }
     }
     if (reply === 0) return bare.free
-    throw unexpected('mutex/inspect', reply)
+    throw unexpectedReply('mutex/inspect', reply)
   },
 }
 
@@ -2391,7 +2391,7 @@ export const mutexRelease: ScriptDefinition<MutexReleaseArgs, MutexReleaseReply>
 ${mutexReleaseBody}`,
   ),
   batch: {
-    most: 32,
+    maxCalls: 32,
     script: new LuaScript(
       'mutex/release, many',
       `${include.tombstone}
@@ -2415,7 +2415,7 @@ return replies`,
     if (reply === 2) return bare.unannounced
     if (reply === 0) return bare.gone
     if (reply === -1) return bare.taken
-    throw unexpected('mutex/release', reply)
+    throw unexpectedReply('mutex/release', reply)
   },
 }
 
@@ -2495,7 +2495,7 @@ end)`,
     if (reply === 1) return bare.ours
     if (reply === 0) return bare.theirs
     if (reply === 2) return bare.ended
-    throw unexpected('mutex/reserve', reply)
+    throw unexpectedReply('mutex/reserve', reply)
   },
 }
 
@@ -2613,7 +2613,7 @@ return reply`,
     if (reply === -3) return bare.foreign
     if (reply === -4) return bare.uninitialised
     if (reply === -5) return bare.reserved
-    throw unexpected('permits/acquire', reply)
+    throw unexpectedReply('permits/acquire', reply)
   },
 }
 
@@ -2626,7 +2626,7 @@ export interface PermitsAddArgs {
   readonly publish: string
   readonly permits: number
   readonly total: number
-  readonly markMs: number
+  readonly recordTtlMs: number
 }
 
 /** What {@link permitsAdd} answers. */
@@ -2668,14 +2668,14 @@ return published and 1 or 2`,
   ),
   encode: (a) => ({
     keys: [a.count, a.leases, a.request],
-    args: [a.channel, a.publish, String(a.permits), String(a.total), String(a.markMs)],
+    args: [a.channel, a.publish, String(a.permits), String(a.total), String(a.recordTtlMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return bare.set
     if (reply === 2) return bare.unannounced
     if (reply === -1) return bare.overflow
     if (reply === -3) return bare.foreign
-    throw unexpected('permits/add', reply)
+    throw unexpectedReply('permits/add', reply)
   },
 }
 
@@ -2741,7 +2741,7 @@ return {1, formatInteger(available), acquired}`,
       }
     }
     if (reply === -3) return bare.foreign
-    throw unexpected('permits/count', reply)
+    throw unexpectedReply('permits/count', reply)
   },
 }
 
@@ -2817,7 +2817,7 @@ return {published and 1 or 2, released}`,
     }
     if (reply === 0) return bare.none
     if (reply === -3) return bare.foreign
-    throw unexpected('permits/give', reply)
+    throw unexpectedReply('permits/give', reply)
   },
 }
 
@@ -2878,7 +2878,7 @@ return published and 1 or 2`,
     if (reply === 2) return bare.unannounced
     if (reply === 0) return bare.gone
     if (reply === -3) return bare.foreign
-    throw unexpected('permits/release', reply)
+    throw unexpectedReply('permits/release', reply)
   },
 }
 
@@ -2973,7 +2973,7 @@ return {1, score < NO_EXPIRY_MS and score - earlierNowMs or -1}`,
       }
     }
     if (reply === 0) return bare.gone
-    throw unexpected('permits/rest', reply)
+    throw unexpectedReply('permits/rest', reply)
   },
 }
 
@@ -2985,7 +2985,7 @@ export interface PermitsSetArgs {
   readonly channel: string
   readonly publish: string
   readonly permits: number
-  readonly markMs: number
+  readonly recordTtlMs: number
 }
 
 /** What {@link permitsSet} answers. */
@@ -3022,13 +3022,13 @@ return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2`,
   ),
   encode: (a) => ({
     keys: [a.count, a.leases, a.request],
-    args: [a.channel, a.publish, String(a.permits), String(a.markMs)],
+    args: [a.channel, a.publish, String(a.permits), String(a.recordTtlMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return bare.set
     if (reply === 2) return bare.unannounced
     if (reply === -3) return bare.foreign
-    throw unexpected('permits/set', reply)
+    throw unexpectedReply('permits/set', reply)
   },
 }
 
@@ -3040,7 +3040,7 @@ export interface PermitsTrySetArgs {
   readonly channel: string
   readonly publish: string
   readonly permits: number
-  readonly markMs: number
+  readonly recordTtlMs: number
 }
 
 /** What {@link permitsTrySet} answers. */
@@ -3078,14 +3078,14 @@ return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2`,
   ),
   encode: (a) => ({
     keys: [a.count, a.leases, a.request],
-    args: [a.channel, a.publish, String(a.permits), String(a.markMs)],
+    args: [a.channel, a.publish, String(a.permits), String(a.recordTtlMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return bare.set
     if (reply === 2) return bare.unannounced
     if (reply === 0) return bare.exists
     if (reply === -3) return bare.foreign
-    throw unexpected('permits/try-set', reply)
+    throw unexpectedReply('permits/try-set', reply)
   },
 }
 
@@ -3095,7 +3095,7 @@ export interface PermitsUpdateArgs {
   readonly request: string
   readonly nowMs: number
   readonly leaseMs: number
-  readonly markMs: number
+  readonly recordTtlMs: number
   readonly id: string
 }
 
@@ -3127,12 +3127,12 @@ return 1`,
   ),
   encode: (a) => ({
     keys: [a.leases, a.request],
-    args: [String(a.nowMs), String(a.leaseMs), String(a.markMs), a.id],
+    args: [String(a.nowMs), String(a.leaseMs), String(a.recordTtlMs), a.id],
   }),
   decode: (reply) => {
     if (reply === 1) return bare.updated
     if (reply === 0) return bare.gone
-    throw unexpected('permits/update', reply)
+    throw unexpectedReply('permits/update', reply)
   },
 }
 
@@ -3213,7 +3213,7 @@ ${include.readWriteWriteHolds}
 ${readAcquireBody}`,
   ),
   batch: {
-    most: 32,
+    maxCalls: 32,
     script: new LuaScript(
       'read/acquire, many',
       `${include.reservation}
@@ -3248,7 +3248,7 @@ return replies`,
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
     if (reply === -5) return bare.reserved
-    throw unexpected('read/acquire', reply)
+    throw unexpectedReply('read/acquire', reply)
   },
 }
 
@@ -3303,7 +3303,7 @@ return 1`,
     if (reply === 1) return bare.freed
     if (reply === 2) return bare.unannounced
     if (reply === 0) return bare.none
-    throw unexpected('read/force', reply)
+    throw unexpectedReply('read/force', reply)
   },
 }
 
@@ -3355,7 +3355,7 @@ return reply`,
     args: [],
   }),
   decode: (reply) => {
-    if (hasOpenStatus(reply, 1, 2)) {
+    if (hasVariadicStatus(reply, 1, 2)) {
       return {
         outcome: 'held',
         ttlMs: integerAt('read/inspect', reply, 1),
@@ -3364,7 +3364,7 @@ return reply`,
     }
     if (reply === 0) return bare.free
     if (reply === -3) return bare.foreign
-    throw unexpected('read/inspect', reply)
+    throw unexpectedReply('read/inspect', reply)
   },
 }
 
@@ -3410,7 +3410,7 @@ return 1`,
     if (reply === 1) return bare.kept
     if (reply === 0) return bare.gone
     if (reply === -1) return bare.taken
-    throw unexpected('read/leave', reply)
+    throw unexpectedReply('read/leave', reply)
   },
 }
 
@@ -3478,7 +3478,7 @@ ${include.readWriteUpdateExpiry}
 ${readReleaseBody}`,
   ),
   batch: {
-    most: 32,
+    maxCalls: 32,
     script: new LuaScript(
       'read/release, many',
       `${include.tombstone}
@@ -3505,7 +3505,7 @@ return replies`,
     if (reply === 2) return bare.unannounced
     if (reply === 0) return bare.gone
     if (reply === -1) return bare.taken
-    throw unexpected('read/release', reply)
+    throw unexpectedReply('read/release', reply)
   },
 }
 
@@ -3666,7 +3666,7 @@ return {0, available}`,
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
     if (reply === -5) return bare.reserved
-    throw unexpected('semaphore/acquire', reply)
+    throw unexpectedReply('semaphore/acquire', reply)
   },
 }
 
@@ -3743,7 +3743,7 @@ return 1`,
     if (reply === -1) return bare.overflow
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
-    throw unexpected('semaphore/add', reply)
+    throw unexpectedReply('semaphore/add', reply)
   },
 }
 
@@ -3789,7 +3789,7 @@ return type(redis.pcall(ARGV[3], ARGV[2], '0')) == 'table' and 2 or 1`,
     if (reply === 0) return bare.missing
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
-    throw unexpected('semaphore/delete', reply)
+    throw unexpectedReply('semaphore/delete', reply)
   },
 }
 
@@ -3855,7 +3855,7 @@ return {1, permits}`,
     }
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
-    throw unexpected('semaphore/drain', reply)
+    throw unexpectedReply('semaphore/drain', reply)
   },
 }
 
@@ -3925,7 +3925,7 @@ return 1`,
     if (reply === 2) return bare.unannounced
     if (reply === 0) return bare.gone
     if (reply === 3) return bare.marked
-    throw unexpected('semaphore/end', reply)
+    throw unexpectedReply('semaphore/end', reply)
   },
 }
 
@@ -3970,7 +3970,7 @@ return {1, value}`,
     }
     if (reply === 0) return bare.missing
     if (reply === -3) return bare.foreign
-    throw unexpected('semaphore/inspect', reply)
+    throw unexpectedReply('semaphore/inspect', reply)
   },
 }
 
@@ -4037,7 +4037,7 @@ return 1`,
     if (reply === 0) return bare.kept
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
-    throw unexpected('semaphore/set', reply)
+    throw unexpectedReply('semaphore/set', reply)
   },
 }
 
@@ -4074,7 +4074,7 @@ return {1, string.match(server, 'run_id:(%x+)') or '', string.match(replication,
         dataId: stringAt('server/identify', reply, 2),
       }
     }
-    throw unexpected('server/identify', reply)
+    throw unexpectedReply('server/identify', reply)
   },
 }
 
@@ -4107,7 +4107,7 @@ return removed > 0 and 1 or 0`,
   decode: (reply) => {
     if (reply === 1) return bare.freed
     if (reply === 0) return bare.none
-    throw unexpected('spin/force', reply)
+    throw unexpectedReply('spin/force', reply)
   },
 }
 
@@ -4144,7 +4144,7 @@ ${include.tombstone}
 ${spinReleaseBody}`,
   ),
   batch: {
-    most: 32,
+    maxCalls: 32,
     script: new LuaScript(
       'spin/release, many',
       `${include.releaseOwner}
@@ -4168,7 +4168,7 @@ return replies`,
     if (reply === 1) return bare.released
     if (reply === 0) return bare.gone
     if (reply === -1) return bare.taken
-    throw unexpected('spin/release', reply)
+    throw unexpectedReply('spin/release', reply)
   },
 }
 
@@ -4208,7 +4208,7 @@ export const surveyKind: ScriptDefinition<SurveyKindArgs, SurveyKindReply> = {
 ${surveyKindBody}`,
   ),
   batch: {
-    most: 32,
+    maxCalls: 32,
     script: new LuaScript(
       'survey/kind, many',
       `${include.owners}
@@ -4234,7 +4234,7 @@ return replies`,
     if (reply === 4) return bare.mutex
     if (reply === 5) return bare.number
     if (reply === 0) return bare.other
-    throw unexpected('survey/kind', reply)
+    throw unexpectedReply('survey/kind', reply)
   },
 }
 
@@ -4242,7 +4242,7 @@ return replies`,
 export interface SurveyPermitsArgs {
   readonly leases: string
   readonly nowMs: number
-  readonly most: number
+  readonly limit: number
 }
 
 /** What {@link surveyPermits} answers. */
@@ -4272,10 +4272,10 @@ return reply`,
   ),
   encode: (a) => ({
     keys: [a.leases],
-    args: [String(a.nowMs), String(a.most)],
+    args: [String(a.nowMs), String(a.limit)],
   }),
   decode: (reply) => {
-    if (hasOpenStatus(reply, 1, 2)) {
+    if (hasVariadicStatus(reply, 1, 2)) {
       return {
         outcome: 'out',
         untilMs: stringAt('survey/permits', reply, 1),
@@ -4283,14 +4283,14 @@ return reply`,
       }
     }
     if (reply === 0) return bare.none
-    throw unexpected('survey/permits', reply)
+    throw unexpectedReply('survey/permits', reply)
   },
 }
 
 /** The arguments of {@link surveyQueue}. */
 export interface SurveyQueueArgs {
   readonly queue: string
-  readonly most: number
+  readonly limit: number
 }
 
 /** What {@link surveyQueue} answers. */
@@ -4306,7 +4306,7 @@ export const surveyQueue: ScriptDefinition<SurveyQueueArgs, SurveyQueueReply> = 
   script: new LuaScript('survey/queue', `return redis.call('lrange', KEYS[1], 0, ARGV[1] - 1)`),
   encode: (a) => ({
     keys: [a.queue],
-    args: [String(a.most)],
+    args: [String(a.limit)],
   }),
   decode: (reply) => ({ owners: stringsFrom('survey/queue', reply, 0) }),
 }
@@ -4400,7 +4400,7 @@ return 1`,
   }),
   decode: (reply) => {
     if (reply === 1) return bare.marked
-    throw unexpected('watch/mark', reply)
+    throw unexpectedReply('watch/mark', reply)
   },
 }
 
@@ -4457,14 +4457,14 @@ return reply`,
     args: [a.cursor, String(a.count)],
   }),
   decode: (reply) => {
-    if (hasOpenStatus(reply, 1, 2)) {
+    if (hasVariadicStatus(reply, 1, 2)) {
       return {
         outcome: 'scanned',
         cursor: stringAt('watch/scan', reply, 1),
         keys: stringsFrom('watch/scan', reply, 2),
       }
     }
-    throw unexpected('watch/scan', reply)
+    throw unexpectedReply('watch/scan', reply)
   },
 }
 
@@ -4540,7 +4540,7 @@ ${include.readWriteLiveReader}
 ${writeAcquireBody}`,
   ),
   batch: {
-    most: 32,
+    maxCalls: 32,
     script: new LuaScript(
       'write/acquire, many',
       `${include.reservation}
@@ -4581,7 +4581,7 @@ return replies`,
     if (reply === -2) return bare.dead
     if (reply === -3) return bare.foreign
     if (reply === -5) return bare.reserved
-    throw unexpected('write/acquire', reply)
+    throw unexpectedReply('write/acquire', reply)
   },
 }
 
@@ -4632,7 +4632,7 @@ return notifyAll(ARGV[2], ARGV[1]) and 1 or 2`,
     if (reply === 1) return bare.freed
     if (reply === 2) return bare.unannounced
     if (reply === 0) return bare.none
-    throw unexpected('write/force', reply)
+    throw unexpectedReply('write/force', reply)
   },
 }
 
@@ -4683,7 +4683,7 @@ return reply`,
     args: [],
   }),
   decode: (reply) => {
-    if (hasOpenStatus(reply, 1, 2)) {
+    if (hasVariadicStatus(reply, 1, 2)) {
       return {
         outcome: 'held',
         ttlMs: integerAt('write/inspect', reply, 1),
@@ -4692,7 +4692,7 @@ return reply`,
     }
     if (reply === 0) return bare.free
     if (reply === -3) return bare.foreign
-    throw unexpected('write/inspect', reply)
+    throw unexpectedReply('write/inspect', reply)
   },
 }
 
@@ -4764,7 +4764,7 @@ ${include.readWriteWriters}
 ${writeReleaseBody}`,
   ),
   batch: {
-    most: 32,
+    maxCalls: 32,
     script: new LuaScript(
       'write/release, many',
       `${include.tombstone}
@@ -4791,6 +4791,6 @@ return replies`,
     if (reply === 2) return bare.unannounced
     if (reply === 0) return bare.gone
     if (reply === -1) return bare.taken
-    throw unexpected('write/release', reply)
+    throw unexpectedReply('write/release', reply)
   },
 }

@@ -3,22 +3,22 @@ import { EngineError } from '../../engine/engine.js'
 import type { Operation } from '../../engine/operations.js'
 import { replyCode } from './clients/errors.js'
 import type { ScriptRunner } from './handlers/script-runner.js'
-import type { Replication } from './replication.js'
-import { ScriptSender, type ScriptRoute } from './script-sender.js'
+import type { ReplicaTracker } from './replication.js'
+import { ScriptSender, type ScriptRouter } from './script-sender.js'
 
-/** What a {@link SwitchOver} is made of, besides its route. */
-interface SwitchOverOptions {
-  readonly overClient: ScriptRunner
+/** What a {@link SwitchoverFallback} is made of, besides its route. */
+interface SwitchoverOptions {
+  readonly clientRunner: ScriptRunner
   /** Undefined: grants never use Holdfast's own connection. */
-  readonly replication: Replication | undefined
+  readonly replication: ReplicaTracker | undefined
   /** How long Holdfast's own connection may be silent. */
-  readonly limitMs: number
+  readonly commandTimeoutMs: number
 }
 
 type Send<R> = (runner: ScriptRunner, delivery: Delivery) => Promise<R>
 
 /** The outcomes of a script that did not find its owner or permit. It may have written nothing. */
-const MISSING: ReadonlySet<unknown> = new Set(['gone', 'taken', 'lost', 'none'])
+const NOT_FOUND_OUTCOMES: ReadonlySet<unknown> = new Set(['gone', 'taken', 'lost', 'none'])
 
 /**
  * Gets releases, undos and renewals to the new primary while the client stays connected to the old one.
@@ -26,19 +26,24 @@ const MISSING: ReadonlySet<unknown> = new Set(['gone', 'taken', 'lost', 'none'])
  * Grants that wait for replicas use Holdfast's own connection, which follows the address to the new primary. If their
  * release could use only the client's connection, the lock would stay taken until it expires.
  */
-export class SwitchOver {
-  readonly #overClient: ScriptRunner
-  readonly #overOwnConnection: ScriptRunner
-  readonly #replication: Replication | undefined
+export class SwitchoverFallback {
+  readonly #clientRunner: ScriptRunner
+  readonly #dedicatedRunner: ScriptRunner
+  readonly #replication: ReplicaTracker | undefined
 
-  constructor(route: ScriptRoute, { overClient, replication, limitMs }: SwitchOverOptions) {
+  constructor(
+    router: ScriptRouter,
+    { clientRunner: overClient, replication, commandTimeoutMs: limitMs }: SwitchoverOptions,
+  ) {
     const noReplicas = { acks: 0, timeoutMs: 1, limitMs }
-    this.#overClient = overClient
+    this.#clientRunner = overClient
     this.#replication = replication
-    this.#overOwnConnection = new ScriptSender(route, {
-      needsNothing: () => false,
+    this.#dedicatedRunner = new ScriptSender(router, {
+      canUseClientConnection: () => false,
       run: ({ decode }, call, delivery) =>
-        route.port.runAndWait(call, delivery, noReplicas).then(({ reply }) => decode(reply), route.failed),
+        router.adapter
+          .runAndWait(call, delivery, noReplicas)
+          .then(({ reply }) => decode(reply), router.translateError),
     })
   }
 
@@ -46,34 +51,38 @@ export class SwitchOver {
   async run<R extends object>({ op }: Operation, send: Send<R>, delivery: Delivery): Promise<R> {
     let reply: R
     try {
-      reply = await send(this.#overClient, delivery)
+      reply = await send(this.#clientRunner, delivery)
     } catch (refusal) {
       if (replyCode(refusal) !== 'READONLY' || delivery.abandoned) throw refusal
-      return this.#repeat(send, delivery).catch((error: unknown) => {
+      return this.#resend(send, delivery).catch((error: unknown) => {
         // If the second attempt had no effect, the first error names the cause.
         throw error instanceof EngineError && error.outcome === 'not-applied' ? refusal : error
       })
     }
-    if (this.#replication === undefined || !isMissing(reply)) return reply
+    if (this.#replication === undefined || !isNotFound(reply)) return reply
     // A replica refuses only scripts that write, so one that has not received the grant yet reports it as missing.
-    if (await this.#replication.isOnReplica()) return this.#repeat(send, delivery)
+    if (await this.#replication.isOnReplica()) return this.#resend(send, delivery)
     // The connections may lead to two primaries. Ending an owner is safe on both, but the first reply stays the
     // result, since the second may be from the server whose writes will be discarded.
-    if (endsOwner(op)) await send(this.#overOwnConnection, newDelivery()).catch(() => undefined)
+    if (isRelease(op)) await send(this.#dedicatedRunner, newDelivery()).catch(() => undefined)
     return reply
   }
 
-  #repeat<R>(send: Send<R>, delivery: Delivery): Promise<R> {
+  #resend<R>(send: Send<R>, delivery: Delivery): Promise<R> {
     noteNoEffect(delivery)
-    return send(this.#overOwnConnection, delivery)
+    return send(this.#dedicatedRunner, delivery)
   }
 }
 
-function isMissing(reply: object): boolean {
-  if ('outcome' in reply) return MISSING.has(reply.outcome)
-  return 'results' in reply && Array.isArray(reply.results) && reply.results.some((one) => MISSING.has(one))
+function isNotFound(reply: object): boolean {
+  if ('outcome' in reply) return NOT_FOUND_OUTCOMES.has(reply.outcome)
+  return (
+    'results' in reply &&
+    Array.isArray(reply.results) &&
+    reply.results.some((result) => NOT_FOUND_OUTCOMES.has(result))
+  )
 }
 
-function endsOwner(op: Operation['op']): boolean {
+function isRelease(op: Operation['op']): boolean {
   return op.endsWith('.release') || op === 'fair.abandon'
 }

@@ -4,13 +4,13 @@ import { PortError, type ClientPort } from './clients/adapter.js'
 import { fieldsIn } from './clients/replies.js'
 import { HangUpError } from './clients/shared/probes.js'
 import { slotOf } from './clients/slot.js'
-import { bounded, failed } from './errors.js'
+import { withReplyTimeout, translateError } from './errors.js'
 
 /**
  * A command that succeeds only on servers with sharded pub/sub. The channel name is arbitrary but required:
  * without one, the proxy of a hosted cluster may never reply, which blocks all later commands on the connection.
  */
-export const SHARDED_PROBE = ['PUBSUB', 'SHARDNUMSUB', '0'] as const
+export const SHARDED_PUBSUB_PROBE = ['PUBSUB', 'SHARDNUMSUB', '0'] as const
 
 /** The `batching` option. */
 export type Batching = 'auto' | 'on' | 'off'
@@ -19,7 +19,7 @@ export type Batching = 'auto' | 'on' | 'off'
  * What INFO reveals about a single address. `cluster`: a cluster node, or a proxy that presents itself as one, as
  * Envoy does. `proxy`: INFO closes the connection, as with twemproxy. `hidden`: INFO is refused or names no mode.
  */
-type Endpoint = 'standalone' | 'cluster' | 'proxy' | 'hidden'
+type EndpointKind = 'standalone' | 'cluster' | 'proxy' | 'hidden'
 
 /**
  * Tracks which names may share a script. A sharding proxy routes a script by its first key and reports no error, so
@@ -30,48 +30,48 @@ type Endpoint = 'standalone' | 'cluster' | 'proxy' | 'hidden'
  * HELLO or ROLE, the reply describes one backend, which looks like a standalone server.
  */
 export class Topology {
-  readonly #port: ClientPort
+  readonly #adapter: ClientPort
   readonly #batching: Batching
-  readonly #patienceMs: number
-  #bySlot: boolean
+  readonly #commandTimeoutMs: number
+  #enforcesSlots: boolean
   /** The last result of INFO. It holds for that connection only: the next one may lead to a proxy. */
-  #seen: { readonly endpoint: Endpoint; readonly generation: number } | undefined
+  #lastProbe: { readonly endpoint: EndpointKind; readonly generation: number } | undefined
   #probing: Promise<void> | undefined
   #started = false
 
-  constructor(port: ClientPort, batching: Batching, patienceMs: number) {
-    this.#port = port
+  constructor(adapter: ClientPort, batching: Batching, commandTimeoutMs: number) {
+    this.#adapter = adapter
     this.#batching = batching
-    this.#patienceMs = patienceMs
-    this.#bySlot = port.cluster
+    this.#commandTimeoutMs = commandTimeoutMs
+    this.#enforcesSlots = adapter.cluster
   }
 
   /** Whether the servers are known to place keys by hash slot. */
-  get bySlot(): boolean {
-    return this.#bySlot
+  get enforcesSlots(): boolean {
+    return this.#enforcesSlots
   }
 
   /** Whether any names may share a script, unless a probe that is still to come shows otherwise. */
-  get mayBeSingle(): boolean {
-    if (this.#bySlot || this.#batching === 'off') return false
-    return this.#batching === 'on' || (this.#seen?.endpoint ?? 'standalone') === 'standalone'
+  get mayBeSingleServer(): boolean {
+    if (this.#enforcesSlots || this.#batching === 'off') return false
+    return this.#batching === 'on' || (this.#lastProbe?.endpoint ?? 'standalone') === 'standalone'
   }
 
   /** Whether the current connection has to be probed before names share a script. */
   get needsProbe(): boolean {
-    return this.#batching === 'auto' && !this.#bySlot && !this.#isCurrent()
+    return this.#batching === 'auto' && !this.#enforcesSlots && !this.#isCurrent()
   }
 
   /** Starts the first probe, so that its reply precedes that of the first command. */
   start(): void {
     if (this.#started) return
     this.#started = true
-    this.isSingle()
+    this.isSingleServer()
   }
 
   /** Whether all keys are known to reach one server. If that is still open, a probe starts in the background. */
-  isSingle(): boolean {
-    if (!this.needsProbe) return this.mayBeSingle
+  isSingleServer(): boolean {
+    if (!this.needsProbe) return this.mayBeSingleServer
     // After a failure, the next call probes again.
     this.probe().catch(() => undefined)
     return false
@@ -79,13 +79,13 @@ export class Topology {
 
   /** Names with equal keys may share a script. Before a probe this is a guess, which `split.ts` corrects. */
   batchKey(name: string): string {
-    if (this.mayBeSingle) return ''
-    return this.#bySlot && this.#batching !== 'off' ? String(slotOf(name)) : name
+    if (this.mayBeSingleServer) return ''
+    return this.#enforcesSlots && this.#batching !== 'off' ? String(slotOf(name)) : name
   }
 
   /** Records a CROSSSLOT error: a single address may be the front of a cluster. */
-  noteSlots(): void {
-    this.#bySlot = true
+  recordCrossSlotError(): void {
+    this.#enforcesSlots = true
   }
 
   /** Sends INFO. Concurrent callers share one command. Rejects with `EngineError` only. */
@@ -97,50 +97,50 @@ export class Topology {
 
   /** Rejects with `EngineError` if SCAN on the client's primaries would silently miss keys. */
   async checkScan(): Promise<void> {
-    if (this.#port.cluster || this.#batching === 'on') return
+    if (this.#adapter.cluster || this.#batching === 'on') return
     if (!this.#isCurrent()) await this.probe()
-    const endpoint = this.#seen?.endpoint
+    const endpoint = this.#lastProbe?.endpoint
     if (endpoint === 'proxy' || (endpoint === 'cluster' && (await this.#hasSeveralShards())))
-      throw new EngineError(PARTIAL_SCAN, { kind: 'refused', outcome: 'not-applied' })
+      throw new EngineError(PARTIAL_SCAN_MESSAGE, { kind: 'refused', outcome: 'not-applied' })
   }
 
   #isCurrent(): boolean {
-    return this.#seen !== undefined && this.#seen.generation === this.#generation()
+    return this.#lastProbe !== undefined && this.#lastProbe.generation === this.#generation()
   }
 
   #generation(): number {
-    return this.#port.generation ?? this.#port.epoch
+    return this.#adapter.generation ?? this.#adapter.epoch
   }
 
   async #readEndpoint(): Promise<void> {
     const generation = this.#generation()
-    const info = await this.#ask(['INFO', 'server'])
-    this.#seen = { endpoint: endpointOf(info), generation }
+    const info = await this.#queryFields(['INFO', 'server'])
+    this.#lastProbe = { endpoint: endpointOf(info), generation }
   }
 
   /** Hosted clusters that present one shard also scan all keys. Envoy's backends refuse CLUSTER INFO. */
   async #hasSeveralShards(): Promise<boolean> {
-    const info = await this.#ask(['CLUSTER', 'INFO'])
+    const info = await this.#queryFields(['CLUSTER', 'INFO'])
     return info instanceof PortError ? !isForbidden(info.message) : Number(info.get('cluster_size')) > 1
   }
 
   /** Returns the fields of the reply, or the server's refusal. */
-  async #ask(command: readonly string[]): Promise<ReadonlyMap<string, string> | PortError> {
+  async #queryFields(command: readonly string[]): Promise<ReadonlyMap<string, string> | PortError> {
     try {
-      return fieldsIn(await bounded(this.#patienceMs, this.#port.ask(command)))
+      return fieldsIn(await withReplyTimeout(this.#commandTimeoutMs, this.#adapter.ask(command)))
     } catch (error) {
       if (!(error instanceof PortError)) throw error
-      if (error.kind !== 'refused') failed(error)
+      if (error.kind !== 'refused') translateError(error)
       return error
     }
   }
 }
 
-const PARTIAL_SCAN =
+const PARTIAL_SCAN_MESSAGE =
   'Keys cannot be listed through this address: it is a proxy or one node of a cluster, and SCAN would miss the other servers. ' +
   "Use a cluster client, or set batching: 'on' if all keys are on one server"
 
-function endpointOf(info: ReadonlyMap<string, string> | PortError): Endpoint {
+function endpointOf(info: ReadonlyMap<string, string> | PortError): EndpointKind {
   if (info instanceof PortError) return info instanceof HangUpError ? 'proxy' : 'hidden'
   // Valkey uses the second name.
   const mode = info.get('redis_mode') ?? info.get('server_mode')

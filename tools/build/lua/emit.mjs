@@ -2,13 +2,13 @@
 
 const WIDTH = 110
 const HELPERS = [
-  'hasOpenStatus',
+  'hasVariadicStatus',
   'hasStatus',
   'integerAt',
   'integersFrom',
   'stringAt',
   'stringsFrom',
-  'unexpected',
+  'unexpectedReply',
 ]
 
 /** The text of scripts.ts. */
@@ -94,7 +94,7 @@ function emitBatch(script, constant) {
   const source = includesOf(script) + run + batchLoop(keys.length, args.length)
   return [
     '  batch: {',
-    `    most: ${batch},`,
+    `    maxCalls: ${batch},`,
     '    script: new LuaScript(',
     `      '${name}, many',`,
     `      \`${source}\`,`,
@@ -168,7 +168,7 @@ function emitDecode({ name, outcomes, list: plain }) {
   const branches = outcomes.flatMap(({ status, outcome, fields }) => {
     if (fields.length === 0) return [`    if (reply === ${status}) return bare.${outcome}`]
     const open = fields.at(-1).variadic
-    const test = open ? 'hasOpenStatus' : 'hasStatus'
+    const test = open ? 'hasVariadicStatus' : 'hasStatus'
     const length = open ? fields.length : fields.length + 1
     return [
       `    if (${test}(reply, ${status}, ${length})) {`,
@@ -179,7 +179,7 @@ function emitDecode({ name, outcomes, list: plain }) {
       '    }',
     ]
   })
-  return ['  decode: (reply) => {', ...branches, `    throw unexpected('${name}', reply)`, '  },']
+  return ['  decode: (reply) => {', ...branches, `    throw unexpectedReply('${name}', reply)`, '  },']
 }
 
 function decodeField(script, { type, variadic }, index) {

@@ -2,19 +2,19 @@
 import type { Asked, Lacking, ObjectKind } from '../../../engine/facts.js'
 import { isForbidden, isUnknown } from '../clients/errors.js'
 import { doctorProbe } from '../scripts.js'
-import type { Ask } from './query.js'
-import { commandsOf, NEEDS, YOUR_NAMES } from './requirements.js'
-import { isMaker, trialOf, trialsOfMakers, verdictOf, type Verdict } from './probes.js'
+import type { ServerQuery } from './query.js'
+import { requiredCommands, ACL_REQUIREMENTS, USER_NAMES_PLACEHOLDER } from './requirements.js'
+import { createsKey, probeCommand, keyCreatingProbes, verdictOf, type Verdict } from './probes.js'
 
 /** For whom rights are tried, and under which name. */
-export interface Trial {
+export interface PermissionProbeOptions {
   readonly objects: readonly ObjectKind[]
   readonly name: string
   readonly publish: 'PUBLISH' | 'SPUBLISH'
 }
 
 /** What came of it. */
-export interface Rights {
+export interface PermissionReport {
   /** Only objects for which something is lacking. */
   readonly lacking: readonly Lacking[]
   /** Commands that the server does not have. */
@@ -22,10 +22,10 @@ export interface Rights {
 }
 
 /** Whether scripts may be run at all. What goes wrong for another reason shows when rights are tried. */
-export async function mayRunScripts(ask: Ask): Promise<Asked<true>> {
+export async function probeScripting(query: ServerQuery): Promise<Asked<true>> {
   const { script } = doctorProbe
   for (const command of [['EVAL', script.source, '0'] as const, ['EVALSHA', script.sha, '0'] as const]) {
-    const reply = await ask(...command)
+    const reply = await query(...command)
     if ('why' in reply && (isForbidden(reply.why) || isUnknown(reply.why))) return reply
   }
   return { value: true }
@@ -35,86 +35,109 @@ export async function mayRunScripts(ask: Ask): Promise<Asked<true>> {
 const REFUSES_WRITES = /\b(OOM|READONLY|MISCONF|NOREPLICAS)\b/
 
 /** Tries a write that changes nothing. Resolves to the server's error if it currently accepts no writes. */
-export async function tryWrite(ask: Ask, name: string): Promise<string | undefined> {
-  const trial = trialOf('set', name)
-  const reply = await ask('EVAL', doctorProbe.script.source, '0', String(trial.length), ...trial)
+export async function probeWrite(query: ServerQuery, name: string): Promise<string | undefined> {
+  const probe = probeCommand('set', name)
+  const reply = await query('EVAL', doctorProbe.script.source, '0', String(probe.length), ...probe)
   const answer = 'why' in reply ? reply.why : String(reply.value)
   return REFUSES_WRITES.test(answer) ? answer : undefined
 }
 
 /** Tries all that the objects need. */
-export async function tryRights(ask: Ask, trial: Trial): Promise<Asked<Rights>> {
-  const tried = await triedOf(ask, trial)
-  if ('why' in tried) return tried
-  const lacking = trial.objects.map((object) => lackingOf(object, trial.name, tried.value))
-  const missing = commandsOf(trial.objects).filter((command) => tried.value.get(command) === 'missing')
-  return { value: { lacking: lacking.filter(isSomething), missing } }
+export async function probePermissions(
+  query: ServerQuery,
+  options: PermissionProbeOptions,
+): Promise<Asked<PermissionReport>> {
+  const verdicts = await collectVerdicts(query, options)
+  if ('why' in verdicts) return verdicts
+  const lacking = options.objects.map((object) =>
+    findMissingPermissions(object, options.name, verdicts.value),
+  )
+  const missing = requiredCommands(options.objects).filter(
+    (command) => verdicts.value.get(command) === 'missing',
+  )
+  return { value: { lacking: lacking.filter(lacksAnything), missing } }
 }
 
-function isSomething({ commands, keys, channels }: Lacking): boolean {
+function lacksAnything({ commands, keys, channels }: Lacking): boolean {
   return commands.length + keys.length + channels.length > 0
 }
 
-/** The verdicts by what was tried: a command, or a word of {@link onKey} or {@link onChannel}. */
-type Tried = ReadonlyMap<string, Verdict>
+/** The verdicts by what was tried: a command, or a word of {@link keyProbeId} or {@link channelProbeId}. */
+type Verdicts = ReadonlyMap<string, Verdict>
 
 /** By which a key is tried: some of them may not be allowed themselves. */
-const ON_KEYS = ['exists', 'get', 'pttl', 'pexpire', 'set', 'del'] as const
+const KEY_PROBE_COMMANDS = ['exists', 'get', 'pttl', 'pexpire', 'set', 'del'] as const
 
-const onKey = (command: string, key: string): string => `${command} ${key}`
-const onChannel = (channel: string): string => `publish ${channel}`
+const keyProbeId = (command: string, key: string): string => `${command} ${key}`
+const channelProbeId = (channel: string): string => `publish ${channel}`
 
-async function triedOf(ask: Ask, trial: Trial): Promise<Asked<Tried>> {
-  const tried = await tryAll(ask, trialsOf(trial))
-  if ('why' in tried) return tried
-  const makers = commandsOf(trial.objects).filter(isMaker)
-  const mayTidy = ['set', 'del'].every((command) => tried.value.get(onKey(command, trial.name)) === 'allowed')
-  if (makers.length === 0 || !mayTidy) return tried
-  const more = await tryAll(ask, trialsOfMakers(makers, trial.name))
-  return 'why' in more ? more : { value: new Map([...tried.value, ...more.value]) }
+async function collectVerdicts(
+  query: ServerQuery,
+  options: PermissionProbeOptions,
+): Promise<Asked<Verdicts>> {
+  const verdicts = await runProbes(query, buildProbes(options))
+  if ('why' in verdicts) return verdicts
+  const creators = requiredCommands(options.objects).filter(createsKey)
+  const canCleanUp = ['set', 'del'].every(
+    (command) => verdicts.value.get(keyProbeId(command, options.name)) === 'allowed',
+  )
+  if (creators.length === 0 || !canCleanUp) return verdicts
+  const creatorVerdicts = await runProbes(query, keyCreatingProbes(creators, options.name))
+  return 'why' in creatorVerdicts
+    ? creatorVerdicts
+    : { value: new Map([...verdicts.value, ...creatorVerdicts.value]) }
 }
 
-function trialsOf(trial: Trial): ReadonlyMap<string, readonly string[]> {
-  const trials = new Map<string, readonly string[]>()
-  for (const command of commandsOf(trial.objects))
-    if (!isMaker(command)) trials.set(command, trialOf(command, trial.name))
-  for (const key of keysOf(trial))
-    for (const command of ON_KEYS) trials.set(onKey(command, key), trialOf(command, key))
-  for (const channel of channelsOf(trial))
-    trials.set(onChannel(channel), [trial.publish.toLowerCase(), channel, '0'])
-  return trials
+function buildProbes(options: PermissionProbeOptions): ReadonlyMap<string, readonly string[]> {
+  const probes = new Map<string, readonly string[]>()
+  for (const command of requiredCommands(options.objects))
+    if (!createsKey(command)) probes.set(command, probeCommand(command, options.name))
+  for (const key of keysOf(options))
+    for (const command of KEY_PROBE_COMMANDS) probes.set(keyProbeId(command, key), probeCommand(command, key))
+  for (const channel of channelsOf(options))
+    probes.set(channelProbeId(channel), [options.publish.toLowerCase(), channel, '0'])
+  return probes
 }
 
-async function tryAll(ask: Ask, trials: ReadonlyMap<string, readonly string[]>): Promise<Asked<Tried>> {
-  const words = [...trials.values()].flatMap((trial) => [String(trial.length), ...trial])
-  const reply = await ask('EVAL', doctorProbe.script.source, '0', ...words)
+async function runProbes(
+  query: ServerQuery,
+  probes: ReadonlyMap<string, readonly string[]>,
+): Promise<Asked<Verdicts>> {
+  const args = [...probes.values()].flatMap((probe) => [String(probe.length), ...probe])
+  const reply = await query('EVAL', doctorProbe.script.source, '0', ...args)
   if ('why' in reply) return reply
   try {
-    const { answers } = doctorProbe.decode(reply.value)
-    return { value: new Map([...trials.keys()].map((what, i) => [what, verdictOf(answers[i] ?? '')])) }
+    const { errors: answers } = doctorProbe.decode(reply.value)
+    return { value: new Map([...probes.keys()].map((id, i) => [id, verdictOf(answers[i] ?? '')])) }
   } catch (error) {
     return { why: String(error) }
   }
 }
 
-function keysOf({ objects, name }: Trial): ReadonlySet<string> {
-  return new Set([name, ...objects.flatMap((object) => NEEDS[object].keys.map(({ of }) => of(name)))])
+function keysOf({ objects, name }: PermissionProbeOptions): ReadonlySet<string> {
+  return new Set([
+    name,
+    ...objects.flatMap((object) => ACL_REQUIREMENTS[object].keys.map(({ forName }) => forName(name))),
+  ])
 }
 
-function channelsOf({ objects, name }: Trial): ReadonlySet<string> {
-  return new Set(objects.flatMap((object) => NEEDS[object].channels.map(({ of }) => of(name))))
+function channelsOf({ objects, name }: PermissionProbeOptions): ReadonlySet<string> {
+  return new Set(
+    objects.flatMap((object) => ACL_REQUIREMENTS[object].channels.map(({ forName }) => forName(name))),
+  )
 }
 
-function lackingOf(object: ObjectKind, name: string, tried: Tried): Lacking {
-  const { commands, keys, channels } = NEEDS[object]
-  const isShut = (key: string): boolean => ON_KEYS.some((command) => tried.get(onKey(command, key)) === 'key')
-  const isMute = (channel: string): boolean =>
-    ['channel', 'command'].includes(tried.get(onChannel(channel)) ?? '')
-  const all = [{ pattern: YOUR_NAMES, of: (own: string) => own }, ...keys]
+function findMissingPermissions(object: ObjectKind, name: string, verdicts: Verdicts): Lacking {
+  const { commands, keys, channels } = ACL_REQUIREMENTS[object]
+  const isKeyDenied = (key: string): boolean =>
+    KEY_PROBE_COMMANDS.some((command) => verdicts.get(keyProbeId(command, key)) === 'key')
+  const isChannelDenied = (channel: string): boolean =>
+    ['channel', 'command'].includes(verdicts.get(channelProbeId(channel)) ?? '')
+  const all = [{ pattern: USER_NAMES_PLACEHOLDER, forName: (key: string) => key }, ...keys]
   return {
     object,
-    commands: commands.filter((command) => tried.get(command) === 'command'),
-    keys: all.filter(({ of }) => isShut(of(name))).map(({ pattern }) => pattern),
-    channels: channels.filter(({ of }) => isMute(of(name))).map(({ pattern }) => pattern),
+    commands: commands.filter((command) => verdicts.get(command) === 'command'),
+    keys: all.filter(({ forName }) => isKeyDenied(forName(name))).map(({ pattern }) => pattern),
+    channels: channels.filter(({ forName }) => isChannelDenied(forName(name))).map(({ pattern }) => pattern),
   }
 }

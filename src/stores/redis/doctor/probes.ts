@@ -1,10 +1,10 @@
 /** For every command a form that the server judges by the caller's rights, and that changes nothing where there is no such key. */
 
 /** These make a key out of nothing whatever is said to them, and are tried on one that is removed at once. */
-const MAKERS: ReadonlySet<string> = new Set(['incr', 'decr', 'rpush', 'sadd'])
+const KEY_CREATING_COMMANDS: ReadonlySet<string> = new Set(['incr', 'decr', 'rpush', 'sadd'])
 
 /** What comes behind the command's name and its key. Writes are worded so that they fail, or find nothing to write. */
-const BEHIND_KEY: Readonly<Record<string, readonly string[]>> = {
+const ARGS_AFTER_KEY: Readonly<Record<string, readonly string[]>> = {
   decrby: ['none'],
   get: [],
   getrange: ['0', '0'],
@@ -34,7 +34,7 @@ const BEHIND_KEY: Readonly<Record<string, readonly string[]>> = {
   zunionstore: ['0', 'x'],
 }
 
-const WHOLE: Readonly<Record<string, (key: string) => readonly string[]>> = {
+const CUSTOM_PROBES: Readonly<Record<string, (key: string) => readonly string[]>> = {
   info: () => ['info', 'server'],
   memory: (key) => ['memory', 'usage', key],
   scan: (key) => ['scan', '0', 'match', key, 'count', '1'],
@@ -43,23 +43,23 @@ const WHOLE: Readonly<Record<string, (key: string) => readonly string[]>> = {
 }
 
 /** Whether a command cannot be tried without making a key. */
-export function isMaker(command: string): boolean {
-  return MAKERS.has(command)
+export function createsKey(command: string): boolean {
+  return KEY_CREATING_COMMANDS.has(command)
 }
 
 /** The command as it is tried on a key that does not exist. */
-export function trialOf(command: string, key: string): readonly string[] {
-  return WHOLE[command]?.(key) ?? [command, key, ...(BEHIND_KEY[command] ?? [])]
+export function probeCommand(command: string, key: string): readonly string[] {
+  return CUSTOM_PROBES[command]?.(key) ?? [command, key, ...(ARGS_AFTER_KEY[command] ?? [])]
 }
 
 /** The makers between the making of a key of another type and its removal; to be tried only where both are allowed. */
-export function trialsOfMakers(
-  makers: readonly string[],
+export function keyCreatingProbes(
+  commands: readonly string[],
   key: string,
 ): ReadonlyMap<string, readonly string[]> {
   return new Map([
     ['made', ['set', key, 'x', 'px', '1000']],
-    ...makers.map((maker) => [maker, trialOf(maker, key)] as const),
+    ...commands.map((command) => [command, probeCommand(command, key)] as const),
     ['removed', ['del', key]],
   ])
 }
@@ -76,6 +76,6 @@ const REFUSALS: readonly (readonly [RegExp, Verdict])[] = [
 ]
 
 /** Reads an answer; what fails for another reason was allowed. */
-export function verdictOf(answer: string): Verdict {
-  return REFUSALS.find(([words]) => words.test(answer))?.[1] ?? 'allowed'
+export function verdictOf(errorMessage: string): Verdict {
+  return REFUSALS.find(([pattern]) => pattern.test(errorMessage))?.[1] ?? 'allowed'
 }

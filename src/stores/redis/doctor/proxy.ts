@@ -2,7 +2,7 @@
 import { newDelivery } from '../../../engine/delivery.js'
 import type { ExaminationOrder } from '../../../engine/facts.js'
 import { plainRun, type ClientPort } from '../clients/adapter.js'
-import { bounded } from '../errors.js'
+import { withReplyTimeout } from '../errors.js'
 import { serverIdentify } from '../scripts.js'
 
 /** With two equal shards, all of these names land on the same one in 1 of 32,768 runs. */
@@ -13,13 +13,14 @@ const SAMPLE_SIZE = 16
  * undefined if the address is one server, enforces hash slots, or does not allow INFO in scripts.
  */
 export async function countProxiedShards(
-  port: ClientPort,
+  adapter: ClientPort,
   { nameOf, limitMs }: ExaminationOrder,
 ): Promise<number | undefined> {
-  if (port.cluster) return undefined
+  if (adapter.cluster) return undefined
   const serverOf = async (keys: readonly string[]): Promise<string> => {
     const call = { script: serverIdentify.script, keys, args: [] }
-    return serverIdentify.decode(await bounded(limitMs, port.run(call, plainRun(newDelivery())))).runId
+    return serverIdentify.decode(await withReplyTimeout(limitMs, adapter.run(call, plainRun(newDelivery()))))
+      .runId
   }
   const names = Array.from({ length: SAMPLE_SIZE }, (_, index) => nameOf(index))
   try {

@@ -4,49 +4,51 @@ import type { Fields, ReplicaFacts } from '../../../engine/facts.js'
 import { replicaAddresses } from '../../../engine/replicas.js'
 import type { ClientPort } from '../clients/adapter.js'
 import { fieldsIn } from '../clients/replies.js'
-import { bounded } from '../errors.js'
-import { asking, messageOf, readClock, type Ask } from './query.js'
+import { withReplyTimeout } from '../errors.js'
+import { createQuery, messageOf, readClock, type ServerQuery } from './query.js'
 
 /** What is asked for. */
-export interface ReplicaOrder {
+export interface ReplicaProbeOptions {
   readonly clock: Clock
   readonly limitMs: number
 }
 
 /** The most replicas that are asked, since each costs a connection. */
-const MOST = 8
+const MAX_REPLICAS = 8
 
 /** Asks the replicas that a primary lists, each over a connection of its own; never rejects. */
-export function examineReplicas(
-  port: ClientPort,
+export function collectReplicaFacts(
+  adapter: ClientPort,
   info: Fields,
-  order: ReplicaOrder,
+  options: ReplicaProbeOptions,
 ): Promise<readonly ReplicaFacts[]> {
-  const addresses = replicaAddresses(info).slice(0, MOST)
-  return Promise.all(addresses.map((address) => examineReplica(port, address, order)))
+  const addresses = replicaAddresses(info).slice(0, MAX_REPLICAS)
+  return Promise.all(addresses.map((address) => probeReplica(adapter, address, options)))
 }
 
-async function examineReplica(
-  port: ClientPort,
+async function probeReplica(
+  adapter: ClientPort,
   address: string,
-  { clock, limitMs }: ReplicaOrder,
+  { clock, limitMs }: ReplicaProbeOptions,
 ): Promise<ReplicaFacts> {
-  const link = port.linkTo(address)
-  const ask = asking(async (command) => link.decode(await bounded(limitMs, link.command(command))))
+  const connection = adapter.linkTo(address)
+  const query = createQuery(async (command) =>
+    connection.decode(await withReplyTimeout(limitMs, connection.command(command))),
+  )
   try {
-    await bounded(limitMs, link.ready)
-    const reading = await readClock(ask, clock)
-    return { address, clock: reading, priority: await priorityOf(ask) }
+    await withReplyTimeout(limitMs, connection.ready)
+    const reading = await readClock(query, clock)
+    return { address, clock: reading, priority: await readPriority(query) }
   } catch (error) {
-    const why = { why: messageOf(error) }
-    return { address, clock: why, priority: why }
+    const failure = { why: messageOf(error) }
+    return { address, clock: failure, priority: failure }
   } finally {
-    link.close()
+    connection.close()
   }
 }
 
-async function priorityOf(ask: Ask): Promise<ReplicaFacts['priority']> {
-  const reply = await ask('INFO', 'replication')
+async function readPriority(query: ServerQuery): Promise<ReplicaFacts['priority']> {
+  const reply = await query('INFO', 'replication')
   if ('why' in reply) return reply
   const priority = fieldsIn(reply.value).get('slave_priority')
   return priority === undefined ? { why: 'an answer without a priority' } : { value: Number(priority) }

@@ -1,57 +1,63 @@
 /** What each kind of object needs of its user's rights. A test compares this with the scripts themselves. */
 import type { ObjectKind } from '../../../engine/facts.js'
 import {
-  fairDeadlines,
-  fairQueue,
-  fencedToken,
+  fairDeadlinesKey,
+  fairQueueKey,
+  fencingTokenKey,
   latchChannel,
   lockChannel,
-  lockTombstone,
+  lockTombstoneKey,
   mutexChannel,
-  mutexTombstone,
-  permitLeases,
+  mutexTombstoneKey,
+  permitLeasesKey,
   presenceKey,
   readWriteChannel,
   requestKey,
   semaphoreChannel,
-  suffixed,
-  watchMarks,
+  suffixedName,
+  watchCheckpointsKey,
 } from '../names.js'
 
 /** A key or channel beside the name: what an ACL rule says, and the one that belongs to a name. */
-export interface Derived {
+export interface DerivedName {
   readonly pattern: string
-  readonly of: (name: string) => string
+  readonly forName: (name: string) => string
 }
 
 /** What one kind of object needs. */
-export interface Needs {
+export interface AclRequirements {
   /** Of its scripts. */
   readonly commands: readonly string[]
-  readonly keys: readonly Derived[]
-  readonly channels: readonly Derived[]
+  readonly keys: readonly DerivedName[]
+  readonly channels: readonly DerivedName[]
 }
 
 /** Stands for the pattern of the names themselves, which only the user knows. */
-export const YOUR_NAMES = '<your names>'
+export const USER_NAMES_PLACEHOLDER = '<your names>'
 
 /** Any owner will do: nobody has it. */
-const OWNER = '00000000-0000-0000-0000-000000000000:0'
+const PROBE_OWNER = '00000000-0000-0000-0000-000000000000:0'
 
-const TOMBSTONE: Derived = { pattern: 'redisson_unlock_latch:*', of: (name) => lockTombstone(name, OWNER) }
-const REQUEST: Derived = { pattern: 'holdfast_request:*', of: (name) => requestKey(name, OWNER) }
-const LOCK_CHANNEL: Derived = { pattern: 'redisson_lock__channel:*', of: lockChannel }
-const FAIR_CHANNEL: Derived = {
-  pattern: 'redisson_lock__channel:*',
-  of: (name) => `${lockChannel(name)}:${OWNER}`,
+const TOMBSTONE: DerivedName = {
+  pattern: 'redisson_unlock_latch:*',
+  forName: (name) => lockTombstoneKey(name, PROBE_OWNER),
 }
-const SEMAPHORE_CHANNEL: Derived = { pattern: 'redisson_sc:*', of: semaphoreChannel }
+const REQUEST: DerivedName = {
+  pattern: 'holdfast_request:*',
+  forName: (name) => requestKey(name, PROBE_OWNER),
+}
+const LOCK_CHANNEL: DerivedName = { pattern: 'redisson_lock__channel:*', forName: lockChannel }
+const FAIR_CHANNEL: DerivedName = {
+  pattern: 'redisson_lock__channel:*',
+  forName: (name) => `${lockChannel(name)}:${PROBE_OWNER}`,
+}
+const SEMAPHORE_CHANNEL: DerivedName = { pattern: 'redisson_sc:*', forName: semaphoreChannel }
 
-const LOCK_COMMANDS = words('del exists hdel hexists hget hgetall hscan hset pexpire pttl set')
-const LOCK: Needs = { commands: LOCK_COMMANDS, keys: [TOMBSTONE], channels: [LOCK_CHANNEL] }
+const LOCK_COMMANDS = commandList('del exists hdel hexists hget hgetall hscan hset pexpire pttl set')
+const LOCK: AclRequirements = { commands: LOCK_COMMANDS, keys: [TOMBSTONE], channels: [LOCK_CHANNEL] }
 
 /** By the names of the factories. */
-export const NEEDS: Readonly<Record<ObjectKind, Needs>> = {
+export const ACL_REQUIREMENTS: Readonly<Record<ObjectKind, AclRequirements>> = {
   lock: LOCK,
   multiLock: LOCK,
   spinLock: { ...LOCK, channels: [] },
@@ -59,79 +65,89 @@ export const NEEDS: Readonly<Record<ObjectKind, Needs>> = {
   fairLock: {
     commands: [
       ...LOCK_COMMANDS,
-      ...words('lindex llen lpop lrange lrem rpush sadd time zadd zcard zrange zrem zscore zunionstore'),
+      ...commandList(
+        'lindex llen lpop lrange lrem rpush sadd time zadd zcard zrange zrem zscore zunionstore',
+      ),
     ],
     keys: [
       TOMBSTONE,
-      { pattern: 'redisson_lock_queue:*', of: fairQueue },
-      { pattern: 'redisson_lock_timeout:*', of: fairDeadlines },
+      { pattern: 'redisson_lock_queue:*', forName: fairQueueKey },
+      { pattern: 'redisson_lock_timeout:*', forName: fairDeadlinesKey },
     ],
     channels: [FAIR_CHANNEL],
   },
   fencedLock: {
     ...LOCK,
-    commands: [...LOCK_COMMANDS, ...words('get incr')],
-    keys: [TOMBSTONE, { pattern: 'redisson_lock_token:*', of: fencedToken }],
+    commands: [...LOCK_COMMANDS, ...commandList('get incr')],
+    keys: [TOMBSTONE, { pattern: 'redisson_lock_token:*', forName: fencingTokenKey }],
   },
   readWriteLock: {
-    commands: [...LOCK_COMMANDS, ...words('hlen hmget hrandfield')],
+    commands: [...LOCK_COMMANDS, ...commandList('hlen hmget hrandfield')],
     keys: [
       TOMBSTONE,
-      { pattern: '*:rwlock_timeout:*', of: (name) => suffixed(name, `${OWNER}:rwlock_timeout:1`) },
+      {
+        pattern: '*:rwlock_timeout:*',
+        forName: (name) => suffixedName(name, `${PROBE_OWNER}:rwlock_timeout:1`),
+      },
     ],
-    channels: [{ pattern: 'redisson_rwlock:*', of: readWriteChannel }],
+    channels: [{ pattern: 'redisson_rwlock:*', forName: readWriteChannel }],
   },
   mutex: {
-    commands: words('del exists get pexpire pttl set'),
-    keys: [{ pattern: 'holdfast_mutex_tombstone:*', of: (name) => mutexTombstone(name, OWNER) }],
-    channels: [{ pattern: 'holdfast_mutex__channel:*', of: mutexChannel }],
+    commands: commandList('del exists get pexpire pttl set'),
+    keys: [
+      { pattern: 'holdfast_mutex_tombstone:*', forName: (name) => mutexTombstoneKey(name, PROBE_OWNER) },
+    ],
+    channels: [{ pattern: 'holdfast_mutex__channel:*', forName: mutexChannel }],
   },
   semaphore: {
-    commands: words('decrby del get incrby pexpire set'),
+    commands: commandList('decrby del get incrby pexpire set'),
     keys: [REQUEST],
     channels: [SEMAPHORE_CHANNEL],
   },
   permitSemaphore: {
-    commands: words(
+    commands: commandList(
       'decrby del exists get incrby persist pexpire pttl set time zadd zcard zcount zrange zrangebyscore zrem zscore',
     ),
-    keys: [TOMBSTONE, REQUEST, { pattern: '*:timeout', of: permitLeases }],
+    keys: [TOMBSTONE, REQUEST, { pattern: '*:timeout', forName: permitLeasesKey }],
     channels: [SEMAPHORE_CHANNEL],
   },
   countDownLatch: {
-    commands: words('decr del get hget hincrby hmget hset incr pexpire set'),
+    commands: commandList('decr del get hget hincrby hmget hset incr pexpire set'),
     keys: [REQUEST],
-    channels: [{ pattern: 'redisson_countdownlatch__channel__*', of: latchChannel }],
+    channels: [{ pattern: 'redisson_countdownlatch__channel__*', forName: latchChannel }],
   },
   watch: {
-    commands: words(
+    commands: commandList(
       'dump get getrange hdel hgetall hlen hset lindex llen memory pexpire pttl scan scard strlen type xinfo xlen zcard zrange',
     ),
-    keys: [{ pattern: 'holdfast_watch:*', of: watchMarks }],
+    keys: [{ pattern: 'holdfast_watch:*', forName: watchCheckpointsKey }],
     channels: [],
   },
   identity: {
-    commands: words('del get set'),
-    keys: [{ pattern: 'holdfast_process:*', of: presenceKey }],
+    commands: commandList('del get set'),
+    keys: [{ pattern: 'holdfast_process:*', forName: presenceKey }],
     channels: [],
   },
   locks: {
-    commands: words('exists get hexists hget hgetall hscan lrange pttl scan strlen type zrangebyscore'),
+    commands: commandList('exists get hexists hget hgetall hscan lrange pttl scan strlen type zrangebyscore'),
     keys: [
-      { pattern: 'redisson_lock_queue:*', of: fairQueue },
-      { pattern: '*:rwlock_timeout:*', of: (name) => suffixed(name, `${OWNER}:rwlock_timeout:1`) },
-      { pattern: '*:timeout', of: permitLeases },
+      { pattern: 'redisson_lock_queue:*', forName: fairQueueKey },
+      {
+        pattern: '*:rwlock_timeout:*',
+        forName: (name) => suffixedName(name, `${PROBE_OWNER}:rwlock_timeout:1`),
+      },
+      { pattern: '*:timeout', forName: permitLeasesKey },
     ],
     channels: [],
   },
-  redisGuard: { commands: words('hdel hexists hget hlen hset'), keys: [], channels: [] },
+  redisGuard: { commands: commandList('hdel hexists hget hlen hset'), keys: [], channels: [] },
 }
 
 /** The commands of these kinds, each once. */
-export function commandsOf(objects: readonly ObjectKind[]): readonly string[] {
-  return [...new Set(objects.flatMap((object) => NEEDS[object].commands))]
+export function requiredCommands(objects: readonly ObjectKind[]): readonly string[] {
+  return [...new Set(objects.flatMap((object) => ACL_REQUIREMENTS[object].commands))]
 }
 
-function words(text: string): readonly string[] {
+function commandList(text: string): readonly string[] {
   return text.split(' ')
 }

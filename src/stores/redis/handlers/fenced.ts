@@ -7,49 +7,59 @@ import type {
   Handlers,
   InspectReply,
 } from '../../../engine/operations.js'
-import { fencedToken, lockTombstone, reservationKey } from '../names.js'
+import { fencingTokenKey, lockTombstoneKey, reservationKey } from '../names.js'
 import * as scripts from '../scripts.js'
 import { inspectLock } from './lock.js'
-import { orBusy } from './slot-migration.js'
-import { EXEMPT, type ScriptRunner } from './script-runner.js'
+import { withBusyFallback } from './slot-migration.js'
+import { IGNORE_RESERVATIONS, type ScriptRunner } from './script-runner.js'
 
 /** The fenced lock's operations as scripts. */
-export const fencedCommands: Handlers<FencedOperation, [ScriptRunner, Delivery], true> = {
-  'fenced.acquire': async ({ name, owner, count, leaseMs, waitedMs = EXEMPT }, runner, delivery) => {
+export const fencedHandlers: Handlers<FencedOperation, [ScriptRunner, Delivery], true> = {
+  'fenced.acquire': async (
+    { name, owner, count, leaseMs, waitedMs = IGNORE_RESERVATIONS },
+    runner,
+    delivery,
+  ) => {
     // A re-entry names no tombstone or reservation, because a moving slot refuses scripts with missing keys.
-    const tombstone = count > 1 ? name : lockTombstone(name, owner)
+    const tombstone = count > 1 ? name : lockTombstoneKey(name, owner)
     const reservation = count > 1 ? name : reservationKey('lock', name)
-    const token = fencedToken(name)
+    const token = fencingTokenKey(name)
     const args = { lock: name, tombstone, token, reservation, owner, count, leaseMs, waitedMs }
     const attempt = runner.send(scripts.fencedAcquire, args, delivery)
-    const look = (): Promise<InspectReply> => inspectLock(name, runner)
-    const reply = await (count > 1 ? attempt : orBusy(attempt, runner, { owner, look }))
+    const inspect = (): Promise<InspectReply> => inspectLock(name, runner)
+    const reply = await (count > 1 ? attempt : withBusyFallback(attempt, runner, { owner, inspect }))
     if (reply.outcome === 'badToken') return badToken(name)
     return reply.outcome === 'granted' ? { outcome: 'granted', token: Number(reply.token) } : reply
   },
-  'fenced.pass': async ({ name, owner, nextOwner, leaseMs, waitedMs = EXEMPT }, runner, delivery) => {
-    const keys = { lock: name, tombstone: lockTombstone(name, nextOwner), token: fencedToken(name) }
+  'fenced.pass': async (
+    { name, owner, nextOwner, leaseMs, waitedMs = IGNORE_RESERVATIONS },
+    runner,
+    delivery,
+  ) => {
+    const keys = { lock: name, tombstone: lockTombstoneKey(name, nextOwner), token: fencingTokenKey(name) }
     const args = { ...keys, reservation: reservationKey('lock', name), owner, nextOwner, leaseMs, waitedMs }
     const reply = await runner.send(scripts.fencedPass, args, delivery)
     if (reply.outcome === 'badToken') return badToken(name)
     return reply.outcome === 'granted' ? { outcome: 'granted', token: Number(reply.token) } : reply
   },
   'fenced.raise': async ({ name, floor }, runner, delivery) =>
-    highest(
+    toTokenReply(
       name,
-      await runner.beside(name).send(scripts.fencedRaise, { token: fencedToken(name), floor }, delivery),
+      await runner
+        .routedTo(name)
+        .send(scripts.fencedRaise, { token: fencingTokenKey(name), floor }, delivery),
     ),
   'fenced.token': async ({ name }, runner, delivery) =>
-    highest(
+    toTokenReply(
       name,
-      await runner.beside(name).send(scripts.fencedToken, { token: fencedToken(name) }, delivery),
+      await runner.routedTo(name).send(scripts.fencedToken, { token: fencingTokenKey(name) }, delivery),
     ),
 }
 
-function highest(name: string, reply: scripts.FencedTokenReply | ForeignReply): FencedTokenReply {
+function toTokenReply(name: string, reply: scripts.FencedTokenReply | ForeignReply): FencedTokenReply {
   return reply.outcome === 'known' ? { outcome: 'known', token: Number(reply.token) } : badToken(name)
 }
 
 function badToken(name: string): BadTokenReply {
-  return { outcome: 'badToken', key: fencedToken(name) }
+  return { outcome: 'badToken', key: fencingTokenKey(name) }
 }

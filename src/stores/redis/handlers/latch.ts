@@ -1,27 +1,27 @@
 import type { Delivery } from '../../../engine/engine.js'
 import type { Handlers, LatchOperation } from '../../../engine/operations.js'
-import { latchChannel, requestKey, roundKey } from '../names.js'
+import { latchChannel, requestKey, latchRoundKey } from '../names.js'
 import * as scripts from '../scripts.js'
-import { countReply } from './semaphore.js'
+import { toCountReply } from './semaphore.js'
 import type { ScriptRunner } from './script-runner.js'
 
 /** The latch's operations as scripts. */
-export const latchCommands: Handlers<LatchOperation, [ScriptRunner, Delivery], true> = {
-  'latch.set': ({ count, ttlMs, requestMs, ...on }, runner, delivery) =>
-    runner.send(scripts.latchSet, { ...keys(on, runner), count, ttlMs, requestMs }, delivery),
-  'latch.countDown': ({ requestMs, ...on }, runner, delivery) =>
+export const latchHandlers: Handlers<LatchOperation, [ScriptRunner, Delivery], true> = {
+  'latch.set': ({ count, ttlMs, requestMs, ...target }, runner, delivery) =>
+    runner.send(scripts.latchSet, { ...commonArgs(target, runner), count, ttlMs, requestMs }, delivery),
+  'latch.countDown': ({ requestMs, ...target }, runner, delivery) =>
     runner
-      .send(scripts.latchCountDown, { ...keys(on, runner), requestMs }, delivery)
+      .send(scripts.latchCountDown, { ...commonArgs(target, runner), requestMs }, delivery)
       .then((reply) => (reply.outcome === 'counted' ? { ...reply, left: Number(reply.left) } : reply)),
-  'latch.cancel': ({ requestMs, ...on }, runner, delivery) =>
-    runner.send(scripts.latchCancel, { ...keys(on, runner), requestMs }, delivery),
-  'latch.delete': ({ requestMs, ...on }, runner, delivery) =>
-    runner.send(scripts.latchDelete, { ...keys(on, runner), requestMs }, delivery),
+  'latch.cancel': ({ requestMs, ...target }, runner, delivery) =>
+    runner.send(scripts.latchCancel, { ...commonArgs(target, runner), requestMs }, delivery),
+  'latch.delete': ({ requestMs, ...target }, runner, delivery) =>
+    runner.send(scripts.latchDelete, { ...commonArgs(target, runner), requestMs }, delivery),
   'latch.inspect': ({ name }, runner, delivery) =>
-    runner.send(scripts.latchInspect, { latch: name }, delivery).then(countReply),
+    runner.send(scripts.latchInspect, { latch: name }, delivery).then(toCountReply),
 }
 
-function keys(
+function commonArgs(
   { name, request }: { readonly name: string; readonly request: string },
   { publish }: ScriptRunner,
 ): {
@@ -34,7 +34,7 @@ function keys(
   return {
     latch: name,
     request: requestKey(name, request),
-    round: roundKey(name),
+    round: latchRoundKey(name),
     channel: latchChannel(name),
     publish,
   }

@@ -8,14 +8,19 @@ import type {
   ReservationSet,
   SpinOperation,
 } from '../../../engine/operations.js'
-import { channelOf, lockChannel, lockTombstone, reservationKey } from '../names.js'
+import { channelOf, lockChannel, lockTombstoneKey, reservationKey } from '../names.js'
 import * as scripts from '../scripts.js'
-import { ended, graveOf, orBusy, type Grave } from './slot-migration.js'
-import { EXEMPT, nameOf, ownerOf, renewReply, type ScriptRunner } from './script-runner.js'
+import {
+  releaseWithFallback,
+  tombstoneArgsFor,
+  withBusyFallback,
+  type TombstoneArgs,
+} from './slot-migration.js'
+import { IGNORE_RESERVATIONS, nameOf, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
 
 /** The re-entrant lock's operations as scripts. */
-export const lockCommands: Handlers<LockOperation, [ScriptRunner, Delivery], true> = {
-  'lock.acquire': ({ name, owner, count, leaseMs, waitedMs = EXEMPT }, runner, delivery) => {
+export const lockHandlers: Handlers<LockOperation, [ScriptRunner, Delivery], true> = {
+  'lock.acquire': ({ name, owner, count, leaseMs, waitedMs = IGNORE_RESERVATIONS }, runner, delivery) => {
     // A re-entry names no side keys, because a moving slot refuses scripts with missing keys.
     if (count > 1)
       return runner.send(
@@ -23,34 +28,38 @@ export const lockCommands: Handlers<LockOperation, [ScriptRunner, Delivery], tru
         { lock: name, tombstone: name, reservation: name, owner, count, leaseMs, waitedMs },
         delivery,
       )
-    const tombstone = lockTombstone(name, owner)
+    const tombstone = lockTombstoneKey(name, owner)
     const reservation = reservationKey('lock', name)
     const args = { lock: name, tombstone, reservation, owner, count, leaseMs, waitedMs }
-    return orBusy(runner.send(scripts.lockAcquire, args, delivery), runner, {
+    return withBusyFallback(runner.send(scripts.lockAcquire, args, delivery), runner, {
       owner,
-      look: () => inspectLock(name, runner),
+      inspect: () => inspectLock(name, runner),
     })
   },
   'lock.leave': ({ name, owner, count }, runner, delivery) =>
     runner.send(scripts.lockLeave, { lock: name, owner, count }, delivery),
-  'lock.pass': ({ name, owner, nextOwner, leaseMs, waitedMs = EXEMPT }, runner, delivery) => {
-    const tombstone = lockTombstone(name, nextOwner)
+  'lock.pass': ({ name, owner, nextOwner, leaseMs, waitedMs = IGNORE_RESERVATIONS }, runner, delivery) => {
+    const tombstone = lockTombstoneKey(name, nextOwner)
     const reservation = reservationKey('lock', name)
     const args = { lock: name, tombstone, reservation, owner, nextOwner, leaseMs, waitedMs }
     return runner.send(scripts.lockPass, args, delivery)
   },
   'lock.release': ({ name, owner, keepMs, entombMs }, runner, delivery) => {
     // Written out: to spread objects takes as long as all the rest of a release.
-    const end = ({ tombstone, entombMs }: Grave): Promise<ReleaseReply> => {
+    const release = ({ tombstone, entombMs }: TombstoneArgs): Promise<ReleaseReply> => {
       const [channel, publish] = [lockChannel(name), runner.publish]
       const args = { lock: name, tombstone, owner, channel, publish, keepMs, entombMs }
       return runner.send(scripts.lockRelease, args, delivery)
     }
-    return ended(graveOf(name, owner, entombMs), end, { own: name, runner, delivery })
+    return releaseWithFallback(tombstoneArgsFor(name, owner, entombMs), release, {
+      objectKey: name,
+      runner,
+      delivery,
+    })
   },
   'lock.renew': ({ holds, ttlMs }, runner, delivery) => {
     const args = { locks: holds.map(nameOf), ttlMs, owners: holds.map(ownerOf) }
-    return runner.send(scripts.lockRenew, args, delivery).then(renewReply)
+    return runner.send(scripts.lockRenew, args, delivery).then(toRenewReply)
   },
   'lock.inspect': ({ name }, runner, delivery) => inspectLock(name, runner, delivery),
   'lock.force': ({ name, owners }, runner, delivery) => {
@@ -60,24 +69,28 @@ export const lockCommands: Handlers<LockOperation, [ScriptRunner, Delivery], tru
 }
 
 /** The spin lock's operations as scripts. */
-export const spinCommands: Handlers<SpinOperation, [ScriptRunner, Delivery], true> = {
+export const spinHandlers: Handlers<SpinOperation, [ScriptRunner, Delivery], true> = {
   'spin.release': ({ name, owner, keepMs, entombMs }, runner, delivery) => {
-    const end = (grave: Grave): Promise<ReleaseReply> =>
-      runner.send(scripts.spinRelease, { lock: name, owner, keepMs, ...grave }, delivery)
-    return ended(graveOf(name, owner, entombMs), end, { own: name, runner, delivery })
+    const release = (tombstoneArgs: TombstoneArgs): Promise<ReleaseReply> =>
+      runner.send(scripts.spinRelease, { lock: name, owner, keepMs, ...tombstoneArgs }, delivery)
+    return releaseWithFallback(tombstoneArgsFor(name, owner, entombMs), release, {
+      objectKey: name,
+      runner,
+      delivery,
+    })
   },
   'spin.force': ({ name, owners }, runner, delivery) =>
     runner.send(scripts.spinForce, { lock: name, owners }, delivery),
 }
 
 /** The reservation of any object as a script. */
-export const reservationCommands: Handlers<ReservationSet, [ScriptRunner, Delivery], true> = {
-  'reservation.set': async ({ family, name, ...terms }, runner, delivery) => {
+export const reservationHandlers: Handlers<ReservationSet, [ScriptRunner, Delivery], true> = {
+  'reservation.set': async ({ family, name, ...options }, runner, delivery) => {
     const script = family === 'mutex' || family === 'semaphore' ? scripts.mutexReserve : scripts.lockReserve
-    const on = { reservation: reservationKey(family, name), channel: channelOf({ family, name }) }
+    const target = { reservation: reservationKey(family, name), channel: channelOf({ family, name }) }
     const reply = await runner
-      .beside(name)
-      .send(script, { ...on, ...terms, publish: runner.publish }, delivery)
+      .routedTo(name)
+      .send(script, { ...target, ...options, publish: runner.publish }, delivery)
     return reply.outcome === 'foreign' ? { outcome: 'theirs' } : reply
   },
 }
@@ -88,10 +101,10 @@ export function inspectLock(
   runner: ScriptRunner,
   delivery: Delivery = newDelivery(),
 ): Promise<InspectReply> {
-  return runner.send(scripts.lockInspect, { lock: name }, delivery).then(inspectReply)
+  return runner.send(scripts.lockInspect, { lock: name }, delivery).then(toInspectReply)
 }
 
-function inspectReply(reply: scripts.LockInspectReply | ForeignReply): InspectReply {
+function toInspectReply(reply: scripts.LockInspectReply | ForeignReply): InspectReply {
   if (reply.outcome !== 'held') return reply
   const holders = new Map<string, number>()
   for (let i = 0; i + 1 < reply.holders.length; i += 2) {

@@ -1,12 +1,12 @@
 import { EngineError, type Delivery } from '../../../engine/engine.js'
 import type { Handlers, MultiOperation, MultiReleaseReply } from '../../../engine/operations.js'
-import { lockChannel, lockTombstone, reservationKey } from '../names.js'
+import { lockChannel, lockTombstoneKey, reservationKey } from '../names.js'
 import * as scripts from '../scripts.js'
-import { EXEMPT, type ScriptRunner } from './script-runner.js'
+import { IGNORE_RESERVATIONS, type ScriptRunner } from './script-runner.js'
 
-type Result = MultiReleaseReply['results'][number]
+type ReleaseResult = MultiReleaseReply['results'][number]
 
-const RESULTS: Readonly<Record<number, Result>> = {
+const RELEASE_RESULTS: Readonly<Record<number, ReleaseResult>> = {
   1: 'released',
   2: 'unannounced',
   0: 'gone',
@@ -14,36 +14,45 @@ const RESULTS: Readonly<Record<number, Result>> = {
 }
 
 /** The operations on several re-entrant locks as scripts. */
-export const multiCommands: Handlers<MultiOperation, [ScriptRunner, Delivery], true> = {
-  'multi.acquire': ({ names, owner, leaseMs, waitedMs = EXEMPT }, runner, delivery) => {
+export const multiHandlers: Handlers<MultiOperation, [ScriptRunner, Delivery], true> = {
+  'multi.acquire': ({ names, owner, leaseMs, waitedMs = IGNORE_RESERVATIONS }, runner, delivery) => {
     const keys = [...keysOf(names, owner), ...names.map((name) => reservationKey('lock', name))]
     return runner
       .send(scripts.multiAcquire, { keys, owner, leaseMs, waitedMs }, delivery)
-      .then((reply) => (reply.outcome === 'foreign' && !('index' in reply) ? neverForeign() : reply))
+      .then((reply) =>
+        reply.outcome === 'foreign' && !('index' in reply) ? throwUnexpectedWrongType() : reply,
+      )
   },
   'multi.release': ({ names, owner, entombMs }, runner, delivery) => {
-    const to = { publish: runner.publish, channels: names.map(lockChannel) }
+    const publishArgs = { publish: runner.publish, channels: names.map(lockChannel) }
     return runner
       .send(
         scripts.multiRelease,
-        { keys: entombMs === 0 ? [...names, ...names] : keysOf(names, owner), owner, entombMs, ...to },
+        {
+          keys: entombMs === 0 ? [...names, ...names] : keysOf(names, owner),
+          owner,
+          entombMs,
+          ...publishArgs,
+        },
         delivery,
       )
-      .then((reply) => ('results' in reply ? { results: reply.results.map(resultOf) } : neverForeign()))
+      .then((reply) =>
+        'results' in reply ? { results: reply.results.map(resultOf) } : throwUnexpectedWrongType(),
+      )
   },
 }
 
 /** The locks, then their tombstones. */
 function keysOf(names: readonly string[], owner: string): readonly string[] {
-  return [...names, ...names.map((name) => lockTombstone(name, owner))]
+  return [...names, ...names.map((name) => lockTombstoneKey(name, owner))]
 }
 
-function resultOf(result: number): Result {
-  return RESULTS[result] ?? 'foreign'
+function resultOf(result: number): ReleaseResult {
+  return RELEASE_RESULTS[result] ?? 'foreign'
 }
 
 /** The scripts look at each key's type by themselves, so they never fail for it. */
-function neverForeign(): never {
+function throwUnexpectedWrongType(): never {
   throw new EngineError('A script on several locks was answered with WRONGTYPE', {
     kind: 'refused',
     outcome: 'unknown',

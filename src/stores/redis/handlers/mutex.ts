@@ -8,88 +8,92 @@ import type {
   Release,
   ReleaseReply,
 } from '../../../engine/operations.js'
-import { mutexChannel, mutexTombstone, reservationKey } from '../names.js'
-import type { Done } from '../native-commands.js'
+import { mutexChannel, mutexTombstoneKey, reservationKey } from '../names.js'
+import type { NativeResult } from '../native-commands.js'
 import * as scripts from '../scripts.js'
-import { ended, orBusy, type Grave } from './slot-migration.js'
-import { EXEMPT, nameOf, ownerOf, renewReply, type ScriptRunner } from './script-runner.js'
+import { releaseWithFallback, withBusyFallback, type TombstoneArgs } from './slot-migration.js'
+import { IGNORE_RESERVATIONS, nameOf, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
 
 type MutexRelease = Release<'mutex.release'>
 
 /** The plain lock's operations as scripts, or as commands of the server's own. */
-export const mutexCommands: Handlers<MutexOperation, [ScriptRunner, Delivery], true> = {
-  'mutex.acquire': ({ name, owner, leaseMs, waitedMs = EXEMPT }, runner, delivery) => {
-    const tombstone = mutexTombstone(name, owner)
+export const mutexHandlers: Handlers<MutexOperation, [ScriptRunner, Delivery], true> = {
+  'mutex.acquire': ({ name, owner, leaseMs, waitedMs = IGNORE_RESERVATIONS }, runner, delivery) => {
+    const tombstone = mutexTombstoneKey(name, owner)
     const reservation = reservationKey('mutex', name)
     const args = { mutex: name, tombstone, reservation, owner, leaseMs, waitedMs }
-    return orBusy(runner.send(scripts.mutexAcquire, args, delivery), runner, {
+    return withBusyFallback(runner.send(scripts.mutexAcquire, args, delivery), runner, {
       owner,
-      look: () => inspect(name, runner),
+      inspect: () => inspectMutex(name, runner),
     })
   },
   'mutex.release': (operation, runner, delivery) => {
-    const direct = operation.entombMs === 0 ? endDirectly(operation, runner, delivery) : undefined
-    if (direct === undefined) return endByScript(operation, runner, delivery)
-    return direct.then((done) =>
-      done === undefined
-        ? endByScript(operation, runner, delivery)
-        : { outcome: done.told ? 'released' : 'unannounced' },
+    const native = operation.entombMs === 0 ? releaseNatively(operation, runner, delivery) : undefined
+    if (native === undefined) return releaseByScript(operation, runner, delivery)
+    return native.then((result) =>
+      result === undefined
+        ? releaseByScript(operation, runner, delivery)
+        : { outcome: result.published ? 'released' : 'unannounced' },
     )
   },
   'mutex.renew': ({ holds, ttlMs }, runner, delivery) => {
     const args = { mutexes: holds.map(nameOf), ttlMs, owners: holds.map(ownerOf) }
-    return runner.send(scripts.mutexRenew, args, delivery).then(renewReply)
+    return runner.send(scripts.mutexRenew, args, delivery).then(toRenewReply)
   },
-  'mutex.inspect': ({ name }, runner, delivery) => inspect(name, runner, delivery),
+  'mutex.inspect': ({ name }, runner, delivery) => inspectMutex(name, runner, delivery),
   'mutex.force': ({ name, owners }, runner, delivery) => {
     const [owner] = owners
     if (owner === undefined) return Promise.resolve({ outcome: 'none' })
     const args = { mutex: name, owner, channel: mutexChannel(name), publish: runner.publish }
     const byScript = (): Promise<ForceReply> => runner.send(scripts.mutexForce, args, delivery)
-    const direct = runner.natives.delete({ key: name, value: owner }, messageFor(name, runner), delivery)
-    if (direct === undefined) return byScript()
-    return direct.then((done) =>
-      done === undefined ? byScript() : { outcome: done.told ? 'freed' : 'unannounced' },
+    const native = runner.nativeCommands.delete(
+      { key: name, value: owner },
+      publishCommand(name, runner),
+      delivery,
+    )
+    if (native === undefined) return byScript()
+    return native.then((result) =>
+      result === undefined ? byScript() : { outcome: result.published ? 'freed' : 'unannounced' },
     )
   },
 }
 
-function endByScript(
+function releaseByScript(
   { name, owner, keepMs, entombMs }: MutexRelease,
   runner: ScriptRunner,
   delivery: Delivery,
 ): Promise<ReleaseReply | ForeignReply> {
-  const end = ({ tombstone, entombMs }: Grave): Promise<ReleaseReply | ForeignReply> => {
+  const release = ({ tombstone, entombMs }: TombstoneArgs): Promise<ReleaseReply | ForeignReply> => {
     const [channel, publish] = [mutexChannel(name), runner.publish]
     const args = { mutex: name, tombstone, owner, channel, publish, keepMs, entombMs }
     return runner.send(scripts.mutexRelease, args, delivery)
   }
-  const grave = { tombstone: entombMs === 0 ? name : mutexTombstone(name, owner), entombMs }
-  return ended(grave, end, { own: name, runner, delivery })
+  const tombstoneArgs = { tombstone: entombMs === 0 ? name : mutexTombstoneKey(name, owner), entombMs }
+  return releaseWithFallback(tombstoneArgs, release, { objectKey: name, runner, delivery })
 }
 
 /** Undefined: the server has no such commands. */
-function endDirectly(
+function releaseNatively(
   { name, owner, keepMs }: MutexRelease,
   runner: ScriptRunner,
   delivery: Delivery,
-): Promise<Done | undefined> | undefined {
-  const held = { key: name, value: owner }
-  const message = messageFor(name, runner)
-  if (keepMs === 0) return runner.natives.delete(held, message, delivery)
+): Promise<NativeResult | undefined> | undefined {
+  const expected = { key: name, value: owner }
+  const message = publishCommand(name, runner)
+  if (keepMs === 0) return runner.nativeCommands.delete(expected, message, delivery)
   // The name that the script gives to the rest of a minimum hold.
-  return runner.natives.set(held, { value: `${owner}:0`, ttlMs: keepMs }, { message, delivery })
+  return runner.nativeCommands.set(expected, { value: `${owner}:0`, ttlMs: keepMs }, { message, delivery })
 }
 
-function messageFor(name: string, runner: ScriptRunner): readonly string[] {
+function publishCommand(name: string, runner: ScriptRunner): readonly string[] {
   return [runner.publish, mutexChannel(name), '0']
 }
 
-function inspect(name: string, runner: ScriptRunner, delivery = newDelivery()): Promise<InspectReply> {
-  return runner.send(scripts.mutexInspect, { mutex: name }, delivery).then(inspectReply)
+function inspectMutex(name: string, runner: ScriptRunner, delivery = newDelivery()): Promise<InspectReply> {
+  return runner.send(scripts.mutexInspect, { mutex: name }, delivery).then(toInspectReply)
 }
 
-function inspectReply(reply: scripts.MutexInspectReply | ForeignReply): InspectReply {
+function toInspectReply(reply: scripts.MutexInspectReply | ForeignReply): InspectReply {
   if (reply.outcome !== 'held') return reply
   return { outcome: 'held', ttlMs: reply.ttlMs, holders: new Map([[reply.holder, 1]]) }
 }

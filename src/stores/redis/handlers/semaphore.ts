@@ -8,32 +8,40 @@ import type {
 } from '../../../engine/operations.js'
 import { requestKey, reservationKey, semaphoreChannel } from '../names.js'
 import * as scripts from '../scripts.js'
-import { EXEMPT, type ScriptRunner } from './script-runner.js'
+import { IGNORE_RESERVATIONS, type ScriptRunner } from './script-runner.js'
 
 /** The semaphore's operations as scripts. */
-export const semaphoreCommands: Handlers<SemaphoreOperation, [ScriptRunner, Delivery], true> = {
-  'semaphore.acquire': ({ permits, initial, requestMs, waitedMs = EXEMPT, ...on }, runner, delivery) => {
-    const reservation = reservationKey('semaphore', on.name)
-    const args = { ...keys(on, runner), reservation, permits, initial, requestMs, waitedMs }
-    return runner.send(scripts.semaphoreAcquire, args, delivery).then(acquireReply)
+export const semaphoreHandlers: Handlers<SemaphoreOperation, [ScriptRunner, Delivery], true> = {
+  'semaphore.acquire': (
+    { permits, initial, requestMs, waitedMs = IGNORE_RESERVATIONS, ...target },
+    runner,
+    delivery,
+  ) => {
+    const reservation = reservationKey('semaphore', target.name)
+    const args = { ...commonArgs(target, runner), reservation, permits, initial, requestMs, waitedMs }
+    return runner.send(scripts.semaphoreAcquire, args, delivery).then(toAcquireReply)
   },
-  'semaphore.end': ({ permits, requestMs, ...on }, runner, delivery) =>
-    runner.send(scripts.semaphoreEnd, { ...keys(on, runner), permits, requestMs }, delivery),
-  'semaphore.add': ({ permits, initial, requestMs, ...on }, runner, delivery) =>
-    runner.send(scripts.semaphoreAdd, { ...keys(on, runner), permits, initial, requestMs }, delivery),
-  'semaphore.drain': ({ initial, requestMs, ...on }, runner, delivery) =>
+  'semaphore.end': ({ permits, requestMs, ...target }, runner, delivery) =>
+    runner.send(scripts.semaphoreEnd, { ...commonArgs(target, runner), permits, requestMs }, delivery),
+  'semaphore.add': ({ permits, initial, requestMs, ...target }, runner, delivery) =>
+    runner.send(
+      scripts.semaphoreAdd,
+      { ...commonArgs(target, runner), permits, initial, requestMs },
+      delivery,
+    ),
+  'semaphore.drain': ({ initial, requestMs, ...target }, runner, delivery) =>
     runner
-      .send(scripts.semaphoreDrain, { ...keys(on, runner), initial, requestMs }, delivery)
+      .send(scripts.semaphoreDrain, { ...commonArgs(target, runner), initial, requestMs }, delivery)
       .then((reply) => (reply.outcome === 'drained' ? { ...reply, permits: Number(reply.permits) } : reply)),
-  'semaphore.set': ({ permits, ttlMs, requestMs, ...on }, runner, delivery) =>
-    runner.send(scripts.semaphoreSet, { ...keys(on, runner), permits, ttlMs, requestMs }, delivery),
-  'semaphore.delete': ({ requestMs, ...on }, runner, delivery) =>
-    runner.send(scripts.semaphoreDelete, { ...keys(on, runner), requestMs }, delivery),
+  'semaphore.set': ({ permits, ttlMs, requestMs, ...target }, runner, delivery) =>
+    runner.send(scripts.semaphoreSet, { ...commonArgs(target, runner), permits, ttlMs, requestMs }, delivery),
+  'semaphore.delete': ({ requestMs, ...target }, runner, delivery) =>
+    runner.send(scripts.semaphoreDelete, { ...commonArgs(target, runner), requestMs }, delivery),
   'semaphore.inspect': ({ name }, runner, delivery) =>
-    runner.send(scripts.semaphoreInspect, { semaphore: name }, delivery).then(countReply),
+    runner.send(scripts.semaphoreInspect, { semaphore: name }, delivery).then(toCountReply),
 }
 
-function acquireReply(reply: scripts.SemaphoreAcquireReply | ForeignReply): SemaphoreAcquireReply {
+function toAcquireReply(reply: scripts.SemaphoreAcquireReply | ForeignReply): SemaphoreAcquireReply {
   switch (reply.outcome) {
     case 'granted':
       return { outcome: 'granted', left: Number(reply.left) }
@@ -45,11 +53,11 @@ function acquireReply(reply: scripts.SemaphoreAcquireReply | ForeignReply): Sema
 }
 
 /** Reads what a look at a number answers. */
-export function countReply(reply: scripts.SemaphoreInspectReply | ForeignReply): CountReply {
+export function toCountReply(reply: scripts.SemaphoreInspectReply | ForeignReply): CountReply {
   return reply.outcome === 'counted' ? { outcome: 'counted', count: Number(reply.count) } : reply
 }
 
-function keys(
+function commonArgs(
   { name, request }: { readonly name: string; readonly request: string },
   { publish }: ScriptRunner,
 ): {

@@ -5,7 +5,7 @@ import * as scripts from '../scripts.js'
 import type { ScriptRunner } from './script-runner.js'
 
 /** The operations on the server as scripts. */
-export const serverCommands: Handlers<ServerOperation, [ScriptRunner, Delivery], true> = {
+export const serverHandlers: Handlers<ServerOperation, [ScriptRunner, Delivery], true> = {
   'server.identify': async ({ name }, runner, delivery) => {
     const reply = await runner.send(scripts.serverIdentify, { name }, delivery)
     if (reply.outcome === 'known') return reply
@@ -17,7 +17,7 @@ export const serverCommands: Handlers<ServerOperation, [ScriptRunner, Delivery],
 }
 
 /** The operations on processes, by commands of the server's own: no script of a lock touches these keys. */
-export const presenceCommands: Handlers<PresenceOperation, [ScriptRunner, Delivery], true> = {
+export const presenceHandlers: Handlers<PresenceOperation, [ScriptRunner, Delivery], true> = {
   'presence.tell': async ({ client, card, ttlMs }, runner, delivery) => {
     const key = presenceKey(client)
     await runner.command(['SET', key, card, 'PX', String(ttlMs)], key, delivery)

@@ -11,10 +11,10 @@ import type { ScriptRunner } from './script-runner.js'
 type Handler<O, R> = (operation: O, runner: ScriptRunner, delivery: Delivery) => Promise<R>
 
 /** How to send one operation in one script, or in one for each name. */
-interface Ways<R> {
+interface SplitPlan<R> {
   readonly names: readonly string[]
-  readonly together: () => Promise<R>
-  readonly apart: () => Promise<R>
+  readonly sendCombined: () => Promise<R>
+  readonly sendSeparately: () => Promise<R>
 }
 
 /** Wraps the handler of a renewal. */
@@ -22,12 +22,14 @@ export function splitRenewal<O extends { readonly holds: readonly HeldName[] }>(
   renew: Handler<O, RenewReply>,
 ): Handler<O, RenewReply> {
   return (operation, runner, delivery) =>
-    send(runner, delivery, {
+    sendOrSplit(runner, delivery, {
       names: operation.holds.map(({ name }) => name),
-      together: () => renew(operation, runner, delivery),
-      apart: async () => {
-        const parts = operation.holds.map((hold) => renew({ ...operation, holds: [hold] }, runner, delivery))
-        return { results: (await allOf(parts, delivery)).flatMap(({ results }) => results) }
+      sendCombined: () => renew(operation, runner, delivery),
+      sendSeparately: async () => {
+        const replies = operation.holds.map((hold) =>
+          renew({ ...operation, holds: [hold] }, runner, delivery),
+        )
+        return { results: (await awaitAll(replies, delivery)).flatMap(({ results }) => results) }
       },
     })
 }
@@ -41,72 +43,78 @@ export function splitMulti({
 }: MultiHandlers): MultiHandlers {
   return {
     'multi.acquire': (operation, runner, delivery) =>
-      send<MultiAcquireReply>(runner, delivery, {
+      sendOrSplit<MultiAcquireReply>(runner, delivery, {
         names: operation.names,
-        together: () => acquire(operation, runner, delivery),
-        apart: async () => {
-          const parts = operation.names.map((name) =>
+        sendCombined: () => acquire(operation, runner, delivery),
+        sendSeparately: async () => {
+          const replies = operation.names.map((name) =>
             acquire({ ...operation, names: [name] }, runner, delivery),
           )
           // The delivery does not count as sent once, so the caller undoes the other parts after a refusal.
-          for (const [index, reply] of (await allOf(parts, delivery)).entries())
+          for (const [index, reply] of (await awaitAll(replies, delivery)).entries())
             if (reply.outcome !== 'granted') return { ...reply, index }
           return { outcome: 'granted' }
         },
       }),
     'multi.release': (operation, runner, delivery) =>
-      send(runner, delivery, {
+      sendOrSplit(runner, delivery, {
         names: operation.names,
-        together: () => release(operation, runner, delivery),
-        apart: async () => {
-          const parts = operation.names.map((name) =>
+        sendCombined: () => release(operation, runner, delivery),
+        sendSeparately: async () => {
+          const replies = operation.names.map((name) =>
             release({ ...operation, names: [name] }, runner, delivery),
           )
-          return { results: (await allOf(parts, delivery)).flatMap(({ results }) => results) }
+          return { results: (await awaitAll(replies, delivery)).flatMap(({ results }) => results) }
         },
       }),
   }
 }
 
-type LookHandler = Handlers<WatchOperation, [ScriptRunner, Delivery], true>['watch.look']
+type SnapshotHandler = Handlers<WatchOperation, [ScriptRunner, Delivery], true>['watch.look']
 
 /** Wraps the handler that reads watched keys. */
-export function splitLook(look: LookHandler): LookHandler {
+export function splitSnapshot(readSnapshots: SnapshotHandler): SnapshotHandler {
   return (operation, runner, delivery) =>
-    send(runner, delivery, {
+    sendOrSplit(runner, delivery, {
       names: operation.keys,
-      together: () => look(operation, runner, delivery),
-      apart: async () => {
-        const parts = operation.keys.map((key) => look({ ...operation, keys: [key] }, runner, newDelivery()))
-        return { looks: (await Promise.all(parts)).flatMap(({ looks }) => looks) }
+      sendCombined: () => readSnapshots(operation, runner, delivery),
+      sendSeparately: async () => {
+        const replies = operation.keys.map((key) =>
+          readSnapshots({ ...operation, keys: [key] }, runner, newDelivery()),
+        )
+        return { looks: (await Promise.all(replies)).flatMap(({ looks }) => looks) }
       },
     })
 }
 
-async function send<R>({ topology }: ScriptRunner, delivery: Delivery, ways: Ways<R>): Promise<R> {
-  const { names, together, apart } = ways
-  const fits = (): boolean => new Set(names.map((name) => topology.batchKey(name))).size <= 1
+async function sendOrSplit<R>(
+  { topology }: ScriptRunner,
+  delivery: Delivery,
+  plan: SplitPlan<R>,
+): Promise<R> {
+  const { names, sendCombined: together, sendSeparately: apart } = plan
+  const sharesBatchKey = (): boolean => new Set(names.map((name) => topology.batchKey(name))).size <= 1
   if (topology.needsProbe && new Set(names).size > 1) {
     await topology.probe()
     if (delivery.abandoned) throw givenUp()
   }
-  if (!topology.mayBeSingle) return fits() ? together() : apart()
+  if (!topology.mayBeSingleServer) return sharesBatchKey() ? together() : apart()
   try {
     return await together()
   } catch (error) {
     // A CROSSSLOT error has changed the batch keys.
-    if (!(error instanceof EngineError) || error.outcome !== 'not-applied' || fits()) throw error
+    if (!(error instanceof EngineError) || error.outcome !== 'not-applied' || sharesBatchKey()) throw error
     noteNoEffect(delivery)
     return apart()
   }
 }
 
 /** Awaits all parts. If one fails, the others may have been applied, so the outcome of the whole is unknown. */
-async function allOf<R>(parts: readonly Promise<R>[], delivery: Delivery): Promise<readonly R[]> {
-  await Promise.allSettled(parts)
+async function awaitAll<R>(replies: readonly Promise<R>[], delivery: Delivery): Promise<readonly R[]> {
+  await Promise.allSettled(replies)
   noteOnce(delivery, false)
   try {
-    return await Promise.all(parts)
+    return await Promise.all(replies)
   } catch (error) {
     if (!(error instanceof EngineError)) throw error
     const { message, kind, cause, shortfall } = error

@@ -3,8 +3,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
 import { OBJECT_KINDS, type ObjectKind } from '../../../../src/engine/facts.js'
-import { NEEDS } from '../../../../src/stores/redis/doctor/requirements.js'
-import { isMaker, trialOf } from '../../../../src/stores/redis/doctor/probes.js'
+import { ACL_REQUIREMENTS } from '../../../../src/stores/redis/doctor/requirements.js'
+import { createsKey, probeCommand } from '../../../../src/stores/redis/doctor/probes.js'
 
 const LUA = fileURLToPath(new URL('../../../../src/stores/redis/lua/', import.meta.url))
 const FAMILIES = fileURLToPath(new URL('../../../../src/stores/redis/handlers/', import.meta.url))
@@ -67,7 +67,7 @@ describe('what an object needs', () => {
   it.each(OBJECT_KINDS)('is, of commands, what the scripts of %s call', (object) => {
     const scripts = SCRIPTS[object].flatMap(filesOf).flatMap((file) => commandsIn(file))
     const called = [...scripts, ...(BARE[object] ?? [])]
-    expect([...NEEDS[object].commands].sort()).toEqual([...new Set(called)].sort())
+    expect([...ACL_REQUIREMENTS[object].commands].sort()).toEqual([...new Set(called)].sort())
   })
 
   it('leaves no folder of scripts out', () => {
@@ -98,8 +98,8 @@ describe('what an object needs', () => {
   })
 
   it('has the form that its pattern says', () => {
-    for (const { keys, channels } of Object.values(NEEDS))
-      for (const { pattern, of } of [...keys, ...channels]) {
+    for (const { keys, channels } of Object.values(ACL_REQUIREMENTS))
+      for (const { pattern, forName: of } of [...keys, ...channels]) {
         const form = new RegExp(`^${pattern.replaceAll('*', '.*')}$`)
         expect(of('orders')).toMatch(form)
         expect(of('{shop}:orders')).toMatch(form)
@@ -107,9 +107,9 @@ describe('what an object needs', () => {
   })
 
   it('is tried with a form of its own for each command', () => {
-    const commands = [...new Set(Object.values(NEEDS).flatMap((needs) => needs.commands))]
-    const words = commands.map((command) => trialOf(command, 'key'))
+    const commands = [...new Set(Object.values(ACL_REQUIREMENTS).flatMap((needs) => needs.commands))]
+    const words = commands.map((command) => probeCommand(command, 'key'))
     expect(words.map(([command]) => command)).toEqual(commands)
-    expect(commands.filter(isMaker).sort()).toEqual(['decr', 'incr', 'rpush', 'sadd'])
+    expect(commands.filter(createsKey).sort()).toEqual(['decr', 'incr', 'rpush', 'sadd'])
   })
 })

@@ -3,8 +3,8 @@ import { Redis } from 'ioredis'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import type { DoctorOptions, DoctorReport } from 'holdfast'
 import { OBJECT_KINDS } from '../../../../src/engine/facts.js'
-import { commandsOf, NEEDS } from '../../../../src/stores/redis/doctor/requirements.js'
-import { isMaker, trialOf } from '../../../../src/stores/redis/doctor/probes.js'
+import { requiredCommands, ACL_REQUIREMENTS } from '../../../../src/stores/redis/doctor/requirements.js'
+import { createsKey, probeCommand } from '../../../../src/stores/redis/doctor/probes.js'
 import { IOREDIS_6, NODE_REDIS_6, type Variant } from '../clients/variants.js'
 import { documentedRights } from '../../../support/rights.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
@@ -52,7 +52,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
     const lacking = ['-hget', '-zscore', '-decrby']
     const report = await examined([...everything, ...lacking], {}, variant)
     const told = found(report, 'acl-object').map(({ what }) => what)
-    const readers = OBJECT_KINDS.filter((object) => NEEDS[object].commands.includes('hget'))
+    const readers = OBJECT_KINDS.filter((object) => ACL_REQUIREMENTS[object].commands.includes('hget'))
     expect(told.filter((what) => / hget\b/.test(what)).length).toBe(readers.length)
     expect(told.find((what) => what.includes('for fairLock:'))).toContain('commands hget zscore.')
     expect(told.find((what) => what.includes('for semaphore:'))).toContain('commands decrby.')
@@ -62,7 +62,7 @@ describe.each([IOREDIS_6, NODE_REDIS_6])('with $name', (variant) => {
 })
 
 describe.each(OBJECT_KINDS)('%s', (object) => {
-  const { commands, keys, channels } = NEEDS[object]
+  const { commands, keys, channels } = ACL_REQUIREMENTS[object]
 
   test('lacks each command that it is not allowed, and no other', async () => {
     for (const command of commands) {
@@ -136,7 +136,9 @@ test('a user who may do nothing but run scripts is told all that is lacking and 
   const told = found(report, 'acl-object').map(({ what }) => what)
   for (const object of OBJECT_KINDS) {
     const what = told.find((text) => text.includes(`for ${object}:`)) ?? ''
-    const untold = NEEDS[object].commands.filter((command) => !isMaker(command) && !what.includes(command))
+    const untold = ACL_REQUIREMENTS[object].commands.filter(
+      (command) => !createsKey(command) && !what.includes(command),
+    )
     expect(untold, object).toEqual([])
   }
   const [{ what } = { what: '' }] = found(report, 'not-told')
@@ -153,8 +155,8 @@ test('objects that nobody asked for are a warning only, and a name outside of th
 })
 
 test('what is tried changes nothing where there is nothing, whatever the command', async () => {
-  for (const command of commandsOf(OBJECT_KINDS).filter((one) => !isMaker(one))) {
-    await server.send(...trialOf(command, 'app:nothing')).catch(() => undefined)
+  for (const command of requiredCommands(OBJECT_KINDS).filter((one) => !createsKey(one))) {
+    await server.send(...probeCommand(command, 'app:nothing')).catch(() => undefined)
     expect(await server.send('DBSIZE'), command).toBe(0)
   }
 })

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Holdfast, type HoldfastOptions } from '../../../../src/index.js'
 import { PreparedBackend } from '../../../../src/engine/backend.js'
-import { onRedis } from '../../../../src/stores/redis/backend.js'
+import { createRedisBackend } from '../../../../src/stores/redis/backend.js'
 import { CLIENTS } from '../../../contract/clients.js'
 import type { ClientName } from '../../../contract/plan.js'
 import { eventually } from '../../../support/eventually.js'
@@ -52,7 +52,7 @@ afterAll(async () => {
 async function join(library: ClientName, port: number, how: { options: HoldfastOptions; lent: boolean }) {
   const client = await CLIENTS[library].open({ kind: 'server', port })
   const holdfast = new Holdfast(
-    new PreparedBackend((settings) => onRedis(client.raw, settings, how.lent)),
+    new PreparedBackend((settings) => createRedisBackend(client.raw, settings, how.lent)),
     how.options,
   )
   cleanups.push(

@@ -48,7 +48,7 @@ type Release = Partial<scripts.FairReleaseArgs>
 
 function acquireArgs(owner: string, args: Acquire = {}): scripts.FairAcquireArgs {
   const terms = { leaseMs: 30_000, waitMs: 300_000, nowMs: START, join: 1, placed: 0, lookMs: 10_000 }
-  return { ...keys, ...told, spare, tombstone: tombstoneOf(owner), owner, ...terms, ...args }
+  return { ...keys, ...told, scratch: spare, tombstone: tombstoneOf(owner), owner, ...terms, ...args }
 }
 
 const acquire = (owner: string, args?: Acquire): Promise<Step<scripts.FairAcquireReply>> =>
@@ -57,7 +57,7 @@ const once = (owner: string, args?: Acquire) => acquire(owner, { join: 0, ...arg
 
 function abandonArgs(owner: string, args: Abandon = {}): scripts.FairAbandonArgs {
   const terms = { waitMs: 300_000, entombMs: 60_000, nowMs: START, lookMs: 10_000 }
-  return { ...keys, ...told, spare, tombstone: tombstoneOf(owner), owner, ...terms, ...args }
+  return { ...keys, ...told, scratch: spare, tombstone: tombstoneOf(owner), owner, ...terms, ...args }
 }
 
 const abandon = (owner: string, args?: Abandon): Promise<Step<scripts.FairAbandonReply>> =>

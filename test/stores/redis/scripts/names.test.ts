@@ -1,11 +1,11 @@
 /** The same keys and channels as Redisson, whatever the name. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import {
-  fencedToken,
+  fencingTokenKey,
   lockChannel,
-  lockTombstone,
+  lockTombstoneKey,
   mutexChannel,
-  mutexTombstone,
+  mutexTombstoneKey,
 } from '../../../../src/stores/redis/names.js'
 import * as scripts from '../../../../src/stores/redis/scripts.js'
 import { PeerLock } from '../../../compat/imitation/lock.js'
@@ -37,19 +37,19 @@ const NAMES: readonly (readonly [name: string, inside: string])[] = [
 
 describe.each(NAMES)('the name %j', (name, inside) => {
   const lock = {
-    tombstone: lockTombstone(name, OWNER),
+    tombstone: lockTombstoneKey(name, OWNER),
     channel: lockChannel(name),
     publish: 'PUBLISH',
   }
 
   test('derives the names of the wire, and the peer the same', () => {
     expect(lockChannel(name)).toBe(`redisson_lock__channel:${inside}`)
-    expect(lockTombstone(name, OWNER)).toBe(`redisson_unlock_latch:${inside}:${OWNER}`)
+    expect(lockTombstoneKey(name, OWNER)).toBe(`redisson_unlock_latch:${inside}:${OWNER}`)
     const peer = new PeerLock(stage.raw, name, OTHER)
     expect([peer.channel, peer.latch(OWNER)]).toEqual([lock.channel, lock.tombstone])
-    expect(fencedToken(name)).toBe(`redisson_lock_token:${inside}`)
+    expect(fencingTokenKey(name)).toBe(`redisson_lock_token:${inside}`)
     expect(mutexChannel(name)).toBe(`holdfast_mutex__channel:${inside}`)
-    expect(mutexTombstone(name, OWNER)).toBe(`holdfast_mutex_tombstone:${inside}:${OWNER}`)
+    expect(mutexTombstoneKey(name, OWNER)).toBe(`holdfast_mutex_tombstone:${inside}:${OWNER}`)
   })
 
   test('a lock is taken, busy for the peer, and released to it by one message', async () => {
@@ -83,7 +83,7 @@ describe.each(NAMES)('the name %j', (name, inside) => {
   })
 
   test('a mutex is taken and released', async () => {
-    const names = { mutex: name, tombstone: mutexTombstone(name, OWNER), owner: OWNER }
+    const names = { mutex: name, tombstone: mutexTombstoneKey(name, OWNER), owner: OWNER }
     const taken = await stage.run(scripts.mutexAcquire, { ...UNRESERVED, ...names, leaseMs: 30_000 })
     expect(taken.keys).toEqual({ [name]: text(OWNER, 30_000) })
     const to = { channel: mutexChannel(name), publish: 'PUBLISH' }
@@ -100,10 +100,10 @@ describe('owners', () => {
   test.each(['mode', '', 'x', 'ünïcödé:1', 'with space:2', '%d+:3', 'a:b:c:4'])(
     'the owner %j is compared as it is, never as a pattern',
     async (owner) => {
-      const lock = { lock: 'n', tombstone: lockTombstone('n', owner), owner, leaseMs: 30_000 }
+      const lock = { lock: 'n', tombstone: lockTombstoneKey('n', owner), owner, leaseMs: 30_000 }
       const taken = await stage.run(scripts.lockAcquire, { ...UNRESERVED, ...lock, count: 1 })
       expect(taken.keys).toEqual({ n: hash({ [owner]: '1' }, 30_000) })
-      const other = { ...lock, owner: OTHER, tombstone: lockTombstone('n', OTHER), count: 1 }
+      const other = { ...lock, owner: OTHER, tombstone: lockTombstoneKey('n', OTHER), count: 1 }
       expect((await stage.run(scripts.lockAcquire, { ...UNRESERVED, ...other })).reply.outcome).not.toBe(
         'granted',
       )

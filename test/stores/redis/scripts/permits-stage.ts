@@ -93,11 +93,11 @@ export function give(
 
 export const count = (nowMs = T) => run(scripts.permitsCount, { ...on, nowMs })
 export const set = (permits: number) =>
-  run(scripts.permitsSet, { ...on, request: MARK, permits, markMs: 60_000 })
+  run(scripts.permitsSet, { ...on, request: MARK, permits, recordTtlMs: 60_000 })
 export const trySet = (permits: number) =>
-  run(scripts.permitsTrySet, { ...on, request: MARK, permits, markMs: 60_000 })
+  run(scripts.permitsTrySet, { ...on, request: MARK, permits, recordTtlMs: 60_000 })
 export const addPermits = (permits: number, total = -1) =>
-  run(scripts.permitsAdd, { ...on, request: MARK, permits, total, markMs: 60_000 })
+  run(scripts.permitsAdd, { ...on, request: MARK, permits, total, recordTtlMs: 60_000 })
 export const renew = (owners: readonly string[], { ttlMs = 30_000, nowMs = T, via = link } = {}) =>
   run(scripts.permitsRenew, { leases: owners.map(() => Z), nowMs, ttlMs, owners }, via)
 
@@ -113,4 +113,4 @@ export function add(id: string, score: number): Promise<unknown> {
   return link.command('EVAL', script, 1, Z, score, id)
 }
 export const update = (id: string, leaseMs: number, request = `${MARK}${id}${leaseMs}`) =>
-  run(scripts.permitsUpdate, { leases: Z, request, nowMs: T, leaseMs, markMs: 60_000, id })
+  run(scripts.permitsUpdate, { leases: Z, request, nowMs: T, leaseMs, recordTtlMs: 60_000, id })

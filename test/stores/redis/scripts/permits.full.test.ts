@@ -480,14 +480,18 @@ describe('what is in the way', () => {
       () =>
         run(
           scripts.permitsUpdate,
-          { leases: Z, request: `${MARK}5`, nowMs: T, leaseMs: 5, markMs: 60_000, id: C },
+          { leases: Z, request: `${MARK}5`, nowMs: T, leaseMs: 5, recordTtlMs: 60_000, id: C },
           app,
         ),
       () => run(scripts.permitsRest, { leases: Z, nowMs: T, id: C }, app),
-      () => run(scripts.permitsSet, { ...on, request: MARK, permits: 9, markMs: 60_000 }, app),
-      () => run(scripts.permitsTrySet, { ...on, request: MARK, permits: 9, markMs: 60_000 }, app),
+      () => run(scripts.permitsSet, { ...on, request: MARK, permits: 9, recordTtlMs: 60_000 }, app),
+      () => run(scripts.permitsTrySet, { ...on, request: MARK, permits: 9, recordTtlMs: 60_000 }, app),
       () =>
-        run(scripts.permitsAdd, { ...on, request: `${MARK}0`, permits: 1, total: 1, markMs: 60_000 }, app),
+        run(
+          scripts.permitsAdd,
+          { ...on, request: `${MARK}0`, permits: 1, total: 1, recordTtlMs: 60_000 },
+          app,
+        ),
     ])
       expect((await step()).reply).not.toMatchObject({ outcome: 'unannounced' })
     await link.command('PEXPIRE', Z, 60_000)

@@ -1,5 +1,5 @@
 -- Ends an owner that was handed to nobody: out of the lock, if it got it, and out of the queue; its late copies are refused.
--- KEYS: lock, tombstone, queue, deadlines, spare
+-- KEYS: lock, tombstone, queue, deadlines, scratch
 -- ARGV: owner:string, waitMs:integer, entombMs:integer, nowMs:integer, lookMs:integer, channel:string, publish:string
 -- RETURNS 1: left
 -- RETURNS 2: unannounced

@@ -1,5 +1,5 @@
 -- Takes the lock for a new owner, or puts it into the queue, or repeats an attempt whose reply was lost.
--- KEYS: lock, tombstone, queue, deadlines, spare
+-- KEYS: lock, tombstone, queue, deadlines, scratch
 -- ARGV: owner:string, leaseMs:integer, waitMs:integer, nowMs:integer, join:integer, lookMs:integer, channel:string, publish:string, placed:integer
 -- RETURNS 1: granted
 -- RETURNS 2: queued untilMs:integer ttlMs:integer holder:string head:string headMs:integer

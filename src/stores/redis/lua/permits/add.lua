@@ -1,6 +1,6 @@
 -- Changes by how many permits there are in all.
 -- KEYS: count, leases, request
--- ARGV: channel:string, publish:string, permits:integer, total:integer, markMs:integer
+-- ARGV: channel:string, publish:string, permits:integer, total:integer, recordTtlMs:integer
 -- RETURNS 1: set
 -- RETURNS 2: unannounced
 -- RETURNS -1: overflow

@@ -1,6 +1,6 @@
 -- Sets how many permits there are in all, unless somebody has said so before.
 -- KEYS: count, leases, request
--- ARGV: channel:string, publish:string, permits:integer, markMs:integer
+-- ARGV: channel:string, publish:string, permits:integer, recordTtlMs:integer
 -- RETURNS 1: set
 -- RETURNS 2: unannounced
 -- RETURNS 0: exists

@@ -1,6 +1,6 @@
 -- Lets a permit expire at another time, sooner or later than before.
 -- KEYS: leases, request
--- ARGV: nowMs:integer, leaseMs:integer, markMs:integer, id:string
+-- ARGV: nowMs:integer, leaseMs:integer, recordTtlMs:integer, id:string
 -- RETURNS 1: updated
 -- RETURNS 0: gone
 -- INCLUDE: permits/values

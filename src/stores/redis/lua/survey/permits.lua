@@ -1,6 +1,6 @@
 -- Reads which permits are out: until when the first of them is, and their ids.
 -- KEYS: leases
--- ARGV: nowMs:integer, most:integer
+-- ARGV: nowMs:integer, limit:integer
 -- RETURNS 1: out untilMs:string ids:string...
 -- RETURNS 0: none
 local function toHex(byte)

@@ -1,5 +1,5 @@
 -- Reads who stands first in the queue of a fair lock.
 -- KEYS: queue
--- ARGV: most:integer
+-- ARGV: limit:integer
 -- RETURNS: owners:string...
 return redis.call('lrange', KEYS[1], 0, ARGV[1] - 1)
