@@ -92,16 +92,16 @@ export function acquire<R>(
 
 /** Creates the call and publishes `start`. @throws if the call is not allowed, before anything is sent */
 function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
-  const { target, options, subCall: part } = request
+  const { target, options, subCall } = request
   try {
     const nested =
       admit(runtime, { title: target.title, options }, () => findLeaseToReenter(runtime, request)) !==
       undefined
     const call = new LockCall(target, options, {
       clock: runtime.clock,
-      owner: part?.owner ?? request.owner ?? runtime.newOwner(),
+      owner: subCall?.owner ?? request.owner ?? runtime.newOwner(),
       nested,
-      parent: part?.parent,
+      parent: subCall?.parent,
       callerPath: request.callerPath,
       blockingLease:
         nested || request.parentChecksNesting === true ? undefined : findBlockingLease(runtime, request),
@@ -133,13 +133,13 @@ function canUseFastPath(
   )
 }
 
-function finishCall(runtime: LockRuntime, call: LockCall, { subCall: part }: AcquireRequest): void {
+function finishCall(runtime: LockRuntime, call: LockCall, { subCall }: AcquireRequest): void {
   runtime.finish(call)
   if (!call.unsure && !call.queued) return
   const runUndo = (): void => {
     undoAttempts(runtime, call, { leaseMs: leaseMsOf(runtime, call), sure: !call.unsure })
   }
-  if (part?.deferUndo !== undefined && part.owner === call.owner) part.deferUndo(runUndo)
+  if (subCall?.deferUndo !== undefined && subCall.owner === call.owner) subCall.deferUndo(runUndo)
   else runUndo()
 }
 
@@ -232,9 +232,9 @@ async function waitForEnclosingLease(
   call: LockCall,
   request: AcquireRequest,
 ): Promise<HeldLease | Busy> {
-  const { blockingLease: outside } = call
-  if (outside?.entry !== undefined && (await isAwaitedByHolder(outside.entry)) === 'yes')
-    checkReentry(runtime, request, outside)
+  const { blockingLease } = call
+  if (blockingLease?.entry !== undefined && (await isAwaitedByHolder(blockingLease.entry)) === 'yes')
+    checkReentry(runtime, request, blockingLease)
   scheduleSelfWaitWarning(runtime, call)
   return tryOrWait(runtime, call, request)
 }

@@ -131,17 +131,17 @@ function interpretReply(
   switch (reply.outcome) {
     case 'granted': {
       if ('left' in reply) {
-        const { left, total, ttlMs: nextMs } = reply
-        call.recordPermitCount({ free: left, total, nextExpiryMs: left > 0 ? undefined : nextMs })
+        const { left, total, ttlMs: nextExpiryMs } = reply
+        call.recordPermitCount({ free: left, total, nextExpiryMs: left > 0 ? undefined : nextExpiryMs })
       }
       // Unless every attempt was sent once and answered, a copy may still be in flight.
-      const once = delivery.once && !call.unsure
+      const sentOnce = delivery.once && !call.unsure
       const lease = createLease(runtime, call, {
         sentAtMs: delivery.firstSentAtMs,
         wallOffsetMs,
         ttlMs,
         givenMs: reply.givenMs,
-        sentOnce: once,
+        sentOnce,
         token: tokenOf(reply),
         transferable: isTransferable(runtime, call, attemptReply.isHandOff),
       })
@@ -291,8 +291,8 @@ export function undoAttempts(
   const entombMs = sure ? 0 : ENTOMB_MS
   const type = typeOf(target)
   // On engines that queue waiters for every lock, a release also gives up the place.
-  const leave = call.queued ? type.release(target, owner, { keepMs: 0, entombMs }) : undefined
-  const operation = type.abandon?.(target, owner, { waitMs, entombMs }) ?? leave
+  const leaveQueue = call.queued ? type.release(target, owner, { keepMs: 0, entombMs }) : undefined
+  const operation = type.abandon?.(target, owner, { waitMs, entombMs }) ?? leaveQueue
   if (operation === undefined) {
     runtime.compensations.acquire(target, owner, leaseMs)
     return

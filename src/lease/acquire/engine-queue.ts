@@ -34,18 +34,18 @@ export function busyInEngineQueue(
   const lastAttemptInMs = untilLastAttemptMs(call)
   if (head === call.owner) {
     // The head's place expires `waitMs` after the holder's TTL.
-    const capMs = Math.min(clampPollInterval(Math.max(0, ttlMs) + entryTtlMs / 3), lastAttemptInMs)
-    return new Busy(blocker, { expiresInMs: ttlMs, minDelayMs: 5, maxDelayMs: capMs, strictMax: true })
+    const maxDelayMs = Math.min(clampPollInterval(Math.max(0, ttlMs) + entryTtlMs / 3), lastAttemptInMs)
+    return new Busy(blocker, { expiresInMs: ttlMs, minDelayMs: 5, maxDelayMs, strictMax: true })
   }
   // This waiter can become the head at any moment without a message, and its place may then expire after only
   // `waitMs`. A place that is kept for the call's own `waitTime` outlasts the call.
   const entryCanExpire = typeOf(call.target).engineQueue === true && call.options.waitTimeMs === Infinity
-  const capMs = Math.min(clampPollInterval(entryCanExpire ? entryTtlMs / 3 : Infinity), lastAttemptInMs)
-  const jitter = ttlMs !== -2 && capMs < lastAttemptInMs
+  const maxDelayMs = Math.min(clampPollInterval(entryCanExpire ? entryTtlMs / 3 : Infinity), lastAttemptInMs)
+  const jitter = ttlMs !== -2 && maxDelayMs < lastAttemptInMs
   return new Busy(blocker, {
     expiresInMs: headMs,
     minDelayMs: MIN_POLL_MS,
-    maxDelayMs: capMs,
+    maxDelayMs,
     strictMax: true,
     ...(jitter ? WITH_JITTER : {}),
   })

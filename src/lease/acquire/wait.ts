@@ -41,12 +41,12 @@ export const EXCLUSIVE_STRATEGY: AcquireStrategy<HeldLease> = {
 export async function attemptOnce<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
-  attempting: Pick<AcquireStrategy<G>, 'attempt'>,
+  strategy: Pick<AcquireStrategy<G>, 'attempt'>,
 ): Promise<G | Busy> {
   const { clock, commands } = runtime
   const pauses = new RetryPauses()
   for (;;) {
-    const result = await attempting.attempt(runtime, call)
+    const result = await strategy.attempt(runtime, call)
     if (result !== 'retry') return result
     const pauseMs = pauses.next()
     if (clock.now() + pauseMs >= call.startedMs + commands.timeoutMs) return new Busy(undefined)
@@ -61,14 +61,14 @@ export async function attemptOnce<G extends object>(
 export function waitInQueue<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
-  attempting: AcquireStrategy<G>,
+  strategy: AcquireStrategy<G>,
 ): Promise<G | Busy> {
-  if (attempting.exclusive === true && !runtime.queues.has(call.target))
+  if (strategy.exclusive === true && !runtime.queues.has(call.target))
     return awaitFirstAttempt(runtime, call, {
-      strategy: attempting,
-      firstAttempt: attempting.attempt(runtime, call),
+      strategy,
+      firstAttempt: strategy.attempt(runtime, call),
     })
-  const context = createWaitContext(runtime, call, attempting)
+  const context = createWaitContext(runtime, call, strategy)
   return context.queue.join(call) ? waitAsHead(context) : waitBehindHead(context)
 }
 
@@ -82,21 +82,20 @@ export interface FirstAttempt<G extends object> {
 export function awaitFirstAttempt<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
-  { strategy: attempting, firstAttempt: first }: FirstAttempt<G>,
+  { strategy, firstAttempt }: FirstAttempt<G>,
 ): Promise<G | Busy> {
   // Still synchronous, but after the send, so that it overlaps with the server's work.
   runtime.queues.addSoleCaller(call)
-  return first.then(
+  return firstAttempt.then(
     (result) => {
-      if (!isAcquired(result))
-        return joinAfterAttempt(runtime, call, { strategy: attempting, outcome: { result } })
+      if (!isAcquired(result)) return joinAfterAttempt(runtime, call, { strategy, outcome: { result } })
       const queue = runtime.queues.removeSoleCaller(call)
       if (queue === undefined) return result
-      attempting.onGranted(runtime, call, queue)
+      strategy.onGranted(runtime, call, queue)
       queue.leave(call)
       return result
     },
-    (error: unknown) => joinAfterAttempt(runtime, call, { strategy: attempting, outcome: { error } }),
+    (error: unknown) => joinAfterAttempt(runtime, call, { strategy, outcome: { error } }),
   )
 }
 
@@ -109,10 +108,10 @@ interface FinishedAttempt<G extends object> {
 function createWaitContext<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
-  attempting: AcquireStrategy<G>,
+  strategy: AcquireStrategy<G>,
 ): WaitContext<G> {
-  const queue = attempting.openQueue?.(runtime, call) ?? runtime.queues.getOrCreate(call.target, call)
-  return { runtime, call, queue, strategy: attempting, firstAttemptAtMs: call.startedMs }
+  const queue = strategy.openQueue?.(runtime, call) ?? runtime.queues.getOrCreate(call.target, call)
+  return { runtime, call, queue, strategy, firstAttemptAtMs: call.startedMs }
 }
 
 function isAcquired<G extends object>(result: G | Busy | string): result is G {
@@ -126,27 +125,25 @@ function isAcquired<G extends object>(result: G | Busy | string): result is G {
 export function waitForSharedLock<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
-  attempting: AcquireStrategy<G>,
+  strategy: AcquireStrategy<G>,
 ): Promise<G | Busy> {
   return runtime.queues.has(call.target)
-    ? waitInQueue(runtime, call, attempting)
-    : attemptThenQueue(runtime, call, attempting)
+    ? waitInQueue(runtime, call, strategy)
+    : attemptThenQueue(runtime, call, strategy)
 }
 
 /** Tries without queueing, and joins the queue if that fails. */
 export function attemptThenQueue<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
-  attempting: AcquireStrategy<G>,
+  strategy: AcquireStrategy<G>,
 ): Promise<G | Busy> {
-  return attempting.attempt(runtime, call).then(
+  return strategy.attempt(runtime, call).then(
     (result) =>
-      isAcquired(result)
-        ? result
-        : joinAfterAttempt(runtime, call, { strategy: attempting, outcome: { result } }),
+      isAcquired(result) ? result : joinAfterAttempt(runtime, call, { strategy, outcome: { result } }),
     (error: unknown) => {
       throwIfFinal(call, error)
-      return joinAfterAttempt(runtime, call, { strategy: attempting, outcome: { error } })
+      return joinAfterAttempt(runtime, call, { strategy, outcome: { error } })
     },
   )
 }
@@ -155,9 +152,9 @@ export function attemptThenQueue<G extends object>(
 function joinAfterAttempt<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
-  { strategy: attempting, outcome }: FinishedAttempt<G>,
+  { strategy, outcome }: FinishedAttempt<G>,
 ): Promise<G | Busy> {
-  const context = createWaitContext(runtime, call, attempting)
+  const context = createWaitContext(runtime, call, strategy)
   const { queue } = context
   // A queue that formed behind a lone caller already has it as its head.
   if (queue.has(call)) return waitAsHead(context, outcome)
@@ -184,12 +181,12 @@ async function waitBehindHead<G extends object>(context: WaitContext<G>): Promis
 }
 
 function attemptAsHead<G extends object>(context: WaitContext<G>): Promise<G | Busy | 'retry'> {
-  const { runtime, call, queue, strategy: attempting } = context
+  const { runtime, call, queue, strategy } = context
   queue.beginAttempt()
-  return attempting.attempt(runtime, call).then((result) => {
+  return strategy.attempt(runtime, call).then((result) => {
     if (isAcquired(result)) {
       queue.checkForMissedRelease(undefined)
-      attempting.onGranted(runtime, call, queue)
+      strategy.onGranted(runtime, call, queue)
     }
     return result
   })
@@ -213,10 +210,10 @@ async function waitAsHead<G extends object>(
   context: WaitContext<G>,
   firstOutcome?: UnsuccessfulOutcome,
 ): Promise<G | Busy> {
-  const { call, queue, strategy: attempting } = context
+  const { call, queue, strategy } = context
   try {
     for (let outcome = firstOutcome; ; outcome = undefined) {
-      const handedOff = attempting.handedOffGrant?.(call)
+      const handedOff = strategy.handedOffGrant?.(call)
       if (handedOff !== undefined) return handedOff
       if (queue.attemptDue || outcome !== undefined) {
         const result = await runAttemptStep(context, outcome)
@@ -241,7 +238,7 @@ async function runAttemptStep<G extends object>(
   outcome: UnsuccessfulOutcome | undefined,
 ): Promise<G | 'continue' | 'ended'> {
   const { runtime, call, queue } = context
-  const sinceMs = outcome === undefined ? runtime.clock.now() : context.firstAttemptAtMs
+  const startedAtMs = outcome === undefined ? runtime.clock.now() : context.firstAttemptAtMs
   try {
     if (outcome !== undefined && 'error' in outcome) throw outcome.error
     const result = outcome === undefined ? await attemptAsHead(context) : outcome.result
@@ -252,7 +249,7 @@ async function runAttemptStep<G extends object>(
     }
     queue.recordLateGrant()
   } catch (error) {
-    queue.recordFailure({ call, error, startedAtMs: sinceMs })
+    queue.recordFailure({ call, error, startedAtMs })
   }
   return (await queue.backOff(call)) ? 'continue' : 'ended'
 }
@@ -268,8 +265,8 @@ function recordBusy({ runtime, call, queue }: WaitContext<object>, result: Busy)
  * Ends the wait. A lease that was handed over meanwhile still goes to the caller. Otherwise the last attempt
  * decides between `Busy` and an error.
  */
-function endWait<G extends object>({ call, queue, strategy: attempting }: WaitContext<G>): G | Busy {
-  const handedOff = attempting.handedOffGrant?.(call)
+function endWait<G extends object>({ call, queue, strategy }: WaitContext<G>): G | Busy {
+  const handedOff = strategy.handedOffGrant?.(call)
   if (handedOff !== undefined) return handedOff
   queue.throwIfFailed(call)
   return new Busy(call.lastBlocker)

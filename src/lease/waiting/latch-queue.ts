@@ -95,8 +95,8 @@ export class LatchQueue {
    */
   async wait(waiter: LatchCall): Promise<boolean> {
     const { clock, commands } = this.#runtime
-    const untilMs = Math.max(waiter.deadlineMs, waiter.attemptDeadline(commands.timeoutMs))
-    const waiting = this.#sleepers.sleep(waiter, untilMs - clock.now())
+    const deadlineMs = Math.max(waiter.deadlineMs, waiter.attemptDeadline(commands.timeoutMs))
+    const waiting = this.#sleepers.sleep(waiter, deadlineMs - clock.now())
     this.#pollTimer.request()
     this.#dispatch()
     const outcome = await waiting
@@ -120,9 +120,9 @@ export class LatchQueue {
     this.#pollTimer.stop()
     if (this.#pendingRead !== undefined || this.#sleepers.size === 0) return
     const nowMs = this.#runtime.clock.now()
-    const { dueCause: due } = this.#pollTimer
-    if (due === undefined || this.#pollTimer.isBackingOff(nowMs)) this.#pollTimer.start(nowMs)
-    else this.#readCount(due)
+    const { dueCause } = this.#pollTimer
+    if (dueCause === undefined || this.#pollTimer.isBackingOff(nowMs)) this.#pollTimer.start(nowMs)
+    else this.#readCount(dueCause)
   }
 
   #readCount(cause: PollCause): void {
@@ -132,9 +132,9 @@ export class LatchQueue {
       publishWakeup(this.#runtime, { title: this.#config.subject.title, type: 'countDownLatch' }, cause)
     const waiters = [...this.#sleepers]
     const interrupt = new Interrupt()
-    const sinceMs = clock.now()
+    const startedAtMs = clock.now()
     this.#pendingRead = interrupt
-    const sendOptions = { deadlineMs: sinceMs + commands.timeoutMs, keepAlive: true, interrupt }
+    const sendOptions = { deadlineMs: startedAtMs + commands.timeoutMs, keepAlive: true, interrupt }
     const polledWhileSubscribed = cause === 'poll' && this.#subscription.live
     this.#config.readCount(newDelivery(), sendOptions).then(
       (reply) => {
@@ -146,7 +146,7 @@ export class LatchQueue {
       },
       (error: unknown) => {
         this.#pendingRead = undefined
-        if (!interrupt.fired) this.#onFailure(asNotApplied(engineError(error)), { waiters, sinceMs })
+        if (!interrupt.fired) this.#onFailure(asNotApplied(engineError(error)), { waiters, startedAtMs })
         else this.#dispatch()
       },
     )
@@ -177,12 +177,12 @@ export class LatchQueue {
 
   #onFailure(
     error: EngineError,
-    { waiters: asked, sinceMs }: { readonly waiters: readonly LatchCall[]; readonly sinceMs: number },
+    { waiters, startedAtMs }: { readonly waiters: readonly LatchCall[]; readonly startedAtMs: number },
   ): void {
-    this.#outage.recordFailure(error, sinceMs)
+    this.#outage.recordFailure(error, startedAtMs)
     this.#pollTimer.backOff(this.#outage)
     if (worthRetrying(error)) this.#sleepers.wakeAll(error, this.#outage.shouldGiveUp)
-    else for (const waiter of asked) this.#sleepers.wake(waiter, error)
+    else for (const waiter of waiters) this.#sleepers.wake(waiter, error)
     this.#dispatch()
   }
 

@@ -15,8 +15,8 @@ export class Busy {
   /** When to retry; undefined means when the observed TTL runs out. */
   readonly retryPlan: RetryPlan | undefined
 
-  constructor(seen: Busy['blocker'], retryPlan?: RetryPlan) {
-    this.blocker = seen
+  constructor(blocker: Busy['blocker'], retryPlan?: RetryPlan) {
+    this.blocker = blocker
     this.retryPlan = retryPlan
   }
 }

@@ -74,13 +74,13 @@ export class LockQueue {
   #reportedNoTtl = false
 
   constructor(target: Target, dependencies: LockQueueDependencies) {
-    const { pubSub: messages, topic, runtime } = dependencies
+    const { pubSub, topic, runtime } = dependencies
     this.target = target
     this.#outage = new Outage(runtime)
     this.#dependencies = dependencies
     this.#sleepingFollowers = new Sleepers(runtime.clock)
     this.#subscription = new WakeupSubscription({
-      pubSub: messages,
+      pubSub,
       title: target.title,
       topic,
       about: 'releases',
@@ -189,14 +189,14 @@ export class LockQueue {
   }
 
   /** Records that another owner holds the lock or is ahead of us, and plans the next attempt. */
-  recordBusy({ blocker: seen, retryPlan }: Busy): void {
+  recordBusy({ blocker, retryPlan }: Busy): void {
     // A lock can be busy without a holder, for example when others are ahead in the engine's queue.
-    if (seen !== undefined) this.checkForMissedRelease(seen)
+    if (blocker !== undefined) this.checkForMissedRelease(blocker)
     this.recordReply()
-    this.#trackHolder(seen)
-    const untilMs = retryPlan?.expiresInMs ?? seen?.ttlMs ?? -1
-    this.#schedule.recordReply(this.#dependencies.runtime.clock.now(), untilMs, retryPlan)
-    if (untilMs >= 0 || this.#reportedNoTtl) return
+    this.#trackHolder(blocker)
+    const expiresInMs = retryPlan?.expiresInMs ?? blocker?.ttlMs ?? -1
+    this.#schedule.recordReply(this.#dependencies.runtime.clock.now(), expiresInMs, retryPlan)
+    if (expiresInMs >= 0 || this.#reportedNoTtl) return
     this.#reportedNoTtl = true
     diagnose(
       this.target.title,
@@ -259,13 +259,13 @@ export class LockQueue {
     this.#subscription.subscribe()
     // The lock may have been handed over before the call got here, when there was no sleeper to wake.
     if (this.#attemptDue || call.handedOffLease !== undefined) return true
-    const { backoff: pauses, deadlineMs } = call
+    const { backoff, deadlineMs } = call
     // The head polls for the whole queue, so the shortest interval applies.
     const pollMs =
       this.#pollIntervalCounts &&
       Math.min(call.options.pollMs ?? DEFAULT_MAX_POLL_MS, ...this.#pollIntervalCounts.keys())
     const nowMs = this.#dependencies.runtime.clock.now()
-    const nextPoll = this.#schedule.next(nowMs, { pollMs, backoff: pauses })
+    const nextPoll = this.#schedule.next(nowMs, { pollMs, backoff })
     const wakeReason = await this.#pause(call, nextPoll.atMs - nowMs)
     const pollIsDue = wakeReason === 'timeout' && nextPoll.atMs < deadlineMs
     this.#schedule.recordPoll(pollIsDue ? nextPoll.cause : undefined)

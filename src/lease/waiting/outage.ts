@@ -73,10 +73,10 @@ export class Outage<E = unknown> {
    * against the engine.
    * @throws the attempt's error, if another attempt is of no use or the call has run out of patience
    */
-  handleFailure({ call, error, startedAtMs: sinceMs }: FailedAttempt<E>, onOutage?: () => void): void {
+  handleFailure({ call, error, startedAtMs }: FailedAttempt<E>, onOutage?: () => void): void {
     throwIfFinal(call, error)
-    if (this.wasCutShort(call, sinceMs)) return
-    this.recordFailure(error, sinceMs)
+    if (this.wasCutShort(call, startedAtMs)) return
+    this.recordFailure(error, startedAtMs)
     onOutage?.()
     if (this.shouldGiveUp(call)) throw error as unknown
   }

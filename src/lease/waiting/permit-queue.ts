@@ -150,13 +150,14 @@ export class PermitQueue {
   /** Records a reply and the number of free permits that it reported. */
   recordReply(
     waiter: PermitWaiter,
-    { free, total = this.#total, nextExpiryMs: nextMs, grant, releasable: held }: PermitAvailability,
+    { free, total = this.#total, nextExpiryMs, grant, releasable }: PermitAvailability,
   ): void {
     if (total !== this.#total) {
       this.#total = total
       this.#reserver?.headChanged()
     }
-    if (held !== undefined && this.#rounds.recordGrant(waiter)) this.#retryAfterRound(waiter, held)
+    if (releasable !== undefined && this.#rounds.recordGrant(waiter))
+      this.#retryAfterRound(waiter, releasable)
     this.#endAttempt(waiter)
     if (waiter === this.#head) {
       if (grant === undefined) this.#recordHeadRefusal(waiter, free)
@@ -165,11 +166,11 @@ export class PermitQueue {
     if (waiter === this.#subscribedPoller && grant !== undefined) this.#subscription.checkConnection()
     this.#subscribedPoller = undefined
     this.#outage.recordReply()
-    this.#pollTimer.recordReply(nextMs)
+    this.#pollTimer.recordReply(nextExpiryMs)
     // The reported count does not yet reflect the attempts still in flight.
     this.#free = free - this.#permitsInFlight
     // Waiters that need more than is left must find out when the next permit expires.
-    if (nextMs === undefined && this.#free > 0 && this.#sleepers.size > 0) this.#pollTimer.request()
+    if (nextExpiryMs === undefined && this.#free > 0 && this.#sleepers.size > 0) this.#pollTimer.request()
   }
 
   /** Backs off after a grant that had expired on arrival, because an immediate retry would too. */

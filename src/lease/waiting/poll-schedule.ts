@@ -110,14 +110,11 @@ export class PollSchedule {
 
   /** The next check, unless something wakes the queue first. */
   next(nowMs: number, options: PollOptions): ScheduledPoll {
-    const {
-      startMs: fromMs,
-      intervalMs: longestMs,
-      maxDelayMs: capMs,
-    } = (this.#delay ??= this.#planDelay(nowMs, options.backoff))
+    const { startMs, intervalMs, maxDelayMs } = (this.#delay ??= this.#planDelay(nowMs, options.backoff))
     const { pollMs } = options
-    const limitMs = this.#limits.strictMax === true ? Math.min(capMs, pollMs ?? Infinity) : (pollMs ?? capMs)
-    const pollAtMs = fromMs + Math.min(longestMs, limitMs)
+    const limitMs =
+      this.#limits.strictMax === true ? Math.min(maxDelayMs, pollMs ?? Infinity) : (pollMs ?? maxDelayMs)
+    const pollAtMs = startMs + Math.min(intervalMs, limitMs)
     return this.#expiryAtMs < pollAtMs && options.backoff === undefined
       ? { atMs: this.#expiryAtMs, cause: 'expiry' }
       : { atMs: pollAtMs, cause: 'poll' }
@@ -131,14 +128,14 @@ export class PollSchedule {
 
   #planDelay(startMs: number, backoff: BackoffPauses | undefined): PollDelay {
     if (backoff !== undefined) return { startMs, intervalMs: backoff.next(), maxDelayMs: Infinity }
-    const { maxDelayMs: capMs, minDelayMs: floorMs, jitter } = this.#limits
+    const { maxDelayMs, minDelayMs, jitter } = this.#limits
     // Without jitter, waiters that were woken together would keep polling together. A waiter that last woke
     // on its own poll is already offset.
     const jitterFactor = jitter === true && this.#lastPollCause !== 'poll' ? 1 - Math.random() / 2 : 1
     return {
       startMs,
-      intervalMs: this.#isSubscribed() ? Infinity : Math.max(this.#nextPollIntervalMs(), floorMs),
-      maxDelayMs: capMs * jitterFactor,
+      intervalMs: this.#isSubscribed() ? Infinity : Math.max(this.#nextPollIntervalMs(), minDelayMs),
+      maxDelayMs: maxDelayMs * jitterFactor,
     }
   }
 

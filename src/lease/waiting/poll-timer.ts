@@ -80,12 +80,12 @@ export class PollTimer {
 
   /** Sets the timer to the end of the back-off, if any, and otherwise to the next planned check. */
   start(nowMs: number): void {
-    const { clock, onTimer: onTime } = this.#dependencies
+    const { clock, onTimer } = this.#dependencies
     const backingOff = this.isBackingOff(nowMs)
     const ms = (backingOff ? this.#backoffUntilMs : this.#nextPoll(nowMs).atMs) - nowMs
     const fire = (): void => {
       if (!backingOff) this.#dueCause ??= this.#takeScheduledPoll(clock.now())
-      onTime()
+      onTimer()
     }
     this.stop()
     this.#timer = clock.setTimer(fire, Math.max(0, ms), true)

@@ -43,14 +43,14 @@ export async function waitForPermits<G extends object>(
         mayAttempt = (await queue.waitForTurn(call)) === 'turn'
       }
       if (!mayAttempt) break
-      const sinceMs = runtime.clock.now()
+      const startedAtMs = runtime.clock.now()
       try {
         const result = await context.attempt()
         if (result.grant === 'retry') queue.recordLateGrant(call)
         else queue.recordReply(call, result)
         if (typeof result.grant === 'object') return result.grant
       } catch (error) {
-        queue.recordFailure({ call, error, startedAtMs: sinceMs })
+        queue.recordFailure({ call, error, startedAtMs })
       }
       if (call.overdue) break
     }

@@ -37,14 +37,14 @@ export class WakeupSubscription {
   subscribe(): void {
     const topic = this.#topic
     if (this.#subscription !== undefined || topic === undefined) return
-    const { pubSub: messages, title, about } = this.#config
-    const subscription = messages.subscribe(topic, this.#onHint)
+    const { pubSub, title, about } = this.#config
+    const subscription = pubSub.subscribe(topic, this.#onHint)
     this.#subscription = subscription
     void subscription.live.then((live) => {
       if (this.#subscription !== subscription) return
       if (live) this.#onHint('resync')
       else if (subscription.silent !== true)
-        diagnose(title, 'subscribe-failed', `No messages about ${about}: waiting by polling`)
+        diagnose(title, 'subscribe-failed', `No pubSub about ${about}: waiting by polling`)
     })
   }
 
@@ -62,7 +62,7 @@ export class WakeupSubscription {
         diagnose(
           this.#config.title,
           'link-silent',
-          'The link for messages was dead without a word; another one is opened',
+          'The link for pubSub was dead without a word; another one is opened',
         )
     })
   }

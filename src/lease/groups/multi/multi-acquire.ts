@@ -28,7 +28,7 @@ export async function acquireAll(
   const { title, members, options } = request
   const reentered = admit(runtime, request, () => findMemberToReenter(request))
   // A red lock among the members tracks its own servers.
-  const locks = members.filter(({ quorumKey: key }) => key === undefined)
+  const locks = members.filter(({ quorumKey }) => quorumKey === undefined)
   const call = new LockCall({ type: 'lock', name: title, title }, options, {
     clock: runtime.clock,
     owner: runtime.newOwner(),

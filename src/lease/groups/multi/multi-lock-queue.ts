@@ -121,9 +121,9 @@ export class MultiLockQueue {
 
 /** Passes an earlier caller's outage state to a waiter, if it concerns locks that the waiter wants. */
 function inheritOutage(source: MultiLockWaiter, { call, outage, keys }: MultiLockWaiter): void {
-  const { hasOutcome: known, error: failure, sinceMs = 0 } = source.outage
+  const { hasOutcome, error: failure, sinceMs = 0 } = source.outage
   if (failure === undefined) {
-    if (known && keysOverlap(source.keys, keys)) outage.recordReply()
+    if (hasOutcome && keysOverlap(source.keys, keys)) outage.recordReply()
   } else if (failure.members.some((member) => keys.has(keyOf(member))))
     outage.recordFailure({ ...failure, error: withLockName(failure.error, call.title) }, sinceMs)
 }
@@ -142,6 +142,6 @@ function keysOverlap(keys: ReadonlySet<string>, others: ReadonlySet<string>): bo
   return false
 }
 
-function keyOf({ runtime, target, quorumKey: key }: GroupMember): string {
-  return key ?? `${runtime.clientId} ${typeOf(target).keyspace} ${target.name}`
+function keyOf({ runtime, target, quorumKey }: GroupMember): string {
+  return quorumKey ?? `${runtime.clientId} ${typeOf(target).keyspace} ${target.name}`
 }

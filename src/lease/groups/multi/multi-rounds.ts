@@ -99,10 +99,10 @@ export class MultiLockRounds {
   }
 
   /** Records an attempt's outcome, for the call's final result and for the callers behind it. */
-  #recordOutcome({ error, member, blocker: seen }: Partial<RoundFailure>): void {
+  #recordOutcome({ error, member, blocker }: Partial<RoundFailure>): void {
     if (error === undefined) {
       this.#outage.recordReply()
-      this.#call.recordBlocker(seen)
+      this.#call.recordBlocker(blocker)
     } else if (!this.#outage.wasCutShort(this.#call, this.#lastRequestAtMs))
       this.#outage.recordFailure(
         this.#toMemberFailure(error, member),
@@ -231,7 +231,7 @@ export class MultiLockRounds {
     {
       owner,
       signal,
-      maxWaitMs: patience,
+      maxWaitMs,
     }: { readonly owner: string; readonly signal: AbortSignal; readonly maxWaitMs: number },
   ): Promise<{ readonly lease: MemberLease } | { readonly failure: RoundFailure }> {
     const { options, deadlineMs } = this.#call
@@ -242,7 +242,7 @@ export class MultiLockRounds {
     const isSoleMember = this.#members.length === 1
     const waitTimeMs = isSoleMember
       ? remainingMs
-      : Math.min(remainingMs, patience, Math.max(1, this.#outage.remainingGraceMs(this.#call)))
+      : Math.min(remainingMs, maxWaitMs, Math.max(1, this.#outage.remainingGraceMs(this.#call)))
     try {
       const subCall = { parent: this.#call, owner }
       const result = await member.acquire(optionsFor(member, { ...options, waitTimeMs, signal }), subCall)
@@ -265,8 +265,8 @@ export class MultiLockRounds {
     await Promise.allSettled(mapLimited(acquired, (lease) => lease.extend(leaseMs)))
   }
 
-  #backoffForRound({ initialMs: firstMs, maxMs: longestMs }: BackoffRange): number {
-    return backoffMs(this.#round, firstMs, longestMs) * (0.5 + Math.random() / 2)
+  #backoffForRound({ initialMs, maxMs }: BackoffRange): number {
+    return backoffMs(this.#round, initialMs, maxMs) * (0.5 + Math.random() / 2)
   }
 }
 

@@ -59,12 +59,12 @@ export class VoteRecovery {
   readonly #backoff = new RetryPauses()
 
   constructor(runtime: LockRuntime, config: VoteRecoveryConfig) {
-    const { lostVote: lost, lease, unanswered: unheard } = config
+    const { lostVote, lease, unanswered } = config
     this.#runtime = runtime
     this.#config = config
-    this.#owner = unheard?.owner ?? lost?.hold.owner ?? lease.owner
-    this.#setUnanswered(unheard)
-    this.#scheduleRetry(lost === undefined ? this.#backoff.next(this.#maxIntervalMs) : 0)
+    this.#owner = unanswered?.owner ?? lostVote?.hold.owner ?? lease.owner
+    this.#setUnanswered(unanswered)
+    this.#scheduleRetry(lostVote === undefined ? this.#backoff.next(this.#maxIntervalMs) : 0)
   }
 
   /** Stops retrying and releases whatever was taken, because the lease is over. */
