@@ -244,8 +244,8 @@ export class Holdfast implements AsyncDisposable {
     const quorumMembers = checked.map((member, i) => {
       member.#backing.engine.checkObject?.('redLock')
       const target = member.#target('lock', name)
-      const title = checked.length === 1 ? name : `${name} (member ${String(i)})`
-      return { runtime: member.#runtime, target: { ...target, title } }
+      const displayName = checked.length === 1 ? name : `${name} (member ${String(i)})`
+      return { runtime: member.#runtime, target: { ...target, displayName } }
     })
     return new RedLockImpl(this.#runtime, createQuorumLock(name, quorumMembers, options))
   }
@@ -253,13 +253,13 @@ export class Holdfast implements AsyncDisposable {
   /** The semaphore of this name: a bare number of permits. @throws TypeError or RangeError for a bad name or option */
   semaphore(name: string, options: SemaphoreOptions = {}): Semaphore {
     this.#backing.engine.checkObject?.('semaphore')
-    return new SemaphoreImpl(this.#runtime, { name: this.#storedName(name), title: name }, options)
+    return new SemaphoreImpl(this.#runtime, { name: this.#storedName(name), displayName: name }, options)
   }
 
   /** The count-down latch of this name. @throws TypeError or RangeError for a bad name */
   countDownLatch(name: string): CountDownLatch {
     this.#backing.engine.checkObject?.('countDownLatch')
-    return new CountDownLatchImpl(this.#runtime, { name: this.#storedName(name, 'latch'), title: name })
+    return new CountDownLatchImpl(this.#runtime, { name: this.#storedName(name, 'latch'), displayName: name })
   }
 
   /** The semaphore of this name whose permits have ids and leases. @throws TypeError or RangeError for a bad name or option */
@@ -377,15 +377,15 @@ export class Holdfast implements AsyncDisposable {
     return { engine, lent, settings: this.#settings, nameOf }
   }
 
-  #target(type: Target['type'], title: string): Target {
-    this.#backing.engine.checkObject?.(LOCK_TYPES[type].toldAs)
-    return { type, name: this.#storedName(title), title }
+  #target(type: Target['type'], displayName: string): Target {
+    this.#backing.engine.checkObject?.(LOCK_TYPES[type].eventType)
+    return { type, name: this.#storedName(displayName), displayName }
   }
 
   /** The base name in the engine. */
-  #storedName(title: string, family?: Topic['family']): string {
+  #storedName(displayName: string, family?: Topic['family']): string {
     const { engine } = this.#backing
-    const mapped = checkMappedName(this.#settings.nameMapper(checkName(title)), title)
+    const mapped = checkMappedName(this.#settings.nameMapper(checkName(displayName)), displayName)
     const name = engine.keyPrefix + this.#settings.keyPrefix + mapped
     engine.checkName(name, family)
     return name

@@ -3,7 +3,7 @@ import type { SurveyedLock, SurveyReply } from '../engine/operations.js'
 import { ClosedError, UnavailableError } from '../errors.js'
 import { globEscape, globLiteral, findGlobMistake } from '../util/glob.js'
 import type { Identity } from '../identity.js'
-import { MOST_ENTRIES, type Card } from '../lease/targets/presence-record.js'
+import { MAX_LIST_ENTRIES, type PresenceRecord } from '../lease/targets/presence-record.js'
 import { engineError, isRefusal, unavailable } from '../lease/commands/failures.js'
 import { LOCK_TYPES } from '../lease/targets/lock-type-table.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
@@ -107,7 +107,7 @@ async function inspectLock(
   throwIfForbidden: boolean,
 ): Promise<SurveyReply> {
   try {
-    return await runtime.commands.ask({ op: 'survey.look', name }, name)
+    return await runtime.commands.query({ op: 'survey.look', name }, name)
   } catch (error) {
     // Skip names that the user has no permission for: they belong to someone else.
     if (!throwIfForbidden && isForbidden(error)) return { outcome: 'none' }
@@ -123,8 +123,8 @@ function isForbidden(error: unknown): boolean {
 async function fetchAllPresenceRecords(
   runtime: LockRuntime,
   subject: ErrorSubject,
-): Promise<readonly Card[]> {
-  const records = new Map<string, Card>()
+): Promise<readonly PresenceRecord[]> {
+  const records = new Map<string, PresenceRecord>()
   for await (const clients of withPublicErrors(runtime, runtime.commands.engine.clients(), subject)) {
     const page = await fetchPresenceRecords(
       runtime,
@@ -138,7 +138,7 @@ async function fetchAllPresenceRecords(
 async function fetchPresenceRecords(
   { acquaintances }: LockRuntime,
   owners: Iterable<string>,
-): Promise<readonly Card[]> {
+): Promise<readonly PresenceRecord[]> {
   const records = await Promise.all([...owners].map((owner) => acquaintances.cardOf(owner)))
   return records.filter((card) => card !== undefined)
 }
@@ -164,7 +164,7 @@ interface InspectedLock {
   readonly name: string
   readonly title: string
   readonly lock: SurveyedLock
-  readonly records: readonly Card[]
+  readonly records: readonly PresenceRecord[]
 }
 
 function toLockInUse({ name, title, lock, records: cards }: InspectedLock): LockInUse {
@@ -172,7 +172,7 @@ function toLockInUse({ name, title, lock, records: cards }: InspectedLock): Lock
   const live = [...holders].filter(([, count]) => count > 0)
   return {
     name: title,
-    type: LOCK_TYPES[type].toldAs,
+    type: LOCK_TYPES[type].eventType,
     holders: live.map(([owner, holdCount]) =>
       toHolder({ owner, holdCount, ttlMs }, presenceRecordOf(owner, cards)),
     ),
@@ -185,28 +185,28 @@ function toLockInUse({ name, title, lock, records: cards }: InspectedLock): Lock
 }
 
 /** Finds an owner's card by its client id prefix or, for a permit, by the card's list of holds. */
-function presenceRecordOf(owner: string, records: readonly Card[]): Card | undefined {
+function presenceRecordOf(owner: string, records: readonly PresenceRecord[]): PresenceRecord | undefined {
   return records.find(
     ({ identity, holding }) =>
       owner.startsWith(`${identity.client}:`) || holding.some((entry) => entry.owner === owner),
   )
 }
 
-function queuedWaiter(owner: string, name: string, records: readonly Card[]): Waiter {
+function queuedWaiter(owner: string, name: string, records: readonly PresenceRecord[]): Waiter {
   const record = presenceRecordOf(owner, records)
   const since = record?.waiting.find((entry) => entry.name === name)?.since
   return { owner, process: record?.identity, since }
 }
 
-function publishedWaiters(name: string, records: readonly Card[]): readonly Waiter[] {
+function publishedWaiters(name: string, records: readonly PresenceRecord[]): readonly Waiter[] {
   const waiters = records.flatMap(({ identity, waiting }) =>
     waiting
       .filter((entry) => entry.name === name)
       .flatMap(({ since, count = 1 }) => {
         const waiter = { owner: undefined, process: identity, since }
-        return Array.from({ length: Math.min(count, MOST_ENTRIES) }, () => waiter)
+        return Array.from({ length: Math.min(count, MAX_LIST_ENTRIES) }, () => waiter)
       })
-      .slice(0, MOST_ENTRIES),
+      .slice(0, MAX_LIST_ENTRIES),
   )
   return waiters.sort((one, other) => one.since - other.since)
 }

@@ -1,6 +1,6 @@
 import type { LockTable } from '../engine/engine.js'
 import { ClosedError } from '../errors.js'
-import { engineError, located, unavailable } from '../lease/commands/failures.js'
+import { engineError, withEndpoint, unavailable } from '../lease/commands/failures.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { withTimeout } from '../util/timeouts.js'
 
@@ -13,6 +13,6 @@ export async function lockTable({ closed, commands }: LockRuntime): Promise<Lock
     // The engine's own timeouts come first and name the cause. This timer keeps the process alive until then.
     return await withTimeout(3 * timeoutMs, engine.lockTable(), true)
   } catch (error) {
-    throw unavailable(located(engineError(error), engine), '*', 'Locks')
+    throw unavailable(withEndpoint(engineError(error), engine), '*', 'Locks')
   }
 }

@@ -1,9 +1,9 @@
 import type { ObjectType } from '../diagnostics.js'
-import type { BarePermits } from '../lease/hold/open-permits.js'
+import type { UnleasedPermits } from '../lease/hold/open-permits.js'
 import type { Hold } from '../lease/hold/hold.js'
 import { HeldLease } from '../lease/hold/lease.js'
 import type { Call } from '../lease/commands/call.js'
-import { UNNOTED } from '../lease/commands/call-sites.js'
+import { SITE_NOT_CAPTURED } from '../lease/commands/call-sites.js'
 import { typeOf } from '../lease/targets/target.js'
 import type { Runtime } from '../lease/runtime.js'
 
@@ -33,25 +33,28 @@ export function ownLocks(runtime: Runtime): readonly OwnLock[] {
     ...[...runtime.openPermits.open()].map((grant) => describeGrant(grant, nowMs)),
     ...runtime
       .calls()
-      .flatMap((call) => (call.parent === undefined && !call.over ? [describeCall(call)] : [])),
+      .flatMap((call) => (call.parent === undefined && !call.ended ? [describeCall(call)] : [])),
   ]
 }
 
-function describeHold({ target, owner, shown, leases, grantedAtMs }: Hold, nowMs: number): OwnLock {
+function describeHold({ target, owner, displayOwner: shown, leases, grantedAtMs }: Hold, nowMs: number): OwnLock {
   const origins = leases.flatMap((lease) => (lease instanceof HeldLease ? [lease.origin] : []))
   return {
-    name: target.title,
-    type: typeOf(target).toldAs,
+    name: target.displayName,
+    type: typeOf(target).eventType,
     state: 'held',
     owner: shown,
     // For permits, the owner is a comma-separated list of their ids.
     holdCount: target.type === 'permits' ? owner.split(',').length : leases.length,
     duration: nowMs - grantedAtMs,
-    place: String(origins[0] ?? UNNOTED),
+    place: String(origins[0] ?? SITE_NOT_CAPTURED),
   }
 }
 
-function describeGrant({ title, permits, grantedMs, origin }: BarePermits, nowMs: number): OwnLock {
+function describeGrant(
+  { displayName: title, permits, grantedAtMs: grantedMs, origin }: UnleasedPermits,
+  nowMs: number,
+): OwnLock {
   const duration = nowMs - grantedMs
   const place = String(origin)
   return {
@@ -65,7 +68,7 @@ function describeGrant({ title, permits, grantedMs, origin }: BarePermits, nowMs
   }
 }
 
-function describeCall({ title, type, waitedMs, site }: Call): OwnLock {
-  const place = String(site ?? UNNOTED)
+function describeCall({ displayName: title, type, waitedMs, site }: Call): OwnLock {
+  const place = String(site ?? SITE_NOT_CAPTURED)
   return { name: title, type, state: 'waiting', owner: undefined, holdCount: 0, duration: waitedMs, place }
 }

@@ -7,7 +7,7 @@ import type { ResolvedHoldfastOptions } from '../options/options.js'
 import { ProcessRef } from '../util/process-ref.js'
 import { waitAtMost } from '../util/timeouts.js'
 import type { Call } from './commands/call.js'
-import { Chain } from './commands/linked-list.js'
+import { LinkedList } from './commands/linked-list.js'
 import { Commands } from './commands/commands.js'
 import { Compensations } from './hold/compensation.js'
 import type { NextCaller } from './hold/hold-runtime.js'
@@ -15,21 +15,21 @@ import { nextCallerOf } from './waiting/hand-off.js'
 import type { LockRuntime } from './waiting/lock-runtime.js'
 import { LockQueues } from './waiting/lock-queues.js'
 import { Drain } from './hold/drain.js'
-import { tellForgotten, tellForgottenPermits, tellLeftOpen } from './warnings/left-open.js'
+import { warnOfForgottenLeases, warnOfForgottenPermits, warnIfCloseBlocks } from './warnings/left-open.js'
 import type { ReadWriteOrder } from './waiting/read-write-order.js'
 import { OpenPermits } from './hold/open-permits.js'
 import { HeldLease } from './hold/lease.js'
-import { LongWaits } from './warnings/long-waits.js'
-import { enrol } from './warnings/describe-holders.js'
+import { WaitMonitor } from './warnings/long-waits.js'
+import { registerRuntime } from './warnings/describe-holders.js'
 import { CallSites } from './commands/call-sites.js'
-import { Acquaintances } from './presence/holder-info-cache.js'
+import { HolderInfoCache } from './presence/holder-info-cache.js'
 import { Presence } from './presence/presence.js'
 import { Scope } from './hold/scope.js'
 import type { Hold } from './hold/hold.js'
 import { Watchdog } from './hold/watchdog.js'
 
 /** The extra time that work gets to finish after the end of the drain has revoked its lease. */
-const LAST_WORDS_MS = 1_000
+const ABORTED_WORK_GRACE_MS = 1_000
 
 /** What all locks of one `Holdfast` share. */
 export class Runtime implements LockRuntime {
@@ -45,21 +45,21 @@ export class Runtime implements LockRuntime {
   readonly callSites: CallSites = new CallSites()
   readonly processRef: ProcessRef
   readonly queues: LockQueues
-  readonly longWaits: LongWaits
+  readonly waitMonitor: WaitMonitor
   readonly presence: Presence
-  readonly acquaintances: Acquaintances
+  readonly acquaintances: HolderInfoCache
   readonly clientId: string = randomUUID()
   /** Whether shutdown is complete except for closing the connections. */
   closed = false
-  readonly #calls = new Chain<Call>()
+  readonly #calls = new LinkedList<Call>()
   readonly #sharedQueues = new Map<string, object>()
-  readonly #closers = new Set<() => Promise<void>>()
-  #pending = 0
+  readonly #closeCallbacks = new Set<() => Promise<void>>()
+  #pendingReleases = 0
   /** Called when a call or a release is over. */
-  #lookAgain: (() => void) | undefined
+  #checkCondition: (() => void) | undefined
   readonly #entropy = new Uint32Array(1_024)
-  #drawn = 0
-  readonly #begun = new AbortController()
+  #entropyOffset = 0
+  readonly #closeRequested = new AbortController()
   readonly #drain: Drain
   #closing: Promise<void> | undefined
 
@@ -72,14 +72,14 @@ export class Runtime implements LockRuntime {
       commands: this.commands,
       clock,
       timeoutMs: settings.lockWatchdogTimeout,
-      onRenewed: tellForgotten,
+      onRenewed: warnOfForgottenLeases,
     })
     engine.stayConnectedWhile?.(() => this.watchdog.holds().some(({ renewable }) => renewable))
     this.processRef = new ProcessRef(engine.unreferenced === true)
     this.compensations = new Compensations(this.commands, clock)
     this.queues = new LockQueues(this)
-    this.longWaits = new LongWaits(this, () => this.#calls.all())
-    this.openPermits = new OpenPermits(clock, tellForgottenPermits)
+    this.waitMonitor = new WaitMonitor(this, () => this.#calls.all())
+    this.openPermits = new OpenPermits(clock, warnOfForgottenPermits)
     const { identity } = settings
     this.presence = new Presence({
       commands: this.commands,
@@ -92,29 +92,29 @@ export class Runtime implements LockRuntime {
       calls: () => this.#calls.all(),
       holds: () => this.watchdog.holds(),
     })
-    this.acquaintances = new Acquaintances(this.commands)
+    this.acquaintances = new HolderInfoCache(this.commands)
     this.#drain = new Drain(clock)
-    enrol(this)
+    registerRuntime(this)
     // Any number of running tasks may listen, which is no leak.
-    setMaxListeners(0, this.#begun.signal)
+    setMaxListeners(0, this.#closeRequested.signal)
   }
 
   /** Whether `close` was called. */
   get closing(): boolean {
-    return this.#begun.signal.aborted
+    return this.#closeRequested.signal.aborted
   }
 
   /** Aborts as soon as `close` is called, while running work may still be draining. */
   get closingSignal(): AbortSignal {
-    return this.#begun.signal
+    return this.#closeRequested.signal
   }
 
   /** Creates a unique owner: the client id and a random number below 2^53, mixed with the current time. */
   newOwner(): string {
-    if (this.#drawn === 0) randomFillSync(this.#entropy)
-    const high = this.#entropy[this.#drawn] ?? 0
-    const low = this.#entropy[this.#drawn + 1] ?? 0
-    this.#drawn = (this.#drawn + 2) % this.#entropy.length
+    if (this.#entropyOffset === 0) randomFillSync(this.#entropy)
+    const high = this.#entropy[this.#entropyOffset] ?? 0
+    const low = this.#entropy[this.#entropyOffset + 1] ?? 0
+    this.#entropyOffset = (this.#entropyOffset + 2) % this.#entropy.length
     // Clones of a process snapshot share the buffered entropy, but not the time.
     const ticks = (this.clock.now() * 1e6) >>> 0
     // In two parts, because small integers convert to strings ten times as fast as large ones.
@@ -138,9 +138,9 @@ export class Runtime implements LockRuntime {
    * Registers a callback that runs when closing begins; the drain waits for its promise. Returns a function
    * that unregisters it.
    */
-  atClose(closer: () => Promise<void>): () => void {
-    this.#closers.add(closer)
-    return () => this.#closers.delete(closer)
+  onClosing(closer: () => Promise<void>): () => void {
+    this.#closeCallbacks.add(closer)
+    return () => this.#closeCallbacks.delete(closer)
   }
 
   /**
@@ -148,7 +148,7 @@ export class Runtime implements LockRuntime {
    * called, and runs `undo` itself if the drain ends first.
    */
   owe(undo: () => void): () => void {
-    return this.#drain.owe(undo)
+    return this.#drain.registerUndo(undo)
   }
 
   /**
@@ -163,28 +163,28 @@ export class Runtime implements LockRuntime {
   begin(call: Call): void {
     this.#calls.add(call)
     // On a network engine the card is sent after the call's first command, which nothing may delay.
-    if (!this.presence.known) this.presence.begin()
+    if (!this.presence.started) this.presence.begin()
   }
 
   /** Forgets a call. */
   finish(call: Call): void {
     this.#calls.remove(call)
     call.end()
-    this.#lookAgain?.()
+    this.#checkCondition?.()
   }
 
   /** A release begins; `close` waits for it. */
   beginRelease(): void {
-    this.#pending += 1
+    this.#pendingReleases += 1
   }
 
   /**
    * Marks the end of a release. A release after `close` may have reopened a connection, so close it again.
    */
   endRelease(): void {
-    this.#pending -= 1
-    this.#lookAgain?.()
-    if (this.closed && this.#pending === 0) void this.commands.engine.close()
+    this.#pendingReleases -= 1
+    this.#checkCondition?.()
+    if (this.closed && this.#pendingReleases === 0) void this.commands.engine.close()
   }
 
   /** All calls that are under way, oldest first. */
@@ -198,7 +198,7 @@ export class Runtime implements LockRuntime {
       held: this.watchdog.size + this.openPermits.size,
       waiting: this.#calls.all().filter(({ parent }) => parent === undefined).length,
       contests: this.queues.size + this.#sharedQueues.size,
-      pending: this.#pending,
+      pending: this.#pendingReleases,
       compensating: this.compensations.size,
     }
   }
@@ -207,7 +207,7 @@ export class Runtime implements LockRuntime {
   async close(drainMs?: number): Promise<void> {
     this.#drain.endIn(drainMs)
     if (!this.closing) {
-      this.#begun.abort(new ClosedError())
+      this.#closeRequested.abort(new ClosedError())
       this.#closing = this.#close()
     }
     // An abort listener that calls `close` gets here before `#closing` is assigned.
@@ -217,25 +217,27 @@ export class Runtime implements LockRuntime {
 
   async #close(): Promise<void> {
     for (const call of this.#calls.all())
-      if (!call.nested) call.fire(new ClosedError(call.title, !call.patient))
-    const closers = Promise.all([...this.#closers].map((closer) => closer()))
-    if (!this.#drain.over) {
-      const callOff = tellLeftOpen(this)
-      await this.#drain.waitFor(Promise.all([closers, this.watchdog.empty(), this.openPermits.empty()]))
-      callOff()
+      if (!call.nested) call.fire(new ClosedError(call.displayName, !call.waitsIndefinitely))
+    const callbacksDone = Promise.all([...this.#closeCallbacks].map((closer) => closer()))
+    if (!this.#drain.expired) {
+      const cancelWarning = warnIfCloseBlocks(this)
+      await this.#drain.waitFor(
+        Promise.all([callbacksDone, this.watchdog.whenEmpty(), this.openPermits.whenEmpty()]),
+      )
+      cancelWarning()
     }
-    this.#drain.collectDebts()
+    this.#drain.undoAll()
     const holds = this.watchdog.holds()
-    const listening = holds.flatMap(leasesOf).filter(({ heeded }) => heeded)
+    const observedLeases = holds.flatMap(leasesOf).filter(({ observed: heeded }) => heeded)
     await Promise.all([...holds.map((hold) => this.#evict(hold)), this.openPermits.evict()])
-    await this.#lastWords(listening)
-    await this.#within(this.settings.commandTimeout, this.#settled())
-    await this.#within(this.settings.commandTimeout, this.compensations.settled())
+    await this.#waitForAbortedWork(observedLeases)
+    await this.#waitAtMost(this.settings.commandTimeout, this.#waitUntilIdle())
+    await this.#waitAtMost(this.settings.commandTimeout, this.compensations.settled())
     await this.presence.end()
     this.closed = true
     this.compensations.close()
     this.watchdog.close()
-    this.longWaits.close()
+    this.waitMonitor.close()
     this.openPermits.close()
     this.scope.close()
     this.processRef.close()
@@ -247,24 +249,28 @@ export class Runtime implements LockRuntime {
    * Waits briefly for aborted work to release its leases. The program may close its client next, which would
    * leave those locks taken.
    */
-  #lastWords(leases: readonly HeldLease[]): Promise<void> {
-    const ended = this.#when(() => leases.every(({ released }) => released))
+  #waitForAbortedWork(leases: readonly HeldLease[]): Promise<void> {
+    const ended = this.#waitUntil(() => leases.every(({ released }) => released))
     // Also limited by the system clock, because a unit test's fake clock may never advance.
-    return this.#within(LAST_WORDS_MS, this.#within(LAST_WORDS_MS, ended), systemClock)
+    return this.#waitAtMost(
+      ABORTED_WORK_GRACE_MS,
+      this.#waitAtMost(ABORTED_WORK_GRACE_MS, ended),
+      systemClock,
+    )
   }
 
   /** Resolves when no release is under way and no call is left that may have something to undo. */
-  #settled(): Promise<void> {
-    return this.#when(() => this.#pending === 0 && this.#calls.first === undefined)
+  #waitUntilIdle(): Promise<void> {
+    return this.#waitUntil(() => this.#pendingReleases === 0 && this.#calls.first === undefined)
   }
 
   /** Resolves once the condition holds. It is checked whenever a call or a release ends. */
-  #when(isSo: () => boolean): Promise<void> {
+  #waitUntil(condition: () => boolean): Promise<void> {
     return new Promise((resolve) => {
-      this.#lookAgain = () => {
-        if (isSo()) resolve()
+      this.#checkCondition = () => {
+        if (condition()) resolve()
       }
-      this.#lookAgain()
+      this.#checkCondition()
     })
   }
 
@@ -279,7 +285,7 @@ export class Runtime implements LockRuntime {
     if (!working) await Promise.all(leases.map((lease) => lease.release()))
   }
 
-  async #within(ms: number, work: Promise<unknown>, clock: Clock = this.clock): Promise<void> {
+  async #waitAtMost(ms: number, work: Promise<unknown>, clock: Clock = this.clock): Promise<void> {
     await waitAtMost(ms, work, { clock, keepAlive: true })
   }
 }

@@ -1,7 +1,7 @@
 import type { ObjectType } from '../diagnostics.js'
 import type { Identity } from '../identity.js'
 import { inspectHolders } from '../lease/acquire/holders.js'
-import type { Card } from '../lease/targets/presence-record.js'
+import type { PresenceRecord } from '../lease/targets/presence-record.js'
 import { LOCK_TYPES } from '../lease/targets/lock-type-table.js'
 import type { Target } from '../lease/targets/target.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
@@ -40,17 +40,17 @@ export async function fetchHolder(runtime: LockRuntime, target: Target): Promise
 /** Combines an observed owner with what its process has published. */
 export function toHolder(
   { owner, holdCount, ttlMs }: { readonly owner: string; readonly holdCount: number; readonly ttlMs: number },
-  presence: Card | undefined,
+  presence: PresenceRecord | undefined,
 ): Holder {
   const entry = presence?.holding.find((held) => held.owner === owner)
   // Another process wrote the type, perhaps with a later version.
-  const type = Object.values(LOCK_TYPES).find(({ toldAs }) => toldAs === entry?.type)
+  const type = Object.values(LOCK_TYPES).find(({ eventType: toldAs }) => toldAs === entry?.type)
   return {
     owner,
     holdCount,
     remaining: ttlMs < 0 ? Infinity : ttlMs,
     process: presence?.identity,
     since: entry?.since,
-    acquiredAs: type?.toldAs,
+    acquiredAs: type?.eventType,
   }
 }

@@ -1,10 +1,10 @@
 /** Detects lazy callback results, whose work would start only after the release. */
 import { warn } from '../diagnostics.js'
-import { awaitingSite, UNNOTED } from '../lease/commands/call-sites.js'
+import { awaitingSite, SITE_NOT_CAPTURED } from '../lease/commands/call-sites.js'
 
 /** Where a result came from. */
 export interface ResultOrigin {
-  readonly title: string
+  readonly displayName: string
   readonly callback: (...given: never[]) => unknown
   /** The `Holdfast` option of the same name. */
   readonly lazyResults: 'warn' | 'error'
@@ -29,21 +29,24 @@ const REMEDIES = {
 const reported = new Set<string>()
 
 /** Warns about a result whose work has not started. @throws TypeError if `lazyResults` is `'error'` */
-export function checkLazyResult(value: unknown, { title, callback, lazyResults, site }: ResultOrigin): void {
+export function checkLazyResult(
+  value: unknown,
+  { displayName, callback, lazyResults, site }: ResultOrigin,
+): void {
   const kind = typeof value === 'object' && value !== null ? lazyKindOf(value) : undefined
   if (kind === undefined) return
   const code = Function.prototype.toString.call(callback)
   const text = code.replace(/\s+/g, ' ')
   const message =
-    `The work under '${title}' has given back ${kind}, which begins only when it is used: after the release, and ` +
+    `The work under '${displayName}' has given back ${kind}, which begins only when it is used: after the release, and ` +
     `without the lock. Use it inside of the callback: ${REMEDIES[kind]}. The callback: ` +
     (text.length > MAX_QUOTED_LENGTH ? `${text.slice(0, MAX_QUOTED_LENGTH)}…` : text)
   if (lazyResults === 'error') throw new TypeError(message)
   const at = String(site ?? awaitingSite())
   // Hot paths do not record every call site. Without one, deduplicate by text: a later call will have it.
-  if (reported.has(at === UNNOTED ? code : `${at} ${code}`)) return
+  if (reported.has(at === SITE_NOT_CAPTURED ? code : `${at} ${code}`)) return
   reported.add(code).add(`${at} ${code}`)
-  warn('HOLDFAST_LAZY_RESULT', `${message}, at ${at}`, title)
+  warn('HOLDFAST_LAZY_RESULT', `${message}, at ${at}`, displayName)
 }
 
 function lazyKindOf(value: object): keyof typeof REMEDIES | undefined {

@@ -2,7 +2,7 @@ import { abortReason } from '../util/errors.js'
 import { UnavailableError } from '../errors.js'
 import { highestToken } from '../lease/acquire/holders.js'
 import { Interrupt } from '../lease/commands/interrupt.js'
-import { RetryPauses } from '../lease/commands/retry.js'
+import { RetryDelays } from '../lease/commands/retry.js'
 import { sleep } from '../lease/commands/sleep.js'
 import { isRefusal } from '../lease/commands/failures.js'
 import { typeOf, type Target } from '../lease/targets/target.js'
@@ -91,7 +91,7 @@ class LeaderObserver {
     this.#pollMs = pollMs
     this.#listening = new WakeupSubscription({
       pubSub: runtime.commands.engine,
-      title: target.title,
+      displayName: target.displayName,
       topic: typeOf(target).topic(target),
       about: 'releases',
       onHint: () => {
@@ -108,7 +108,7 @@ class LeaderObserver {
     const heard = new AbortController()
     for (const end of ends) this.#stopOnAbort(end, heard.signal)
     let last: CurrentLeader | 'nothing told' | undefined = 'nothing told'
-    const pauses = new RetryPauses()
+    const pauses = new RetryDelays()
     try {
       this.#listening.subscribe()
       while (!this.#end.fired) {

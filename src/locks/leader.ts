@@ -1,5 +1,5 @@
 import { diagnose } from '../diagnostics.js'
-import { RetryPauses } from '../lease/commands/retry.js'
+import { RetryDelays } from '../lease/commands/retry.js'
 import { isTransient } from '../lease/commands/failures.js'
 import { HeldTerm, type Term } from '../lease/hold/lease-subtypes.js'
 import type { HeldLease } from '../lease/hold/lease.js'
@@ -92,7 +92,7 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
   /** Campaigns through outages. A store that has never answered is reported, since its address may be wrong. */
   async #campaignThroughOutages(options: CampaignOptions, led: boolean): Promise<HeldLease> {
     const { clock, closingSignal, commands } = this.runtime
-    const pauses = new RetryPauses()
+    const pauses = new RetryDelays()
     for (;;) {
       try {
         return this.leaseOrThrow(await this.acquireLease(options, false), options.waitTime)

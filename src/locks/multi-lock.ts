@@ -35,7 +35,7 @@ export class MultiLockImpl extends GroupLock<MultiLease, HeldMultiLease> impleme
   /** @throws TypeError for a non-lock; RangeError for an empty list, or two types of lock with one name */
   constructor(runtime: LockRuntime, locks: readonly unknown[]) {
     const parts = deduplicate(flattenLocks(locks))
-    super(runtime, parts.map(({ member }) => member.target.title).join(' + '))
+    super(runtime, parts.map(({ member }) => member.target.displayName).join(' + '))
     this.memberLocks = parts
     this.#members = parts.map(({ member }) => member)
     this.#sorted = [...this.#members].sort(compareMembers)
@@ -74,7 +74,7 @@ export class MultiLockImpl extends GroupLock<MultiLease, HeldMultiLease> impleme
   ): Promise<HeldMultiLease | Busy> {
     const resolved = this.resolveOptions(options, trying)
     const request = {
-      title: this.name,
+      displayName: this.name,
       members: this.#members,
       acquireOrder: this.#sorted,
       options: resolved,
@@ -114,7 +114,7 @@ function isSameMember(one: GroupMember, other: GroupMember): boolean {
   if (!sameLock(one.target, other.target)) return false
   if (one.target.type === other.target.type) return true
   const kinds = `${one.target.type} and ${other.target.type}`
-  throw new RangeError(`locks has '${one.target.title}' as two kinds of lock: ${kinds}`)
+  throw new RangeError(`locks has '${one.target.displayName}' as two kinds of lock: ${kinds}`)
 }
 
 /** Sorts members the same way in every process, so that callers rarely block each other. */

@@ -50,7 +50,7 @@ export function createQuorumLock(
   // A call must re-enter all members or none, so the strictest setting wins.
   const strict = members.some(({ runtime }) => runtime.settings.nesting === 'within')
   return {
-    title: name,
+    displayName: name,
     members,
     quorum: Math.floor(members.length / 2) + 1,
     memberTimeoutMs: checkDuration(memberTimeout, 'memberTimeout', { min: 1, max: Number.MAX_SAFE_INTEGER }),
@@ -64,17 +64,17 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
   readonly #lock: QuorumLockConfig
 
   constructor(runtime: LockRuntime, lock: QuorumLockConfig) {
-    super(runtime, lock.title)
+    super(runtime, lock.displayName)
     this.#lock = lock
   }
 
   /** This lock as a member of a multi-lock. */
   get asMember(): GroupMember {
     const lock = this.#lock
-    const { title, members, key } = lock
+    const { displayName, members, key } = lock
     return {
       runtime: this.runtime,
-      target: { type: 'lock', name: title, title },
+      target: { type: 'lock', name: displayName, displayName },
       reentrant: true,
       quorumKey: key,
       batchable: false,
@@ -126,9 +126,9 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
     return acquireQuorum(this.runtime, this.#lock, { options: this.resolveOptions(options, trying) })
   }
 
-  get #quorumInfo(): { readonly title: string; readonly quorum: number; readonly size: number } {
-    const { title, quorum, members } = this.#lock
-    return { title, quorum, size: members.length }
+  get #quorumInfo(): { readonly displayName: string; readonly quorum: number; readonly size: number } {
+    const { displayName, quorum, members } = this.#lock
+    return { displayName, quorum, size: members.length }
   }
 
   /** Whether `question` holds on a majority; settles as soon as that is certain. @throws QuorumError */

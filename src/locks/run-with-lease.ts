@@ -1,7 +1,7 @@
 import { isAsyncFunction } from 'node:util/types'
 import { ClosedError, LeaseLostError, type LossReason } from '../errors.js'
 import type { CallSite } from '../lease/commands/call-sites.js'
-import type { WorkTerms } from '../lease/hold/lease.js'
+import type { CallbackTraits } from '../lease/hold/lease.js'
 import { describeValue } from '../options/option-checks.js'
 import type { AcquireOptions, ResolvedHoldfastOptions } from '../options/options.js'
 import { checkLazyResult } from './lazy-result.js'
@@ -18,9 +18,9 @@ export interface RunnableLease {
   /** `confirm()` proved ownership for the work's writes, whatever happened to the lease later. */
   readonly confirmed?: boolean
   /** The fixed lease time, if there is one. */
-  readonly ownTimeMs: number | undefined
+  readonly fixedLeaseMs: number | undefined
   /** Runs a callback in its scope. */
-  work<T>(callback: () => T | PromiseLike<T>, terms: WorkTerms): Promise<T>
+  runCallback<T>(callback: () => T | PromiseLike<T>, terms: CallbackTraits): Promise<T>
   release(): Promise<string>
 }
 
@@ -46,16 +46,16 @@ export async function runWithLease<T, L>(
       entered = true
       return callback(publicLease)
     }
-    value = await lease.work(work, { shows: isAsyncFunction(callback), open: false })
-    const { lock: title, origin: site } = lease
-    checkLazyResult(value, { title, callback, lazyResults: settings.lazyResults, site })
+    value = await lease.runCallback(work, { isAsync: isAsyncFunction(callback), reentrant: false })
+    const { lock: displayName, origin: site } = lease
+    checkLazyResult(value, { displayName, callback, lazyResults: settings.lazyResults, site })
   } catch (error) {
     failed?.()
     await lease.release()
     // `close()` may run between the grant and the callback.
     throw !entered && lease.lossReason === 'closed' ? new ClosedError(lease.lock) : error
   }
-  const { lossReason, ownTimeMs: leaseMs } = lease
+  const { lossReason, fixedLeaseMs: leaseMs } = lease
   const outcome = await lease.release()
   const reason = lossReason ?? (outcome === 'expired' || outcome === 'stolen' ? outcome : undefined)
   // Expiry after `confirm()` is not a loss: it may have come before the COMMIT, when nobody else could enter.

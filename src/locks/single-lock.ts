@@ -53,7 +53,7 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
   }
 
   override get name(): string {
-    return this.#target.title
+    return this.#target.displayName
   }
 
   /** This lock as a member of a multi-lock. */
@@ -149,8 +149,8 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
   #manualRequest(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
     const wanted = this.#request(options, trying)
     // Record the read, so that further reads in this async call tree can pass waiting writers.
-    return typeOf(this.#target).reading === true
-      ? { ...wanted, readStep: this.#runtime.scope.noteRead(this.#target) }
+    return typeOf(this.#target).isReadLock === true
+      ? { ...wanted, readStep: this.#runtime.scope.trackRead(this.#target) }
       : wanted
   }
 

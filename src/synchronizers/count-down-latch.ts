@@ -1,11 +1,18 @@
 import { WaitTimeoutError } from '../errors.js'
-import { publishGranted, publishTimeout, tellUnannounced } from '../lease/commands/call-events.js'
+import { publishGranted, publishTimeout, reportIfUnannounced } from '../lease/commands/call-events.js'
 import { admit, runCall } from '../lease/commands/run-call.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { checkInteger } from '../options/option-checks.js'
 import { resolveWaitOptions, type WaitOptions } from '../options/options.js'
 import { LatchQueue, LatchCall } from '../lease/waiting/latch-queue.js'
-import { ask, change, newRequest, type Noted, type Send, type Subject } from '../lease/commands/request.js'
+import {
+  queryTarget,
+  requestChange,
+  newRequest,
+  type RequestIdentity,
+  type Send,
+  type RequestTarget,
+} from '../lease/commands/request.js'
 import { resolveTtlMs, type TrySetOptions } from './call-arguments.js'
 
 /**
@@ -55,17 +62,17 @@ export interface CountDownLatch {
 /** Implements `CountDownLatch`. Cheap: no I/O and no registration until used. */
 export class CountDownLatchImpl implements CountDownLatch {
   readonly #runtime: LockRuntime
-  readonly #subject: Subject
+  readonly #subject: RequestTarget
 
-  constructor(runtime: LockRuntime, target: { readonly name: string; readonly title: string }) {
+  constructor(runtime: LockRuntime, target: { readonly name: string; readonly displayName: string }) {
     this.#runtime = runtime
-    this.#subject = { what: 'Latch', ...target }
+    this.#subject = { noun: 'Latch', ...target }
     // Bound because it is often passed as a completion callback.
     this.countDown = this.countDown.bind(this)
   }
 
   get name(): string {
-    return this.#subject.title
+    return this.#subject.displayName
   }
 
   async trySetCount(count: number, options?: TrySetOptions): Promise<boolean> {
@@ -91,7 +98,7 @@ export class CountDownLatchImpl implements CountDownLatch {
   async getCount(): Promise<number> {
     const { commands } = this.#runtime
     const { name } = this.#subject
-    const reply = await ask(this.#runtime, this.#subject, (delivery, terms) =>
+    const reply = await queryTarget(this.#runtime, this.#subject, (delivery, terms) =>
       commands.send({ op: 'latch.inspect', name }, delivery, terms),
     )
     return reply.outcome === 'counted' ? Math.max(reply.count, 0) : 0
@@ -121,7 +128,7 @@ export class CountDownLatchImpl implements CountDownLatch {
   #newWaiter(options: WaitOptions | undefined, trying: boolean): LatchCall {
     const { settings, clock } = this.#runtime
     const resolved = resolveWaitOptions(options, settings, trying)
-    admit(this.#runtime, { title: this.name, options: resolved })
+    admit(this.#runtime, { displayName: this.name, options: resolved })
     return new LatchCall(this.name, resolved, { clock })
   }
 
@@ -148,17 +155,17 @@ export class CountDownLatchImpl implements CountDownLatch {
   }
 
   #change<R extends { readonly outcome: string }>(
-    on: Noted,
+    on: RequestIdentity,
     send: Send<R>,
   ): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
-    return change(this.#runtime, this.#subject, {
+    return requestChange(this.#runtime, this.#subject, {
       send,
       undo: (delivery, terms) => this.#runtime.commands.send({ op: 'latch.cancel', ...on }, delivery, terms),
     })
   }
 
   #reportIfUnpublished(outcome: string): void {
-    tellUnannounced(this.name, 'the count', outcome)
+    reportIfUnannounced(this.name, 'the count', outcome)
   }
 }
 

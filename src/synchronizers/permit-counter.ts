@@ -1,16 +1,16 @@
 import type { SemaphoreDeleteReply } from '../engine/operations.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { releaseCommand } from './semaphore/held-permits.js'
-import { change, newRequest, type Subject } from '../lease/commands/request.js'
+import { requestChange, newRequest, type RequestTarget } from '../lease/commands/request.js'
 import { diagnose, warn } from '../diagnostics.js'
 
 /** Deletes a semaphore's counter, at most once. @throws UnavailableError, WrongTypeError, ClosedError */
 export function deleteCounter(
   runtime: LockRuntime,
-  subject: Subject,
+  subject: RequestTarget,
 ): Promise<Exclude<SemaphoreDeleteReply, { readonly outcome: 'foreign' | 'dead' }>> {
   const operation = { op: 'semaphore.delete', ...newRequest(runtime, subject) } as const
-  return change(runtime, subject, {
+  return requestChange(runtime, subject, {
     send: (delivery, terms) => runtime.commands.send(operation, delivery, terms),
     undo: releaseCommand(runtime, { subject, request: operation.request, permits: 0 }),
   })
@@ -27,7 +27,7 @@ const warnedNames = new WeakMap<LockRuntime, Set<string>>()
 
 /** A semaphore as the caller configured it. */
 export interface SemaphoreConfig {
-  readonly title: string
+  readonly displayName: string
   /** The option `permits`. */
   readonly configuredPermits: number | undefined
 }
@@ -35,14 +35,15 @@ export interface SemaphoreConfig {
 /** Warns, once per semaphore, if its total differs from the `permits` option. */
 export function warnIfTotalDiffers(
   runtime: LockRuntime,
-  { title, configuredPermits: option }: SemaphoreConfig,
+  { displayName, configuredPermits: option }: SemaphoreConfig,
   total: number,
 ): void {
   if (option === undefined || option === total) return
   warnOnce(
     runtime,
-    title,
-    () => `${mismatchText(title, String(total), option)} call set(${String(option)}) to change the total`,
+    displayName,
+    () =>
+      `${mismatchText(displayName, String(total), option)} call set(${String(option)}) to change the total`,
   )
 }
 
@@ -52,15 +53,15 @@ export function warnIfTotalDiffers(
  */
 export function warnIfMoreThanConfigured(
   runtime: LockRuntime,
-  { title, configuredPermits: option }: SemaphoreConfig,
+  { displayName, configuredPermits: option }: SemaphoreConfig,
   atLeast: number,
 ): void {
   if (option === undefined || option >= atLeast) return
   warnOnce(
     runtime,
-    title,
+    displayName,
     () =>
-      `${mismatchText(title, `at least ${String(atLeast)}`, option)} call add() with a negative number to lower the total`,
+      `${mismatchText(displayName, `at least ${String(atLeast)}`, option)} call add() with a negative number to lower the total`,
   )
 }
 
@@ -70,33 +71,33 @@ export function warnIfPermitsMissing(
   call: SemaphoreConfig & { readonly permits: number; readonly waitedMs: number },
   free: number,
 ): void {
-  const { title, configuredPermits: option, permits, waitedMs } = call
+  const { displayName, configuredPermits: option, permits, waitedMs } = call
   // If no permit is free, assume ordinary contention.
   if (option === undefined || free < 1 || waitedMs < LONG_WAIT_MS) return
   warnOnce(
     runtime,
-    title,
+    displayName,
     () =>
-      `A call waits for ${String(permits)} permits of semaphore '${title}', and ${String(free)} are free. If nobody holds the ` +
+      `A call waits for ${String(permits)} permits of semaphore '${displayName}', and ${String(free)} are free. If nobody holds the ` +
       `others, there are fewer than the ${String(option)} given in the permits option, ${INITIAL_ONLY_TEXT}: call add() to raise the total`,
   )
 }
 
 const INITIAL_ONLY_TEXT = 'which applies only if no total has been set yet'
 
-function mismatchText(title: string, total: string, option: number): string {
+function mismatchText(displayName: string, total: string, option: number): string {
   return (
-    `Semaphore '${title}' has ${total} permits in all, not the ${String(option)} given in the permits option, ${INITIAL_ONLY_TEXT}. ` +
+    `Semaphore '${displayName}' has ${total} permits in all, not the ${String(option)} given in the permits option, ${INITIAL_ONLY_TEXT}. ` +
     'Another semaphore, a latch or a counter may have the same name. If not,'
   )
 }
 
-function warnOnce(runtime: LockRuntime, title: string, message: () => string): void {
+function warnOnce(runtime: LockRuntime, displayName: string, message: () => string): void {
   const titles = warnedNames.get(runtime) ?? new Set<string>()
   warnedNames.set(runtime, titles)
-  if (titles.size >= MAX_WARNED_SEMAPHORES || titles.has(title)) return
-  titles.add(title)
+  if (titles.size >= MAX_WARNED_SEMAPHORES || titles.has(displayName)) return
+  titles.add(displayName)
   const text = message()
-  diagnose(title, 'permits', text)
-  warn('HOLDFAST_PERMITS', text, title)
+  diagnose(displayName, 'permits', text)
+  warn('HOLDFAST_PERMITS', text, displayName)
 }

@@ -2,7 +2,7 @@ import { diagnose, warn } from '../diagnostics.js'
 import { printable } from '../identity.js'
 import { isError } from '../util/errors.js'
 import { awaitingFunctionNames } from '../lease/acquire/awaiting.js'
-import { giveBackFrame, takeFrame, type HolderFrame } from '../lease/hold/holder-frame.js'
+import { returnFrame, takeFrame, type HolderFrame } from '../lease/hold/holder-frame.js'
 import { Backlog, type Parcel } from './backlog.js'
 import type { Change, WatchCallback, WatchErrorCallback, WatchEvent } from './change.js'
 import type { ResolvedWatchOptions } from './watch-options.js'
@@ -111,7 +111,7 @@ export class Callbacks {
           () => callback(change),
           () => {
             this.#frames.delete(frame)
-            giveBackFrame(frame)
+            returnFrame(frame)
           },
         )
       } catch (error) {

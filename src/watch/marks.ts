@@ -43,7 +43,7 @@ export class Marks {
   /** What was handled. @throws EngineError, WrongTypeError */
   async read(): Promise<Baseline> {
     const { name, title } = this.#setting
-    const reply = await this.#runtime.commands.ask({ op: 'watch.marks', name }, title)
+    const reply = await this.#runtime.commands.query({ op: 'watch.marks', name }, title)
     if (reply.outcome === 'foreign') throw new WrongTypeError(title, reply.key, 'the notes of a watch')
     const keys = new Map<string, Seen>()
     for (const [field, text] of reply.marks)
@@ -78,7 +78,7 @@ export class Marks {
     const ttlMs = Math.max(KEEP_MS, Math.min(3 * this.#setting.checkMs(), Number.MAX_SAFE_INTEGER))
     for (let at = 0; at === 0 || at < notes.length; at += 2 * NOTES_PER_COMMAND) {
       const part = notes.slice(at, at + 2 * NOTES_PER_COMMAND)
-      const reply = await this.#runtime.commands.ask({ op: 'watch.mark', name, ttlMs, notes: part }, title)
+      const reply = await this.#runtime.commands.query({ op: 'watch.mark', name, ttlMs, notes: part }, title)
       if (reply.outcome === 'foreign') throw new WrongTypeError(title, reply.key, 'the notes of a watch')
     }
   }

@@ -103,7 +103,7 @@ export class DataWatch implements Watch {
     // Whoever does not ask is not to hear of it either.
     this.ready.catch(ignore)
     if (this.#callbacks.size === 0 && options.under === undefined) this.#firstIteration = this.#iterate()
-    this.#forget = runtime.atClose(() => {
+    this.#forget = runtime.onClosing(() => {
       this.#end({ reason: new ClosedError() })
       return this.#callbacks.idle()
     })

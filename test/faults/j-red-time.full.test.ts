@@ -87,7 +87,7 @@ function slowRed(delays: readonly Delay[], clockDrift: number) {
       return reply
     }
     const runtime = new Runtime(engine, resolveHoldfastOptions({ clock, clockDrift }))
-    return { runtime, target: { type: 'lock' as const, name: NAME, title: NAME } }
+    return { runtime, target: { type: 'lock' as const, name: NAME, displayName: NAME } }
   })
   const [first] = members
   if (first === undefined) throw new Error('there is no member')

@@ -56,7 +56,7 @@ export interface Stage {
 }
 
 function lockOn(runtime: Runtime, name: string): PlainLeaseLock {
-  return new PlainLeaseLock(runtime, { type: 'lock', name, title: name }, true)
+  return new PlainLeaseLock(runtime, { type: 'lock', name, displayName: name }, true)
 }
 
 /** Another runtime on the same store: somebody else's process. */

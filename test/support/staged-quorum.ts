@@ -34,7 +34,7 @@ export function stageQuorum({
     )
     const members = runtimes.map((runtime) => ({
       runtime,
-      target: { type: 'lock', name: 'x', title: 'x' } as const,
+      target: { type: 'lock', name: 'x', displayName: 'x' } as const,
     }))
     const [runtime] = runtimes
     if (runtime === undefined) throw new Error('there is no member')

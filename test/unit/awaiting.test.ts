@@ -2,7 +2,7 @@
 import { setFlagsFromString } from 'node:v8'
 import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { isAwaitedByHolder, type AwaitStatus } from '../../src/lease/acquire/awaiting.js'
-import { giveBackFrame, takeFrame } from '../../src/lease/hold/holder-frame.js'
+import { returnFrame, takeFrame } from '../../src/lease/hold/holder-frame.js'
 import { turns } from '../contract/together.js'
 
 type Ask = () => Promise<AwaitStatus>
@@ -10,11 +10,11 @@ type Ask = () => Promise<AwaitStatus>
 /** Runs the work in a holder's frame; it gets what asks from there. */
 async function held<T>(work: (ask: Ask) => T | PromiseLike<T>, shows = true): Promise<T> {
   const frame = takeFrame()
-  const ask = async (): Promise<AwaitStatus> => await isAwaitedByHolder({ frame, shows })
+  const ask = async (): Promise<AwaitStatus> => await isAwaitedByHolder({ frame, isAsync: shows })
   return frame.wait(
     () => work(ask),
     () => {
-      giveBackFrame(frame)
+      returnFrame(frame)
     },
   )
 }

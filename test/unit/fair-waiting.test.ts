@@ -10,7 +10,7 @@ import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/
 import { elsewhere, stage, StagedEngine, watched, type Stage } from '../support/staged-engine.js'
 
 function fairLock({ runtime }: Pick<Stage, 'runtime'>): PlainLeaseLock {
-  return new PlainLeaseLock(runtime, { type: 'fair', name: 'x', title: 'x' }, true)
+  return new PlainLeaseLock(runtime, { type: 'fair', name: 'x', displayName: 'x' }, true)
 }
 
 /** Of another process. */

@@ -12,7 +12,7 @@ import { StagedEngine } from '../support/staged-engine.js'
 test('the members of a lease over several servers are heeded if that one is', async () => {
   const clock = new ManualClock()
   const runtime = new Runtime(new StagedEngine(new MemoryStore(clock)), resolveHoldfastOptions({ clock }))
-  const target = { type: 'lock', name: 'x', title: 'x' } as const
+  const target = { type: 'lock', name: 'x', displayName: 'x' } as const
   const lease: Lease = await new RedLockImpl(
     runtime,
     createQuorumLock('x', [{ runtime, target }], {}),
@@ -22,7 +22,7 @@ test('the members of a lease over several servers are heeded if that one is', as
   const heeded = () =>
     runtime.watchdog
       .holds()
-      .flatMap(({ leases }) => leases.map((one) => one instanceof HeldLease && one.heeded))
+      .flatMap(({ leases }) => leases.map((one) => one instanceof HeldLease && one.observed))
   expect(heeded()).toEqual([false])
   expect(lease.signal.aborted).toBe(false)
   expect(heeded()).toEqual([true])

@@ -4,22 +4,22 @@ import { ManualClock } from '../../src/util/clock.js'
 import type { LossReason } from '../../src/errors.js'
 import { driftAllowance, Hold, wallOffset, type HoldLease } from '../../src/lease/hold/hold.js'
 
-const target = { type: 'lock', name: 'orders', title: 'orders' } as const
+const target = { type: 'lock', name: 'orders', displayName: 'orders' } as const
 
 const grant = (ttlMs = 10_000, clock = new ManualClock()) => {
   const ended: Hold[] = []
   const hold = new Hold({
     target,
     owner: 'client:1',
-    once: true,
+    sentOnce: true,
     engine: 'memory',
     clock,
     drift: 0.01,
-    proof: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs },
+    acknowledgement: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs },
     onEnd: (over) => ended.push(over),
   })
   const confirm = (ms: number) => {
-    hold.prove({ sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs: ms })
+    hold.acknowledge({ sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs: ms })
   }
   return { clock, hold, ended, confirm }
 }
@@ -36,11 +36,11 @@ describe('the deadline', () => {
     const hold = new Hold({
       target,
       owner: 'client:1',
-      once: true,
+      sentOnce: true,
       engine: 'memory',
       clock,
       drift: 0.01,
-      proof: { sentAtMs: 300, wallOffsetMs: wallOffset(clock), ttlMs: 10_000 },
+      acknowledgement: { sentAtMs: 300, wallOffsetMs: wallOffset(clock), ttlMs: 10_000 },
       onEnd: () => undefined,
     })
     expect(hold.deadlineMs).toBe(300 + 10_000 - 102)
@@ -120,7 +120,7 @@ describe('a machine that slept', () => {
 
   test('is also known from elsewhere', () => {
     const { hold, confirm } = grant()
-    hold.doubt()
+    hold.markDoubtful()
     expect(hold.held).toBe(false)
     confirm(5_000)
     expect(hold.held).toBe(true)
@@ -130,10 +130,10 @@ describe('a machine that slept', () => {
 
 test('asks for a TTL that reaches at least to its own deadline', () => {
   const { clock, hold } = grant(60_000)
-  expect(hold.wantedTtl(90_000)).toBe(90_000)
-  expect(hold.wantedTtl(1)).toBe(60_000 - 602)
+  expect(hold.ttlToRequest(90_000)).toBe(90_000)
+  expect(hold.ttlToRequest(1)).toBe(60_000 - 602)
   clock.block(59_398.5)
-  expect(hold.wantedTtl(0)).toBe(0)
+  expect(hold.ttlToRequest(0)).toBe(0)
 })
 
 describe('the end', () => {
@@ -190,10 +190,10 @@ describe('commands of one owner', () => {
         if (fails) throw new Error(name)
       }
     const all = [
-      hold.serially(command('a')),
-      hold.serially(command('b', true)),
-      hold.serially(command('c')),
-      hold.lastly(command('last')),
+      hold.enqueue(command('a')),
+      hold.enqueue(command('b', true)),
+      hold.enqueue(command('c')),
+      hold.enqueueLast(command('last')),
     ]
     const outcomes = await Promise.allSettled(all)
     expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled', 'fulfilled'])
@@ -207,11 +207,11 @@ describe('commands of one owner', () => {
       sent += 1
       return Promise.resolve()
     }
-    await hold.serially(send)
-    const second = hold.serially(send)
+    await hold.enqueue(send)
+    const second = hold.enqueue(send)
     expect(sent).toBe(2)
     await second
-    void hold.lastly(send)
+    void hold.enqueueLast(send)
     expect(sent).toBe(3)
   })
 })

@@ -3,7 +3,11 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { MAX_IDENTITY_LENGTHS, formatIdentity, identityOption, type Identity } from '../../src/identity.js'
 import { Holdfast } from '../../src/index.js'
-import { readCard, writeCard, type CardEntry } from '../../src/lease/targets/presence-record.js'
+import {
+  parsePresence,
+  serializePresence,
+  type PresenceEntry,
+} from '../../src/lease/targets/presence-record.js'
 
 const CLIENT = '9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d'
 const ME: Identity = {
@@ -41,7 +45,7 @@ describe('the option', () => {
 })
 
 describe('the card', () => {
-  const entry: fc.Arbitrary<CardEntry> = fc.record(
+  const entry: fc.Arbitrary<PresenceEntry> = fc.record(
     {
       type: fc.constantFrom('lock', 'readLock'),
       name: fc.string({ unit: 'binary', minLength: 1 }),
@@ -55,8 +59,8 @@ describe('the card', () => {
   it('is read as it was written, whatever the locks are called', () => {
     fc.assert(
       fc.property(fc.array(entry), fc.array(entry), (holding, waiting) => {
-        const text = writeCard({ identity: ME, at: 2, holding, waiting })
-        expect(readCard(CLIENT, text)).toEqual({ identity: ME, at: 2, holding, waiting, more: 0 })
+        const text = serializePresence({ identity: ME, at: 2, holding, waiting })
+        expect(parsePresence(CLIENT, text)).toEqual({ identity: ME, at: 2, holding, waiting, more: 0 })
       }),
       { seed: 18, numRuns: 200 },
     )
@@ -69,30 +73,30 @@ describe('the card', () => {
       since: i,
     }))
     const waiting = Array.from({ length: 20 }, () => ({ type: 'lock', name: 'x'.repeat(1_000), since: 1 }))
-    const text = writeCard({ identity: ME, at: 2, holding, waiting })
+    const text = serializePresence({ identity: ME, at: 2, holding, waiting })
     expect(text.length).toBeLessThan(30_000)
-    const card = readCard(CLIENT, text)
+    const card = parsePresence(CLIENT, text)
     expect([card?.holding.length, card?.waiting.length, card?.more]).toEqual([100, 8, 62])
   })
 
   it('is none if it was not written by us, and never throws', () => {
-    const card = JSON.parse(writeCard({ identity: ME, at: 2, holding: [], waiting: [] })) as Record<
+    const card = JSON.parse(serializePresence({ identity: ME, at: 2, holding: [], waiting: [] })) as Record<
       string,
       unknown
     >
-    expect(readCard(CLIENT, JSON.stringify(card))).toBeDefined()
+    expect(parsePresence(CLIENT, JSON.stringify(card))).toBeDefined()
     const wrong = { host: 'a\x1b[2J', pid: -1, name: 'x'.repeat(MAX_IDENTITY_LENGTHS.name + 1), version: 5 }
     const others = { since: '1', holding: [{}], waiting: 'none', more: null }
     const counted = { waiting: [{ type: 'lock', name: 'a', since: 1, count: 1.5 }] }
     for (const [key, value] of Object.entries({ ...wrong, ...others, ...counted }))
-      expect(readCard(CLIENT, JSON.stringify({ ...card, [key]: value })), key).toBeUndefined()
+      expect(parsePresence(CLIENT, JSON.stringify({ ...card, [key]: value })), key).toBeUndefined()
     fc.assert(
       fc.property(fc.oneof(fc.string(), fc.json()), (text) => {
-        readCard(CLIENT, text)
+        parsePresence(CLIENT, text)
       }),
       { seed: 18, numRuns: 500 },
     )
-    expect(readCard(CLIENT, `"${'x'.repeat(70_000)}"`)).toBeUndefined()
+    expect(parsePresence(CLIENT, `"${'x'.repeat(70_000)}"`)).toBeUndefined()
   })
 })
 

@@ -10,7 +10,7 @@ const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
 
 function scene(options: HoldfastOptions = {}) {
   const staged = stage(options)
-  const latch = () => new CountDownLatchImpl(staged.runtime, { name: 'x', title: 'x' })
+  const latch = () => new CountDownLatchImpl(staged.runtime, { name: 'x', displayName: 'x' })
   return {
     ...staged,
     latch,
@@ -20,7 +20,7 @@ function scene(options: HoldfastOptions = {}) {
 
 function elsewhere({ store, clock }: Stage) {
   const runtime = new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock }))
-  return new CountDownLatchImpl(runtime, { name: 'x', title: 'x' })
+  return new CountDownLatchImpl(runtime, { name: 'x', displayName: 'x' })
 }
 
 function silent({ store }: Stage, count: number | undefined): void {

@@ -48,7 +48,7 @@ const HOLDS: readonly (readonly [what: string, hold: (scene: Stage) => Promise<L
   [
     'permits',
     ({ runtime }) => {
-      const target = { type: 'permits', name: 'seats', title: 'seats', total: 3 } as const
+      const target = { type: 'permits', name: 'seats', displayName: 'seats', total: 3 } as const
       return new PermitSemaphoreImpl(runtime, target).acquire(2)
     },
   ],

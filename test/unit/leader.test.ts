@@ -7,7 +7,7 @@ import { LeaderElection } from '../../src/locks/leader.js'
 import { resolveHoldfastOptions, type HoldfastOptions } from '../../src/options/options.js'
 import { stage, unavailable, watched } from '../support/staged-engine.js'
 
-const TARGET = { type: 'leader', name: 'x', title: 'x' } as const
+const TARGET = { type: 'leader', name: 'x', displayName: 'x' } as const
 
 function election(options?: HoldfastOptions) {
   const scene = stage(options)

@@ -1,11 +1,11 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { ManualClock, type Clock, type Timer } from '../../src/util/clock.js'
-import { Deadlines, type Waiting } from '../../src/lease/commands/deadlines.js'
+import { Deadlines, type PendingCommand } from '../../src/lease/commands/deadlines.js'
 
-class Command implements Waiting {
-  before: Waiting | undefined = undefined
-  after: Waiting | undefined = undefined
+class Command implements PendingCommand {
+  previous: PendingCommand | undefined = undefined
+  next: PendingCommand | undefined = undefined
   readonly deadlineMs: number
   readonly keepAlive: boolean
   readonly onDeadline: () => void
@@ -102,11 +102,15 @@ test('keeps the process alive exactly while one of them does', async () => {
 
 test('takes only what is in order', () => {
   const { deadlines, add } = make(new ManualClock())
-  expect(deadlines.fits(5)).toBe(true)
+  expect(deadlines.canAppend(5)).toBe(true)
   const first = add(100)
-  expect([deadlines.fits(99), deadlines.fits(100), deadlines.fits(101)]).toEqual([false, true, true])
+  expect([deadlines.canAppend(99), deadlines.canAppend(100), deadlines.canAppend(101)]).toEqual([
+    false,
+    true,
+    true,
+  ])
   deadlines.remove(first)
-  expect(deadlines.fits(5)).toBe(true)
+  expect(deadlines.canAppend(5)).toBe(true)
 })
 
 test('after a blocked event loop all that are due get time for their replies, once and together', async () => {

@@ -185,7 +185,7 @@ function testGoesOn(): () => boolean {
 }
 
 async function endlesslyIn(runtime: Runtime, goesOn: () => boolean, work: () => void): Promise<void> {
-  const lock = new PlainLeaseLock(runtime, { type: 'lock', name: 'x', title: 'x' }, true)
+  const lock = new PlainLeaseLock(runtime, { type: 'lock', name: 'x', displayName: 'x' }, true)
   while (goesOn())
     await lock.using(async () => {
       work()

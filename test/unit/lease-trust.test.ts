@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { ManualClock } from '../../src/util/clock.js'
 import { Hold, wallOffset } from '../../src/lease/hold/hold.js'
 
-const target = { type: 'read', name: 'catalogue', title: 'catalogue' } as const
+const target = { type: 'read', name: 'catalogue', displayName: 'catalogue' } as const
 
 /** A hold whose server's word is good for 10 s only. */
 function grant(ttlMs: number) {
@@ -10,16 +10,16 @@ function grant(ttlMs: number) {
   const hold = new Hold({
     target,
     owner: 'client:1',
-    once: true,
+    sentOnce: true,
     engine: 'memory',
     clock,
     drift: 0,
     trustMs: 10_000,
-    proof: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs },
+    acknowledgement: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs },
     onEnd: () => undefined,
   })
   const confirm = (ms: number, sentAtMs = clock.now()) => {
-    hold.prove({ sentAtMs, wallOffsetMs: wallOffset(clock), ttlMs: ms })
+    hold.acknowledge({ sentAtMs, wallOffsetMs: wallOffset(clock), ttlMs: ms })
   }
   return { clock, hold, confirm }
 }
@@ -35,7 +35,7 @@ describe('a word of the server that is good for a time only', () => {
     expect([hold.deadlineMs, hold.renewable]).toEqual([9_998, true])
     for (let at = 5_000; at < 50_000; at += 5_000) {
       clock.block(5_000)
-      confirm(hold.wantedTtl(1))
+      confirm(hold.ttlToRequest(1))
       expect(hold.deadlineMs).toBe(at + 9_998)
     }
   })
@@ -43,11 +43,11 @@ describe('a word of the server that is good for a time only', () => {
   test('asks for what is left of the lease, and ends with it', () => {
     const { clock, hold, confirm } = grant(18_000)
     clock.block(5_000)
-    expect(hold.wantedTtl(1)).toBe(12_998)
-    confirm(hold.wantedTtl(1))
+    expect(hold.ttlToRequest(1)).toBe(12_998)
+    confirm(hold.ttlToRequest(1))
     clock.block(5_000)
-    expect(hold.wantedTtl(1)).toBe(7_998)
-    confirm(hold.wantedTtl(1))
+    expect(hold.ttlToRequest(1)).toBe(7_998)
+    confirm(hold.ttlToRequest(1))
     expect(hold.deadlineMs).toBeGreaterThan(17_900)
     expect(hold.deadlineMs).toBeLessThanOrEqual(17_998)
     expect(hold.renewable).toBe(false)

@@ -77,7 +77,7 @@ it('releases that are told are none, nor is what happens while nobody listens', 
 it('a mutex may be held by programs that tell nobody', async () => {
   const scene = stage()
   const link = listen(scene, true)
-  const target = { type: 'mutex', name: 'm', title: 'm' } as const
+  const target = { type: 'mutex', name: 'm', displayName: 'm' } as const
   const other = new Runtime(new MemoryEngine(scene.store), resolveHoldfastOptions({ clock: scene.clock }))
   const lease = await new PlainLeaseLock(other, target, false).acquire()
   const waiter = watched(new PlainLeaseLock(scene.runtime, target, false).acquire())

@@ -21,7 +21,7 @@ async function held() {
   const runtimes = engines.map((engine) => new Runtime(engine, resolveHoldfastOptions(options)))
   const [first] = runtimes
   if (first === undefined) throw new Error('there is no engine')
-  const target = { type: 'lock', name: 'x', title: 'x' } as const
+  const target = { type: 'lock', name: 'x', displayName: 'x' } as const
   const members = runtimes.map((runtime) => ({ runtime, target }))
   const lease: Lease = await new RedLockImpl(first, createQuorumLock('x', members, {})).acquire()
   await clock.advance(0)

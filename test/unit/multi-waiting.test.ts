@@ -25,7 +25,7 @@ function processOf(scene: Stage): Runtime {
 }
 
 function lockOf(runtime: Runtime, name: string): PlainLeaseLock {
-  return new PlainLeaseLock(runtime, { type: 'lock', name, title: name }, true)
+  return new PlainLeaseLock(runtime, { type: 'lock', name, displayName: name }, true)
 }
 
 it('tells every caller without a time limit when the server was away long enough', async () => {
@@ -73,7 +73,7 @@ it('a server that refuses for good is not asked again', async () => {
   const refusal = new EngineError('NOPERM', { kind: 'refused', outcome: 'not-applied' })
   const isAcquire = ({ op }: Operation): boolean => op.endsWith('.acquire')
   scene.engine.direction = (operation, run) => (isAcquire(operation) ? Promise.reject(refusal) : run())
-  const fair = new PlainLeaseLock(scene.runtime, { type: 'fair', name: 'y', title: 'y' }, true)
+  const fair = new PlainLeaseLock(scene.runtime, { type: 'fair', name: 'y', displayName: 'y' }, true)
   const call = watched(new MultiLockImpl(scene.runtime, [scene.lock('x'), fair]).acquire())
   await scene.clock.advance(10)
   expect(call.error).toBeInstanceOf(UnavailableError)
@@ -104,7 +104,7 @@ describe('a last attempt that was cut short does not hide that replicas were mis
   it('from who wants bare permits', async () => {
     const scene = stage(LIMITS)
     scene.engine.direction = silentAfterFirst('semaphore.acquire', () => Promise.reject(missing))
-    const semaphore = new SemaphoreImpl(scene.runtime, { name: 's', title: 's' }, { permits: 1 })
+    const semaphore = new SemaphoreImpl(scene.runtime, { name: 's', displayName: 's' }, { permits: 1 })
     const call = watched(semaphore.acquire({ waitTime: 800 }))
     await scene.clock.advance(900)
     expect(call.error).toBeInstanceOf(ReplicationError)

@@ -12,14 +12,14 @@ const IDLE = { held: 0, waiting: 0, contests: 0, pending: 0, compensating: 0 }
 function scene(options: HoldfastOptions = {}) {
   const staged = stage(options)
   const semaphore = (permits?: number) =>
-    new SemaphoreImpl(staged.runtime, { name: 'x', title: 'x' }, { permits })
+    new SemaphoreImpl(staged.runtime, { name: 'x', displayName: 'x' }, { permits })
   return { ...staged, semaphore, count: () => countOf(staged) }
 }
 
 /** The same semaphore in another process. */
 function elsewhere({ store, clock }: Stage, options: SemaphoreOptions = {}) {
   const runtime = new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock }))
-  return new SemaphoreImpl(runtime, { name: 'x', title: 'x' }, options)
+  return new SemaphoreImpl(runtime, { name: 'x', displayName: 'x' }, options)
 }
 
 function countOf({ store }: Stage): number | undefined {

@@ -1,6 +1,6 @@
 /** What a process that holds thousands of locks tells others of itself. */
 import { expect, it } from 'vitest'
-import { readCard } from '../../src/lease/targets/presence-record.js'
+import { parsePresence } from '../../src/lease/targets/presence-record.js'
 import { stage } from '../support/staged-engine.js'
 
 it('a process tells of its hundred oldest locks, and how many more there are', async () => {
@@ -14,7 +14,7 @@ it('a process tells of its hundred oldest locks, and how many more there are', a
   await clock.advance(3_000)
   const told = engine.asked.flatMap((operation) => (operation.op === 'presence.tell' ? [operation] : []))
   const [last] = told.slice(-1)
-  const card = readCard(last?.client ?? '', last?.card ?? '')
+  const card = parsePresence(last?.client ?? '', last?.card ?? '')
   expect(card?.holding.map(({ name }) => name)).toEqual(names.slice(0, 100))
   expect(card?.more).toBe(30)
 })

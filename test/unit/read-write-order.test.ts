@@ -21,19 +21,19 @@ function stage(longestMs = 30_000) {
   })
   const call = (type: 'read' | 'write', options = {}) =>
     new LockCall(
-      { type, name: 'n', title: 'n' },
+      { type, name: 'n', displayName: 'n' },
       resolveAcquireOptions(options, resolveHoldfastOptions({ clock }), false),
       { clock, owner: 'client:1' },
     )
   const enter = (type: 'read' | 'write') => {
     const hold = new Hold({
-      target: { type, name: 'n', title: 'n' },
+      target: { type, name: 'n', displayName: 'n' },
       owner: 'client:1',
-      once: true,
+      sentOnce: true,
       engine: 'memory',
       clock,
       drift: 0,
-      proof: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs: 600_000 },
+      acknowledgement: { sentAtMs: clock.now(), wallOffsetMs: wallOffset(clock), ttlMs: 600_000 },
       onEnd: () => undefined,
     })
     order.recordGrant(type, hold)

@@ -123,7 +123,7 @@ it('releases bare leases after the drain, and aborts their signals first', async
 
 it('leaves nothing in the async contexts of the process', async () => {
   const scene = stage()
-  scene.runtime.scope.noteRead({ type: 'read', name: 'x', title: 'x' })
+  scene.runtime.scope.trackRead({ type: 'read', name: 'x', displayName: 'x' })
   expect(scene.runtime.scope.current).toBeDefined()
   const closing = scene.runtime.close(0)
   await scene.clock.advance(0)

@@ -11,7 +11,7 @@ import {
 } from '../support/staged-engine.js'
 
 function fencedOn({ runtime }: Stage): FencedLockImpl {
-  return new FencedLockImpl(runtime, { type: 'fenced', name: 'x', title: 'x' })
+  return new FencedLockImpl(runtime, { type: 'fenced', name: 'x', displayName: 'x' })
 }
 
 /** Executes it, and loses the answer. */

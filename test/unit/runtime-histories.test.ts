@@ -95,7 +95,7 @@ class History {
     while (!this.#stopped) {
       const type = this.#pick(NAMES)
       const runtime = this.#at(Math.floor(this.random() * 3))
-      const lock = new PlainLeaseLock(runtime, { type, name: type, title: type }, type === 'lock')
+      const lock = new PlainLeaseLock(runtime, { type, name: type, displayName: type }, type === 'lock')
       try {
         await this.#use(lock)
       } catch {

@@ -122,7 +122,8 @@ function delayed({ engine, clock }: Stage, op: Operation['op'], ms: number): voi
 
 it('a read inside of a write tries for its own waitTime to reach the server', async () => {
   const { clock, engine, runtime } = stage()
-  const side = (type: 'read' | 'write') => new PlainLeaseLock(runtime, { type, name: 'x', title: 'x' }, true)
+  const side = (type: 'read' | 'write') =>
+    new PlainLeaseLock(runtime, { type, name: 'x', displayName: 'x' }, true)
   const writing = await side('write').acquire()
   engine.direction = () => unavailable('not-applied')
   const call = watched(writing.run(() => side('read').acquire({ waitTime: 20_000 })))

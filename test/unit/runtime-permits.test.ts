@@ -11,7 +11,7 @@ import { silence, stage, unavailable, watched, type Stage } from '../support/sta
 const NAME = 'downloads'
 
 function semaphore({ runtime }: Stage, total = 3): PermitSemaphoreImpl {
-  return new PermitSemaphoreImpl(runtime, { type: 'permits', name: NAME, title: NAME, total })
+  return new PermitSemaphoreImpl(runtime, { type: 'permits', name: NAME, displayName: NAME, total })
 }
 
 const asked = ({ engine }: Stage, op: Operation['op']) =>
@@ -216,7 +216,7 @@ describe('large and small requests', () => {
         new RangeError(`permits must not be more than semaphore '${NAME}' has in all (3), but is 4`),
       )
     }
-    const other = new PermitSemaphoreImpl(scene.runtime, { type: 'permits', name: NAME, title: NAME })
+    const other = new PermitSemaphoreImpl(scene.runtime, { type: 'permits', name: NAME, displayName: NAME })
     const waiting = watched(other.acquire(4))
     await scene.clock.advance(10_000)
     expect(waiting.settled).toBe(false)
@@ -485,7 +485,7 @@ describe('updateLeaseTime', () => {
     new PermitSemaphoreImpl(new Runtime(new MemoryEngine(store), resolveHoldfastOptions({ clock })), {
       type: 'permits',
       name: NAME,
-      title: NAME,
+      displayName: NAME,
       total: 1,
     })
 

@@ -2,7 +2,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterEach, expect, it } from 'vitest'
 import type { HeldLease, Lease } from '../../src/lease/hold/lease.js'
-import { reads, Scope } from '../../src/lease/hold/scope.js'
+import { holdsRead, Scope } from '../../src/lease/hold/scope.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { Runtime } from '../../src/lease/runtime.js'
 import { PlainLeaseLock } from '../../src/locks/single-lock.js'
@@ -20,7 +20,7 @@ afterEach(() => {
 
 /** Only who reads leaves notes in the path. */
 const reader = ({ runtime }: Stage, name = 'x'): PlainLeaseLock =>
-  new PlainLeaseLock(runtime, { type: 'read', name, title: name }, true)
+  new PlainLeaseLock(runtime, { type: 'read', name, displayName: name }, true)
 
 it('who does not read leaves nothing in the async contexts of the process', async () => {
   const scene = stage()
@@ -32,7 +32,7 @@ it('who does not read leaves nothing in the async contexts of the process', asyn
 it('the path of a loop of failing attempts does not grow', async () => {
   const scene = stage()
   const stranger = new Runtime(new MemoryEngine(scene.store), resolveHoldfastOptions({ clock: scene.clock }))
-  await new PlainLeaseLock(stranger, { type: 'write', name: 'x', title: 'x' }, true).acquire()
+  await new PlainLeaseLock(stranger, { type: 'write', name: 'x', displayName: 'x' }, true).acquire()
   for (let i = 0; i < 30; i++) {
     expect(await reader(scene).tryAcquire()).toBeNull()
     await reader(scene)
@@ -116,10 +116,10 @@ it('a read costs the same however many its flow has: the path is not walked each
       },
     } as unknown as HeldLease
     for (let i = 0; i < live; i++) {
-      const step = scope.noteRead({ type: 'read', name: `x${i}`, title: 'x' })
+      const step = scope.trackRead({ type: 'read', name: `x${i}`, displayName: 'x' })
       if (step !== undefined) step.lease = lease
     }
-    expect(reads(scope.current, { type: 'write', name: 'x0', title: 'x' })).toBe(true)
+    expect(holdsRead(scope.current, { type: 'write', name: 'x0', displayName: 'x' })).toBe(true)
     scope.close()
     return looks / live
   }
@@ -128,7 +128,7 @@ it('a read costs the same however many its flow has: the path is not walked each
 
 function steps(scope: Scope): number {
   let count = 0
-  for (let step = scope.current?.reads; step !== undefined; step = step.before) count += 1
+  for (let step = scope.current?.reads; step !== undefined; step = step.previous) count += 1
   return count
 }
 

@@ -11,7 +11,7 @@ import { after, lateGrants, stageQuorum, type StagedQuorum } from '../support/st
 const APART = { apart: true }
 
 function together(scene: StagedQuorum, red: RedLockImpl): MultiLockImpl {
-  const target = { type: 'lock', name: 'plain', title: 'plain' } as const
+  const target = { type: 'lock', name: 'plain', displayName: 'plain' } as const
   return new MultiLockImpl(scene.runtime, [new PlainLeaseLock(scene.runtime, target, true), red])
 }
 

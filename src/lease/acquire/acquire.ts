@@ -12,7 +12,7 @@ import { enterNested } from './enter-nested.js'
 import { findReenterableLease, findBlockingLease, areBothReads, type NestableLock } from './nesting.js'
 import { selectReadWriteLease, strategyFor, downgrade, READ_STRATEGY, waitToRead } from './read-write.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
-import { settleRead, type EnclosingLease, type Path, type Step } from '../hold/scope.js'
+import { settleRead, type EnclosingLease, type LeasePath, type PathStep } from '../hold/scope.js'
 import { typeOf, sameLock, type Target } from '../targets/target.js'
 import { attemptOnce, EXCLUSIVE_STRATEGY, awaitFirstAttempt, waitInQueue } from './wait.js'
 import { admit } from '../commands/run-call.js'
@@ -51,9 +51,9 @@ export interface AcquireRequest extends NestableLock {
    */
   readonly parentChecksNesting?: true
   /** The path of the calling code before this call. */
-  readonly callerPath: Path | undefined
+  readonly callerPath: LeasePath | undefined
   /** The step that a read by `acquire()` adds to that path. */
-  readonly readStep?: Step | undefined
+  readonly readStep?: PathStep | undefined
 }
 
 /**
@@ -74,7 +74,7 @@ export function acquire<R>(
     : (call.nested ? reenter : acquireAsNewOwner)(runtime, call, request)
   // Still synchronous, but after the send, so that it overlaps with the server's work.
   runtime.begin(call)
-  runtime.callSites.note(call)
+  runtime.callSites.capture(call)
   return pending.then(
     (result) => {
       finishCall(runtime, call, request)
@@ -82,7 +82,7 @@ export function acquire<R>(
       return convert(deliverResult(runtime, call, result))
     },
     (error: unknown) => {
-      const failure = call.failure(error)
+      const failure = call.toCallerError(error)
       finishCall(runtime, call, request)
       settleRead(request.readStep, null)
       throw publishFailure(runtime, call, failure)
@@ -95,8 +95,9 @@ function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
   const { target, options, subCall } = request
   try {
     const nested =
-      admit(runtime, { title: target.title, options }, () => findLeaseToReenter(runtime, request)) !==
-      undefined
+      admit(runtime, { displayName: target.displayName, options }, () =>
+        findLeaseToReenter(runtime, request),
+      ) !== undefined
     const call = new LockCall(target, options, {
       clock: runtime.clock,
       owner: subCall?.owner ?? request.owner ?? runtime.newOwner(),
@@ -122,7 +123,7 @@ function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
 /** Whether the call can take the fast path: an exclusive lock that no other local caller is acquiring. */
 function canUseFastPath(
   runtime: LockRuntime,
-  { target, underLease, options }: LockCall,
+  { target, insideLease: underLease, options }: LockCall,
   request: AcquireRequest,
 ): boolean {
   if (underLease || options.waitTimeMs === 0) return false
@@ -135,9 +136,9 @@ function canUseFastPath(
 
 function finishCall(runtime: LockRuntime, call: LockCall, { subCall }: AcquireRequest): void {
   runtime.finish(call)
-  if (!call.unsure && !call.queued) return
+  if (!call.outcomeUnknown && !call.queued) return
   const runUndo = (): void => {
-    undoAttempts(runtime, call, { leaseMs: leaseMsOf(runtime, call), sure: !call.unsure })
+    undoAttempts(runtime, call, { leaseMs: leaseMsOf(runtime, call), sure: !call.outcomeUnknown })
   }
   if (subCall?.deferUndo !== undefined && subCall.owner === call.owner) subCall.deferUndo(runUndo)
   else runUndo()
@@ -159,7 +160,7 @@ function checkReentry(
   { target, reentrant }: AcquireRequest,
   outer: EnclosingLease,
 ): EnclosingLease {
-  if (!reentrant) throw new SelfHeldError(target.title, NOT_REENTRANT_ADVICE)
+  if (!reentrant) throw new SelfHeldError(target.displayName, NOT_REENTRANT_ADVICE)
   return selectLease(runtime, target, outer)
 }
 
@@ -174,11 +175,13 @@ function leaseFromWithin(
   { target, reentrant }: Pick<AcquireRequest, 'target' | 'reentrant'>,
   within: object,
 ): EnclosingLease {
-  if (!(within instanceof HeldLease) || !within.isOf(runtime))
+  if (!(within instanceof HeldLease) || !within.belongsTo(runtime))
     throw new TypeError('within must be a lease of this lock, made by the same Holdfast')
   if (!reentrant) throw new TypeError('within cannot be used with a lock that does not re-enter')
   if (!sameLock(within.hold.target, target))
-    throw new TypeError(`within must be a lease of lock '${target.title}', but is one of '${within.lock}'`)
+    throw new TypeError(
+      `within must be a lease of lock '${target.displayName}', but is one of '${within.lock}'`,
+    )
   within.assertLive()
   return selectLease(runtime, target, { lease: within, entry: undefined })
 }
@@ -197,11 +200,11 @@ async function reenter(
     if (outer === undefined) break
 
     const { lease, entry } = outer
-    const insideRun = (entry ?? runtime.scope.find(call.target)?.entry)?.open === true
+    const insideRun = (entry ?? runtime.scope.find(call.target)?.entry)?.reentrant === true
     const isDowngrade = lease.hold.target.type === 'write' && call.target.type === 'read'
     const result = await (isDowngrade ? downgrade : enterNested)(runtime, call, lease)
     if (result instanceof HeldLease) {
-      if (insideRun) result.takenInsideRun()
+      if (insideRun) result.markInsideRun()
       if (request.parentChecksNesting !== true && !areBothReads(call.target, lease))
         await warnIfNotAwaited(call, outer)
     }
@@ -209,7 +212,7 @@ async function reenter(
     if (isDowngrade) break
   }
   call.unnest()
-  if (runtime.closing) throw new ClosedError(call.target.title)
+  if (runtime.closing) throw new ClosedError(call.target.displayName)
   return acquireAsNewOwner(runtime, call, request)
 }
 
@@ -252,9 +255,9 @@ function deliverResult(runtime: LockRuntime, call: LockCall, result: HeldLease |
     publishTimeout(runtime, call)
     return result
   }
-  if (call.disowns(result)) throw publishFailure(runtime, call, call.reason)
+  if (call.releaseIfInterrupted(result)) throw publishFailure(runtime, call, call.reason)
   const { owner, hold } = result
   publishGranted(runtime, call, { owner, holdCount: hold.leases.length, token: hold.token })
-  result.takenBy(call)
+  result.recordCallSite(call)
   return result.withMinHold(call.options.minHoldMs)
 }

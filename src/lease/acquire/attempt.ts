@@ -1,5 +1,5 @@
 import { diagnose } from '../../diagnostics.js'
-import { ENTOMB_MS } from '../hold/compensation.js'
+import { TOMBSTONE_MS } from '../hold/compensation.js'
 import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
 import type { ReplyOf } from '../../engine/operations.js'
 import { NotInitialisedError } from '../../errors.js'
@@ -14,8 +14,8 @@ import { DEFAULT_MAX_POLL_MS } from '../waiting/poll-schedule.js'
 import { RESERVED_RETRY_MS, waitedMsOf } from '../waiting/reserver.js'
 import { typeOf } from '../targets/target.js'
 import type { AcquireOperation, PassOperation } from '../targets/lock-type.js'
-import { Hold } from '../hold/hold.js'
-import { reads } from '../hold/scope.js'
+import { Hold, type TtlAcknowledgement } from '../hold/hold.js'
+import { holdsRead } from '../hold/scope.js'
 
 /** This many grants that expired before they arrived mean that the lease time is too short, not bad luck. */
 const MAX_LATE_GRANTS = 3
@@ -78,13 +78,13 @@ function acquireOperation(
     type.engineQueue === true
       ? { waitMs: queueEntryTtlMs(runtime, call), join: options.waitTimeMs > 0, placed: call.queued }
       : undefined
-  const alreadyReading = reader !== undefined && reads(call.callerPath, target)
+  const alreadyReading = reader !== undefined && holdsRead(call.callerPath, target)
   return type.acquire(target, owner, {
     count: 1,
     leaseMs,
-    line,
+    queue: line,
     writer: reader?.writerOwner,
-    reads: alreadyReading && runtime.commands.engine.ordered === true,
+    holdsReadLock: alreadyReading && runtime.commands.engine.ordered === true,
     waitedMs: alreadyReading ? undefined : waitedMs,
   })
 }
@@ -135,12 +135,12 @@ function interpretReply(
         call.recordPermitCount({ free: left, total, nextExpiryMs: left > 0 ? undefined : nextExpiryMs })
       }
       // Unless every attempt was sent once and answered, a copy may still be in flight.
-      const sentOnce = delivery.once && !call.unsure
+      const sentOnce = delivery.once && !call.outcomeUnknown
       const lease = createLease(runtime, call, {
         sentAtMs: delivery.firstSentAtMs,
         wallOffsetMs,
         ttlMs,
-        givenMs: reply.givenMs,
+        grantedTtlMs: reply.givenMs,
         sentOnce,
         token: tokenOf(reply),
         transferable: isTransferable(runtime, call, attemptReply.isHandOff),
@@ -154,7 +154,7 @@ function interpretReply(
       if ('holder' in reply) return new Busy(reply.holder === '' ? undefined : reply)
       call.recordPermitCount({ free: reply.available, total: reply.total, nextExpiryMs: reply.ttlMs })
       // Permits taken by an older copy would go unnoticed, because only the head of the queue retries.
-      if (call.unsure) undoAndReplaceOwner(runtime, call, ttlMs)
+      if (call.outcomeUnknown) undoAndReplaceOwner(runtime, call, ttlMs)
       return new Busy(undefined)
     case 'reserved':
       return busyReserved(runtime, call, attemptReply)
@@ -170,7 +170,7 @@ function interpretReply(
     case 'foreign':
       throw wrongLockTypeError(call.target, reply)
     case 'uninitialised':
-      throw new NotInitialisedError(call.target.title)
+      throw new NotInitialisedError(call.target.displayName)
     case 'badToken':
       throw invalidTokenError(call.target, reply.key)
     default:
@@ -192,7 +192,7 @@ function busyReserved(runtime: LockRuntime, call: LockCall, { delivery, ttlMs }:
   if (!delivery.once) call.markUnsure()
   if (typeOf(call.target).shared === undefined) return BUSY_RESERVED
   call.recordPermitCount({ free: 0, total: call.permitCount?.total, nextExpiryMs: RESERVED_RETRY_MS })
-  if (call.unsure) undoAndReplaceOwner(runtime, call, ttlMs)
+  if (call.outcomeUnknown) undoAndReplaceOwner(runtime, call, ttlMs)
   return BUSY_RESERVED
 }
 
@@ -221,12 +221,7 @@ export function tokenOf(
 }
 
 /** A granted attempt. */
-export interface Grant {
-  readonly sentAtMs: number
-  readonly wallOffsetMs: number
-  readonly ttlMs: number
-  /** The TTL that the engine granted instead; undefined if it granted the requested one. */
-  readonly givenMs?: number | undefined
+export interface Grant extends TtlAcknowledgement {
   readonly sentOnce: boolean
   readonly token: number
   /** Another caller of this process may take the owner over. */
@@ -243,16 +238,16 @@ export function createLease(runtime: LockRuntime, call: LockCall, grant: Grant):
     target,
     atMs: nowMs,
     owner,
-    once: grant.sentOnce,
+    sentOnce: grant.sentOnce,
     transferable: grant.transferable === true && typeOf(target).pass !== undefined,
     engine: runtime.commands.engine.name,
     clock,
     drift: settings.clockDrift,
     trustMs: Math.min(
-      typeOf(target).reading === true ? settings.lockWatchdogTimeout : Infinity,
+      typeOf(target).isReadLock === true ? settings.lockWatchdogTimeout : Infinity,
       runtime.commands.engine.trustMs ?? Infinity,
     ),
-    proof: grant,
+    acknowledgement: grant,
     onEnd: watchdog.forget,
   })
   if (hold.isDoubtful(wallOffsetMs) || nowMs >= hold.deadlineMs) {
@@ -260,7 +255,7 @@ export function createLease(runtime: LockRuntime, call: LockCall, grant: Grant):
     replaceOwner(runtime, call)
     return 'retry'
   }
-  hold.tokenGiven(grant.token)
+  hold.recordToken(grant.token)
   // From here on the lease is responsible for the owner.
   call.clearUndoState()
   const watched = options.leaseMs === undefined
@@ -288,7 +283,7 @@ export function undoAttempts(
 ): void {
   const { target, owner } = call
   const waitMs = queueEntryTtlMs(runtime, call)
-  const entombMs = sure ? 0 : ENTOMB_MS
+  const entombMs = sure ? 0 : TOMBSTONE_MS
   const type = typeOf(target)
   // On engines that queue waiters for every lock, a release also gives up the place.
   const leaveQueue = call.queued ? type.release(target, owner, { keepMs: 0, entombMs }) : undefined
@@ -297,7 +292,11 @@ export function undoAttempts(
     runtime.compensations.acquire(target, owner, leaseMs)
     return
   }
-  if (call.unsure)
-    diagnose(target.title, 'compensating', `The acquire of ${owner} has an unknown outcome and is undone`)
-  runtime.compensations.abandon(operation, leaseMs + waitMs + ENTOMB_MS)
+  if (call.outcomeUnknown)
+    diagnose(
+      target.displayName,
+      'compensating',
+      `The acquire of ${owner} has an unknown outcome and is undone`,
+    )
+  runtime.compensations.abandon(operation, leaseMs + waitMs + TOMBSTONE_MS)
 }

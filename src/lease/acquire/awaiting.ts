@@ -1,4 +1,4 @@
-import type { Entry } from '../hold/scope.js'
+import type { CallbackEntry } from '../hold/scope.js'
 import { libraryPath } from '../commands/call-sites.js'
 
 /** Whether a holder awaits the running code. `unseen` means that stack traces cannot show it. */
@@ -14,8 +14,8 @@ const MAX_STACK_FRAMES = 1_000
  */
 export async function isAwaitedByHolder({
   frame,
-  shows,
-}: Pick<Entry, 'frame' | 'shows'>): Promise<AwaitStatus> {
+  isAsync,
+}: Pick<CallbackEntry, 'frame' | 'isAsync'>): Promise<AwaitStatus> {
   // The caller's caller starts awaiting in this microtask, or in the next if an async function returns the
   // promise.
   await Promise.resolve()
@@ -25,7 +25,7 @@ export async function isAwaitedByHolder({
   if (frame !== undefined && awaiting.some((site) => site.getFunctionName() === frame.name)) return 'yes'
   // Without async stack traces, not even this function's own caller appears.
   if (awaiting.length === 0) return 'unseen'
-  return shows || awaiting.some(userFramePredicate(trace)) || isPublicMethodAwaited(awaiting)
+  return isAsync || awaiting.some(userFramePredicate(trace)) || isPublicMethodAwaited(awaiting)
     ? 'no'
     : 'unseen'
 }

@@ -59,7 +59,7 @@ function clampPollInterval(intervalMs: number): number {
  * The time until a fair lock's waiter makes its last attempt, so that a lost message does not make it time
  * out on a lock that is kept free for it. `Infinity` if the attempt just made was late enough.
  */
-function untilLastAttemptMs({ target, restMs }: LockCall): number {
+function untilLastAttemptMs({ target, remainingMs: restMs }: LockCall): number {
   const needsLastAttempt = typeOf(target).engineQueue === true && restMs > 2 * LAST_ATTEMPT_LEAD_MS
   return needsLastAttempt ? restMs - LAST_ATTEMPT_LEAD_MS : Infinity
 }

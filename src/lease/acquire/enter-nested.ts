@@ -26,7 +26,7 @@ export async function enterNested(
   outer: HeldLease,
 ): Promise<HeldLease | Busy | 'closed'> {
   // A read lock is shared, so siblings need not take turns.
-  if (typeOf(call.target).reading === true)
+  if (typeOf(call.target).isReadLock === true)
     return outer.live ? createNestedLease(runtime, call, outer) : outerLeaseEnded(call, outer)
   const { waitTimeMs } = call.options
   const { nestedQueue } = outer
@@ -34,17 +34,17 @@ export async function enterNested(
     if (nestedQueue.closed) return outerLeaseEnded(call, outer)
     if (waitTimeMs === 0) return new Busy(undefined)
     const hasTimeLimit = waitTimeMs !== Infinity
-    runtime.longWaits.begin()
+    runtime.waitMonitor.begin()
     const outcome = await nestedQueue.enter(
       call,
-      hasTimeLimit ? call.restMs : runtime.settings.lockWatchdogTimeout,
+      hasTimeLimit ? call.remainingMs : runtime.settings.lockWatchdogTimeout,
     )
     if (outcome === 'interrupted') throw call.reason
     if (outcome === 'closed') return outerLeaseEnded(call, outer)
     if (outcome === 'timeout' && hasTimeLimit) return new Busy(undefined)
     if (outcome === 'timeout')
       throw new SelfHeldError(
-        call.target.title,
+        call.target.displayName,
         'another use inside the same lease does not end. End it first',
       )
   }
@@ -85,7 +85,7 @@ async function createNestedLease(
     watched: options.leaseMs === undefined,
     maxHoldMs: options.maxHoldMs,
     onEnd:
-      typeOf(target).reading === true
+      typeOf(target).isReadLock === true
         ? undefined
         : () => {
             outer.nestedQueue.leave()
@@ -97,7 +97,7 @@ async function createNestedLease(
 async function incrementSerially(runtime: LockRuntime, call: LockCall, hold: Hold): Promise<void> {
   const { clock, commands } = runtime
   const slot = { started: false, timedOut: false, onStart: (): void => undefined }
-  const incrementing = hold.serially(async () => {
+  const incrementing = hold.enqueue(async () => {
     slot.started = true
     slot.onStart()
     if (!slot.timedOut) await incrementHoldCount(runtime, call, hold)
@@ -121,10 +121,10 @@ async function incrementSerially(runtime: LockRuntime, call: LockCall, hold: Hol
 async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Hold): Promise<void> {
   const { clock, commands } = runtime
   const { target, options } = call
-  if (hold.frozen && !needsReply(call, hold)) return
-  const ttlMs = hold.wantedTtl(options.leaseMs ?? runtime.settings.lockWatchdogTimeout)
+  if (hold.countFrozen && !needsReply(call, hold)) return
+  const ttlMs = hold.ttlToRequest(options.leaseMs ?? runtime.settings.lockWatchdogTimeout)
   // A count of 1 would create the key anew if it is lost.
-  const count = hold.frozen ? Math.max(2, hold.count) : hold.count + 1
+  const count = hold.countFrozen ? Math.max(2, hold.count) : hold.count + 1
   const delivery = newDelivery()
   const wallOffsetMs = wallOffset(clock)
   try {
@@ -136,15 +136,15 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
       interrupt: call,
     })
     if (reply.outcome === 'granted') {
-      hold.counted(count)
-      hold.tokenGiven(tokenOf(reply))
-      hold.prove({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, givenMs: reply.givenMs })
+      hold.recordCount(count)
+      hold.recordToken(tokenOf(reply))
+      hold.acknowledge({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, grantedTtlMs: reply.givenMs })
       return
     }
     if (reply.outcome === 'badToken') throw invalidTokenError(target, reply.key)
-    hold.vanished()
+    hold.markOwnerMissing()
     if (reply.outcome === 'foreign') throw wrongLockTypeError(target, reply)
-    throw new LeaseLostError(target.title, hold.loss ?? 'unknown')
+    throw new LeaseLostError(target.displayName, hold.loss ?? 'unknown')
   } catch (error) {
     if (error instanceof LeaseLostError || error instanceof WrongTypeError) throw error
     continueWithoutReply(call, hold, { error, sent: delivery.sends > 0 })
@@ -153,7 +153,7 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
 
 /** A nested call needs a reply only if it has its own lease time or needs the owner's first fencing token. */
 function needsReply({ options, target }: LockCall, hold: Hold): boolean {
-  return options.leaseMs !== undefined || (typeOf(target).tokens === true && hold.token === 0)
+  return options.leaseMs !== undefined || (typeOf(target).hasTokens === true && hold.token === 0)
 }
 
 /**
@@ -168,5 +168,5 @@ function continueWithoutReply(
   const canContinue = !call.fired && !needsReply(call, hold) && hold.held
   if (canContinue || sent) hold.freezeCount()
   if (call.fired) throw call.reason
-  if (!canContinue) throw unavailable(error, call.target.title)
+  if (!canContinue) throw unavailable(error, call.target.displayName)
 }

@@ -15,10 +15,10 @@ export interface Holders {
  * Fetches the holders; undefined if the lock is free. @throws UnavailableError, WrongTypeError, ClosedError
  */
 export async function inspectHolders(runtime: LockRuntime, target: Target): Promise<Holders | undefined> {
-  if (runtime.closed) throw new ClosedError(target.title)
+  if (runtime.closed) throw new ClosedError(target.displayName)
   const operation = typeOf(target).inspect(target)
   if (operation === undefined) return undefined
-  const reply = await runtime.commands.ask(operation, target.title)
+  const reply = await runtime.commands.query(operation, target.displayName)
   if (reply.outcome === 'foreign') throw wrongLockTypeError(target, reply)
   return reply.outcome === 'held' ? reply : undefined
 }
@@ -29,7 +29,7 @@ export async function forceRelease(runtime: LockRuntime, target: Target): Promis
   if (current === undefined) return false
   const operation = typeOf(target).force(target, [...current.holders.keys()])
   if (operation === undefined) return false
-  const reply = await runtime.commands.ask(operation, target.title)
+  const reply = await runtime.commands.query(operation, target.displayName)
   if (reply.outcome === 'foreign') throw wrongLockTypeError(target, reply)
   return reply.outcome !== 'none'
 }
@@ -39,8 +39,8 @@ export async function forceRelease(runtime: LockRuntime, target: Target): Promis
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
 export async function highestToken(runtime: LockRuntime, target: Target): Promise<number> {
-  if (runtime.closed) throw new ClosedError(target.title)
-  const reply = await runtime.commands.ask({ op: 'fenced.token', name: target.name }, target.title)
+  if (runtime.closed) throw new ClosedError(target.displayName)
+  const reply = await runtime.commands.query({ op: 'fenced.token', name: target.name }, target.displayName)
   if (reply.outcome === 'badToken') throw invalidTokenError(target, reply.key)
   return reply.token
 }
@@ -50,18 +50,29 @@ export async function highestToken(runtime: LockRuntime, target: Target): Promis
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
 export async function raiseToken(runtime: LockRuntime, target: Target, floor: number): Promise<number> {
-  if (runtime.closed) throw new ClosedError(target.title)
-  const reply = await runtime.commands.ask({ op: 'fenced.raise', name: target.name, floor }, target.title)
+  if (runtime.closed) throw new ClosedError(target.displayName)
+  const reply = await runtime.commands.query(
+    { op: 'fenced.raise', name: target.name, floor },
+    target.displayName,
+  )
   if (reply.outcome === 'badToken') throw invalidTokenError(target, reply.key)
   return reply.token
 }
 
 /** The error for a token key whose value cannot be incremented. */
 export function invalidTokenError(target: Target, key: string): WrongTypeError {
-  return new WrongTypeError(target.title, key, 'a fencing token that can grow (a whole number below 2^53−1)')
+  return new WrongTypeError(
+    target.displayName,
+    key,
+    'a fencing token that can grow (a whole number below 2^53−1)',
+  )
 }
 
 /** The error for a lock name that holds data of another type. */
 export function wrongLockTypeError(target: Target, { found }: ForeignReply): WrongTypeError {
-  return new WrongTypeError(target.title, target.name, found === undefined ? typeOf(target).what : { found })
+  return new WrongTypeError(
+    target.displayName,
+    target.name,
+    found === undefined ? typeOf(target).expectedData : { found },
+  )
 }

@@ -3,7 +3,7 @@ import { printable } from '../../identity.js'
 import { isAwaitedByHolder } from './awaiting.js'
 import type { LockCall } from '../waiting/lock-call.js'
 import type { HeldLease } from '../hold/lease.js'
-import { UNNOTED } from '../commands/call-sites.js'
+import { SITE_NOT_CAPTURED } from '../commands/call-sites.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import type { EnclosingLease } from '../hold/scope.js'
 
@@ -25,7 +25,7 @@ export async function warnIfNotAwaited(call: LockCall, { lease, entry }: Enclosi
   const unseen = awaited === 'unseen'
   const site = callSiteOf(call)
   warnOnce(unseen ? 'HOLDFAST_AWAITS_UNSEEN' : 'HOLDFAST_NOT_AWAITED', unseen ? '' : site, () => {
-    const entering = `Entering lock '${call.title}' at ${site}, in the async context of its holder at ${holderSiteOf(lease)}`
+    const entering = `Entering lock '${call.displayName}' at ${site}, in the async context of its holder at ${holderSiteOf(lease)}`
     return `${entering}${unseen ? AWAITS_UNSEEN_EXPLANATION : ', which is not seen to await this call'}. ${NOT_AWAITED_ADVICE}`
   })
 }
@@ -51,23 +51,23 @@ export function scheduleSelfWaitWarning({ clock }: LockRuntime, call: LockCall):
         'HOLDFAST_SELF_WAIT',
         site,
         () =>
-          `Waiting for lock '${call.title}' at ${site}, in the async context of its holder at ${holderSiteOf(lease)}. ` +
+          `Waiting for lock '${call.displayName}' at ${site}, in the async context of its holder at ${holderSiteOf(lease)}. ` +
           'If the holder awaits this call, they wait for ever: wrap it in lease.run(), or use the option within',
       )
-      if (message !== undefined) diagnose(call.title, 'self-wait', message)
+      if (message !== undefined) diagnose(call.displayName, 'self-wait', message)
     },
     SELF_WAIT_WARNING_DELAY_MS,
     false,
   )
-  call.onceOver(() => timer.cancel())
+  call.onceEnded(() => timer.cancel())
 }
 
 function callSiteOf({ site, parent }: LockCall): string {
-  return String(site ?? parent?.site ?? UNNOTED)
+  return String(site ?? parent?.site ?? SITE_NOT_CAPTURED)
 }
 
 function holderSiteOf({ origin }: HeldLease): string {
-  return String(origin ?? UNNOTED)
+  return String(origin ?? SITE_NOT_CAPTURED)
 }
 
 /**

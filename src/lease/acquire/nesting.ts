@@ -28,9 +28,9 @@ export function findBlockingLease(runtime: LockRuntime, lock: NestableLock): Liv
 
 /** Whether the target and the lease are both reads, which do not block each other. */
 export function areBothReads(target: Target, lease: HeldLease): boolean {
-  return typeOf(target).reading === true && typeOf(lease.hold.target).reading === true
+  return typeOf(target).isReadLock === true && typeOf(lease.hold.target).isReadLock === true
 }
 
 function allowsImplicitReentry({ nesting }: NestableLock, { entry }: LiveStep): boolean {
-  return nesting !== 'within' || entry?.open === true
+  return nesting !== 'within' || entry?.reentrant === true
 }

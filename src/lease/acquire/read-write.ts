@@ -5,7 +5,7 @@ import { ReadWriteOrder } from '../waiting/read-write-order.js'
 import type { HeldLease } from '../hold/lease.js'
 import type { RetryPlan } from '../waiting/poll-schedule.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
-import { reads, type EnclosingLease } from '../hold/scope.js'
+import { holdsRead, type EnclosingLease } from '../hold/scope.js'
 import { typeOf, type Target } from '../targets/target.js'
 import {
   EXCLUSIVE_STRATEGY,
@@ -36,7 +36,7 @@ const WRITE_STRATEGY: AcquireStrategy<HeldLease> = { ...EXCLUSIVE_STRATEGY, atte
 
 /** How this lock is attempted, as its entry in the table of lock types decides. */
 export function strategyFor(target: Target): AcquireStrategy<HeldLease> {
-  const { keyspace, reading } = typeOf(target)
+  const { keyspace, isReadLock: reading } = typeOf(target)
   if (keyspace !== 'read-write') return EXCLUSIVE_STRATEGY
   return reading === true ? READ_STRATEGY : WRITE_STRATEGY
 }
@@ -47,7 +47,7 @@ export function strategyFor(target: Target): AcquireStrategy<HeldLease> {
  */
 export function waitToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
   // A caller that already reads must not queue behind readers that are held back.
-  if (reads(call.callerPath, call.target)) return attemptThenQueue(runtime, call, READ_STRATEGY)
+  if (holdsRead(call.callerPath, call.target)) return attemptThenQueue(runtime, call, READ_STRATEGY)
   const heldBack = findOrder(runtime, call.target)?.holdsBackReaders() === true
   return heldBack
     ? waitInQueue(runtime, call, READ_STRATEGY)
@@ -66,7 +66,7 @@ export function selectReadWriteLease(
 ): EnclosingLease {
   const sameSide = runtime.scope.find(target, ({ hold }) => hold.target.type === target.type)
   if (sameSide !== undefined) return sameSide
-  if (target.type === 'write') throw new UpgradeError(target.title)
+  if (target.type === 'write') throw new UpgradeError(target.displayName)
   return outer
 }
 
@@ -82,7 +82,7 @@ export async function downgrade(
   const { clock } = runtime
   const { reader } = call
   reader?.setWriterOwner(hold.owner)
-  if (hold.lendOwner()) call.setOwner(hold.owner)
+  if (hold.shareOwner()) call.setOwner(hold.owner)
   const outage = new Outage(runtime)
   for (;;) {
     const pauseMs = outage.nextBackoffMs()
@@ -91,9 +91,9 @@ export async function downgrade(
       if (result !== 'retry') return result instanceof Busy ? writeLockLost() : result
     } catch (error) {
       outage.handleFailure({ call, error, startedAtMs: call.startedMs })
-      if (pauseMs >= Math.min(call.restMs, outage.remainingGraceMs(call))) throw error
+      if (pauseMs >= Math.min(call.remainingMs, outage.remainingGraceMs(call))) throw error
     }
-    await sleep(call, { clock, ms: Math.min(pauseMs, call.restMs) })
+    await sleep(call, { clock, ms: Math.min(pauseMs, call.remainingMs) })
     if (call.fired) throw call.reason
   }
 
@@ -109,9 +109,9 @@ async function attemptToRead(runtime: LockRuntime, call: LockCall): Promise<Held
   const order = findOrder(runtime, target)
   const hasPrecedence = call.reader?.takePrecedence() === true
   // A caller that already reads must not be held back for a writer that is waiting for that read.
-  if (!hasPrecedence && order?.holdsBackReaders() === true && !reads(call.callerPath, target)) {
+  if (!hasPrecedence && order?.holdsBackReaders() === true && !holdsRead(call.callerPath, target)) {
     if (options.waitTimeMs === 0) return new Busy(undefined)
-    runtime.longWaits.begin()
+    runtime.waitMonitor.begin()
     await order.waitForAdmission(call)
     if (call.fired) throw call.reason
     if (call.overdue) return new Busy(call.lastBlocker, HELD_BACK_RETRY_PLAN)
@@ -150,7 +150,7 @@ function findOrder(runtime: LockRuntime, { name }: Target): ReadWriteOrder | und
 }
 
 function getOrCreateOrder(runtime: LockRuntime, target: Target): ReadWriteOrder {
-  const { name, title } = target
+  const { name, displayName } = target
   const existing = runtime.readWriteOrders.get(name)
   if (existing !== undefined) return existing
   const order = new ReadWriteOrder({
@@ -158,7 +158,7 @@ function getOrCreateOrder(runtime: LockRuntime, target: Target): ReadWriteOrder 
     maxHoldBackMs: runtime.settings.lockWatchdogTimeout,
     attemptTimeoutMs: runtime.commands.timeoutMs,
     wakeWaiters: (type) => {
-      const side = { type, name, title }
+      const side = { type, name, displayName }
       if (runtime.queues.has(side)) runtime.queues.getOrCreate(side).wakeHead()
     },
     onIdle: () => {

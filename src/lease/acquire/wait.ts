@@ -1,7 +1,7 @@
 import { beginWait } from '../commands/call-events.js'
 import { attempt, leaseMsOf } from './attempt.js'
 import { Busy, type LockCall } from '../waiting/lock-call.js'
-import { RetryPauses } from '../commands/retry.js'
+import { RetryDelays } from '../commands/retry.js'
 import type { LockQueue } from '../waiting/lock-queue.js'
 import type { HeldLease } from '../hold/lease.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
@@ -44,7 +44,7 @@ export async function attemptOnce<G extends object>(
   strategy: Pick<AcquireStrategy<G>, 'attempt'>,
 ): Promise<G | Busy> {
   const { clock, commands } = runtime
-  const pauses = new RetryPauses()
+  const pauses = new RetryDelays()
   for (;;) {
     const result = await strategy.attempt(runtime, call)
     if (result !== 'retry') return result

@@ -6,12 +6,12 @@ import type { Call } from './call.js'
 /** Publishes the `start` event. */
 export function publishStart(runtime: CallRuntime, call: Call): void {
   if (call.parent !== undefined || !events.start.hasSubscribers) return
-  const { title: lock, type, options } = call
+  const { displayName: lock, type, options } = call
   events.start.publish({
     lock,
     waitTime: options.waitTimeMs,
     type,
-    engine: engineOf(runtime),
+    engine: engineName(runtime),
     call: call.handle,
   })
 }
@@ -22,25 +22,25 @@ export function beginWait(
   call: Call,
   seen?: { readonly holder: string; readonly ttlMs: number },
 ): void {
-  runtime.longWaits.begin()
-  const teller = call.parent ?? call
+  runtime.waitMonitor.begin()
+  const rootCall = call.parent ?? call
   // A check shared by all waiters may be answered after this call has ended.
-  if (!events.wait.hasSubscribers || !teller.takeAnnouncement()) return
-  const { title: lock, type } = teller
-  const event = { lock, holder: seen?.holder, holderTtl: seen?.ttlMs, type, engine: engineOf(runtime) }
-  events.wait.publish({ ...event, call: teller.handle })
+  if (!events.wait.hasSubscribers || !rootCall.takeWaitEvent()) return
+  const { displayName: lock, type } = rootCall
+  const event = { lock, holder: seen?.holder, holderTtl: seen?.ttlMs, type, engine: engineName(runtime) }
+  events.wait.publish({ ...event, call: rootCall.handle })
 }
 
 /** Publishes the `wakeup` event: a call is about to retry, or a queue on behalf of all its calls. */
 export function publishWakeup(
   runtime: Pick<CallRuntime, 'commands'>,
-  woken: Call | Pick<Call, 'title' | 'type'>,
+  woken: Call | Pick<Call, 'displayName' | 'type'>,
   cause: WakeupEvent['cause'],
 ): void {
   if (!events.wakeup.hasSubscribers) return
-  const { title: lock, type } = woken
+  const { displayName: lock, type } = woken
   const call = 'parent' in woken ? (woken.parent ?? woken).handle : undefined
-  events.wakeup.publish({ lock, cause, type, engine: engineOf(runtime), call })
+  events.wakeup.publish({ lock, cause, type, engine: engineName(runtime), call })
 }
 
 /** Publishes the `granted` event. `token` is 0 or omitted if the object has no fencing tokens. */
@@ -53,12 +53,12 @@ export function publishGranted(
   const { owner, holdCount, token = 0 } = grant
   // A single object literal, because merging several objects is many times slower.
   events.granted.publish({
-    lock: call.title,
+    lock: call.displayName,
     owner,
     waited: call.waitedMs,
     holdCount,
     type: call.type,
-    engine: engineOf(runtime),
+    engine: engineName(runtime),
     call: call.handle,
     token: token === 0 ? undefined : token,
   })
@@ -67,26 +67,26 @@ export function publishGranted(
 /** Publishes the `timeout` event. */
 export function publishTimeout(runtime: CallRuntime, call: Call): void {
   if (call.parent !== undefined || !events.timeout.hasSubscribers) return
-  const { title: lock, type, waitedMs: waited } = call
-  events.timeout.publish({ lock, waited, type, engine: engineOf(runtime), call: call.handle })
+  const { displayName: lock, type, waitedMs: waited } = call
+  events.timeout.publish({ lock, waited, type, engine: engineName(runtime), call: call.handle })
 }
 
 /** Publishes `aborted` if the call was interrupted, otherwise `failed`. Returns the error. */
 export function publishFailure(runtime: CallRuntime, call: Call, error: unknown): unknown {
-  const { parent, fired, title: lock, type } = call
+  const { parent, fired, displayName: lock, type } = call
   if (parent !== undefined || !(fired ? events.aborted : events.failed).hasSubscribers) return error
-  const event = { lock, waited: call.waitedMs, type, engine: engineOf(runtime), call: call.handle }
+  const event = { lock, waited: call.waitedMs, type, engine: engineName(runtime), call: call.handle }
   if (fired) events.aborted.publish(serialisable({ ...event, reason: error }))
   else events.failed.publish(serialisable({ ...event, error }))
   return error
 }
 
 /** Reports a diagnostic if the server applied an operation but refused to publish its message. */
-export function tellUnannounced(title: string, what: string, outcome: string): void {
+export function reportIfUnannounced(displayName: string, change: string, outcome: string): void {
   if (outcome === 'unannounced')
-    diagnose(title, outcome, `The server refused to publish ${what}; waiters find out by polling`)
+    diagnose(displayName, outcome, `The server refused to publish ${change}; waiters find out by polling`)
 }
 
-function engineOf(runtime: Pick<CallRuntime, 'commands'>): string {
+function engineName(runtime: Pick<CallRuntime, 'commands'>): string {
   return runtime.commands.engine.name
 }

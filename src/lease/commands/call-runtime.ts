@@ -19,15 +19,15 @@ export interface CallRuntime {
   /** Whether shutdown is complete except for closing the connections. */
   readonly closed: boolean
   readonly callSites: CallSites
-  readonly longWaits: {
+  readonly waitMonitor: {
     /** Starts monitoring for long waits. Called whenever a call has to wait. */
     begin(): void
   }
   readonly compensations: {
     /** Runs work in the background. Rejections are ignored, since no caller is left to receive them. */
-    background(title: string, message: string, work: () => Promise<unknown>): void
+    background(displayName: string, message: string, work: () => Promise<unknown>): void
     /** Sends an operation in the background, and retries it for at most `forMs`. */
-    abandon(operation: Operation, forMs: number): void
+    abandon(operation: Operation, retryForMs: number): void
   }
   /** Creates a unique owner. */
   newOwner(): string
@@ -40,7 +40,7 @@ export interface CallRuntime {
   /** A release is over. */
   endRelease(): void
   /** Registers a callback that runs when closing begins. Returns a function that unregisters it. */
-  atClose(closer: () => Promise<void>): () => void
+  onClosing(closer: () => Promise<void>): () => void
   /**
    * Returns the queue that this process's callers share for one object. The queue is created on first use and
    * dropped when it calls `onEmpty`.

@@ -1,34 +1,34 @@
 /** A call site, formatted only when it is asked for. */
 export class CallSite {
-  readonly #holder: { readonly stack?: string } = {}
-  readonly #ours: number
+  readonly #trace: { readonly stack?: string } = {}
+  readonly #libraryFrames: number
 
   /**
    * Captures the stack. `ours` is the number of library frames to skip if file names cannot identify them.
    */
-  constructor(ours: number) {
-    this.#ours = ours
+  constructor(libraryFrames: number) {
+    this.#libraryFrames = libraryFrames
     const limit = Error.stackTraceLimit
     // Capture no more frames than needed, because many acquires pay for this.
-    Error.stackTraceLimit = ours + 1
-    Error.captureStackTrace(this.#holder, CallSite)
+    Error.stackTraceLimit = libraryFrames + 1
+    Error.captureStackTrace(this.#trace, CallSite)
     Error.stackTraceLimit = limit
   }
 
   /** The caller's stack frame. */
   toString(): string {
-    const { stack } = this.#holder
+    const { stack } = this.#trace
     // A custom `Error.prepareStackTrace` can return any value.
-    if (typeof stack !== 'string') return UNKNOWN
+    if (typeof stack !== 'string') return UNKNOWN_SITE
     const lines = stack.split('\n').filter((line) => line.trimStart().startsWith('at '))
-    return (programLine(lines) ?? lines[this.#ours])?.trim().replace(/^at /, '') ?? UNKNOWN
+    return (firstUserFrame(lines) ?? lines[this.#libraryFrames])?.trim().replace(/^at /, '') ?? UNKNOWN_SITE
   }
 }
 
-const UNKNOWN = 'an unknown place'
+const UNKNOWN_SITE = 'an unknown place'
 
 /** Matches our public methods. Bundlers rename functions and classes, but not methods. */
-const OUR_METHOD =
+const PUBLIC_METHOD =
   /^\s*at (?:async )?[^\s(]+\.(?:acquire|tryAcquire|using|tryUsing|campaign|run|wait|tryWait) /
 
 /**
@@ -40,15 +40,15 @@ export function libraryPath(file: string): string {
 }
 
 /** The first line of a trace that is not the library's own. */
-function programLine(lines: readonly string[]): string | undefined {
+function firstUserFrame(lines: readonly string[]): string | undefined {
   const file = /([^\s(]+):\d+:\d+\)?$/.exec(lines[0] ?? '')?.[1]
   if (file === undefined) return undefined
-  const ours = libraryPath(file)
-  const method = ours === file ? lines.findIndex((line) => OUR_METHOD.test(line)) : -1
+  const library = libraryPath(file)
+  const method = library === file ? lines.findIndex((line) => PUBLIC_METHOD.test(line)) : -1
   if (method !== -1) return lines[method + 1]
-  const foreign = lines.filter((line) => !line.includes(ours))
+  const userLines = lines.filter((line) => !line.includes(library))
   // In an async trace, a Node-internal frame may precede the program's function.
-  return foreign.find((line) => !line.includes('(node:')) ?? foreign[0]
+  return userLines.find((line) => !line.includes('(node:')) ?? userLines[0]
 }
 
 /**
@@ -59,23 +59,23 @@ export function awaitingSite(): CallSite {
 }
 
 /** Placeholder for a call site that was not captured. */
-export const UNNOTED = 'a place that was not noted'
+export const SITE_NOT_CAPTURED = 'a place that was not noted'
 
 /** An upper bound of our frames between a program's call and `note`, with room to spare. */
-const OUR_FRAMES = 10
+const MAX_LIBRARY_FRAMES = 10
 /**
  * The frames to skip: `awaitingSite`, its caller, the function that awaited the callback, a Node-internal
  * frame and `tryUsing`.
  */
 const AWAITED_FRAMES = 5
-const MOST = 20
+const MAX_BURST = 20
 const REFILL_MS = 10
 
 /** The members of `Call` that are needed to capture its call site. */
 export interface TracedCall {
   readonly parent: object | undefined
   readonly startedMs: number
-  readonly underLease: boolean
+  readonly insideLease: boolean
   calledAt(site: CallSite): void
 }
 
@@ -84,25 +84,25 @@ export interface TracedCall {
  * rate-limited: a short burst, then one every 10 ms.
  */
 export class CallSites {
-  #left = MOST
+  #budget = MAX_BURST
   #refilledAtMs = -Infinity
 
   /**
    * Captures a call's site, subject to the rate limit unless the call is under a lease of the same lock.
    * Parts use their parent's call site.
    */
-  note(call: TracedCall): void {
+  capture(call: TracedCall): void {
     if (call.parent !== undefined) return
     const nowMs = call.startedMs
-    if (this.#left < MOST) {
+    if (this.#budget < MAX_BURST) {
       const refill = Math.floor((nowMs - this.#refilledAtMs) / REFILL_MS)
       if (refill > 0) {
-        this.#left = Math.min(MOST, this.#left + refill)
+        this.#budget = Math.min(MAX_BURST, this.#budget + refill)
         this.#refilledAtMs = nowMs
       }
     } else this.#refilledAtMs = nowMs
-    if (this.#left > 0) this.#left -= 1
-    else if (!call.underLease) return
-    call.calledAt(new CallSite(OUR_FRAMES))
+    if (this.#budget > 0) this.#budget -= 1
+    else if (!call.insideLease) return
+    call.calledAt(new CallSite(MAX_LIBRARY_FRAMES))
   }
 }

@@ -4,7 +4,7 @@ import type { Clock } from '../../util/clock.js'
 import type { ObjectType } from '../../diagnostics.js'
 import { EngineError, type Shortfall } from '../../engine/engine.js'
 import type { CallSite } from './call-sites.js'
-import type { Linked } from './linked-list.js'
+import type { ListNode } from './linked-list.js'
 import type { Commands } from './commands.js'
 import { Interrupt } from './interrupt.js'
 import { unavailable } from './failures.js'
@@ -17,13 +17,13 @@ const FIRST_ATTEMPT_MS = 100
 let lastCallId = 0
 
 /** How long a call may wait, and the signal that ends it early. */
-export interface CallTerms {
+export interface CallOptions {
   readonly waitTimeMs: number
   readonly signal: AbortSignal | undefined
 }
 
 /** How a call relates to other calls and leases. */
-export interface CallSetting {
+export interface CallContext {
   readonly clock: Clock
   /** The call re-enters a lease that is held. */
   readonly nested?: boolean | undefined
@@ -34,11 +34,11 @@ export interface CallSetting {
 /**
  * Base class of every call that may wait. It has a deadline, and can be ended by its signal or by `close`.
  */
-export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt implements Linked<Call> {
-  before: Call | undefined = undefined
-  after: Call | undefined = undefined
+export abstract class Call<O extends CallOptions = CallOptions> extends Interrupt implements ListNode<Call> {
+  previous: Call | undefined = undefined
+  next: Call | undefined = undefined
   /** The name of the object, as the caller gave it. */
-  readonly title: string
+  readonly displayName: string
   readonly options: O
   readonly startedMs: number
   /** When waiting is over. */
@@ -53,25 +53,25 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
   /** The call site, if it was captured. */
   site: CallSite | undefined = undefined
   /** The call has ended, with or without success. */
-  over = false
+  ended = false
   /** The wait that the next attempt reports at least, in order to pass its own process's reservation. */
   inheritedWaitMs = 0
   readonly #clock: Clock
   readonly #signal: AbortSignal | undefined
   readonly #onAbort: (() => void) | undefined
   #handle: { readonly id: number } | undefined = undefined
-  #explained = false
-  #suspected = false
-  #announced = false
+  #warned = false
+  #selfWaitChecked = false
+  #waitEventTaken = false
   /** Too few replicas had confirmed the last answered attempt. */
   #shortfall: Shortfall | undefined = undefined
   /** The latest error with a `cause` since the engine last answered. */
-  #trouble: EngineError | undefined = undefined
+  #lastFailure: EngineError | undefined = undefined
   #endListeners: (() => void)[] | undefined = undefined
 
-  constructor(title: string, options: O, { clock, nested = false, parent }: CallSetting) {
+  constructor(displayName: string, options: O, { clock, nested = false, parent }: CallContext) {
     super()
-    this.title = title
+    this.displayName = displayName
     this.options = options
     this.nested = nested
     this.parent = parent === 'background' ? this : parent
@@ -94,10 +94,10 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
   abstract get type(): ObjectType
 
   /** The kind of the awaited object, as named in messages. */
-  abstract get what(): 'lock' | 'semaphore' | 'latch'
+  abstract get objectKind(): 'lock' | 'semaphore' | 'latch'
 
   /** Whether an attempt may have been applied without our knowing, or may still be on its way. */
-  abstract get unsure(): boolean
+  abstract get outcomeUnknown(): boolean
 
   /** Sets {@link Call.inheritedWaitMs}; 0 clears it. */
   inheritWait(ms: number): void {
@@ -110,7 +110,7 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
   }
 
   /** Whether the caller runs under a lease of the same lock. Warnings about such a call need its site. */
-  get underLease(): boolean {
+  get insideLease(): boolean {
     return this.nested
   }
 
@@ -125,49 +125,49 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
   }
 
   /** Whether to publish the `wait` event now. This is true once at most, and never after the end. */
-  takeAnnouncement(): boolean {
-    if (this.#announced || this.over) return false
-    this.#announced = true
+  takeWaitEvent(): boolean {
+    if (this.#waitEventTaken || this.ended) return false
+    this.#waitEventTaken = true
     return true
   }
 
   /** Whether the call is expected to wait indefinitely, and so gets no long-wait warning. */
-  get patient(): boolean {
+  get waitsIndefinitely(): boolean {
     return false
   }
 
   /** Describes what blocks the call, as a phrase that follows the object's name in a warning. */
-  whom(runtime: { readonly commands: Commands }): Promise<string> {
+  describeBlocker(runtime: { readonly commands: Commands }): Promise<string> {
     return Promise.resolve(`has not come (${runtime.commands.engine.name})`)
   }
 
   /**
    * Whether closed clients make success impossible. `closed` refers to the client of the call's `Holdfast`.
    */
-  isCutOff(closed: boolean): boolean {
+  isBlockedByClosedClient(closed: boolean): boolean {
     return closed
   }
 
   /** Whether a warning has already reported what blocks this call. */
-  get explained(): boolean {
-    return this.#explained
+  get warned(): boolean {
+    return this.#warned
   }
 
   /** Whether the call has already been checked for waiting on itself. */
-  get suspected(): boolean {
-    return this.#suspected
+  get selfWaitChecked(): boolean {
+    return this.#selfWaitChecked
   }
 
   /** Whether to run the self-wait check now. True at most once, after the call has waited `afterMs`. */
   takeSelfWaitCheck(afterMs: number): boolean {
-    if (this.#suspected || this.waitedMs < afterMs) return false
-    this.#suspected = true
+    if (this.#selfWaitChecked || this.waitedMs < afterMs) return false
+    this.#selfWaitChecked = true
     return true
   }
 
   /** Records that a warning has reported what blocks this call. */
-  explain(): void {
-    this.#explained = true
+  markWarned(): void {
+    this.#warned = true
   }
 
   /** Milliseconds since the call. */
@@ -176,7 +176,7 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
   }
 
   /** Milliseconds until waiting is over. */
-  get restMs(): number {
+  get remainingMs(): number {
     return this.deadlineMs - this.#clock.now()
   }
 
@@ -197,15 +197,15 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
   }
 
   /** Releases the grant and returns true if the call was interrupted in the tick in which it succeeded. */
-  disowns(got: { release(): Promise<unknown> }): boolean {
-    if (this.fired) void got.release()
+  releaseIfInterrupted(grant: { release(): Promise<unknown> }): boolean {
+    if (this.fired) void grant.release()
     return this.fired
   }
 
   /** The engine has answered an attempt, so earlier trouble is not reported any more. */
   attemptAnswered(): void {
     this.#shortfall = undefined
-    this.#trouble = undefined
+    this.#lastFailure = undefined
   }
 
   /**
@@ -214,40 +214,45 @@ export abstract class Call<O extends CallTerms = CallTerms> extends Interrupt im
   attemptFailed(error: unknown): void {
     if (!(error instanceof EngineError)) return
     if (error.shortfall !== undefined) this.#shortfall = error.shortfall
-    if (error.cause !== undefined) this.#trouble = error
+    if (error.cause !== undefined) this.#lastFailure = error
   }
 
   /**
    * Turns the error of the last attempt into the one that the caller sees. An abort wins over everything
    * else.
    */
-  failure(error: unknown): unknown {
+  toCallerError(error: unknown): unknown {
     if (this.fired) return this.reason
     if (!(error instanceof EngineError)) return error
     const { kind } = error
-    const before = error.cause === undefined ? this.#trouble : undefined
-    const message = before === undefined ? error.message : `${error.message}; before that: ${before.message}`
+    const earlier = error.cause === undefined ? this.#lastFailure : undefined
+    const message =
+      earlier === undefined ? error.message : `${error.message}; before that: ${earlier.message}`
     // The last attempt may not have been sent; what matters is whether any of them may have been applied.
-    const outcome = this.unsure ? 'unknown' : error.outcome
+    const outcome = this.outcomeUnknown ? 'unknown' : error.outcome
     const shortfall = kind === 'unavailable' ? (error.shortfall ?? this.#shortfall) : error.shortfall
-    const { cause } = before ?? error
-    return unavailable(new EngineError(message, { kind, outcome, cause, shortfall }), this.title, this.noun)
+    const { cause } = earlier ?? error
+    return unavailable(
+      new EngineError(message, { kind, outcome, cause, shortfall }),
+      this.displayName,
+      this.noun,
+    )
   }
 
-  /** {@link what} at the beginning of a sentence. */
+  /** {@link objectKind} at the beginning of a sentence. */
   get noun(): string {
-    return this.what.charAt(0).toUpperCase() + this.what.slice(1)
+    return this.objectKind.charAt(0).toUpperCase() + this.objectKind.slice(1)
   }
 
   /** Calls back when the call is over, whatever came of it. */
-  onceOver(listener: () => void): void {
+  onceEnded(listener: () => void): void {
     this.#endListeners ??= []
     this.#endListeners.push(listener)
   }
 
   /** Ends the call, and stops listening to the caller's signal. */
   end(): void {
-    this.over = true
+    this.ended = true
     if (this.#onAbort !== undefined) this.#signal?.removeEventListener('abort', this.#onAbort)
     if (this.#endListeners !== undefined) for (const listener of this.#endListeners.splice(0)) listener()
   }

@@ -12,14 +12,14 @@ import {
 } from '../../engine/engine.js'
 import type { Operation, ReplyOf } from '../../engine/operations.js'
 import { isError } from '../../util/errors.js'
-import { Deadlines, graceFor, type Waiting } from './deadlines.js'
+import { Deadlines, stallGraceMs, type PendingCommand } from './deadlines.js'
 import type { Interrupt } from './interrupt.js'
-import { contested, amongNeighbours, inTurn } from './sibling-instances.js'
+import { contestedName, registerSibling, runFairly } from './sibling-instances.js'
 import { retry } from './retry.js'
-import { located, unavailable, worthRetrying } from './failures.js'
+import { withEndpoint, unavailable, isRetryable } from './failures.js'
 
 /** How long to wait for a command's reply, and what ends the wait early. */
-export interface CommandTerms {
+export interface CommandOptions {
   /** Monotonic time at which the caller stops waiting. */
   readonly deadlineMs: number
   /** Whether waiting for the reply keeps the process alive. */
@@ -29,7 +29,7 @@ export interface CommandTerms {
 }
 
 /** The terms of a command whose reply is still useful after the caller has stopped waiting. */
-export interface LateTerms<R> extends CommandTerms {
+export interface LateReplyOptions<R> extends CommandOptions {
   /** Gets the answer, if it comes after the command was given up. */
   readonly onLate?: ((reply: R) => void) | undefined
 }
@@ -41,7 +41,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
   readonly timeoutMs: number
   /** The deadlines of commands in flight. A command whose deadline is out of order uses its own timer. */
   readonly deadlines: Deadlines
-  readonly #silence = new Silence()
+  readonly #silence = new SilenceTracker()
   #reached = false
   #closed = false
 
@@ -59,24 +59,24 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
   send<O extends Operation>(
     operation: O,
     delivery: Delivery,
-    terms: LateTerms<ReplyOf<O>>,
+    options: LateReplyOptions<ReplyOf<O>>,
   ): Promise<ReplyOf<O>> {
-    if (terms.interrupt?.fired === true) {
+    if (options.interrupt?.fired === true) {
       abandon(delivery)
-      return Promise.reject(asError(terms.interrupt.reason))
+      return Promise.reject(asError(options.interrupt.reason))
     }
     // Send first, so that the server works while we do the bookkeeping.
-    const name = contested(this, operation)
+    const name = contestedName(this, operation)
     const execution =
       name === undefined
         ? this.engine.execute(operation, delivery)
-        : this.#executeInTurn(name, operation, delivery)
-    return new Command<ReplyOf<O>>(this, delivery, terms).settledBy(execution)
+        : this.#executeFairly(name, operation, delivery)
+    return new Command<ReplyOf<O>>(this, delivery, options).settledBy(execution)
   }
 
   /** Subscribes to releases, and takes turns with other subscribed `Holdfast` instances of this process. */
   subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
-    return amongNeighbours({ name: topic.name, who: this }, this.engine.subscribe(topic, listener))
+    return registerSibling({ name: topic.name, instance: this }, this.engine.subscribe(topic, listener))
   }
 
   /** The number of connections subscribed to the topic; undefined if unknown. */
@@ -88,22 +88,22 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
    * Retries an idempotent operation until it is answered, for at most one command time-out.
    * @throws UnavailableError
    */
-  ask<O extends Operation>(operation: O, lock: string): Promise<ReplyOf<O>> {
-    return this.untilAnswered((delivery, terms) => this.send(operation, delivery, terms), lock)
+  query<O extends Operation>(operation: O, lock: string): Promise<ReplyOf<O>> {
+    return this.untilAnswered((delivery, options) => this.send(operation, delivery, options), lock)
   }
 
-  /** Like {@link ask}, for a caller that sends by itself. `noun` names the kind of object in the error. */
+  /** Like {@link query}, for a caller that sends by itself. `noun` names the kind of object in the error. */
   async untilAnswered<R>(
-    send: (delivery: Delivery, terms: CommandTerms) => Promise<R>,
+    send: (delivery: Delivery, options: CommandOptions) => Promise<R>,
     lock: string,
     noun?: string,
   ): Promise<R> {
     const deadlineMs = this.clock.now() + this.timeoutMs
-    const terms = { deadlineMs, keepAlive: true }
+    const options = { deadlineMs, keepAlive: true }
     try {
       return await retry(this, {
-        attempt: () => send(newDelivery(), terms),
-        goesOn: (error, atMs) => !this.#closed && worthRetrying(error) && atMs < deadlineMs,
+        attempt: () => send(newDelivery(), options),
+        shouldRetry: (error, atMs) => !this.#closed && isRetryable(error) && atMs < deadlineMs,
         keepAlive: true,
       })
     } catch (error) {
@@ -117,10 +117,10 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
     this.deadlines.close()
   }
 
-  #executeInTurn<O extends Operation>(name: string, operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
-    return inTurn<ReplyOf<O>>({
+  #executeFairly<O extends Operation>(name: string, operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
+    return runFairly<ReplyOf<O>>({
       name,
-      who: this,
+      instance: this,
       run: () => (delivery.abandoned ? Promise.reject(givenUp()) : this.engine.execute(operation, delivery)),
       isGrant: (reply) => 'outcome' in reply && reply.outcome === 'granted',
     })
@@ -137,14 +137,14 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
   }
 
   /** Records that the engine responded, with a reply or an error. */
-  heard(): void {
-    this.#silence.end()
+  recordResponse(): void {
+    this.#silence.reset()
   }
 
   /** The error for a command whose deadline has passed. */
-  unanswered(delivery: Delivery): EngineError {
+  timeoutError(delivery: Delivery): EngineError {
     if (delivery.sends === 0) return noConnection()
-    const silentMs = this.#silence.note(delivery.lastSentAtMs, this.clock.now())
+    const silentMs = this.#silence.recordTimeout(delivery.lastSentAtMs, this.clock.now())
     if (silentMs === undefined || this.engine.connected !== true) return noAnswer('')
     this.engine.reopen?.()
     // This is the symptom of a silently dead connection, which the client does not drop by itself.
@@ -158,27 +158,27 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
 }
 
 /** A command under way: it ends with the reply, at its deadline, or when it is interrupted. */
-class Command<R> implements Waiting {
-  before: Waiting | undefined = undefined
-  after: Waiting | undefined = undefined
+class Command<R> implements PendingCommand {
+  previous: PendingCommand | undefined = undefined
+  next: PendingCommand | undefined = undefined
   readonly #delivery: Delivery
-  readonly #terms: LateTerms<R>
+  readonly #options: LateReplyOptions<R>
   readonly #commands: Commands
   #timer: Timer | undefined
-  #open = true
+  #pending = true
   #reject: ((error: Error) => void) | undefined
 
-  constructor(commands: Commands, delivery: Delivery, terms: LateTerms<R>) {
+  constructor(commands: Commands, delivery: Delivery, options: LateReplyOptions<R>) {
     const { clock, deadlines } = commands
-    const { deadlineMs, keepAlive, interrupt } = terms
+    const { deadlineMs, keepAlive, interrupt } = options
     this.#delivery = delivery
-    this.#terms = terms
+    this.#options = options
     this.#commands = commands
-    if (deadlines.fits(deadlineMs)) deadlines.add(this)
+    if (deadlines.canAppend(deadlineMs)) deadlines.add(this)
     else
       this.#timer = clock.setTimer(
         () => {
-          const graceMs = graceFor(deadlineMs, clock.now())
+          const graceMs = stallGraceMs(deadlineMs, clock.now())
           if (graceMs === 0) this.onDeadline()
           else
             this.#timer = clock.setTimer(
@@ -196,11 +196,11 @@ class Command<R> implements Waiting {
   }
 
   get deadlineMs(): number {
-    return this.#terms.deadlineMs
+    return this.#options.deadlineMs
   }
 
   get keepAlive(): boolean {
-    return this.#terms.keepAlive
+    return this.#options.keepAlive
   }
 
   /** Settles with the execution's result, unless the command times out or is interrupted first. */
@@ -209,21 +209,21 @@ class Command<R> implements Waiting {
       this.#reject = reject
       execution.then(
         (reply) => {
-          this.#commands.heard()
+          this.#commands.recordResponse()
           this.#commands.markReached()
-          if (this.#close()) resolve(reply)
-          else this.#terms.onLate?.(reply)
+          if (this.#finish()) resolve(reply)
+          else this.#options.onLate?.(reply)
         },
         (error: unknown) => {
-          if (!this.#delivery.abandoned) this.#commands.heard()
-          if (this.#close()) reject(located(asError(error), this.#commands.engine))
+          if (!this.#delivery.abandoned) this.#commands.recordResponse()
+          if (this.#finish()) reject(withEndpoint(asError(error), this.#commands.engine))
         },
       )
     })
   }
 
   onDeadline(): void {
-    this.#giveUp(located(this.#commands.unanswered(this.#delivery), this.#commands.engine))
+    this.#giveUp(withEndpoint(this.#commands.timeoutError(this.#delivery), this.#commands.engine))
   }
 
   readonly #onInterrupt = (reason: unknown): void => {
@@ -231,15 +231,15 @@ class Command<R> implements Waiting {
   }
 
   #giveUp(error: Error): void {
-    if (!this.#close()) return
+    if (!this.#finish()) return
     abandon(this.#delivery)
     this.#reject?.(error)
   }
 
-  #close(): boolean {
-    if (!this.#open) return false
-    this.#open = false
-    this.#terms.interrupt?.ignore(this.#onInterrupt)
+  #finish(): boolean {
+    if (!this.#pending) return false
+    this.#pending = false
+    this.#options.interrupt?.unlisten(this.#onInterrupt)
     if (this.#timer !== undefined) this.#timer.cancel()
     else this.#commands.deadlines.remove(this)
     return true
@@ -247,28 +247,28 @@ class Command<R> implements Waiting {
 }
 
 /** This many consecutive unanswered commands are unlikely to be a coincidence. */
-const SEVERAL = 3
+const MIN_TIMEOUTS = 3
 
 /** Tracks how long an engine has left all commands unanswered. */
-class Silence {
+class SilenceTracker {
   /** Commands in a row without an answer; those that were under way together count as one. */
   #unanswered = 0
   #sinceMs = 0
-  #givenUpAtMs = -Infinity
+  #lastTimeoutAtMs = -Infinity
 
   /** Records a reply. Called for every command, so it must be cheap. */
-  end(): void {
+  reset(): void {
     this.#unanswered = 0
   }
 
   /** Records a command that timed out. After several in a row, returns how long the silence has lasted. */
-  note(sentAtMs: number, nowMs: number): number | undefined {
+  recordTimeout(sentAtMs: number, nowMs: number): number | undefined {
     if (this.#unanswered === 0) this.#sinceMs = sentAtMs
-    if (this.#unanswered === 0 || sentAtMs >= this.#givenUpAtMs) {
+    if (this.#unanswered === 0 || sentAtMs >= this.#lastTimeoutAtMs) {
       this.#unanswered += 1
-      this.#givenUpAtMs = nowMs
+      this.#lastTimeoutAtMs = nowMs
     }
-    return this.#unanswered < SEVERAL ? undefined : nowMs - this.#sinceMs
+    return this.#unanswered < MIN_TIMEOUTS ? undefined : nowMs - this.#sinceMs
   }
 }
 
@@ -277,8 +277,8 @@ function asError(error: unknown): Error {
   return isError(error) ? error : new Error('interrupted', { cause: error })
 }
 
-function noAnswer(how: string): EngineError {
-  return new EngineError(`No answer in time${how}`, { kind: 'unavailable', outcome: 'unknown' })
+function noAnswer(detail: string): EngineError {
+  return new EngineError(`No answer in time${detail}`, { kind: 'unavailable', outcome: 'unknown' })
 }
 
 function noConnection(): EngineError {

@@ -1,8 +1,8 @@
 import { isReusable, type Clock, type Timer } from '../../util/clock.js'
-import { Chain, type Linked } from './linked-list.js'
+import { LinkedList, type ListNode } from './linked-list.js'
 
 /** A command that waits for its reply. */
-export interface Waiting extends Linked<Waiting> {
+export interface PendingCommand extends ListNode<PendingCommand> {
   readonly deadlineMs: number
   /** Whether waiting for the reply keeps the process alive. */
   readonly keepAlive: boolean
@@ -19,7 +19,7 @@ const GRACE_MS = 100
  * How long to postpone a deadline that is checked late; 0 if the check is on time. While the event loop was
  * stalled, the reply could not be read, and the command may not even have been written.
  */
-export function graceFor(deadlineMs: number, nowMs: number): number {
+export function stallGraceMs(deadlineMs: number, nowMs: number): number {
   const lateMs = nowMs - deadlineMs
   return lateMs > LATE_MS ? Math.min(lateMs, GRACE_MS) : 0
 }
@@ -30,37 +30,37 @@ export function graceFor(deadlineMs: number, nowMs: number): number {
  */
 export class Deadlines {
   readonly #clock: Clock
-  readonly #chain = new Chain<Waiting>()
-  #keepingAlive = 0
+  readonly #pending = new LinkedList<PendingCommand>()
+  #keepAliveCount = 0
   #timer: Timer | undefined
   #timerAtMs = Infinity
   #closed = false
   /** Deadlines up to this time have already had their one, shared grace period. */
-  #putOffMs = -Infinity
+  #graceGivenUntilMs = -Infinity
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
   /** Whether a deadline can be appended without breaking the order. */
-  fits(deadlineMs: number): boolean {
-    const { last } = this.#chain
+  canAppend(deadlineMs: number): boolean {
+    const { last } = this.#pending
     return last === undefined || last.deadlineMs <= deadlineMs
   }
 
   /** Appends a command. */
-  add(waiting: Waiting): void {
-    if (this.#timer !== undefined && !isReusable(this.#timer)) this.#rest()
-    this.#chain.add(waiting)
-    if (waiting.keepAlive) this.#count(1)
-    if (this.#timer === undefined || waiting.deadlineMs < this.#timerAtMs) this.#arm(waiting)
+  add(command: PendingCommand): void {
+    if (this.#timer !== undefined && !isReusable(this.#timer)) this.#cancelTimerIfEmpty()
+    this.#pending.add(command)
+    if (command.keepAlive) this.#countKeepAlive(1)
+    if (this.#timer === undefined || command.deadlineMs < this.#timerAtMs) this.#arm(command)
   }
 
   /** Removes a command. */
-  remove(waiting: Waiting): void {
-    this.#chain.remove(waiting)
-    if (waiting.keepAlive) this.#count(-1)
-    if (this.#closed) this.#rest()
+  remove(command: PendingCommand): void {
+    this.#pending.remove(command)
+    if (command.keepAlive) this.#countKeepAlive(-1)
+    if (this.#closed) this.#cancelTimerIfEmpty()
   }
 
   /**
@@ -69,18 +69,18 @@ export class Deadlines {
    */
   close(): void {
     this.#closed = true
-    this.#rest()
+    this.#cancelTimerIfEmpty()
   }
 
-  #rest(): void {
-    if (this.#chain.first !== undefined) return
+  #cancelTimerIfEmpty(): void {
+    if (this.#pending.first !== undefined) return
     this.#timer?.cancel()
     this.#timer = undefined
   }
 
   // The timer is left running when its command completes. It fires once per time-out period, and is not
   // re-armed if the list is empty.
-  #arm(first: Waiting, delayMs: number = Math.max(0, first.deadlineMs - this.#clock.now())): void {
+  #arm(first: PendingCommand, delayMs: number = Math.max(0, first.deadlineMs - this.#clock.now())): void {
     this.#timer?.cancel()
     this.#timerAtMs = first.deadlineMs
     this.#timer = this.#clock.setTimer(
@@ -89,30 +89,30 @@ export class Deadlines {
         this.#expire()
       },
       delayMs,
-      this.#keepingAlive > 0,
+      this.#keepAliveCount > 0,
     )
   }
 
   #expire(): void {
     const nowMs = this.#clock.now()
-    const chain = this.#chain
-    for (let { first } = chain; first !== undefined && first.deadlineMs <= nowMs; first = chain.first) {
-      const graceMs = first.deadlineMs <= this.#putOffMs ? 0 : graceFor(first.deadlineMs, nowMs)
+    const pending = this.#pending
+    for (let { first } = pending; first !== undefined && first.deadlineMs <= nowMs; first = pending.first) {
+      const graceMs = first.deadlineMs <= this.#graceGivenUntilMs ? 0 : stallGraceMs(first.deadlineMs, nowMs)
       if (graceMs > 0) {
-        this.#putOffMs = nowMs
+        this.#graceGivenUntilMs = nowMs
         this.#arm(first, graceMs)
         return
       }
       first.onDeadline()
       // A command that does not take itself out would keep the loop from ending.
-      if (chain.first === first) this.remove(first)
+      if (pending.first === first) this.remove(first)
     }
-    if (chain.first !== undefined && this.#timer === undefined) this.#arm(chain.first)
+    if (pending.first !== undefined && this.#timer === undefined) this.#arm(pending.first)
   }
 
-  #count(change: 1 | -1): void {
-    const before = this.#keepingAlive
-    this.#keepingAlive += change
-    if (before === 0 || this.#keepingAlive === 0) this.#timer?.keepAlive(this.#keepingAlive > 0)
+  #countKeepAlive(change: 1 | -1): void {
+    const before = this.#keepAliveCount
+    this.#keepAliveCount += change
+    if (before === 0 || this.#keepAliveCount === 0) this.#timer?.keepAlive(this.#keepAliveCount > 0)
   }
 }

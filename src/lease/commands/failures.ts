@@ -4,7 +4,7 @@ import { QuorumError, ReplicationError, UnavailableError } from '../../errors.js
 import { isError } from '../../util/errors.js'
 
 /** Whether another attempt may succeed. */
-export function worthRetrying(error: unknown): boolean {
+export function isRetryable(error: unknown): boolean {
   return error instanceof EngineError && error.kind === 'unavailable'
 }
 
@@ -24,7 +24,7 @@ export function engineError(error: unknown): EngineError {
 }
 
 /** The error of a call whose time ran out before the engine had answered anybody in its queue. */
-export function neverAnswered(): EngineError {
+export function noReplyError(): EngineError {
   return new EngineError('No answer in time', { kind: 'unavailable', outcome: 'not-applied' })
 }
 
@@ -32,7 +32,7 @@ export function neverAnswered(): EngineError {
 const WITHOUT_REASON = /in time$|never called$/
 
 /** Adds the server address to an error, and the last known cause if the message gives none. */
-export function located(error: Error, { whereabouts }: Engine): Error {
+export function withEndpoint(error: Error, { whereabouts }: Engine): Error {
   if (!(error instanceof EngineError) || whereabouts === undefined || error.kind === 'abandoned') return error
   const { address, trouble } = whereabouts
   const reason = WITHOUT_REASON.test(error.message) ? trouble : undefined
@@ -56,18 +56,18 @@ export function isRefusal(error: UnavailableError): boolean {
 }
 
 /** The errors that a caller sees when servers fail to serve a request. */
-export type ServerTrouble = UnavailableError | ReplicationError | QuorumError
+export type ServerFailure = UnavailableError | ReplicationError | QuorumError
 
 /** Whether the error reports a server failure. */
-export function isServerTrouble(error: unknown): error is ServerTrouble {
+export function isServerFailure(error: unknown): error is ServerFailure {
   return (
     error instanceof UnavailableError || error instanceof ReplicationError || error instanceof QuorumError
   )
 }
 
 /** Whether the error is a server failure that a retry may overcome. */
-export function isTransient(error: unknown): error is ServerTrouble {
-  return isServerTrouble(error) && !refusals.has(error)
+export function isTransient(error: unknown): error is ServerFailure {
+  return isServerFailure(error) && !refusals.has(error)
 }
 
 /** Marks the error as not worth retrying, and returns it. */
@@ -80,18 +80,18 @@ export function asRefusal<E extends Error>(error: E): E {
 export function unavailable(
   error: unknown,
   lock: string,
-  what = 'Lock',
+  noun = 'Lock',
 ): UnavailableError | ReplicationError {
-  const told = inWords(error, lock, what)
-  return worthRetrying(error) ? told : asRefusal(told)
+  const publicError = toPublicError(error, lock, noun)
+  return isRetryable(error) ? publicError : asRefusal(publicError)
 }
 
-function inWords(error: unknown, lock: string, what: string): UnavailableError | ReplicationError {
+function toPublicError(error: unknown, lock: string, noun: string): UnavailableError | ReplicationError {
   if (error instanceof EngineError && error.shortfall !== undefined)
     return new ReplicationError(lock, error.shortfall, error.cause)
   const outcome = maybeApplied(error) ? 'unknown' : 'not-applied'
-  const why = isError(error) ? error.message : String(error)
-  return new UnavailableError(`${what} '${lock}': ${why}`, lock, { outcome, cause: causeOf(error) })
+  const message = isError(error) ? error.message : String(error)
+  return new UnavailableError(`${noun} '${lock}': ${message}`, lock, { outcome, cause: causeOf(error) })
 }
 
 function causeOf(error: unknown): unknown {

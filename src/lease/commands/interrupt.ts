@@ -38,7 +38,7 @@ export class Interrupt {
   }
 
   /** Removes a listener. */
-  ignore(listener: InterruptListener): void {
+  unlisten(listener: InterruptListener): void {
     if (this.#listener === listener) this.#listener = undefined
     else this.#others?.delete(listener)
   }

@@ -1,12 +1,12 @@
 /** An item of a chain. */
-export interface Linked<T> {
-  /** Its neighbours; written by {@link Chain} only. */
-  before: T | undefined
-  after: T | undefined
+export interface ListNode<T> {
+  /** Its neighbours; written by {@link LinkedList} only. */
+  previous: T | undefined
+  next: T | undefined
 }
 
 /** An intrusive doubly linked list: insertion order, O(1) removal and no allocations. */
-export class Chain<T extends Linked<T>> {
+export class LinkedList<T extends ListNode<T>> {
   #first: T | undefined
   #last: T | undefined
 
@@ -23,26 +23,26 @@ export class Chain<T extends Linked<T>> {
   /** Returns a snapshot of the items. */
   all(): readonly T[] {
     const all: T[] = []
-    for (let item = this.#first; item !== undefined; item = item.after) all.push(item)
+    for (let item = this.#first; item !== undefined; item = item.next) all.push(item)
     return all
   }
 
   /** Appends an item. */
   add(item: T): void {
-    item.before = this.#last
+    item.previous = this.#last
     if (this.#last === undefined) this.#first = item
-    else this.#last.after = item
+    else this.#last.next = item
     this.#last = item
   }
 
   /** Removes an item, which must be in the chain. */
   remove(item: T): void {
-    const { before, after } = item
+    const { previous: before, next: after } = item
     if (before === undefined) this.#first = after
-    else before.after = after
+    else before.next = after
     if (after === undefined) this.#last = before
-    else after.before = before
-    item.before = undefined
-    item.after = undefined
+    else after.previous = before
+    item.previous = undefined
+    item.next = undefined
   }
 }

@@ -5,10 +5,10 @@ import { isReusable, type Clock, type Timer } from '../../util/clock.js'
  * Runs a periodic check for as long as there is something to monitor. It uses one timer while active and none
  * while idle, and never keeps the process alive.
  */
-export class Lookout {
+export class PeriodicCheck {
   readonly #clock: Clock
-  readonly #everyMs: number
-  readonly #look: () => boolean
+  readonly #intervalMs: number
+  readonly #check: () => boolean
   /** Runs the timer in the async context of the `Holdfast`, not of the request that happened to start it. */
   readonly #context = new AsyncResource('HoldfastLookout')
   #timer: Timer | undefined
@@ -16,24 +16,24 @@ export class Lookout {
   #closed = false
 
   /** `look` returns whether another check is needed. */
-  constructor(clock: Clock, everyMs: number, look: () => boolean) {
+  constructor(clock: Clock, intervalMs: number, check: () => boolean) {
     this.#clock = clock
-    this.#everyMs = everyMs
-    this.#look = look
+    this.#intervalMs = intervalMs
+    this.#check = check
   }
 
   /** Starts the periodic check, unless it is already running. */
-  begin(): void {
+  start(): void {
     if (this.#closed || (this.#timer !== undefined && isReusable(this.#timer))) return
     const nowMs = this.#clock.now()
     // A replacement keeps the due time, so that frequent calls cannot postpone the check.
-    this.#dueAtMs = Math.min(this.#timer === undefined ? Infinity : this.#dueAtMs, nowMs + this.#everyMs)
+    this.#dueAtMs = Math.min(this.#timer === undefined ? Infinity : this.#dueAtMs, nowMs + this.#intervalMs)
     this.#timer?.cancel()
     this.#timer = this.#context.runInAsyncScope(() =>
       this.#clock.setTimer(
         () => {
           this.#timer = undefined
-          if (this.#look()) this.begin()
+          if (this.#check()) this.start()
         },
         Math.max(0, this.#dueAtMs - nowMs),
         false,

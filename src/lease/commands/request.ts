@@ -1,95 +1,96 @@
 import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
 import type { ForeignReply } from '../../engine/operations.js'
 import { ClosedError, WrongTypeError } from '../../errors.js'
-import type { CommandTerms } from './commands.js'
+import type { CommandOptions } from './commands.js'
 import { retry } from './retry.js'
-import { engineError, maybeApplied, unavailable, worthRetrying } from './failures.js'
+import { engineError, maybeApplied, unavailable, isRetryable } from './failures.js'
 import type { CallRuntime } from './call-runtime.js'
 
 /** How long the server remembers a request, in order to recognize duplicates. */
-export const REQUEST_MS = 60_000
+export const REQUEST_TTL_MS = 60_000
 /** How long after the first send a request may be resent. The server is sure to remember it for that long. */
-export const RESEND_MS = 30_000
+export const RESEND_WINDOW_MS = 30_000
 
 /** How long an undo is retried. Clients may resend in-flight commands after a reconnect. */
-const UNDO_MS = 300_000
+const UNDO_RETRY_MS = 300_000
 
 /** The object that a request is about. */
-export interface Subject {
+export interface RequestTarget {
   /** For messages. */
-  readonly what: 'Semaphore' | 'Latch'
+  readonly noun: 'Semaphore' | 'Latch'
   /** The base name in the engine. */
   readonly name: string
   /** The name as the caller gave it. */
-  readonly title: string
+  readonly displayName: string
   /** What is expected under the name, for messages. @defaultValue a whole number */
   readonly expected?: string
 }
 
 /** The fields that identify a request in an operation. */
-export interface Noted {
+export interface RequestIdentity {
   readonly name: string
   readonly request: string
   readonly requestMs: number
 }
 
 /** Creates a request with a unique id. */
-export function newRequest(runtime: CallRuntime, { name }: Subject): Noted {
-  return { name, request: runtime.newOwner(), requestMs: REQUEST_MS }
+export function newRequest(runtime: CallRuntime, { name }: RequestTarget): RequestIdentity {
+  return { name, request: runtime.newOwner(), requestMs: REQUEST_TTL_MS }
 }
 
 /** Sends a request once. */
-export type Send<R> = (delivery: Delivery, terms: CommandTerms) => Promise<R>
+export type Send<R> = (delivery: Delivery, options: CommandOptions) => Promise<R>
 
 /** A request that is sent again until it is answered, as long as that is safe. */
-export class Repeated<R> {
+export class RetriedRequest<R> {
   /** A copy may have been applied without our knowing. */
-  unsure = false
+  outcomeUnknown = false
   readonly #runtime: CallRuntime
   readonly #send: Send<R>
-  readonly #always: boolean
-  #limitMs = Infinity
+  readonly #idempotent: boolean
+  #resendUntilMs = Infinity
 
   /**
    * `always` means that duplicates are harmless at any time, not only while the server remembers the request.
    */
-  constructor(runtime: CallRuntime, send: Send<R>, always = false) {
+  constructor(runtime: CallRuntime, send: Send<R>, idempotent = false) {
     this.#runtime = runtime
     this.#send = send
-    this.#always = always
+    this.#idempotent = idempotent
   }
 
   /** Retries until the request is answered or `untilMs` is reached. @throws EngineError */
-  answer(untilMs: number, keepAlive: boolean): Promise<R> {
+  sendUntil(untilMs: number, keepAlive: boolean): Promise<R> {
     const { commands } = this.#runtime
-    const lastMs = (): number => Math.min(untilMs, this.#limitMs)
+    const deadlineMs = (): number => Math.min(untilMs, this.#resendUntilMs)
     return retry(commands, {
-      attempt: () => this.#once(lastMs(), keepAlive),
-      goesOn: (error, atMs) => !this.#runtime.closed && atMs < lastMs() && worthRetrying(error),
+      attempt: () => this.#sendOnce(deadlineMs(), keepAlive),
+      shouldRetry: (error, atMs) => !this.#runtime.closed && atMs < deadlineMs() && isRetryable(error),
       keepAlive,
     })
   }
 
-  async #once(lastMs: number, keepAlive: boolean): Promise<R> {
+  async #sendOnce(untilMs: number, keepAlive: boolean): Promise<R> {
     const { clock, commands } = this.#runtime
     const delivery = newDelivery()
-    if (clock.now() >= this.#limitMs)
+    if (clock.now() >= this.#resendUntilMs)
       throw new EngineError('No answer for too long to try again', { kind: 'refused', outcome: 'unknown' })
     try {
       return await this.#send(delivery, {
-        deadlineMs: Math.min(lastMs, clock.now() + commands.timeoutMs),
+        deadlineMs: Math.min(untilMs, clock.now() + commands.timeoutMs),
         keepAlive,
       })
     } catch (error) {
-      this.#noAnswer(delivery, error)
+      this.#recordFailure(delivery, error)
       throw engineError(error)
     }
   }
 
-  #noAnswer(delivery: Delivery, error: unknown): void {
+  #recordFailure(delivery: Delivery, error: unknown): void {
     if (delivery.sends === 0 || !maybeApplied(error)) return
-    this.unsure = true
-    if (this.#limitMs === Infinity && !this.#always) this.#limitMs = delivery.firstSentAtMs + RESEND_MS
+    this.outcomeUnknown = true
+    if (this.#resendUntilMs === Infinity && !this.#idempotent)
+      this.#resendUntilMs = delivery.firstSentAtMs + RESEND_WINDOW_MS
   }
 }
 
@@ -98,30 +99,30 @@ export class Repeated<R> {
  * it reverts what it can, and makes the server refuse later copies.
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
-export async function change<R extends { readonly outcome: string }>(
+export async function requestChange<R extends { readonly outcome: string }>(
   runtime: CallRuntime,
-  subject: Subject,
+  target: RequestTarget,
   request: { readonly send: Send<R>; readonly undo: Send<unknown> },
 ): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
   const { clock, commands } = runtime
-  if (runtime.closed) throw new ClosedError(subject.title)
-  const repeated = new Repeated(runtime, request.send)
+  if (runtime.closed) throw new ClosedError(target.displayName)
+  const retried = new RetriedRequest(runtime, request.send)
   runtime.beginRelease()
   try {
-    return accepted(subject, await repeated.answer(clock.now() + commands.timeoutMs, true))
+    return checkReply(target, await retried.sendUntil(clock.now() + commands.timeoutMs, true))
   } catch (error) {
     if (!(error instanceof EngineError)) throw error
-    if (repeated.unsure) undo(runtime, subject, request.undo)
-    throw failure(subject, error, repeated.unsure)
+    if (retried.outcomeUnknown) undoInBackground(runtime, target, request.undo)
+    throw callerError(target, error, retried.outcomeUnknown)
   } finally {
     runtime.endRelease()
   }
 }
 
 /** Takes back in the background what may have been applied, and refuses late copies. */
-export function undo(runtime: CallRuntime, subject: Subject, send: Send<unknown>): void {
-  runtime.compensations.background(subject.title, 'A request has an unknown outcome and is undone', () =>
-    new Repeated(runtime, send, true).answer(runtime.clock.now() + UNDO_MS, false),
+export function undoInBackground(runtime: CallRuntime, target: RequestTarget, send: Send<unknown>): void {
+  runtime.compensations.background(target.displayName, 'A request has an unknown outcome and is undone', () =>
+    new RetriedRequest(runtime, send, true).sendUntil(runtime.clock.now() + UNDO_RETRY_MS, false),
   )
 }
 
@@ -129,38 +130,41 @@ export function undo(runtime: CallRuntime, subject: Subject, send: Send<unknown>
  * Runs a read, retrying for at most one command time-out.
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
-export async function ask<R extends { readonly outcome: string }>(
+export async function queryTarget<R extends { readonly outcome: string }>(
   runtime: CallRuntime,
-  subject: Subject,
+  target: RequestTarget,
   send: Send<R>,
 ): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
-  if (runtime.closed) throw new ClosedError(subject.title)
-  return accepted(subject, await runtime.commands.untilAnswered(send, subject.title, subject.what))
+  if (runtime.closed) throw new ClosedError(target.displayName)
+  return checkReply(target, await runtime.commands.untilAnswered(send, target.displayName, target.noun))
 }
 
 /** The error that a caller sees. */
-function failure(subject: Subject, error: EngineError, unsure: boolean): Error {
+function callerError(target: RequestTarget, error: EngineError, outcomeUnknown: boolean): Error {
   const { message, kind, cause, shortfall } = error
   // The last copy may not have been sent; what matters is whether any of them may have been applied.
-  const outcome = unsure ? 'unknown' : error.outcome
+  const outcome = outcomeUnknown ? 'unknown' : error.outcome
   return unavailable(
     new EngineError(message, { kind, outcome, cause, shortfall }),
-    subject.title,
-    subject.what,
+    target.displayName,
+    target.noun,
   )
 }
 
 /** The error for a name that holds data of another type. */
-export function wrongType({ what, name, title, expected }: Subject, { found }: ForeignReply): WrongTypeError {
-  if (found !== undefined) return new WrongTypeError(title, name, { found })
-  return new WrongTypeError(title, name, expected ?? `a ${what.toLowerCase()} (a whole number)`)
+export function wrongType(
+  { noun: what, name, displayName, expected }: RequestTarget,
+  { found }: ForeignReply,
+): WrongTypeError {
+  if (found !== undefined) return new WrongTypeError(displayName, name, { found })
+  return new WrongTypeError(displayName, name, expected ?? `a ${what.toLowerCase()} (a whole number)`)
 }
 
-function accepted<R extends { readonly outcome: string }>(
-  subject: Subject,
+function checkReply<R extends { readonly outcome: string }>(
+  target: RequestTarget,
   reply: R,
 ): Exclude<R, { readonly outcome: 'foreign' | 'dead' }> {
-  if (reply.outcome === 'foreign') throw wrongType(subject, reply as ForeignReply)
+  if (reply.outcome === 'foreign') throw wrongType(target, reply as ForeignReply)
   if (reply.outcome === 'dead')
     throw new EngineError('The request had already been cancelled', {
       kind: 'refused',

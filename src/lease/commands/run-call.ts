@@ -3,7 +3,7 @@ import { abortReason } from '../../util/errors.js'
 import { ClosedError } from '../../errors.js'
 import { publishFailure, publishStart } from './call-events.js'
 import type { CallRuntime } from './call-runtime.js'
-import type { Call, CallTerms } from './call.js'
+import type { Call, CallOptions } from './call.js'
 
 /**
  * Checks that a call may begin, before any I/O. While the `Holdfast` closes, only a call that re-enters a
@@ -13,28 +13,28 @@ import type { Call, CallTerms } from './call.js'
  */
 export function admit<E>(
   runtime: CallRuntime,
-  { title, options: { signal } }: { readonly title: string; readonly options: CallTerms },
-  findEntered?: () => E | undefined,
+  { displayName, options: { signal } }: { readonly displayName: string; readonly options: CallOptions },
+  findEnclosingLease?: () => E | undefined,
 ): E | undefined {
   if (signal?.aborted === true) throw abortReason(signal)
-  const entered = findEntered?.()
-  if (runtime.closing && entered === undefined) throw new ClosedError(title)
-  return entered
+  const enclosing = findEnclosingLease?.()
+  if (runtime.closing && enclosing === undefined) throw new ClosedError(displayName)
+  return enclosing
 }
 
 /**
  * Runs a call from its `start` event to its end, registered so that `close` can interrupt it. `work` starts
  * synchronously.
- * @throws the rejection of `work`, converted by {@link Call.failure}
+ * @throws the rejection of `work`, converted by {@link Call.toCallerError}
  */
 export async function runCall<R>(runtime: CallRuntime, call: Call, work: () => Promise<R>): Promise<R> {
-  runtime.callSites.note(call)
+  runtime.callSites.capture(call)
   publishStart(runtime, call)
   runtime.begin(call)
   try {
     return await work()
   } catch (error) {
-    throw publishFailure(runtime, call, call.failure(error))
+    throw publishFailure(runtime, call, call.toCallerError(error))
   } finally {
     runtime.finish(call)
   }

@@ -11,19 +11,19 @@ import type { Operation } from '../../engine/operations.js'
 import { afterTurns } from '../../util/defer.js'
 
 /** The event-loop turns needed to read a message that has already arrived and write the next attempt. */
-const TURNS = 3
+const TURNS_PER_SIBLING = 3
 /** Caps the delay: an attempt waits for at most this many neighbours. */
-const MOST_AHEAD = 8
+const MAX_SIBLINGS_AHEAD = 8
 
 /** Operations that have their own order: the engine's queue, or a hand-off within the process. */
-const IN_ORDER: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
+const ORDERED_OPERATIONS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'fair.acquire',
   'lock.pass',
   'fenced.pass',
 ])
 
 /** A sender of commands with its own client. */
-interface Neighbour {
+interface Instance {
   readonly engine: Pick<Engine, 'linked' | 'whereabouts'>
 }
 
@@ -31,19 +31,19 @@ interface Neighbour {
  * Per server and object name: the subscribed neighbours, least recently served first, each with its number of
  * queues.
  */
-const lines = new Map<string, Map<Neighbour, number>>()
+const siblingQueues = new Map<string, Map<Instance, number>>()
 
 /** A neighbour and the name of the object it wants. */
-export interface Wanted {
+export interface Contender {
   readonly name: string
-  readonly who: Neighbour
+  readonly instance: Instance
 }
 
 /** Each neighbour's server address. Cached, because every attempt needs it while any caller is waiting. */
-const addresses = new WeakMap<Neighbour, string>()
+const addresses = new WeakMap<Instance, string>()
 
 /** Includes the address, because the same name on another server is a different lock. */
-function keyOf({ name, who }: Wanted): string {
+function keyOf({ name, instance: who }: Contender): string {
   let address = addresses.get(who)
   if (address === undefined) {
     address = who.engine.whereabouts?.address ?? ''
@@ -53,24 +53,27 @@ function keyOf({ name, who }: Wanted): string {
 }
 
 /** Registers the neighbour for taking turns until the returned subscription is closed. */
-export function amongNeighbours({ name, who }: Wanted, subscription: Subscription): Subscription {
+export function registerSibling(
+  { name, instance: who }: Contender,
+  subscription: Subscription,
+): Subscription {
   // The memory engine delivers a release message during the release itself.
   if (who.engine.linked !== true) return subscription
-  const key = keyOf({ name, who })
-  const line = lines.get(key) ?? new Map<Neighbour, number>()
-  lines.set(key, line)
-  line.set(who, (line.get(who) ?? 0) + 1)
+  const key = keyOf({ name, instance: who })
+  const queue = siblingQueues.get(key) ?? new Map<Instance, number>()
+  siblingQueues.set(key, queue)
+  queue.set(who, (queue.get(who) ?? 0) + 1)
   let open = true
-  const leave = (): void => {
-    const left = (line.get(who) ?? 0) - 1
-    if (left > 0) line.set(who, left)
-    else line.delete(who)
-    if (line.size === 0) lines.delete(key)
+  const unregister = (): void => {
+    const remaining = (queue.get(who) ?? 0) - 1
+    if (remaining > 0) queue.set(who, remaining)
+    else queue.delete(who)
+    if (queue.size === 0) siblingQueues.delete(key)
   }
   return {
     ...subscription,
     close: () => {
-      if (open) leave()
+      if (open) unregister()
       open = false
       subscription.close()
     },
@@ -78,37 +81,38 @@ export function amongNeighbours({ name, who }: Wanted, subscription: Subscriptio
 }
 
 /** Returns a name that the operation acquires and another neighbour is waiting for, if there is one. */
-export function contested(who: Neighbour, operation: Operation): string | undefined {
+export function contestedName(instance: Instance, operation: Operation): string | undefined {
   // The common case is that no caller is waiting.
-  if (lines.size === 0 || IN_ORDER.has(operation.op) || !isGrant(operation)) return undefined
-  return namesOf(operation).find((name) => hasOthers({ name, who }))
+  if (siblingQueues.size === 0 || ORDERED_OPERATIONS.has(operation.op) || !isGrant(operation))
+    return undefined
+  return namesOf(operation).find((name) => hasSiblings({ name, instance }))
 }
 
 /** One attempt to acquire the object. */
-export interface Attempt<R> extends Wanted {
+export interface SiblingAttempt<R> extends Contender {
   run(): Promise<R>
   isGrant(result: R): boolean
 }
 
 /** Runs the attempt after the neighbours ahead have had time to make theirs. */
-export function inTurn<R>(attempt: Attempt<R>): Promise<R> {
-  return hasOthers(attempt) ? afterOthers(attempt) : attempt.run()
+export function runFairly<R>(attempt: SiblingAttempt<R>): Promise<R> {
+  return hasSiblings(attempt) ? runAfterSiblings(attempt) : attempt.run()
 }
 
-async function afterOthers<R>(attempt: Attempt<R>): Promise<R> {
-  const turns = TURNS * Math.min(othersAhead(attempt), MOST_AHEAD)
+async function runAfterSiblings<R>(attempt: SiblingAttempt<R>): Promise<R> {
+  const turns = TURNS_PER_SIBLING * Math.min(siblingsAhead(attempt), MAX_SIBLINGS_AHEAD)
   if (turns > 0) await afterTurns(turns)
   const result = await attempt.run()
-  if (attempt.isGrant(result)) toTheEnd(attempt)
+  if (attempt.isGrant(result)) moveToBack(attempt)
   return result
 }
 
-function toTheEnd({ name, who }: Wanted): void {
-  const line = lines.get(keyOf({ name, who }))
-  const queues = line?.get(who)
-  if (line === undefined || queues === undefined) return
-  line.delete(who)
-  line.set(who, queues)
+function moveToBack({ name, instance: who }: Contender): void {
+  const queue = siblingQueues.get(keyOf({ name, instance: who }))
+  const subscriptions = queue?.get(who)
+  if (queue === undefined || subscriptions === undefined) return
+  queue.delete(who)
+  queue.set(who, subscriptions)
 }
 
 function namesOf(operation: Operation): readonly string[] {
@@ -116,13 +120,13 @@ function namesOf(operation: Operation): readonly string[] {
   return 'name' in operation ? [operation.name] : []
 }
 
-function hasOthers({ name, who }: Wanted): boolean {
-  const line = who.engine.linked === true ? lines.get(keyOf({ name, who })) : undefined
-  return line !== undefined && (line.size > 1 || !line.has(who))
+function hasSiblings({ name, instance: who }: Contender): boolean {
+  const queue = who.engine.linked === true ? siblingQueues.get(keyOf({ name, instance: who })) : undefined
+  return queue !== undefined && (queue.size > 1 || !queue.has(who))
 }
 
-function othersAhead({ name, who }: Wanted): number {
-  const line = [...(lines.get(keyOf({ name, who }))?.keys() ?? [])]
-  const index = line.indexOf(who)
-  return index < 0 ? line.length : index
+function siblingsAhead({ name, instance: who }: Contender): number {
+  const queue = [...(siblingQueues.get(keyOf({ name, instance: who }))?.keys() ?? [])]
+  const index = queue.indexOf(who)
+  return index < 0 ? queue.length : index
 }

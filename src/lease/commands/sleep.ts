@@ -2,7 +2,7 @@ import type { Clock, Timer } from '../../util/clock.js'
 import { Interrupt } from './interrupt.js'
 
 /** How long to sleep, and how to be woken early. */
-export interface SleepTerms<W> {
+export interface SleepOptions<W> {
   readonly clock: Clock
   /** `Infinity` means sleep until woken. */
   readonly ms: number
@@ -12,7 +12,7 @@ export interface SleepTerms<W> {
    * Receives the function that wakes the sleeper. Returns a cleanup function, called as soon as the sleep
    * ends.
    */
-  readonly wakeable?: (wake: (word: W) => void) => () => void
+  readonly wakeable?: (wake: (result: W) => void) => () => void
 }
 
 /**
@@ -21,25 +21,25 @@ export interface SleepTerms<W> {
  */
 export function sleep<W = never>(
   call: Interrupt,
-  { clock, ms, keepAlive = true, wakeable }: SleepTerms<W>,
+  { clock, ms, keepAlive = true, wakeable }: SleepOptions<W>,
 ): Promise<W | 'timeout' | 'interrupted'> {
   return new Promise((resolve) => {
     let timer: Timer | undefined = undefined
-    let forget: (() => void) | undefined = undefined
-    const settle = (word: W | 'timeout' | 'interrupted'): void => {
+    let cleanUp: (() => void) | undefined = undefined
+    const settle = (result: W | 'timeout' | 'interrupted'): void => {
       timer?.cancel()
-      call.ignore(interrupted)
-      forget?.()
-      resolve(word)
+      call.unlisten(interrupted)
+      cleanUp?.()
+      resolve(result)
     }
     const interrupted = (): void => {
       settle('interrupted')
     }
-    const overslept = (): void => {
+    const timedOut = (): void => {
       settle('timeout')
     }
-    if (ms !== Infinity) timer = clock.setTimer(overslept, Math.max(0, ms), keepAlive)
-    forget = wakeable?.(settle)
+    if (ms !== Infinity) timer = clock.setTimer(timedOut, Math.max(0, ms), keepAlive)
+    cleanUp = wakeable?.(settle)
     call.listen(interrupted)
   })
 }
@@ -47,13 +47,13 @@ export function sleep<W = never>(
 /** A {@link sleep} for code that has no call: it ends early when any of the signals aborts. */
 export async function sleepUnlessAborted(
   signals: readonly (AbortSignal | undefined)[],
-  terms: SleepTerms<never>,
+  options: SleepOptions<never>,
 ): Promise<void> {
   if (signals.some((signal) => signal?.aborted === true)) return
   const interrupt = new Interrupt()
   const fire = (): void => interrupt.fire(undefined)
   for (const signal of signals) signal?.addEventListener('abort', fire)
-  await sleep(interrupt, terms)
+  await sleep(interrupt, options)
   for (const signal of signals) signal?.removeEventListener('abort', fire)
 }
 
@@ -61,7 +61,7 @@ export async function sleepUnlessAborted(
 export class Sleepers<C extends Interrupt, W> {
   readonly #clock: Clock
   readonly #onAwake: (() => void) | undefined
-  readonly #wakers = new Map<C, (word: W) => void>()
+  readonly #wakers = new Map<C, (result: W) => void>()
 
   /** `onAwake` is called synchronously whenever a sleep ends, for any reason. */
   constructor(clock: Clock, onAwake?: () => void) {
@@ -95,13 +95,13 @@ export class Sleepers<C extends Interrupt, W> {
   }
 
   /** Wakes a call, if it sleeps. */
-  wake(call: C, word: W): void {
-    this.#wakers.get(call)?.(word)
+  wake(call: C, result: W): void {
+    this.#wakers.get(call)?.(result)
   }
 
   /** Wakes all calls, or those that `which` chooses. */
-  wakeAll(word: W, which: (call: C) => boolean = () => true): void {
-    for (const call of this) if (which(call)) this.wake(call, word)
+  wakeAll(result: W, predicate: (call: C) => boolean = () => true): void {
+    for (const call of this) if (predicate(call)) this.wake(call, result)
   }
 
   [Symbol.iterator](): Iterator<C> {

@@ -20,9 +20,9 @@ export function deliverGroupResult<L extends GroupLease>(
     publishTimeout(runtime, call)
     return result
   }
-  if (call.disowns(result)) throw call.reason
+  if (call.releaseIfInterrupted(result)) throw call.reason
   publishGranted(runtime, call, { owner: result.owner, holdCount: result.grantedHoldCount })
-  for (const lease of result.allMembers()) if (lease instanceof HeldLease) lease.takenBy(call)
+  for (const lease of result.allMembers()) if (lease instanceof HeldLease) lease.recordCallSite(call)
   result.keepFor(call.options.minHoldMs)
   return result
 }

@@ -5,7 +5,7 @@ import { LeaseLostError, NotHeldError, type LossReason } from '../../errors.js'
 import type { SqlQuery } from '../../util/sql-query.js'
 import { groupBy } from '../../util/objects.js'
 import { LeaseLoss } from '../hold/lease-loss.js'
-import { extendTime, HeldLease, type WorkTerms } from '../hold/lease.js'
+import { checkExtendMs, HeldLease, type CallbackTraits } from '../hold/lease.js'
 import type { MemberLease } from './member.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { sameLock, type Target } from '../targets/target.js'
@@ -14,7 +14,7 @@ import { sameLock, type Target } from '../targets/target.js'
 export interface GroupLeaseConfig {
   readonly type: 'multiLock' | 'redLock'
   /** The name of the group. */
-  readonly title: string
+  readonly displayName: string
   readonly owner: string
   /** How many members must be held. */
   readonly quorum: number
@@ -55,13 +55,13 @@ export abstract class GroupLease implements MemberLease {
 
   constructor(runtime: LockRuntime, config: GroupLeaseConfig, members: readonly MemberLease[]) {
     const { clock } = runtime
-    this.lock = config.title
+    this.lock = config.displayName
     this.owner = config.owner
-    this.#loss = new LeaseLoss(config.title)
+    this.#loss = new LeaseLoss(config.displayName)
     this.quorum = config.quorum
     this.members = [...members]
     this.#runtime = runtime
-    this.#publishesEvents = members.every(({ lock }) => lock !== config.title)
+    this.#publishesEvents = members.every(({ lock }) => lock !== config.displayName)
     this.#type = config.type
     this.#grantedAtMs = clock.now()
     this.#maxHoldAtMs = this.#grantedAtMs + config.maxHoldMs
@@ -80,7 +80,7 @@ export abstract class GroupLease implements MemberLease {
 
   /** Releases all members. */
   protected abstract releaseMembers(): Promise<ReleaseOutcome>
-  abstract raise(ms: number): Promise<void>
+  abstract ensureTtl(ms: number): Promise<void>
 
   /** Suppresses the process warning, for a loss that is reported in another way. */
   muteLossWarning(): void {
@@ -103,8 +103,8 @@ export abstract class GroupLease implements MemberLease {
     return this.#loss.loss?.reason
   }
 
-  get ownTimeMs(): number | undefined {
-    return this.members.find(({ ownTimeMs }) => ownTimeMs !== undefined)?.ownTimeMs
+  get fixedLeaseMs(): number | undefined {
+    return this.members.find(({ fixedLeaseMs }) => fixedLeaseMs !== undefined)?.fixedLeaseMs
   }
 
   get held(): boolean {
@@ -134,7 +134,7 @@ export abstract class GroupLease implements MemberLease {
 
   get signal(): AbortSignal {
     this.#loss.observe()
-    for (const member of this.allMembers()) if (member instanceof HeldLease) member.markListened()
+    for (const member of this.allMembers()) if (member instanceof HeldLease) member.markSignalRead()
     if (this.#released === undefined) this.#stillHeld()
     return this.#loss.signal
   }
@@ -146,9 +146,9 @@ export abstract class GroupLease implements MemberLease {
   }
 
   async extend(ms: number): Promise<void> {
-    const ttlMs = extendTime(ms)
+    const ttlMs = checkExtendMs(ms)
     this.assertLive()
-    await this.#loss.throwing(() => this.raise(ttlMs))
+    await this.#loss.runThrowingCall(() => this.ensureTtl(ttlMs))
     this.assertLive()
     // Stop every watchdog, including those of members that the extension did not reach.
     this.letExpire()
@@ -167,15 +167,15 @@ export abstract class GroupLease implements MemberLease {
   }
 
   run<T>(callback: () => T | PromiseLike<T>): Promise<T> {
-    return this.work(callback, { shows: isAsyncFunction(callback), open: true })
+    return this.runCallback(callback, { isAsync: isAsyncFunction(callback), reentrant: true })
   }
 
-  async work<T>(callback: () => T | PromiseLike<T>, config: WorkTerms): Promise<T> {
+  async runCallback<T>(callback: () => T | PromiseLike<T>, config: CallbackTraits): Promise<T> {
     const groups: GroupLease[] = []
     const leases = this.#collectLeasesToEnter(groups)
     for (const group of groups) group.#runningCallbacks += 1
     try {
-      return await HeldLease.workInAll(leases, callback, config)
+      return await HeldLease.runCallbackInAll(leases, callback, config)
     } finally {
       for (const group of groups) group.#runningCallbacks -= 1
     }
@@ -274,7 +274,7 @@ export abstract class GroupLease implements MemberLease {
       if (this.members.filter(({ live }) => live).length < this.quorum) this.#lose(reason)
       else this.onMemberLost?.(member)
     }
-    member.watchLoss(onLoss, () => this.#loss.heeded)
+    member.watchLoss(onLoss, () => this.#loss.observed)
   }
 
   #stillHeld(): boolean {
@@ -304,7 +304,7 @@ export abstract class GroupLease implements MemberLease {
 
   #lose(reason: LossReason): void {
     if (!this.live) return
-    this.#loss.note({ reason, leaseMs: this.ownTimeMs })
+    this.#loss.record({ reason, leaseMs: this.fixedLeaseMs })
     this.#maxHoldTimer?.cancel()
     if (reason === 'max-hold')
       for (const member of this.allMembers()) if (member instanceof HeldLease) member.hold.lose(reason)
@@ -313,7 +313,7 @@ export abstract class GroupLease implements MemberLease {
     this.onLost?.()
     if (this.#publishesEvents && events.lost.hasSubscribers)
       events.lost.publish({ ...this.#eventFields, reason })
-    this.#loss.tell(this.#origin)
+    this.#loss.report(this.#origin)
   }
 
   /** The call site that acquired the group. Every part records it. */
@@ -339,6 +339,6 @@ export function findMemberLease(lease: object, runtime: LockRuntime, target: Tar
   const candidates: readonly object[] = lease instanceof GroupLease ? lease.leasesNamed(target.name) : [lease]
   return candidates.find(
     (member): member is HeldLease =>
-      member instanceof HeldLease && member.isOf(runtime) && sameLock(member.hold.target, target),
+      member instanceof HeldLease && member.belongsTo(runtime) && sameLock(member.hold.target, target),
   )
 }

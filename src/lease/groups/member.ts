@@ -12,13 +12,13 @@ export interface MemberLease extends Lease {
   /** Neither released nor lost. */
   readonly live: boolean
   /** The fixed lease time; undefined if the watchdog renews the lease. */
-  readonly ownTimeMs: number | undefined
+  readonly fixedLeaseMs: number | undefined
   /** Makes a release leave the lock taken until `ms` from now. */
   keepFor(ms: number): void
   /** Cancels `minHold`: a release frees the lock at once. */
   waiveMinHold(): void
   /** Makes the lease last at least `ms`, like `extend`, but without stopping its renewal. */
-  raise(ms: number): Promise<void>
+  ensureTtl(ms: number): Promise<void>
   /** Stops the renewal. The lock stays taken until it is released or its TTL runs out. */
   letExpire(): void
   /**

@@ -57,7 +57,7 @@ export interface MemberRelease {
 /** An owner that was freed, and where. */
 export interface ReleasedOwner {
   readonly owner: string
-  readonly home: LockLocation
+  readonly location: LockLocation
 }
 
 /**
@@ -74,13 +74,13 @@ export function correctSameServerOutcomes(
   )
   const releasedByName = groupBy<ReleasedOwner, string>(
     [...released, ...otherOwners],
-    ({ home }) => home.target.name,
+    ({ location }) => location.target.name,
   )
   return Promise.all(
     releases.map(async (release) => {
       const { lease, outcome } = release
       if ((outcome !== 'stolen' && outcome !== 'expired') || !(lease instanceof HeldLease)) return release
-      const matches = (releasedByName.get(lease.home.target.name) ?? []).map((other) =>
+      const matches = (releasedByName.get(lease.location.target.name) ?? []).map((other) =>
         sharesKey(lease, other),
       )
       return (await Promise.all(matches)).includes(true)
@@ -91,7 +91,7 @@ export function correctSameServerOutcomes(
 }
 
 async function sharesKey(one: HeldLease, other: ReleasedOwner): Promise<boolean> {
-  const [location, otherLocation] = [one.home, other.home]
+  const [location, otherLocation] = [one.location, other.location]
   // With two leases on the same `Holdfast`, the later one was taken because the earlier one really was lost.
   if (one.owner !== other.owner || location.runtime === otherLocation.runtime) return false
   return isSameServer(location, otherLocation)

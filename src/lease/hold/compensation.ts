@@ -4,7 +4,7 @@ import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
 import type { Operation } from '../../engine/operations.js'
 import type { Commands } from '../commands/commands.js'
 import { retry } from '../commands/retry.js'
-import { typeOf, shownOwner, type Target } from '../targets/target.js'
+import { typeOf, displayOwner, type Target } from '../targets/target.js'
 import type { ReleaseOperation } from '../targets/lock-type.js'
 import type { Hold } from './hold.js'
 
@@ -12,7 +12,7 @@ import type { Hold } from './hold.js'
  * How long a tombstone refuses an ended owner's late acquires. An even later one blocks the lock for at most
  * one lease time.
  */
-export const ENTOMB_MS = 60_000
+export const TOMBSTONE_MS = 60_000
 
 /**
  * Undoes in the background what may have been applied although its caller gave up: releases the owner until
@@ -22,7 +22,7 @@ export class Compensations {
   readonly #commands: Commands
   readonly #clock: Clock
   readonly #running = new Set<Promise<void>>()
-  #ending = false
+  #closing = false
   #closed = false
 
   constructor(commands: Commands, clock: Clock) {
@@ -38,29 +38,33 @@ export class Compensations {
   /** Undoes an acquire of unknown outcome. */
   acquire(target: Target, owner: string, leaseMs: number): void {
     diagnose(
-      target.title,
+      target.displayName,
       'compensating',
-      `The acquire of ${shownOwner(target, owner)} has an unknown outcome and is undone`,
+      `The acquire of ${displayOwner(target, owner)} has an unknown outcome and is undone`,
     )
-    const operation = typeOf(target).release(target, owner, { keepMs: 0, entombMs: ENTOMB_MS })
-    this.#start(() => operation, leaseMs + ENTOMB_MS)
+    const operation = typeOf(target).release(target, owner, { keepMs: 0, entombMs: TOMBSTONE_MS })
+    this.#start(() => operation, leaseMs + TOMBSTONE_MS)
   }
 
   /** Removes an owner that gave up waiting from the engine's queue, and from the lock if it was granted. */
-  abandon(operation: Operation, forMs: number): void {
-    this.#start(() => operation, forMs)
+  abandon(operation: Operation, retryForMs: number): void {
+    this.#start(() => operation, retryForMs)
   }
 
   /** Keeps retrying an unanswered release until the key must have expired anyway. */
-  release(hold: Hold, entombMs: number): void {
-    diagnose(hold.target.title, 'compensating', `The release of ${hold.shown} got no answer and is repeated`)
-    const restMs = Math.max(hold.deadlineMs - this.#clock.now(), 0)
-    this.#start(() => endOperation(hold, entombMs), restMs + ENTOMB_MS)
+  release(hold: Hold, tombstoneMs: number): void {
+    diagnose(
+      hold.target.displayName,
+      'compensating',
+      `The release of ${hold.displayOwner} got no answer and is repeated`,
+    )
+    const remainingMs = Math.max(hold.deadlineMs - this.#clock.now(), 0)
+    this.#start(() => releaseOperation(hold, tombstoneMs), remainingMs + TOMBSTONE_MS)
   }
 
   /** Runs other work in the background. Rejections are ignored, since no caller is left to receive them. */
-  background(title: string, message: string, work: () => Promise<unknown>): void {
-    diagnose(title, 'compensating', message)
+  background(displayName: string, message: string, work: () => Promise<unknown>): void {
+    diagnose(displayName, 'compensating', message)
     const run = work()
       .then(
         () => undefined,
@@ -75,7 +79,7 @@ export class Compensations {
    * good.
    */
   async settled(): Promise<void> {
-    this.#ending = true
+    this.#closing = true
     await Promise.all(this.#running)
   }
 
@@ -84,8 +88,8 @@ export class Compensations {
     this.#closed = true
   }
 
-  #start(operation: () => Operation, forMs: number): void {
-    const run = this.#run(operation, this.#clock.now() + forMs).finally(() => this.#running.delete(run))
+  #start(operation: () => Operation, retryForMs: number): void {
+    const run = this.#run(operation, this.#clock.now() + retryForMs).finally(() => this.#running.delete(run))
     this.#running.add(run)
   }
 
@@ -95,22 +99,22 @@ export class Compensations {
     let answered = false
     // Accept late replies. Otherwise a server slower than the command time-out would be asked over and over
     // for work it has already done.
-    const hearLate = (delivery: Delivery) => (): void => {
+    const onLateReply = (delivery: Delivery) => (): void => {
       answered ||= delivery.once
     }
     const attempt = async (): Promise<void> => {
       if (answered || this.#closed) return
       const delivery = newDelivery()
-      const terms = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: false }
-      await commands.send(operation(), delivery, { ...terms, onLate: hearLate(delivery) })
+      const options = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: false }
+      await commands.send(operation(), delivery, { ...options, onLate: onLateReply(delivery) })
     }
-    const goesOn = (error: unknown, atMs: number): boolean =>
-      atMs < untilMs && !(this.#ending && error instanceof EngineError && error.kind === 'closed')
-    await retry(commands, { attempt, goesOn, keepAlive: false }).catch(() => undefined)
+    const shouldRetry = (error: unknown, atMs: number): boolean =>
+      atMs < untilMs && !(this.#closing && error instanceof EngineError && error.kind === 'closed')
+    await retry(commands, { attempt, shouldRetry, keepAlive: false }).catch(() => undefined)
   }
 }
 
 /** Builds the release of a hold. Call it for each retry, because the remaining `minHold` keeps shrinking. */
-export function endOperation(hold: Hold, entombMs: number): ReleaseOperation {
-  return typeOf(hold.target).release(hold.target, hold.owner, { keepMs: hold.keepMs, entombMs })
+export function releaseOperation(hold: Hold, tombstoneMs: number): ReleaseOperation {
+  return typeOf(hold.target).release(hold.target, hold.owner, { keepMs: hold.keepMs, entombMs: tombstoneMs })
 }

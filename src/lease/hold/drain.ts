@@ -1,28 +1,28 @@
 import type { Clock, Timer } from '../../util/clock.js'
 
 /** The default time that running work gets to finish after closing begins. */
-const DRAIN_MS = 10_000
+const DEFAULT_DRAIN_MS = 10_000
 
 /**
  * The grace period for running work after closing begins. If several deadlines are set, the earliest wins.
  */
 export class Drain {
   readonly #clock: Clock
-  #untilMs = Infinity
+  #deadlineMs = Infinity
   #timer: Timer | undefined
-  #onOver: (() => void) | undefined
+  #onExpired: (() => void) | undefined
   /** The undo callback of each debt, run if the drain ends before the debt is settled. */
-  readonly #debts = new Set<() => void>()
+  readonly #undoCallbacks = new Set<() => void>()
   #onSettled: (() => void) | undefined
-  #collected = false
+  #undone = false
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
   /** Whether the time is over. */
-  get over(): boolean {
-    return this.#untilMs === -Infinity
+  get expired(): boolean {
+    return this.#deadlineMs === -Infinity
   }
 
   /**
@@ -30,10 +30,10 @@ export class Drain {
    * the default.
    */
   endIn(ms: number | undefined): void {
-    const untilMs = this.#clock.now() + (ms ?? DRAIN_MS)
-    if (untilMs >= this.#untilMs || (ms === undefined && this.#untilMs !== Infinity)) return
+    const untilMs = this.#clock.now() + (ms ?? DEFAULT_DRAIN_MS)
+    if (untilMs >= this.#deadlineMs || (ms === undefined && this.#deadlineMs !== Infinity)) return
     this.#timer?.cancel()
-    this.#untilMs = untilMs
+    this.#deadlineMs = untilMs
     // No timer for 0, so that the drain also ends under a frozen clock.
     if (ms === 0) this.#end()
     else
@@ -49,37 +49,37 @@ export class Drain {
   /**
    * Registers a debt: something that may have to be undone later. Returns a function that settles the debt.
    */
-  owe(undo: () => void): () => void {
-    if (this.#collected) undo()
-    this.#debts.add(undo)
+  registerUndo(undo: () => void): () => void {
+    if (this.#undone) undo()
+    this.#undoCallbacks.add(undo)
     return () => {
-      this.#debts.delete(undo)
-      if (this.#debts.size === 0) this.#onSettled?.()
+      this.#undoCallbacks.delete(undo)
+      if (this.#undoCallbacks.size === 0) this.#onSettled?.()
     }
   }
 
   /** Undoes all outstanding debts. Debts registered later are undone immediately. */
-  collectDebts(): void {
-    this.#collected = true
-    for (const undo of this.#debts) undo()
+  undoAll(): void {
+    this.#undone = true
+    for (const undo of this.#undoCallbacks) undo()
   }
 
   /** Waits until the work is done and nothing is owed, or until the time is over. */
   async waitFor(work: Promise<unknown>): Promise<void> {
     const limit = new Promise<void>((resolve) => {
-      this.#onOver = resolve
+      this.#onExpired = resolve
     })
     const settled = new Promise<void>((resolve) => {
-      if (this.#debts.size === 0) resolve()
+      if (this.#undoCallbacks.size === 0) resolve()
       else this.#onSettled = resolve
     })
-    if (!this.over) await Promise.race([Promise.all([work, settled]), limit])
+    if (!this.expired) await Promise.race([Promise.all([work, settled]), limit])
     this.#end()
   }
 
   #end(): void {
     this.#timer?.cancel()
-    this.#untilMs = -Infinity
-    this.#onOver?.()
+    this.#deadlineMs = -Infinity
+    this.#onExpired?.()
   }
 }

@@ -29,9 +29,9 @@ export interface HoldRuntime extends CallRuntime {
  */
 export interface NextCaller {
   /** Whether the caller can take over the hold unchanged, including its remaining time. */
-  fits(hold: Hold): boolean
+  canTakeOver(hold: Hold): boolean
   /** Hands the hold to the caller unchanged, without a command. */
-  give(hold: Hold): void
+  takeOver(hold: Hold): void
   /**
    * Lets the caller replace the hold's owner with its own, falling back to a normal release. Never rejects.
    */

@@ -2,7 +2,7 @@ import type { Clock } from '../../util/clock.js'
 import { events } from '../../diagnostics.js'
 import type { Loss, LossReason } from '../../errors.js'
 import type { Scheduled } from './schedule.js'
-import { shownOwner, typeOf, type Target } from '../targets/target.js'
+import { displayOwner, typeOf, type Target } from '../targets/target.js'
 
 /** A lease, as its hold sees it. */
 export interface HoldLease {
@@ -15,7 +15,7 @@ export interface HoldLease {
 }
 
 /** The server's word on an owner's TTL, timestamped by both clocks. */
-export interface Proof {
+export interface TtlAcknowledgement {
   /** Monotonic time just before the command was sent. */
   readonly sentAtMs: number
   /** How far the wall clock was ahead of the monotonic one then. */
@@ -23,19 +23,19 @@ export interface Proof {
   /** The TTL that the server was asked to set or raise. */
   readonly ttlMs: number
   /** The TTL that the server granted instead; undefined if it granted the requested one. */
-  readonly givenMs?: number | undefined
+  readonly grantedTtlMs?: number | undefined
 }
 
 /** The renewal state of one hold. */
-export interface Renewal {
+export interface RenewalState {
   /** When the next renewal is due; `Infinity` for never. */
   atMs: number
-  underWay: boolean
+  inFlight: boolean
   /** The last renewal failed, perhaps because of another hold in the same command. */
-  alone: boolean
+  unbatched: boolean
 }
 
-const NONE: readonly HoldLease[] = []
+const NO_LEASES: readonly HoldLease[] = []
 const isWatched = (lease: HoldLease): boolean => lease.watched
 
 /**
@@ -57,7 +57,7 @@ export class Hold implements Scheduled {
   readonly owner: string
   readonly grantedAtMs: number
   /** Whether the acquire surely reached the engine only once; otherwise the release leaves a tombstone. */
-  readonly once: boolean
+  readonly sentOnce: boolean
   /** Another caller of this process may take the owner over. */
   readonly transferable: boolean
   /** How long the grant took from its sending to its answer. */
@@ -67,11 +67,11 @@ export class Hold implements Scheduled {
   /** Monotonic time at which this process gives up, before the server can. */
   deadlineMs = 0
   /** The longest time for which a proof is valid, given any TTL limit that the engine has reported. */
-  mostMs: number
+  maxValidityMs: number
   /** The longest TTL that the hold was granted or extended for. */
-  longestMs = 0
+  longestTtlMs = 0
   /** The watchdog's state for this hold. */
-  readonly renewal: Renewal = { atMs: Infinity, underWay: false, alone: false }
+  readonly renewal: RenewalState = { atMs: Infinity, inFlight: false, unbatched: false }
   /**
    * Set once `lease.confirm` is used. A transaction that confirmed the hold keeps others out until it ends,
    * whatever the local state says.
@@ -82,49 +82,49 @@ export class Hold implements Scheduled {
   /**
    * Per lease, the time until which a release must leave the key (`minHold`). Entries outlive their leases.
    */
-  #keeps: Map<object, number> | undefined = undefined
+  #minHoldUntilMs: Map<object, number> | undefined = undefined
   dueAtMs = 0
   heapIndex = -1
-  leases: readonly HoldLease[] = NONE
+  leases: readonly HoldLease[] = NO_LEASES
   #count = 1
-  #frozen = false
+  #countFrozen = false
   #token = 0
-  #ownerLent = false
+  #ownerShared = false
   readonly #clock: Clock
-  readonly #engine: string
+  readonly #engineName: string
   readonly #drift: number
   readonly #trustMs: number
   /** When the lease ends according to the TTL on the server; the deadline may be earlier. */
   #endMs = 0
   /** When the hold was last shortened or became suspect. Replies to commands sent earlier are no proof. */
-  #cutAtMs = -Infinity
+  #invalidatedAtMs = -Infinity
   /** When the command behind the latest proof was sent. */
-  #provenAtMs: number
+  #lastAckSentAtMs: number
   #wallOffsetMs = 0
   #toleranceMs = 0
-  #tail: Promise<unknown> | undefined = undefined
+  #lastCommand: Promise<unknown> | undefined = undefined
   #onEnd: ((hold: Hold) => void) | undefined
 
-  constructor(grant: HoldTerms) {
+  constructor(grant: HoldInit) {
     this.target = grant.target
     this.owner = grant.owner
-    this.once = grant.once
+    this.sentOnce = grant.sentOnce
     this.transferable = grant.transferable === true
     this.#clock = grant.clock
-    this.#engine = grant.engine
+    this.#engineName = grant.engine
     this.#drift = grant.drift
     this.#trustMs = grant.trustMs ?? Infinity
-    this.mostMs = this.#trustMs
+    this.maxValidityMs = this.#trustMs
     this.#onEnd = grant.onEnd
     this.grantedAtMs = grant.atMs ?? grant.clock.now()
-    this.#provenAtMs = grant.proof.sentAtMs
-    this.roundTripMs = this.grantedAtMs - this.#provenAtMs
-    this.#raise(grant.proof)
+    this.#lastAckSentAtMs = grant.acknowledgement.sentAtMs
+    this.roundTripMs = this.grantedAtMs - this.#lastAckSentAtMs
+    this.#extendDeadline(grant.acknowledgement)
   }
 
   /** The owner, as messages and events show it. */
-  get shown(): string {
-    return shownOwner(this.target, this.owner)
+  get displayOwner(): string {
+    return displayOwner(this.target, this.owner)
   }
 
   /** Whether any of its leases needs the watchdog. */
@@ -144,9 +144,9 @@ export class Hold implements Scheduled {
    * Whether a read inside this write may use the same owner. Only the first may, since an owner that was
    * ended is dead.
    */
-  lendOwner(): boolean {
-    const first = !this.#ownerLent
-    this.#ownerLent = true
+  shareOwner(): boolean {
+    const first = !this.#ownerShared
+    this.#ownerShared = true
     return first
   }
 
@@ -156,13 +156,13 @@ export class Hold implements Scheduled {
   }
 
   /** Records a hold count that the engine acknowledged. */
-  counted(count: number): void {
+  recordCount(count: number): void {
     this.#count = count
   }
 
   /** Whether the count in the engine is left alone, and nesting is counted here only. */
-  get frozen(): boolean {
-    return this.#frozen
+  get countFrozen(): boolean {
+    return this.#countFrozen
   }
 
   /**
@@ -170,7 +170,7 @@ export class Hold implements Scheduled {
    * uncounted.
    */
   freezeCount(): void {
-    this.#frozen = true
+    this.#countFrozen = true
   }
 
   /** The highest fencing token that this owner was given; 0: none. */
@@ -179,7 +179,7 @@ export class Hold implements Scheduled {
   }
 
   /** Records the fencing token of a grant. */
-  tokenGiven(token: number): void {
+  recordToken(token: number): void {
     if (token > this.#token) this.#token = token
   }
 
@@ -192,48 +192,48 @@ export class Hold implements Scheduled {
    * Records proof that the server has the owner with at least this TTL. A proof that arrives after the
    * deadline is too late, and the hold expires.
    */
-  prove(proof: Proof): void {
-    const { sentAtMs } = proof
+  acknowledge(acknowledgement: TtlAcknowledgement): void {
+    const { sentAtMs } = acknowledgement
     if (this.#clock.now() >= this.deadlineMs) this.lose('expired')
-    else if (sentAtMs > this.#cutAtMs) {
-      this.#provenAtMs = Math.max(this.#provenAtMs, sentAtMs)
-      this.#raise(proof)
+    else if (sentAtMs > this.#invalidatedAtMs) {
+      this.#lastAckSentAtMs = Math.max(this.#lastAckSentAtMs, sentAtMs)
+      this.#extendDeadline(acknowledgement)
     }
   }
 
   /**
    * Whether the reply to a command sent at `sentAtMs` is the newest information on the owner, however late.
    */
-  isNews(sentAtMs: number): boolean {
-    return this.state === 'held' && sentAtMs > this.#cutAtMs && sentAtMs >= this.#provenAtMs
+  isLatestReply(sentAtMs: number): boolean {
+    return this.state === 'held' && sentAtMs > this.#invalidatedAtMs && sentAtMs >= this.#lastAckSentAtMs
   }
 
   /**
    * Records that the server was told at `atMs`, or is about to be told, to end part of the lease in `ttlMs`.
    * An earlier end takes effect immediately. Replies to earlier commands no longer count as proof.
    */
-  cut(ttlMs: number, atMs: number = this.#clock.now()): void {
+  shorten(ttlMs: number, atMs: number = this.#clock.now()): void {
     const endMs = atMs + ttlMs - this.allowance(ttlMs)
-    this.#cutAtMs = this.#clock.now()
+    this.#invalidatedAtMs = this.#clock.now()
     if (endMs >= this.#endMs) return
     this.#endMs = endMs
     this.deadlineMs = Math.min(this.deadlineMs, endMs)
   }
 
   /** Records that the server has set a new end for the whole hold, earlier or later than the previous one. */
-  resetEnd(proof: Proof): void {
-    this.#cutAtMs = this.#clock.now()
-    if (this.#cutAtMs >= this.deadlineMs) this.lose('expired')
+  resetEnd(acknowledgement: TtlAcknowledgement): void {
+    this.#invalidatedAtMs = this.#clock.now()
+    if (this.#invalidatedAtMs >= this.deadlineMs) this.lose('expired')
     else {
       this.#endMs = this.deadlineMs = -Infinity
-      this.#raise(proof)
+      this.#extendDeadline(acknowledgement)
     }
   }
 
-  #raise({ sentAtMs, wallOffsetMs, ttlMs: askedMs, givenMs }: Proof): void {
-    const ttlMs = givenMs ?? askedMs
-    if (givenMs !== undefined) this.mostMs = Math.min(givenMs, this.#trustMs)
-    if (ttlMs > this.longestMs) this.longestMs = ttlMs
+  #extendDeadline({ sentAtMs, wallOffsetMs, ttlMs: requestedTtlMs, grantedTtlMs }: TtlAcknowledgement): void {
+    const ttlMs = grantedTtlMs ?? requestedTtlMs
+    if (grantedTtlMs !== undefined) this.maxValidityMs = Math.min(grantedTtlMs, this.#trustMs)
+    if (ttlMs > this.longestTtlMs) this.longestTtlMs = ttlMs
     const endMs = sentAtMs + ttlMs - this.allowance(ttlMs)
     // A deadline from before the machine slept says nothing about the server's TTL any more.
     const slept = wallOffsetMs - this.#wallOffsetMs > this.#toleranceMs
@@ -250,12 +250,12 @@ export class Hold implements Scheduled {
   /** Why the hold was lost, with its lease time if it had no watchdog; undefined if it was not lost. */
   get loss(): Loss | undefined {
     const { lossReason: reason } = this
-    return reason === undefined ? undefined : { reason, leaseMs: this.ownTimeMs }
+    return reason === undefined ? undefined : { reason, leaseMs: this.fixedLeaseMs }
   }
 
   /** The fixed lease time; undefined if the watchdog renews the hold. */
-  get ownTimeMs(): number | undefined {
-    return this.watched ? undefined : this.longestMs
+  get fixedLeaseMs(): number | undefined {
+    return this.watched ? undefined : this.longestTtlMs
   }
 
   /**
@@ -268,19 +268,19 @@ export class Hold implements Scheduled {
   /**
    * The TTL to ask for so that the server has the owner for `ttlMs` and at least until the end of the lease.
    */
-  wantedTtl(ttlMs: number, nowMs: number = this.#clock.now()): number {
+  ttlToRequest(ttlMs: number, nowMs: number = this.#clock.now()): number {
     return Math.max(ttlMs, Math.ceil(this.#endMs - nowMs))
   }
 
   /** Puts the hold in doubt until the next proof, for example after the machine slept. */
-  doubt(): void {
+  markDoubtful(): void {
     this.#wallOffsetMs = -Infinity
   }
 
   /** Called before an operation that may end the owner. Only commands sent from now on count as proof. */
-  suspect(): void {
-    this.#cutAtMs = this.#clock.now()
-    this.doubt()
+  invalidateAcknowledgements(): void {
+    this.#invalidatedAtMs = this.#clock.now()
+    this.markDoubtful()
   }
 
   /** Adds a lease. */
@@ -293,7 +293,7 @@ export class Hold implements Scheduled {
   remove(lease: HoldLease): boolean {
     const [first] = this.leases
     this.leases =
-      first === lease && this.leases.length === 1 ? NONE : this.leases.filter((other) => other !== lease)
+      first === lease && this.leases.length === 1 ? NO_LEASES : this.leases.filter((other) => other !== lease)
     if (lease.maxHoldAtMs === this.maxHoldAtMs && this.maxHoldAtMs !== Infinity)
       this.maxHoldAtMs = Math.min(Infinity, ...this.leases.map((other) => other.maxHoldAtMs))
     return this.leases.length === 0
@@ -301,14 +301,14 @@ export class Hold implements Scheduled {
 
   /** Makes a release leave the key until `atMs` on behalf of `lease`. Undefined withdraws that request. */
   keepUntil(atMs: number | undefined, lease: object): void {
-    if (atMs === undefined) this.#keeps?.delete(lease)
-    else (this.#keeps ??= new Map()).set(lease, atMs)
+    if (atMs === undefined) this.#minHoldUntilMs?.delete(lease)
+    else (this.#minHoldUntilMs ??= new Map()).set(lease, atMs)
   }
 
   /** How long a release now would leave the key. */
   get keepMs(): number {
-    if (this.#keeps === undefined) return 0
-    return Math.max(0, Math.ceil(Math.max(...this.#keeps.values()) - this.#clock.now()))
+    if (this.#minHoldUntilMs === undefined) return 0
+    return Math.max(0, Math.ceil(Math.max(...this.#minHoldUntilMs.values()) - this.#clock.now()))
   }
 
   /** Whether the wall clock ran ahead since the last proof, as it does while the machine sleeps. */
@@ -348,7 +348,7 @@ export class Hold implements Scheduled {
    * The engine says that the owner is not there any more: its time ran out, or somebody else has taken it
    * away.
    */
-  vanished(): void {
+  markOwnerMissing(): void {
     this.lose(this.#clock.now() < this.deadlineMs ? 'stolen' : 'expired')
   }
 
@@ -358,15 +358,15 @@ export class Hold implements Scheduled {
     this.state = 'lost'
     this.lossReason = reason
     this.#end()
-    if (events.lost.hasSubscribers) this.#tellLoss(reason)
+    if (events.lost.hasSubscribers) this.#publishLoss(reason)
     for (const lease of this.leases) lease.onLost(reason)
   }
 
-  #tellLoss(reason: LossReason): void {
-    const { target, shown: owner } = this
+  #publishLoss(reason: LossReason): void {
+    const { target, displayOwner: owner } = this
     const held = this.#clock.now() - this.grantedAtMs
-    const type = typeOf(target).toldAs
-    events.lost.publish({ lock: target.title, owner, reason, type, engine: this.#engine, held })
+    const type = typeOf(target).eventType
+    events.lost.publish({ lock: target.displayName, owner, reason, type, engine: this.#engineName, held })
   }
 
   /** Ends the hold because its last lease is being released; from here on it is neither renewed nor lost. */
@@ -376,12 +376,12 @@ export class Hold implements Scheduled {
   }
 
   /** Runs a command of this owner after those before it. */
-  serially<T>(command: () => Promise<T>): Promise<T> {
-    const before = this.#tail
+  enqueue<T>(command: () => Promise<T>): Promise<T> {
+    const before = this.#lastCommand
     const result = before === undefined ? command() : before.then(command, command)
-    this.#tail = result
+    this.#lastCommand = result
     const done = (): void => {
-      if (this.#tail === result) this.#tail = undefined
+      if (this.#lastCommand === result) this.#lastCommand = undefined
     }
     result.then(done, done)
     return result
@@ -389,16 +389,16 @@ export class Hold implements Scheduled {
 
   /** Whether no command of this owner is under way. */
   get idle(): boolean {
-    return this.#tail === undefined
+    return this.#lastCommand === undefined
   }
 
   /** Runs the last command of this owner, after those before it. */
-  lastly<T>(command: () => Promise<T>): Promise<T> {
-    return this.#tail === undefined ? command() : this.#tail.then(command, command)
+  enqueueLast<T>(command: () => Promise<T>): Promise<T> {
+    return this.#lastCommand === undefined ? command() : this.#lastCommand.then(command, command)
   }
 
   /** Calls back when the hold is lost or ended. */
-  onceOver(listener: () => void): void {
+  onceEnded(listener: () => void): void {
     const before = this.#onEnd
     this.#onEnd = (ended) => {
       before?.(ended)
@@ -413,10 +413,10 @@ export class Hold implements Scheduled {
 }
 
 /** What a hold begins with. */
-export interface HoldTerms {
+export interface HoldInit {
   readonly target: Target
   readonly owner: string
-  readonly once: boolean
+  readonly sentOnce: boolean
   /** Another caller of this process may take the owner over. @defaultValue false */
   readonly transferable?: boolean | undefined
   /** The name of the engine that granted the hold. */
@@ -427,7 +427,7 @@ export interface HoldTerms {
   readonly drift: number
   /** How long a proof stays valid, whatever TTL the server has set. @defaultValue `Infinity` */
   readonly trustMs?: number | undefined
-  readonly proof: Proof
+  readonly acknowledgement: TtlAcknowledgement
   /** Called once, when the hold is lost or ended. */
   readonly onEnd: (hold: Hold) => void
 }

@@ -9,25 +9,25 @@ export interface HolderFrame {
 }
 
 /** The maximum number of frames pooled for reuse. */
-const MOST_IDLE = 1_000
-const idle: HolderFrame[] = []
+const MAX_POOL_SIZE = 1_000
+const pool: HolderFrame[] = []
 
 // A random start avoids name clashes with another copy of the package in the same process.
-let made = Math.floor(Math.random() * 1e6) * 1e3
+let lastFrameId = Math.floor(Math.random() * 1e6) * 1e3
 
 /** Takes a frame for one callback. Frames are pooled, because naming a function is slow. */
 export function takeFrame(): HolderFrame {
-  return idle.pop() ?? makeFrame()
+  return pool.pop() ?? makeFrame()
 }
 
 /** Returns a frame to the pool. The work that it awaited must have settled. */
-export function giveBackFrame(frame: HolderFrame): void {
-  if (idle.length < MOST_IDLE) idle.push(frame)
+export function returnFrame(frame: HolderFrame): void {
+  if (pool.length < MAX_POOL_SIZE) pool.push(frame)
 }
 
 function makeFrame(): HolderFrame {
-  made += 1
-  const name = `holdfast:lease:${String(made)}`
+  lastFrameId += 1
+  const name = `holdfast:lease:${String(lastFrameId)}`
   const wait = async <T>(work: () => T | PromiseLike<T>, end: () => void): Promise<T> => {
     try {
       return await work()

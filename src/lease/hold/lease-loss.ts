@@ -17,11 +17,11 @@ export class LeaseLoss {
   #loss: Loss | undefined
   #observed = false
   /** How many pending calls will throw a loss to the holder. */
-  #throwing = 0
+  #throwingCalls = 0
   #signal: LossSignal | undefined
-  #over = false
-  #isHeeded: (() => boolean) | undefined
-  #whenLost: ((reason: LossReason) => void) | undefined
+  #released = false
+  #isGroupObserved: (() => boolean) | undefined
+  #groupListener: ((reason: LossReason) => void) | undefined
 
   /** `lock` is the lock's name, for messages. */
   constructor(lock: string) {
@@ -44,54 +44,54 @@ export class LeaseLoss {
   }
 
   /** Runs a call that throws if the lease is lost meanwhile, so that such a loss needs no warning. */
-  async throwing(call: () => Promise<void>): Promise<void> {
-    this.#throwing += 1
+  async runThrowingCall(call: () => Promise<void>): Promise<void> {
+    this.#throwingCalls += 1
     try {
       await call()
     } finally {
-      this.#throwing -= 1
+      this.#throwingCalls -= 1
     }
   }
 
   /** Whether the holder has checked the lease, or the group lease that it belongs to. */
-  get heeded(): boolean {
-    return this.#isHeeded?.() ?? this.#observed
+  get observed(): boolean {
+    return this.#isGroupObserved?.() ?? this.#observed
   }
 
   /** The signal that aborts when the lease is lost. */
   get signal(): AbortSignal {
     this.#signal ??= new LossSignal()
     if (this.#loss !== undefined) this.#signal.abort(new LeaseLostError(this.#lock, this.#loss))
-    else if (this.#over) this.#signal.end()
+    else if (this.#released) this.#signal.end()
     return this.#signal.signal
   }
 
   /** Registers the group lease's loss listener, and calls it at once if the lease is already lost. */
-  watch(listener: (reason: LossReason) => void, isHeeded: () => boolean): void {
+  watch(listener: (reason: LossReason) => void, isGroupObserved: () => boolean): void {
     this.#observed = true
-    this.#isHeeded = isHeeded
-    this.#whenLost = listener
+    this.#isGroupObserved = isGroupObserved
+    this.#groupListener = listener
     if (this.#loss !== undefined) listener(this.#loss.reason)
   }
 
-  /** Records the loss. Call {@link tell} to report it once the lease has cleaned up. */
-  note(loss: Loss): void {
+  /** Records the loss. Call {@link report} to report it once the lease has cleaned up. */
+  record(loss: Loss): void {
     this.#loss = loss
   }
 
   /** Reports the loss. `origin` is the call site that acquired the lease. */
-  tell(origin: Origin): void {
+  report(origin: Origin): void {
     const loss = this.#loss
     if (loss === undefined) return
-    this.#whenLost?.(loss.reason)
+    this.#groupListener?.(loss.reason)
     if (this.#signal !== undefined) this.#signal.abort(new LeaseLostError(this.#lock, loss))
-    else if (!this.#observed && !this.#muted && this.#throwing === 0 && loss.reason !== 'closed')
+    else if (!this.#observed && !this.#muted && this.#throwingCalls === 0 && loss.reason !== 'closed')
       warnOfLoss(this.#lock, loss, origin)
   }
 
   /** The lease was released. */
   end(): void {
-    this.#over = true
+    this.#released = true
     if (this.#loss === undefined) this.#signal?.end()
   }
 }
@@ -101,7 +101,7 @@ class LossSignal {
   readonly #controller = new AbortController()
   /** Runs listeners in the async context of the code that first read the signal, not in that of a timer. */
   readonly #context = new AsyncResource('HoldfastLease')
-  #over = false
+  #destroyed = false
 
   constructor() {
     // Any number of tasks under a lease may listen. That is no leak: the signal is discarded with the lease.
@@ -124,8 +124,8 @@ class LossSignal {
 
   /** Destroys the async resource, so that open-handle detectors such as Jest's do not report it. */
   end(): void {
-    if (this.#over) return
-    this.#over = true
+    if (this.#destroyed) return
+    this.#destroyed = true
     this.#context.emitDestroy()
   }
 }

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import type { ReleaseOutcome } from '../../diagnostics.js'
 import { NotHeldError } from '../../errors.js'
-import { HeldLease, type Lease, type LeaseTerms } from './lease.js'
+import { HeldLease, type Lease, type LeaseInit } from './lease.js'
 import type { HoldRuntime } from './hold-runtime.js'
 import { endHold } from './release.js'
 import { typeOf } from '../targets/target.js'
@@ -45,26 +45,26 @@ export interface Term extends FencedLease {
 /** The lease of a leader. */
 export class HeldTerm extends HeldFencedLease implements Term {
   readonly #resigned = new AbortController()
-  #ended: AbortSignal | undefined
+  #termSignal: AbortSignal | undefined
 
   /** A term keeps the process alive until it ends, because a leader may do nothing but wait for its signal. */
-  constructor(runtime: HoldRuntime, terms: LeaseTerms) {
+  constructor(runtime: HoldRuntime, init: LeaseInit) {
     const onEnd = (): void => {
       runtime.processRef.unref()
-      terms.onEnd?.()
+      init.onEnd?.()
     }
-    super(runtime, { ...terms, onEnd })
+    super(runtime, { ...init, onEnd })
     runtime.processRef.ref()
   }
 
   override get signal(): AbortSignal {
     const lost = super.signal
-    if (this.#ended === undefined) {
-      this.#ended = AbortSignal.any([lost, this.#resigned.signal, this.home.runtime.closingSignal])
+    if (this.#termSignal === undefined) {
+      this.#termSignal = AbortSignal.any([lost, this.#resigned.signal, this.location.runtime.closingSignal])
       // Any number of the leader's tasks may listen. That is no leak: the signal is discarded with the term.
-      setMaxListeners(0, this.#ended)
+      setMaxListeners(0, this.#termSignal)
     }
-    return this.#ended
+    return this.#termSignal
   }
 
   override readonly release = (): Promise<ReleaseOutcome> => this.releaseBy(endHold)
@@ -102,9 +102,9 @@ export class HeldPermitLease extends HeldLease implements PermitLease {
 }
 
 /** Creates a lease of the class that matches the target's type. */
-export function makeLease(runtime: HoldRuntime, terms: LeaseTerms): HeldLease {
-  const type = typeOf(terms.target)
-  if (type.shared !== undefined) return new HeldPermitLease(runtime, terms)
-  if (terms.target.type === 'leader') return new HeldTerm(runtime, terms)
-  return type.tokens === true ? new HeldFencedLease(runtime, terms) : new HeldLease(runtime, terms)
+export function makeLease(runtime: HoldRuntime, init: LeaseInit): HeldLease {
+  const type = typeOf(init.target)
+  if (type.shared !== undefined) return new HeldPermitLease(runtime, init)
+  if (init.target.type === 'leader') return new HeldTerm(runtime, init)
+  return type.hasTokens === true ? new HeldFencedLease(runtime, init) : new HeldLease(runtime, init)
 }

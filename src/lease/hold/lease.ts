@@ -6,13 +6,13 @@ import { LeaseLostError, NotHeldError, type LossReason } from '../../errors.js'
 import { describeValue, checkDuration } from '../../options/option-checks.js'
 import type { SqlQuery } from '../../util/sql-query.js'
 import { retry } from '../commands/retry.js'
-import { unavailable, worthRetrying } from '../commands/failures.js'
-import { giveBackFrame, takeFrame } from './holder-frame.js'
+import { unavailable, isRetryable } from '../commands/failures.js'
+import { returnFrame, takeFrame } from './holder-frame.js'
 import type { HoldRuntime } from './hold-runtime.js'
 import { LeaseLoss } from './lease-loss.js'
 import { endHold, leaveHold } from './release.js'
-import { UNNOTED, type CallSite } from '../commands/call-sites.js'
-import { closeEntry, enterAll, type Entry } from './scope.js'
+import { SITE_NOT_CAPTURED, type CallSite } from '../commands/call-sites.js'
+import { closeEntry, enterAll, type CallbackEntry } from './scope.js'
 import { typeOf, type Target } from '../targets/target.js'
 import { wallOffset, type Hold, type HoldLease } from './hold.js'
 import { NestedQueue } from './nested-queue.js'
@@ -65,10 +65,10 @@ export interface Lease extends AsyncDisposable {
 }
 
 /** What is known of a callback that is to run under a lease. */
-export type WorkTerms = Pick<Entry, 'shows' | 'open'>
+export type CallbackTraits = Pick<CallbackEntry, 'isAsync' | 'reentrant'>
 
 /** What a lease begins with. */
-export interface LeaseTerms {
+export interface LeaseInit {
   readonly target: Target
   readonly hold: Hold
   /** Kept alive by the watchdog. */
@@ -103,9 +103,9 @@ export class HeldLease implements Lease, HoldLease {
    */
   origin: CallSite | string | undefined = undefined
   /** When the holder acquired or last checked the lease. */
-  lookedAtMs: number
+  checkedAtMs: number
   /** Whether the signal has been read, so that the holder may be listening for a loss. */
-  listened = false
+  signalRead = false
   /** Whether the last `confirm` succeeded. If so, a later loss does not affect that transaction's writes. */
   confirmed = false
   /** The quorum lease in which this lease is a vote. */
@@ -115,13 +115,13 @@ export class HeldLease implements Lease, HoldLease {
   readonly #grantedAtMs: number
   #onEnd: (() => void) | undefined
   /** Created on first use. */
-  #lossTold: LeaseLoss | undefined
+  #lossReporter: LeaseLoss | undefined
   #nestedQueue: NestedQueue | undefined
   #running = 0
   #insideRun = false
   #released: Promise<ReleaseOutcome> | undefined
 
-  constructor(runtime: HoldRuntime, terms: LeaseTerms) {
+  constructor(runtime: HoldRuntime, terms: LeaseInit) {
     const { hold, target } = terms
     this.#runtime = runtime
     this.#target = target
@@ -129,27 +129,27 @@ export class HeldLease implements Lease, HoldLease {
     this.watched = terms.watched
     this.#onEnd = terms.onEnd
     this.#grantedAtMs = terms.atMs ?? runtime.clock.now()
-    this.lookedAtMs = this.#grantedAtMs
+    this.checkedAtMs = this.#grantedAtMs
     this.maxHoldAtMs = this.#grantedAtMs + terms.maxHoldMs
     hold.join(this)
     runtime.watchdog.watch(hold, this.#grantedAtMs)
   }
 
   get lock(): string {
-    return this.#target.title
+    return this.#target.displayName
   }
 
   get owner(): string {
-    return this.hold.shown
+    return this.hold.displayOwner
   }
 
   /** Records the call site. For a part of another call, the parent does this. */
-  takenBy({ parent, site }: Call): void {
-    if (parent === undefined) this.origin = site ?? UNNOTED
+  recordCallSite({ parent, site }: Call): void {
+    if (parent === undefined) this.origin = site ?? SITE_NOT_CAPTURED
   }
 
   /** The lease was taken inside a `lease.run` of the same lock, so the lock re-enters under it, too. */
-  takenInsideRun(): void {
+  markInsideRun(): void {
     this.#insideRun = true
   }
 
@@ -159,8 +159,8 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   /** Records that the signal of this lease, or of its group lease, has been read. */
-  markListened(): void {
-    this.listened = true
+  markSignalRead(): void {
+    this.signalRead = true
   }
 
   /**
@@ -192,12 +192,12 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   /** Registers the loss listener of the group lease that this lease belongs to. */
-  watchLoss(listener: (reason: LossReason) => void, isHeeded: () => boolean): void {
-    this.#loss.watch(listener, isHeeded)
+  watchLoss(listener: (reason: LossReason) => void, isGroupObserved: () => boolean): void {
+    this.#loss.watch(listener, isGroupObserved)
   }
 
   /** Where the lock is. */
-  get home(): { readonly runtime: HoldRuntime; readonly target: Target } {
+  get location(): { readonly runtime: HoldRuntime; readonly target: Target } {
     return { runtime: this.#runtime, target: this.#target }
   }
 
@@ -207,7 +207,7 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   /** Whether the lease was made by this runtime. */
-  isOf(runtime: HoldRuntime): boolean {
+  belongsTo(runtime: HoldRuntime): boolean {
     return this.#runtime === runtime
   }
 
@@ -227,11 +227,11 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   /** Another lease of the same owner, which the server need not count. */
-  beside(): HeldLease {
+  uncountedSibling(): HeldLease {
     const { hold } = this
     hold.freezeCount()
-    const terms = { target: this.#target, hold, watched: this.watched, maxHoldMs: Infinity }
-    return new HeldLease(this.#runtime, terms)
+    const init = { target: this.#target, hold, watched: this.watched, maxHoldMs: Infinity }
+    return new HeldLease(this.#runtime, init)
   }
 
   /** The queue in which nested uses of this lease take turns. */
@@ -240,8 +240,8 @@ export class HeldLease implements Lease, HoldLease {
     return this.#nestedQueue
   }
 
-  get ownTimeMs(): number | undefined {
-    return this.hold.ownTimeMs
+  get fixedLeaseMs(): number | undefined {
+    return this.hold.fixedLeaseMs
   }
 
   /** Why the lease was lost, if it was. */
@@ -259,12 +259,12 @@ export class HeldLease implements Lease, HoldLease {
   /**
    * Whether a callback is running and the lease has been checked, so that reporting a loss may end the work.
    */
-  get heeded(): boolean {
-    return this.running && this.#loss.heeded
+  get observed(): boolean {
+    return this.running && this.#loss.observed
   }
 
   get held(): boolean {
-    this.#look()
+    this.#markChecked()
     return this.#released === undefined && this.#stillHeld()
   }
 
@@ -277,23 +277,23 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   get signal(): AbortSignal {
-    this.#look()
-    this.markListened()
+    this.#markChecked()
+    this.markSignalRead()
     if (this.#released === undefined) this.#stillHeld()
     else this.#loss.end()
     return this.#loss.signal
   }
 
   assertHeld(): void {
-    this.#look()
-    const trouble = this.#trouble()
-    if (trouble !== undefined) throw trouble
+    this.#markChecked()
+    const error = this.#endedError()
+    if (error !== undefined) throw error
     if (!this.#stillHeld()) throw new LeaseLostError(this.lock, this.hold.loss ?? 'unknown')
   }
 
   async extend(ms: number): Promise<void> {
-    const ttlMs = extendTime(ms)
-    await this.#loss.throwing(() => this.raise(ttlMs))
+    const ttlMs = checkExtendMs(ms)
+    await this.#loss.runThrowingCall(() => this.ensureTtl(ttlMs))
     this.watched = false
     this.#runtime.watchdog.watch(this.hold)
   }
@@ -303,7 +303,7 @@ export class HeldLease implements Lease, HoldLease {
     if (typeof query !== 'function')
       throw new TypeError(`confirm needs a function that runs a statement, but got ${describeValue(query)}`)
     if (engine.confirm === undefined) throw new TypeError(NO_TRANSACTIONS)
-    this.#look()
+    this.#markChecked()
     this.assertLive()
     const { hold } = this
     const { target, owner } = hold
@@ -313,7 +313,7 @@ export class HeldLease implements Lease, HoldLease {
     this.confirmed = await engine.confirm(renewal, query).catch((error: unknown) => {
       throw error instanceof EngineError ? unavailable(error, this.lock, typeOf(target).noun) : error
     })
-    if (!this.confirmed) hold.vanished()
+    if (!this.confirmed) hold.markOwnerMissing()
     if (!this.confirmed) this.assertLive()
   }
 
@@ -322,22 +322,22 @@ export class HeldLease implements Lease, HoldLease {
    * still has the lease.
    * @throws the same errors as `extend`
    */
-  async raise(ms: number): Promise<void> {
+  async ensureTtl(ms: number): Promise<void> {
     this.assertLive()
-    await this.hold.serially(() => this.#raise(ms))
+    await this.hold.enqueue(() => this.#sendRenewal(ms))
   }
 
   run<T>(callback: () => T | PromiseLike<T>): Promise<T> {
-    return this.work(callback, { shows: isAsyncFunction(callback), open: true })
+    return this.runCallback(callback, { isAsync: isAsyncFunction(callback), reentrant: true })
   }
 
   /**
    * Runs a callback of `using` or `run` in the scope of this lease.
    * @throws LeaseLostError or NotHeldError if the lease cannot be entered
    */
-  work<T>(callback: () => T | PromiseLike<T>, { shows, open }: WorkTerms): Promise<T> {
+  runCallback<T>(callback: () => T | PromiseLike<T>, { isAsync, reentrant }: CallbackTraits): Promise<T> {
     const frame = takeFrame()
-    const entry: Entry = { frame, shows, open: open || this.#insideRun }
+    const entry: CallbackEntry = { frame, isAsync, reentrant: reentrant || this.#insideRun }
     this.#running += 1
     this.#runtime.processRef.ref()
     return frame.wait(
@@ -349,22 +349,26 @@ export class HeldLease implements Lease, HoldLease {
         this.#running -= 1
         this.#runtime.processRef.unref()
         closeEntry(entry)
-        giveBackFrame(frame)
+        returnFrame(frame)
       },
     )
   }
 
-  /** Like {@link work}, for all leases of a group at once. They share a frame, so the stack does not grow with them. */
-  static workInAll<T>(
+  /** Like {@link runCallback}, for all leases of a group at once. They share a frame, so the stack does not grow with them. */
+  static runCallbackInAll<T>(
     leases: readonly HeldLease[],
     callback: () => T | PromiseLike<T>,
-    terms: WorkTerms,
+    traits: CallbackTraits,
   ): Promise<T> {
     const frame = takeFrame()
     const steps = leases.map((lease) => {
       lease.#running += 1
       lease.#runtime.processRef.ref()
-      const entry: Entry = { frame, shows: terms.shows, open: terms.open || lease.#insideRun }
+      const entry: CallbackEntry = {
+        frame,
+        isAsync: traits.isAsync,
+        reentrant: traits.reentrant || lease.#insideRun,
+      }
       return { scope: lease.#runtime.scope, target: lease.#target, lease, entry }
     })
     return frame.wait(
@@ -378,7 +382,7 @@ export class HeldLease implements Lease, HoldLease {
           lease.#runtime.processRef.unref()
           closeEntry(entry)
         }
-        giveBackFrame(frame)
+        returnFrame(frame)
       },
     )
   }
@@ -389,11 +393,11 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   /** Bound, so that it can be passed on: `promise.finally(lease.release)`. */
-  readonly release = (): Promise<ReleaseOutcome> => (this.#released ??= this.#end(endHold))
+  readonly release = (): Promise<ReleaseOutcome> => (this.#released ??= this.#release(endHold))
 
   /** Releases the lease, using `end` to end the owner if this is the hold's last lease. */
   releaseBy(end: typeof endHold): Promise<ReleaseOutcome> {
-    return (this.#released ??= this.#end(end))
+    return (this.#released ??= this.#release(end))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -401,27 +405,27 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   onLost(reason: LossReason): void {
-    this.#loss.note({ reason, leaseMs: this.ownTimeMs })
-    this.#over()
-    this.#loss.tell(this.origin)
+    this.#loss.record({ reason, leaseMs: this.fixedLeaseMs })
+    this.#cleanUp()
+    this.#loss.report(this.origin)
   }
 
   /** @throws LeaseLostError or NotHeldError */
   assertLive(): void {
-    const trouble = this.#trouble()
-    if (trouble !== undefined) throw trouble
+    const error = this.#endedError()
+    if (error !== undefined) throw error
   }
 
   get #loss(): LeaseLoss {
-    return (this.#lossTold ??= new LeaseLoss(this.lock))
+    return (this.#lossReporter ??= new LeaseLoss(this.lock))
   }
 
-  #look(): void {
+  #markChecked(): void {
     this.#loss.observe()
-    this.lookedAtMs = this.#runtime.clock.now()
+    this.checkedAtMs = this.#runtime.clock.now()
   }
 
-  #trouble(): Error | undefined {
+  #endedError(): Error | undefined {
     if (this.#released !== undefined) return new NotHeldError(this.lock)
     this.#stillHeld()
     const { loss } = this.hold
@@ -430,14 +434,14 @@ export class HeldLease implements Lease, HoldLease {
 
   #stillHeld(): boolean {
     const { hold } = this
-    if (hold.state === 'held' && hold.doubtful) this.#runtime.watchdog.question(hold)
+    if (hold.state === 'held' && hold.doubtful) this.#runtime.watchdog.resolveDoubt(hold)
     return hold.held
   }
 
-  async #raise(leastMs: number): Promise<void> {
+  async #sendRenewal(minTtlMs: number): Promise<void> {
     const { commands, clock, watchdog } = this.#runtime
     const { hold } = this
-    const ttlMs = hold.wantedTtl(leastMs)
+    const ttlMs = hold.ttlToRequest(minTtlMs)
     const deadlineMs = Math.min(clock.now() + commands.timeoutMs, hold.deadlineMs)
     const { target, owner } = hold
     const operation = typeOf(target).renew([{ name: target.name, owner }], ttlMs)
@@ -445,20 +449,20 @@ export class HeldLease implements Lease, HoldLease {
       const delivery = newDelivery()
       const wallOffsetMs = wallOffset(clock)
       const onLate = (reply: RenewReply): void => {
-        watchdog.hearLate([hold], reply, { delivery, wallOffsetMs, ttlMs })
+        watchdog.handleLateReply([hold], reply, { delivery, wallOffsetMs, ttlMs })
       }
-      const terms = { deadlineMs, keepAlive: true, onLate }
-      const { results, givenMs } = await commands.send(operation, delivery, terms)
-      if (results[0] !== 'renewed') hold.vanished()
-      else hold.prove({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, givenMs })
+      const options = { deadlineMs, keepAlive: true, onLate }
+      const { results, givenMs } = await commands.send(operation, delivery, options)
+      if (results[0] !== 'renewed') hold.markOwnerMissing()
+      else hold.acknowledge({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, grantedTtlMs: givenMs })
       this.assertLive()
     }
-    const goesOn = (error: unknown, atMs: number): boolean => {
+    const shouldRetry = (error: unknown, atMs: number): boolean => {
       this.assertLive()
-      return worthRetrying(error) && atMs < deadlineMs
+      return isRetryable(error) && atMs < deadlineMs
     }
     try {
-      await retry(commands, { attempt, goesOn, keepAlive: true })
+      await retry(commands, { attempt, shouldRetry, keepAlive: true })
     } catch (error) {
       this.assertLive()
       throw unavailable(error, this.lock, typeOf(target).noun)
@@ -466,18 +470,18 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   // Everything up to the first command runs synchronously, so no renewal or re-entry can follow the release.
-  #end(releaseOwner: typeof endHold): Promise<ReleaseOutcome> {
+  #release(releaseOwner: typeof endHold): Promise<ReleaseOutcome> {
     const { hold } = this
     const last = hold.remove(this)
-    this.#over()
-    this.#lossTold?.end()
+    this.#cleanUp()
+    this.#lossReporter?.end()
     const { watched } = this
     this.watched = false
     const nextCaller =
       last && !hold.inTransaction && releaseOwner === endHold ? this.#runtime.nextCaller(hold) : undefined
-    if (watched && nextCaller?.fits(hold) === true) {
-      nextCaller.give(hold)
-      return Promise.resolve(this.#tell('released'))
+    if (watched && nextCaller?.canTakeOver(hold) === true) {
+      nextCaller.takeOver(hold)
+      return Promise.resolve(this.#publishRelease('released'))
     }
     const ending = last
       ? (nextCaller?.replace(hold) ?? releaseOwner(this.#runtime, hold))
@@ -488,18 +492,18 @@ export class HeldLease implements Lease, HoldLease {
     this.#runtime.beginRelease()
     return ending.then((outcome) => {
       this.#runtime.endRelease()
-      return this.#tell(outcome)
+      return this.#publishRelease(outcome)
     })
   }
 
-  #over(): void {
+  #cleanUp(): void {
     this.#nestedQueue?.close()
     const onEnd = this.#onEnd
     this.#onEnd = undefined
     onEnd?.()
   }
 
-  #tell(outcome: ReleaseOutcome): ReleaseOutcome {
+  #publishRelease(outcome: ReleaseOutcome): ReleaseOutcome {
     if (events.release.hasSubscribers) {
       const { clock, commands } = this.#runtime
       events.release.publish({
@@ -507,7 +511,7 @@ export class HeldLease implements Lease, HoldLease {
         owner: this.owner,
         outcome,
         held: clock.now() - this.#grantedAtMs,
-        type: typeOf(this.#target).toldAs,
+        type: typeOf(this.#target).eventType,
         engine: commands.engine.name,
       })
     }
@@ -516,7 +520,7 @@ export class HeldLease implements Lease, HoldLease {
 }
 
 /** Checks what `extend` is given. @throws TypeError or RangeError */
-export function extendTime(ms: number): number {
+export function checkExtendMs(ms: number): number {
   const ttlMs = checkDuration(ms, 'ms', EXTEND_RANGE)
   if (ttlMs === undefined) throw new TypeError('ms must be a number, but is undefined')
   return ttlMs

@@ -3,7 +3,7 @@ import type { Interrupt } from '../commands/interrupt.js'
 import { Sleepers } from '../commands/sleep.js'
 
 /** How waiting for a turn ended. */
-export type Turn = 'entered' | 'closed' | 'timeout' | 'interrupted'
+export type EnterResult = 'entered' | 'closed' | 'timeout' | 'interrupted'
 
 /**
  * Admits the nested holders of a lease one at a time, in arrival order. Siblings under `Promise.all`
@@ -36,7 +36,7 @@ export class NestedQueue {
   }
 
   /** Waits for a turn. */
-  enter(call: Interrupt, waitMs: number): Promise<Turn> {
+  enter(call: Interrupt, waitMs: number): Promise<EnterResult> {
     if (this.#closed) return Promise.resolve('closed')
     if (this.tryEnter()) return Promise.resolve('entered')
     return this.#waiting.sleep(call, waitMs)

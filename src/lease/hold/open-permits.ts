@@ -1,20 +1,20 @@
 import type { Clock } from '../../util/clock.js'
-import { Lookout } from '../commands/periodic-check.js'
+import { PeriodicCheck } from '../commands/periodic-check.js'
 import type { CallSite } from '../commands/call-sites.js'
 
-const LOOK_MS = 60_000
+const CHECK_INTERVAL_MS = 60_000
 
 /** A grant of ownerless permits that has not been released yet. */
-export interface BarePermits {
+export interface UnleasedPermits {
   /** The name of the object, as the caller gave it. */
-  readonly title: string
+  readonly displayName: string
   /** The number of permits in the grant. */
   readonly permits: number
   /** Whether a callback is running under the grant. */
   readonly running: boolean
   /** The call site that acquired the permits. */
   readonly origin: CallSite | string
-  readonly grantedMs: number
+  readonly grantedAtMs: number
   /** Releases the permits. Never rejects. */
   release(): Promise<unknown>
 }
@@ -23,14 +23,14 @@ export interface BarePermits {
  * The bare permits that one `Holdfast` holds. It must release them itself, as the server never expires them.
  */
 export class OpenPermits {
-  readonly #open = new Set<BarePermits>()
-  readonly #lookout: Lookout
+  readonly #open = new Set<UnleasedPermits>()
+  readonly #periodicCheck: PeriodicCheck
   #onEmpty: (() => void) | undefined
 
   /** `look` is called periodically with the open grants. */
-  constructor(clock: Clock, look: (open: Iterable<BarePermits>, nowMs: number) => void) {
-    this.#lookout = new Lookout(clock, LOOK_MS, () => {
-      look(this.#open, clock.now())
+  constructor(clock: Clock, check: (open: Iterable<UnleasedPermits>, nowMs: number) => void) {
+    this.#periodicCheck = new PeriodicCheck(clock, CHECK_INTERVAL_MS, () => {
+      check(this.#open, clock.now())
       return this.#open.size > 0
     })
   }
@@ -41,24 +41,24 @@ export class OpenPermits {
   }
 
   /** The grants that have not been released. */
-  open(): Iterable<BarePermits> {
+  open(): Iterable<UnleasedPermits> {
     return this.#open
   }
 
   /** Registers a grant. */
-  add(grant: BarePermits): void {
+  add(grant: UnleasedPermits): void {
     this.#open.add(grant)
-    this.#lookout.begin()
+    this.#periodicCheck.start()
   }
 
   /** Unregisters a released grant. */
-  remove(grant: BarePermits): void {
+  remove(grant: UnleasedPermits): void {
     this.#open.delete(grant)
     if (this.#open.size === 0) this.#onEmpty?.()
   }
 
   /** Resolves when no grant is open. */
-  empty(): Promise<void> {
+  whenEmpty(): Promise<void> {
     return new Promise((resolve) => {
       if (this.#open.size === 0) resolve()
       else this.#onEmpty = resolve
@@ -67,7 +67,7 @@ export class OpenPermits {
 
   /** Stops the periodic check. */
   close(): void {
-    this.#lookout.close()
+    this.#periodicCheck.close()
   }
 
   /** Releases every grant that has no running callback. */

@@ -31,8 +31,8 @@ export class Schedule<T extends Scheduled> {
       item.heapIndex = this.#items.length
       this.#items.push(item)
     }
-    this.#rise(item)
-    this.#sink(item)
+    this.#siftUp(item)
+    this.#siftDown(item)
   }
 
   /** Takes an entry out; harmless when it is not there. */
@@ -43,8 +43,8 @@ export class Schedule<T extends Scheduled> {
     const last = this.#items.pop()
     if (last === undefined || last === item) return
     this.#set(last, heapIndex)
-    this.#rise(last)
-    this.#sink(last)
+    this.#siftUp(last)
+    this.#siftDown(last)
   }
 
   #set(item: T, index: number): void {
@@ -52,27 +52,27 @@ export class Schedule<T extends Scheduled> {
     item.heapIndex = index
   }
 
-  #rise(item: T): void {
+  #siftUp(item: T): void {
     while (item.heapIndex > 0) {
       const { heapIndex } = item
-      const above = (heapIndex - 1) >> 1
-      const parent = this.#items[above]
+      const parentIndex = (heapIndex - 1) >> 1
+      const parent = this.#items[parentIndex]
       if (parent === undefined || parent.dueAtMs <= item.dueAtMs) return
       this.#set(parent, heapIndex)
-      this.#set(item, above)
+      this.#set(item, parentIndex)
     }
   }
 
-  #sink(item: T): void {
+  #siftDown(item: T): void {
     for (;;) {
       const { heapIndex } = item
       const left = this.#items[2 * heapIndex + 1]
       const right = this.#items[2 * heapIndex + 2]
       const child = right !== undefined && left !== undefined && right.dueAtMs < left.dueAtMs ? right : left
       if (child === undefined || child.dueAtMs >= item.dueAtMs) return
-      const below = child.heapIndex
+      const childIndex = child.heapIndex
       this.#set(child, heapIndex)
-      this.#set(item, below)
+      this.#set(item, childIndex)
     }
   }
 }

@@ -5,29 +5,29 @@ import type { HeldLease } from './lease.js'
 import { sameLock, type Target } from '../targets/target.js'
 
 /** One callback of `using` or `lease.run`, as seen by the code in its async context. */
-export interface Entry {
+export interface CallbackEntry {
   /** The frame in which the holder awaits the callback; undefined once the callback has ended. */
   frame: HolderFrame | undefined
   /** The callback is an async function, so that traces show what it awaits. */
-  readonly shows: boolean
+  readonly isAsync: boolean
   /**
    * The callback belongs to `lease.run` or runs inside one, so the lock re-enters whatever `nesting` says.
    */
-  readonly open: boolean
+  readonly reentrant: boolean
 }
 
 /** A lease on the async path to the running code. */
 export interface PathLease {
   readonly target: Target
   /** How the lease was entered; undefined if it was only taken by `acquire()`. */
-  readonly entry: Entry | undefined
+  readonly entry: CallbackEntry | undefined
   /** Undefined while the acquire is pending; null if it got no lease. */
   lease: HeldLease | null | undefined
 }
 
 /** One step of a path, linked to the earlier ones. A group of leases is one step, however large. */
-export interface Step extends PathLease {
-  before: Step | undefined
+export interface PathStep extends PathLease {
+  previous: PathStep | undefined
   /** The other leases of the group, by name, innermost first. */
   readonly others: ReadonlyMap<string, readonly PathLease[]> | undefined
   /** The number of steps up to here when last counted. At `limit`, finished steps are pruned. */
@@ -47,26 +47,26 @@ export interface LiveStep extends PathLease {
 export type EnclosingLease = Pick<LiveStep, 'lease' | 'entry'>
 
 /** The path that led to the running code. */
-export interface Path {
+export interface LeasePath {
   /** The leases whose callbacks enclose the running code, innermost first. */
-  readonly entered: Step | undefined
+  readonly entered: PathStep | undefined
   /** The reads that the same async tree took by `acquire()` and may still hold, the last one first. */
-  readonly reads: Step | undefined
+  readonly reads: PathStep | undefined
 }
 
-const NOWHERE: Path = { entered: undefined, reads: undefined }
+const EMPTY_PATH: LeasePath = { entered: undefined, reads: undefined }
 /**
  * A path is pruned at twice its open steps plus this many, which keeps the amortized cost per step constant.
  */
-const SPARE = 8
+const PRUNE_SLACK = 8
 
 /** Tracks which leases of one `Holdfast` the running code is inside of. The context may always be absent. */
 export class Scope {
-  readonly #storage = new AsyncLocalStorage<Path>()
+  readonly #storage = new AsyncLocalStorage<LeasePath>()
   #closed = false
 
   /** The path to the running code. */
-  get current(): Path | undefined {
+  get current(): LeasePath | undefined {
     return this.#storage.getStore()
   }
 
@@ -77,15 +77,18 @@ export class Scope {
   }
 
   /** The innermost live lease of the same lock that encloses the running code and satisfies `fits`. */
-  find(target: Target, fits: (lease: HeldLease) => boolean = isAny): LiveStep | undefined {
-    return liveOn(this.current?.entered, target, fits)
+  find(target: Target, predicate: (lease: HeldLease) => boolean = isAny): LiveStep | undefined {
+    return findLive(this.current?.entered, target, predicate)
   }
 
   /** Runs a callback inside a lease, and inside `others` of its group, which are given outermost first. */
   enter<T>(step: LiveStep, callback: () => T, others?: readonly LiveStep[]): T {
     if (this.#closed) return callback()
-    const { entered, reads } = this.current ?? NOWHERE
-    return this.#storage.run({ entered: stepAfter(entered, step, others && byName(others)), reads }, callback)
+    const { entered, reads } = this.current ?? EMPTY_PATH
+    return this.#storage.run(
+      { entered: appendStep(entered, step, others && byName(others)), reads },
+      callback,
+    )
   }
 
   /**
@@ -94,10 +97,10 @@ export class Scope {
    * changes. Used only where the record is needed later, because an active `AsyncLocalStorage` slows down
    * every promise in the process.
    */
-  noteRead(target: Target): Step | undefined {
+  trackRead(target: Target): PathStep | undefined {
     if (this.#closed) return undefined
-    const { entered, reads } = this.current ?? NOWHERE
-    const step = stepAfter(reads, { target, lease: undefined, entry: undefined })
+    const { entered, reads } = this.current ?? EMPTY_PATH
+    const step = appendStep(reads, { target, lease: undefined, entry: undefined })
     this.#storage.enterWith({ entered, reads: step })
     return step
   }
@@ -123,29 +126,30 @@ export function enterAll<T>(
 }
 
 /** The callback has ended, though code that it started may still find its entry. */
-export function closeEntry(entry: Entry): void {
+export function closeEntry(entry: CallbackEntry): void {
   entry.frame = undefined
 }
 
-/** Completes a step from {@link Scope.noteRead} with the read's lease, or with null if it got none. */
-export function settleRead(step: Step | undefined, lease: HeldLease | null): void {
+/** Completes a step from {@link Scope.trackRead} with the read's lease, or with null if it got none. */
+export function settleRead(step: PathStep | undefined, lease: HeldLease | null): void {
   if (step !== undefined) step.lease = lease
 }
 
 /** Whether a path has a live read of this lock, either taken by `acquire()` or entered through a callback. */
-export function reads(path: Path | undefined, target: Target): boolean {
+export function holdsRead(path: LeasePath | undefined, target: Target): boolean {
   const isRead = ({ hold }: HeldLease): boolean => hold.target.type === 'read'
   return (
-    liveOn(path?.reads, target, isAny) !== undefined || liveOn(path?.entered, target, isRead) !== undefined
+    findLive(path?.reads, target, isAny) !== undefined ||
+    findLive(path?.entered, target, isRead) !== undefined
   )
 }
 
 /** All leases on a path, the innermost step first. */
-export function* leasesOn(last: Step | undefined): Generator<PathLease, void, undefined> {
-  for (let step = last; step !== undefined; step = step.before) yield* leasesOf(step)
+export function* leasesOn(last: PathStep | undefined): Generator<PathLease, void, undefined> {
+  for (let step = last; step !== undefined; step = step.previous) yield* leasesOf(step)
 }
 
-function* leasesOf(step: Step): Generator<PathLease, void, undefined> {
+function* leasesOf(step: PathStep): Generator<PathLease, void, undefined> {
   yield step
   for (const sameName of step.others?.values() ?? []) yield* sameName
 }
@@ -154,14 +158,14 @@ function byName(leases: readonly PathLease[]): ReadonlyMap<string, readonly Path
   return groupBy([...leases].reverse(), ({ target }) => target.name)
 }
 
-function liveOn(
-  last: Step | undefined,
+function findLive(
+  last: PathStep | undefined,
   target: Target,
-  fits: (lease: HeldLease) => boolean,
+  predicate: (lease: HeldLease) => boolean,
 ): LiveStep | undefined {
   const matches = (one: PathLease): one is LiveStep =>
-    sameLock(one.target, target) && isLive(one) && fits(one.lease)
-  for (let step = last; step !== undefined; step = step.before) {
+    sameLock(one.target, target) && isLive(one) && predicate(one.lease)
+  for (let step = last; step !== undefined; step = step.previous) {
     const own: PathLease = step
     const found = matches(own) ? own : step.others?.get(target.name)?.find(matches)
     if (found !== undefined) return found
@@ -179,7 +183,7 @@ function isLive(step: PathLease): step is LiveStep {
 }
 
 /** Whether the step has a live lease, or may get one later. */
-function isOpen(step: Step): boolean {
+function isOpen(step: PathStep): boolean {
   if (step.others === undefined) return mayBeLive(step)
   for (const lease of leasesOf(step)) if (mayBeLive(lease)) return true
   return false
@@ -193,26 +197,26 @@ function isAny(): boolean {
   return true
 }
 
-function stepAfter(
-  before: Step | undefined,
+function appendStep(
+  previous: PathStep | undefined,
   { target, lease, entry }: PathLease,
-  others?: Step['others'],
-): Step {
-  if (before === undefined) return { before, others, target, lease, entry, length: 1, limit: SPARE }
-  if (before.length >= before.limit) tidy(before)
-  return { before, others, target, lease, entry, length: before.length + 1, limit: before.limit }
+  others?: PathStep['others'],
+): PathStep {
+  if (previous === undefined) return { previous, others, target, lease, entry, length: 1, limit: PRUNE_SLACK }
+  if (previous.length >= previous.limit) prune(previous)
+  return { previous, others, target, lease, entry, length: previous.length + 1, limit: previous.limit }
 }
 
 /** Prunes finished steps, so that the path of a long loop does not grow. */
-function tidy(last: Step): void {
+function prune(last: PathStep): void {
   let length = 1
-  for (let step = last; step.before !== undefined;) {
-    const { before } = step
+  for (let step = last; step.previous !== undefined;) {
+    const { previous: before } = step
     if (isOpen(before)) {
       step = before
       length += 1
-    } else step.before = before.before
+    } else step.previous = before.previous
   }
   last.length = length
-  last.limit = 2 * length + SPARE
+  last.limit = 2 * length + PRUNE_SLACK
 }

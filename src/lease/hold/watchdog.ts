@@ -7,21 +7,21 @@ import type { Commands } from '../commands/commands.js'
 import { Schedule } from './schedule.js'
 import { typeOf } from '../targets/target.js'
 import type { LockTypeName } from '../targets/lock-type.js'
-import { wallOffset, type Proof, type Hold } from './hold.js'
+import { wallOffset, type TtlAcknowledgement, type Hold } from './hold.js'
 
-const BATCH = 100
+const MAX_BATCH_SIZE = 100
 /**
  * A batch is full once its owners exceed this many characters, since an owner of permits is a list of ids.
  */
-const BATCH_LETTERS = 20_000
+const MAX_BATCH_CHARS = 20_000
 /** Renewals that fall due within this part of the period go out together. */
-const AHEAD = 0.1
+const LOOKAHEAD_FRACTION = 0.1
 /** The usual limit of batches per tick. The rest wait for a fraction of the period, to spread the load. */
-const AT_ONCE = 10
-const PAUSES = 100
+const BATCHES_PER_TICK = 10
+const TICKS_PER_PERIOD = 100
 const FAST_RETRY_MS = 1_000
 /** How often the clocks are compared while anything is held. No event reports a sleep or a clock change. */
-const COMPARE_MS = 1_000
+const CLOCK_CHECK_MS = 1_000
 /** `os.uptime()` counts whole seconds on some systems. */
 const UPTIME_TOLERANCE_MS = 1_500
 /** `Date.now()` counts whole milliseconds. */
@@ -54,7 +54,7 @@ export class Watchdog {
   #timer: Timer | undefined
   #timerAtMs = Infinity
   /** No renewals before this time, because the last tick reached its limit. */
-  #restUntilMs = -Infinity
+  #pausedUntilMs = -Infinity
   /** How far the other clocks were ahead of the monotonic one when they were compared. */
   #uptimeOffsetMs: number
   #wallOffsetMs: number
@@ -65,9 +65,9 @@ export class Watchdog {
   /**
    * The time of the last reconnect or wake from sleep. Late replies to commands sent earlier are no proof.
    */
-  #soundSinceMs = -Infinity
+  #lastDisruptionAtMs = -Infinity
   /** Unsubscribes from link changes and session loss. The subscription starts with the first hold. */
-  #leave: (() => void) | undefined
+  #unsubscribe: (() => void) | undefined
 
   constructor({ commands, clock, timeoutMs, onRenewed }: WatchdogOptions) {
     this.#onRenewed = onRenewed
@@ -101,37 +101,38 @@ export class Watchdog {
       // wait a whole period.
       hold.renewal.atMs = Math.min(
         nowMs + this.#periodOf(hold),
-        hold.deadlineMs - Math.min(this.timeoutMs, hold.mostMs) / 2,
+        hold.deadlineMs - Math.min(this.timeoutMs, hold.maxValidityMs) / 2,
       )
-    this.#plan(hold)
+    this.#reschedule(hold)
   }
 
   /** Called when a holder checks a hold that the clocks put in doubt. Renews the hold at once. */
-  question(hold: Hold): void {
+  resolveDoubt(hold: Hold): void {
     this.#compareClocks()
     this.renewSoon(hold)
   }
 
   /** Brings the renewal of a doubtful hold forward to `atMs`, by default now. */
   renewSoon(hold: Hold, atMs: number = this.#clock.now()): void {
-    if (hold.state !== 'held' || hold.renewal.underWay) return
+    if (hold.state !== 'held' || hold.renewal.inFlight) return
     hold.renewal.atMs = Math.min(hold.renewal.atMs, atMs)
-    this.#plan(hold)
+    this.#reschedule(hold)
   }
 
   /**
    * Handles the reply to a renewal that timed out. The engine did execute it, so the reply is as good a proof
    * as a timely one, unless the link was replaced, the machine slept or newer information arrived meanwhile.
    */
-  hearLate(
-    asked: readonly Hold[],
+  handleLateReply(
+    holds: readonly Hold[],
     { results, givenMs }: RenewReply,
-    { delivery, wallOffsetMs, ttlMs }: Asking,
+    { delivery, wallOffsetMs, ttlMs }: SentRenewal,
   ): void {
     const sentAtMs = delivery.firstSentAtMs
-    if (!delivery.once || sentAtMs <= this.#soundSinceMs) return
-    asked.forEach((hold, i) => {
-      if (hold.isNews(sentAtMs)) this.#judge(hold, results[i], { sentAtMs, wallOffsetMs, ttlMs, givenMs })
+    if (!delivery.once || sentAtMs <= this.#lastDisruptionAtMs) return
+    holds.forEach((hold, i) => {
+      if (hold.isLatestReply(sentAtMs))
+        this.#applyResult(hold, results[i], { sentAtMs, wallOffsetMs, ttlMs, grantedTtlMs: givenMs })
     })
   }
 
@@ -142,7 +143,7 @@ export class Watchdog {
   }
 
   /** Resolves when no hold is held any more. */
-  empty(): Promise<void> {
+  whenEmpty(): Promise<void> {
     if (this.#schedule.size === 0) return Promise.resolve()
     return new Promise((resolve) => {
       this.#onEmpty = resolve
@@ -152,7 +153,7 @@ export class Watchdog {
   /** Stops for good. */
   close(): void {
     this.#disarm()
-    this.#leave?.()
+    this.#unsubscribe?.()
     if (this.#closed) return
     this.#closed = true
     // Otherwise open-handle detectors such as Jest's would report the async resource.
@@ -160,12 +161,12 @@ export class Watchdog {
   }
 
   /** The renewal period: a third of the TTL that the engine grants, which may be less than was requested. */
-  #periodOf({ mostMs }: Hold): number {
+  #periodOf({ maxValidityMs: mostMs }: Hold): number {
     return Math.min(this.#periodMs, mostMs / 3)
   }
 
-  #plan(hold: Hold): void {
-    const renewAtMs = hold.renewal.underWay ? Infinity : hold.renewal.atMs
+  #reschedule(hold: Hold): void {
+    const renewAtMs = hold.renewal.inFlight ? Infinity : hold.renewal.atMs
     this.#schedule.put(hold, Math.min(hold.deadlineMs, hold.maxHoldAtMs, renewAtMs))
     this.#arm()
   }
@@ -175,12 +176,12 @@ export class Watchdog {
     const { first } = this.#schedule
     if (first === undefined) return
     const renewal = first.dueAtMs === first.renewal.atMs
-    const dueAtMs = renewal ? Math.max(first.dueAtMs, this.#restUntilMs) : first.dueAtMs
+    const dueAtMs = renewal ? Math.max(first.dueAtMs, this.#pausedUntilMs) : first.dueAtMs
     if (this.#timer !== undefined && this.#timerAtMs <= dueAtMs) return
-    this.#leave ??= this.#listen()
+    this.#unsubscribe ??= this.#subscribe()
     this.#timer?.cancel()
     const nowMs = this.#clock.now()
-    this.#timerAtMs = Math.min(dueAtMs, nowMs + COMPARE_MS)
+    this.#timerAtMs = Math.min(dueAtMs, nowMs + CLOCK_CHECK_MS)
     this.#timer = this.#context.runInAsyncScope(() =>
       this.#clock.setTimer(
         () => {
@@ -198,11 +199,11 @@ export class Watchdog {
     this.#timer = undefined
   }
 
-  #listen(): () => void {
+  #subscribe(): () => void {
     const { engine } = this.#commands
-    const ends = [engine.onLinkChange?.(this.#renewAll), engine.onSessionLost?.(this.#loseAll)]
+    const unsubscribers = [engine.onLinkChange?.(this.#renewAll), engine.onSessionLost?.(this.#loseAll)]
     return () => {
-      for (const end of ends) end?.()
+      for (const unsubscribe of unsubscribers) unsubscribe?.()
     }
   }
 
@@ -218,25 +219,28 @@ export class Watchdog {
     const nowMs = this.#clock.now()
     const due: Hold[] = []
     // The limit grows with the number of holds, so that all can be renewed within half a period.
-    const most = Math.max(AT_ONCE * BATCH, Math.ceil((2 * this.#schedule.size) / PAUSES))
+    const limit = Math.max(
+      BATCHES_PER_TICK * MAX_BATCH_SIZE,
+      Math.ceil((2 * this.#schedule.size) / TICKS_PER_PERIOD),
+    )
     for (let hold = this.#schedule.first; hold !== undefined; hold = this.#schedule.first) {
-      if (hold.dueAtMs > nowMs + this.#periodMs * AHEAD) break
+      if (hold.dueAtMs > nowMs + this.#periodMs * LOOKAHEAD_FRACTION) break
       if (hold.deadlineMs <= nowMs) hold.lose('expired')
       else if (hold.maxHoldAtMs <= nowMs) hold.lose('max-hold')
       else if (hold.dueAtMs > nowMs && due.length === 0) break
-      else if (due.length === most) break
-      else if (hold.dueAtMs === hold.renewal.atMs && !hold.renewal.underWay) this.#take(hold, due)
+      else if (due.length === limit) break
+      else if (hold.dueAtMs === hold.renewal.atMs && !hold.renewal.inFlight) this.#markDue(hold, due)
       else if (hold.dueAtMs > nowMs) break
       // The hold's deadline was raised after it was scheduled.
-      else this.#plan(hold)
+      else this.#reschedule(hold)
     }
-    if (due.length === most) this.#restUntilMs = nowMs + this.#periodMs / PAUSES
+    if (due.length === limit) this.#pausedUntilMs = nowMs + this.#periodMs / TICKS_PER_PERIOD
     this.#renew(due)
     this.#arm()
   }
 
-  #take(hold: Hold, due: Hold[]): void {
-    hold.renewal.underWay = true
+  #markDue(hold: Hold, due: Hold[]): void {
+    hold.renewal.inFlight = true
     due.push(hold)
     this.#schedule.put(hold, Math.min(hold.deadlineMs, hold.maxHoldAtMs))
   }
@@ -247,7 +251,7 @@ export class Watchdog {
    */
   readonly #renewAll = (): void => {
     const nowMs = this.#clock.now()
-    this.#soundSinceMs = nowMs
+    this.#lastDisruptionAtMs = nowMs
     // Rate-limited, so that a flapping link causes no more renewals than one that is down.
     if (this.#renewAllAtMs > nowMs) return
     this.#renewAllAtMs = Math.max(nowMs, this.#renewAllAtMs + FAST_RETRY_MS)
@@ -266,24 +270,24 @@ export class Watchdog {
     if (ahead || wallOffsetMs < this.#wallOffsetMs) this.#wallOffsetMs = wallOffsetMs
     if (slept) {
       this.#uptimeOffsetMs = uptimeOffsetMs
-      this.#soundSinceMs = nowMs
+      this.#lastDisruptionAtMs = nowMs
     }
     for (const hold of slept || ahead ? this.#schedule.entries() : []) {
-      if (slept) hold.doubt()
+      if (slept) hold.markDoubtful()
       if (hold.isDoubtful(wallOffsetMs)) this.renewSoon(hold)
     }
   }
 
   #renew(due: readonly Hold[]): void {
     const nowMs = this.#clock.now()
-    const groups = new Map<string, Group>()
-    let group: Group | undefined = undefined
+    const groups = new Map<string, RenewalGroup>()
+    let group: RenewalGroup | undefined = undefined
     for (const hold of due) {
       const { type, name } = hold.target
       const slot = this.#commands.engine.batchKey(name)
       // A lease without a watchdog only needs a new proof, so it asks for just the time it has left.
-      const ttlMs = hold.wantedTtl(hold.watched ? this.timeoutMs : 1, nowMs)
-      if (hold.renewal.alone || hold.inTransaction) {
+      const ttlMs = hold.ttlToRequest(hold.watched ? this.timeoutMs : 1, nowMs)
+      if (hold.renewal.unbatched || hold.inTransaction) {
         void this.#renewBatch([hold], { slot, ttlMs })
         continue
       }
@@ -296,88 +300,100 @@ export class Watchdog {
       for (const batch of batchesOf(group.holds)) void this.#renewBatch(batch, group)
   }
 
-  async #renewBatch(batch: readonly Hold[], { slot, ttlMs }: Pick<Group, 'slot' | 'ttlMs'>): Promise<void> {
+  async #renewBatch(
+    batch: readonly Hold[],
+    { slot, ttlMs }: Pick<RenewalGroup, 'slot' | 'ttlMs'>,
+  ): Promise<void> {
     const [first] = batch
     if (first === undefined) return
     const delivery = newDelivery()
-    const asking = { delivery, wallOffsetMs: wallOffset(this.#clock), ttlMs }
+    const renewal = { delivery, wallOffsetMs: wallOffset(this.#clock), ttlMs }
     const onLate = (reply: RenewReply): void => {
-      this.hearLate(batch, reply, asking)
+      this.handleLateReply(batch, reply, renewal)
     }
     try {
       const deadlineMs = this.#clock.now() + Math.min(this.#commands.timeoutMs, Math.max(10, this.#periodMs))
       const holds = batch.map(({ target, owner }) => ({ name: target.name, owner }))
       const operation = typeOf(first.target).renew(holds, ttlMs)
-      const terms = { deadlineMs, keepAlive: false, onLate }
-      const { results, givenMs } = await this.#commands.send(operation, delivery, terms)
-      const proof = { ...asking, givenMs, sentAtMs: delivery.firstSentAtMs }
+      const options = { deadlineMs, keepAlive: false, onLate }
+      const { results, givenMs } = await this.#commands.send(operation, delivery, options)
+      const acknowledgement = { ...renewal, grantedTtlMs: givenMs, sentAtMs: delivery.firstSentAtMs }
       batch.forEach((hold, i) => {
-        hold.renewal.underWay = false
+        hold.renewal.inFlight = false
         // A hold that ended meanwhile is neither renewed nor lost.
-        if (hold.state === 'held') this.#judge(hold, results[i], proof)
+        if (hold.state === 'held') this.#applyResult(hold, results[i], acknowledgement)
       })
     } catch (error) {
       for (const hold of batch) {
         // Retry separately: during a slot migration, one failing hold must not block the rest of its batch.
-        hold.renewal.alone = slot !== ''
+        hold.renewal.unbatched = slot !== ''
         this.#failed(hold, error)
       }
     }
   }
 
   /** Applies the engine's renewal result to a live hold. */
-  #judge(hold: Hold, result: RenewReply['results'][number] | undefined, proof: Proof): void {
-    if (result === 'renewed') this.#renewed(hold, proof, hold.deadlineMs - this.#clock.now())
-    else if (result === 'deferred') this.#renewAlone(hold)
-    else hold.vanished()
+  #applyResult(
+    hold: Hold,
+    result: RenewReply['results'][number] | undefined,
+    acknowledgement: TtlAcknowledgement,
+  ): void {
+    if (result === 'renewed') this.#renewed(hold, acknowledgement, hold.deadlineMs - this.#clock.now())
+    else if (result === 'deferred') this.#retryUnbatched(hold)
+    else hold.markOwnerMissing()
   }
 
-  #renewAlone(hold: Hold): void {
-    hold.renewal.alone = true
+  #retryUnbatched(hold: Hold): void {
+    hold.renewal.unbatched = true
     hold.renewal.atMs = this.#clock.now()
-    this.#plan(hold)
+    this.#reschedule(hold)
   }
 
-  #renewed(hold: Hold, proof: Proof, slackMs: number): void {
-    const { title } = hold.target
-    hold.prove(proof)
+  #renewed(hold: Hold, acknowledgement: TtlAcknowledgement, slackMs: number): void {
+    const { displayName } = hold.target
+    hold.acknowledge(acknowledgement)
     if (hold.state !== 'held') return
-    hold.renewal.alone = false
-    hold.renewal.atMs = hold.renewable ? proof.sentAtMs + this.#periodOf(hold) : Infinity
+    hold.renewal.unbatched = false
+    hold.renewal.atMs = hold.renewable ? acknowledgement.sentAtMs + this.#periodOf(hold) : Infinity
     // A renewal sent before the doubt arose does not resolve it.
     if (hold.doubtful) hold.renewal.atMs = this.#clock.now() + 1
-    this.#plan(hold)
+    this.#reschedule(hold)
     this.#onRenewed?.(hold, this.#clock.now())
-    if (events.renewed.hasSubscribers) events.renewed.publish({ ...this.#about(hold), slack: slackMs })
+    if (events.renewed.hasSubscribers) events.renewed.publish({ ...this.#eventFields(hold), slack: slackMs })
     if (hold.watched && slackMs < this.timeoutMs / 2)
-      diagnose(title, 'renewal-late', `Renewed with only ${String(Math.round(slackMs))} ms left`)
+      diagnose(displayName, 'renewal-late', `Renewed with only ${String(Math.round(slackMs))} ms left`)
   }
 
-  #about({ target, shown: owner }: Hold): LockEvent {
-    return { lock: target.title, owner, type: typeOf(target).toldAs, engine: this.#commands.engine.name }
+  #eventFields({ target, displayOwner: owner }: Hold): LockEvent {
+    return {
+      lock: target.displayName,
+      owner,
+      type: typeOf(target).eventType,
+      engine: this.#commands.engine.name,
+    }
   }
 
   /** Schedules a quick retry. A failed renewal does not end a hold; only "not yours" or the deadline does. */
   #failed(hold: Hold, error: unknown): void {
-    hold.renewal.underWay = false
+    hold.renewal.inFlight = false
     if (hold.state !== 'held') return
     const nowMs = this.#clock.now()
     if (events.renewFailed.hasSubscribers) {
       const slack = hold.deadlineMs - nowMs
-      events.renewFailed.publish(serialisable({ ...this.#about(hold), slack, error }))
+      events.renewFailed.publish(serialisable({ ...this.#eventFields(hold), slack, error }))
     }
     hold.renewal.atMs = nowMs + Math.min(FAST_RETRY_MS, this.#periodMs / 10)
-    this.#plan(hold)
+    this.#reschedule(hold)
   }
 }
 
 /** A renewal that was sent. */
-export interface Asking extends Pick<Proof, 'wallOffsetMs' | 'ttlMs'> {
+export interface SentRenewal extends Pick<TtlAcknowledgement, 'wallOffsetMs' | 'ttlMs'> {
   readonly delivery: Delivery
 }
 
 /** Holds that one script can renew together. */
-interface Group {
+interface RenewalGroup {
   readonly type: LockTypeName
   /** In a cluster, its slot; elsewhere ''. */
   readonly slot: string
@@ -385,10 +401,10 @@ interface Group {
   readonly holds: Hold[]
 }
 
-function groupFor(groups: Map<string, Group>, empty: Group): Group {
+function groupFor(groups: Map<string, RenewalGroup>, empty: RenewalGroup): RenewalGroup {
   const key = `${empty.type} ${empty.slot} ${String(empty.ttlMs)}`
-  const known = groups.get(key)
-  if (known !== undefined) return known
+  const existing = groups.get(key)
+  if (existing !== undefined) return existing
   groups.set(key, empty)
   return empty
 }
@@ -396,15 +412,15 @@ function groupFor(groups: Map<string, Group>, empty: Group): Group {
 /** Splits a group into one batch per command: up to `BATCH` owners, or fewer if they list many permits. */
 function batchesOf(group: readonly Hold[]): readonly (readonly Hold[])[] {
   const batches: Hold[][] = []
-  let letters = Infinity
+  let chars = Infinity
   for (const hold of group) {
     const last = batches.at(-1)
-    if (last === undefined || last.length === BATCH || letters > BATCH_LETTERS) {
+    if (last === undefined || last.length === MAX_BATCH_SIZE || chars > MAX_BATCH_CHARS) {
       batches.push([hold])
-      letters = hold.owner.length
+      chars = hold.owner.length
     } else {
       last.push(hold)
-      letters += hold.owner.length
+      chars += hold.owner.length
     }
   }
   return batches

@@ -47,7 +47,7 @@ export function exponentialBackoff(options: ExponentialBackoffOptions = {}): Bac
   const factor = factorOption(options.factor)
   if (initial > max)
     throw new RangeError(`initial must not exceed max (${String(max)}), but is ${String(initial)}`)
-  return { sequence: () => growing(initial, factor, max) }
+  return { sequence: () => exponentialSequence(initial, factor, max) }
 }
 
 /** The same pause every time. @defaultValue 64, as Redisson's. @throws TypeError or RangeError */
@@ -57,7 +57,7 @@ export function constantBackoff(ms = 64): BackoffPolicy {
   return { sequence: () => sequence }
 }
 
-function growing(initial: number, factor: number, max: number): BackoffSequence {
+function exponentialSequence(initial: number, factor: number, max: number): BackoffSequence {
   let pauses = 0
   let upcoming = initial
   return {
@@ -98,14 +98,14 @@ export class BackoffPauses {
    * @throws TypeError or RangeError if the policy returns an invalid value, and whatever the policy throws
    */
   next(): number {
-    this.#sequence ??= this.#begin()
+    this.#sequence ??= this.#createSequence()
     const ms: unknown = this.#sequence.next()
     if (typeof ms !== 'number')
       throw new TypeError(`A back-off must be a number, but is ${describeValue(ms)}`)
     return checkDuration(ms, 'A back-off', RANGE) ?? ms
   }
 
-  #begin(): BackoffSequence {
+  #createSequence(): BackoffSequence {
     const sequence: unknown = this.#policy.sequence()
     if (hasMethod(sequence, 'next')) return sequence as BackoffSequence
     throw new TypeError(

@@ -3,7 +3,7 @@ import { ALL_PERMITS } from '../../engine/operations/reservation.js'
 import type { LockTypeName, LockType } from './lock-type.js'
 
 /** The terms of an acquire that does not join the engine's queue. */
-const NO_LINE = { waitMs: 0, join: false, placed: false }
+const NO_QUEUE = { waitMs: 0, join: false, placed: false }
 
 /**
  * A new head of the engine's queue is notified if something is due within this time. It is the longest poll
@@ -12,10 +12,10 @@ const NO_LINE = { waitMs: 0, join: false, placed: false }
 const NOTIFY_WITHIN_MS = 10_000
 
 /** What all locks on a hash of owners have in common. */
-const hash: LockType = {
-  toldAs: 'lock',
+const hashLock: LockType = {
+  eventType: 'lock',
   keyspace: 'lock',
-  what: 'a lock (a hash of owners)',
+  expectedData: 'a lock (a hash of owners)',
   polls: false,
   topic: ({ name }) => ({ family: 'lock', name }),
   acquire: ({ name }, owner, { count, leaseMs, waitedMs }) => ({
@@ -34,7 +34,7 @@ const hash: LockType = {
 }
 
 const lock: LockType = {
-  ...hash,
+  ...hashLock,
   reserves: { family: 'lock', permits: 1 },
   pass: ({ name }, owner, nextOwner) => ({
     op: 'lock.pass',
@@ -47,31 +47,31 @@ const lock: LockType = {
 }
 
 const fair: LockType = {
-  ...hash,
-  toldAs: 'fairLock',
+  ...hashLock,
+  eventType: 'fairLock',
   engineQueue: true,
   topic: ({ name }, owner) => ({ family: 'lock', name, ...(owner === undefined ? {} : { owner }) }),
-  acquire: (target, owner, terms) => {
-    const { leaseMs, line = NO_LINE } = terms
+  acquire: (target, owner, parameters) => {
+    const { leaseMs, queue: line = NO_QUEUE } = parameters
     // A re-entering owner already holds the lock, so it skips the engine's queue.
-    if (terms.count > 1) return hash.acquire(target, owner, terms)
+    if (parameters.count > 1) return hashLock.acquire(target, owner, parameters)
     return { op: 'fair.acquire', name: target.name, owner, leaseMs, ...line, lookMs: NOTIFY_WITHIN_MS }
   },
   release: ({ name }, owner, { keepMs, entombMs }) => ({ op: 'fair.release', name, owner, keepMs, entombMs }),
-  abandon: ({ name }, owner, terms) => ({
+  abandon: ({ name }, owner, parameters) => ({
     op: 'fair.abandon',
     name,
     owner,
-    ...terms,
+    ...parameters,
     lookMs: NOTIFY_WITHIN_MS,
   }),
   force: ({ name }, owners) => ({ op: 'fair.force', name, owners }),
 }
 
 const fenced: LockType = {
-  ...hash,
-  toldAs: 'fencedLock',
-  tokens: true,
+  ...hashLock,
+  eventType: 'fencedLock',
+  hasTokens: true,
   reserves: { family: 'lock', permits: 1 },
   acquire: ({ name }, owner, { count, leaseMs, waitedMs }) => ({
     op: 'fenced.acquire',
@@ -92,20 +92,20 @@ const fenced: LockType = {
 }
 
 /** The leader is the holder of the fenced lock of the same name. */
-const leader: LockType = { ...fenced, toldAs: 'leader', patient: true, reserves: undefined }
+const leader: LockType = { ...fenced, eventType: 'leader', waitsIndefinitely: true, reserves: undefined }
 
 const spin: LockType = {
   ...lock,
-  toldAs: 'spinLock',
+  eventType: 'spinLock',
   topic: () => undefined,
   release: ({ name }, owner, { keepMs, entombMs }) => ({ op: 'spin.release', name, owner, keepMs, entombMs }),
   force: ({ name }, owners) => ({ op: 'spin.force', name, owners }),
 }
 
 const mutex: LockType = {
-  toldAs: 'mutex',
+  eventType: 'mutex',
   keyspace: 'mutex',
-  what: 'a mutex (a string)',
+  expectedData: 'a mutex (a string)',
   polls: true,
   reserves: { family: 'mutex', permits: 1 },
   topic: ({ name }) => ({ family: 'mutex', name }),
@@ -130,12 +130,12 @@ const mutex: LockType = {
 }
 
 const permits: LockType = {
-  toldAs: 'permitSemaphore',
+  eventType: 'permitSemaphore',
   keyspace: 'permits',
-  what: 'a number of permits, with leases beside it',
+  expectedData: 'a number of permits, with leases beside it',
   polls: false,
   noun: 'Semaphore',
-  shared: { newOwner: permitsInstead, shown: shownPermits },
+  shared: { newOwner: replacementPermitIds, abbreviate: abbreviatePermitIds },
   topic: ({ name }) => ({ family: 'semaphore', name }),
   acquire: ({ name, total }, owner, { leaseMs, waitedMs }) => ({
     op: 'permits.acquire',
@@ -159,14 +159,14 @@ const permits: LockType = {
 }
 
 const read: LockType = {
-  toldAs: 'readLock',
+  eventType: 'readLock',
   keyspace: 'read-write',
-  what: 'a read/write lock (a hash of a mode and owners)',
+  expectedData: 'a read/write lock (a hash of a mode and owners)',
   polls: false,
-  reading: true,
+  isReadLock: true,
   reserves: { family: 'read-write', permits: 1 },
   topic: ({ name }) => ({ family: 'read-write', name }),
-  acquire: ({ name }, owner, { count, leaseMs, waitedMs, writer = '', reads = false }) => ({
+  acquire: ({ name }, owner, { count, leaseMs, waitedMs, writer = '', holdsReadLock: reads = false }) => ({
     op: 'read.acquire',
     name,
     owner,
@@ -184,9 +184,9 @@ const read: LockType = {
 }
 
 const write: LockType = {
-  toldAs: 'writeLock',
+  eventType: 'writeLock',
   keyspace: 'read-write',
-  what: 'a read/write lock (a hash of a mode and owners)',
+  expectedData: 'a read/write lock (a hash of a mode and owners)',
   polls: false,
   reserves: { family: 'read-write', permits: ALL_PERMITS },
   topic: ({ name }) => ({ family: 'read-write', name }),
@@ -224,21 +224,21 @@ export const LOCK_TYPES: Readonly<Record<LockTypeName, LockType>> = {
   write,
 }
 
-const BYTES = 16
+const PERMIT_ID_BYTES = 16
 
 /** Creates an owner for `count` permits: a comma-separated list of new ids. */
-export function newPermits(count: number): string {
-  const hex = randomBytes(BYTES * count).toString('hex')
+export function newPermitIds(count: number): string {
+  const hex = randomBytes(PERMIT_ID_BYTES * count).toString('hex')
   return (hex.match(/.{32}/g) ?? []).join(',')
 }
 
 /** Creates a replacement owner with the same number of permits. */
-function permitsInstead(owner: string): string {
-  return newPermits(owner.split(',').length)
+function replacementPermitIds(owner: string): string {
+  return newPermitIds(owner.split(',').length)
 }
 
 /** Abbreviates an owner for messages: its first id and the number of further ids. */
-function shownPermits(owner: string): string {
+function abbreviatePermitIds(owner: string): string {
   const [first = '', ...more] = owner.split(',')
   return more.length === 0 ? first : `${first}+${String(more.length)}`
 }

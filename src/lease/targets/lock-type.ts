@@ -25,22 +25,22 @@ export interface StoredObject {
 }
 
 /** How to take an object. */
-export interface AcquireTerms {
+export interface AcquireParameters {
   /** The hold count that the owner is to have. */
   readonly count: number
   readonly leaseMs: number
   /** How to wait in the engine's queue, if there is one. Undefined means do not join it. */
-  readonly line?: QueueTerms | undefined
+  readonly queue?: QueueParameters | undefined
   /** The owner of the write lock inside which this read is taken; empty if there is none. */
   readonly writer?: string | undefined
   /** The caller already holds a read lock, so it must not queue behind writers that are waiting for it. */
-  readonly reads?: boolean | undefined
+  readonly holdsReadLock?: boolean | undefined
   /** How long the call has waited. Undefined ignores reservations. */
   readonly waitedMs?: number | undefined
 }
 
 /** A place in a queue of the engine. */
-export interface QueueTerms {
+export interface QueueParameters {
   /** How long the place is kept. */
   readonly waitMs: number
   /** Whether to join the queue if the object is not available at once. */
@@ -50,14 +50,14 @@ export interface QueueTerms {
 }
 
 /** How to end an owner that may be in the engine's queue. */
-export interface AbandonTerms {
+export interface AbandonParameters {
   /** The `waitMs` that the owner's attempts sent to reserve its place. */
   readonly waitMs: number
   readonly entombMs: number
 }
 
 /** How to end an owner. */
-export interface ReleaseTerms {
+export interface ReleaseParameters {
   readonly keepMs: number
   readonly entombMs: number
 }
@@ -89,17 +89,17 @@ export type ForceOperation = Extract<AnyOperation, { readonly op: `${string}.for
 /** Everything that differs between lock types, and nothing else. */
 export interface LockType {
   /** The type's name in events. */
-  readonly toldAs: ObjectType
+  readonly eventType: ObjectType
   /** Objects with the same keyspace and name are the same lock, whatever their class. */
   readonly keyspace: string
   /** What is expected under the name, for messages. */
-  readonly what: string
+  readonly expectedData: string
   /** Some holders do not publish, so waiters poll. */
   readonly polls: boolean
   /** Each grant carries a token. */
-  readonly tokens?: true
+  readonly hasTokens?: true
   /** Callers are expected to wait indefinitely, so there is no long-wait warning. */
-  readonly patient?: true
+  readonly waitsIndefinitely?: true
   /** What the object is called in messages. @defaultValue `'Lock'` */
   readonly noun?: 'Semaphore'
   /**
@@ -110,12 +110,12 @@ export interface LockType {
     /** A new owner in place of one that was ended. */
     newOwner(old: string): string
     /** Abbreviates the owner for messages and events, since it may consist of a thousand ids. */
-    shown(owner: string): string
+    abbreviate(owner: string): string
   }
   /** The engine keeps a queue of waiters for this type. */
   readonly engineQueue?: true
   /** Holders share the lock, and one holder's renewal may shorten how long the server keeps the others. */
-  readonly reading?: true
+  readonly isReadLock?: true
   /** What an overtaken waiter reserves. Absent if the type never reserves, or has a queue of its own for that. */
   readonly reserves?: { readonly family: Topic['family']; readonly permits: number } | undefined
   /** The topic on which releases are published; undefined if they are not. */
@@ -123,7 +123,7 @@ export interface LockType {
   /**
    * Builds the operation that takes the object. The implementations are in {@link LOCK_TYPES}.
    */
-  acquire(target: StoredObject, owner: string, terms: AcquireTerms): AcquireOperation
+  acquire(target: StoredObject, owner: string, parameters: AcquireParameters): AcquireOperation
   /** Replaces a releasing owner with the next one. Absent if the type does not support hand-off. */
   pass?(
     target: StoredObject,
@@ -135,9 +135,9 @@ export interface LockType {
   /**
    * Builds the operation that ends an owner. The implementations are in {@link LOCK_TYPES}.
    */
-  release(target: StoredObject, owner: string, terms: ReleaseTerms): ReleaseOperation
+  release(target: StoredObject, owner: string, parameters: ReleaseParameters): ReleaseOperation
   /** Ends an owner that got no lease and may still be in the engine's queue. If absent, `release` is used. */
-  abandon?(target: StoredObject, owner: string, terms: AbandonTerms): FairAbandon
+  abandon?(target: StoredObject, owner: string, parameters: AbandonParameters): FairAbandon
   renew(holds: readonly HeldName[], ttlMs: number): RenewOperation
   /** Reads the holders. Returns undefined if the type does not support that. */
   inspect(target: StoredObject): InspectOperation | undefined

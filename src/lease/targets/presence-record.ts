@@ -1,7 +1,7 @@
 import { isValidIdentityField, type Identity } from '../../identity.js'
 
 /** A lock that a process holds, or waits for. */
-export interface CardEntry {
+export interface PresenceEntry {
   /** The lock type, as in the `type` field of events. */
   readonly type: string
   /** The full name, as the store has it. */
@@ -15,56 +15,62 @@ export interface CardEntry {
 }
 
 /** The record that a process publishes about itself. */
-export interface Card {
+export interface PresenceRecord {
   readonly identity: Identity
   /** When the card was written, by the process's own clock: whole milliseconds since 1970. */
   readonly at: number
   /** Locks held for longer than a second, oldest first. */
-  readonly holding: readonly CardEntry[]
+  readonly holding: readonly PresenceEntry[]
   /** Locks waited for longer than a second, oldest first. */
-  readonly waiting: readonly CardEntry[]
+  readonly waiting: readonly PresenceEntry[]
   /** How many entries were left out. */
   readonly more: number
 }
 
-type Writing = Omit<Card, 'more'> & Partial<Pick<Card, 'more'>>
+type PresenceInput = Omit<PresenceRecord, 'more'> & Partial<Pick<PresenceRecord, 'more'>>
 
 /**
  * Character budget for the names and owners in each list: about twenty long names, or a hundred short ones.
  */
-const MOST_LETTERS = 8_000
+const MAX_LIST_CHARS = 8_000
 /** The maximum number of entries in each list of a card, and of waiters listed for one lock. */
-export const MOST_ENTRIES = 100
+export const MAX_LIST_ENTRIES = 100
 /** A longer card cannot have been written by this library. */
-const LONGEST = 65_536
-const MOST_PID = 2 ** 31 - 1
+const MAX_RECORD_CHARS = 65_536
+const MAX_PID = 2 ** 31 - 1
 
 /** Serializes a card in the format of docs/protocol.md. `more` counts entries the caller already left out. */
-export function writeCard({ identity, at, holding, waiting, more: others = 0 }: Writing): string {
+export function serializePresence({
+  identity,
+  at,
+  holding,
+  waiting,
+  more: omitted = 0,
+}: PresenceInput): string {
   const { host, pid, name, version, since } = identity
-  const [held, waited] = [firstOf(holding), firstOf(waiting)]
-  const more = others + holding.length + waiting.length - held.length - waited.length
+  const [held, waited] = [truncateList(holding), truncateList(waiting)]
+  const more = omitted + holding.length + waiting.length - held.length - waited.length
   return JSON.stringify({ host, pid, name, version, since, at, holding: held, waiting: waited, more })
 }
 
-function firstOf(entries: readonly CardEntry[]): readonly CardEntry[] {
-  let letters = 0
+function truncateList(entries: readonly PresenceEntry[]): readonly PresenceEntry[] {
+  let chars = 0
   const end = entries.findIndex(({ name, owner = '' }, i) => {
-    letters += name.length + owner.length
-    return i === MOST_ENTRIES || letters > MOST_LETTERS
+    chars += name.length + owner.length
+    return i === MAX_LIST_ENTRIES || chars > MAX_LIST_CHARS
   })
   return end === -1 ? entries : entries.slice(0, end)
 }
 
 /** Parses the card that a client published. Returns undefined if the text is not a valid card. */
-export function readCard(client: string, text: string): Card | undefined {
-  const value = text.length > LONGEST ? undefined : parsed(text)
+export function parsePresence(client: string, json: string): PresenceRecord | undefined {
+  const value = json.length > MAX_RECORD_CHARS ? undefined : tryParseJson(json)
   if (typeof value !== 'object' || value === null) return undefined
   const { host, pid, name, version, since, at, holding, waiting, more } = value as Fields
   if (
     !isValidIdentityField(host, 'host') ||
     !isCount(pid) ||
-    pid > MOST_PID ||
+    pid > MAX_PID ||
     !isCount(since) ||
     !isCount(at)
   )
@@ -77,19 +83,19 @@ export function readCard(client: string, text: string): Card | undefined {
 
 type Fields = Readonly<Record<string, unknown>>
 
-function parsed(text: string): unknown {
+function tryParseJson(json: string): unknown {
   try {
-    return JSON.parse(text)
+    return JSON.parse(json)
   } catch {
     return undefined
   }
 }
 
-function areEntries(value: unknown): value is readonly CardEntry[] {
+function areEntries(value: unknown): value is readonly PresenceEntry[] {
   return Array.isArray(value) && value.every(isEntry)
 }
 
-function isEntry(value: unknown): value is CardEntry {
+function isEntry(value: unknown): value is PresenceEntry {
   if (typeof value !== 'object' || value === null) return false
   const { type, name, owner, since, count = 0 } = value as Fields
   if (typeof type !== 'string' || !/^[A-Za-z]{1,32}$/.test(type)) return false

@@ -5,7 +5,7 @@ import { LOCK_TYPES } from './lock-type-table.js'
 export interface Target extends StoredObject {
   readonly type: LockTypeName
   /** The name as the caller gave it. */
-  readonly title: string
+  readonly displayName: string
 }
 
 /** Returns the operations and traits of the target's type. */
@@ -14,8 +14,8 @@ export function typeOf(target: Target): LockType {
 }
 
 /** An owner of this object, as messages and events show it. */
-export function shownOwner(target: Target, owner: string): string {
-  return typeOf(target).shared?.shown(owner) ?? owner
+export function displayOwner(target: Target, owner: string): string {
+  return typeOf(target).shared?.abbreviate(owner) ?? owner
 }
 
 /** Whether two targets are one lock: the same mapped name, whatever the class. */

@@ -26,7 +26,7 @@ export function nextCallerOf(runtime: LockRuntime, hold: Hold): NextCaller | und
 
 /** Whether the hold is safe to hand off: surely held, acquired exactly once, and with nothing pending. */
 function isSafeToHandOff(hold: Hold): boolean {
-  const { held, doubtful, once, frozen, idle, keepMs } = hold
+  const { held, doubtful, sentOnce: once, countFrozen: frozen, idle, keepMs } = hold
   return held && !doubtful && once && !frozen && idle && keepMs === 0
 }
 
@@ -41,15 +41,15 @@ class QueuedCaller implements NextCaller {
     this.#call = call
   }
 
-  fits({ count, remainingMs }: Hold): boolean {
+  canTakeOver({ count, remainingMs }: Hold): boolean {
     const { lockWatchdogTimeout } = this.#runtime.settings
     const { target, options } = this.#call
-    const needsToken = typeOf(target).tokens === true
+    const needsToken = typeOf(target).hasTokens === true
     const fresh = remainingMs > lockWatchdogTimeout / 2 && remainingMs <= lockWatchdogTimeout
     return !needsToken && options.leaseMs === undefined && count === 1 && fresh
   }
 
-  give(hold: Hold): void {
+  takeOver(hold: Hold): void {
     const { target, options } = this.#call
     const params = { target, hold, watched: true, maxHoldMs: options.maxHoldMs }
     this.#queue.handOffLease(this.#call, new HeldLease(this.#runtime, params))

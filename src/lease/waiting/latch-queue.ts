@@ -5,9 +5,9 @@ import { beginWait, publishWakeup } from '../commands/call-events.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import { Call } from '../commands/call.js'
 import { Interrupt } from '../commands/interrupt.js'
-import { wrongType, type Send, type Subject } from '../commands/request.js'
+import { wrongType, type Send, type RequestTarget } from '../commands/request.js'
 import { Sleepers } from '../commands/sleep.js'
-import { engineError, neverAnswered, worthRetrying } from '../commands/failures.js'
+import { engineError, noReplyError, isRetryable } from '../commands/failures.js'
 import { WakeupSubscription } from './wakeup-subscription.js'
 import { Outage } from './outage.js'
 import { PollTimer, type PollCause } from './poll-timer.js'
@@ -24,16 +24,16 @@ export class LatchCall extends Call<ResolvedWaitOptions> {
     return 'countDownLatch'
   }
 
-  get what(): 'latch' {
+  get objectKind(): 'latch' {
     return 'latch'
   }
 
   /** Always false, because checking a latch changes nothing. */
-  get unsure(): boolean {
+  get outcomeUnknown(): boolean {
     return false
   }
 
-  override whom(): Promise<string> {
+  override describeBlocker(): Promise<string> {
     const left =
       this.count === undefined ? 'has not opened' : `has still to be counted down ${String(this.count)} times`
     return Promise.resolve(left)
@@ -42,7 +42,7 @@ export class LatchCall extends Call<ResolvedWaitOptions> {
 
 /** What a queue works with. */
 export interface LatchQueueConfig {
-  readonly subject: Subject
+  readonly subject: RequestTarget
   readonly topic: Topic
   readonly readCount: Send<CountReply>
   /** Called when the last caller has left. */
@@ -73,7 +73,7 @@ export class LatchQueue {
     this.#outage = new Outage(runtime)
     this.#subscription = new WakeupSubscription({
       pubSub: runtime.commands.engine,
-      title: subject.title,
+      displayName: subject.displayName,
       topic,
       about: 'the count',
       onHint: (hint) => {
@@ -103,7 +103,7 @@ export class LatchQueue {
     if (outcome instanceof Error) throw outcome
     if (outcome === 'open') return true
     this.#outage.throwIfFailed(waiter)
-    if (waiter.count === undefined) throw neverAnswered()
+    if (waiter.count === undefined) throw noReplyError()
     return false
   }
 
@@ -129,7 +129,11 @@ export class LatchQueue {
     const { clock, commands } = this.#runtime
     this.#pollTimer.beginPoll()
     if (cause !== 'local')
-      publishWakeup(this.#runtime, { title: this.#config.subject.title, type: 'countDownLatch' }, cause)
+      publishWakeup(
+        this.#runtime,
+        { displayName: this.#config.subject.displayName, type: 'countDownLatch' },
+        cause,
+      )
     const waiters = [...this.#sleepers]
     const interrupt = new Interrupt()
     const startedAtMs = clock.now()
@@ -181,7 +185,7 @@ export class LatchQueue {
   ): void {
     this.#outage.recordFailure(error, startedAtMs)
     this.#pollTimer.backOff(this.#outage)
-    if (worthRetrying(error)) this.#sleepers.wakeAll(error, this.#outage.shouldGiveUp)
+    if (isRetryable(error)) this.#sleepers.wakeAll(error, this.#outage.shouldGiveUp)
     else for (const waiter of waiters) this.#sleepers.wake(waiter, error)
     this.#dispatch()
   }

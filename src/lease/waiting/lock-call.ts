@@ -1,10 +1,10 @@
 import type { ObjectType } from '../../diagnostics.js'
 import type { ResolvedAcquireOptions } from '../../options/options.js'
 import { BackoffPauses, type BackoffPolicy } from '../targets/backoff.js'
-import { Call, type CallSetting } from '../commands/call.js'
+import { Call, type CallContext } from '../commands/call.js'
 import { typeOf, type Target } from '../targets/target.js'
 import type { HeldLease } from '../hold/lease.js'
-import type { LiveStep, Path } from '../hold/scope.js'
+import type { LiveStep, LeasePath } from '../hold/scope.js'
 import type { LockRuntime } from './lock-runtime.js'
 import type { RetryPlan } from './poll-schedule.js'
 
@@ -72,11 +72,11 @@ export interface LockGroup {
 }
 
 /** What is known of a call for a lock when it begins. */
-export interface LockCallConfig extends CallSetting {
+export interface LockCallConfig extends CallContext {
   /** The owner of the first attempt. */
   readonly owner: string
   /** The path of the calling code. */
-  readonly callerPath?: Path | undefined
+  readonly callerPath?: LeasePath | undefined
   /**
    * The outer lease that the caller runs under but may not re-enter, and so waits for like any other caller.
    */
@@ -104,7 +104,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   permitCount: PermitCount | undefined = undefined
   /** The lease that another caller of this process has handed over. */
   handedOffLease: HeldLease | undefined = undefined
-  readonly #callerPath: Path | undefined
+  readonly #callerPath: LeasePath | undefined
   #owner: string
   #previousHolder: PreviousHolder | undefined = undefined
   #unsure = false
@@ -112,19 +112,19 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   #lateGrants = 0
 
   constructor(target: Target, options: ResolvedAcquireOptions, config: LockCallConfig) {
-    super(target.title, options, config)
+    super(target.displayName, options, config)
     this.target = target
     this.blockingLease = config.blockingLease
     this.group = config.group
     this.permits = config.permits ?? 1
     this.backoff = config.backoff && new BackoffPauses(config.backoff)
-    this.reader = typeOf(target).reading === true ? new ReaderPrecedence() : undefined
+    this.reader = typeOf(target).isReadLock === true ? new ReaderPrecedence() : undefined
     this.#callerPath = config.callerPath
     this.#owner = config.owner
   }
 
   /** The path of the calling code; undefined while the call re-enters, since it competes with nobody then. */
-  get callerPath(): Path | undefined {
+  get callerPath(): LeasePath | undefined {
     return this.nested ? undefined : this.#callerPath
   }
 
@@ -165,7 +165,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     return previousHolder
   }
 
-  override get unsure(): boolean {
+  override get outcomeUnknown(): boolean {
     return this.#unsure
   }
 
@@ -198,23 +198,23 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     this.clearUndoState()
   }
 
-  override get underLease(): boolean {
+  override get insideLease(): boolean {
     return this.nested || this.blockingLease !== undefined
   }
 
   override get type(): ObjectType {
-    return this.group?.type ?? typeOf(this.target).toldAs
+    return this.group?.type ?? typeOf(this.target).eventType
   }
 
-  override get what(): 'lock' | 'semaphore' {
+  override get objectKind(): 'lock' | 'semaphore' {
     return typeOf(this.target).noun === undefined ? 'lock' : 'semaphore'
   }
 
-  override get patient(): boolean {
-    return typeOf(this.target).patient === true
+  override get waitsIndefinitely(): boolean {
+    return typeOf(this.target).waitsIndefinitely === true
   }
 
-  override isCutOff(closed: boolean): boolean {
+  override isBlockedByClosedClient(closed: boolean): boolean {
     if (this.group === undefined) return closed
     const { locks, quorum } = this.group
     const closedLocks = locks.filter(({ runtime: { commands } }) => commands.engine.closed === true)

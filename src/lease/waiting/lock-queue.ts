@@ -81,7 +81,7 @@ export class LockQueue {
     this.#sleepingFollowers = new Sleepers(runtime.clock)
     this.#subscription = new WakeupSubscription({
       pubSub,
-      title: target.title,
+      displayName: target.displayName,
       topic,
       about: 'releases',
       onHint: (hint) => {
@@ -125,7 +125,7 @@ export class LockQueue {
 
   /** Waits until the caller is the head (`mine`), or its waiting is over. */
   waitForTurn(call: LockCall): Promise<WakeReason | 'timeout' | 'interrupted'> {
-    return this.#sleepingFollowers.sleep(call, call.restMs)
+    return this.#sleepingFollowers.sleep(call, call.remainingMs)
   }
 
   /** Removes the caller. The next caller becomes the head; if there is none, the subscription ends. */
@@ -199,7 +199,7 @@ export class LockQueue {
     if (expiresInMs >= 0 || this.#reportedNoTtl) return
     this.#reportedNoTtl = true
     diagnose(
-      this.target.title,
+      this.target.displayName,
       'no-ttl',
       'The holder has no TTL: if it is dead, only forceRelease() frees the lock',
     )
@@ -395,7 +395,7 @@ export class LockQueue {
     const { clock } = this.#dependencies.runtime
     return sleep<WakeupCause>(call, {
       clock,
-      ms: Math.min(ms, call.restMs),
+      ms: Math.min(ms, call.remainingMs),
       wakeable: (wake) => {
         this.#wakeHead = wake
         return () => {

@@ -1,4 +1,4 @@
-import type { Card } from '../targets/presence-record.js'
+import type { PresenceRecord } from '../targets/presence-record.js'
 import type { HoldRuntime } from '../hold/hold-runtime.js'
 import type { LockQueues } from './lock-queues.js'
 import type { ReadWriteOrder } from './read-write-order.js'
@@ -12,7 +12,7 @@ export interface LockRuntime extends HoldRuntime {
     /** Describes the owner's process and how long it has held the lock, as far as known. */
     inWords(owner: string): string | undefined
     /** Fetches the card of the process behind an owner. Never rejects. */
-    cardOf(owner: string): Promise<Card | undefined>
+    cardOf(owner: string): Promise<PresenceRecord | undefined>
   }
   /**
    * Registers something that may have to be undone later. `close` waits until the returned function is

@@ -1,7 +1,7 @@
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
-import { RetryPauses } from '../commands/retry.js'
-import { worthRetrying } from '../commands/failures.js'
+import { RetryDelays } from '../commands/retry.js'
+import { isRetryable } from '../commands/failures.js'
 
 /** An attempt that the end of `waitTime` cut off within this time says nothing about the server. */
 export const UNRESPONSIVE_AFTER_MS = 500
@@ -25,7 +25,7 @@ export interface FailedAttempt<E = unknown> {
  */
 export class Outage<E = unknown> {
   readonly #runtime: OutageDependencies
-  readonly #backoff = new RetryPauses()
+  readonly #backoff = new RetryDelays()
   #hasReplied = false
   #error: E | undefined = undefined
   #sinceMs: number | undefined = undefined
@@ -121,5 +121,5 @@ export class Outage<E = unknown> {
 
 /** @throws the error of an attempt, if the call was ended or another attempt would fail alike */
 export function throwIfFinal(call: Call, error: unknown): void {
-  if (call.fired || !worthRetrying(error)) throw error
+  if (call.fired || !isRetryable(error)) throw error
 }

@@ -37,7 +37,7 @@ export interface PermitAvailability {
 /** What a queue works with. */
 export interface PermitQueueConfig {
   readonly runtime: CallRuntime
-  readonly title: string
+  readonly displayName: string
   readonly topic: Topic
   /** Called when the last caller has left. */
   readonly onEmpty: () => void
@@ -84,13 +84,13 @@ export class PermitQueue {
   #total = Infinity
 
   constructor(config: PermitQueueConfig) {
-    const { runtime, title, topic } = config
+    const { runtime, displayName, topic } = config
     this.#config = config
     this.#clock = runtime.clock
     this.#outage = new Outage(runtime)
     this.#subscription = new WakeupSubscription({
       pubSub: runtime.commands,
-      title,
+      displayName,
       topic,
       about: 'permits',
       onHint: (hint) => {
@@ -121,7 +121,7 @@ export class PermitQueue {
 
   /** Sleeps until the caller may try (`mine`), or its waiting is over. */
   waitForTurn(waiter: PermitWaiter): Promise<WakeReason | 'timeout' | 'interrupted'> {
-    const turn = this.#sleepers.sleep(waiter, waiter.restMs)
+    const turn = this.#sleepers.sleep(waiter, waiter.remainingMs)
     this.#subscription.subscribe()
     this.#dispatch()
     return turn

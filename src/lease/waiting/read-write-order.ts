@@ -70,7 +70,7 @@ export class ReadWriteOrder {
     if (side === 'read') this.#activeReaders += 1
     else this.#activeWriters += 1
     if (side === 'read') this.#endReadersTurn()
-    hold.onceOver(() => {
+    hold.onceEnded(() => {
       if (side === 'read') this.#onReadEnded()
       else this.#onWriteEnded()
     })
@@ -80,7 +80,7 @@ export class ReadWriteOrder {
   addWaitingReader(call: LockCall): void {
     if (this.#waitingReaders.has(call)) return
     this.#waitingReaders.add(call)
-    call.onceOver(() => {
+    call.onceEnded(() => {
       this.#waitingReaders.delete(call)
       if (this.#waitingReaders.size === 0) this.#endReadersTurn()
       this.#notifyIfIdle()
@@ -100,7 +100,7 @@ export class ReadWriteOrder {
     if (this.#waitingWriters.has(call)) return
     if (this.#waitingWriters.size === 0) this.#holdBackFromMs = this.#now() + this.#holdBackDelayMs
     this.#waitingWriters.add(call)
-    call.onceOver(() => {
+    call.onceEnded(() => {
       this.#waitingWriters.delete(call)
       if (this.#waitingWriters.size === 0) this.#resetHoldBack()
       this.#notifyIfIdle()
@@ -120,7 +120,7 @@ export class ReadWriteOrder {
   /** Waits until readers are not held back any more, or the call's own waiting is over. */
   async waitForAdmission(call: LockCall): Promise<void> {
     while (this.holdsBackReaders() && !call.fired && !call.overdue)
-      await this.#heldBackReaders.sleep(call, call.restMs)
+      await this.#heldBackReaders.sleep(call, call.remainingMs)
   }
 
   /**
@@ -130,7 +130,7 @@ export class ReadWriteOrder {
   yieldToReaders(call: LockCall): Promise<void> | undefined {
     if (!this.#readersTurn || this.#activeWriters > 0 || this.#waitingReaders.size === 0) return undefined
     return this.#yieldingWriters
-      .sleep(call, Math.min(this.#config.attemptTimeoutMs, call.restMs))
+      .sleep(call, Math.min(this.#config.attemptTimeoutMs, call.remainingMs))
       .then(() => {
         this.#readersTurn = false
         this.#notifyIfIdle()

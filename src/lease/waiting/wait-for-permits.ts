@@ -22,11 +22,11 @@ export interface PermitWaitContext<G extends object> {
 export function getPermitQueue(
   runtime: LockRuntime,
   kind: 'semaphore' | 'permits',
-  { name, title }: { readonly name: string; readonly title: string },
+  { name, displayName }: { readonly name: string; readonly displayName: string },
 ): PermitQueue {
   return runtime.sharedQueue(`${kind} ${name}`, (onEmpty) => {
     const topic: Topic = { family: 'semaphore', name }
-    return new PermitQueue({ runtime, title, topic, onEmpty })
+    return new PermitQueue({ runtime, displayName, topic, onEmpty })
   })
 }
 

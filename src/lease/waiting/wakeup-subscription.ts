@@ -4,7 +4,7 @@ import type { Engine, Hint, Subscription, Topic } from '../../engine/engine.js'
 /** What to listen for. */
 export interface WakeupSubscriptionConfig {
   readonly pubSub: Pick<Engine, 'subscribe' | 'audience'>
-  readonly title: string
+  readonly displayName: string
   /** The topic to subscribe to; undefined if nothing is published. */
   readonly topic: Topic | undefined
   /** What the messages are about, for the diagnostic when subscribing fails. */
@@ -37,14 +37,14 @@ export class WakeupSubscription {
   subscribe(): void {
     const topic = this.#topic
     if (this.#subscription !== undefined || topic === undefined) return
-    const { pubSub, title, about } = this.#config
+    const { pubSub, displayName, about } = this.#config
     const subscription = pubSub.subscribe(topic, this.#onHint)
     this.#subscription = subscription
     void subscription.live.then((live) => {
       if (this.#subscription !== subscription) return
       if (live) this.#onHint('resync')
       else if (subscription.silent !== true)
-        diagnose(title, 'subscribe-failed', `No pubSub about ${about}: waiting by polling`)
+        diagnose(displayName, 'subscribe-failed', `No pubSub about ${about}: waiting by polling`)
     })
   }
 
@@ -60,7 +60,7 @@ export class WakeupSubscription {
     void this.#subscription?.check?.().then((alive) => {
       if (!alive)
         diagnose(
-          this.#config.title,
+          this.#config.displayName,
           'link-silent',
           'The link for pubSub was dead without a word; another one is opened',
         )

@@ -2,56 +2,56 @@ import { diagnose, warn } from '../../diagnostics.js'
 import { printable } from '../../identity.js'
 import type { LockCall } from '../waiting/lock-call.js'
 import { leasesOn } from '../hold/scope.js'
-import { UNNOTED } from '../commands/call-sites.js'
+import { SITE_NOT_CAPTURED } from '../commands/call-sites.js'
 import { typeOf, sameLock } from '../targets/target.js'
 import type { Hold } from '../hold/hold.js'
 
 /** The longest cycle of calls to search for. */
-const LONGEST = 50
+const MAX_CYCLE_LENGTH = 50
 
 /** A call, and the hold of this process that it waits for. */
-interface Link {
+interface WaitEdge {
   readonly call: LockCall
   readonly holder: Hold
 }
 
 /** A hold of this process under which calls wait for other locks. */
-interface Knot {
+interface HoldNode {
   readonly holder: Hold
   readonly calls: LockCall[]
 }
 
 /** The calls already checked. Once is enough, because the last call to start waiting closes the cycle. */
-const looked = new WeakSet<LockCall>()
+const checkedCalls = new WeakSet<LockCall>()
 
 /**
  * Warns once about calls that wait for each other in a cycle: each runs under a lock that another waits for,
  * as when two callers take two locks in opposite order. Only callbacks of `using` and `lease.run` are known
  * to run under a lock.
  */
-export function tellCircles(waiting: readonly LockCall[]): void {
-  if (!waiting.some((call) => !looked.has(call) && call.callerPath !== undefined)) return
-  const knots = new Map<string, Knot[]>()
-  for (const call of waiting) for (const holder of holdersAround(call)) tie(knots, holder, call)
+export function warnOfDeadlocks(waiting: readonly LockCall[]): void {
+  if (!waiting.some((call) => !checkedCalls.has(call) && call.callerPath !== undefined)) return
+  const nodes = new Map<string, HoldNode[]>()
+  for (const call of waiting) for (const holder of enclosingHolds(call)) addToGraph(nodes, holder, call)
   for (const call of waiting) {
-    if (looked.has(call) || call.suspected) continue
-    looked.add(call)
-    const circle = findCircle(call, (from) => linksFrom(from, knots))
-    if (circle !== undefined) tell(circle)
+    if (checkedCalls.has(call) || call.selfWaitChecked) continue
+    checkedCalls.add(call)
+    const cycle = findCycle(call, (from) => edgesFrom(from, nodes))
+    if (cycle !== undefined) warnOfCycle(cycle)
   }
 }
 
-function tie(knots: Map<string, Knot[]>, holder: Hold, call: LockCall): void {
+function addToGraph(nodes: Map<string, HoldNode[]>, holder: Hold, call: LockCall): void {
   const { name } = holder.target
-  const sameName = knots.get(name) ?? []
-  knots.set(name, sameName)
-  const knot = sameName.find((other) => other.holder === holder)
-  if (knot === undefined) sameName.push({ holder, calls: [call] })
-  else knot.calls.push(call)
+  const sameName = nodes.get(name) ?? []
+  nodes.set(name, sameName)
+  const node = sameName.find((other) => other.holder === holder)
+  if (node === undefined) sameName.push({ holder, calls: [call] })
+  else node.calls.push(call)
 }
 
 /** The holds that the call runs under. */
-export function holdersAround({ callerPath: from }: LockCall): ReadonlySet<Hold> {
+export function enclosingHolds({ callerPath: from }: LockCall): ReadonlySet<Hold> {
   const holders = new Set<Hold>()
   for (const step of leasesOn(from?.entered))
     if (step.lease?.live === true && typeOf(step.target).shared === undefined) holders.add(step.lease.hold)
@@ -59,54 +59,56 @@ export function holdersAround({ callerPath: from }: LockCall): ReadonlySet<Hold>
 }
 
 /** The edges from a call, through each hold that blocks it, to the calls that wait under that hold. */
-function linksFrom(
+function edgesFrom(
   call: LockCall,
-  knots: ReadonlyMap<string, readonly Knot[]>,
-): readonly (Link & { readonly next: LockCall })[] {
+  nodes: ReadonlyMap<string, readonly HoldNode[]>,
+): readonly (WaitEdge & { readonly next: LockCall })[] {
   const { target, group: parts } = call
   // A group call releases its partial grants, so it does not keep blocking others.
   if (parts !== undefined) return []
-  return (knots.get(target.name) ?? []).flatMap(({ holder, calls }) => {
-    const together = typeOf(target).reading === true && typeOf(holder.target).reading === true
+  return (nodes.get(target.name) ?? []).flatMap(({ holder, calls }) => {
+    const together = typeOf(target).isReadLock === true && typeOf(holder.target).isReadLock === true
     return sameLock(holder.target, target) && !together ? calls.map((next) => ({ call, holder, next })) : []
   })
 }
 
 /** Finds a path in the wait-for graph from a call back to itself. */
-function findCircle(
+function findCycle(
   start: LockCall,
-  linksOf: (call: LockCall) => readonly (Link & { readonly next: LockCall })[],
-): readonly Link[] | undefined {
+  edgesOf: (call: LockCall) => readonly (WaitEdge & { readonly next: LockCall })[],
+): readonly WaitEdge[] | undefined {
   const seen = new Set<LockCall>()
-  const walk = (call: LockCall, way: readonly Link[]): readonly Link[] | undefined => {
-    if (seen.has(call) || way.length === LONGEST) return undefined
+  const walk = (call: LockCall, path: readonly WaitEdge[]): readonly WaitEdge[] | undefined => {
+    if (seen.has(call) || path.length === MAX_CYCLE_LENGTH) return undefined
     seen.add(call)
-    for (const { next, ...link } of linksOf(call)) {
-      if (next === start) return [...way, link]
-      const found = walk(next, [...way, link])
+    for (const { next, ...edge } of edgesOf(call)) {
+      if (next === start) return [...path, edge]
+      const found = walk(next, [...path, edge])
       if (found !== undefined) return found
     }
     return undefined
   }
-  const circle = walk(start, [])
+  const cycle = walk(start, [])
   // A call that waits for its own outer hold gets a separate warning.
-  return circle !== undefined && circle.length > 1 ? circle : undefined
+  return cycle !== undefined && cycle.length > 1 ? cycle : undefined
 }
 
-function tell(circle: readonly Link[]): void {
-  for (const { call } of circle) {
+function warnOfCycle(cycle: readonly WaitEdge[]): void {
+  for (const { call } of cycle) {
     call.takeSelfWaitCheck(0)
-    call.explain()
+    call.markWarned()
   }
-  const links = circle.map(({ call, holder }, i) => {
+  const descriptions = cycle.map(({ call, holder }, i) => {
     // Each call runs under the hold that the previous call waits for.
-    const outer = circle.at(i - 1)?.holder ?? holder
-    return printable(`'${call.title}' at ${String(call.site ?? UNNOTED)} under '${outer.target.title}'`)
+    const outer = cycle.at(i - 1)?.holder ?? holder
+    return printable(
+      `'${call.displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)} under '${outer.target.displayName}'`,
+    )
   })
   const message =
-    `Calls wait for each other's locks: ${links.join(', and ')}. If the holders await them, that has no end: take locks ` +
+    `Calls wait for each other's locks: ${descriptions.join(', and ')}. If the holders await them, that has no end: take locks ` +
     'in the same order everywhere, or all at once by multiLock()'
-  const title = circle[0]?.call.title ?? ''
-  diagnose(title, 'self-wait', message)
-  warn('HOLDFAST_SELF_WAIT', message, title)
+  const displayName = cycle[0]?.call.displayName ?? ''
+  diagnose(displayName, 'self-wait', message)
+  warn('HOLDFAST_SELF_WAIT', message, displayName)
 }

@@ -4,92 +4,95 @@ import { inspectHolders } from '../acquire/holders.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf, type Target } from '../targets/target.js'
 import { HeldLease } from '../hold/lease.js'
-import { UNNOTED } from '../commands/call-sites.js'
+import { SITE_NOT_CAPTURED } from '../commands/call-sites.js'
 
 /** The maximum number of holders or call sites that a message lists. */
-const NAMED = 3
-const ACROSS: Readonly<Partial<Record<Target['type'], Target['type']>>> = { read: 'write', write: 'read' }
-const NOBODY = 'is held by nobody right now'
+const MAX_LISTED = 3
+const OPPOSITE_SIDE: Readonly<Partial<Record<Target['type'], Target['type']>>> = {
+  read: 'write',
+  write: 'read',
+}
+const NOT_HELD = 'is held by nobody right now'
 
 /** Every `Holdfast` of this process, by the id that its owners begin with. */
 const runtimes = new Map<string, WeakRef<LockRuntime>>()
-const forgotten = new FinalizationRegistry<string>((id) => runtimes.delete(id))
+const finalizer = new FinalizationRegistry<string>((id) => runtimes.delete(id))
 
 /** Registers a `Holdfast`, so that `originOf` can find its owners. */
-export function enrol(runtime: LockRuntime): void {
+export function registerRuntime(runtime: LockRuntime): void {
   runtimes.set(runtime.clientId, new WeakRef(runtime))
-  forgotten.register(runtime, runtime.clientId)
+  finalizer.register(runtime, runtime.clientId)
 }
 
 /** The call site at which this process acquired a lock as `owner`, if it did. */
-function originOf(owner: string): string | undefined {
+function callSiteOfOwner(owner: string): string | undefined {
   const runtime = runtimes.get(owner.slice(0, owner.indexOf(':')))?.deref()
   const hold = runtime?.watchdog.holds().find((held) => held.owner === owner)
   if (hold === undefined) return undefined
   const origins = hold.leases.flatMap((lease) => (lease instanceof HeldLease ? (lease.origin ?? []) : []))
-  return String(origins[0] ?? UNNOTED)
+  return String(origins[0] ?? SITE_NOT_CAPTURED)
 }
 
 /** Fetches and describes the holders that block the call. @throws the same errors as `look` */
-export async function whomOf(runtime: LockRuntime, call: LockCall): Promise<string> {
+export async function describeHolders(runtime: LockRuntime, call: LockCall): Promise<string> {
   const { target, group: parts } = call
-  if (typeOf(target).shared !== undefined) return permitsOf(runtime, call)
-  if (parts === undefined) return seenInWords(runtime, target)
+  if (typeOf(target).shared !== undefined) return describePermits(runtime, call)
+  if (parts === undefined) return describeLock(runtime, target)
   const { locks } = parts
-  const told = await Promise.all(
+  const statuses = await Promise.all(
     locks.map(async (part) => ({
-      title: part.target.title,
-      words: await seenInWords(part.runtime, part.target),
+      displayName: part.target.displayName,
+      words: await describeLock(part.runtime, part.target),
     })),
   )
-  const held = told
-    .filter(({ words }) => words !== NOBODY)
-    .map(({ title, words }) => `for '${printable(title)}', which ${words}`)
-  return held.length === 0 ? NOBODY : `waits ${held.join('; ')}`
+  const held = statuses
+    .filter(({ words }) => words !== NOT_HELD)
+    .map(({ displayName, words }) => `for '${printable(displayName)}', which ${words}`)
+  return held.length === 0 ? NOT_HELD : `waits ${held.join('; ')}`
 }
 
-async function seenInWords(runtime: LockRuntime, target: Target): Promise<string> {
+async function describeLock(runtime: LockRuntime, target: Target): Promise<string> {
   // For a read/write lock, the caller may be blocked by the other side.
-  const across = ACROSS[target.type]
+  const opposite = OPPOSITE_SIDE[target.type]
   const seen =
     (await inspectHolders(runtime, target)) ??
-    (across === undefined ? undefined : await inspectHolders(runtime, { ...target, type: across }))
-  if (seen === undefined) return NOBODY
+    (opposite === undefined ? undefined : await inspectHolders(runtime, { ...target, type: opposite }))
+  if (seen === undefined) return NOT_HELD
   const owners = [...seen.holders.keys()]
-  const named = await Promise.all(owners.slice(0, NAMED).map((owner) => shown(runtime, owner)))
-  const more = owners.length > NAMED ? ` and ${String(owners.length - NAMED)} more` : ''
+  const listed = await Promise.all(owners.slice(0, MAX_LISTED).map((owner) => describeOwner(runtime, owner)))
+  const more = owners.length > MAX_LISTED ? ` and ${String(owners.length - MAX_LISTED)} more` : ''
   const ttl = seen.ttlMs < 0 ? 'no TTL' : `TTL ${String(seen.ttlMs)} ms`
-  return `is held by ${named.join(', ')}${more} (${ttl})`
+  return `is held by ${listed.join(', ')}${more} (${ttl})`
 }
 
-async function shown({ acquaintances }: LockRuntime, owner: string): Promise<string> {
-  const origin = originOf(owner)
+async function describeOwner({ acquaintances }: LockRuntime, owner: string): Promise<string> {
+  const origin = callSiteOfOwner(owner)
   if (origin !== undefined) return `${owner}, which is this process at ${origin}`
   await acquaintances.cardOf(owner)
-  const who = acquaintances.inWords(owner)
-  const text = printable(owner)
-  return who === undefined ? text : `${who} (owner ${text})`
+  const holderInfo = acquaintances.inWords(owner)
+  const printableOwner = printable(owner)
+  return holderInfo === undefined ? printableOwner : `${holderInfo} (owner ${printableOwner})`
 }
 
 /**
  * Reports counts only. Permit ids do not identify a process, so finding the holders means reading every
  * process's card, which is done only when a user asks.
  */
-async function permitsOf(runtime: LockRuntime, { target, permits }: LockCall): Promise<string> {
-  const { name, title } = target
-  const reply = await runtime.commands.ask({ op: 'permits.count', name }, title)
+async function describePermits(runtime: LockRuntime, { target, permits }: LockCall): Promise<string> {
+  const { name, displayName } = target
+  const reply = await runtime.commands.query({ op: 'permits.count', name }, displayName)
   if (reply.outcome !== 'counted') return 'has no number of permits'
-  const left = `${String(reply.available)} permits left, ${String(reply.acquired)} are out`
-  return `has ${left} (holdfast.locks() names the holders), and ${wantedInWords(permits)}${takenHere(runtime, name)}`
+  const counts = `${String(reply.available)} permits left, ${String(reply.acquired)} are out`
+  return `has ${counts} (holdfast.locks() names the holders), and ${describeRequest(permits)}${describeLocalPermits(runtime, name)}`
 }
 
 /** How many permits a call waits for. */
-export function wantedInWords(permits: number): string {
+export function describeRequest(permits: number): string {
   return `${String(permits)} ${permits === 1 ? 'is' : 'are'} wanted`
 }
 
 /** Describes the call sites at which this process acquired permits of the semaphore. */
-function takenHere({ watchdog }: LockRuntime, name: string): string {
+function describeLocalPermits({ watchdog }: LockRuntime, name: string): string {
   const owners = watchdog
     .holds()
     .flatMap(({ target, leases: [lease] }) =>
@@ -97,5 +100,5 @@ function takenHere({ watchdog }: LockRuntime, name: string): string {
     )
   const sites = new Set(owners.map((lease) => String('origin' in lease ? lease.origin : undefined)))
   if (sites.size === 0) return ''
-  return `; this process has taken some at ${[...sites].slice(0, NAMED).join(', ')}`
+  return `; this process has taken some at ${[...sites].slice(0, MAX_LISTED).join(', ')}`
 }

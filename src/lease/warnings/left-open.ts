@@ -3,14 +3,14 @@ import { warn, diagnose } from '../../diagnostics.js'
 import { printable } from '../../identity.js'
 import { HeldLease } from '../hold/lease.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
-import type { BarePermits } from '../hold/open-permits.js'
+import type { UnleasedPermits } from '../hold/open-permits.js'
 import type { CallSite } from '../commands/call-sites.js'
 import type { Hold } from '../hold/hold.js'
 
 /** How long `close` may wait before a warning. */
-const AFTER_MS = 1_000
+const WARN_AFTER_MS = 1_000
 /** The maximum number of leases and permit grants that the warning lists. */
-const NAMED = 3
+const MAX_LISTED = 3
 const CLOCK_STOPPED =
   'The clock is not advancing, so the drain never ends: advance the clock, or call close({ drain: 0 })'
 
@@ -18,7 +18,7 @@ const CLOCK_STOPPED =
  * Warns once if `close` is waiting for leases or permits that were taken by `acquire()`, are not released and
  * have no running callback, or if it is waiting on a stopped clock. Returns a function that cancels the warning.
  */
-export function tellLeftOpen(runtime: LockRuntime): () => void {
+export function warnIfCloseBlocks(runtime: LockRuntime): () => void {
   const { clock } = runtime
   const timers = new Set<Timer>()
   const cancel = (): void => {
@@ -36,9 +36,9 @@ export function tellLeftOpen(runtime: LockRuntime): () => void {
       else report(`${describeLeftOpen(runtime) ?? 'close() waits for running work to end'}. ${CLOCK_STOPPED}`)
     }
     // A manual clock's timers do not keep the process alive, so it would exit without a message.
-    timers.add(systemClock.setTimer(check, AFTER_MS, true))
+    timers.add(systemClock.setTimer(check, WARN_AFTER_MS, true))
   }
-  timers.add(clock.setTimer(() => report(describeLeftOpen(runtime)), AFTER_MS, false))
+  timers.add(clock.setTimer(() => report(describeLeftOpen(runtime)), WARN_AFTER_MS, false))
   if (clock !== systemClock) watchClock()
   return cancel
 }
@@ -46,8 +46,8 @@ export function tellLeftOpen(runtime: LockRuntime): () => void {
 function describeLeftOpen(runtime: LockRuntime): string | undefined {
   const open = [...leftOpen(runtime)]
   if (open.length === 0) return undefined
-  const rest = open.length > NAMED ? `, and ${String(open.length - NAMED)} more` : ''
-  return `close() waits for what was taken by acquire() and not released: ${open.slice(0, NAMED).join(', ')}${rest}`
+  const rest = open.length > MAX_LISTED ? `, and ${String(open.length - MAX_LISTED)} more` : ''
+  return `close() waits for what was taken by acquire() and not released: ${open.slice(0, MAX_LISTED).join(', ')}${rest}`
 }
 
 function* leftOpen({ watchdog, openPermits }: LockRuntime): Iterable<string> {
@@ -55,49 +55,53 @@ function* leftOpen({ watchdog, openPermits }: LockRuntime): Iterable<string> {
     for (const lease of leases)
       if (lease instanceof HeldLease && lease.origin !== undefined && !lease.running)
         yield `'${lease.lock}' at ${String(lease.origin)}`
-  for (const { running, title, origin } of openPermits.open())
-    if (!running) yield `permits of '${title}' at ${String(origin)}`
+  for (const { running, displayName, origin } of openPermits.open())
+    if (!running) yield `permits of '${displayName}' at ${String(origin)}`
 }
 
 /** How long a grant from `acquire()` may go unchecked by its holder before a warning. */
-const LONG_MS = 300_000
+const FORGOTTEN_AFTER_MS = 300_000
 
 /** The call sites already reported, so that each gets one warning. */
-const told = new Set<string>()
+const reportedSites = new Set<string>()
 
 /** Warns about leases that keep being renewed although their holder has not checked them for a long time. */
-export function tellForgotten({ grantedAtMs, leases }: Hold, nowMs: number): void {
-  if (nowMs - grantedAtMs < LONG_MS) return
+export function warnOfForgottenLeases({ grantedAtMs, leases }: Hold, nowMs: number): void {
+  if (nowMs - grantedAtMs < FORGOTTEN_AFTER_MS) return
   for (const lease of leases) {
-    if (!(lease instanceof HeldLease) || lease.origin === undefined || lease.running || lease.listened)
+    if (!(lease instanceof HeldLease) || lease.origin === undefined || lease.running || lease.signalRead)
       continue
-    if (nowMs - lease.lookedAtMs >= LONG_MS)
-      tell({ what: `The lease of '${lease.lock}'`, title: lease.lock, origin: lease.origin }, LOOK_AT_IT)
+    if (nowMs - lease.checkedAtMs >= FORGOTTEN_AFTER_MS)
+      warnOfForgotten(
+        { subject: `The lease of '${lease.lock}'`, displayName: lease.lock, origin: lease.origin },
+        SIGNAL_ADVICE,
+      )
   }
 }
 
 /** Warns about bare permits held for a long time. They never expire, so only their holder can return them. */
-export function tellForgottenPermits(open: Iterable<BarePermits>, nowMs: number): void {
-  for (const { running, grantedMs, title, origin } of open)
-    if (!running && nowMs - grantedMs >= LONG_MS) tell({ what: `A permit of '${title}'`, title, origin }, '')
+export function warnOfForgottenPermits(open: Iterable<UnleasedPermits>, nowMs: number): void {
+  for (const { running, grantedAtMs: grantedMs, displayName, origin } of open)
+    if (!running && nowMs - grantedMs >= FORGOTTEN_AFTER_MS)
+      warnOfForgotten({ subject: `A permit of '${displayName}'`, displayName, origin }, '')
 }
 
-const LOOK_AT_IT = '. If it is held on purpose, listen to lease.signal, which tells of a loss'
+const SIGNAL_ADVICE = '. If it is held on purpose, listen to lease.signal, which tells of a loss'
 
 /** What is held, and the call site that acquired it. */
-interface Forgotten {
-  readonly what: string
-  readonly title: string
+interface ForgottenGrant {
+  readonly subject: string
+  readonly displayName: string
   readonly origin: CallSite | string
 }
 
-function tell({ what, title, origin }: Forgotten, advice: string): void {
+function warnOfForgotten({ subject: what, displayName, origin }: ForgottenGrant, advice: string): void {
   const site = String(origin)
-  if (told.has(site)) return
-  told.add(site)
+  if (reportedSites.has(site)) return
+  reportedSites.add(site)
   const message =
-    `${what}, taken by acquire() at ${site}, has been held for more than ${String(LONG_MS / 60_000)} minutes, and nobody has ` +
+    `${what}, taken by acquire() at ${site}, has been held for more than ${String(FORGOTTEN_AFTER_MS / 60_000)} minutes, and nobody has ` +
     `looked at it or released it. If it was forgotten, others wait for nothing: release it, or use using()${advice}`
-  diagnose(title, 'left-open', message)
-  warn('HOLDFAST_LEFT_OPEN', message, title)
+  diagnose(displayName, 'left-open', message)
+  warn('HOLDFAST_LEFT_OPEN', message, displayName)
 }

@@ -30,7 +30,7 @@ export class LocalPermitLeases {
 
   /** Call before sending the release: the leases are in doubt until the engine replies. */
   markInDoubt(): void {
-    for (const hold of this.#holds) hold.suspect()
+    for (const hold of this.#holds) hold.invalidateAcknowledgements()
   }
 
   /** Rechecks each lease with the engine, which may not have released the permits. */
@@ -43,7 +43,7 @@ export class LocalPermitLeases {
     for (const hold of this.#holds) {
       // The caller already knows, so skip the warning about an unnoticed loss.
       for (const lease of leasesOf(hold)) lease.muteLossWarning()
-      hold.vanished()
+      hold.markOwnerMissing()
     }
   }
 
@@ -51,7 +51,7 @@ export class LocalPermitLeases {
   shorten(ms: number): void {
     const { watchdog } = this.#runtime
     for (const hold of this.#holds) {
-      hold.cut(ms)
+      hold.shorten(ms)
       if (hold.watched && ms >= watchdog.timeoutMs) continue
       letExpire(hold)
       watchdog.watch(hold)
@@ -61,7 +61,7 @@ export class LocalPermitLeases {
   /** Runs a command on one permit after its lease's pending commands, so that replies stay in order. */
   serially<T>(command: () => Promise<T>): Promise<T> {
     const [hold] = this.#holds
-    return hold === undefined ? command() : hold.serially(command)
+    return hold === undefined ? command() : hold.enqueue(command)
   }
 
   /**
@@ -70,7 +70,7 @@ export class LocalPermitLeases {
    */
   recordNewTtl(ttlMs: number): void {
     for (const hold of this.#holds) {
-      hold.cut(ttlMs, this.#sentAtMs)
+      hold.shorten(ttlMs, this.#sentAtMs)
       if (hold.owner.includes(',')) continue
       hold.resetEnd({ sentAtMs: this.#sentAtMs, wallOffsetMs: this.#wallOffsetMs, ttlMs })
       letExpire(hold)

@@ -1,11 +1,11 @@
-import { tellUnannounced } from '../../lease/commands/call-events.js'
+import { reportIfUnannounced } from '../../lease/commands/call-events.js'
 import type { Delivery } from '../../engine/engine.js'
 import type { Operation, PermitsCountReply, ReplyOf } from '../../engine/operations.js'
 import { NotHeldError } from '../../errors.js'
 import { acquire } from '../../lease/acquire/acquire.js'
 import { Busy } from '../../lease/waiting/lock-call.js'
-import { extendTime, type HeldLease } from '../../lease/hold/lease.js'
-import { newPermits } from '../../lease/targets/lock-type-table.js'
+import { checkExtendMs, type HeldLease } from '../../lease/hold/lease.js'
+import { newPermitIds } from '../../lease/targets/lock-type-table.js'
 import { HeldPermitLease, type PermitLease } from '../../lease/hold/lease-subtypes.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import { typeOf, type Target } from '../../lease/targets/target.js'
@@ -23,7 +23,7 @@ import {
 } from './permit-arguments.js'
 import { LocalPermitLeases } from './local-permit-leases.js'
 import { takePermits } from './take-permits.js'
-import { ask, change, type Subject } from '../../lease/commands/request.js'
+import { queryTarget, requestChange, type RequestTarget } from '../../lease/commands/request.js'
 import { TooFewPermits, BaseSemaphore } from '../base-semaphore.js'
 
 /** Options of a permit semaphore. */
@@ -172,19 +172,19 @@ export class PermitSemaphoreImpl
 {
   readonly #runtime: LockRuntime
   readonly #target: Target
-  readonly #subject: Subject
+  readonly #subject: RequestTarget
 
   constructor(runtime: LockRuntime, target: Target) {
     super(runtime.settings)
-    const { name, title } = target
+    const { name, displayName } = target
     this.#runtime = runtime
     this.#target = target
-    this.#subject = { what: 'Semaphore', name, title, expected: typeOf(target).what }
+    this.#subject = { noun: 'Semaphore', name, displayName, expected: typeOf(target).expectedData }
     this.release = this.release.bind(this)
   }
 
   get name(): string {
-    return this.#target.title
+    return this.#target.displayName
   }
 
   async release(id: string): Promise<void> {
@@ -200,7 +200,7 @@ export class PermitSemaphoreImpl
   }
 
   async updateLeaseTime(id: string, ms: number): Promise<boolean> {
-    const leaseMs = extendTime(ms)
+    const leaseMs = checkExtendMs(ms)
     const permit = checkPermitId(id)
     const holders = new LocalPermitLeases(this.#runtime, this.#target, [permit])
     holders.shorten(leaseMs)
@@ -277,7 +277,7 @@ export class PermitSemaphoreImpl
       target: this.#target,
       options: resolveAcquireOptions(options, this.#runtime.settings, trying),
       reentrant: false,
-      owner: newPermits(permits),
+      owner: newPermitIds(permits),
       permits,
       customWait: takePermits,
       callerPath: this.#runtime.scope.current,
@@ -299,7 +299,7 @@ export class PermitSemaphoreImpl
     const deliveries: Delivery[] = []
     holders.markInDoubt()
     try {
-      const reply = await ask(this.#runtime, this.#subject, (delivery, terms) => {
+      const reply = await queryTarget(this.#runtime, this.#subject, (delivery, terms) => {
         deliveries.push(delivery)
         const operation = { op: 'permits.give', name: this.#target.name, ids, all } as const
         return this.#runtime.commands.send(operation, delivery, terms)
@@ -320,7 +320,7 @@ export class PermitSemaphoreImpl
   #query<O extends PermitQuery>(
     operation: O,
   ): Promise<Exclude<ReplyOf<O>, { readonly outcome: 'foreign' | 'dead' }>> {
-    return ask(this.#runtime, this.#subject, (delivery, terms) =>
+    return queryTarget(this.#runtime, this.#subject, (delivery, terms) =>
       this.#runtime.commands.send(operation, delivery, terms),
     )
   }
@@ -332,7 +332,7 @@ export class PermitSemaphoreImpl
     operation: C,
   ): Promise<Exclude<ReplyOf<C>, { readonly outcome: 'foreign' | 'dead' }>> {
     const { request } = operation
-    return change(this.#runtime, this.#subject, {
+    return requestChange(this.#runtime, this.#subject, {
       send: (delivery, terms) => this.#runtime.commands.send(operation, delivery, terms),
       undo: releaseCommand(this.#runtime, { subject: this.#subject, request, permits: 0 }),
     })
@@ -343,7 +343,7 @@ export class PermitSemaphoreImpl
   }
 
   #reportIfUnpublished<R extends { readonly outcome: string }>(reply: R): R {
-    tellUnannounced(this.name, 'what became free', reply.outcome)
+    reportIfUnannounced(this.name, 'what became free', reply.outcome)
     return reply
   }
 }

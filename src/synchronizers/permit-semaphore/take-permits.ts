@@ -23,7 +23,10 @@ export async function takePermits(runtime: LockRuntime, call: LockCall): Promise
   return lease ?? new Busy(undefined)
 }
 
-async function attemptFromQueue(runtime: LockRuntime, call: LockCall): Promise<PermitAttemptResult<HeldLease>> {
+async function attemptFromQueue(
+  runtime: LockRuntime,
+  call: LockCall,
+): Promise<PermitAttemptResult<HeldLease>> {
   const result = await tryPermits(runtime, call)
   const count = call.permitCount ?? { free: 0, nextExpiryMs: undefined }
   const grant = result instanceof Busy ? undefined : result
@@ -35,7 +38,7 @@ async function tryPermits(runtime: LockRuntime, call: LockCall): Promise<HeldLea
   const { permits, permitCount, target } = call
   const total = permitCount?.total
   if (total === undefined) return result
-  warnIfTotalDiffers(runtime, { title: target.title, configuredPermits: target.total }, total)
+  warnIfTotalDiffers(runtime, { displayName: target.displayName, configuredPermits: target.total }, total)
   if (result instanceof Busy) rejectIfAboveTotal(target, permits, total)
   return result
 }
@@ -50,6 +53,6 @@ function rejectIfAboveTotal(target: Target, permits: number, total: number): voi
   const why =
     permits > option ? '' : `; the option permits (${String(option)}) does not change that, but set() does`
   throw new RangeError(
-    `permits must not be more than semaphore '${target.title}' has in all (${String(total)}), but is ${String(permits)}${why}`,
+    `permits must not be more than semaphore '${target.displayName}' has in all (${String(total)}), but is ${String(permits)}${why}`,
   )
 }

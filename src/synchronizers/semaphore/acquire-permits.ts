@@ -8,8 +8,8 @@ import { admit, runCall } from '../../lease/commands/run-call.js'
 import { engineError, maybeApplied } from '../../lease/commands/failures.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import { RESERVED_RETRY_MS, waitedMsOf } from '../../lease/waiting/reserver.js'
-import { tellSelfWait } from '../../lease/warnings/self-wait.js'
-import { wantedInWords } from '../../lease/warnings/describe-holders.js'
+import { warnOfSelfWait } from '../../lease/warnings/self-wait.js'
+import { describeRequest } from '../../lease/warnings/describe-holders.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
 import { warnIfMoreThanConfigured, warnIfPermitsMissing } from '../permit-counter.js'
 import {
@@ -17,13 +17,19 @@ import {
   waitForPermits,
   type PermitAttemptResult,
 } from '../../lease/waiting/wait-for-permits.js'
-import { REQUEST_MS, RESEND_MS, undo, wrongType, type Subject } from '../../lease/commands/request.js'
+import {
+  REQUEST_TTL_MS,
+  RESEND_WINDOW_MS,
+  undoInBackground,
+  wrongType,
+  type RequestTarget,
+} from '../../lease/commands/request.js'
 import { HeldPermits, releaseCommand } from './held-permits.js'
 import { TooFewPermits } from '../base-semaphore.js'
 
 /** A request for permits. */
 export interface PermitAcquisition {
-  readonly subject: Subject
+  readonly subject: RequestTarget
   readonly permits: number
   /** The initial count for an unset semaphore; undefined leaves it unset. */
   readonly initial: number | undefined
@@ -32,7 +38,7 @@ export interface PermitAcquisition {
 
 /** The state of one call that acquires permits. */
 class PermitCall extends Call<ResolvedWaitOptions> {
-  readonly subject: Subject
+  readonly subject: RequestTarget
   readonly permits: number
   readonly initial: number
   readonly configuredPermits: number | undefined
@@ -43,7 +49,7 @@ class PermitCall extends Call<ResolvedWaitOptions> {
   available: number | undefined = undefined
 
   constructor(runtime: LockRuntime, { subject, permits, initial, options }: PermitAcquisition) {
-    super(subject.title, options, runtime)
+    super(subject.displayName, options, runtime)
     this.subject = subject
     this.permits = permits
     this.initial = initial ?? -1
@@ -55,18 +61,18 @@ class PermitCall extends Call<ResolvedWaitOptions> {
     return 'semaphore'
   }
 
-  get what(): 'semaphore' {
+  get objectKind(): 'semaphore' {
     return 'semaphore'
   }
 
-  get unsure(): boolean {
+  get outcomeUnknown(): boolean {
     return this.outcomeUnknownSinceMs !== undefined
   }
 
-  override async whom({ commands }: LockRuntime): Promise<string> {
-    const reply = await commands.ask({ op: 'semaphore.inspect', name: this.subject.name }, this.title)
+  override async describeBlocker({ commands }: LockRuntime): Promise<string> {
+    const reply = await commands.query({ op: 'semaphore.inspect', name: this.subject.name }, this.displayName)
     return reply.outcome === 'counted'
-      ? `has ${String(reply.count)} permits left, and ${wantedInWords(this.permits)}`
+      ? `has ${String(reply.count)} permits left, and ${describeRequest(this.permits)}`
       : 'has no number of permits'
   }
 }
@@ -80,7 +86,7 @@ export async function acquirePermits(
   acquisition: PermitAcquisition,
 ): Promise<HeldPermits | TooFewPermits> {
   const { subject, options } = acquisition
-  admit(runtime, { title: subject.title, options })
+  admit(runtime, { displayName: subject.displayName, options })
   const call = new PermitCall(runtime, acquisition)
   const take = options.waitTimeMs === 0 ? tryOnce : waitInQueue
   const work = async (): Promise<HeldPermits | TooFewPermits> =>
@@ -88,7 +94,7 @@ export async function acquirePermits(
   try {
     return await runCall(runtime, call, work)
   } finally {
-    if (call.unsure) abandonRequest(runtime, call)
+    if (call.outcomeUnknown) abandonRequest(runtime, call)
   }
 }
 
@@ -107,13 +113,16 @@ async function waitInQueue(runtime: LockRuntime, call: PermitCall): Promise<Held
   return grant ?? new TooFewPermits(call.available)
 }
 
-async function attemptFromQueue(runtime: LockRuntime, call: PermitCall): Promise<PermitAttemptResult<HeldPermits>> {
+async function attemptFromQueue(
+  runtime: LockRuntime,
+  call: PermitCall,
+): Promise<PermitAttemptResult<HeldPermits>> {
   const { left, heldBack } = await attempt(runtime, call)
   if (heldBack === true) return { grant: undefined, free: 0, nextExpiryMs: RESERVED_RETRY_MS }
   if (left === undefined) {
     if (call.takeSelfWaitCheck(runtime.settings.lockWatchdogTimeout)) {
       const own = await findBlockingOwnGrant(runtime, call)
-      if (own !== undefined) tellSelfWait(call, own)
+      if (own !== undefined) warnOfSelfWait(call, own)
     }
     return { grant: undefined, free: call.available ?? 0, nextExpiryMs: Infinity }
   }
@@ -132,7 +141,7 @@ async function findBlockingOwnGrant(
   const awaiting = await awaitingFunctionNames()
   const held = [...openPermits.open()]
     .filter((grant) => grant instanceof HeldPermits)
-    .filter(({ title }) => title === call.title)
+    .filter(({ displayName }) => displayName === call.displayName)
   const enclosing = held.find(({ frame }) => frame !== undefined && awaiting.has(frame.name))
   if (enclosing !== undefined || call.initial < 0) return enclosing
   const manualGrants = held.filter(({ running }) => !running)
@@ -155,7 +164,7 @@ async function attempt(
   }
   // No copy has been applied yet, but a late one could take permits unnoticed, since only the head of the
   // queue retries. So cancel the request.
-  if (!delivery.once || call.unsure) replaceRequest(runtime, call)
+  if (!delivery.once || call.outcomeUnknown) replaceRequest(runtime, call)
   switch (reply.outcome) {
     case 'busy':
       call.available = reply.available
@@ -166,7 +175,7 @@ async function attempt(
       call.available = 0
       return { heldBack: true }
     case 'uninitialised':
-      throw new NotInitialisedError(call.title)
+      throw new NotInitialisedError(call.displayName)
     case 'foreign':
       throw wrongType(call.subject, reply)
     case 'dead':
@@ -185,15 +194,16 @@ async function send(
 ): Promise<SemaphoreAcquireReply> {
   const { commands, clock } = runtime
   // The server's record of the request may have expired, so a resend could be applied twice.
-  if (clock.now() >= (call.outcomeUnknownSinceMs ?? Infinity) + RESEND_MS) replaceRequest(runtime, call)
+  if (clock.now() >= (call.outcomeUnknownSinceMs ?? Infinity) + RESEND_WINDOW_MS)
+    replaceRequest(runtime, call)
   const { permits, initial, request } = call
-  const limitMs = (call.outcomeUnknownSinceMs ?? Infinity) + RESEND_MS
+  const limitMs = (call.outcomeUnknownSinceMs ?? Infinity) + RESEND_WINDOW_MS
   const { name } = call.subject
   const deadlineMs = Math.min(call.attemptDeadline(commands.timeoutMs), limitMs)
   const waitedMs = waitedMsOf(call, clock.now())
   try {
     return await commands.send(
-      { op: 'semaphore.acquire', name, request, permits, initial, requestMs: REQUEST_MS, waitedMs },
+      { op: 'semaphore.acquire', name, request, permits, initial, requestMs: REQUEST_TTL_MS, waitedMs },
       delivery,
       { deadlineMs, keepAlive: true, interrupt: call },
     )
@@ -218,7 +228,7 @@ function replaceRequest(runtime: LockRuntime, call: PermitCall): void {
 
 /** Undoes what the request may have done, or may do yet. */
 function abandonRequest(runtime: LockRuntime, { subject, request }: PermitCall): void {
-  undo(runtime, subject, releaseCommand(runtime, { subject, request, permits: 0 }))
+  undoInBackground(runtime, subject, releaseCommand(runtime, { subject, request, permits: 0 }))
 }
 
 function createGrant(
@@ -238,7 +248,7 @@ function finishCall(
     publishTimeout(runtime, call)
     return result
   }
-  if (call.disowns(result)) throw call.reason
+  if (call.releaseIfInterrupted(result)) throw call.reason
   publishGranted(runtime, call, { owner: result.request, holdCount: result.permits })
   return result
 }

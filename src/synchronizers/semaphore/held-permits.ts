@@ -1,12 +1,17 @@
 import { events, type GiveBackOutcome } from '../../diagnostics.js'
-import { tellUnannounced } from '../../lease/commands/call-events.js'
+import { reportIfUnannounced } from '../../lease/commands/call-events.js'
 import type { SemaphoreEndReply } from '../../engine/operations.js'
-import type { BarePermits } from '../../lease/hold/open-permits.js'
-import { giveBackFrame, takeFrame, type HolderFrame } from '../../lease/hold/holder-frame.js'
-import { UNNOTED, type CallSite } from '../../lease/commands/call-sites.js'
+import type { UnleasedPermits } from '../../lease/hold/open-permits.js'
+import { returnFrame, takeFrame, type HolderFrame } from '../../lease/hold/holder-frame.js'
+import { SITE_NOT_CAPTURED, type CallSite } from '../../lease/commands/call-sites.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import type { RunnableLease } from '../../locks/run-with-lease.js'
-import { Repeated, REQUEST_MS, type Send, type Subject } from '../../lease/commands/request.js'
+import {
+  RetriedRequest,
+  REQUEST_TTL_MS,
+  type Send,
+  type RequestTarget,
+} from '../../lease/commands/request.js'
 
 /** How long an unanswered release is retried in the background, unless a copy was already sent. */
 const RELEASE_RETRY_MS = 300_000
@@ -27,7 +32,7 @@ export interface SemaphoreGrant extends AsyncDisposable {
 
 /** Identifies acquired permits. */
 export interface AcquiredPermits {
-  readonly subject: Subject
+  readonly subject: RequestTarget
   /** The id of the acquiring request, reused for the release. */
   readonly request: string
   readonly permits: number
@@ -36,10 +41,10 @@ export interface AcquiredPermits {
 }
 
 /** Implements `SemaphoreGrant`. */
-export class HeldPermits implements SemaphoreGrant, BarePermits, RunnableLease {
+export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLease {
   /** Bare permits have no lease to lose. */
   readonly lossReason = undefined
-  readonly ownTimeMs = undefined
+  readonly fixedLeaseMs = undefined
   readonly permits: number
   readonly request: string
   /** The holder frame awaiting the callback, while one is running. */
@@ -47,7 +52,7 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, RunnableLease {
   #onRelease: (() => void) | undefined = undefined
   readonly #runtime: LockRuntime
   readonly #acquired: AcquiredPermits
-  readonly grantedMs: number
+  readonly grantedAtMs: number
   readonly origin: CallSite | string
   #release: Promise<GiveBackOutcome> | undefined
 
@@ -56,22 +61,22 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, RunnableLease {
     this.request = taken.request
     this.#runtime = runtime
     this.#acquired = taken
-    this.grantedMs = runtime.clock.now()
-    this.origin = taken.origin ?? UNNOTED
+    this.grantedAtMs = runtime.clock.now()
+    this.origin = taken.origin ?? SITE_NOT_CAPTURED
     runtime.openPermits.add(this)
   }
 
   get semaphore(): string {
-    return this.title
+    return this.displayName
   }
 
-  get title(): string {
-    return this.#acquired.subject.title
+  get displayName(): string {
+    return this.#acquired.subject.displayName
   }
 
   /** The name of the semaphore, for the code that runs under the permits. */
   get lock(): string {
-    return this.title
+    return this.displayName
   }
 
   get running(): boolean {
@@ -79,14 +84,14 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, RunnableLease {
   }
 
   /** Runs a callback under the permits. */
-  work<T>(callback: () => T | PromiseLike<T>): Promise<T> {
+  runCallback<T>(callback: () => T | PromiseLike<T>): Promise<T> {
     const frame = takeFrame()
     this.frame = frame
     this.#runtime.processRef.ref()
     return frame.wait(callback, () => {
       this.frame = undefined
       this.#runtime.processRef.unref()
-      giveBackFrame(frame)
+      returnFrame(frame)
     })
   }
 
@@ -108,7 +113,7 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, RunnableLease {
   }
 
   /** Calls back when the release begins. */
-  onceOver(listener: () => void): void {
+  onceEnded(listener: () => void): void {
     this.#onRelease = listener
   }
 
@@ -120,7 +125,7 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, RunnableLease {
     if (events.release.hasSubscribers) {
       const { clock, commands } = this.#runtime
       const { semaphore: lock, request: owner } = this
-      const held = clock.now() - this.grantedMs
+      const held = clock.now() - this.grantedAtMs
       events.release.publish({ lock, owner, outcome, held, type: 'semaphore', engine: commands.engine.name })
     }
     return outcome
@@ -129,15 +134,15 @@ export class HeldPermits implements SemaphoreGrant, BarePermits, RunnableLease {
   async #sendRelease(): Promise<GiveBackOutcome> {
     const runtime = this.#runtime
     const { clock, commands } = runtime
-    const repeated = new Repeated(runtime, releaseCommand(runtime, this.#acquired))
+    const repeated = new RetriedRequest(runtime, releaseCommand(runtime, this.#acquired))
     runtime.beginRelease()
     try {
-      return releaseOutcome(this.semaphore, await repeated.answer(clock.now() + commands.timeoutMs, true))
+      return releaseOutcome(this.semaphore, await repeated.sendUntil(clock.now() + commands.timeoutMs, true))
     } catch {
       runtime.compensations.background(
         this.semaphore,
         'A return of permits got no answer and is repeated',
-        () => repeated.answer(clock.now() + RELEASE_RETRY_MS, false),
+        () => repeated.sendUntil(clock.now() + RELEASE_RETRY_MS, false),
       )
       return 'unknown'
     } finally {
@@ -153,10 +158,10 @@ export function releaseCommand(
   { subject: { name }, request, permits }: AcquiredPermits,
 ): Send<SemaphoreEndReply> {
   return (delivery, terms) =>
-    commands.send({ op: 'semaphore.end', name, request, permits, requestMs: REQUEST_MS }, delivery, terms)
+    commands.send({ op: 'semaphore.end', name, request, permits, requestMs: REQUEST_TTL_MS }, delivery, terms)
 }
 
-function releaseOutcome(title: string, { outcome }: SemaphoreEndReply): GiveBackOutcome {
-  tellUnannounced(title, 'the release', outcome)
+function releaseOutcome(displayName: string, { outcome }: SemaphoreEndReply): GiveBackOutcome {
+  reportIfUnannounced(displayName, 'the release', outcome)
   return outcome === 'gone' || outcome === 'foreign' ? 'gone' : 'released'
 }

@@ -1,4 +1,4 @@
-import { tellUnannounced } from '../../lease/commands/call-events.js'
+import { reportIfUnannounced } from '../../lease/commands/call-events.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import type { TryUsingResult } from '../../locks/lock.js'
 import { rejectUnknownKeys, checkInteger } from '../../options/option-checks.js'
@@ -6,7 +6,14 @@ import { resolveWaitOptions, type WaitOptions } from '../../options/options.js'
 import { releaseCommand, type HeldPermits, type SemaphoreGrant } from './held-permits.js'
 import { acquirePermits } from './acquire-permits.js'
 import { deleteCounter } from '../permit-counter.js'
-import { ask, change, newRequest, type Noted, type Send, type Subject } from '../../lease/commands/request.js'
+import {
+  queryTarget,
+  requestChange,
+  newRequest,
+  type RequestIdentity,
+  type Send,
+  type RequestTarget,
+} from '../../lease/commands/request.js'
 import { resolveTtlMs, type TrySetOptions, type PermitArguments } from '../call-arguments.js'
 import { BaseSemaphore, type TooFewPermits } from '../base-semaphore.js'
 
@@ -114,24 +121,24 @@ const SEMAPHORE_KEYS: ReadonlySet<string> = new Set<keyof SemaphoreOptions>(['pe
 /** Implements `Semaphore`. Cheap: no I/O and no registration until used. */
 export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> implements Semaphore {
   readonly #runtime: LockRuntime
-  readonly #subject: Subject
+  readonly #subject: RequestTarget
   readonly #initial: number | undefined
 
   constructor(
     runtime: LockRuntime,
-    target: { readonly name: string; readonly title: string },
+    target: { readonly name: string; readonly displayName: string },
     options: SemaphoreOptions,
   ) {
     super(runtime.settings)
     rejectUnknownKeys(options, SEMAPHORE_KEYS, 'semaphore options')
     this.#runtime = runtime
-    this.#subject = { what: 'Semaphore', ...target }
+    this.#subject = { noun: 'Semaphore', ...target }
     this.#initial = options.permits === undefined ? undefined : checkInteger(options.permits, 'permits')
     this.release = this.release.bind(this)
   }
 
   get name(): string {
-    return this.#subject.title
+    return this.#subject.displayName
   }
 
   async release(permits = 1): Promise<void> {
@@ -156,7 +163,7 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
   async available(): Promise<number> {
     const { commands } = this.#runtime
     const { name } = this.#subject
-    const reply = await ask(this.#runtime, this.#subject, (delivery, terms) =>
+    const reply = await queryTarget(this.#runtime, this.#subject, (delivery, terms) =>
       commands.send({ op: 'semaphore.inspect', name }, delivery, terms),
     )
     return reply.outcome === 'counted' ? reply.count : (this.#initial ?? 0)
@@ -223,14 +230,14 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
   }
 
   #change<R extends { readonly outcome: string }>(
-    { request }: Noted,
+    { request }: RequestIdentity,
     send: Send<R>,
   ): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
     const undo = releaseCommand(this.#runtime, { subject: this.#subject, request, permits: 0 })
-    return change(this.#runtime, this.#subject, { send, undo })
+    return requestChange(this.#runtime, this.#subject, { send, undo })
   }
 
   #reportIfUnpublished(outcome: string): void {
-    tellUnannounced(this.name, 'the permits', outcome)
+    reportIfUnannounced(this.name, 'the permits', outcome)
   }
 }

@@ -82,7 +82,7 @@ export async function attemptBatch(
     sentAtMs: delivery.firstSentAtMs,
     wallOffsetMs,
     ttlMs: leaseMs,
-    givenMs: reply.givenMs,
+    grantedTtlMs: reply.givenMs,
     sentOnce: delivery.once,
     token: 0,
   }

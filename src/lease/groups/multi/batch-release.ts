@@ -1,8 +1,8 @@
 import type { ReleaseOutcome } from '../../../diagnostics.js'
 import { newDelivery } from '../../../engine/engine.js'
-import { ENTOMB_MS } from '../../hold/compensation.js'
+import { TOMBSTONE_MS } from '../../hold/compensation.js'
 import type { HeldLease } from '../../hold/lease.js'
-import { endHold, judge, persist } from '../../hold/release.js'
+import { endHold, outcomeOfRelease, retryRelease } from '../../hold/release.js'
 import type { HoldRuntime } from '../../hold/hold-runtime.js'
 import type { Hold } from '../../hold/hold.js'
 import { ConcurrencyLimiter } from '../concurrency-limiter.js'
@@ -77,19 +77,25 @@ function sendMultiRelease(
 ): Promise<readonly ReleaseOutcome[]> {
   const { commands, clock } = runtime
   const names = batch.map(({ hold }) => hold.target.name)
-  const entombMs = batch.some(({ hold }) => !hold.once || hold.frozen) ? ENTOMB_MS : 0
+  const entombMs = batch.some(({ hold }) => !hold.sentOnce || hold.countFrozen) ? TOMBSTONE_MS : 0
   const delivery = newDelivery()
   const sendOptions = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: true }
   return commands.send({ op: 'multi.release', names, owner, entombMs }, delivery, sendOptions).then(
     ({ results }) => {
       const nowMs = clock.now()
-      return batch.map(({ hold }, i) => judge(hold, { outcome: results[i] ?? 'gone' }, { delivery, nowMs }))
+      return batch.map(({ hold }, i) =>
+        outcomeOfRelease(hold, { outcome: results[i] ?? 'gone' }, { delivery, nowMs }),
+      )
     },
     // Retry each hold separately. The copied delivery remembers that the batch may have been sent.
     (error: unknown) =>
       Promise.all(
         batch.map(({ hold }) =>
-          persist({ runtime, hold, entombMs, delivery: { ...delivery } }, sendOptions, error),
+          retryRelease(
+            { runtime, hold, tombstoneMs: entombMs, delivery: { ...delivery } },
+            sendOptions,
+            error,
+          ),
         ),
       ),
   )

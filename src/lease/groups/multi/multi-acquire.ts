@@ -12,7 +12,7 @@ import { typeOf } from '../../targets/target.js'
 
 /** The locks to acquire together. */
 export interface MultiAcquireRequest {
-  readonly title: string
+  readonly displayName: string
   /** In the order in which the lease names them. */
   readonly members: readonly GroupMember[]
   /** In the order in which all callers of all processes take them. */
@@ -25,11 +25,11 @@ export async function acquireAll(
   runtime: LockRuntime,
   request: MultiAcquireRequest,
 ): Promise<HeldMultiLease | Busy> {
-  const { title, members, options } = request
+  const { displayName, members, options } = request
   const reentered = admit(runtime, request, () => findMemberToReenter(request))
   // A red lock among the members tracks its own servers.
   const locks = members.filter(({ quorumKey }) => quorumKey === undefined)
-  const call = new LockCall({ type: 'lock', name: title, title }, options, {
+  const call = new LockCall({ type: 'lock', name: displayName, displayName }, options, {
     clock: runtime.clock,
     owner: runtime.newOwner(),
     nested: reentered !== undefined,
@@ -54,19 +54,21 @@ export async function acquireAll(
  * The group's type in events. A sole member publishes its own release, so the group uses that member's type.
  */
 function eventTypeOf([first, ...others]: readonly GroupMember[]): ObjectType {
-  return first === undefined || others.length > 0 ? 'multiLock' : typeOf(first.target).toldAs
+  return first === undefined || others.length > 0 ? 'multiLock' : typeOf(first.target).eventType
 }
 
 /** A member that the call re-enters. @throws TypeError if `within` belongs to none of the members */
 function findMemberToReenter({
-  title,
+  displayName,
   members,
   options: { within },
 }: MultiAcquireRequest): GroupMember | undefined {
   if (within === undefined) return members.find((member) => member.wouldReenter())
   const named = members.find((member) => member.findOwnLease(within) !== undefined)
   if (named !== undefined) return named
-  throw new TypeError(`within must be a lease of '${title}' or of a part of it, made by the same Holdfast`)
+  throw new TypeError(
+    `within must be a lease of '${displayName}' or of a part of it, made by the same Holdfast`,
+  )
 }
 
 function createMultiLease(
@@ -74,12 +76,12 @@ function createMultiLease(
   request: MultiAcquireRequest,
   acquired: MemberLeases,
 ): HeldMultiLease {
-  const { title, members, options } = request
+  const { displayName, members, options } = request
   const leases = members.flatMap((member) => acquired.get(member) ?? [])
   const owner = leases[0]?.owner ?? ''
   return new HeldMultiLease(
     runtime,
-    { type: 'multiLock', title, owner, quorum: leases.length, maxHoldMs: options.maxHoldMs },
+    { type: 'multiLock', displayName, owner, quorum: leases.length, maxHoldMs: options.maxHoldMs },
     leases,
   )
 }

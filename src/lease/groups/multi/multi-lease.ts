@@ -57,8 +57,8 @@ export class HeldMultiLease extends GroupLease implements MultiLease {
     return OUTCOMES_BY_SEVERITY.filter((outcome) => distinctOutcomes.has(outcome)).at(-1) ?? 'unknown'
   }
 
-  override async raise(ms: number): Promise<void> {
-    const results = await Promise.allSettled(mapLimited(this.members, (member) => member.raise(ms)))
+  override async ensureTtl(ms: number): Promise<void> {
+    const results = await Promise.allSettled(mapLimited(this.members, (member) => member.ensureTtl(ms)))
     const failed = results.filter((result) => result.status === 'rejected')
     if (failed.length > 0) this.assertLive()
     for (const { reason } of failed) if (reason instanceof LeaseLostError) throw reason

@@ -2,7 +2,7 @@ import { QuorumError, ReplicationError, UnavailableError } from '../../../errors
 import type { LockCall } from '../../waiting/lock-call.js'
 import { beginWait } from '../../commands/call-events.js'
 import { Sleepers } from '../../commands/sleep.js'
-import { neverAnswered, unavailable, type ServerTrouble } from '../../commands/failures.js'
+import { noReplyError, unavailable, type ServerFailure } from '../../commands/failures.js'
 import type { GroupMember } from '../member.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { typeOf } from '../../targets/target.js'
@@ -10,7 +10,7 @@ import { UNRESPONSIVE_AFTER_MS, type Outage, type WakeReason } from '../../waiti
 
 /** Why a server did not serve a multi-lock. */
 export interface MemberFailure {
-  readonly error: ServerTrouble
+  readonly error: ServerFailure
   /** The locks on that server that were asked for. */
   readonly members: readonly GroupMember[]
 }
@@ -75,7 +75,7 @@ export class MultiLockQueue {
   async #waitForTurn(waiter: MultiLockWaiter, leave: () => void): Promise<(() => void) | undefined> {
     const { call } = waiter
     beginWait(this.#runtime, call)
-    const wakeReason = await this.#sleepers.sleep(call, call.restMs)
+    const wakeReason = await this.#sleepers.sleep(call, call.remainingMs)
     if (wakeReason === 'turn') return leave
     if (wakeReason === 'timeout') this.#findTimeoutCause(waiter)
     leave()
@@ -115,7 +115,10 @@ export class MultiLockQueue {
     }
     const noOutcomes = this.#waiters.every((other) => !other.outage.hasOutcome)
     if (!noOutcomes || call.waitedMs < UNRESPONSIVE_AFTER_MS) return
-    outage.recordFailure({ error: unavailable(neverAnswered(), call.title), members: [] }, call.startedMs)
+    outage.recordFailure(
+      { error: unavailable(noReplyError(), call.displayName), members: [] },
+      call.startedMs,
+    )
   }
 }
 
@@ -125,16 +128,16 @@ function inheritOutage(source: MultiLockWaiter, { call, outage, keys }: MultiLoc
   if (failure === undefined) {
     if (hasOutcome && keysOverlap(source.keys, keys)) outage.recordReply()
   } else if (failure.members.some((member) => keys.has(keyOf(member))))
-    outage.recordFailure({ ...failure, error: withLockName(failure.error, call.title) }, sinceMs)
+    outage.recordFailure({ ...failure, error: withLockName(failure.error, call.displayName) }, sinceMs)
 }
 
 /** Copies the error with the lock name of another call. */
-function withLockName(error: ServerTrouble, title: string): ServerTrouble {
+function withLockName(error: ServerFailure, displayName: string): ServerFailure {
   // A `QuorumError` describes the servers, not the call.
   if (error instanceof QuorumError) return error
-  if (error instanceof ReplicationError) return new ReplicationError(title, error, error.cause)
+  if (error instanceof ReplicationError) return new ReplicationError(displayName, error, error.cause)
   const detail = error.message.replace(`Lock '${String(error.lock)}': `, '')
-  return new UnavailableError(`Lock '${title}': ${detail}`, title, error)
+  return new UnavailableError(`Lock '${displayName}': ${detail}`, displayName, error)
 }
 
 function keysOverlap(keys: ReadonlySet<string>, others: ReadonlySet<string>): boolean {

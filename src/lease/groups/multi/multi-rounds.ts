@@ -4,7 +4,7 @@ import type { ResolvedAcquireOptions } from '../../../options/options.js'
 import { Busy, type LockCall } from '../../waiting/lock-call.js'
 import { beginWait } from '../../commands/call-events.js'
 import { sleep } from '../../commands/sleep.js'
-import { isTransient, unavailable, worthRetrying, type ServerTrouble } from '../../commands/failures.js'
+import { isTransient, unavailable, isRetryable, type ServerFailure } from '../../commands/failures.js'
 import { releasePartialGrants } from '../group-call.js'
 import { LeaseExtender } from './lease-extender.js'
 import type { GroupMember, MemberLease } from '../member.js'
@@ -36,7 +36,7 @@ interface RoundFailure {
   readonly member: GroupMember | undefined
   readonly blocker?: Busy['blocker']
   /** Set if the server could not be reached or did not answer in time. */
-  readonly error?: ServerTrouble
+  readonly error?: ServerFailure
 }
 
 /**
@@ -85,7 +85,7 @@ export class MultiLockRounds {
   async #pause(): Promise<void> {
     const call = this.#call
     const { clock } = this.#runtime
-    await sleep(call, { clock, ms: Math.min(this.#backoffForRound(ROUND_PAUSE), call.restMs) })
+    await sleep(call, { clock, ms: Math.min(this.#backoffForRound(ROUND_PAUSE), call.remainingMs) })
     if (call.fired) throw call.reason
   }
 
@@ -110,7 +110,7 @@ export class MultiLockRounds {
       )
   }
 
-  #toMemberFailure(error: ServerTrouble, member: GroupMember | undefined): MemberFailure {
+  #toMemberFailure(error: ServerFailure, member: GroupMember | undefined): MemberFailure {
     const previousError = this.#outage.error?.error
     // An attempt may have been cut short before its replicas could answer.
     const keepPrevious = previousError instanceof ReplicationError && error instanceof UnavailableError
@@ -169,8 +169,8 @@ export class MultiLockRounds {
       if (call.fired || !(error instanceof EngineError)) throw error
       // The error may have revealed that a single address is in front of a cluster.
       if (!this.#canUseBatch) return undefined
-      if (!worthRetrying(error)) throw error
-      return { member: undefined, error: unavailable(error, call.title) }
+      if (!isRetryable(error)) throw error
+      return { member: undefined, error: unavailable(error, call.displayName) }
     }
   }
 
@@ -197,7 +197,7 @@ export class MultiLockRounds {
       void releasePartialGrants(this.#runtime, acquired.values())
       throw error
     } finally {
-      this.#call.ignore(abort)
+      this.#call.unlisten(abort)
       extender?.stop()
     }
   }

@@ -23,7 +23,7 @@ export function checkIndependence(lock: QuorumLockConfig): void {
   const partners = checkedPairs.get(first.runtime) ?? new WeakSet<LockRuntime>()
   if (partners.has(first.runtime)) return
   checkedPairs.set(first.runtime, partners.add(first.runtime))
-  diagnose(lock.title, 'members', memberCountMessage(members.length))
+  diagnose(lock.displayName, 'members', memberCountMessage(members.length))
 }
 
 function memberCountMessage(count: number): string {
@@ -49,8 +49,8 @@ async function warnIfDependent(
       : 'have the same data (a primary and its replica)'
   if (identity.runId !== otherIdentity.runId && identity.dataId !== otherIdentity.dataId) return
   const message =
-    `Members ${String(i)} and ${String(j)} of lock '${lock.title}' ${relation}: a majority of them proves nothing. ` +
+    `Members ${String(i)} and ${String(j)} of lock '${lock.displayName}' ${relation}: a majority of them proves nothing. ` +
     'Give each a server of its own, where more than tests depend on the lock'
-  diagnose(lock.title, 'members', message)
-  warn('HOLDFAST_MEMBERS', message, lock.title)
+  diagnose(lock.displayName, 'members', message)
+  warn('HOLDFAST_MEMBERS', message, lock.displayName)
 }

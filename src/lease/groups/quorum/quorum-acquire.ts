@@ -1,7 +1,7 @@
 import { UnavailableError } from '../../../errors.js'
 import type { ResolvedAcquireOptions } from '../../../options/options.js'
 import type { Call } from '../../commands/call.js'
-import { isServerTrouble } from '../../commands/failures.js'
+import { isServerFailure } from '../../commands/failures.js'
 import { LockCall, type Busy } from '../../waiting/lock-call.js'
 import { scheduleSelfWaitWarning, warnIfNotAwaited } from '../../acquire/nesting-warnings.js'
 import { LockQueue } from '../../waiting/lock-queue.js'
@@ -10,7 +10,7 @@ import { deliverGroupResult } from '../group-call.js'
 import { checkIndependence } from './independence.js'
 import { GroupLease, findMemberLease } from '../group-lease.js'
 import { HeldLease } from '../../hold/lease.js'
-import { inTurn } from '../../commands/sibling-instances.js'
+import { runFairly } from '../../commands/sibling-instances.js'
 import { findReenterableLease, findBlockingLease } from '../../acquire/nesting.js'
 import { initialTtlMs, type QuorumLockConfig, type QuorumMember } from './quorum.js'
 import { QuorumAttempt } from './quorum-attempt.js'
@@ -30,9 +30,9 @@ export interface QuorumAcquireRequest {
 
 /** A call for a quorum lock. It fails with the members' error, unwrapped from the attempt's `cause`. */
 class QuorumCall extends LockCall {
-  override failure(error: unknown): unknown {
-    const failure = super.failure(error)
-    return failure instanceof UnavailableError && isServerTrouble(failure.cause) ? failure.cause : failure
+  override toCallerError(error: unknown): unknown {
+    const failure = super.toCallerError(error)
+    return failure instanceof UnavailableError && isServerFailure(failure.cause) ? failure.cause : failure
   }
 }
 
@@ -42,15 +42,15 @@ export async function acquireQuorum(
   lock: QuorumLockConfig,
   { options, parent }: QuorumAcquireRequest,
 ): Promise<HeldQuorumLease | Busy> {
-  const { title } = lock
+  const { displayName } = lock
   const enclosing = options.within === undefined ? findReenterableVote(lock) : undefined
   const reentered = admit(
     runtime,
-    { title, options },
+    { displayName, options },
     () => enclosing?.lease ?? leaseFromWithin(lock, options),
   )
   checkIndependence(lock)
-  const call = new QuorumCall({ type: 'lock', name: title, title }, options, {
+  const call = new QuorumCall({ type: 'lock', name: displayName, displayName }, options, {
     clock: runtime.clock,
     owner: runtime.newOwner(),
     nested: reentered !== undefined,
@@ -73,7 +73,7 @@ export async function acquireQuorum(
  * @throws TypeError if `within` is unrelated to the lock; LeaseLostError or NotHeldError if it is over
  */
 function leaseFromWithin(
-  { title, members }: QuorumLockConfig,
+  { displayName, members }: QuorumLockConfig,
   { within }: ResolvedAcquireOptions,
 ): HeldLease | undefined {
   if (within === undefined) return undefined
@@ -82,7 +82,7 @@ function leaseFromWithin(
     const memberLease = findMemberLease(within, runtime, target)
     if (memberLease !== undefined) return memberLease
   }
-  throw new TypeError(`within must be a lease of lock '${title}', made by the same Holdfast`)
+  throw new TypeError(`within must be a lease of lock '${displayName}', made by the same Holdfast`)
 }
 
 /** The outer lease on a member that the calling code re-enters. */
@@ -107,18 +107,18 @@ function quorumStrategy(
   outer: HeldQuorumLease | undefined,
 ): AcquireStrategy<HeldQuorumLease> {
   // The prefix keeps the members' own locks, which have the same name, from counting as rivals.
-  const name = `red ${lock.title}`
+  const name = `red ${lock.displayName}`
   return {
     attempt: (runtime, call) =>
-      inTurn<HeldQuorumLease | Busy | 'retry'>({
+      runFairly<HeldQuorumLease | Busy | 'retry'>({
         name,
-        who: runtime.commands,
+        instance: runtime.commands,
         run: () => new QuorumAttempt(runtime, lock, { call, outer }).run(),
         isGrant: (result) => result instanceof HeldQuorumLease,
       }),
     openQueue: (runtime, call) => {
       const dependencies = {
-        pubSub: quorumPubSub(lock, { name, who: runtime.commands }),
+        pubSub: quorumPubSub(lock, { name, instance: runtime.commands }),
         runtime,
         topic: typeOf(call.target).topic(call.target, call.owner),
       }

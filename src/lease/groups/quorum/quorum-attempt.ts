@@ -87,7 +87,7 @@ export class QuorumAttempt {
     const waitMs = this.#call.attemptDeadline(timeoutMs) - clock.now()
     this.#timer = clock.setTimer(
       () => {
-        this.#controller.abort(memberTimeoutError(this.#lock.title))
+        this.#controller.abort(memberTimeoutError(this.#lock.displayName))
       },
       Math.max(0, waitMs),
       true,
@@ -107,7 +107,8 @@ export class QuorumAttempt {
     const errorVote = (error: unknown): Vote => ({ result: { member: index, outcome: 'error', error } })
     const outerVote = this.#outer?.voteOn(member)
     // Leave a missing vote for the outer lease to recover. That lease has a majority without it.
-    if (outerVote === null || this.#shouldSkip(member)) return errorVote(memberTimeoutError(target.title))
+    if (outerVote === null || this.#shouldSkip(member))
+      return errorVote(memberTimeoutError(target.displayName))
     try {
       const request: AcquireRequest = {
         target,
@@ -178,14 +179,14 @@ export class QuorumAttempt {
     resolve: (result: QuorumAttemptResult) => void,
     reject: (error: unknown) => void,
   ): void {
-    const { members, quorum, title } = this.#lock
+    const { members, quorum, displayName } = this.#lock
     this.#votes.push(vote)
     // Discard votes that were lost since their grant, or the caller could get a lease that is already over.
     for (const [i, { lease, result }] of this.#votes.entries())
       if (this.#result === undefined && lease?.live === false) {
         void lease.release()
         this.#votes[i] = {
-          result: { member: result.member, outcome: 'error', error: memberTimeoutError(title) },
+          result: { member: result.member, outcome: 'error', error: memberTimeoutError(displayName) },
         }
       }
     const allVoted = this.#votes.length === members.length
@@ -253,7 +254,7 @@ export class QuorumAttempt {
   }
 
   #detachFromCall(): void {
-    this.#call.ignore(this.#abort)
+    this.#call.unlisten(this.#abort)
     // Members that have not answered yet must not keep the process alive.
     this.#timer?.keepAlive(false)
   }
@@ -264,15 +265,15 @@ export class QuorumAttempt {
 
   /** Decides whether the attempt failed because of other holders or because of unavailable members. */
   #classifyFailure(): Busy | 'retry' | Error {
-    const { members, quorum, title } = this.#lock
+    const { members, quorum, displayName } = this.#lock
     const errors = this.#votes.flatMap(({ result }) => (result.outcome === 'error' ? [result.error] : []))
     if (this.#grantedLeases().length + errors.length < quorum) return this.#busyOrRetry()
     const results = this.#votes.map(({ result }) => result).sort((a, b) => a.member - b.member)
-    const quorumFailure = quorumError({ title, quorum, size: members.length }, results)
+    const quorumFailure = quorumError({ displayName, quorum, size: members.length }, results)
     const permanentErrors = errors.filter((error) => !isTransient(error))
     if (permanentErrors.length > members.length - quorum)
       return permanentErrors.some((error) => error instanceof ClosedError) && this.#runtime.closing
-        ? new ClosedError(title)
+        ? new ClosedError(displayName)
         : asRefusal(quorumFailure)
     return new EngineError(quorumFailure.message, {
       kind: 'unavailable',
@@ -316,6 +317,6 @@ export class QuorumAttempt {
   }
 }
 
-function memberTimeoutError(title: string): UnavailableError {
-  return new UnavailableError(`Lock '${title}': no answer in time`, title, { outcome: 'unknown' })
+function memberTimeoutError(displayName: string): UnavailableError {
+  return new UnavailableError(`Lock '${displayName}': no answer in time`, displayName, { outcome: 'unknown' })
 }

@@ -35,8 +35,8 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
 
   constructor(runtime: LockRuntime, config: QuorumLeaseConfig, votes: ReadonlyMap<number, HeldLease>) {
     const { lock, owner, maxHoldMs } = config
-    const { title, quorum } = lock
-    super(runtime, { type: 'redLock', title, owner, quorum, maxHoldMs }, [...votes.values()])
+    const { displayName, quorum } = lock
+    super(runtime, { type: 'redLock', displayName, owner, quorum, maxHoldMs }, [...votes.values()])
     this.#runtime = runtime
     this.#config = config
     this.#votes = new Map(votes)
@@ -78,7 +78,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
 
   /** Undoes an unanswered attempt that may have won a vote, since the lease is over. */
   undoUnanswered(member: QuorumMember, { owner, undo }: UnansweredAttempt): void {
-    this.#uncountedReleases.push(Promise.resolve([{ owner, home: member }]))
+    this.#uncountedReleases.push(Promise.resolve([{ owner, location: member }]))
     undo()
   }
 
@@ -119,7 +119,7 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
 
   /** Asks for proof that a majority of the votes has been held without a gap. Never rejects. */
   async confirmMajority(): Promise<boolean> {
-    return (await this.#runOnMajority((vote) => vote.raise(1))) === undefined
+    return (await this.#runOnMajority((vote) => vote.ensureTtl(1))) === undefined
   }
 
   /** Resolves as soon as a majority has released. The remaining releases finish in the background. */
@@ -161,12 +161,12 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
     return count('released', 'still-held') >= this.quorum ? 'still-held' : undefined
   }
 
-  override async raise(ms: number): Promise<void> {
-    const results = await this.#runOnMajority((vote) => vote.raise(ms))
+  override async ensureTtl(ms: number): Promise<void> {
+    const results = await this.#runOnMajority((vote) => vote.ensureTtl(ms))
     if (results !== undefined) {
       this.assertLive()
       const size = this.#config.lock.members.length
-      throw quorumError({ title: this.lock, quorum: this.quorum, size }, results)
+      throw quorumError({ displayName: this.lock, quorum: this.quorum, size }, results)
     }
   }
 

@@ -1,5 +1,5 @@
 import type { Engine, Hint, Subscription, Topic } from '../../../engine/engine.js'
-import { amongNeighbours, type Wanted } from '../../commands/sibling-instances.js'
+import { registerSibling, type Contender } from '../../commands/sibling-instances.js'
 import type { QuorumLockConfig } from './quorum.js'
 import { typeOf } from '../../targets/target.js'
 
@@ -7,10 +7,10 @@ import { typeOf } from '../../targets/target.js'
  * Subscribes on all members, and wakes the listener once a majority has published, as it does when a holder
  * releases. Messages from a minority come from undoing a failed attempt, and would only trigger another.
  */
-export function quorumPubSub(lock: QuorumLockConfig, contender: Wanted): Pick<Engine, 'subscribe'> {
+export function quorumPubSub(lock: QuorumLockConfig, contender: Contender): Pick<Engine, 'subscribe'> {
   return {
     subscribe: (_topic: Topic, listener: (hint: Hint) => void) =>
-      amongNeighbours(contender, subscribeOnAllMembers(lock, listener)),
+      registerSibling(contender, subscribeOnAllMembers(lock, listener)),
   }
 }
 

@@ -7,7 +7,7 @@ import type { Target } from '../../targets/target.js'
 
 /** A lock over several servers: the same re-entrant lock on each of them. */
 export interface QuorumLockConfig {
-  readonly title: string
+  readonly displayName: string
   readonly members: readonly QuorumMember[]
   /** The number of members that form a majority. */
   readonly quorum: number
@@ -57,10 +57,14 @@ export function initialTtlMs(lock: QuorumLockConfig, leaseMs: number | undefined
 
 /** The error when too few members have answered; a lock over one server fails as a plain one does. */
 export function quorumError(
-  { title, quorum, size }: { readonly title: string; readonly quorum: number; readonly size: number },
+  {
+    displayName,
+    quorum,
+    size,
+  }: { readonly displayName: string; readonly quorum: number; readonly size: number },
   results: readonly MemberResult[],
 ): Error {
   const failed = results.find((result) => result.outcome === 'error')
   if (size === 1 && isError(failed?.error)) return failed.error
-  return new QuorumError(title, quorum, results)
+  return new QuorumError(displayName, quorum, results)
 }

@@ -5,7 +5,7 @@ import { HeldLease } from '../../hold/lease.js'
 import { initialTtlMs, type QuorumLockConfig, type QuorumMember, type UnansweredAttempt } from './quorum.js'
 import type { HeldQuorumLease } from './quorum-lease.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
-import { RetryPauses } from '../../commands/retry.js'
+import { RetryDelays } from '../../commands/retry.js'
 
 /**
  * Checking whether the outer lease has the vote costs no command, so it is done more often than asking a
@@ -56,7 +56,7 @@ export class VoteRecovery {
    * The first pauses are short, because the vote is usually blocked by another caller's failed attempt, which
    * is undone within milliseconds.
    */
-  readonly #backoff = new RetryPauses()
+  readonly #backoff = new RetryDelays()
 
   constructor(runtime: LockRuntime, config: VoteRecoveryConfig) {
     const { lostVote, lease, unanswered } = config
@@ -104,7 +104,7 @@ export class VoteRecovery {
     const { member, outer } = this.#config
     const outerVote = outer?.live === true ? outer.voteOn(member) : undefined
     // If the outer lease lacks the vote too, leave the recovery to the outer lease.
-    return outerVote === undefined ? this.#requestVote(member) : outerVote?.beside()
+    return outerVote === undefined ? this.#requestVote(member) : outerVote?.uncountedSibling()
   }
 
   async #requestVote({ runtime, target }: QuorumMember): Promise<HeldLease | undefined> {
@@ -126,7 +126,7 @@ export class VoteRecovery {
     } finally {
       // The attempt may have replaced an owner that was ended on this member.
       this.#owner = call.owner
-      this.#setUnanswered(call.unsure ? this.#toUnansweredAttempt(call) : undefined)
+      this.#setUnanswered(call.outcomeUnknown ? this.#toUnansweredAttempt(call) : undefined)
       runtime.finish(call)
     }
   }

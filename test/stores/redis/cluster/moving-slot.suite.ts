@@ -8,7 +8,7 @@ import type { Operation, ReplyOf } from '../../../../src/engine/operations.js'
 import { createPort } from '../../../../src/stores/redis/clients/detect.js'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { RedisEngine } from '../../../../src/stores/redis/engine.js'
-import { worthRetrying } from '../../../../src/lease/commands/failures.js'
+import { isRetryable } from '../../../../src/lease/commands/failures.js'
 import { LOCK_TYPES } from '../../../../src/lease/targets/lock-type-table.js'
 import type { Target } from '../../../../src/lease/targets/target.js'
 import type { LockTypeName } from '../../../../src/lease/targets/lock-type.js'
@@ -64,7 +64,7 @@ async function answer<O extends Operation>(engine: RedisEngine, operation: O): P
     try {
       return await engine.execute(operation, newDelivery())
     } catch (error) {
-      if (!worthRetrying(error)) throw error
+      if (!isRetryable(error)) throw error
       await sleep(50)
     }
   }
@@ -162,7 +162,7 @@ export function movingSlot(clients: readonly string[]): void {
       const targetOf = (type: LockTypeName): Target => ({
         type,
         name: tag + type,
-        title: type,
+        displayName: type,
         total: 2,
       })
       const ownerOf = (type: LockTypeName): string => (type === 'permits' ? PERMIT : OWNER)
