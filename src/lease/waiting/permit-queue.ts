@@ -276,7 +276,7 @@ export class PermitQueue {
 
   /** Makes the head retry when the last member of a round releases. */
   #retryAfterRound(member: PermitWaiter, releasable: Releasable): void {
-    releasable.onceOver(() => {
+    releasable.onceEnded(() => {
       // The attempt must follow the release, which is sent later in this turn.
       defer(() => {
         if (!this.#rounds.recordRelease(member)) return

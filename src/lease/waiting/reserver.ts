@@ -307,7 +307,7 @@ class StallDetector {
 /** A granted request, seen from its queue. */
 export interface Releasable {
   /** Calls back when the release begins, or the grant is lost. */
-  onceOver(listener: () => void): void
+  onceEnded(listener: () => void): void
 }
 
 /**
