@@ -11,8 +11,8 @@ const BROKEN: readonly (readonly [what: string, Change])[] = [
     'a call that fails spoils the others',
     {
       script: 'lock/acquire, many',
-      from: 'local worked, reply = pcall(run,',
-      to: 'local worked, reply = true, run(',
+      from: 'local ok, reply = pcall(run,',
+      to: 'local ok, reply = true, run(',
     },
   ],
   [

@@ -1,8 +1,8 @@
-// Writes src/stores/redis/scripts.ts: every Lua script as a typed value, checked against its own header.
+// Generates src/stores/redis/scripts.ts from the Lua scripts, after checking each script against its header.
 //
-//   node tools/build/build-lua.mjs            writes
-//   node tools/build/build-lua.mjs --check    fails when the committed file is stale
-//   --root <folder>                     another repository root
+//   node tools/build/build-lua.mjs                    write the file
+//   node tools/build/build-lua.mjs --check            fail if the file is out of date
+//   node tools/build/build-lua.mjs --root <folder>    use another repository root
 import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
@@ -14,41 +14,41 @@ const MAX_LINES = 60
 
 function readScript(folder, name, problems) {
   const path = `${folder}/${name}.lua`
-  const problem = (text, line) => problems.push(`lua/${name}.lua${line ? `:${line}` : ''}: ${text}`)
+  const report = (text, line) => problems.push(`lua/${name}.lua${line ? `:${line}` : ''}: ${text}`)
   const body = readFileSync(path, 'utf8')
-  checkLength(body, problem)
-  const header = readHeader(body, problem)
-  const parts = [...header.includes.map((include) => readInclude(folder, include, problem)), body]
-  if (!parse(body, problem)) return undefined
+  checkLength(body, report)
+  const header = readHeader(body, report)
+  const parts = [...header.includes.map((include) => readInclude(folder, include, report)), body]
+  if (!parse(body, report)) return undefined
   const offset = parts.length === 1 ? 0 : parts.slice(0, -1).join('\n').split('\n').length
-  const atBody = (text, line) => problem(text, line && line > offset ? line - offset : undefined)
-  const chunk = parse(parts.join('\n'), problem)
+  const reportInBody = (text, line) => report(text, line && line > offset ? line - offset : undefined)
+  const chunk = parse(parts.join('\n'), report)
   if (!chunk) return undefined
-  checkChunk(chunk, header, atBody)
+  checkChunk(chunk, header, reportInBody)
   const texts = parts.map(strip)
   return { ...header, name, source: texts.join('\n'), texts }
 }
 
-function readInclude(folder, include, problem) {
+function readInclude(folder, include, report) {
   const path = `${folder}/include/${include}.lua`
   if (!existsSync(path)) {
-    problem(`there is no include/${include}.lua`)
+    report(`there is no include/${include}.lua`)
     return ''
   }
   const source = readFileSync(path, 'utf8')
-  const inside = (text, line) => problem(`include/${include}.lua: ${text}`, line)
-  checkLength(source, inside)
-  return parse(source, inside) ? source : ''
+  const reportInInclude = (text, line) => report(`include/${include}.lua: ${text}`, line)
+  checkLength(source, reportInInclude)
+  return parse(source, reportInInclude) ? source : ''
 }
 
-function checkLength(source, problem) {
+function checkLength(source, report) {
   const lines = source.trimEnd().split('\n').length
-  if (lines > MAX_LINES) problem(`has ${lines} lines; ${MAX_LINES} are allowed`)
+  if (lines > MAX_LINES) report(`has ${lines} lines; ${MAX_LINES} are allowed`)
 }
 
 function readScripts(folder, problems) {
-  const objects = readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isDirectory())
-  const names = objects
+  const folders = readdirSync(folder, { withFileTypes: true }).filter((entry) => entry.isDirectory())
+  const names = folders
     .filter(({ name }) => name !== 'include')
     .flatMap(({ name }) => readdirSync(`${folder}/${name}`).map((file) => `${name}/${file}`))
   const scripts = names.filter((name) => name.endsWith('.lua')).sort()
@@ -61,12 +61,12 @@ function fail(lines) {
 }
 
 const { values: options } = parseArgs({ options: { check: { type: 'boolean' }, root: { type: 'string' } } })
-const engine = `${options.root ?? fileURLToPath(new URL('../..', import.meta.url))}/src/stores/redis`
+const storeFolder = `${options.root ?? fileURLToPath(new URL('../..', import.meta.url))}/src/stores/redis`
 const problems = []
-const scripts = readScripts(`${engine}/lua`, problems)
+const scripts = readScripts(`${storeFolder}/lua`, problems)
 if (problems.length > 0) fail(new Set(problems))
 
-const output = `${engine}/scripts.ts`
+const output = `${storeFolder}/scripts.ts`
 const text = emit(scripts)
 if (options.check) {
   const current = existsSync(output) ? readFileSync(output, 'utf8') : ''

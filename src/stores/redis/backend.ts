@@ -8,8 +8,10 @@ const ignore = (): void => undefined
 const IGNORE_EVENTS: SubscriberEvents = { onMessage: ignore, onResync: ignore, onDown: ignore }
 
 /**
- * Creates the engine on a Redis or Valkey client. `lent` is false for a client that `Holdfast.connect()` created.
- * @throws TypeError if it is not a supported client
+ * Creates the backend for a Redis or Valkey client. `userSupplied` is false for a client that
+ * `Holdfast.connect()` created.
+ *
+ * @throws TypeError if the client is unsupported or in subscriber mode
  */
 export function createRedisBackend(
   client: unknown,
@@ -19,7 +21,7 @@ export function createRedisBackend(
   const adapter = createPort(client, settings.clock)
   if (adapter.readiness === 'subscriber')
     throw new TypeError(
-      'The client is in subscriber mode: pass one that takes commands (Holdfast opens its subscriber itself)',
+      'The client is in subscriber mode: pass a client that can run commands (Holdfast opens its own subscriber connection)',
     )
   if (!userSupplied) adapter.adopt()
   const engine = new RedisEngine(adapter, {
@@ -42,9 +44,10 @@ function subscriberFactory(
   if (subscriber === 'auto') return (events, sharded) => adapter.subscriber(events, sharded)
   if (subscriber === client)
     throw new TypeError(
-      'subscriber must be a client of its own: in subscriber mode the other one would take no commands',
+      'subscriber must be a client of its own, not the main client: a connection in subscriber mode cannot run commands',
     )
-  // A trial, so that a wrong client is refused now and not at the first wait.
+  // Validate the subscriber client here, so that a bad one fails at construction instead of at the first
+  // wait.
   subscriberFrom(subscriber, IGNORE_EVENTS)
   return (events) => subscriberFrom(subscriber, events)
 }

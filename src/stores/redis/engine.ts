@@ -47,18 +47,21 @@ type Handler<O extends Operation> = (
   delivery: Delivery,
 ) => Promise<ReplyOf<O>>
 
-/** How the engine is set up. */
+/** Options for {@link RedisEngine}. */
 export interface RedisEngineOptions {
   readonly clock: Clock
-  /** Opens the subscriber link; undefined: waiters poll. */
+  /** Opens the subscriber connection. If undefined, waiters poll. */
   readonly subscriber: ((events: SubscriberEvents, sharded: boolean) => SubscriberPort) | undefined
-  /** Whether messages go by the slot of their channel's name. `'auto'`: in a cluster that can do so. */
+  /** Whether to use sharded pub/sub (SPUBLISH) in a cluster. `'auto'` uses it if the servers support it. */
   readonly shardedPubSub?: 'auto' | 'on' | 'off' | undefined
-  /** Whether different names may share a script. `'auto'`: if their keys are known to reach one server. */
+  /**
+   * Whether one script call may cover several names. `'auto'` allows it if their keys are known to be on one
+   * server.
+   */
   readonly batching?: Batching | undefined
-  /** What grants wait for; undefined: nothing. */
+  /** The replica acknowledgements that a grant requires. If undefined, grants do not wait for replicas. */
   readonly replication?: ReplicationConfig | undefined
-  /** How long a connection of our own may be silent. */
+  /** How long to wait for the reply to an internal command, such as INFO, or on a dedicated connection. */
   readonly commandTimeoutMs?: number | undefined
 }
 
@@ -87,15 +90,17 @@ const HANDLERS: Handlers<Operation, [ScriptRunner, Delivery], true> = {
   'write.renew': splitRenewal(readWriteHandlers['write.renew']),
 }
 /**
- * The handlers without their types, whose product is too large for the compiler.
- * See {@link HANDLERS}: `lock.acquire` is in {@link lockHandlers}, and so on.
+ * {@link HANDLERS} without its types, because indexing it by a generic operation is too complex for the
+ * compiler. The handler for `lock.acquire` is in {@link lockHandlers}, and so on.
  */
 const UNTYPED_HANDLERS: Readonly<Record<string, unknown>> = HANDLERS
 const INACTIVE_SUBSCRIPTION: Subscription = { live: Promise.resolve(false), close: () => undefined }
-/** The user asked for polling, which is not a fault. */
+/** Returned when the user has turned the subscriber off, so that polling causes no warning. */
 const POLLING_SUBSCRIPTION: Subscription = { ...INACTIVE_SUBSCRIPTION, silent: true }
 
-/** The engine on Redis or Valkey: one Lua script per operation, messages by publish and subscribe. */
+/**
+ * The engine for Redis and Valkey. It runs one Lua script per operation and wakes waiters through pub/sub.
+ */
 export class RedisEngine implements Engine {
   readonly name: string
   readonly keyPrefix: string
@@ -104,10 +109,12 @@ export class RedisEngine implements Engine {
   readonly #login: FirstLoginGuard
   readonly #router: ScriptRouter
   readonly #runner: ScriptRunner
-  /** Runs the scripts of grants, which replicas may have to confirm. */
+  /** Runs the scripts that grant locks or permits, waiting for replicas if required. */
   readonly #grantRunner: ScriptRunner
   readonly #replication: ReplicaTracker | undefined
-  /** Set once a grant has used Holdfast's own connection, or the server has answered as a replica. */
+  /**
+   * Created once a grant has used the dedicated connection, or the server has reported that it is a replica.
+   */
   #switchover: SwitchoverFallback | undefined
   readonly #commandTimeoutMs: number
   readonly #subscriptions: Subscriptions | undefined
@@ -120,16 +127,16 @@ export class RedisEngine implements Engine {
     this.#adapter = adapter
     this.#login = new FirstLoginGuard(adapter)
     this.#options = options
-    const { replication, clock, commandTimeoutMs: patienceMs = DEFAULT_COMMAND_TIMEOUT_MS } = options
-    this.#commandTimeoutMs = patienceMs
+    const { replication, clock, commandTimeoutMs = DEFAULT_COMMAND_TIMEOUT_MS } = options
+    this.#commandTimeoutMs = commandTimeoutMs
     const sharded = adapter.cluster ? SHARDED_BY_OPTION[options.shardedPubSub ?? 'auto'] : false
-    const topology = new Topology(adapter, options.batching ?? 'auto', patienceMs)
+    const topology = new Topology(adapter, options.batching ?? 'auto', commandTimeoutMs)
     const router = new ScriptRouter(adapter, { clock, topology, sharded, onReadonly: this.#onReadonly })
     this.#router = router
     this.#runner = new ScriptSender(router)
     this.#grantRunner = this.#runner
     if (replication !== undefined && replication.acks !== 0) {
-      const tracker = new ReplicaTracker(adapter, { config: replication, clock, patienceMs })
+      const tracker = new ReplicaTracker(adapter, { config: replication, clock, commandTimeoutMs })
       this.#replication = tracker
       const grants = new ReplicatedGrants({
         adapter,
@@ -150,7 +157,7 @@ export class RedisEngine implements Engine {
       return this.#login.watch(delivery, () => this.execute(operation, delivery))
     if (this.#adapter.readiness !== 'ready' || this.#router.sharded === undefined)
       return this.#executeWhenReady(operation, delivery)
-    // The compiler cannot see that handler and reply belong to this operation; the table pairs them.
+    // The compiler cannot match the handler's type to this operation, but the type of HANDLERS guarantees it.
     const handler = UNTYPED_HANDLERS[operation.op] as Handler<O>
     this.#router.topology.start()
     if (needsReplicas(operation)) return handler(operation, this.#grantRunner, delivery)
@@ -188,7 +195,7 @@ export class RedisEngine implements Engine {
 
   subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
     if (this.#subscriptions === undefined) return POLLING_SUBSCRIPTION
-    // Nobody listens before the first attempt, which has asked the servers.
+    // Waiters subscribe only after their first attempt, which has already detected the pub/sub mode.
     if (this.#router.sharded === undefined) return INACTIVE_SUBSCRIPTION
     const { family, name, owner } = topic
     const channel = channelOf(topic)
@@ -198,7 +205,7 @@ export class RedisEngine implements Engine {
   }
 
   async audience(topic: Topic): Promise<number | undefined> {
-    // In a cluster each node knows its own listeners only.
+    // In a cluster, each node counts only its own subscribers.
     if (this.#adapter.cluster || !this.#canCountSubscribers) return undefined
     try {
       return parseSubscriberCount(
@@ -208,14 +215,14 @@ export class RedisEngine implements Engine {
         ),
       )
     } catch (error) {
-      // Nobody depends on it.
+      // The count is optional, so errors are ignored. After a refusal the command is not sent again.
       if (error instanceof PortError && error.kind === 'refused') this.#canCountSubscribers = false
       return undefined
     }
   }
 
   listenTo({ kind, name }: DataTopic, listener: DataListener): Subscription {
-    // In a cluster each node tells of its own keys only, and to those who listen there.
+    // In a cluster, keyspace notifications reach only the subscribers of the node that has the key.
     if (this.#adapter.cluster) return INACTIVE_SUBSCRIPTION
     const prefix = keyspaceChannelPrefix(this.#adapter.database)
     const onMessage: Listener = (hint, message) => {
@@ -251,7 +258,7 @@ export class RedisEngine implements Engine {
   checkWatch(patternOrKeys: string | readonly string[]): void {
     if (this.#adapter.cluster && typeof patternOrKeys === 'string')
       throw new RangeError(
-        `The pattern '${patternOrKeys}' cannot be watched in a cluster: give the keys by name`,
+        `The pattern '${patternOrKeys}' cannot be watched in a cluster: pass an array of key names instead`,
       )
   }
 
@@ -270,7 +277,7 @@ export class RedisEngine implements Engine {
     this.#enableSwitchoverFallback()
   }
 
-  /** A cluster's old primary redirects the client instead. */
+  /** A cluster needs no fallback, because its old primary redirects the client. */
   readonly #enableSwitchoverFallback = (): void => {
     if (this.#adapter.cluster) return
     this.#switchover ??= new SwitchoverFallback(this.#router, {
@@ -280,7 +287,9 @@ export class RedisEngine implements Engine {
     })
   }
 
-  /** Waits until the client takes commands; nothing is left in its offline queue. */
+  /**
+   * Executes an operation once the client is ready, so that no command waits in the client's offline queue.
+   */
   async #executeWhenReady<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
     while (this.#adapter.readiness === 'waiting' && !delivery.abandoned) {
       await new Promise<void>((resolve) => {
@@ -301,7 +310,8 @@ export class RedisEngine implements Engine {
       })
     if (readiness === 'subscriber')
       throw new EngineError(SUBSCRIBER_MODE_MESSAGE, { kind: 'refused', outcome: 'not-applied' })
-    // The first operation in a cluster asks how messages go there, as Redisson does: both sides must do the same.
+    // The first operation in a cluster detects sharded pub/sub as Redisson does, because both must use the
+    // same mode.
     if (this.#router.sharded === undefined) {
       await this.#router.detectShardedPubSub(this.#commandTimeoutMs)
       return this.#executeWhenReady(operation, delivery)
@@ -310,7 +320,7 @@ export class RedisEngine implements Engine {
   }
 }
 
-/** The number in a channel and how many listen to it. */
+/** Parses the reply to PUBSUB NUMSUB, which is `[channel, count]`. */
 function parseSubscriberCount(reply: RawReply): number | undefined {
   const count = Array.isArray(reply) ? Number(reply[1]) : NaN
   return Number.isNaN(count) ? undefined : count
@@ -318,4 +328,4 @@ function parseSubscriberCount(reply: RawReply): number | undefined {
 
 const SHARDED_BY_OPTION = { auto: undefined, on: true, off: false } as const
 const SUBSCRIBER_MODE_MESSAGE =
-  'The client is in subscriber mode and takes no other commands: pass a client of its own (Holdfast opens its subscriber itself)'
+  'The client is in subscriber mode and cannot run commands: give Holdfast a client of its own (it opens its own subscriber connection)'

@@ -7,9 +7,12 @@ import { clusterNameProblem } from './names.js'
 
 const WRONG_TYPE_REPLY: ForeignReply = { outcome: 'foreign' }
 
-/** The server's error code, and the wording of proxies. */
+/** Matches the server's CROSSSLOT error and the equivalent messages of proxies. */
 const CROSS_SLOT = /CROSSSLOT|same slot/i
-/** Errors for a command in a script that is missing or forbidden. They give a line number, but no command. */
+/**
+ * Matches the errors for an unknown or forbidden command in a script. They give a line number but not the
+ * command.
+ */
 const COMMAND_REFUSED_IN_SCRIPT = /Unknown (Redis )?command called from|can't run this command/i
 
 /** Whether the server refused a command because its keys are in different hash slots. */
@@ -17,10 +20,18 @@ export function isCrossSlot(error: unknown): boolean {
   return CROSS_SLOT.test(String(error))
 }
 
-/** Turns a port's error into the reply or the error that the runtime knows. @throws EngineError */
+/**
+ * Converts an adapter error for the runtime: returns a reply for WRONGTYPE, and throws for any other error.
+ *
+ * @throws EngineError
+ */
 export function translateError(error: unknown): ForeignReply {
   if (!(error instanceof PortError))
-    throw new EngineError('The client failed', { kind: 'refused', outcome: 'unknown', cause: error })
+    throw new EngineError('The Redis client threw an unexpected error', {
+      kind: 'refused',
+      outcome: 'unknown',
+      cause: error,
+    })
   switch (error.kind) {
     case 'wrong-type':
       return WRONG_TYPE_REPLY
@@ -40,7 +51,10 @@ export function translateError(error: unknown): ForeignReply {
   }
 }
 
-/** A question that all wait for must not wait for ever: a link may be half open. Rejects with {@link PortError} only. */
+/**
+ * Awaits a reply for at most `timeoutMs`, so that a half-open connection cannot block every caller that
+ * depends on it. Rejects only with adapter errors.
+ */
 export async function withReplyTimeout<T>(timeoutMs: number, reply: Promise<T>): Promise<T> {
   try {
     return await withTimeout(timeoutMs, reply, false)
@@ -50,7 +64,7 @@ export async function withReplyTimeout<T>(timeoutMs: number, reply: Promise<T>):
   }
 }
 
-/** Adds the name or the command at fault to a refusal that mentions neither. */
+/** Returns the error's message, adding the offending name or command if the server did not mention it. */
 function messageWithDetail({ message, call, cause }: PortError): string {
   if (call === undefined) return message
   if (isCrossSlot(message)) return withDetail(message, describeUnsafeName(call))

@@ -3,28 +3,32 @@ import { isLoginRefusal } from './clients/errors.js'
 import type { ClientPort } from './clients/adapter.js'
 
 /**
- * Fails operations at once if the server refuses the password of a client that has never been ready, which
- * indicates a mistake in the configuration. Later refusals are retried, since the password may be in rotation.
+ * Fails operations immediately if the server rejects the password of a client that has never been ready,
+ * which indicates a configuration error. Later rejections are retried, since the password may be being
+ * rotated.
  */
 export class FirstLoginGuard {
   readonly #adapter: ClientPort
   readonly #watched = new Set<Delivery>()
-  /** Whether an operation has succeeded. */
+  /** Whether any operation has succeeded. */
   #accepted = false
 
   constructor(adapter: ClientPort) {
     this.#adapter = adapter
   }
 
-  /** Whether to pass an operation to {@link watch}: none has succeeded yet, and this one is not being watched. */
+  /**
+   * Whether an operation must go through {@link watch}: none has succeeded yet, and this one is not being
+   * watched.
+   */
   mustWatch(delivery: Delivery): boolean {
     return !this.#accepted && !this.#watched.has(delivery)
   }
 
-  /** Settles like `execute`, unless the password is refused first. */
+  /** Runs `execute`, but rejects early if the server rejects the password. */
   async watch<R>(delivery: Delivery, execute: () => Promise<R>): Promise<R> {
     this.#watched.add(delivery)
-    // Start first: some clients try to connect again only when an operation is waiting for them.
+    // Start the operation first: some clients reconnect only while an operation is waiting.
     const execution = execute()
     let stop: (() => void) | undefined
     const refused = new Promise<never>((_resolve, reject) => {
@@ -40,7 +44,8 @@ export class FirstLoginGuard {
       this.#accepted = true
       return reply
     } catch (error) {
-      // Some clients report that they are ready without having logged in, and the command itself is refused.
+      // Some clients report that they are ready without having authenticated, so the command itself is
+      // refused.
       if (this.#accepted || !(error instanceof EngineError) || !isLoginRefusal(error)) throw error
       throw new EngineError(error.message, { kind: 'refused', outcome: error.outcome, cause: error.cause })
     } finally {

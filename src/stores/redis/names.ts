@@ -1,117 +1,122 @@
 /**
- * Every Redis key and channel is derived from the base name by Redisson's two rules, so that both sides
- * meet on the same keys and a cluster keeps an object's keys in one slot. See docs/protocol.md.
+ * Derives Redis keys and channels from an object's name. They follow Redisson's two naming rules, so that
+ * both libraries use the same keys and all keys of an object share a cluster slot. See docs/protocol.md.
  */
 
 import type { Topic } from '../../engine/engine.js'
 
-/** Redisson's prefix form: `prefix:{name}`, or `prefix:name` if the name brings braces of its own. */
+/** Returns Redisson's prefix form: `prefix:{name}`, or `prefix:name` if the name already contains `{`. */
 export function prefixedName(prefix: string, name: string): string {
   return name.includes('{') ? `${prefix}:${name}` : `${prefix}:{${name}}`
 }
 
-/**
- * The channel on which a re-entrant lock's release is told; waiters find it by {@link channelOf}.
- * Its messages reach them through [Subscriptions](../messages/subscriptions.ts), then
- * [Listening](../../lease/waiting/listening.ts), then [LockQueue](../../lease/waiting/lock-queue.ts).
- */
+/** Returns the channel on which releases of a re-entrant lock are published. */
 export function lockChannel(name: string): string {
   return prefixedName('redisson_lock__channel', name)
 }
 
-/** Marks an ended owner of a re-entrant lock, so that its late acquires are refused. */
+/** Returns the key that marks a lock's owner as released, so that its delayed acquires are rejected. */
 export function lockTombstoneKey(name: string, owner: string): string {
   return `${prefixedName('redisson_unlock_latch', name)}:${owner}`
 }
 
-/** The channel on which both sides of a read/write lock are told of releases. */
+/** Returns the channel on which releases of a read/write lock are published, for both readers and writers. */
 export function readWriteChannel(name: string): string {
   return prefixedName('redisson_rwlock', name)
 }
 
-/** The counter of a fenced lock's tokens. */
+/** Returns the key of the counter that issues a fenced lock's tokens. */
 export function fencingTokenKey(name: string): string {
   return prefixedName('redisson_lock_token', name)
 }
 
-/** The waiters of a fair lock, in the order of their coming. */
+/** Returns the key of the list of a fair lock's waiters, in order of arrival. */
 export function fairQueueKey(name: string): string {
   return prefixedName('redisson_lock_queue', name)
 }
 
-/** Until when the place of each of them is kept. */
+/** Returns the key of the sorted set with the time at which each fair lock waiter's queue entry expires. */
 export function fairDeadlinesKey(name: string): string {
   return prefixedName('redisson_lock_timeout', name)
 }
 
-/** The channel on which a mutex's release is told; plain locks of other libraries do not publish. */
+/**
+ * Returns the channel on which releases of a mutex are published. Other libraries' locks do not publish on
+ * it.
+ */
 export function mutexChannel(name: string): string {
   return prefixedName('holdfast_mutex__channel', name)
 }
 
-/** Marks an ended token of a mutex. */
+/** Returns the key that marks a mutex token as released, so that its delayed acquires are rejected. */
 export function mutexTombstoneKey(name: string, owner: string): string {
   return `${prefixedName('holdfast_mutex_tombstone', name)}:${owner}`
 }
 
-/** The channel on which permits that became free are told. */
+/** Returns the channel on which a semaphore publishes that permits have become available. */
 export function semaphoreChannel(name: string): string {
   return prefixedName('redisson_sc', name)
 }
 
-/** Redisson's suffix form: `{name}:suffix`, or `name:suffix` if the name brings braces of its own. */
+/** Returns Redisson's suffix form: `{name}:suffix`, or `name:suffix` if the name already contains `{`. */
 export function suffixedName(name: string, suffix: string): string {
   return name.includes('{') ? `${name}:${suffix}` : `{${name}}:${suffix}`
 }
 
-/** The permits that are out, beside the number of those that are not. */
+/** Returns the key of the sorted set of a semaphore's held permits, scored by expiry time. */
 export function permitLeasesKey(name: string): string {
   return suffixedName(name, 'timeout')
 }
 
-/** The channel of a latch. Redisson puts braces around the name whether it has some or not. */
+/** Returns a latch's channel. Redisson always puts braces around this name, even if it already has some. */
 export function latchChannel(name: string): string {
   return `redisson_countdownlatch__channel__{${name}}`
 }
 
-/** Notes what became of a request to an object without owners, so that its copies change nothing. */
+/** Returns the key of a semaphore or latch request's idempotency record, which makes duplicates harmless. */
 export function requestKey(name: string, request: string): string {
   return `${prefixedName('holdfast_request', name)}:${request}`
 }
 
-/** The reservation of an object. It shares the prefix of tombstones or requests, which ACL rules for the object allow. */
+/**
+ * Returns the key of an object's reservation. It uses the prefix of tombstones or idempotency records, so
+ * that the object's existing ACL rules cover it.
+ */
 export function reservationKey(family: Topic['family'], name: string): string {
-  // `a` and `{a}` are different objects with the same prefixed form.
+  // `a` and `{a}` are different objects with the same prefixed form, so they need different suffixes.
   const suffix = name.includes('{') ? 'reservation:tagged' : 'reservation'
   if (family === 'mutex') return mutexTombstoneKey(name, suffix)
   return family === 'semaphore' ? requestKey(name, suffix) : lockTombstoneKey(name, suffix)
 }
 
-/** Which round of a latch it is, among the notes of its requests, none of which has such a name. */
+/**
+ * Returns the key that identifies a latch's current round. No request has the id `round`, so it cannot
+ * collide.
+ */
 export function latchRoundKey(name: string): string {
   return requestKey(name, 'round')
 }
 
-/** What the handlers of a watch under a lock have handled. */
+/** Returns the key of the checkpoints that record which changes a watch under a lock has handled. */
 export function watchCheckpointsKey(name: string): string {
   return prefixedName('holdfast_watch', name)
 }
 
-/** What a process tells of itself, by what the owners of its locks begin with. */
+/** Returns the key of a process's presence record. `client` is the id with which its lock owners begin. */
 export function presenceKey(client: string): string {
   return `holdfast_process:${client}`
 }
 
-/** Before a key, or a pattern of keys: the channel on which the server tells what is done to it. */
+/** Returns the prefix that turns a key or key pattern into its keyspace notification channel. */
 export function keyspaceChannelPrefix(database: number): string {
   return `__keyspace@${String(database)}__:`
 }
 
-/** The channel of a topic. */
+/** Returns the pub/sub channel for a topic. */
 export function channelOf({ family, name, owner }: Topic): string {
   switch (family) {
     case 'lock':
-      // Each waiter of a fair lock has a channel of its own.
+      // Each waiter on a fair lock has its own channel.
       return owner === undefined ? lockChannel(name) : `${lockChannel(name)}:${owner}`
     case 'mutex':
       return mutexChannel(name)
@@ -124,10 +129,13 @@ export function channelOf({ family, name, owner }: Topic): string {
   }
 }
 
-/** Why a name cannot be used in a cluster, or undefined: the keys derived from it would fall into different slots. */
+/**
+ * Returns why a name's derived keys would fall into different cluster slots, or undefined if the name is
+ * safe.
+ */
 export function clusterNameProblem(name: string, family?: Topic['family']): string | undefined {
   const open = name.indexOf('{')
-  // Its channel would have the braces twice, and so another hash tag than its key.
+  // A latch's channel would have nested braces, and therefore a different hash tag from its key.
   if (open !== -1 && family === 'latch') return `a latch's name must not contain '{'`
   if (open === -1) return name.includes('}') ? `it contains '}' without '{'` : undefined
   const close = name.indexOf('}', open + 1)

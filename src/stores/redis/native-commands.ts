@@ -5,31 +5,31 @@ import { translateError } from './errors.js'
 
 type CommandArgs = readonly string[]
 
-/** A string key, and what it must hold. */
+/** A string key and the value that it must have for a conditional command to apply. */
 export interface ExpectedValue {
   readonly key: string
   readonly value: string
 }
 
-/** In the order of preference: Valkey has the one, Redis the other. */
+/** Compare-and-delete commands in order of preference. Valkey has DELIFEQ, and Redis has DELEX. */
 const DELETE_COMMANDS = [
-  { name: 'DELIFEQ', words: ({ key, value }: ExpectedValue): CommandArgs => ['DELIFEQ', key, value] },
-  { name: 'DELEX', words: ({ key, value }: ExpectedValue): CommandArgs => ['DELEX', key, 'IFEQ', value] },
+  { name: 'DELIFEQ', command: ({ key, value }: ExpectedValue): CommandArgs => ['DELIFEQ', key, value] },
+  { name: 'DELEX', command: ({ key, value }: ExpectedValue): CommandArgs => ['DELEX', key, 'IFEQ', value] },
 ] as const
 
-/** What commands of the server's own came to. `told`: the message behind them was published. */
+/** The result of a native command that was applied. `published` is whether the waiters were notified. */
 export interface NativeResult {
   readonly published: boolean
 }
 
 /**
- * Compare-and-delete and compare-and-set by commands that newer servers have of their own, with the outcome of a script
- * that does the same. Whether they are there is asked by name, with the first use; until then, and wherever they do not
- * do it, scripts do.
+ * Compare-and-delete and compare-and-set through the native commands of newer servers, with the same outcome
+ * as the equivalent scripts. The first use starts a COMMAND INFO probe. Callers use the scripts until it
+ * completes, and on servers without these commands.
  */
 export class NativeCommands {
   readonly #adapter: ClientPort
-  /** The server's command for a conditional delete; undefined until that is known. */
+  /** The server's compare-and-delete command, or undefined until the probe completes. */
   #deleteCommand: (typeof DELETE_COMMANDS)[number] | 'none' | undefined
   #supportsSetIfEqual = true
   #probing = false
@@ -39,9 +39,9 @@ export class NativeCommands {
   }
 
   /**
-   * Deletes a key that holds the value, and sends a message behind it; undefined: there is no such command.
-   * Resolves with undefined if it surely did nothing: the script then says why, as if nothing had been sent. Rejects with
-   * `EngineError` only.
+   * Deletes the key if it has the expected value, and sends the publish command `message`. Returns undefined
+   * if no native command is available. Resolves to undefined if the command certainly had no effect; the
+   * caller then runs the script to find out why. Rejects only with `EngineError`.
    */
   delete(
     expected: ExpectedValue,
@@ -50,35 +50,32 @@ export class NativeCommands {
   ): Promise<NativeResult | undefined> | undefined {
     const deleteCommand = this.#supportedDeleteCommand()
     if (deleteCommand === undefined) return undefined
-    const unable = (): void => {
+    const onUnsupported = (): void => {
       this.#deleteCommand = 'none'
     }
     return this.#send(
       {
-        command: deleteCommand.words(expected),
+        command: deleteCommand.command(expected),
         key: expected.key,
         publishCommand: message,
-        onUnsupported: unable,
+        onUnsupported,
       },
       delivery,
     )
   }
 
-  /** Puts another value with a TTL in the place of the value, if the server has a command for that. */
+  /** Replaces the expected value with a new value and TTL. Returns and resolves like {@link delete}. */
   set(
     expected: ExpectedValue,
     { value, ttlMs }: { readonly value: string; readonly ttlMs: number },
     { message, delivery }: { readonly message: CommandArgs; readonly delivery: Delivery },
   ): Promise<NativeResult | undefined> | undefined {
     if (this.#supportedDeleteCommand() === undefined || !this.#supportsSetIfEqual) return undefined
-    const words = ['SET', expected.key, value, 'IFEQ', expected.value, 'PX', String(ttlMs)]
-    const unable = (): void => {
+    const command = ['SET', expected.key, value, 'IFEQ', expected.value, 'PX', String(ttlMs)]
+    const onUnsupported = (): void => {
       this.#supportsSetIfEqual = false
     }
-    return this.#send(
-      { command: words, key: expected.key, publishCommand: message, onUnsupported: unable },
-      delivery,
-    )
+    return this.#send({ command, key: expected.key, publishCommand: message, onUnsupported }, delivery)
   }
 
   #supportedDeleteCommand(): (typeof DELETE_COMMANDS)[number] | undefined {
@@ -92,7 +89,7 @@ export class NativeCommands {
       const reply = await this.#adapter.ask(['COMMAND', 'INFO', ...DELETE_COMMANDS.map(({ name }) => name)])
       this.#deleteCommand = DELETE_COMMANDS.find((_, index) => isCommandListed(reply, index)) ?? 'none'
     } catch (error) {
-      // After trouble with the link it is asked again.
+      // After a connection error, the next call probes again.
       if (!(error instanceof PortError) || error.kind === 'refused') this.#deleteCommand = 'none'
     } finally {
       this.#probing = false
@@ -100,19 +97,19 @@ export class NativeCommands {
   }
 
   async #send(
-    { command: words, key, publishCommand: message, onUnsupported: unable }: NativeRequest,
+    { command, key, publishCommand, onUnsupported }: NativeRequest,
     delivery: Delivery,
   ): Promise<NativeResult | undefined> {
-    const reply = this.#adapter.command(words, key, delivery)
-    // In one write with the command, since the waiters would hear of it a round trip later otherwise. Should the key hold
-    // something else, one of them looks in vain.
-    const published = this.#adapter.command(message, key, newDelivery()).then(returnTrue, returnFalse)
+    const reply = this.#adapter.command(command, key, delivery)
+    // Pipeline the publish with the command, or the waiters would be woken a round trip later. If the key has
+    // another value, one waiter makes a needless attempt.
+    const published = this.#adapter.command(publishCommand, key, newDelivery()).then(returnTrue, returnFalse)
     try {
       if (isApplied(await reply)) return { published: await published }
     } catch (error) {
       if (!(error instanceof PortError) || error.outcome === 'unknown') translateError(error)
-      // One key that holds something else says nothing of the next.
-      else if (error.kind === 'refused' && isPermanentRefusal(error.message)) unable()
+      // Stop using the command only if it can never work. An error such as WRONGTYPE concerns just this key.
+      else if (error.kind === 'refused' && isPermanentRefusal(error.message)) onUnsupported()
     }
     noteNoEffect(delivery)
     return undefined
@@ -123,11 +120,14 @@ interface NativeRequest {
   readonly command: CommandArgs
   readonly key: string
   readonly publishCommand: CommandArgs
-  /** Called when the server will not do it, whoever asks. */
+  /** Called if the server does not support the command or the user may not run it. */
   readonly onUnsupported: () => void
 }
 
-/** Whether the server does not know the command in this form, or does not let the user have it. */
+/**
+ * Whether an error means that the server does not support this form of the command, or that the ACL forbids
+ * it.
+ */
 function isPermanentRefusal(message: string): boolean {
   return isUnknown(message) || isForbidden(message) || /syntax error|wrong number of arguments/i.test(message)
 }

@@ -6,15 +6,14 @@ import { translateError } from './errors.js'
 import type { ReplicaTracker } from './replication.js'
 import type { ScriptDefinition } from './script.js'
 
-/** What grants are sent with. */
 interface ReplicatedGrantsDependencies {
   readonly adapter: ClientPort
   readonly replication: ReplicaTracker
-  /** Turns a port's error into the reply or the error that the runtime knows. */
+  /** Converts an adapter error into a wrong-type reply, or throws an `EngineError`. */
   readonly translateError: (error: unknown) => ForeignReply
-  /** Called before each grant that uses Holdfast's own connection. */
+  /** Called before each grant that uses Holdfast's dedicated connection. */
   readonly onDedicatedConnection: () => void
-  /** Runs a script that waits for nobody, in its place among the others of its turn. */
+  /** Runs a script on the client's connection, possibly in a batch, without waiting for replicas. */
   readonly run: <A, R>(
     definition: ScriptDefinition<A, R>,
     call: ScriptCall,
@@ -22,13 +21,15 @@ interface ReplicatedGrantsDependencies {
   ) => Promise<R | ForeignReply>
 }
 
-/** What came of a grant, and how many replicas have it at least. */
+/** The reply to an acquire, and the number of replica acknowledgements that it counts as having. */
 interface AcknowledgedReply<R> {
   readonly reply: R | ForeignReply
   readonly acks: number
 }
 
-/** Sends what grants something, and waits until enough replicas have it. */
+/**
+ * Runs the scripts that grant locks or permits, and waits until enough replicas have acknowledged the write.
+ */
 export class ReplicatedGrants {
   readonly #dependencies: ReplicatedGrantsDependencies
 
@@ -36,12 +37,15 @@ export class ReplicatedGrants {
     this.#dependencies = dependencies
   }
 
-  /** Whether it is known that there is nobody to wait for. */
+  /** Whether the call is known to need no replica acknowledgements. */
   canUseClientConnection({ keys: [key = ''] }: ScriptCall): boolean {
     return this.#dependencies.replication.needsNoAcks(key)
   }
 
-  /** Runs it, and once more by the same owner if there turn out to be replicas that were not waited for. */
+  /**
+   * Runs the script and waits for replicas. Repeats it, which is idempotent, if a new replica count shows
+   * that more acknowledgements are required or that a failover may have happened.
+   */
   async run<A, R>(
     definition: ScriptDefinition<A, R>,
     call: ScriptCall,
@@ -53,7 +57,7 @@ export class ReplicatedGrants {
     let requirement = cached === 'unknown' ? await this.#resolveRequirement(key, delivery) : cached
     for (;;) {
       const running = this.#runAndWait(requirement, { definition, call, delivery })
-      // Behind the grant, so that it costs no time of its own.
+      // Refresh a stale count concurrently with the grant, so that it adds no round trip.
       const recount = replication.isStale(key) ? this.#recountReplicas(key) : undefined
       const { reply, acks } = await running
       if (recount === undefined || !isGranted(reply)) return reply
@@ -86,11 +90,14 @@ export class ReplicatedGrants {
     if (!('acks' in waited)) return { reply: waited, acks: 0 }
     const reply = definition.decode(waited.reply)
     if (waited.acks < requirement.acks && isGranted(reply)) this.#rejectShortfall(call, requirement, waited)
-    // Where WAIT is not to be had, it is not asked for once more.
+    // If WAIT was refused and is optional, count the requirement as met so that the grant is not repeated.
     return { reply, acks: Math.max(waited.acks, requirement.acks) }
   }
 
-  /** Asks until it is known: what was learnt may be in doubt again before it is used. */
+  /**
+   * Refreshes the replica count until the requirement is known, since a new count can be invalidated before
+   * it is used.
+   */
   async #resolveRequirement(key: string, delivery: Delivery): Promise<Demand | undefined> {
     const { replication } = this.#dependencies
     for (;;) {
@@ -102,8 +109,9 @@ export class ReplicatedGrants {
   }
 
   /**
-   * Asks beside a grant how many replicas there are. Answers whether that was told over another link: by a server that may have
-   * taken over meanwhile, and not know of the grant. Rejects if it cannot be told.
+   * Refreshes the replica count while a grant is in flight. Resolves to true if that took a second attempt:
+   * the reply may then come from a newly promoted server that never saw the grant. Rejects if both attempts
+   * fail.
    */
   #recountReplicas(key: string): Promise<boolean> {
     const { replication } = this.#dependencies
@@ -115,7 +123,7 @@ export class ReplicatedGrants {
         const reason = isError(error) ? error.message : String(error)
         throw new EngineError(reason, { kind: 'unavailable', outcome: 'unknown', cause: error })
       })
-    // The grant may have failed itself, and then nobody asks.
+    // If the grant fails, this promise is never awaited. Prevent an unhandled rejection.
     counted.catch(() => undefined)
     return counted
   }
@@ -130,12 +138,15 @@ export class ReplicatedGrants {
     if (refused && !replication.config.explicit) return
     replication.invalidate(key)
     const reason = trouble === undefined ? '' : ` (${trouble.message})`
-    throw new EngineError(`${String(acks)} of ${String(wanted)} replicas confirmed it in time${reason}`, {
-      kind: refused ? 'refused' : 'unavailable',
-      outcome: 'unknown',
-      cause: trouble,
-      shortfall: { acks, wanted },
-    })
+    throw new EngineError(
+      `${String(acks)} of ${String(wanted)} replicas confirmed the write in time${reason}`,
+      {
+        kind: refused ? 'refused' : 'unavailable',
+        outcome: 'unknown',
+        cause: trouble,
+        shortfall: { acks, wanted },
+      },
+    )
   }
 }
 

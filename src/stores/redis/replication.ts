@@ -4,12 +4,12 @@ import { PortError, type ClientPort, type Demand } from './clients/adapter.js'
 import { fieldsIn } from './clients/replies.js'
 import { withReplyTimeout } from './errors.js'
 
-/** How many replicas must have a grant before it counts. */
+/** How many replicas must acknowledge a grant before the caller receives it. */
 export interface ReplicationConfig {
   readonly acks: number | 'any' | 'majority' | 'all'
-  /** How long WAIT waits for them. */
+  /** The timeout that is passed to WAIT. */
   readonly timeoutMs: number
-  /** The user asked for it: where WAIT cannot be had, nothing is granted. */
+  /** Whether the user configured replication. If so, grants fail when WAIT is refused. */
   readonly explicit: boolean
 }
 
@@ -18,15 +18,20 @@ interface ReplicaCount {
   readonly freshUntilMs: number
 }
 
-/** How long a count of replicas is believed: one that joins may take over soon, and must have the grants from then on. */
+/**
+ * How long a replica count is cached. It is short, because a new replica may soon be promoted and needs the
+ * grants.
+ */
 const COUNT_TTL_MS = 1_000
-/** How long that is believed where nobody may ask: each question stands in the server's log. */
+/**
+ * How long to assume no replicas after INFO was refused. It is long, because the server logs every refusal.
+ */
 const REFUSED_COUNT_TTL_MS = 60_000
 
 const REPLICA_MESSAGE =
-  'The server is a replica (READONLY): nothing is granted until the client is connected to the primary'
+  'The server is a replica (READONLY): locks cannot be acquired until the client is connected to the primary'
 
-/** Knows how many replicas each primary has, and so how many must confirm a grant. */
+/** Tracks how many replicas each primary has, and derives how many must acknowledge a grant. */
 export class ReplicaTracker {
   readonly config: ReplicationConfig
   readonly #adapter: ClientPort
@@ -34,21 +39,31 @@ export class ReplicaTracker {
   readonly #commandTimeoutMs: number
   readonly #counts = new Map<string, ReplicaCount>()
   readonly #refreshing = new Map<string, Promise<void>>()
-  /** A server has answered as a replica. Grants use another connection, so they wait until the client's is checked. */
+  /**
+   * Set when the server has reported that it is a replica. Grants use the dedicated connection, so they are
+   * held back until the role of the client's server has been checked again.
+   */
   #mayBeReplica = false
 
-  /** `patienceMs`: how long a connection may be silent besides the time of WAIT. */
+  /** `commandTimeoutMs` is how long to wait for a reply, in addition to the WAIT timeout. */
   constructor(
     adapter: ClientPort,
-    { config: setting, clock, patienceMs }: { config: ReplicationConfig; clock: Clock; patienceMs: number },
+    {
+      config,
+      clock,
+      commandTimeoutMs,
+    }: { config: ReplicationConfig; clock: Clock; commandTimeoutMs: number },
   ) {
-    this.config = setting
+    this.config = config
     this.#adapter = adapter
     this.#clock = clock
-    this.#commandTimeoutMs = patienceMs
+    this.#commandTimeoutMs = commandTimeoutMs
   }
 
-  /** Whether it is known, and no older than a moment, that a grant on this key has nobody to wait for. Asked for each grant. */
+  /**
+   * Whether a grant on this key needs no acknowledgements, by the config or a fresh count. Called for every
+   * grant.
+   */
   needsNoAcks(key: string): boolean {
     const { acks } = this.config
     if (typeof acks === 'number') return acks === 0
@@ -60,10 +75,14 @@ export class ReplicaTracker {
     )
   }
 
-  /** What a grant on this key has to wait for; `undefined`: nothing; `'unknown'`: {@link refresh} first. */
+  /**
+   * Returns the acknowledgements that a grant on this key requires, or undefined if it requires none. Returns
+   * `'unknown'` if {@link refresh} must be called first.
+   */
   requirementFor(key: string): Demand | undefined | 'unknown' {
     const demand = this.#requirementByCount(key)
-    // A grant that waits for nobody uses the client's connection, where a replica refuses it.
+    // A grant without acknowledgements needs no role check: it uses the client's connection, where a replica
+    // rejects it.
     return this.#mayBeReplica && demand !== undefined ? 'unknown' : demand
   }
 
@@ -74,18 +93,22 @@ export class ReplicaTracker {
     return count === undefined ? 'unknown' : this.#toRequirement(requiredAcks(acks, count.replicas))
   }
 
-  /** Whether what is known may be out of date, so that it has to be asked beside the grant that goes by it. */
+  /** Whether the cached count may be out of date, so that it must be refreshed alongside the grant. */
   isStale(key: string): boolean {
     const { acks } = this.config
     const isFixed = typeof acks === 'number'
-    // A fixed number needs no count, but the role must be checked: grants that wait use another connection than
-    // releases, and a demoted server that lags answers a release with "gone" instead of READONLY.
+    // A fixed number needs no count, but the role must still be checked: grants that wait use a different
+    // connection from releases, and a lagging demoted server answers a release with "gone" instead of
+    // READONLY.
     if (isFixed && (acks === 0 || this.#adapter.cluster)) return false
     const count = this.#counts.get(this.#adapter.primaryOf(key))
     return count === undefined ? isFixed : this.#clock.now() >= count.freshUntilMs
   }
 
-  /** Asks the primary of a key how many replicas it has. Rejects with {@link PortError} only. */
+  /**
+   * Reads the replica count of a key's primary. Concurrent callers share one INFO. Rejects only with adapter
+   * errors.
+   */
   refresh(key: string): Promise<void> {
     const primary = this.#adapter.primaryOf(key)
     const refreshing =
@@ -97,17 +120,22 @@ export class ReplicaTracker {
     return refreshing
   }
 
-  /** The count was wrong, or the replicas are in trouble: it is asked for anew. */
+  /** Discards the cached count for a key's primary, e.g. after too few replicas acknowledged a grant. */
   invalidate(key: string): void {
     this.#counts.delete(this.#adapter.primaryOf(key))
   }
 
-  /** Records a sign that the client's server is a replica. In a cluster the client follows the new primary itself. */
+  /**
+   * Records that the client's server may be a replica. Ignored in a cluster, whose client finds the new
+   * primary itself.
+   */
   suspectReplica(): void {
     this.#mayBeReplica = !this.#adapter.cluster
   }
 
-  /** Whether the client's server reports right now that it is a replica. Not for clusters. Never rejects. */
+  /**
+   * Queries whether the client's server is currently a replica. Must not be used in a cluster. Never rejects.
+   */
   isOnReplica(): Promise<boolean> {
     return this.refresh('').then(
       () => false,
@@ -122,7 +150,8 @@ export class ReplicaTracker {
       const info = fieldsIn(
         await withReplyTimeout(this.#commandTimeoutMs, this.#adapter.ask(['INFO', 'replication'], key)),
       )
-      // Demoted a moment ago: how many follow it says nothing of the one that writes now, maybe at the same address.
+      // A demoted server's replica count does not apply to the new primary, which may even have the same
+      // address.
       if (info.get('role') === 'slave') {
         this.invalidate(key)
         this.suspectReplica()
@@ -131,7 +160,7 @@ export class ReplicaTracker {
       }
       replicas = listedReplicas(info).online
     } catch (error) {
-      // Where servers are rented, INFO may not be allowed, and their replicas are the landlord's affair.
+      // Managed services may forbid INFO. Assume no replicas then, unless the user's config needs the count.
       const needsCount = this.config.explicit && typeof this.config.acks !== 'number'
       if (!(error instanceof PortError) || error.kind !== 'refused' || needsCount) throw error
       ttlMs = REFUSED_COUNT_TTL_MS
@@ -151,7 +180,7 @@ function requiredAcks(acks: 'any' | 'majority' | 'all', replicas: number): numbe
     case 'all':
       return replicas
     case 'majority':
-      // With the primary, this many replicas are a majority of all servers.
+      // Together with the primary, this many replicas form a majority of all servers.
       return Math.floor((replicas + 1) / 2)
     case 'any':
       return Math.min(1, replicas)

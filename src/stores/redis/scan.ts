@@ -1,19 +1,19 @@
 import { withReplyTimeout, translateError } from './errors.js'
 import type { ClientPort, RawReply } from './clients/adapter.js'
 
-/** How many keys a server scans in one step. That takes a millisecond, in which it serves nobody else. */
+/** The COUNT of each SCAN call. Scanning this many keys blocks the server for about a millisecond. */
 const SCAN_COUNT = '1000'
 
 /**
- * The keys of all primaries that fit a pattern, a page at a time. Whatever is there all the time comes, and may come twice; of what is
- * made or removed meanwhile nothing is sure. Rejects with `EngineError` only.
+ * Yields the keys that match a pattern on all primaries, one page at a time. As with SCAN, a key may appear
+ * twice, and a key that is created or deleted during the scan may be missed. Rejects only with `EngineError`.
  */
 export async function* scanKeys(
   adapter: ClientPort,
   pattern: string,
   timeoutMs: number,
 ): AsyncGenerator<readonly string[], void, undefined> {
-  // A client may look its cluster's servers up with the first command only.
+  // Some clients discover the cluster's nodes only when the first command is sent.
   if (adapter.cluster) await awaitReply(adapter.ask(['PING']), timeoutMs)
   for (const address of adapter.primaries()) {
     let cursor = '0'

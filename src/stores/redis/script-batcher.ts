@@ -4,24 +4,25 @@ import type { RawReply, Run, ScriptCall } from './clients/adapter.js'
 import type { BatchScript } from './script.js'
 import type { Topology } from './topology.js'
 
-/** What is about the server or the link, and not about one of the calls. */
+/** Error kinds that concern the server or the connection, not an individual call. */
 const CONNECTION_WIDE_ERRORS: ReadonlySet<string> = new Set(['connection', 'unavailable', 'closed'])
 
 /**
- * Lets calls of one script share a command if they are made in one turn of the event loop: to get to a script
- * costs the server more than what most of them do. Calls are executed in the order in which they are made.
+ * Combines calls to the same script that are made in one tick into a single command, because starting a
+ * script costs the server more than running most of them. Calls are executed in the order in which they are
+ * made.
  */
 export class ScriptBatcher {
   readonly #adapter: ClientPort
   readonly #topology: Topology
   readonly #onRefused: (error: unknown) => void
-  /** Calls that wait for others, or for the end of the turn. */
+  /** The batch being filled. It is sent when it is full, another script is called, or the tick ends. */
   #batch: Batch | undefined
-  /** How many calls there were in this turn, and in the last one with any. */
+  /** The number of batchable calls in this tick, and in the last tick that had any. */
   #callsThisTick = 0
   #callsLastTick = 0
 
-  /** `onRefused`: called if the server rejects a batch, whose calls are then sent singly. */
+  /** `onRefused` is called if the server rejects a batch, whose calls are then sent individually. */
   constructor(adapter: ClientPort, topology: Topology, onRefused: (error: unknown) => void) {
     this.#topology = topology
     this.#adapter = adapter
@@ -29,8 +30,8 @@ export class ScriptBatcher {
   }
 
   /**
-   * Lets a call wait for others of its turn. `script`: for many such calls, undefined: there is none. Undefined: it is to be
-   * sent now, and by itself.
+   * Adds a call to the current batch. `script` is the batch variant of the call's script, if it has one.
+   * Returns undefined if the call was not queued, in which case the caller must send it immediately.
    */
   enqueue<R>(call: ScriptCall, run: Run<R>, script: BatchScript | undefined): Promise<R> | undefined {
     if (script === undefined || !this.#topology.mayBeSingleServer) {
@@ -40,7 +41,8 @@ export class ScriptBatcher {
     this.#callsThisTick += 1
     if (this.#callsThisTick === 1) {
       process.nextTick(this.#endTick)
-      // Mostly it remains the only one. Where calls come in crowds, the server is still busy with the last one.
+      // The first call of a tick is usually the only one, so it is not delayed. If the last tick had several
+      // calls, the server is probably still busy with them, and waiting costs nothing.
       if (this.#callsLastTick < 2) return undefined
     }
     return new Promise((resolve, reject) => {
@@ -67,10 +69,11 @@ export class ScriptBatcher {
     const batch = this.#batch
     if (batch === undefined) return
     this.#batch = undefined
-    // Who gave up in the same turn is answered without being sent, and must not keep the others from going together.
+    // Abandoned calls are rejected without being sent. Leave them out, or they would make the whole batch
+    // count as abandoned.
     const calls = batch.calls.filter(({ delivery }) => !delivery.abandoned)
     for (const call of batch.calls) if (call.delivery.abandoned) call.sendIndividually()
-    // The client may have been closed in the same turn, and would keep what it cannot send.
+    // If the client was closed during this tick, it would keep the commands in its offline queue.
     if (this.#adapter.readiness !== 'ready') for (const call of calls) call.fail(connectionLostError(), true)
     else if (calls.length > 1 && this.#topology.isSingleServer())
       this.#sendBatch({ script: batch.script, calls })
@@ -79,7 +82,7 @@ export class ScriptBatcher {
 
   #sendBatch({ script: { script }, calls }: Batch): void {
     const delivery = new BatchDelivery(calls)
-    // Twice as fast as `flatMap`.
+    // A loop is twice as fast as `flatMap` here.
     const [keys, args]: [string[], string[]] = [[], []]
     for (const { call } of calls) {
       keys.push(...call.keys)
@@ -92,7 +95,7 @@ export class ScriptBatcher {
         const replies = Array.isArray(reply) ? (reply as readonly RawReply[]) : []
         for (const [index, call] of calls.entries()) {
           const callReply = replies[index] ?? null
-          // A script that failed may have failed half-way.
+          // A null reply means that the call raised an error, possibly after some of its writes.
           call.complete(callReply, callReply !== null && delivery.once)
         }
         return undefined
@@ -131,7 +134,7 @@ interface PendingCall<R> {
   readonly reject: (error: unknown) => void
 }
 
-/** One of the calls, and whoever waits for it. */
+/** A call in a batch, with the promise that its caller is awaiting. */
 class BatchedCall<R> {
   readonly #adapter: ClientPort
   readonly #pending: PendingCall<R>
@@ -159,8 +162,8 @@ class BatchedCall<R> {
   }
 
   /**
-   * Settles the call with its part of the reply. Null means that it failed or was not executed: it is then sent alone,
-   * to learn why.
+   * Settles the call with its element of the batch reply. Null means that the call failed or was not
+   * executed; it is then sent individually to obtain the actual error.
    */
   complete(reply: RawReply, once: boolean): void {
     noteOnce(this.delivery, this.#isFirstSend && once)
@@ -192,7 +195,10 @@ class BatchedCall<R> {
   }
 }
 
-/** The delivery of a whole batch. Once one call is abandoned the batch is not sent (again), and each call goes by itself. */
+/**
+ * The delivery of a whole batch. Once any call is abandoned, the batch is not sent or resent, and the calls
+ * are sent individually.
+ */
 class BatchDelivery implements Delivery {
   sends = 0
   firstSentAtMs = 0
@@ -209,13 +215,16 @@ class BatchDelivery implements Delivery {
   }
 }
 
-/** Whether the calls stand in somebody's transaction, where each would stand once more if it were sent alone. */
+/**
+ * Whether the batch was queued in an open MULTI on the user's client. Resending its calls would queue them
+ * twice.
+ */
 function isQueuedInTransaction({ kind, outcome, cause }: PortError): boolean {
   return kind === 'refused' && outcome === 'unknown' && cause === undefined
 }
 
 function connectionLostError(outcome: 'not-applied' | 'unknown' = 'not-applied'): PortError {
-  return new PortError('The link went down before the call could be sent', {
+  return new PortError('The connection was lost before the command could be sent', {
     kind: 'connection',
     outcome,
   })

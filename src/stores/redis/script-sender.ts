@@ -11,7 +11,6 @@ import { NativeCommands } from './native-commands.js'
 import { withRoutingKey, type ScriptDefinition } from './script.js'
 import { SHARDED_PUBSUB_PROBE, type Topology } from './topology.js'
 
-/** What a {@link ScriptRouter} is made of, besides its port. */
 interface ScriptRouterOptions {
   readonly clock: Clock
   readonly topology: Topology
@@ -20,9 +19,9 @@ interface ScriptRouterOptions {
   readonly onReadonly: () => void
 }
 
-/** Sends scripts over Holdfast's own connections instead of the client's. */
+/** Sends scripts over Holdfast's dedicated connections instead of the client's. */
 export interface DedicatedSender {
-  /** Whether this call can use the client's connection after all. */
+  /** Whether this call can skip the dedicated connection and use the client's. */
   canUseClientConnection(call: ScriptCall): boolean
   run<A, R>(
     definition: ScriptDefinition<A, R>,
@@ -31,13 +30,16 @@ export interface DedicatedSender {
   ): Promise<R | ForeignReply>
 }
 
-/** What is known of the servers that scripts are sent to. */
+/**
+ * The state that all script senders of an engine share: the adapter, the batcher and the servers'
+ * capabilities.
+ */
 export class ScriptRouter {
   readonly adapter: ClientPort
   readonly clock: Clock
   readonly nativeCommands: NativeCommands
   readonly batcher: ScriptBatcher
-  /** Whether messages go by the slot of their channel. It is undefined until the servers have been asked. */
+  /** Whether sharded pub/sub is used, or undefined until the servers have been probed. */
   sharded: boolean | undefined
   readonly topology: Topology
   readonly #onReadonly: () => void
@@ -53,7 +55,7 @@ export class ScriptRouter {
     this.batcher = new ScriptBatcher(adapter, topology, this.#observeError)
   }
 
-  /** Runs a script in its place among the others of its turn. */
+  /** Runs a script on the client's connection, in a batch with other calls of the same tick if possible. */
   readonly run = <A, R>(
     { decode, batch }: ScriptDefinition<A, R>,
     call: ScriptCall,
@@ -63,13 +65,16 @@ export class ScriptRouter {
     return this.batcher.enqueue(call, run, batch) ?? this.adapter.run(call, run)
   }
 
-  /** Turns a port's error into the reply or the error that the runtime knows. */
+  /**
+   * Calls {@link translateError}, after recording what a CROSSSLOT or READONLY error reveals about the
+   * server.
+   */
   readonly translateError = (error: unknown): ForeignReply => {
     this.#observeError(error)
     return translateError(error)
   }
 
-  /** Asks the servers whether they have sharded messages. Concurrent callers share one question. */
+  /** Probes the servers for sharded pub/sub and sets {@link sharded}. Concurrent callers share one probe. */
   detectShardedPubSub(timeoutMs: number): Promise<void> {
     return (this.#probing ??= this.#probeShardedPubSub(timeoutMs).finally(() => {
       this.#probing = undefined
@@ -92,7 +97,9 @@ export class ScriptRouter {
   }
 }
 
-/** Sends the scripts of operations, over the client's connection unless `own` is given. */
+/**
+ * Runs the handlers' scripts on the client's connection, or through `dedicated` for the calls that need it.
+ */
 export class ScriptSender implements ScriptRunner {
   readonly cluster: boolean
   readonly nativeCommands: NativeCommands
@@ -139,7 +146,8 @@ export class ScriptSender implements ScriptRunner {
     return {
       send: async (definition, args, delivery) => {
         if (topology.needsProbe) await topology.probe()
-        // A proxy may ignore hash tags, and then hashes a side key to another shard than its name.
+        // A proxy that ignores hash tags may hash a derived key to a different shard from the object's own
+        // key.
         return this.send(
           topology.mayBeSingleServer ? definition : withRoutingKey(name, definition),
           args,
@@ -153,12 +161,12 @@ export class ScriptSender implements ScriptRunner {
     const { script, encode, decode, batch } = definition
     const { keys, args: values } = encode(args)
     const call = { script, keys, args: values }
-    // Nearly always there is nothing to wait for, and that way has no promise more than any other.
+    // Most calls need no dedicated connection, and the synchronous check spares them an extra promise.
     if (this.#dedicated?.canUseClientConnection(call) === false)
       return this.#dedicated.run(definition, call, delivery)
-    // This repeats `ScriptRoute.run`, to save a call on the way to the server.
-    const { adapter: port, batcher: batches, translateError: failed } = this.#router
-    const run: Run<R | ForeignReply> = { delivery, decode, failed }
-    return batches.enqueue(call, run, batch) ?? port.run(call, run)
+    // `ScriptRouter.run` is inlined here to save a function call on the hot path.
+    const { adapter, batcher, translateError } = this.#router
+    const run: Run<R | ForeignReply> = { delivery, decode, failed: translateError }
+    return batcher.enqueue(call, run, batch) ?? adapter.run(call, run)
   }
 }

@@ -1,11 +1,14 @@
 /**
- * What the generated `scripts.ts` is made of: the type of a script with its encoding and decoding, and
- * the few functions that read replies. A reply that no header declares is a bug and throws.
+ * The types and reply decoders that the generated `scripts.ts` uses. A reply that the script's header does
+ * not declare indicates a bug, so decoding it throws.
  */
 import { createHash } from 'node:crypto'
 import type { RawReply, Script } from './clients/adapter.js'
 
-/** The text of a script, with the digest that servers know it by: worked out when it is first sent, since a program needs few of all. */
+/**
+ * A script's source and SHA-1 digest. The digest is computed on first use, since most programs run few of the
+ * scripts.
+ */
 export class LuaScript implements Script {
   readonly name: string
   readonly source: string
@@ -22,26 +25,31 @@ export class LuaScript implements Script {
   }
 }
 
-/** The arguments of one run as they go to the server: the keys (the first decides the slot), then the rest. */
+/** The KEYS and ARGV of one script call. The first key determines the cluster slot. */
 export interface EncodedArguments {
   readonly keys: readonly string[]
   readonly args: readonly string[]
 }
 
-/** A script that does what another one does for many calls, and answers with a list of the replies; null: that call failed. */
+/**
+ * A variant of a script that runs many calls and returns a list of their replies, with null for a failed
+ * call.
+ */
 export interface BatchScript {
   readonly script: Script
-  /** How many calls one command is made of, so that the server is not kept from others for long. */
+  /** The maximum number of calls in one batch, which bounds how long the server is blocked. */
   readonly maxCalls: number
 }
 
-/** A script with its arguments `A` and its outcomes `R`. */
+/** A script with the encoder for its arguments `A` and the decoder for its replies `R`. */
 export interface ScriptDefinition<A, R> {
   readonly script: Script
-  /** For calls of one turn of the event loop; none: each goes by itself. */
+  /** The batch variant. Without one, each call is sent individually. */
   readonly batch?: BatchScript
   readonly encode: (args: A) => EncodedArguments
-  /** Throws an `Error` that names script and reply when the reply is none of the declared ones. */
+  /**
+   * Throws an `Error` that names the script and the reply if the script's header does not declare that reply.
+   */
   readonly decode: (reply: RawReply) => R
 }
 
@@ -62,12 +70,12 @@ export function withRoutingKey<A, R>(
   return { script: routed, encode: encodeRouted, decode }
 }
 
-/** Whether the reply is a list that begins with this status and has exactly this many elements. */
+/** Whether the reply is a list that starts with `status` and has exactly `length` elements. */
 export function hasStatus(reply: RawReply, status: number, length: number): reply is readonly RawReply[] {
   return isList(reply) && reply[0] === status && reply.length === length
 }
 
-/** Whether the reply is a list that begins with this status and has at least this many elements. */
+/** Whether the reply is a list that starts with `status` and has at least `minLength` elements. */
 export function hasVariadicStatus(
   reply: RawReply,
   status: number,
@@ -76,21 +84,21 @@ export function hasVariadicStatus(
   return isList(reply) && reply[0] === status && reply.length >= minLength
 }
 
-/** The integer at `index` of a list. */
+/** Returns the element at `index`, or throws if it is not a number. */
 export function integerAt(script: string, reply: readonly RawReply[], index: number): number {
   const value = reply[index]
   if (typeof value !== 'number') throw unexpectedReply(script, reply)
   return value
 }
 
-/** The string at `index` of a list. */
+/** Returns the element at `index`, or throws if it is not a string. */
 export function stringAt(script: string, reply: readonly RawReply[], index: number): string {
   const value = reply[index]
   if (typeof value !== 'string') throw unexpectedReply(script, reply)
   return value
 }
 
-/** The integers of a list from `start` on. */
+/** Returns the elements from index `start` onward, or throws if any is not a number. */
 export function integersFrom(script: string, reply: RawReply, start: number): readonly number[] {
   if (!isList(reply)) throw unexpectedReply(script, reply)
   const values: number[] = []
@@ -98,7 +106,7 @@ export function integersFrom(script: string, reply: RawReply, start: number): re
   return values
 }
 
-/** The strings of a list from `start` on. */
+/** Returns the elements from index `start` onward, or throws if any is not a string. */
 export function stringsFrom(script: string, reply: RawReply, start: number): readonly string[] {
   if (!isList(reply)) throw unexpectedReply(script, reply)
   const values: string[] = []
@@ -106,9 +114,11 @@ export function stringsFrom(script: string, reply: RawReply, start: number): rea
   return values
 }
 
-/** The error for a reply that the script's header does not declare. */
+/** Creates the error for a reply that the script's header does not declare. */
 export function unexpectedReply(script: string, reply: RawReply): Error {
-  return new Error(`The script ${script} gave a reply that it does not declare: ${JSON.stringify(reply)}`)
+  return new Error(
+    `The script ${script} returned a reply that its header does not declare: ${JSON.stringify(reply)}`,
+  )
 }
 
 function isList(reply: RawReply): reply is readonly RawReply[] {

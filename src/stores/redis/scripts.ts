@@ -11,7 +11,7 @@ import {
   unexpectedReply,
 } from './script.js'
 
-const bare = {
+const constantReplies = {
   added: Object.freeze({ outcome: 'added' }),
   badToken: Object.freeze({ outcome: 'badToken' }),
   dead: Object.freeze({ outcome: 'dead' }),
@@ -504,14 +504,14 @@ export interface DoctorProbeArgs {
   readonly commands: readonly string[]
 }
 
-/** What {@link doctorProbe} answers. */
+/** The reply of {@link doctorProbe}. */
 export interface DoctorProbeReply {
   readonly errors: readonly string[]
 }
 
 /**
- * Tries commands, and tells what is said to each: the server judges them by the rights of the caller.
- * Sent without its key, which would be judged before anything is tried.
+ * Runs each given command with the caller's ACL permissions and returns its error message, or '' if it succeeded. The
+ * doctor sends this script without its key, because the server would check the key before running any command.
  * Source: [lua/doctor/probe.lua](./lua/doctor/probe.lua)
  */
 export const doctorProbe: ScriptDefinition<DoctorProbeArgs, DoctorProbeReply> = {
@@ -551,12 +551,13 @@ export interface FairAbandonArgs {
   readonly publish: string
 }
 
-/** What {@link fairAbandon} answers. */
+/** The reply of {@link fairAbandon}. */
 export type FairAbandonReply =
   { readonly outcome: 'left' } | { readonly outcome: 'unannounced' } | { readonly outcome: 'none' }
 
 /**
- * Ends an owner that was handed to nobody: out of the lock, if it got it, and out of the queue; its late copies are refused.
+ * Cancels a fair acquire: removes the owner from the queue, and from the lock if it was granted in the meantime. The
+ * tombstone rejects delayed duplicates of the acquire.
  * Source: [lua/fair/abandon.lua](./lua/fair/abandon.lua)
  */
 export const fairAbandon: ScriptDefinition<FairAbandonArgs, FairAbandonReply> = {
@@ -598,9 +599,9 @@ return 1`,
     ],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.left
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.none
+    if (reply === 1) return constantReplies.left
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.none
     throw unexpectedReply('fair/abandon', reply)
   },
 }
@@ -623,7 +624,7 @@ export interface FairAcquireArgs {
   readonly placed: number
 }
 
-/** What {@link fairAcquire} answers. */
+/** The reply of {@link fairAcquire}. */
 export type FairAcquireReply =
   | { readonly outcome: 'granted' }
   | { readonly outcome: 'queued'; readonly untilMs: number; readonly ttlMs: number; readonly holder: string; readonly head: string; readonly headMs: number }
@@ -632,7 +633,7 @@ export type FairAcquireReply =
   | { readonly outcome: 'foreign' }
 
 /**
- * Takes the lock for a new owner, or puts it into the queue, or repeats an attempt whose reply was lost.
+ * Acquires a fair lock or adds the owner to its queue. Safe to retry after a lost reply.
  * Source: [lua/fair/acquire.lua](./lua/fair/acquire.lua)
  */
 export const fairAcquire: ScriptDefinition<FairAcquireArgs, FairAcquireReply> = {
@@ -703,7 +704,7 @@ return {2, estimatedWaitMs, ttlMs, holder, head or owner, headRemainingMs}`,
     ],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.granted
+    if (reply === 1) return constantReplies.granted
     if (hasStatus(reply, 2, 6)) {
       return {
         outcome: 'queued',
@@ -721,8 +722,8 @@ return {2, estimatedWaitMs, ttlMs, holder, head or owner, headRemainingMs}`,
         holder: stringAt('fair/acquire', reply, 2),
       }
     }
-    if (reply === -2) return bare.dead
-    if (reply === -3) return bare.foreign
+    if (reply === -2) return constantReplies.dead
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('fair/acquire', reply)
   },
 }
@@ -738,12 +739,12 @@ export interface FairForceArgs {
   readonly owners: readonly string[]
 }
 
-/** What {@link fairForce} answers. */
+/** The reply of {@link fairForce}. */
 export type FairForceReply =
   { readonly outcome: 'freed' } | { readonly outcome: 'unannounced' } | { readonly outcome: 'none' }
 
 /**
- * Takes the lock from the owners that the caller has seen, and from nobody else.
+ * Force-releases a fair lock by removing only the listed owners, then notifies the head of the queue.
  * Source: [lua/fair/force.lua](./lua/fair/force.lua)
  */
 export const fairForce: ScriptDefinition<FairForceArgs, FairForceReply> = {
@@ -769,9 +770,9 @@ return 1`,
     args: [a.channel, a.publish, String(a.nowMs), ...a.owners],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.freed
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.none
+    if (reply === 1) return constantReplies.freed
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.none
     throw unexpectedReply('fair/force', reply)
   },
 }
@@ -790,7 +791,7 @@ export interface FairReleaseArgs {
   readonly nowMs: number
 }
 
-/** What {@link fairRelease} answers. */
+/** The reply of {@link fairRelease}. */
 export type FairReleaseReply =
   | { readonly outcome: 'released' }
   | { readonly outcome: 'unannounced' }
@@ -798,7 +799,8 @@ export type FairReleaseReply =
   | { readonly outcome: 'taken' }
 
 /**
- * Ends an owner: removes its field, or leaves the lock shut for the rest of its minimum hold, and tells the head of the queue.
+ * Releases a fair lock and notifies the head of the queue. If keepMs > 0, the lock stays held for that long (the
+ * remainder of a minimum hold).
  * Source: [lua/fair/release.lua](./lua/fair/release.lua)
  */
 export const fairRelease: ScriptDefinition<FairReleaseArgs, FairReleaseReply> = {
@@ -827,10 +829,10 @@ return published and 1 or 2`,
     args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.entombMs), String(a.nowMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.released
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.gone
-    if (reply === -1) return bare.taken
+    if (reply === 1) return constantReplies.released
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.gone
+    if (reply === -1) return constantReplies.taken
     throw unexpectedReply('fair/release', reply)
   },
 }
@@ -846,12 +848,12 @@ export interface FairSkipArgs {
   readonly publish: string
 }
 
-/** What {@link fairSkip} answers. */
+/** The reply of {@link fairSkip}. */
 export type FairSkipReply = { readonly outcome: 'skipped' } | { readonly outcome: 'kept' }
 
 /**
- * Takes the head out of the queue that leaves a free lock alone, if nobody listens for it any more, and with it what else its
- * process has left behind; then tells the next one.
+ * Removes a dead waiter from the head of a free lock's queue, along with the dead waiters of the same client directly
+ * after it, then notifies the new head. A waiter counts as dead if its channel has no subscriber.
  * Source: [lua/fair/skip.lua](./lua/fair/skip.lua)
  */
 export const fairSkip: ScriptDefinition<FairSkipArgs, FairSkipReply> = {
@@ -884,8 +886,8 @@ return skipped and 1 or 0`,
     args: [a.owner, String(a.nowMs), a.channel, a.publish],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.skipped
-    if (reply === 0) return bare.kept
+    if (reply === 1) return constantReplies.skipped
+    if (reply === 0) return constantReplies.kept
     throw unexpectedReply('fair/skip', reply)
   },
 }
@@ -902,7 +904,7 @@ export interface FencedAcquireArgs {
   readonly waitedMs: number
 }
 
-/** What {@link fencedAcquire} answers. */
+/** The reply of {@link fencedAcquire}. */
 export type FencedAcquireReply =
   | { readonly outcome: 'granted'; readonly token: string }
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
@@ -945,7 +947,7 @@ end
 return {1, string.format('%.0f', token)}`
 
 /**
- * Takes the lock for an owner with a new token, enters it once more, or repeats an attempt whose reply was lost.
+ * Acquires or re-enters a fenced lock and returns a new fencing token. Safe to retry after a lost reply.
  * Source: [lua/fenced/acquire.lua](./lua/fenced/acquire.lua)
  */
 export const fencedAcquire: ScriptDefinition<FencedAcquireArgs, FencedAcquireReply> = {
@@ -970,8 +972,8 @@ ${fencedAcquireBody}
 end
 local replies = {}
 for i = 1, #KEYS / 4 do
-local worked, reply = pcall(run, {KEYS[i * 4 - 3], KEYS[i * 4 - 2], KEYS[i * 4 - 1], KEYS[i * 4]}, {ARGV[i * 4 - 3], ARGV[i * 4 - 2], ARGV[i * 4 - 1], ARGV[i * 4]})
-replies[i] = worked and reply
+local ok, reply = pcall(run, {KEYS[i * 4 - 3], KEYS[i * 4 - 2], KEYS[i * 4 - 1], KEYS[i * 4]}, {ARGV[i * 4 - 3], ARGV[i * 4 - 2], ARGV[i * 4 - 1], ARGV[i * 4]})
+replies[i] = ok and reply
 end
 return replies`,
     ),
@@ -994,11 +996,11 @@ return replies`,
         holder: stringAt('fenced/acquire', reply, 2),
       }
     }
-    if (reply === -1) return bare.lost
-    if (reply === -2) return bare.dead
-    if (reply === -3) return bare.foreign
-    if (reply === -4) return bare.badToken
-    if (reply === -5) return bare.reserved
+    if (reply === -1) return constantReplies.lost
+    if (reply === -2) return constantReplies.dead
+    if (reply === -3) return constantReplies.foreign
+    if (reply === -4) return constantReplies.badToken
+    if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('fenced/acquire', reply)
   },
 }
@@ -1015,7 +1017,7 @@ export interface FencedPassArgs {
   readonly waitedMs: number
 }
 
-/** What {@link fencedPass} answers. */
+/** The reply of {@link fencedPass}. */
 export type FencedPassReply =
   | { readonly outcome: 'granted'; readonly token: string }
   | { readonly outcome: 'gone' }
@@ -1025,7 +1027,7 @@ export type FencedPassReply =
   | { readonly outcome: 'reserved' }
 
 /**
- * Hands the lock from an owner that ends to another one, with a new token and for a time of its own, or repeats that.
+ * Hands a fenced lock directly to the next owner, with a new fencing token and a new lease. Safe to retry.
  * Source: [lua/fenced/pass.lua](./lua/fenced/pass.lua)
  */
 export const fencedPass: ScriptDefinition<FencedPassArgs, FencedPassReply> = {
@@ -1070,11 +1072,11 @@ return {1, string.format('%.0f', token)}`,
         token: stringAt('fenced/pass', reply, 1),
       }
     }
-    if (reply === 0) return bare.gone
-    if (reply === -1) return bare.taken
-    if (reply === -2) return bare.dead
-    if (reply === -4) return bare.badToken
-    if (reply === -5) return bare.reserved
+    if (reply === 0) return constantReplies.gone
+    if (reply === -1) return constantReplies.taken
+    if (reply === -2) return constantReplies.dead
+    if (reply === -4) return constantReplies.badToken
+    if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('fenced/pass', reply)
   },
 }
@@ -1085,12 +1087,12 @@ export interface FencedRaiseArgs {
   readonly floor: number
 }
 
-/** What {@link fencedRaise} answers. */
+/** The reply of {@link fencedRaise}. */
 export type FencedRaiseReply =
   { readonly outcome: 'known'; readonly token: string } | { readonly outcome: 'badToken' }
 
 /**
- * Lets every token from now on be higher than that of a store; a counter that is as high already stays.
+ * Raises the token counter to at least `floor`, so that every later fencing token is higher. Never lowers the counter.
  * Source: [lua/fenced/raise.lua](./lua/fenced/raise.lua)
  */
 export const fencedRaise: ScriptDefinition<FencedRaiseArgs, FencedRaiseReply> = {
@@ -1119,7 +1121,7 @@ return {1, string.format('%.0f', token)}`,
         token: stringAt('fenced/raise', reply, 1),
       }
     }
-    if (reply === -4) return bare.badToken
+    if (reply === -4) return constantReplies.badToken
     throw unexpectedReply('fenced/raise', reply)
   },
 }
@@ -1129,12 +1131,12 @@ export interface FencedTokenArgs {
   readonly token: string
 }
 
-/** What {@link fencedToken} answers. */
+/** The reply of {@link fencedToken}. */
 export type FencedTokenReply =
   { readonly outcome: 'known'; readonly token: string } | { readonly outcome: 'badToken' }
 
 /**
- * Reads the highest token that was given; 0: none yet.
+ * Returns the highest fencing token issued so far, or 0 if none has been issued.
  * Source: [lua/fenced/token.lua](./lua/fenced/token.lua)
  */
 export const fencedToken: ScriptDefinition<FencedTokenArgs, FencedTokenReply> = {
@@ -1159,7 +1161,7 @@ return {1, string.format('%.0f', token)}`,
         token: stringAt('fenced/token', reply, 1),
       }
     }
-    if (reply === -4) return bare.badToken
+    if (reply === -4) return constantReplies.badToken
     throw unexpectedReply('fenced/token', reply)
   },
 }
@@ -1172,14 +1174,15 @@ export interface GuardPassArgs {
   readonly value: string
 }
 
-/** What {@link guardPass} answers. */
+/** The reply of {@link guardPass}. */
 export type GuardPassReply =
   | { readonly outcome: 'passed'; readonly values: readonly string[] }
   | { readonly outcome: 'stale'; readonly floor: string }
   | { readonly outcome: 'foreign' }
 
 /**
- * Reads, writes or removes a guarded value under a fencing token. Every step raises the floor to its token, reads too.
+ * Reads, writes or removes a guarded value, unless the fencing token is lower than the highest one seen. Every accepted
+ * call, including a read, raises that high-water mark to its token.
  * Source: [lua/guard/pass.lua](./lua/guard/pass.lua)
  */
 export const guardPass: ScriptDefinition<GuardPassArgs, GuardPassReply> = {
@@ -1228,7 +1231,7 @@ return reply`,
         floor: stringAt('guard/pass', reply, 1),
       }
     }
-    if (reply === -3) return bare.foreign
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('guard/pass', reply)
   },
 }
@@ -1241,12 +1244,12 @@ export interface LatchCancelArgs {
   readonly requestMs: number
 }
 
-/** What {@link latchCancel} answers. */
+/** The reply of {@link latchCancel}. */
 export type LatchCancelReply = { readonly outcome: 'undone' } | { readonly outcome: 'marked' }
 
 /**
- * Takes a count-down back and notes that it is over, so that a late copy does nothing. What opened the latch stays, and
- * so does what was counted in an earlier round.
+ * Undoes a count-down and marks its request as ended, so that a delayed duplicate does nothing. A count-down that
+ * opened the latch, or that belongs to an earlier round, is not undone.
  * Source: [lua/latch/cancel.lua](./lua/latch/cancel.lua)
  */
 export const latchCancel: ScriptDefinition<LatchCancelArgs, LatchCancelReply> = {
@@ -1276,8 +1279,8 @@ return 1`,
     args: [String(a.requestMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.undone
-    if (reply === 0) return bare.marked
+    if (reply === 1) return constantReplies.undone
+    if (reply === 0) return constantReplies.marked
     throw unexpectedReply('latch/cancel', reply)
   },
 }
@@ -1292,7 +1295,7 @@ export interface LatchCountDownArgs {
   readonly publish: string
 }
 
-/** What {@link latchCountDown} answers. */
+/** The reply of {@link latchCountDown}. */
 export type LatchCountDownReply =
   | { readonly outcome: 'counted'; readonly left: string }
   | { readonly outcome: 'unannounced' }
@@ -1300,7 +1303,7 @@ export type LatchCountDownReply =
   | { readonly outcome: 'foreign' }
 
 /**
- * Counts a latch down by one. At zero the key goes, and everybody is told that the latch is open.
+ * Decrements a latch. When the count reaches zero, deletes the key and notifies the waiters that the latch is open.
  * Source: [lua/latch/count-down.lua](./lua/latch/count-down.lua)
  */
 export const latchCountDown: ScriptDefinition<LatchCountDownArgs, LatchCountDownReply> = {
@@ -1351,9 +1354,9 @@ return {1, '0'}`,
         left: stringAt('latch/count-down', reply, 1),
       }
     }
-    if (reply === 2) return bare.unannounced
-    if (reply === -2) return bare.dead
-    if (reply === -3) return bare.foreign
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === -2) return constantReplies.dead
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('latch/count-down', reply)
   },
 }
@@ -1368,7 +1371,7 @@ export interface LatchDeleteArgs {
   readonly publish: string
 }
 
-/** What {@link latchDelete} answers. */
+/** The reply of {@link latchDelete}. */
 export type LatchDeleteReply =
   | { readonly outcome: 'deleted' }
   | { readonly outcome: 'unannounced' }
@@ -1377,7 +1380,7 @@ export type LatchDeleteReply =
   | { readonly outcome: 'foreign' }
 
 /**
- * Removes a latch, which opens it, and tells everybody.
+ * Deletes a latch, which opens it, and notifies the waiters.
  * Source: [lua/latch/delete.lua](./lua/latch/delete.lua)
  */
 export const latchDelete: ScriptDefinition<LatchDeleteArgs, LatchDeleteReply> = {
@@ -1403,11 +1406,11 @@ return 1`,
     args: [String(a.requestMs), a.channel, a.publish],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.deleted
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.missing
-    if (reply === -2) return bare.dead
-    if (reply === -3) return bare.foreign
+    if (reply === 1) return constantReplies.deleted
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.missing
+    if (reply === -2) return constantReplies.dead
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('latch/delete', reply)
   },
 }
@@ -1417,14 +1420,14 @@ export interface LatchInspectArgs {
   readonly latch: string
 }
 
-/** What {@link latchInspect} answers. */
+/** The reply of {@link latchInspect}. */
 export type LatchInspectReply =
   | { readonly outcome: 'counted'; readonly count: string }
   | { readonly outcome: 'missing' }
   | { readonly outcome: 'foreign' }
 
 /**
- * Reads how often a latch has still to be counted down.
+ * Returns the remaining count of a latch.
  * Source: [lua/latch/inspect.lua](./lua/latch/inspect.lua)
  */
 export const latchInspect: ScriptDefinition<LatchInspectArgs, LatchInspectReply> = {
@@ -1451,8 +1454,8 @@ return {1, value}`,
         count: stringAt('latch/inspect', reply, 1),
       }
     }
-    if (reply === 0) return bare.missing
-    if (reply === -3) return bare.foreign
+    if (reply === 0) return constantReplies.missing
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('latch/inspect', reply)
   },
 }
@@ -1469,7 +1472,7 @@ export interface LatchSetArgs {
   readonly ttlMs: number
 }
 
-/** What {@link latchSet} answers. */
+/** The reply of {@link latchSet}. */
 export type LatchSetReply =
   | { readonly outcome: 'set' }
   | { readonly outcome: 'unannounced' }
@@ -1478,7 +1481,7 @@ export type LatchSetReply =
   | { readonly outcome: 'foreign' }
 
 /**
- * Sets the count of a latch that is open, and tells everybody that it is shut.
+ * Sets the count of an open latch and notifies subscribers that it is closed. Leaves a closed latch unchanged.
  * Source: [lua/latch/set.lua](./lua/latch/set.lua)
  */
 export const latchSet: ScriptDefinition<LatchSetArgs, LatchSetReply> = {
@@ -1523,11 +1526,11 @@ return 1`,
     args: [String(a.count), String(a.requestMs), a.channel, a.publish, String(a.ttlMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.set
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.kept
-    if (reply === -2) return bare.dead
-    if (reply === -3) return bare.foreign
+    if (reply === 1) return constantReplies.set
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.kept
+    if (reply === -2) return constantReplies.dead
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('latch/set', reply)
   },
 }
@@ -1543,7 +1546,7 @@ export interface LockAcquireArgs {
   readonly waitedMs: number
 }
 
-/** What {@link lockAcquire} answers. */
+/** The reply of {@link lockAcquire}. */
 export type LockAcquireReply =
   | { readonly outcome: 'granted' }
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
@@ -1587,7 +1590,7 @@ end
 return {0, redis.call('pttl', lock), holder}`
 
 /**
- * Takes the lock for an owner, enters it once more, or repeats an attempt whose reply was lost.
+ * Acquires or re-enters a lock. Safe to retry after a lost reply.
  * Source: [lua/lock/acquire.lua](./lua/lock/acquire.lua)
  */
 export const lockAcquire: ScriptDefinition<LockAcquireArgs, LockAcquireReply> = {
@@ -1608,8 +1611,8 @@ ${lockAcquireBody}
 end
 local replies = {}
 for i = 1, #KEYS / 3 do
-local worked, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {ARGV[i * 4 - 3], ARGV[i * 4 - 2], ARGV[i * 4 - 1], ARGV[i * 4]})
-replies[i] = worked and reply
+local ok, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {ARGV[i * 4 - 3], ARGV[i * 4 - 2], ARGV[i * 4 - 1], ARGV[i * 4]})
+replies[i] = ok and reply
 end
 return replies`,
     ),
@@ -1619,7 +1622,7 @@ return replies`,
     args: [a.owner, String(a.count), String(a.leaseMs), String(a.waitedMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.granted
+    if (reply === 1) return constantReplies.granted
     if (hasStatus(reply, 0, 3)) {
       return {
         outcome: 'busy',
@@ -1627,10 +1630,10 @@ return replies`,
         holder: stringAt('lock/acquire', reply, 2),
       }
     }
-    if (reply === -1) return bare.lost
-    if (reply === -2) return bare.dead
-    if (reply === -3) return bare.foreign
-    if (reply === -5) return bare.reserved
+    if (reply === -1) return constantReplies.lost
+    if (reply === -2) return constantReplies.dead
+    if (reply === -3) return constantReplies.foreign
+    if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('lock/acquire', reply)
   },
 }
@@ -1641,11 +1644,11 @@ export interface LockEntombArgs {
   readonly entombMs: number
 }
 
-/** What {@link lockEntomb} answers. */
+/** The reply of {@link lockEntomb}. */
 export type LockEntombReply = { readonly outcome: 'entombed' }
 
 /**
- * Leaves a tombstone by itself: while the slot of its lock moves, one script may not name both.
+ * Writes a tombstone in a separate call. During slot migration, one script cannot access both a lock and its tombstone.
  * Source: [lua/lock/entomb.lua](./lua/lock/entomb.lua)
  */
 export const lockEntomb: ScriptDefinition<LockEntombArgs, LockEntombReply> = {
@@ -1661,7 +1664,7 @@ return 1`,
     args: [String(a.entombMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.entombed
+    if (reply === 1) return constantReplies.entombed
     throw unexpectedReply('lock/entomb', reply)
   },
 }
@@ -1674,12 +1677,12 @@ export interface LockForceArgs {
   readonly owners: readonly string[]
 }
 
-/** What {@link lockForce} answers. */
+/** The reply of {@link lockForce}. */
 export type LockForceReply =
   { readonly outcome: 'freed' } | { readonly outcome: 'unannounced' } | { readonly outcome: 'none' }
 
 /**
- * Takes the lock from the owners that the caller has seen, and from nobody else.
+ * Force-releases a lock by removing only the listed owners, then notifies the waiters.
  * Source: [lua/lock/force.lua](./lua/lock/force.lua)
  */
 export const lockForce: ScriptDefinition<LockForceArgs, LockForceReply> = {
@@ -1703,9 +1706,9 @@ return 1`,
     args: [a.channel, a.publish, ...a.owners],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.freed
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.none
+    if (reply === 1) return constantReplies.freed
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.none
     throw unexpectedReply('lock/force', reply)
   },
 }
@@ -1715,14 +1718,14 @@ export interface LockInspectArgs {
   readonly lock: string
 }
 
-/** What {@link lockInspect} answers. */
+/** The reply of {@link lockInspect}. */
 export type LockInspectReply =
   | { readonly outcome: 'held'; readonly ttlMs: number; readonly holders: readonly string[] }
   | { readonly outcome: 'free' }
   | { readonly outcome: 'foreign' }
 
 /**
- * Reads who holds the lock: owners and counts in turn.
+ * Returns a lock's TTL and its holders, as alternating owners and hold counts.
  * Source: [lua/lock/inspect.lua](./lua/lock/inspect.lua)
  */
 export const lockInspect: ScriptDefinition<LockInspectArgs, LockInspectReply> = {
@@ -1754,8 +1757,8 @@ return reply`,
         holders: stringsFrom('lock/inspect', reply, 2),
       }
     }
-    if (reply === 0) return bare.free
-    if (reply === -3) return bare.foreign
+    if (reply === 0) return constantReplies.free
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('lock/inspect', reply)
   },
 }
@@ -1767,12 +1770,12 @@ export interface LockLeaveArgs {
   readonly count: number
 }
 
-/** What {@link lockLeave} answers. */
+/** The reply of {@link lockLeave}. */
 export type LockLeaveReply =
   { readonly outcome: 'kept' } | { readonly outcome: 'gone' } | { readonly outcome: 'taken' }
 
 /**
- * Leaves one hold of several: lowers the owner's count to what remains. The TTL stays as it is.
+ * Releases one nested hold by lowering the owner's hold count to `count`. The TTL is unchanged.
  * Source: [lua/lock/leave.lua](./lua/lock/leave.lua)
  */
 export const lockLeave: ScriptDefinition<LockLeaveArgs, LockLeaveReply> = {
@@ -1794,9 +1797,9 @@ return 1`,
     args: [a.owner, String(a.count)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.kept
-    if (reply === 0) return bare.gone
-    if (reply === -1) return bare.taken
+    if (reply === 1) return constantReplies.kept
+    if (reply === 0) return constantReplies.gone
+    if (reply === -1) return constantReplies.taken
     throw unexpectedReply('lock/leave', reply)
   },
 }
@@ -1812,7 +1815,7 @@ export interface LockPassArgs {
   readonly waitedMs: number
 }
 
-/** What {@link lockPass} answers. */
+/** The reply of {@link lockPass}. */
 export type LockPassReply =
   | { readonly outcome: 'granted' }
   | { readonly outcome: 'gone' }
@@ -1821,7 +1824,7 @@ export type LockPassReply =
   | { readonly outcome: 'reserved' }
 
 /**
- * Hands the lock from an owner that ends to another one, for a time of its own, or repeats that. Nobody is told.
+ * Hands a lock directly to the next owner, with a new lease and without notifying the waiters. Safe to retry.
  * Source: [lua/lock/pass.lua](./lua/lock/pass.lua)
  */
 export const lockPass: ScriptDefinition<LockPassArgs, LockPassReply> = {
@@ -1853,11 +1856,11 @@ return 1`,
     args: [a.owner, a.nextOwner, String(a.leaseMs), String(a.waitedMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.granted
-    if (reply === 0) return bare.gone
-    if (reply === -1) return bare.taken
-    if (reply === -2) return bare.dead
-    if (reply === -5) return bare.reserved
+    if (reply === 1) return constantReplies.granted
+    if (reply === 0) return constantReplies.gone
+    if (reply === -1) return constantReplies.taken
+    if (reply === -2) return constantReplies.dead
+    if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('lock/pass', reply)
   },
 }
@@ -1873,7 +1876,7 @@ export interface LockReleaseArgs {
   readonly entombMs: number
 }
 
-/** What {@link lockRelease} answers. */
+/** The reply of {@link lockRelease}. */
 export type LockReleaseReply =
   | { readonly outcome: 'released' }
   | { readonly outcome: 'unannounced' }
@@ -1895,7 +1898,8 @@ end
 return 1`
 
 /**
- * Ends an owner: removes its field, or leaves the lock shut for the rest of its minimum hold, and tells one waiter.
+ * Releases all of an owner's holds on a lock and notifies the waiters. If keepMs > 0, the lock stays held for that long
+ * (the remainder of a minimum hold).
  * Source: [lua/lock/release.lua](./lua/lock/release.lua)
  */
 export const lockRelease: ScriptDefinition<LockReleaseArgs, LockReleaseReply> = {
@@ -1916,8 +1920,8 @@ ${lockReleaseBody}
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
-local worked, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 5 - 4], ARGV[i * 5 - 3], ARGV[i * 5 - 2], ARGV[i * 5 - 1], ARGV[i * 5]})
-replies[i] = worked and reply
+local ok, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 5 - 4], ARGV[i * 5 - 3], ARGV[i * 5 - 2], ARGV[i * 5 - 1], ARGV[i * 5]})
+replies[i] = ok and reply
 end
 return replies`,
     ),
@@ -1927,10 +1931,10 @@ return replies`,
     args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.entombMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.released
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.gone
-    if (reply === -1) return bare.taken
+    if (reply === 1) return constantReplies.released
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.gone
+    if (reply === -1) return constantReplies.taken
     throw unexpectedReply('lock/release', reply)
   },
 }
@@ -1942,13 +1946,14 @@ export interface LockRenewArgs {
   readonly owners: readonly string[]
 }
 
-/** What {@link lockRenew} answers. */
+/** The reply of {@link lockRenew}. */
 export interface LockRenewReply {
   readonly results: readonly number[]
 }
 
 /**
- * Raises the TTL of many locks for their owners. Never creates a key and never shortens a TTL.
+ * Extends the TTL of each lock that its owner still holds. Never creates a key and never shortens a TTL. Returns one
+ * result per lock: 1 if renewed, 0 if the key is gone, -1 if the key exists without this owner.
  * Source: [lua/lock/renew.lua](./lua/lock/renew.lua)
  */
 export const lockRenew: ScriptDefinition<LockRenewArgs, LockRenewReply> = {
@@ -1989,12 +1994,13 @@ export interface LockReserveArgs {
   readonly publish: string
 }
 
-/** What {@link lockReserve} answers. */
+/** The reply of {@link lockReserve}. */
 export type LockReserveReply =
   { readonly outcome: 'ours' } | { readonly outcome: 'theirs' } | { readonly outcome: 'ended' }
 
 /**
- * Makes, refreshes or ends the reservation of a lock or read/write lock. It is a hash, because their ACL rules lack GET.
+ * Creates, refreshes or removes the reservation of a lock or read/write lock. The reservation is stored in a hash,
+ * because the ACL rules for these locks do not allow GET.
  * Source: [lua/lock/reserve.lua](./lua/lock/reserve.lua)
  */
 export const lockReserve: ScriptDefinition<LockReserveArgs, LockReserveReply> = {
@@ -2011,9 +2017,9 @@ end)`,
     args: [a.id, String(a.waitedMs), String(a.permits), String(a.ttlMs), a.channel, a.publish],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.ours
-    if (reply === 0) return bare.theirs
-    if (reply === 2) return bare.ended
+    if (reply === 1) return constantReplies.ours
+    if (reply === 0) return constantReplies.theirs
+    if (reply === 2) return constantReplies.ended
     throw unexpectedReply('lock/reserve', reply)
   },
 }
@@ -2026,7 +2032,7 @@ export interface MultiAcquireArgs {
   readonly waitedMs: number
 }
 
-/** What {@link multiAcquire} answers. */
+/** The reply of {@link multiAcquire}. */
 export type MultiAcquireReply =
   | { readonly outcome: 'granted' }
   | { readonly outcome: 'busy'; readonly index: number; readonly ttlMs: number; readonly holder: string }
@@ -2035,7 +2041,7 @@ export type MultiAcquireReply =
   | { readonly outcome: 'reserved'; readonly index: number }
 
 /**
- * Takes several locks for one owner, all or none, or repeats an attempt whose reply was lost.
+ * Acquires several locks for one owner, either all of them or none. Safe to retry after a lost reply.
  * Source: [lua/multi/acquire.lua](./lua/multi/acquire.lua)
  */
 export const multiAcquire: ScriptDefinition<MultiAcquireArgs, MultiAcquireReply> = {
@@ -2081,7 +2087,7 @@ return 1`,
     args: [a.owner, String(a.leaseMs), String(a.waitedMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.granted
+    if (reply === 1) return constantReplies.granted
     if (hasStatus(reply, 0, 4)) {
       return {
         outcome: 'busy',
@@ -2121,13 +2127,14 @@ export interface MultiReleaseArgs {
   readonly channels: readonly string[]
 }
 
-/** What {@link multiRelease} answers. */
+/** The reply of {@link multiRelease}. */
 export interface MultiReleaseReply {
   readonly results: readonly number[]
 }
 
 /**
- * Ends one owner of several locks: removes its fields, and tells one waiter of each lock.
+ * Releases several locks of one owner and notifies the waiters of each. Returns one result per lock: 1 if released, 2
+ * if released but publishing failed, 0 if gone, -1 if held by another owner, -3 if the key has the wrong type.
  * Source: [lua/multi/release.lua](./lua/multi/release.lua)
  */
 export const multiRelease: ScriptDefinition<MultiReleaseArgs, MultiReleaseReply> = {
@@ -2183,7 +2190,7 @@ export interface MutexAcquireArgs {
   readonly waitedMs: number
 }
 
-/** What {@link mutexAcquire} answers. */
+/** The reply of {@link mutexAcquire}. */
 export type MutexAcquireReply =
   | { readonly outcome: 'granted' }
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
@@ -2213,7 +2220,7 @@ end
 return {0, redis.call('pttl', mutex), holder}`
 
 /**
- * Takes the mutex for a token (the classic SET NX PX), or repeats an attempt whose reply was lost.
+ * Acquires a mutex by storing the owner's token, like SET NX PX. Safe to retry after a lost reply.
  * Source: [lua/mutex/acquire.lua](./lua/mutex/acquire.lua)
  */
 export const mutexAcquire: ScriptDefinition<MutexAcquireArgs, MutexAcquireReply> = {
@@ -2232,8 +2239,8 @@ ${mutexAcquireBody}
 end
 local replies = {}
 for i = 1, #KEYS / 3 do
-local worked, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {ARGV[i * 3 - 2], ARGV[i * 3 - 1], ARGV[i * 3]})
-replies[i] = worked and reply
+local ok, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {ARGV[i * 3 - 2], ARGV[i * 3 - 1], ARGV[i * 3]})
+replies[i] = ok and reply
 end
 return replies`,
     ),
@@ -2243,7 +2250,7 @@ return replies`,
     args: [a.owner, String(a.leaseMs), String(a.waitedMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.granted
+    if (reply === 1) return constantReplies.granted
     if (hasStatus(reply, 0, 3)) {
       return {
         outcome: 'busy',
@@ -2251,8 +2258,8 @@ return replies`,
         holder: stringAt('mutex/acquire', reply, 2),
       }
     }
-    if (reply === -2) return bare.dead
-    if (reply === -5) return bare.reserved
+    if (reply === -2) return constantReplies.dead
+    if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('mutex/acquire', reply)
   },
 }
@@ -2265,12 +2272,12 @@ export interface MutexForceArgs {
   readonly publish: string
 }
 
-/** What {@link mutexForce} answers. */
+/** The reply of {@link mutexForce}. */
 export type MutexForceReply =
   { readonly outcome: 'freed' } | { readonly outcome: 'unannounced' } | { readonly outcome: 'none' }
 
 /**
- * Takes the mutex from the token that the caller has seen, and from nobody else.
+ * Force-releases a mutex if it still holds the given token, then notifies the waiters.
  * Source: [lua/mutex/force.lua](./lua/mutex/force.lua)
  */
 export const mutexForce: ScriptDefinition<MutexForceArgs, MutexForceReply> = {
@@ -2291,9 +2298,9 @@ return 1`,
     args: [a.owner, a.channel, a.publish],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.freed
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.none
+    if (reply === 1) return constantReplies.freed
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.none
     throw unexpectedReply('mutex/force', reply)
   },
 }
@@ -2303,12 +2310,12 @@ export interface MutexInspectArgs {
   readonly mutex: string
 }
 
-/** What {@link mutexInspect} answers. */
+/** The reply of {@link mutexInspect}. */
 export type MutexInspectReply =
   { readonly outcome: 'held'; readonly ttlMs: number; readonly holder: string } | { readonly outcome: 'free' }
 
 /**
- * Reads who holds the mutex.
+ * Returns a mutex's TTL and the token of its holder.
  * Source: [lua/mutex/inspect.lua](./lua/mutex/inspect.lua)
  */
 export const mutexInspect: ScriptDefinition<MutexInspectArgs, MutexInspectReply> = {
@@ -2332,7 +2339,7 @@ return {1, redis.call('pttl', KEYS[1]), holder}`,
         holder: stringAt('mutex/inspect', reply, 2),
       }
     }
-    if (reply === 0) return bare.free
+    if (reply === 0) return constantReplies.free
     throw unexpectedReply('mutex/inspect', reply)
   },
 }
@@ -2348,7 +2355,7 @@ export interface MutexReleaseArgs {
   readonly entombMs: number
 }
 
-/** What {@link mutexRelease} answers. */
+/** The reply of {@link mutexRelease}. */
 export type MutexReleaseReply =
   | { readonly outcome: 'released' }
   | { readonly outcome: 'unannounced' }
@@ -2381,7 +2388,8 @@ end
 return 1`
 
 /**
- * Compare and delete: ends the token's hold, or leaves the mutex shut for the rest of its minimum hold, and tells one waiter.
+ * Releases a mutex if it holds the owner's token (compare-and-delete) and notifies the waiters. If keepMs > 0, the
+ * mutex stays held for that long (the remainder of a minimum hold).
  * Source: [lua/mutex/release.lua](./lua/mutex/release.lua)
  */
 export const mutexRelease: ScriptDefinition<MutexReleaseArgs, MutexReleaseReply> = {
@@ -2400,8 +2408,8 @@ ${mutexReleaseBody}
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
-local worked, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 5 - 4], ARGV[i * 5 - 3], ARGV[i * 5 - 2], ARGV[i * 5 - 1], ARGV[i * 5]})
-replies[i] = worked and reply
+local ok, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 5 - 4], ARGV[i * 5 - 3], ARGV[i * 5 - 2], ARGV[i * 5 - 1], ARGV[i * 5]})
+replies[i] = ok and reply
 end
 return replies`,
     ),
@@ -2411,10 +2419,10 @@ return replies`,
     args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.entombMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.released
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.gone
-    if (reply === -1) return bare.taken
+    if (reply === 1) return constantReplies.released
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.gone
+    if (reply === -1) return constantReplies.taken
     throw unexpectedReply('mutex/release', reply)
   },
 }
@@ -2426,13 +2434,14 @@ export interface MutexRenewArgs {
   readonly owners: readonly string[]
 }
 
-/** What {@link mutexRenew} answers. */
+/** The reply of {@link mutexRenew}. */
 export interface MutexRenewReply {
   readonly results: readonly number[]
 }
 
 /**
- * Raises the TTL of many mutexes for their tokens. Never creates a key and never shortens a TTL.
+ * Extends the TTL of each mutex that still holds its owner's token. Never creates a key and never shortens a TTL.
+ * Returns one result per mutex: 1 if renewed, 0 if the key is gone, -1 if the key holds something else.
  * Source: [lua/mutex/renew.lua](./lua/mutex/renew.lua)
  */
 export const mutexRenew: ScriptDefinition<MutexRenewArgs, MutexRenewReply> = {
@@ -2471,12 +2480,13 @@ export interface MutexReserveArgs {
   readonly publish: string
 }
 
-/** What {@link mutexReserve} answers. */
+/** The reply of {@link mutexReserve}. */
 export type MutexReserveReply =
   { readonly outcome: 'ours' } | { readonly outcome: 'theirs' } | { readonly outcome: 'ended' }
 
 /**
- * Makes, refreshes or ends the reservation of a mutex or semaphore. It is a string, because their ACL rules lack HGET.
+ * Creates, refreshes or removes the reservation of a mutex or semaphore. The reservation is stored in a string, because
+ * the ACL rules for these objects do not allow HGET.
  * Source: [lua/mutex/reserve.lua](./lua/mutex/reserve.lua)
  */
 export const mutexReserve: ScriptDefinition<MutexReserveArgs, MutexReserveReply> = {
@@ -2492,9 +2502,9 @@ end)`,
     args: [a.id, String(a.waitedMs), String(a.permits), String(a.ttlMs), a.channel, a.publish],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.ours
-    if (reply === 0) return bare.theirs
-    if (reply === 2) return bare.ended
+    if (reply === 1) return constantReplies.ours
+    if (reply === 0) return constantReplies.theirs
+    if (reply === 2) return constantReplies.ended
     throw unexpectedReply('mutex/reserve', reply)
   },
 }
@@ -2514,7 +2524,7 @@ export interface PermitsAcquireArgs {
   readonly ids: readonly string[]
 }
 
-/** What {@link permitsAcquire} answers. */
+/** The reply of {@link permitsAcquire}. */
 export type PermitsAcquireReply =
   | { readonly outcome: 'granted'; readonly left: string; readonly total: string; readonly ttlMs: number }
   | { readonly outcome: 'busy'; readonly available: string; readonly total: string; readonly ttlMs: number }
@@ -2524,7 +2534,7 @@ export type PermitsAcquireReply =
   | { readonly outcome: 'reserved' }
 
 /**
- * Takes permits under the ids that the caller chose, all or none, or repeats an attempt whose reply was lost.
+ * Acquires leased permits with ids chosen by the caller, either all or none. Safe to retry after a lost reply.
  * Source: [lua/permits/acquire.lua](./lua/permits/acquire.lua)
  */
 export const permitsAcquire: ScriptDefinition<PermitsAcquireArgs, PermitsAcquireReply> = {
@@ -2609,10 +2619,10 @@ return reply`,
         ttlMs: integerAt('permits/acquire', reply, 3),
       }
     }
-    if (reply === -2) return bare.dead
-    if (reply === -3) return bare.foreign
-    if (reply === -4) return bare.uninitialised
-    if (reply === -5) return bare.reserved
+    if (reply === -2) return constantReplies.dead
+    if (reply === -3) return constantReplies.foreign
+    if (reply === -4) return constantReplies.uninitialised
+    if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('permits/acquire', reply)
   },
 }
@@ -2629,7 +2639,7 @@ export interface PermitsAddArgs {
   readonly recordTtlMs: number
 }
 
-/** What {@link permitsAdd} answers. */
+/** The reply of {@link permitsAdd}. */
 export type PermitsAddReply =
   | { readonly outcome: 'set' }
   | { readonly outcome: 'unannounced' }
@@ -2637,7 +2647,7 @@ export type PermitsAddReply =
   | { readonly outcome: 'foreign' }
 
 /**
- * Changes by how many permits there are in all.
+ * Adds to the total number of permits, or subtracts from it if `permits` is negative.
  * Source: [lua/permits/add.lua](./lua/permits/add.lua)
  */
 export const permitsAdd: ScriptDefinition<PermitsAddArgs, PermitsAddReply> = {
@@ -2671,10 +2681,10 @@ return published and 1 or 2`,
     args: [a.channel, a.publish, String(a.permits), String(a.total), String(a.recordTtlMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.set
-    if (reply === 2) return bare.unannounced
-    if (reply === -1) return bare.overflow
-    if (reply === -3) return bare.foreign
+    if (reply === 1) return constantReplies.set
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === -1) return constantReplies.overflow
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('permits/add', reply)
   },
 }
@@ -2688,14 +2698,14 @@ export interface PermitsCountArgs {
   readonly nowMs: number
 }
 
-/** What {@link permitsCount} answers. */
+/** The reply of {@link permitsCount}. */
 export type PermitsCountReply =
   | { readonly outcome: 'counted'; readonly available: string; readonly acquired: number }
   | { readonly outcome: 'uninitialised'; readonly acquired: number }
   | { readonly outcome: 'foreign' }
 
 /**
- * Counts the permits, and takes back what has expired.
+ * Returns the numbers of available and held permits, and reclaims expired ones.
  * Source: [lua/permits/count.lua](./lua/permits/count.lua)
  */
 export const permitsCount: ScriptDefinition<PermitsCountArgs, PermitsCountReply> = {
@@ -2740,7 +2750,7 @@ return {1, formatInteger(available), acquired}`,
         acquired: integerAt('permits/count', reply, 1),
       }
     }
-    if (reply === -3) return bare.foreign
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('permits/count', reply)
   },
 }
@@ -2756,7 +2766,7 @@ export interface PermitsGiveArgs {
   readonly ids: readonly string[]
 }
 
-/** What {@link permitsGive} answers. */
+/** The reply of {@link permitsGive}. */
 export type PermitsGiveReply =
   | { readonly outcome: 'released'; readonly number: number }
   | { readonly outcome: 'unannounced'; readonly number: number }
@@ -2764,7 +2774,7 @@ export type PermitsGiveReply =
   | { readonly outcome: 'foreign' }
 
 /**
- * Gives permits back by their ids, whoever took them: all of them or none, or those that are out.
+ * Releases permits by id, regardless of which client acquired them. If `all` is 1, releases none unless all are held.
  * Source: [lua/permits/give.lua](./lua/permits/give.lua)
  */
 export const permitsGive: ScriptDefinition<PermitsGiveArgs, PermitsGiveReply> = {
@@ -2815,8 +2825,8 @@ return {published and 1 or 2, released}`,
         number: integerAt('permits/give', reply, 1),
       }
     }
-    if (reply === 0) return bare.none
-    if (reply === -3) return bare.foreign
+    if (reply === 0) return constantReplies.none
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('permits/give', reply)
   },
 }
@@ -2832,7 +2842,7 @@ export interface PermitsReleaseArgs {
   readonly ids: readonly string[]
 }
 
-/** What {@link permitsRelease} answers. */
+/** The reply of {@link permitsRelease}. */
 export type PermitsReleaseReply =
   | { readonly outcome: 'released' }
   | { readonly outcome: 'unannounced' }
@@ -2840,7 +2850,7 @@ export type PermitsReleaseReply =
   | { readonly outcome: 'foreign' }
 
 /**
- * Ends an owner: takes those of its permits back that are still out, and tells the waiters.
+ * Releases those of an owner's permits that are still in the leases key, and notifies the waiters.
  * Source: [lua/permits/release.lua](./lua/permits/release.lua)
  */
 export const permitsRelease: ScriptDefinition<PermitsReleaseArgs, PermitsReleaseReply> = {
@@ -2874,10 +2884,10 @@ return published and 1 or 2`,
     args: [a.channel, a.publish, String(a.entombMs), ...a.ids],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.released
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.gone
-    if (reply === -3) return bare.foreign
+    if (reply === 1) return constantReplies.released
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.gone
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('permits/release', reply)
   },
 }
@@ -2890,13 +2900,14 @@ export interface PermitsRenewArgs {
   readonly owners: readonly string[]
 }
 
-/** What {@link permitsRenew} answers. */
+/** The reply of {@link permitsRenew}. */
 export interface PermitsRenewReply {
   readonly results: readonly number[]
 }
 
 /**
- * Puts off the expiry of the permits of many owners. Never creates a permit and never brings an expiry forward.
+ * Extends the leases of several owners' permits. Never creates a permit and never shortens a lease. Returns one result
+ * per owner: 1 if renewed, 0 if any of its permits is gone, -1 if the key cannot be read.
  * Source: [lua/permits/renew.lua](./lua/permits/renew.lua)
  */
 export const permitsRenew: ScriptDefinition<PermitsRenewArgs, PermitsRenewReply> = {
@@ -2942,12 +2953,12 @@ export interface PermitsRestArgs {
   readonly id: string
 }
 
-/** What {@link permitsRest} answers. */
+/** The reply of {@link permitsRest}. */
 export type PermitsRestReply =
   { readonly outcome: 'held'; readonly ttlMs: number } | { readonly outcome: 'gone' }
 
 /**
- * Tells how long a permit is still out; -1: for ever.
+ * Returns the remaining lease of a permit in ms, or -1 if it never expires.
  * Source: [lua/permits/rest.lua](./lua/permits/rest.lua)
  */
 export const permitsRest: ScriptDefinition<PermitsRestArgs, PermitsRestReply> = {
@@ -2972,7 +2983,7 @@ return {1, score < NO_EXPIRY_MS and score - earlierNowMs or -1}`,
         ttlMs: integerAt('permits/rest', reply, 1),
       }
     }
-    if (reply === 0) return bare.gone
+    if (reply === 0) return constantReplies.gone
     throw unexpectedReply('permits/rest', reply)
   },
 }
@@ -2988,12 +2999,12 @@ export interface PermitsSetArgs {
   readonly recordTtlMs: number
 }
 
-/** What {@link permitsSet} answers. */
+/** The reply of {@link permitsSet}. */
 export type PermitsSetReply =
   { readonly outcome: 'set' } | { readonly outcome: 'unannounced' } | { readonly outcome: 'foreign' }
 
 /**
- * Sets how many permits there are in all, those that are out included.
+ * Sets the total number of permits, including those that are held.
  * Source: [lua/permits/set.lua](./lua/permits/set.lua)
  */
 export const permitsSet: ScriptDefinition<PermitsSetArgs, PermitsSetReply> = {
@@ -3025,9 +3036,9 @@ return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2`,
     args: [a.channel, a.publish, String(a.permits), String(a.recordTtlMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.set
-    if (reply === 2) return bare.unannounced
-    if (reply === -3) return bare.foreign
+    if (reply === 1) return constantReplies.set
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('permits/set', reply)
   },
 }
@@ -3043,7 +3054,7 @@ export interface PermitsTrySetArgs {
   readonly recordTtlMs: number
 }
 
-/** What {@link permitsTrySet} answers. */
+/** The reply of {@link permitsTrySet}. */
 export type PermitsTrySetReply =
   | { readonly outcome: 'set' }
   | { readonly outcome: 'unannounced' }
@@ -3051,7 +3062,7 @@ export type PermitsTrySetReply =
   | { readonly outcome: 'foreign' }
 
 /**
- * Sets how many permits there are in all, unless somebody has said so before.
+ * Sets the total number of permits, unless the counter already exists.
  * Source: [lua/permits/try-set.lua](./lua/permits/try-set.lua)
  */
 export const permitsTrySet: ScriptDefinition<PermitsTrySetArgs, PermitsTrySetReply> = {
@@ -3081,10 +3092,10 @@ return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2`,
     args: [a.channel, a.publish, String(a.permits), String(a.recordTtlMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.set
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.exists
-    if (reply === -3) return bare.foreign
+    if (reply === 1) return constantReplies.set
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.exists
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('permits/try-set', reply)
   },
 }
@@ -3099,11 +3110,11 @@ export interface PermitsUpdateArgs {
   readonly id: string
 }
 
-/** What {@link permitsUpdate} answers. */
+/** The reply of {@link permitsUpdate}. */
 export type PermitsUpdateReply = { readonly outcome: 'updated' } | { readonly outcome: 'gone' }
 
 /**
- * Lets a permit expire at another time, sooner or later than before.
+ * Sets a permit's lease to leaseMs from now, which may extend or shorten it.
  * Source: [lua/permits/update.lua](./lua/permits/update.lua)
  */
 export const permitsUpdate: ScriptDefinition<PermitsUpdateArgs, PermitsUpdateReply> = {
@@ -3130,8 +3141,8 @@ return 1`,
     args: [String(a.nowMs), String(a.leaseMs), String(a.recordTtlMs), a.id],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.updated
-    if (reply === 0) return bare.gone
+    if (reply === 1) return constantReplies.updated
+    if (reply === 0) return constantReplies.gone
     throw unexpectedReply('permits/update', reply)
   },
 }
@@ -3148,7 +3159,7 @@ export interface ReadAcquireArgs {
   readonly waitedMs: number
 }
 
-/** What {@link readAcquire} answers. */
+/** The reply of {@link readAcquire}. */
 export type ReadAcquireReply =
   | { readonly outcome: 'granted' }
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
@@ -3199,8 +3210,8 @@ end
 return 1`
 
 /**
- * Takes the lock for reading: alone, beside other readers, or inside the writer's own hold; enters once more, or
- * repeats an attempt whose reply was lost. A read hold is there only with its field and its first hold key.
+ * Acquires or re-enters a read lock, unless a writer other than `writer` holds it. Safe to retry after a lost reply. An
+ * owner counts as a reader only if both its hash field and its first hold key exist.
  * Source: [lua/read/acquire.lua](./lua/read/acquire.lua)
  */
 export const readAcquire: ScriptDefinition<ReadAcquireArgs, ReadAcquireReply> = {
@@ -3225,8 +3236,8 @@ ${readAcquireBody}
 end
 local replies = {}
 for i = 1, #KEYS / 3 do
-local worked, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {ARGV[i * 5 - 4], ARGV[i * 5 - 3], ARGV[i * 5 - 2], ARGV[i * 5 - 1], ARGV[i * 5]})
-replies[i] = worked and reply
+local ok, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {ARGV[i * 5 - 4], ARGV[i * 5 - 3], ARGV[i * 5 - 2], ARGV[i * 5 - 1], ARGV[i * 5]})
+replies[i] = ok and reply
 end
 return replies`,
     ),
@@ -3236,7 +3247,7 @@ return replies`,
     args: [a.owner, a.writer, String(a.count), String(a.leaseMs), String(a.waitedMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.granted
+    if (reply === 1) return constantReplies.granted
     if (hasStatus(reply, 0, 3)) {
       return {
         outcome: 'busy',
@@ -3244,10 +3255,10 @@ return replies`,
         holder: stringAt('read/acquire', reply, 2),
       }
     }
-    if (reply === -1) return bare.lost
-    if (reply === -2) return bare.dead
-    if (reply === -3) return bare.foreign
-    if (reply === -5) return bare.reserved
+    if (reply === -1) return constantReplies.lost
+    if (reply === -2) return constantReplies.dead
+    if (reply === -3) return constantReplies.foreign
+    if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('read/acquire', reply)
   },
 }
@@ -3260,12 +3271,12 @@ export interface ReadForceArgs {
   readonly owners: readonly string[]
 }
 
-/** What {@link readForce} answers. */
+/** The reply of {@link readForce}. */
 export type ReadForceReply =
   { readonly outcome: 'freed' } | { readonly outcome: 'unannounced' } | { readonly outcome: 'none' }
 
 /**
- * Takes the lock from the readers that the caller has seen, and from nobody else; from none while somebody writes.
+ * Force-releases a read lock by removing only the listed readers. Does nothing while the lock is in write mode.
  * Source: [lua/read/force.lua](./lua/read/force.lua)
  */
 export const readForce: ScriptDefinition<ReadForceArgs, ReadForceReply> = {
@@ -3300,9 +3311,9 @@ return 1`,
     args: [a.channel, a.publish, ...a.owners],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.freed
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.none
+    if (reply === 1) return constantReplies.freed
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.none
     throw unexpectedReply('read/force', reply)
   },
 }
@@ -3312,14 +3323,15 @@ export interface ReadInspectArgs {
   readonly lock: string
 }
 
-/** What {@link readInspect} answers. */
+/** The reply of {@link readInspect}. */
 export type ReadInspectReply =
   | { readonly outcome: 'held'; readonly ttlMs: number; readonly holders: readonly string[] }
   | { readonly outcome: 'free' }
   | { readonly outcome: 'foreign' }
 
 /**
- * Reads who holds the lock for reading: owners and counts in turn. A reader whose hold has run out has the count 0.
+ * Returns a read/write lock's TTL and its readers, as alternating owners and hold counts. A reader whose hold has
+ * expired has a count of 0.
  * Source: [lua/read/inspect.lua](./lua/read/inspect.lua)
  */
 export const readInspect: ScriptDefinition<ReadInspectArgs, ReadInspectReply> = {
@@ -3362,8 +3374,8 @@ return reply`,
         holders: stringsFrom('read/inspect', reply, 2),
       }
     }
-    if (reply === 0) return bare.free
-    if (reply === -3) return bare.foreign
+    if (reply === 0) return constantReplies.free
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('read/inspect', reply)
   },
 }
@@ -3375,12 +3387,12 @@ export interface ReadLeaveArgs {
   readonly count: number
 }
 
-/** What {@link readLeave} answers. */
+/** The reply of {@link readLeave}. */
 export type ReadLeaveReply =
   { readonly outcome: 'kept' } | { readonly outcome: 'gone' } | { readonly outcome: 'taken' }
 
 /**
- * Leaves one read hold of several: lowers the owner's count to what remains. The hash's TTL stays as it is.
+ * Releases one nested read hold by lowering the owner's hold count to `count`. The lock's TTL is unchanged.
  * Source: [lua/read/leave.lua](./lua/read/leave.lua)
  */
 export const readLeave: ScriptDefinition<ReadLeaveArgs, ReadLeaveReply> = {
@@ -3407,9 +3419,9 @@ return 1`,
     args: [a.owner, String(a.count)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.kept
-    if (reply === 0) return bare.gone
-    if (reply === -1) return bare.taken
+    if (reply === 1) return constantReplies.kept
+    if (reply === 0) return constantReplies.gone
+    if (reply === -1) return constantReplies.taken
     throw unexpectedReply('read/leave', reply)
   },
 }
@@ -3425,7 +3437,7 @@ export interface ReadReleaseArgs {
   readonly entombMs: number
 }
 
-/** What {@link readRelease} answers. */
+/** The reply of {@link readRelease}. */
 export type ReadReleaseReply =
   | { readonly outcome: 'released' }
   | { readonly outcome: 'unannounced' }
@@ -3464,8 +3476,8 @@ end
 return 1`
 
 /**
- * Ends a reader: removes its field and its holds, or leaves what remains of its minimum hold. Tells a waiter when the
- * last reader leaves, or those that remain end soon.
+ * Releases all of an owner's read holds, or keeps the lock held for keepMs (the remainder of a minimum hold). Notifies
+ * the waiters if the lock is free or will expire soon.
  * Source: [lua/read/release.lua](./lua/read/release.lua)
  */
 export const readRelease: ScriptDefinition<ReadReleaseArgs, ReadReleaseReply> = {
@@ -3490,8 +3502,8 @@ ${readReleaseBody}
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
-local worked, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 5 - 4], ARGV[i * 5 - 3], ARGV[i * 5 - 2], ARGV[i * 5 - 1], ARGV[i * 5]})
-replies[i] = worked and reply
+local ok, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 5 - 4], ARGV[i * 5 - 3], ARGV[i * 5 - 2], ARGV[i * 5 - 1], ARGV[i * 5]})
+replies[i] = ok and reply
 end
 return replies`,
     ),
@@ -3501,10 +3513,10 @@ return replies`,
     args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.entombMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.released
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.gone
-    if (reply === -1) return bare.taken
+    if (reply === 1) return constantReplies.released
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.gone
+    if (reply === -1) return constantReplies.taken
     throw unexpectedReply('read/release', reply)
   },
 }
@@ -3516,14 +3528,14 @@ export interface ReadRenewArgs {
   readonly owners: readonly string[]
 }
 
-/** What {@link readRenew} answers. */
+/** The reply of {@link readRenew}. */
 export interface ReadRenewReply {
   readonly results: readonly number[]
 }
 
 /**
- * Raises the TTL of many read holds and of their hashes. Never creates a key, never shortens a TTL, and touches no
- * reader but those named.
+ * Extends the TTL of each listed reader's hold keys and of its lock. Never creates a key and never shortens a TTL.
+ * Returns one result per reader: 1 if renewed, 0 if the lock is gone, -1 if the lock exists without this reader.
  * Source: [lua/read/renew.lua](./lua/read/renew.lua)
  */
 export const readRenew: ScriptDefinition<ReadRenewArgs, ReadRenewReply> = {
@@ -3550,7 +3562,7 @@ end
 extendTtl(lock, redis.call)
 results[i] = 1
 elseif type(held) == 'string' and mayBeOnOtherNode(lock, firstHoldKey) then
-return redis.error_reply('TRYAGAIN the read hold is not here while its slot moves')
+return redis.error_reply('TRYAGAIN the read hold key is unavailable while its slot is migrating')
 else
 results[i] = -redis.call('exists', lock)
 end
@@ -3577,7 +3589,7 @@ export interface SemaphoreAcquireArgs {
   readonly waitedMs: number
 }
 
-/** What {@link semaphoreAcquire} answers. */
+/** The reply of {@link semaphoreAcquire}. */
 export type SemaphoreAcquireReply =
   | { readonly outcome: 'granted'; readonly left: string }
   | { readonly outcome: 'busy'; readonly available: string }
@@ -3587,7 +3599,7 @@ export type SemaphoreAcquireReply =
   | { readonly outcome: 'reserved' }
 
 /**
- * Takes permits, or repeats an attempt whose reply was lost. A missing count begins with the initial one, if any.
+ * Acquires permits. A missing counter is created with `initial` permits, unless `initial` is negative. Safe to retry.
  * Source: [lua/semaphore/acquire.lua](./lua/semaphore/acquire.lua)
  */
 export const semaphoreAcquire: ScriptDefinition<SemaphoreAcquireArgs, SemaphoreAcquireReply> = {
@@ -3662,10 +3674,10 @@ return {0, available}`,
         available: stringAt('semaphore/acquire', reply, 1),
       }
     }
-    if (reply === -1) return bare.uninitialised
-    if (reply === -2) return bare.dead
-    if (reply === -3) return bare.foreign
-    if (reply === -5) return bare.reserved
+    if (reply === -1) return constantReplies.uninitialised
+    if (reply === -2) return constantReplies.dead
+    if (reply === -3) return constantReplies.foreign
+    if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('semaphore/acquire', reply)
   },
 }
@@ -3681,7 +3693,7 @@ export interface SemaphoreAddArgs {
   readonly publish: string
 }
 
-/** What {@link semaphoreAdd} answers. */
+/** The reply of {@link semaphoreAdd}. */
 export type SemaphoreAddReply =
   | { readonly outcome: 'added' }
   | { readonly outcome: 'unannounced' }
@@ -3691,7 +3703,8 @@ export type SemaphoreAddReply =
   | { readonly outcome: 'foreign' }
 
 /**
- * Adds permits, or takes some off. A missing count begins with the initial one, or stays missing where that is negative.
+ * Adds permits, or removes some if `permits` is negative. A missing counter starts at `initial`, or stays missing if
+ * `initial` is negative.
  * Source: [lua/semaphore/add.lua](./lua/semaphore/add.lua)
  */
 export const semaphoreAdd: ScriptDefinition<SemaphoreAddArgs, SemaphoreAddReply> = {
@@ -3737,12 +3750,12 @@ return 1`,
     args: [String(a.permits), String(a.initial), String(a.requestMs), a.channel, a.publish],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.added
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.missing
-    if (reply === -1) return bare.overflow
-    if (reply === -2) return bare.dead
-    if (reply === -3) return bare.foreign
+    if (reply === 1) return constantReplies.added
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.missing
+    if (reply === -1) return constantReplies.overflow
+    if (reply === -2) return constantReplies.dead
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('semaphore/add', reply)
   },
 }
@@ -3756,7 +3769,7 @@ export interface SemaphoreDeleteArgs {
   readonly publish: string
 }
 
-/** What {@link semaphoreDelete} answers. */
+/** The reply of {@link semaphoreDelete}. */
 export type SemaphoreDeleteReply =
   | { readonly outcome: 'deleted' }
   | { readonly outcome: 'unannounced' }
@@ -3765,7 +3778,7 @@ export type SemaphoreDeleteReply =
   | { readonly outcome: 'foreign' }
 
 /**
- * Removes the number of permits, and tells the waiters.
+ * Deletes a semaphore's counter and notifies the waiters.
  * Source: [lua/semaphore/delete.lua](./lua/semaphore/delete.lua)
  */
 export const semaphoreDelete: ScriptDefinition<SemaphoreDeleteArgs, SemaphoreDeleteReply> = {
@@ -3784,11 +3797,11 @@ return type(redis.pcall(ARGV[3], ARGV[2], '0')) == 'table' and 2 or 1`,
     args: [String(a.requestMs), a.channel, a.publish],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.deleted
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.missing
-    if (reply === -2) return bare.dead
-    if (reply === -3) return bare.foreign
+    if (reply === 1) return constantReplies.deleted
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.missing
+    if (reply === -2) return constantReplies.dead
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('semaphore/delete', reply)
   },
 }
@@ -3801,14 +3814,14 @@ export interface SemaphoreDrainArgs {
   readonly requestMs: number
 }
 
-/** What {@link semaphoreDrain} answers. */
+/** The reply of {@link semaphoreDrain}. */
 export type SemaphoreDrainReply =
   | { readonly outcome: 'drained'; readonly permits: string }
   | { readonly outcome: 'dead' }
   | { readonly outcome: 'foreign' }
 
 /**
- * Takes all permits that are free. A missing count counts as the initial one.
+ * Acquires all available permits and returns their number. A missing counter is treated as having `initial` permits.
  * Source: [lua/semaphore/drain.lua](./lua/semaphore/drain.lua)
  */
 export const semaphoreDrain: ScriptDefinition<SemaphoreDrainArgs, SemaphoreDrainReply> = {
@@ -3853,8 +3866,8 @@ return {1, permits}`,
         permits: stringAt('semaphore/drain', reply, 1),
       }
     }
-    if (reply === -2) return bare.dead
-    if (reply === -3) return bare.foreign
+    if (reply === -2) return constantReplies.dead
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('semaphore/drain', reply)
   },
 }
@@ -3869,7 +3882,7 @@ export interface SemaphoreEndArgs {
   readonly publish: string
 }
 
-/** What {@link semaphoreEnd} answers. */
+/** The reply of {@link semaphoreEnd}. */
 export type SemaphoreEndReply =
   | { readonly outcome: 'released' }
   | { readonly outcome: 'unannounced' }
@@ -3877,7 +3890,8 @@ export type SemaphoreEndReply =
   | { readonly outcome: 'marked' }
 
 /**
- * Ends a request: gives back what it took, once, and notes that it is over, so that a late copy of it does nothing.
+ * Reverses a request's change to the counter at most once, and marks the request as ended so that a delayed duplicate
+ * does nothing. If the request's idempotency record is missing, releases `permits` permits.
  * Source: [lua/semaphore/end.lua](./lua/semaphore/end.lua)
  */
 export const semaphoreEnd: ScriptDefinition<SemaphoreEndArgs, SemaphoreEndReply> = {
@@ -3921,10 +3935,10 @@ return 1`,
     args: [String(a.permits), String(a.requestMs), a.channel, a.publish],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.released
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.gone
-    if (reply === 3) return bare.marked
+    if (reply === 1) return constantReplies.released
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.gone
+    if (reply === 3) return constantReplies.marked
     throw unexpectedReply('semaphore/end', reply)
   },
 }
@@ -3934,14 +3948,14 @@ export interface SemaphoreInspectArgs {
   readonly semaphore: string
 }
 
-/** What {@link semaphoreInspect} answers. */
+/** The reply of {@link semaphoreInspect}. */
 export type SemaphoreInspectReply =
   | { readonly outcome: 'counted'; readonly count: string }
   | { readonly outcome: 'missing' }
   | { readonly outcome: 'foreign' }
 
 /**
- * Reads how many permits are free.
+ * Returns the number of available permits.
  * Source: [lua/semaphore/inspect.lua](./lua/semaphore/inspect.lua)
  */
 export const semaphoreInspect: ScriptDefinition<SemaphoreInspectArgs, SemaphoreInspectReply> = {
@@ -3968,8 +3982,8 @@ return {1, value}`,
         count: stringAt('semaphore/inspect', reply, 1),
       }
     }
-    if (reply === 0) return bare.missing
-    if (reply === -3) return bare.foreign
+    if (reply === 0) return constantReplies.missing
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('semaphore/inspect', reply)
   },
 }
@@ -3985,7 +3999,7 @@ export interface SemaphoreSetArgs {
   readonly publish: string
 }
 
-/** What {@link semaphoreSet} answers. */
+/** The reply of {@link semaphoreSet}. */
 export type SemaphoreSetReply =
   | { readonly outcome: 'set' }
   | { readonly outcome: 'unannounced' }
@@ -3994,7 +4008,7 @@ export type SemaphoreSetReply =
   | { readonly outcome: 'foreign' }
 
 /**
- * Sets the number of permits where there is none.
+ * Sets the number of permits, unless the counter already exists.
  * Source: [lua/semaphore/set.lua](./lua/semaphore/set.lua)
  */
 export const semaphoreSet: ScriptDefinition<SemaphoreSetArgs, SemaphoreSetReply> = {
@@ -4032,11 +4046,11 @@ return 1`,
     args: [String(a.permits), String(a.ttlMs), String(a.requestMs), a.channel, a.publish],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.set
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.kept
-    if (reply === -2) return bare.dead
-    if (reply === -3) return bare.foreign
+    if (reply === 1) return constantReplies.set
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.kept
+    if (reply === -2) return constantReplies.dead
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('semaphore/set', reply)
   },
 }
@@ -4046,12 +4060,12 @@ export interface ServerIdentifyArgs {
   readonly name: string
 }
 
-/** What {@link serverIdentify} answers. */
+/** The reply of {@link serverIdentify}. */
 export type ServerIdentifyReply =
   { readonly outcome: 'known'; readonly runId: string; readonly dataId: string }
 
 /**
- * Tells which run of which server this is, and whose data it has.
+ * Returns the server's run id, which identifies the process, and its replication id, which identifies the data set.
  * Source: [lua/server/identify.lua](./lua/server/identify.lua)
  */
 export const serverIdentify: ScriptDefinition<ServerIdentifyArgs, ServerIdentifyReply> = {
@@ -4084,11 +4098,11 @@ export interface SpinForceArgs {
   readonly owners: readonly string[]
 }
 
-/** What {@link spinForce} answers. */
+/** The reply of {@link spinForce}. */
 export type SpinForceReply = { readonly outcome: 'freed' } | { readonly outcome: 'none' }
 
 /**
- * Takes the lock from the owners that the caller has seen, and from nobody else. Nobody is told.
+ * Force-releases a spin lock by removing only the listed owners. Publishes nothing, since the waiters poll.
  * Source: [lua/spin/force.lua](./lua/spin/force.lua)
  */
 export const spinForce: ScriptDefinition<SpinForceArgs, SpinForceReply> = {
@@ -4105,8 +4119,8 @@ return removed > 0 and 1 or 0`,
     args: [...a.owners],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.freed
-    if (reply === 0) return bare.none
+    if (reply === 1) return constantReplies.freed
+    if (reply === 0) return constantReplies.none
     throw unexpectedReply('spin/force', reply)
   },
 }
@@ -4120,7 +4134,7 @@ export interface SpinReleaseArgs {
   readonly entombMs: number
 }
 
-/** What {@link spinRelease} answers. */
+/** The reply of {@link spinRelease}. */
 export type SpinReleaseReply =
   { readonly outcome: 'released' } | { readonly outcome: 'gone' } | { readonly outcome: 'taken' }
 
@@ -4133,7 +4147,8 @@ end
 return 1`
 
 /**
- * Ends an owner: removes its field, or leaves the lock shut for the rest of its minimum hold. Nobody is told.
+ * Releases a spin lock without publishing, since the waiters poll. If keepMs > 0, the lock stays held for that long
+ * (the remainder of a minimum hold).
  * Source: [lua/spin/release.lua](./lua/spin/release.lua)
  */
 export const spinRelease: ScriptDefinition<SpinReleaseArgs, SpinReleaseReply> = {
@@ -4154,8 +4169,8 @@ ${spinReleaseBody}
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
-local worked, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 3 - 2], ARGV[i * 3 - 1], ARGV[i * 3]})
-replies[i] = worked and reply
+local ok, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 3 - 2], ARGV[i * 3 - 1], ARGV[i * 3]})
+replies[i] = ok and reply
 end
 return replies`,
     ),
@@ -4165,9 +4180,9 @@ return replies`,
     args: [a.owner, String(a.keepMs), String(a.entombMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.released
-    if (reply === 0) return bare.gone
-    if (reply === -1) return bare.taken
+    if (reply === 1) return constantReplies.released
+    if (reply === 0) return constantReplies.gone
+    if (reply === -1) return constantReplies.taken
     throw unexpectedReply('spin/release', reply)
   },
 }
@@ -4177,7 +4192,7 @@ export interface SurveyKindArgs {
   readonly name: string
 }
 
-/** What {@link surveyKind} answers. */
+/** The reply of {@link surveyKind}. */
 export type SurveyKindReply =
   | { readonly outcome: 'lock' }
   | { readonly outcome: 'read' }
@@ -4198,7 +4213,7 @@ end
 return 0`
 
 /**
- * Tells what kind of lock is under a name, if it is one. Of other data no more is read than that takes.
+ * Returns the kind of lock stored under a key, if any. Reads as little as possible of unrelated data.
  * Source: [lua/survey/kind.lua](./lua/survey/kind.lua)
  */
 export const surveyKind: ScriptDefinition<SurveyKindArgs, SurveyKindReply> = {
@@ -4217,8 +4232,8 @@ ${surveyKindBody}
 end
 local replies = {}
 for i = 1, #KEYS do
-local worked, reply = pcall(run, {KEYS[i]}, {})
-replies[i] = worked and reply
+local ok, reply = pcall(run, {KEYS[i]}, {})
+replies[i] = ok and reply
 end
 return replies`,
     ),
@@ -4228,12 +4243,12 @@ return replies`,
     args: [],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.lock
-    if (reply === 2) return bare.read
-    if (reply === 3) return bare.write
-    if (reply === 4) return bare.mutex
-    if (reply === 5) return bare.number
-    if (reply === 0) return bare.other
+    if (reply === 1) return constantReplies.lock
+    if (reply === 2) return constantReplies.read
+    if (reply === 3) return constantReplies.write
+    if (reply === 4) return constantReplies.mutex
+    if (reply === 5) return constantReplies.number
+    if (reply === 0) return constantReplies.other
     throw unexpectedReply('survey/kind', reply)
   },
 }
@@ -4245,13 +4260,13 @@ export interface SurveyPermitsArgs {
   readonly limit: number
 }
 
-/** What {@link surveyPermits} answers. */
+/** The reply of {@link surveyPermits}. */
 export type SurveyPermitsReply =
   | { readonly outcome: 'out'; readonly untilMs: string; readonly ids: readonly string[] }
   | { readonly outcome: 'none' }
 
 /**
- * Reads which permits are out: until when the first of them is, and their ids.
+ * Returns the earliest expiry time among the held permits, followed by up to `limit` of their ids.
  * Source: [lua/survey/permits.lua](./lua/survey/permits.lua)
  */
 export const surveyPermits: ScriptDefinition<SurveyPermitsArgs, SurveyPermitsReply> = {
@@ -4282,7 +4297,7 @@ return reply`,
         ids: stringsFrom('survey/permits', reply, 2),
       }
     }
-    if (reply === 0) return bare.none
+    if (reply === 0) return constantReplies.none
     throw unexpectedReply('survey/permits', reply)
   },
 }
@@ -4293,13 +4308,13 @@ export interface SurveyQueueArgs {
   readonly limit: number
 }
 
-/** What {@link surveyQueue} answers. */
+/** The reply of {@link surveyQueue}. */
 export interface SurveyQueueReply {
   readonly owners: readonly string[]
 }
 
 /**
- * Reads who stands first in the queue of a fair lock.
+ * Returns the first `limit` waiters in a fair lock's queue.
  * Source: [lua/survey/queue.lua](./lua/survey/queue.lua)
  */
 export const surveyQueue: ScriptDefinition<SurveyQueueArgs, SurveyQueueReply> = {
@@ -4318,14 +4333,14 @@ export interface WatchLookArgs {
   readonly budgetBytes: number
 }
 
-/** What {@link watchLook} answers. */
+/** The reply of {@link watchLook}. */
 export interface WatchLookReply {
   readonly values: readonly string[]
 }
 
 /**
- * Looks at keys, each in four words: type, fingerprint, whether all of the value went into it, rest of its life.
- * Stops early when much was read, so that nobody else waits long.
+ * Returns four strings per key: its type, its fingerprint, '1' if the fingerprint covers the whole value, and its TTL.
+ * Stops after reading budgetBytes so as not to block the server, so the reply may cover only the first keys.
  * Source: [lua/watch/look.lua](./lua/watch/look.lua)
  */
 export const watchLook: ScriptDefinition<WatchLookArgs, WatchLookReply> = {
@@ -4371,11 +4386,11 @@ export interface WatchMarkArgs {
   readonly notes: readonly string[]
 }
 
-/** What {@link watchMark} answers. */
+/** The reply of {@link watchMark}. */
 export type WatchMarkReply = { readonly outcome: 'marked' }
 
 /**
- * Notes what the handlers of a watch have handled: field and text in turn; an empty text removes the field.
+ * Saves a watch's checkpoints, given as alternating fields and values. An empty value deletes the field.
  * Source: [lua/watch/mark.lua](./lua/watch/mark.lua)
  */
 export const watchMark: ScriptDefinition<WatchMarkArgs, WatchMarkReply> = {
@@ -4399,7 +4414,7 @@ return 1`,
     args: [String(a.ttlMs), ...a.notes],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.marked
+    if (reply === 1) return constantReplies.marked
     throw unexpectedReply('watch/mark', reply)
   },
 }
@@ -4409,13 +4424,13 @@ export interface WatchMarksArgs {
   readonly marks: string
 }
 
-/** What {@link watchMarks} answers. */
+/** The reply of {@link watchMarks}. */
 export interface WatchMarksReply {
   readonly marks: readonly string[]
 }
 
 /**
- * Reads what the handlers of a watch have handled: fields and texts in turn.
+ * Returns a watch's checkpoints as alternating fields and values.
  * Source: [lua/watch/marks.lua](./lua/watch/marks.lua)
  */
 export const watchMarks: ScriptDefinition<WatchMarksArgs, WatchMarksReply> = {
@@ -4434,12 +4449,13 @@ export interface WatchScanArgs {
   readonly count: number
 }
 
-/** What {@link watchScan} answers. */
+/** The reply of {@link watchScan}. */
 export type WatchScanReply =
   { readonly outcome: 'scanned'; readonly cursor: string; readonly keys: readonly string[] }
 
 /**
- * Takes a step through all keys that fit a pattern. The pattern stands among the keys, where rights are judged.
+ * Returns one SCAN page of the keys that match a pattern. The pattern is passed as a key, so that ACL rules apply to
+ * it.
  * Source: [lua/watch/scan.lua](./lua/watch/scan.lua)
  */
 export const watchScan: ScriptDefinition<WatchScanArgs, WatchScanReply> = {
@@ -4479,7 +4495,7 @@ export interface WriteAcquireArgs {
   readonly waitedMs: number
 }
 
-/** What {@link writeAcquire} answers. */
+/** The reply of {@link writeAcquire}. */
 export type WriteAcquireReply =
   | { readonly outcome: 'granted' }
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string }
@@ -4528,7 +4544,7 @@ end
 return {0, redis.call('pttl', lock), (string.gsub(holder, ':write$', ''))}`
 
 /**
- * Takes the lock for writing, enters it once more, or repeats an attempt whose reply was lost.
+ * Acquires or re-enters a write lock. Safe to retry after a lost reply.
  * Source: [lua/write/acquire.lua](./lua/write/acquire.lua)
  */
 export const writeAcquire: ScriptDefinition<WriteAcquireArgs, WriteAcquireReply> = {
@@ -4551,8 +4567,8 @@ ${writeAcquireBody}
 end
 local replies = {}
 for i = 1, #KEYS / 3 do
-local worked, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {ARGV[i * 4 - 3], ARGV[i * 4 - 2], ARGV[i * 4 - 1], ARGV[i * 4]})
-replies[i] = worked and reply
+local ok, reply = pcall(run, {KEYS[i * 3 - 2], KEYS[i * 3 - 1], KEYS[i * 3]}, {ARGV[i * 4 - 3], ARGV[i * 4 - 2], ARGV[i * 4 - 1], ARGV[i * 4]})
+replies[i] = ok and reply
 end
 return replies`,
     ),
@@ -4562,7 +4578,7 @@ return replies`,
     args: [a.owner, String(a.count), String(a.leaseMs), String(a.waitedMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.granted
+    if (reply === 1) return constantReplies.granted
     if (hasStatus(reply, 0, 3)) {
       return {
         outcome: 'busy',
@@ -4577,10 +4593,10 @@ return replies`,
         holder: stringAt('write/acquire', reply, 2),
       }
     }
-    if (reply === -1) return bare.lost
-    if (reply === -2) return bare.dead
-    if (reply === -3) return bare.foreign
-    if (reply === -5) return bare.reserved
+    if (reply === -1) return constantReplies.lost
+    if (reply === -2) return constantReplies.dead
+    if (reply === -3) return constantReplies.foreign
+    if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('write/acquire', reply)
   },
 }
@@ -4593,12 +4609,12 @@ export interface WriteForceArgs {
   readonly owners: readonly string[]
 }
 
-/** What {@link writeForce} answers. */
+/** The reply of {@link writeForce}. */
 export type WriteForceReply =
   { readonly outcome: 'freed' } | { readonly outcome: 'unannounced' } | { readonly outcome: 'none' }
 
 /**
- * Takes the lock from the writer that the caller has seen, and from nobody else. Reads inside the write go on.
+ * Force-releases a write lock by removing only the listed writers. Read holds taken inside the write lock remain.
  * Source: [lua/write/force.lua](./lua/write/force.lua)
  */
 export const writeForce: ScriptDefinition<WriteForceArgs, WriteForceReply> = {
@@ -4629,9 +4645,9 @@ return notifyAll(ARGV[2], ARGV[1]) and 1 or 2`,
     args: [a.channel, a.publish, ...a.owners],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.freed
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.none
+    if (reply === 1) return constantReplies.freed
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.none
     throw unexpectedReply('write/force', reply)
   },
 }
@@ -4641,14 +4657,14 @@ export interface WriteInspectArgs {
   readonly lock: string
 }
 
-/** What {@link writeInspect} answers. */
+/** The reply of {@link writeInspect}. */
 export type WriteInspectReply =
   | { readonly outcome: 'held'; readonly ttlMs: number; readonly holders: readonly string[] }
   | { readonly outcome: 'free' }
   | { readonly outcome: 'foreign' }
 
 /**
- * Reads who holds the lock for writing: owners and counts in turn.
+ * Returns a read/write lock's TTL and its writers, as alternating owners and hold counts.
  * Source: [lua/write/inspect.lua](./lua/write/inspect.lua)
  */
 export const writeInspect: ScriptDefinition<WriteInspectArgs, WriteInspectReply> = {
@@ -4690,8 +4706,8 @@ return reply`,
         holders: stringsFrom('write/inspect', reply, 2),
       }
     }
-    if (reply === 0) return bare.free
-    if (reply === -3) return bare.foreign
+    if (reply === 0) return constantReplies.free
+    if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('write/inspect', reply)
   },
 }
@@ -4707,7 +4723,7 @@ export interface WriteReleaseArgs {
   readonly entombMs: number
 }
 
-/** What {@link writeRelease} answers. */
+/** The reply of {@link writeRelease}. */
 export type WriteReleaseReply =
   | { readonly outcome: 'released' }
   | { readonly outcome: 'unannounced' }
@@ -4750,8 +4766,8 @@ end
 return 1`
 
 /**
- * Ends a writer, or leaves the lock shut for the rest of its minimum hold, and tells all waiters. Reads inside the
- * write go on, and others may join them; then the rest is one of them, and keeps writers out.
+ * Releases a write lock, or keeps it held for keepMs (the remainder of a minimum hold), and notifies all waiters. If
+ * the writer also has read holds, the lock switches to read mode and the minimum hold becomes a read hold.
  * Source: [lua/write/release.lua](./lua/write/release.lua)
  */
 export const writeRelease: ScriptDefinition<WriteReleaseArgs, WriteReleaseReply> = {
@@ -4776,8 +4792,8 @@ ${writeReleaseBody}
 end
 local replies = {}
 for i = 1, #KEYS / 2 do
-local worked, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 5 - 4], ARGV[i * 5 - 3], ARGV[i * 5 - 2], ARGV[i * 5 - 1], ARGV[i * 5]})
-replies[i] = worked and reply
+local ok, reply = pcall(run, {KEYS[i * 2 - 1], KEYS[i * 2]}, {ARGV[i * 5 - 4], ARGV[i * 5 - 3], ARGV[i * 5 - 2], ARGV[i * 5 - 1], ARGV[i * 5]})
+replies[i] = ok and reply
 end
 return replies`,
     ),
@@ -4787,10 +4803,10 @@ return replies`,
     args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.entombMs)],
   }),
   decode: (reply) => {
-    if (reply === 1) return bare.released
-    if (reply === 2) return bare.unannounced
-    if (reply === 0) return bare.gone
-    if (reply === -1) return bare.taken
+    if (reply === 1) return constantReplies.released
+    if (reply === 2) return constantReplies.unannounced
+    if (reply === 0) return constantReplies.gone
+    if (reply === -1) return constantReplies.taken
     throw unexpectedReply('write/release', reply)
   },
 }

@@ -6,37 +6,35 @@ import type { ScriptRunner } from './handlers/script-runner.js'
 import type { ReplicaTracker } from './replication.js'
 import { ScriptSender, type ScriptRouter } from './script-sender.js'
 
-/** What a {@link SwitchoverFallback} is made of, besides its route. */
 interface SwitchoverOptions {
   readonly clientRunner: ScriptRunner
-  /** Undefined: grants never use Holdfast's own connection. */
+  /** Undefined if grants never use the dedicated connection. */
   readonly replication: ReplicaTracker | undefined
-  /** How long Holdfast's own connection may be silent. */
+  /** How long to wait for a reply on the dedicated connection. */
   readonly commandTimeoutMs: number
 }
 
 type Send<R> = (runner: ScriptRunner, delivery: Delivery) => Promise<R>
 
-/** The outcomes of a script that did not find its owner or permit. It may have written nothing. */
+/** The outcomes of a script that did not find its owner or permit, and so may have written nothing. */
 const NOT_FOUND_OUTCOMES: ReadonlySet<unknown> = new Set(['gone', 'taken', 'lost', 'none'])
 
 /**
- * Gets releases, undos and renewals to the new primary while the client stays connected to the old one.
+ * Delivers releases, undos and renewals to the new primary after a switchover, while the client is still
+ * connected to the old one.
  *
- * Grants that wait for replicas use Holdfast's own connection, which follows the address to the new primary. If their
- * release could use only the client's connection, the lock would stay taken until it expires.
+ * Grants that wait for replicas use Holdfast's dedicated connection, which follows the address to the new
+ * primary. If their releases could use only the client's connection, the locks would stay held until they
+ * expire.
  */
 export class SwitchoverFallback {
   readonly #clientRunner: ScriptRunner
   readonly #dedicatedRunner: ScriptRunner
   readonly #replication: ReplicaTracker | undefined
 
-  constructor(
-    router: ScriptRouter,
-    { clientRunner: overClient, replication, commandTimeoutMs: limitMs }: SwitchoverOptions,
-  ) {
-    const noReplicas = { acks: 0, timeoutMs: 1, limitMs }
-    this.#clientRunner = overClient
+  constructor(router: ScriptRouter, { clientRunner, replication, commandTimeoutMs }: SwitchoverOptions) {
+    const noReplicas = { acks: 0, timeoutMs: 1, limitMs: commandTimeoutMs }
+    this.#clientRunner = clientRunner
     this.#replication = replication
     this.#dedicatedRunner = new ScriptSender(router, {
       canUseClientConnection: () => false,
@@ -47,7 +45,10 @@ export class SwitchoverFallback {
     })
   }
 
-  /** Runs an operation over the client's connection and, if that leads to an old primary, over Holdfast's own. */
+  /**
+   * Runs an operation on the client's connection, and again on the dedicated one if the first reached an old
+   * primary.
+   */
   async run<R extends object>({ op }: Operation, send: Send<R>, delivery: Delivery): Promise<R> {
     let reply: R
     try {
@@ -55,15 +56,16 @@ export class SwitchoverFallback {
     } catch (refusal) {
       if (replyCode(refusal) !== 'READONLY' || delivery.abandoned) throw refusal
       return this.#resend(send, delivery).catch((error: unknown) => {
-        // If the second attempt had no effect, the first error names the cause.
+        // If the second attempt had no effect, the first error describes the cause better.
         throw error instanceof EngineError && error.outcome === 'not-applied' ? refusal : error
       })
     }
     if (this.#replication === undefined || !isNotFound(reply)) return reply
-    // A replica refuses only scripts that write, so one that has not received the grant yet reports it as missing.
+    // A replica rejects only scripts that write, so one that has not yet received the grant reports it as not
+    // found.
     if (await this.#replication.isOnReplica()) return this.#resend(send, delivery)
-    // The connections may lead to two primaries. Ending an owner is safe on both, but the first reply stays the
-    // result, since the second may be from the server whose writes will be discarded.
+    // The two connections may lead to two primaries. Releasing on both is safe, but the first reply remains
+    // the result, since the second may come from the server whose writes will be discarded.
     if (isRelease(op)) await send(this.#dedicatedRunner, newDelivery()).catch(() => undefined)
     return reply
   }

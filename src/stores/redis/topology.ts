@@ -12,7 +12,7 @@ import { withReplyTimeout, translateError } from './errors.js'
  */
 export const SHARDED_PUBSUB_PROBE = ['PUBSUB', 'SHARDNUMSUB', '0'] as const
 
-/** The `batching` option. */
+/** The values of the `batching` option. */
 export type Batching = 'auto' | 'on' | 'off'
 
 /**
@@ -22,19 +22,23 @@ export type Batching = 'auto' | 'on' | 'off'
 type EndpointKind = 'standalone' | 'cluster' | 'proxy' | 'hidden'
 
 /**
- * Tracks which names may share a script. A sharding proxy routes a script by its first key and reports no error, so
- * every other lock in the script would be taken on the wrong shard. Names therefore share a script only if the
- * address is known to be one server, or if the servers enforce hash slots and the names have the same slot.
+ * Tracks which names may share a script call. A sharding proxy routes a script by its first key and reports
+ * no error, so every other lock in the call would be acquired on the wrong shard. Names therefore share a
+ * call only if the address is known to be one server, or if the servers enforce hash slots and the names have
+ * the same slot.
  *
- * There is no second probe for users without INFO. A proxy passes on a backend's refusal of INFO, and if it forwards
- * HELLO or ROLE, the reply describes one backend, which looks like a standalone server.
+ * There is no alternative probe for users who may not run INFO. A proxy passes on a backend's refusal of
+ * INFO, and if it forwards HELLO or ROLE, the reply describes one backend, which looks like a standalone
+ * server.
  */
 export class Topology {
   readonly #adapter: ClientPort
   readonly #batching: Batching
   readonly #commandTimeoutMs: number
   #enforcesSlots: boolean
-  /** The last result of INFO. It holds for that connection only: the next one may lead to a proxy. */
+  /**
+   * The last result of INFO. It is valid only for that connection, since the next one may lead to a proxy.
+   */
   #lastProbe: { readonly endpoint: EndpointKind; readonly generation: number } | undefined
   #probing: Promise<void> | undefined
   #started = false
@@ -46,30 +50,33 @@ export class Topology {
     this.#enforcesSlots = adapter.cluster
   }
 
-  /** Whether the servers are known to place keys by hash slot. */
+  /** Whether the servers are known to enforce hash slots. */
   get enforcesSlots(): boolean {
     return this.#enforcesSlots
   }
 
-  /** Whether any names may share a script, unless a probe that is still to come shows otherwise. */
+  /** Whether the address is assumed to be a single server. A later probe may show otherwise. */
   get mayBeSingleServer(): boolean {
     if (this.#enforcesSlots || this.#batching === 'off') return false
     return this.#batching === 'on' || (this.#lastProbe?.endpoint ?? 'standalone') === 'standalone'
   }
 
-  /** Whether the current connection has to be probed before names share a script. */
+  /** Whether the current connection must be probed before names can share a script call. */
   get needsProbe(): boolean {
     return this.#batching === 'auto' && !this.#enforcesSlots && !this.#isCurrent()
   }
 
-  /** Starts the first probe, so that its reply precedes that of the first command. */
+  /** Starts the first probe, so that its reply arrives before the reply to the first command. */
   start(): void {
     if (this.#started) return
     this.#started = true
     this.isSingleServer()
   }
 
-  /** Whether all keys are known to reach one server. If that is still open, a probe starts in the background. */
+  /**
+   * Whether all keys are known to reach one server. If that is not yet known, starts a probe and returns
+   * false.
+   */
   isSingleServer(): boolean {
     if (!this.needsProbe) return this.mayBeSingleServer
     // After a failure, the next call probes again.
@@ -77,18 +84,23 @@ export class Topology {
     return false
   }
 
-  /** Names with equal keys may share a script. Before a probe this is a guess, which `split.ts` corrects. */
+  /**
+   * Names with the same batch key may share a script call. Before a probe it is a guess, which `split.ts`
+   * corrects.
+   */
   batchKey(name: string): string {
     if (this.mayBeSingleServer) return ''
     return this.#enforcesSlots && this.#batching !== 'off' ? String(slotOf(name)) : name
   }
 
-  /** Records a CROSSSLOT error: a single address may be the front of a cluster. */
+  /** Records a CROSSSLOT error, which shows that a single address is the proxy of a cluster. */
   recordCrossSlotError(): void {
     this.#enforcesSlots = true
   }
 
-  /** Sends INFO. Concurrent callers share one command. Rejects with `EngineError` only. */
+  /**
+   * Identifies the endpoint with INFO. Concurrent callers share one command. Rejects only with `EngineError`.
+   */
   probe(): Promise<void> {
     return (this.#probing ??= this.#readEndpoint().finally(() => {
       this.#probing = undefined
@@ -118,7 +130,10 @@ export class Topology {
     this.#lastProbe = { endpoint: endpointOf(info), generation }
   }
 
-  /** Hosted clusters that present one shard also scan all keys. Envoy's backends refuse CLUSTER INFO. */
+  /**
+   * A hosted cluster that reports one shard scans all of its keys. An error other than an ACL refusal counts
+   * as several shards, because Envoy's backends reject CLUSTER INFO.
+   */
   async #hasSeveralShards(): Promise<boolean> {
     const info = await this.#queryFields(['CLUSTER', 'INFO'])
     return info instanceof PortError ? !isForbidden(info.message) : Number(info.get('cluster_size')) > 1
@@ -142,7 +157,7 @@ const PARTIAL_SCAN_MESSAGE =
 
 function endpointOf(info: ReadonlyMap<string, string> | PortError): EndpointKind {
   if (info instanceof PortError) return info instanceof HangUpError ? 'proxy' : 'hidden'
-  // Valkey uses the second name.
+  // Valkey calls the field `server_mode`.
   const mode = info.get('redis_mode') ?? info.get('server_mode')
   return mode === 'standalone' || mode === 'cluster' ? mode : 'hidden'
 }

@@ -1,4 +1,4 @@
-// The body of a script, checked against its header.
+// Checks a script's Lua code against its header, and strips it for embedding.
 import luaparse from 'luaparse'
 
 const GLOBALS = new Set(
@@ -8,40 +8,41 @@ const GLOBALS = new Set(
   ).split(' '),
 )
 
-export function parse(source, problem) {
+/** Returns the syntax tree of Lua source, or reports the syntax error and returns undefined. */
+export function parse(source, report) {
   try {
     return luaparse.parse(source, { luaVersion: '5.1', scope: true, locations: true, ranges: true })
   } catch (error) {
-    problem(`does not parse as Lua 5.1: ${error.message}`)
+    report(`does not parse as Lua 5.1: ${error.message}`)
     return undefined
   }
 }
 
-function* nodesOf(node, isInside = () => true) {
+function* nodesOf(node, shouldEnter = () => true) {
   yield node
   for (const value of Object.values(node)) {
     for (const child of Array.isArray(value) ? value : [value]) {
-      if (child && typeof child.type === 'string' && isInside(child)) yield* nodesOf(child, isInside)
+      if (child && typeof child.type === 'string' && shouldEnter(child)) yield* nodesOf(child, shouldEnter)
     }
   }
 }
 
-function checkGlobals(chunk, problem) {
+function checkGlobals(chunk, report) {
   for (const { name, loc } of chunk.globals) {
-    if (!GLOBALS.has(name)) problem(`the global ${name} is not allowed`, loc?.start.line)
+    if (!GLOBALS.has(name)) report(`the global ${name} is not allowed`, loc?.start.line)
   }
   for (const node of nodesOf(chunk)) {
     const targets = node.type === 'AssignmentStatement' ? node.variables : []
     const named = node.type === 'FunctionDeclaration' && node.identifier ? [node.identifier] : []
     for (const target of [...targets, ...named]) {
       if (target.type !== 'Identifier' || target.isLocal) continue
-      problem(`assigns to the global ${target.name}`, target.loc.start.line)
+      report(`assigns to the global ${target.name}`, target.loc.start.line)
     }
   }
 }
 
-/** Every declared key or argument is used by its index, and no other index is. */
-function checkIndices(chunk, table, fields, problem) {
+/** Checks that the script uses every declared index of KEYS or ARGV, and no undeclared one. */
+function checkIndices(chunk, table, fields, report) {
   const fixed = fields.filter(({ variadic }) => !variadic).length
   const seen = new Set()
   const indexed = new Set()
@@ -51,23 +52,23 @@ function checkIndices(chunk, table, fields, problem) {
     indexed.add(node.base)
     seen.add(node.index.value)
     if (node.index.value < 1 || node.index.value > fixed) {
-      problem(`${table}[${node.index.raw}] is not declared in the header`, node.loc.start.line)
+      report(`${table}[${node.index.raw}] is not declared in the header`, node.loc.start.line)
     }
   }
   const computed = [...nodesOf(chunk)].find((node) => node.name === table && !indexed.has(node))
   for (const [index, { name, variadic }] of fields.entries()) {
-    if (!variadic && !seen.has(index + 1)) problem(`${table}[${index + 1}] (${name}) is never used`)
-    if (variadic && !computed) problem(`the variadic ${name} is never used`)
+    if (!variadic && !seen.has(index + 1)) report(`${table}[${index + 1}] (${name}) is never used`)
+    if (variadic && !computed) report(`the variadic ${name} is never used`)
   }
   if (computed && fields.length === fixed) {
-    problem(
+    report(
       `${table} is used by a computed index, but the header declares nothing variadic`,
       computed.loc.start.line,
     )
   }
 }
 
-/** What an expression may be as a reply: `{ status, length }` each; undefined where it cannot be told. */
+/** Lists the replies that an expression can yield, as `{ status, length }`, or undefined if not known statically. */
 function repliesOf(node, locals) {
   if (node.type === 'NumericLiteral') return [{ status: node.value, line: node.loc.start.line }]
   if (node.type === 'UnaryExpression' && node.operator === '-' && node.argument.type === 'NumericLiteral') {
@@ -88,38 +89,38 @@ function repliesOf(node, locals) {
   )
 }
 
-function checkReturns(chunk, header, problem) {
-  const own = [...nodesOf(chunk, ({ type }) => type !== 'FunctionDeclaration')]
+function checkReturns(chunk, header, report) {
+  const topLevelNodes = [...nodesOf(chunk, ({ type }) => type !== 'FunctionDeclaration')]
   const locals = new Map()
-  for (const { type, variables, init } of own) {
+  for (const { type, variables, init } of topLevelNodes) {
     if (type === 'LocalStatement')
       variables.forEach(({ name }, index) => init[index] && locals.set(name, init[index]))
   }
-  const returns = own.filter(({ type }) => type === 'ReturnStatement')
-  if (chunk.body.at(-1)?.type !== 'ReturnStatement') problem('does not end with a return')
+  const returns = topLevelNodes.filter(({ type }) => type === 'ReturnStatement')
+  if (chunk.body.at(-1)?.type !== 'ReturnStatement') report('does not end with a return')
   for (const node of returns.filter((node) => node.arguments.length !== 1)) {
-    problem('a return needs exactly one value', node.loc.start.line)
+    report('a return needs exactly one value', node.loc.start.line)
   }
   if (header.list) return
   const replies = returns.flatMap((node) => (node.arguments[0] ? repliesOf(node.arguments[0], locals) : []))
-  for (const reply of replies.filter((reply) => reply !== undefined)) checkReply(reply, header, problem)
+  for (const reply of replies.filter((reply) => reply !== undefined)) checkReply(reply, header, report)
   if (replies.includes(undefined)) return
   for (const { status } of header.outcomes.filter(
     (o) => !replies.some((reply) => reply.status === o.status),
   )) {
-    problem(`the status ${status} is declared, but never returned`)
+    report(`the status ${status} is declared, but never returned`)
   }
 }
 
-function checkReply({ status, length, line }, header, problem) {
+function checkReply({ status, length, line }, header, report) {
   const declared = header.outcomes.find((outcome) => outcome.status === status)
-  if (!declared) return problem(`the status ${status} is not declared in the header`, line)
+  if (!declared) return report(`the status ${status} is not declared in the header`, line)
   const variadic = declared.fields.some((field) => field.variadic)
   if (length === undefined || variadic || length === declared.fields.length + 1) return
-  problem(`the status ${status} is returned with ${length - 1} fields, not ${declared.fields.length}`, line)
+  report(`the status ${status} is returned with ${length - 1} fields, not ${declared.fields.length}`, line)
 }
 
-/** The source without comments, blank lines and indentation. */
+/** Returns the source without comments, blank lines and indentation. */
 export function strip(source) {
   const { comments } = luaparse.parse(source, { luaVersion: '5.1', comments: true, ranges: true })
   let text = source
@@ -128,12 +129,13 @@ export function strip(source) {
   return lines.filter((line) => line !== '').join('\n')
 }
 
-export function checkChunk(chunk, header, problem) {
-  checkGlobals(chunk, problem)
-  checkIndices(chunk, 'KEYS', header.keys, problem)
-  checkIndices(chunk, 'ARGV', header.args, problem)
-  checkReturns(chunk, header, problem)
+/** Checks the globals, indices, return values and string literals of a parsed script with its includes. */
+export function checkChunk(chunk, header, report) {
+  checkGlobals(chunk, report)
+  checkIndices(chunk, 'KEYS', header.keys, report)
+  checkIndices(chunk, 'ARGV', header.args, report)
+  checkReturns(chunk, header, report)
   for (const { type, raw, loc } of nodesOf(chunk)) {
-    if (type === 'StringLiteral' && raw.includes('\n')) problem('a string over several lines', loc.start.line)
+    if (type === 'StringLiteral' && raw.includes('\n')) report('a string literal must not span lines', loc.start.line)
   }
 }

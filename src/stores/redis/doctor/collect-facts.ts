@@ -1,4 +1,4 @@
-/** Asks all primaries, each for itself. */
+/** Collects the facts about a Redis client and its servers that the doctor evaluates. */
 import type { Clock } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
 import type { Asked, Examination, ExaminationOrder, SilentServer } from '../../../engine/facts.js'
@@ -11,7 +11,7 @@ import { ACL_REQUIREMENTS } from './requirements.js'
 import { collectPrimaryFacts } from './primary.js'
 import { countProxiedShards } from './proxy.js'
 
-/** The parts of the engine that an examination uses. */
+/** The parts of the engine that {@link collectFacts} uses. */
 export interface CollectFactsDependencies {
   readonly adapter: ClientPort
   readonly clock: Clock
@@ -19,56 +19,64 @@ export interface CollectFactsDependencies {
   readonly subscriber: ((events: SubscriberEvents, sharded: boolean) => SubscriberPort) | undefined
 }
 
-/** So many names are tried before a primary counts as one without a name. */
+/** How many candidate names to try when searching for one in the slots of each primary. */
 const MAX_NAME_ATTEMPTS = 2_000
 const ignore = (): void => undefined
 const IGNORE_EVENTS: SubscriberEvents = { onMessage: ignore, onResync: ignore, onDown: ignore }
 
-/** Finds out what there is to know. Never rejects for what servers answer. */
+/**
+ * Probes the client, the subscriber and every primary. Server errors are recorded as facts instead of being
+ * thrown.
+ */
 export async function collectFacts(
   engine: CollectFactsDependencies,
   request: ExaminationOrder,
 ): Promise<Examination> {
-  const { adapter: port, shardedPubSub } = engine
-  const clientFacts = { client: port.client, cluster: port.cluster, settings: port.settings(), shardedPubSub }
+  const { adapter, shardedPubSub } = engine
+  const clientFacts = {
+    client: adapter.client,
+    cluster: adapter.cluster,
+    settings: adapter.settings(),
+    shardedPubSub,
+  }
   const down =
-    (await waitUntilReady(port, request.limitMs)) ?? (await discoverPrimaries(port, request.limitMs))
+    (await waitUntilReady(adapter, request.limitMs)) ?? (await discoverPrimaries(adapter, request.limitMs))
   if (down !== undefined) {
-    const unreachable = port.primaries().map((address): SilentServer => ({ address, down }))
+    const unreachable = adapter.primaries().map((address): SilentServer => ({ address, down }))
     return { ...clientFacts, subscriber: undefined, primaries: unreachable }
   }
   const sharded = await usesShardedPubSub(engine, request.limitMs)
-  const names = findProbeNames(port, request)
+  const names = findProbeNames(adapter, request)
   const { objects, limitMs } = request
-  const probeOptions = { objects, limitMs, clock: engine.clock, database: port.database, sharded }
+  const probeOptions = { objects, limitMs, clock: engine.clock, database: adapter.database, sharded }
   const [subscriber, proxiedShards, ...primaries] = await Promise.all([
     probeSubscriber(engine, request, sharded),
-    countProxiedShards(port, request),
-    ...port
+    countProxiedShards(adapter, request),
+    ...adapter
       .primaries()
-      .map((address) => collectPrimaryFacts(port, { ...probeOptions, address, name: names.get(address) })),
+      .map((address) => collectPrimaryFacts(adapter, { ...probeOptions, address, name: names.get(address) })),
   ])
   return { ...clientFacts, subscriber, proxiedShards, primaries }
 }
 
-async function waitUntilReady(port: ClientPort, limitMs: number): Promise<string | undefined> {
-  if (port.readiness === 'waiting') {
+async function waitUntilReady(adapter: ClientPort, limitMs: number): Promise<string | undefined> {
+  if (adapter.readiness === 'waiting') {
     let removeListener = ignore
     const ready = new Promise<void>((resolve) => {
-      removeListener = port.onceReady(resolve)
+      removeListener = adapter.onceReady(resolve)
     })
     await withTimeout(limitMs, ready, true).catch(ignore)
     removeListener()
   }
-  switch (port.readiness) {
+  switch (adapter.readiness) {
     case 'ready':
       return undefined
     case 'closed':
       return 'the client is closed, or its connect() was never called'
     case 'subscriber':
-      return 'the client is in subscriber mode and takes no other commands'
+      return 'the client is in subscriber mode and cannot run commands'
     case 'waiting':
-      return `there was no connection within ${String(limitMs)} ms${lastErrorSuffix(port)}`
+      return `the client did not connect within ${String(limitMs)} ms${lastErrorSuffix(adapter)}`
   }
 }
 
@@ -76,26 +84,34 @@ function lastErrorSuffix({ obstacle }: ClientPort): string {
   return obstacle === undefined ? '' : `: ${obstacle.message}`
 }
 
-/** A client may look its cluster's servers up with the first command only. */
-async function discoverPrimaries(port: ClientPort, limitMs: number): Promise<string | undefined> {
-  if (!port.cluster || port.primaries().some((address) => address !== '')) return undefined
+/**
+ * Sends a PING, because some clients discover the cluster's nodes only then. Returns the error if none is
+ * reachable.
+ */
+async function discoverPrimaries(adapter: ClientPort, limitMs: number): Promise<string | undefined> {
+  if (!adapter.cluster || adapter.primaries().some((address) => address !== '')) return undefined
   try {
-    await withReplyTimeout(limitMs, port.ask(['PING']))
+    await withReplyTimeout(limitMs, adapter.ask(['PING']))
   } catch (error) {
     if (error instanceof PortError && error.kind !== 'refused') return error.message
   }
   return undefined
 }
 
-/** The rule of the engine itself, by whichever node answers first. */
+/**
+ * Decides on sharded pub/sub by the engine's rule, but probes all primaries so that one dead node does not
+ * matter.
+ */
 async function usesShardedPubSub(
-  { adapter: port, shardedPubSub }: CollectFactsDependencies,
+  { adapter, shardedPubSub }: CollectFactsDependencies,
   limitMs: number,
 ): Promise<boolean> {
-  if (!port.cluster || shardedPubSub === 'off') return false
+  if (!adapter.cluster || shardedPubSub === 'off') return false
   try {
     await Promise.any(
-      port.primaries().map((address) => withReplyTimeout(limitMs, port.askAt(address, SHARDED_PUBSUB_PROBE))),
+      adapter
+        .primaries()
+        .map((address) => withReplyTimeout(limitMs, adapter.askAt(address, SHARDED_PUBSUB_PROBE))),
     )
     return true
   } catch {
@@ -103,21 +119,21 @@ async function usesShardedPubSub(
   }
 }
 
-/** A name for each primary. */
-function findProbeNames(port: ClientPort, { nameOf }: ExaminationOrder): ReadonlyMap<string, string> {
-  const primaries = new Set(port.primaries())
+/** Maps each primary's address to a probe name that hashes to one of its slots. */
+function findProbeNames(adapter: ClientPort, { nameOf }: ExaminationOrder): ReadonlyMap<string, string> {
+  const primaries = new Set(adapter.primaries())
   const names = new Map<string, string>()
   const [only = ''] = primaries
-  if (!port.cluster || primaries.size === 1) return names.set(only, nameOf(0))
+  if (!adapter.cluster || primaries.size === 1) return names.set(only, nameOf(0))
   for (let n = 0; n < MAX_NAME_ATTEMPTS && names.size < primaries.size; n += 1) {
     const name = nameOf(n)
-    const address = port.primaryOf(name)
+    const address = adapter.primaryOf(name)
     if (primaries.has(address) && !names.has(address)) names.set(address, name)
   }
   return names
 }
 
-/** Listens for a moment, as the waiters do. */
+/** Subscribes to a channel and unsubscribes again, to check that waiters can receive notifications. */
 async function probeSubscriber(
   { subscriber }: CollectFactsDependencies,
   { objects, nameOf, limitMs }: ExaminationOrder,

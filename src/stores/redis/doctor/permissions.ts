@@ -1,4 +1,7 @@
-/** What a user may do at one server, tried by a script that runs with the user's rights and changes nothing. */
+/**
+ * Probes the user's ACL permissions on one server, with a script that runs commands without changing any
+ * data.
+ */
 import type { Asked, Lacking, ObjectKind } from '../../../engine/facts.js'
 import { isForbidden, isUnknown } from '../clients/errors.js'
 import { doctorProbe } from '../scripts.js'
@@ -6,22 +9,25 @@ import type { ServerQuery } from './query.js'
 import { requiredCommands, ACL_REQUIREMENTS, USER_NAMES_PLACEHOLDER } from './requirements.js'
 import { createsKey, probeCommand, keyCreatingProbes, verdictOf, type Verdict } from './probes.js'
 
-/** For whom rights are tried, and under which name. */
+/** The kinds of object whose permissions are probed, and the unused name on which to probe them. */
 export interface PermissionProbeOptions {
   readonly objects: readonly ObjectKind[]
   readonly name: string
   readonly publish: 'PUBLISH' | 'SPUBLISH'
 }
 
-/** What came of it. */
+/** The permissions and commands that the probes found to be missing. */
 export interface PermissionReport {
-  /** Only objects for which something is lacking. */
+  /** One entry for each kind of object that lacks a permission. */
   readonly lacking: readonly Lacking[]
   /** Commands that the server does not have. */
   readonly missing: readonly string[]
 }
 
-/** Whether scripts may be run at all. What goes wrong for another reason shows when rights are tried. */
+/**
+ * Checks that EVAL and EVALSHA exist and are allowed. Other errors are left for {@link probePermissions} to
+ * report.
+ */
 export async function probeScripting(query: ServerQuery): Promise<Asked<true>> {
   const { script } = doctorProbe
   for (const command of [['EVAL', script.source, '0'] as const, ['EVALSHA', script.sha, '0'] as const]) {
@@ -42,7 +48,7 @@ export async function probeWrite(query: ServerQuery, name: string): Promise<stri
   return REFUSES_WRITES.test(answer) ? answer : undefined
 }
 
-/** Tries all that the objects need. */
+/** Probes every command, key and channel that the given kinds of object require. */
 export async function probePermissions(
   query: ServerQuery,
   options: PermissionProbeOptions,
@@ -62,10 +68,12 @@ function lacksAnything({ commands, keys, channels }: Lacking): boolean {
   return commands.length + keys.length + channels.length > 0
 }
 
-/** The verdicts by what was tried: a command, or a word of {@link keyProbeId} or {@link channelProbeId}. */
+/** Verdicts by probe id: a command name, or an id from {@link keyProbeId} or {@link channelProbeId}. */
 type Verdicts = ReadonlyMap<string, Verdict>
 
-/** By which a key is tried: some of them may not be allowed themselves. */
+/**
+ * Access to a key is probed with several commands, because some of the commands may themselves be forbidden.
+ */
 const KEY_PROBE_COMMANDS = ['exists', 'get', 'pttl', 'pexpire', 'set', 'del'] as const
 
 const keyProbeId = (command: string, key: string): string => `${command} ${key}`
@@ -107,8 +115,8 @@ async function runProbes(
   const reply = await query('EVAL', doctorProbe.script.source, '0', ...args)
   if ('why' in reply) return reply
   try {
-    const { errors: answers } = doctorProbe.decode(reply.value)
-    return { value: new Map([...probes.keys()].map((id, i) => [id, verdictOf(answers[i] ?? '')])) }
+    const { errors } = doctorProbe.decode(reply.value)
+    return { value: new Map([...probes.keys()].map((id, i) => [id, verdictOf(errors[i] ?? '')])) }
   } catch (error) {
     return { why: String(error) }
   }

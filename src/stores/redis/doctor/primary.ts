@@ -1,4 +1,4 @@
-/** What one server says of itself. */
+/** Collects the facts about one primary: its configuration, clock, commands, permissions and replicas. */
 import type { Clock } from '../../../util/clock.js'
 import type {
   Asked,
@@ -18,25 +18,25 @@ import { requiredCommands, ACL_REQUIREMENTS } from './requirements.js'
 import { collectReplicaFacts } from './replica.js'
 import { probeScripting, probePermissions, probeWrite, type PermissionReport } from './permissions.js'
 
-/** What is asked of a server. */
+/** Specifies which primary to probe, and for which kinds of object. */
 export interface PrimaryProbeOptions {
   readonly address: string
   readonly objects: readonly ObjectKind[]
-  /** A name of its slots under which rights can be tried; undefined: none was found. */
+  /** An unused name in this primary's slots for probing permissions, or undefined if none was found. */
   readonly name: string | undefined
   readonly limitMs: number
   readonly clock: Clock
   /** The database that the client has selected. */
   readonly database: number
-  /** Messages go by slot. */
+  /** Whether sharded pub/sub is used. */
   readonly sharded: boolean
 }
 
 const SETTINGS = ['save', 'appendfsync', 'min-replicas-to-write', 'notify-keyspace-events'] as const
-/** What every object needs, besides the commands of its scripts and what tells of a release. */
+/** The commands that every object needs in order to run its scripts. */
 const SCRIPTING_COMMANDS = ['eval', 'evalsha'] as const
 
-/** Asks one server; never rejects. One that does not answer the first question is asked no other. */
+/** Probes one primary, skipping all further queries if it does not answer the first. Never rejects. */
 export async function collectPrimaryFacts(
   adapter: ClientPort,
   options: PrimaryProbeOptions,
@@ -46,7 +46,7 @@ export async function collectPrimaryFacts(
   try {
     await withReplyTimeout(limitMs, adapter.askAt(address, ['TIME']))
   } catch (error) {
-    // A refusal is an answer, too.
+    // A refusal still shows that the server is reachable.
     if (!(error instanceof PortError) || error.kind !== 'refused') return { address, down: messageOf(error) }
   }
   const reading = await readClock(query, clock)
@@ -73,14 +73,14 @@ async function queryFacts(
       query('ACL', 'WHOAMI'),
       probeScripting(query),
       query('WAIT', '0', '1').then(toSuccess),
-      // A client that was not allowed to may have stayed in database 0 without a word.
+      // If SELECT is forbidden, the client may have silently stayed in database 0.
       database === 0 ? ({ value: true } as const) : query('SELECT', String(database)).then(toSuccess),
       query(...SHARDED_PUBSUB_PROBE),
       query('CLUSTER', 'INFO').then(toFields),
     ])
   const permissions =
     'why' in scripts || name === undefined
-      ? { why: 'why' in scripts ? scripts.why : 'no name of its slots was found' }
+      ? { why: 'why' in scripts ? scripts.why : "no probe name hashes to one of this server's slots" }
       : await probePermissions(query, { objects, name, publish: options.sharded ? 'SPUBLISH' : 'PUBLISH' })
   return {
     address,
@@ -99,7 +99,7 @@ async function queryFacts(
   }
 }
 
-/** The commands that the server does not know by its own list. */
+/** Returns the required commands that the server does not have, according to COMMAND INFO. */
 async function findUnknownCommands(
   query: ServerQuery,
   objects: readonly ObjectKind[],
@@ -107,12 +107,15 @@ async function findUnknownCommands(
   const commands = [...SCRIPTING_COMMANDS, ...requiredCommands(objects), 'publish', 'subscribe']
   const reply = await query('COMMAND', 'INFO', ...commands)
   if ('why' in reply) return reply
-  if (!Array.isArray(reply.value)) return { why: 'an answer that is no list' }
+  if (!Array.isArray(reply.value)) return { why: 'the reply to COMMAND INFO is not a list' }
   const known = reply.value as readonly RawReply[]
   return { value: commands.filter((_, i) => isEmpty(known[i] ?? null)) }
 }
 
-/** Where the list may not be seen, trying tells of those that scripts need. */
+/**
+ * Combines the missing commands from COMMAND INFO, which may be forbidden, with those found by the permission
+ * probes.
+ */
 function mergeMissingCommands(
   objects: readonly ObjectKind[],
   unknownCommands: Asked<readonly string[]>,
@@ -136,20 +139,22 @@ function objectsRequiring(command: string, objects: readonly ObjectKind[]): read
 function toFields(reply: Asked<RawReply>): Asked<Fields> {
   if ('why' in reply) return reply
   const value = fieldsIn(reply.value)
-  return value.size === 0 ? { why: 'an answer without a field' } : { value }
+  return value.size === 0 ? { why: 'the reply contains no fields' } : { value }
 }
 
 function toSetting(reply: Asked<RawReply>): Asked<string> {
   if ('why' in reply) return reply
   const value = settingIn(reply.value)
-  return value === undefined ? { why: 'no setting of that name' } : { value }
+  return value === undefined ? { why: 'the server has no such setting' } : { value }
 }
 
 function toSuccess(reply: Asked<RawReply>): Asked<true> {
   return 'why' in reply ? reply : { value: true }
 }
 
-/** An unknown command means "no". A forbidden command or a time-out leaves the question open. */
+/**
+ * An unknown command means that sharded pub/sub is unsupported. Any other error leaves the answer unknown.
+ */
 function toShardedSupport(reply: Asked<RawReply>): Asked<boolean> {
   if ('value' in reply) return { value: true }
   return isUnknown(reply.why) ? { value: false } : reply

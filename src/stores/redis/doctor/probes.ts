@@ -1,9 +1,14 @@
-/** For every command a form that the server judges by the caller's rights, and that changes nothing where there is no such key. */
+/**
+ * For each command, a form that triggers the server's ACL check but changes nothing if the key does not
+ * exist.
+ */
 
-/** These make a key out of nothing whatever is said to them, and are tried on one that is removed at once. */
+/** These commands create a missing key whatever their arguments, so they are probed on a temporary key. */
 const KEY_CREATING_COMMANDS: ReadonlySet<string> = new Set(['incr', 'decr', 'rpush', 'sadd'])
 
-/** What comes behind the command's name and its key. Writes are worded so that they fail, or find nothing to write. */
+/**
+ * The arguments after the command name and key. Those of write commands make the write fail or do nothing.
+ */
 const ARGS_AFTER_KEY: Readonly<Record<string, readonly string[]>> = {
   decrby: ['none'],
   get: [],
@@ -42,17 +47,20 @@ const CUSTOM_PROBES: Readonly<Record<string, (key: string) => readonly string[]>
   xinfo: (key) => ['xinfo', 'stream', key],
 }
 
-/** Whether a command cannot be tried without making a key. */
+/** Whether probing a command on a missing key would create that key. */
 export function createsKey(command: string): boolean {
   return KEY_CREATING_COMMANDS.has(command)
 }
 
-/** The command as it is tried on a key that does not exist. */
+/** Returns the command and arguments that probe `command` on a key that does not exist. */
 export function probeCommand(command: string, key: string): readonly string[] {
   return CUSTOM_PROBES[command]?.(key) ?? [command, key, ...(ARGS_AFTER_KEY[command] ?? [])]
 }
 
-/** The makers between the making of a key of another type and its removal; to be tried only where both are allowed. */
+/**
+ * Returns probes that create a temporary string key, run the key-creating commands on it, and delete it
+ * again. Use them only if SET and DEL are allowed.
+ */
 export function keyCreatingProbes(
   commands: readonly string[],
   key: string,
@@ -64,10 +72,10 @@ export function keyCreatingProbes(
   ])
 }
 
-/** What the server says to a command that was tried. */
+/** The result of a probe: allowed, denied for the command, key or channel, or the command does not exist. */
 export type Verdict = 'allowed' | 'command' | 'key' | 'channel' | 'missing'
 
-/** In the words of Redis 7.0 and of later servers. */
+/** The error messages of Redis 7.0 and of later versions, whose wording differs. */
 const REFUSALS: readonly (readonly [RegExp, Verdict])[] = [
   [/can't run this command|no permissions to run/i, 'command'],
   [/can't access at least one of the keys|permissions to access a key/i, 'key'],
@@ -75,7 +83,9 @@ const REFUSALS: readonly (readonly [RegExp, Verdict])[] = [
   [/unknown (redis )?command/i, 'missing'],
 ]
 
-/** Reads an answer; what fails for another reason was allowed. */
+/**
+ * Classifies a probe's error message. A command that failed for any other reason has passed the ACL check.
+ */
 export function verdictOf(errorMessage: string): Verdict {
   return REFUSALS.find(([pattern]) => pattern.test(errorMessage))?.[1] ?? 'allowed'
 }

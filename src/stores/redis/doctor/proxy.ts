@@ -5,7 +5,7 @@ import { plainRun, type ClientPort } from '../clients/adapter.js'
 import { withReplyTimeout } from '../errors.js'
 import { serverIdentify } from '../scripts.js'
 
-/** With two equal shards, all of these names land on the same one in 1 of 32,768 runs. */
+/** With two equal shards, the chance that all sampled names hash to the same one is 1 in 32,768. */
 const SAMPLE_SIZE = 16
 
 /**
@@ -24,7 +24,7 @@ export async function countProxiedShards(
   }
   const names = Array.from({ length: SAMPLE_SIZE }, (_, index) => nameOf(index))
   try {
-    // One call first, so that a refusal is logged by the server only once.
+    // Make a single call first, so that the server logs a refusal only once.
     await serverOf(names)
     return sizeIfSeveral(new Set(await Promise.all(names.map((name) => serverOf([name])))))
   } catch {

@@ -1,13 +1,13 @@
-/** Questions to one server, whose refusals are answers, too. */
+/** Helpers for querying one server, which return errors as values so that the doctor can report them. */
 import type { Clock } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
 import type { Asked, ClockReading } from '../../../engine/facts.js'
 import type { RawReply } from '../clients/adapter.js'
 
-/** Asks one server; never rejects. */
+/** Sends a command to one server and resolves to its reply or its error message. Never rejects. */
 export type ServerQuery = (...command: readonly string[]) => Promise<Asked<RawReply>>
 
-/** Asks by `send`, which may reject. */
+/** Wraps `send`, which may reject, in a {@link ServerQuery}. */
 export function createQuery(send: (command: readonly string[]) => Promise<RawReply>): ServerQuery {
   return async (...command) => {
     try {
@@ -18,12 +18,15 @@ export function createQuery(send: (command: readonly string[]) => Promise<RawRep
   }
 }
 
-/** What an error says. */
+/** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
   return isError(error) ? error.message : String(error)
 }
 
-/** Compares the server's clock with ours. */
+/**
+ * Measures the offset of the server's clock from the local one, assuming that TIME ran halfway through the
+ * round trip.
+ */
 export async function readClock(query: ServerQuery, clock: Clock): Promise<Asked<ClockReading>> {
   const startMs = clock.now()
   const wallStartMs = clock.wall()
@@ -32,6 +35,6 @@ export async function readClock(query: ServerQuery, clock: Clock): Promise<Asked
   if ('why' in reply) return reply
   const [seconds, micros] = Array.isArray(reply.value) ? (reply.value as readonly RawReply[]) : []
   const serverMs = Number(seconds) * 1_000 + Number(micros) / 1_000
-  if (Number.isNaN(serverMs)) return { why: 'an answer that is no time' }
+  if (Number.isNaN(serverMs)) return { why: 'the reply to TIME is not a timestamp' }
   return { value: { offsetMs: serverMs - (wallStartMs + roundTripMs / 2), uncertaintyMs: roundTripMs / 2 } }
 }

@@ -1,4 +1,6 @@
-/** What replicas say of themselves: one that takes over brings its clock along. */
+/**
+ * Collects the facts about a primary's replicas. Their clocks matter, because any of them may be promoted.
+ */
 import type { Clock } from '../../../util/clock.js'
 import type { Fields, ReplicaFacts } from '../../../engine/facts.js'
 import { replicaAddresses } from '../../../engine/replicas.js'
@@ -7,16 +9,16 @@ import { fieldsIn } from '../clients/replies.js'
 import { withReplyTimeout } from '../errors.js'
 import { createQuery, messageOf, readClock, type ServerQuery } from './query.js'
 
-/** What is asked for. */
+/** The local clock to compare with, and the timeout for each query. */
 export interface ReplicaProbeOptions {
   readonly clock: Clock
   readonly limitMs: number
 }
 
-/** The most replicas that are asked, since each costs a connection. */
+/** Limits how many replicas are probed, since each needs its own connection. */
 const MAX_REPLICAS = 8
 
-/** Asks the replicas that a primary lists, each over a connection of its own; never rejects. */
+/** Probes the replicas that a primary's INFO lists, each over a separate connection. Never rejects. */
 export function collectReplicaFacts(
   adapter: ClientPort,
   info: Fields,
@@ -51,5 +53,7 @@ async function readPriority(query: ServerQuery): Promise<ReplicaFacts['priority'
   const reply = await query('INFO', 'replication')
   if ('why' in reply) return reply
   const priority = fieldsIn(reply.value).get('slave_priority')
-  return priority === undefined ? { why: 'an answer without a priority' } : { value: Number(priority) }
+  return priority === undefined
+    ? { why: 'the reply to INFO has no slave_priority field' }
+    : { value: Number(priority) }
 }

@@ -1,4 +1,7 @@
-/** What each kind of object needs of its user's rights. A test compares this with the scripts themselves. */
+/**
+ * The commands, keys and channels that each kind of object needs in an ACL. A test compares them with the
+ * scripts.
+ */
 import type { ObjectKind } from '../../../engine/facts.js'
 import {
   fairDeadlinesKey,
@@ -18,24 +21,28 @@ import {
   watchCheckpointsKey,
 } from '../names.js'
 
-/** A key or channel beside the name: what an ACL rule says, and the one that belongs to a name. */
+/**
+ * A key or channel that is derived from an object's name: its ACL pattern, and the function that derives it.
+ */
 export interface DerivedName {
   readonly pattern: string
   readonly forName: (name: string) => string
 }
 
-/** What one kind of object needs. */
+/** The ACL permissions that one kind of object requires. */
 export interface AclRequirements {
-  /** Of its scripts. */
+  /** The commands that the object's scripts call. */
   readonly commands: readonly string[]
   readonly keys: readonly DerivedName[]
   readonly channels: readonly DerivedName[]
 }
 
-/** Stands for the pattern of the names themselves, which only the user knows. */
+/**
+ * A placeholder in reports for the ACL pattern of the application's object names, which only the user knows.
+ */
 export const USER_NAMES_PLACEHOLDER = '<your names>'
 
-/** Any owner will do: nobody has it. */
+/** A well-formed owner id that no real client has. */
 const PROBE_OWNER = '00000000-0000-0000-0000-000000000000:0'
 
 const TOMBSTONE: DerivedName = {
@@ -56,7 +63,7 @@ const SEMAPHORE_CHANNEL: DerivedName = { pattern: 'redisson_sc:*', forName: sema
 const LOCK_COMMANDS = commandList('del exists hdel hexists hget hgetall hscan hset pexpire pttl set')
 const LOCK: AclRequirements = { commands: LOCK_COMMANDS, keys: [TOMBSTONE], channels: [LOCK_CHANNEL] }
 
-/** By the names of the factories. */
+/** The ACL requirements of each kind of object, keyed by the name of its factory method. */
 export const ACL_REQUIREMENTS: Readonly<Record<ObjectKind, AclRequirements>> = {
   lock: LOCK,
   multiLock: LOCK,
@@ -143,7 +150,7 @@ export const ACL_REQUIREMENTS: Readonly<Record<ObjectKind, AclRequirements>> = {
   redisGuard: { commands: commandList('hdel hexists hget hlen hset'), keys: [], channels: [] },
 }
 
-/** The commands of these kinds, each once. */
+/** Returns the commands that these kinds of object require, without duplicates. */
 export function requiredCommands(objects: readonly ObjectKind[]): readonly string[] {
   return [...new Set(objects.flatMap((object) => ACL_REQUIREMENTS[object].commands))]
 }

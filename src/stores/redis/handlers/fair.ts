@@ -12,7 +12,9 @@ import {
 } from './slot-migration.js'
 import type { ScriptRunner } from './script-runner.js'
 
-/** The fair lock's operations as scripts. Each waiter listens to a channel of its own, whose name begins with the lock's. */
+/**
+ * The handlers for fair lock operations. Each waiter subscribes to its own channel, `<lock channel>:<owner>`.
+ */
 export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], true> = {
   'fair.acquire': ({ name, owner, leaseMs, waitMs, join, placed, lookMs }, runner, delivery) => {
     const options = {
@@ -45,12 +47,13 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
       ...options,
     }
     return runner.send(scripts.fairAbandon, args, delivery).then((reply) =>
-      // The queue itself is somebody's data: then there is no place to leave.
+      // If the queue key holds unrelated data, the owner has no queue entry to remove.
       reply.outcome === 'foreign' ? { outcome: 'none' } : reply,
     )
   },
   'fair.skip': ({ name, owner }, runner, delivery) => {
-    // There a server knows of its own listeners only, but for messages that go by slot.
+    // In a cluster, PUBLISH counts only the local node's subscribers, so it cannot show that a waiter is
+    // dead.
     if (runner.cluster && runner.publish === 'PUBLISH') return Promise.resolve({ outcome: 'kept' })
     const args = { ...keysOf(name), ...publishArgs(name, runner), owner, nowMs: runner.now() }
     return runner
@@ -69,7 +72,8 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
     }
     const combined = runner.send(scripts.fairRelease, args, delivery)
     if (!runner.cluster) return combined
-    // Without the queue, which is nowhere if nobody waits: as a plain lock, whose channel waiters hear, too.
+    // During slot migration the queue keys, which do not exist without waiters, make the script fail. Release
+    // the lock as a plain lock instead; fair waiters subscribe to its channel too.
     const release = (fallback: TombstoneArgs): Promise<ReleaseReply> =>
       runner.send(
         scripts.lockRelease,
@@ -99,7 +103,10 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
   },
 }
 
-/** Where a script keeps what it moves; none leaves anything there, and no owner is called so. */
+/**
+ * Returns a key for temporary use within a script. No owner is named `spare`, so it is never a real
+ * tombstone.
+ */
 function scratchKey(name: string): string {
   return lockTombstoneKey(name, 'spare')
 }

@@ -13,14 +13,15 @@ import { inspectLock } from './lock.js'
 import { withBusyFallback } from './slot-migration.js'
 import { IGNORE_RESERVATIONS, type ScriptRunner } from './script-runner.js'
 
-/** The fenced lock's operations as scripts. */
+/** The handlers for fenced lock operations. */
 export const fencedHandlers: Handlers<FencedOperation, [ScriptRunner, Delivery], true> = {
   'fenced.acquire': async (
     { name, owner, count, leaseMs, waitedMs = IGNORE_RESERVATIONS },
     runner,
     delivery,
   ) => {
-    // A re-entry names no tombstone or reservation, because a moving slot refuses scripts with missing keys.
+    // A re-entry passes no tombstone or reservation key, because a migrating slot rejects scripts with
+    // missing keys.
     const tombstone = count > 1 ? name : lockTombstoneKey(name, owner)
     const reservation = count > 1 ? name : reservationKey('lock', name)
     const token = fencingTokenKey(name)

@@ -5,7 +5,7 @@ import * as scripts from '../scripts.js'
 import { toCountReply } from './semaphore.js'
 import type { ScriptRunner } from './script-runner.js'
 
-/** The latch's operations as scripts. */
+/** The handlers for count-down latch operations. */
 export const latchHandlers: Handlers<LatchOperation, [ScriptRunner, Delivery], true> = {
   'latch.set': ({ count, ttlMs, requestMs, ...target }, runner, delivery) =>
     runner.send(scripts.latchSet, { ...commonArgs(target, runner), count, ttlMs, requestMs }, delivery),

@@ -10,7 +10,9 @@ import type { ScriptRunner } from './script-runner.js'
 const MAX_ENTRIES = 100
 const NONE: SurveyReply = { outcome: 'none' }
 
-/** Looking from outside, as scripts: first what is there, and then, of a lock, who has it. */
+/**
+ * The handler that describes one key for a lock listing: it detects the kind of lock, then reads its holders.
+ */
 export const listHandlers: Handlers<SurveyOperation, [ScriptRunner, Delivery], true> = {
   'survey.look': async ({ name }, runner, delivery) => {
     const { outcome: kind } = await runner.send(scripts.surveyKind, { name }, delivery)
@@ -42,7 +44,7 @@ export const listHandlers: Handlers<SurveyOperation, [ScriptRunner, Delivery], t
 
 async function describeLock(name: string, runner: ScriptRunner): Promise<SurveyReply> {
   const inspecting = lockHandlers['lock.inspect']({ op: 'lock.inspect', name }, runner, newDelivery())
-  // Whoever has no fair locks may have no right to their queues.
+  // Ignore errors: a user who has no fair locks may lack the permission to read their queues.
   const readingQueue = runner
     .routedTo(name)
     .send(scripts.surveyQueue, { queue: fairQueueKey(name), limit: MAX_ENTRIES }, newDelivery())

@@ -18,10 +18,11 @@ import {
 } from './slot-migration.js'
 import { IGNORE_RESERVATIONS, nameOf, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
 
-/** The re-entrant lock's operations as scripts. */
+/** The handlers for re-entrant lock operations. */
 export const lockHandlers: Handlers<LockOperation, [ScriptRunner, Delivery], true> = {
   'lock.acquire': ({ name, owner, count, leaseMs, waitedMs = IGNORE_RESERVATIONS }, runner, delivery) => {
-    // A re-entry names no side keys, because a moving slot refuses scripts with missing keys.
+    // A re-entry passes no tombstone or reservation key, because a migrating slot rejects scripts with
+    // missing keys.
     if (count > 1)
       return runner.send(
         scripts.lockAcquire,
@@ -45,7 +46,7 @@ export const lockHandlers: Handlers<LockOperation, [ScriptRunner, Delivery], tru
     return runner.send(scripts.lockPass, args, delivery)
   },
   'lock.release': ({ name, owner, keepMs, entombMs }, runner, delivery) => {
-    // Written out: to spread objects takes as long as all the rest of a release.
+    // Avoid object spread here: it takes as long as the rest of a release.
     const release = ({ tombstone, entombMs }: TombstoneArgs): Promise<ReleaseReply> => {
       const [channel, publish] = [lockChannel(name), runner.publish]
       const args = { lock: name, tombstone, owner, channel, publish, keepMs, entombMs }
@@ -68,7 +69,7 @@ export const lockHandlers: Handlers<LockOperation, [ScriptRunner, Delivery], tru
   },
 }
 
-/** The spin lock's operations as scripts. */
+/** The handlers for the spin lock's releases, which publish nothing. */
 export const spinHandlers: Handlers<SpinOperation, [ScriptRunner, Delivery], true> = {
   'spin.release': ({ name, owner, keepMs, entombMs }, runner, delivery) => {
     const release = (tombstoneArgs: TombstoneArgs): Promise<ReleaseReply> =>
@@ -83,7 +84,7 @@ export const spinHandlers: Handlers<SpinOperation, [ScriptRunner, Delivery], tru
     runner.send(scripts.spinForce, { lock: name, owners }, delivery),
 }
 
-/** The reservation of any object as a script. */
+/** The handler that creates, refreshes or removes the reservation of any kind of object. */
 export const reservationHandlers: Handlers<ReservationSet, [ScriptRunner, Delivery], true> = {
   'reservation.set': async ({ family, name, ...options }, runner, delivery) => {
     const script = family === 'mutex' || family === 'semaphore' ? scripts.mutexReserve : scripts.lockReserve
@@ -95,7 +96,7 @@ export const reservationHandlers: Handlers<ReservationSet, [ScriptRunner, Delive
   },
 }
 
-/** Looks who is in a lock's hash. */
+/** Reads the holders and the TTL of a re-entrant lock. */
 export function inspectLock(
   name: string,
   runner: ScriptRunner,

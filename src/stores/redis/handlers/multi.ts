@@ -13,7 +13,7 @@ const RELEASE_RESULTS: Readonly<Record<number, ReleaseResult>> = {
   [-1]: 'taken',
 }
 
-/** The operations on several re-entrant locks as scripts. */
+/** The handlers that acquire or release several re-entrant locks in one script. */
 export const multiHandlers: Handlers<MultiOperation, [ScriptRunner, Delivery], true> = {
   'multi.acquire': ({ names, owner, leaseMs, waitedMs = IGNORE_RESERVATIONS }, runner, delivery) => {
     const keys = [...keysOf(names, owner), ...names.map((name) => reservationKey('lock', name))]
@@ -42,7 +42,7 @@ export const multiHandlers: Handlers<MultiOperation, [ScriptRunner, Delivery], t
   },
 }
 
-/** The locks, then their tombstones. */
+/** Returns the keys of the locks, followed by those of their tombstones. */
 function keysOf(names: readonly string[], owner: string): readonly string[] {
   return [...names, ...names.map((name) => lockTombstoneKey(name, owner))]
 }
@@ -51,9 +51,9 @@ function resultOf(result: number): ReleaseResult {
   return RELEASE_RESULTS[result] ?? 'foreign'
 }
 
-/** The scripts look at each key's type by themselves, so they never fail for it. */
+/** The multi lock scripts handle each key's type themselves, so a WRONGTYPE error is unexpected. */
 function throwUnexpectedWrongType(): never {
-  throw new EngineError('A script on several locks was answered with WRONGTYPE', {
+  throw new EngineError('The server unexpectedly returned WRONGTYPE for a multi lock script', {
     kind: 'refused',
     outcome: 'unknown',
   })

@@ -16,7 +16,10 @@ import { IGNORE_RESERVATIONS, nameOf, ownerOf, toRenewReply, type ScriptRunner }
 
 type MutexRelease = Release<'mutex.release'>
 
-/** The plain lock's operations as scripts, or as commands of the server's own. */
+/**
+ * The handlers for mutex operations. Releases use native commands instead of scripts where the server has
+ * them.
+ */
 export const mutexHandlers: Handlers<MutexOperation, [ScriptRunner, Delivery], true> = {
   'mutex.acquire': ({ name, owner, leaseMs, waitedMs = IGNORE_RESERVATIONS }, runner, delivery) => {
     const tombstone = mutexTombstoneKey(name, owner)
@@ -72,7 +75,7 @@ function releaseByScript(
   return releaseWithFallback(tombstoneArgs, release, { objectKey: name, runner, delivery })
 }
 
-/** Undefined: the server has no such commands. */
+/** Releases with a native command. Returns or resolves to undefined if the script must be used instead. */
 function releaseNatively(
   { name, owner, keepMs }: MutexRelease,
   runner: ScriptRunner,
@@ -81,7 +84,7 @@ function releaseNatively(
   const expected = { key: name, value: owner }
   const message = publishCommand(name, runner)
   if (keepMs === 0) return runner.nativeCommands.delete(expected, message, delivery)
-  // The name that the script gives to the rest of a minimum hold.
+  // `<owner>:0` is the token under which mutex/release.lua stores a minimum hold.
   return runner.nativeCommands.set(expected, { value: `${owner}:0`, ttlMs: keepMs }, { message, delivery })
 }
 

@@ -13,10 +13,12 @@ import * as scripts from '../scripts.js'
 import { releaseWithFallback, type TombstoneArgs } from './slot-migration.js'
 import { IGNORE_RESERVATIONS, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
 
-/** How long the note of a change is kept, by which a late copy knows that it was applied. */
+/**
+ * The TTL of an idempotency record, by which a delayed duplicate detects that its change was already applied.
+ */
 const RECORD_TTL_MS = 60_000
 
-/** The operations of the semaphore with leases as scripts. */
+/** The handlers for the operations of a semaphore with leased permits. */
 export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery], true> = {
   'permits.acquire': (
     { name, owner, total = -1, leaseMs, waitedMs = IGNORE_RESERVATIONS },
@@ -86,7 +88,7 @@ function publishArgs(
   return { channel: semaphoreChannel(name), publish }
 }
 
-/** An owner can be of many ids; the first one stands for them. */
+/** An owner is a comma-separated list of permit ids. Its tombstone is named after the first. */
 function tombstoneOf(name: string, owner: string): string {
   const [first = ''] = owner.split(',', 1)
   return lockTombstoneKey(name, first)

@@ -18,7 +18,9 @@ import {
 } from './slot-migration.js'
 import { IGNORE_RESERVATIONS, nameOf, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
 
-/** The read/write lock's operations as scripts. A writer's field leaves and is renewed as that of a lock. */
+/**
+ * The handlers for read/write lock operations. Writers reuse the re-entrant lock's leave and renew scripts.
+ */
 export const readWriteHandlers: Handlers<ReadWriteOperation, [ScriptRunner, Delivery], true> = {
   'read.acquire': (
     { name, owner, writer, count, leaseMs, waitedMs = IGNORE_RESERVATIONS },
@@ -30,7 +32,7 @@ export const readWriteHandlers: Handlers<ReadWriteOperation, [ScriptRunner, Deli
       return runner.send(scripts.readAcquire, { ...args, tombstone: name, reservation: name }, delivery)
     const reservation = reservationKey('read-write', name)
     const firstHoldArgs = { ...args, tombstone: lockTombstoneKey(name, owner), reservation }
-    // Beside other readers there is room.
+    // Only a writer makes the lock busy for a reader.
     const inspect = (): Promise<InspectReply> => inspectWriter(name, runner)
     return withBusyFallback(runner.send(scripts.readAcquire, firstHoldArgs, delivery), runner, {
       owner,
@@ -119,7 +121,7 @@ function publishArgs(
   return { channel: readWriteChannel(name), publish: runner.publish }
 }
 
-/** The field of an owner that writes. */
+/** Returns the hash field that stores an owner's write holds. */
 function writerField(owner: string): string {
   return `${owner}:write`
 }

@@ -5,50 +5,62 @@ import type { NativeCommands } from '../native-commands.js'
 import type { ScriptDefinition } from '../script.js'
 import type { Topology } from '../topology.js'
 
-/** What the operations of a family are sent by. */
+/** The interface through which handlers send scripts and commands to the server. */
 export interface ScriptRunner {
-  /** Whether keys may move from one server to another. */
+  /** Whether the client is a cluster client, so that keys may migrate between nodes. */
   readonly cluster: boolean
-  /** The command by which scripts publish. */
+  /** The command with which scripts publish: PUBLISH or SPUBLISH. */
   readonly publish: string
-  /** Commands of the server's own that do what a script does. */
+  /** Native commands that replace some scripts on newer servers. */
   readonly nativeCommands: NativeCommands
-  /** Which names may share a script. */
+  /** Decides which names may share a script call. */
   readonly topology: Topology
-  /** The client's wall clock in whole epoch milliseconds, for times that are compared between processes. */
+  /**
+   * Returns the client's wall clock in whole epoch milliseconds, for times that are compared between
+   * processes.
+   */
   now(): number
-  /** A setting of the server; undefined: it refuses to tell. Rejects with `EngineError` only. */
+  /**
+   * Reads a server setting, or resolves to undefined if CONFIG GET is refused. Rejects only with
+   * `EngineError`.
+   */
   readConfig(name: string): Promise<string | undefined>
-  /** Sends a command of the server's own; the key says to which server. Rejects with `EngineError` only. */
+  /** Sends a plain command to the server that has `key`. Rejects only with `EngineError`. */
   command(args: readonly string[], key: string, delivery: Delivery): Promise<RawReply | ForeignReply>
-  /** Runs a script. `foreign`: the server said WRONGTYPE. Rejects with `EngineError` only. */
+  /** Runs a script. A WRONGTYPE error becomes a {@link ForeignReply}. Rejects only with `EngineError`. */
   send<A, R>(definition: ScriptDefinition<A, R>, args: A, delivery: Delivery): Promise<R | ForeignReply>
-  /** Returns a `send` for scripts whose first key is a side key of `name`. It runs them on the server that has `name`. */
+  /**
+   * Returns a sender that runs scripts on the server that has `name`, for scripts whose first key is derived
+   * from it.
+   */
   routedTo(name: string): Pick<ScriptRunner, 'send'>
 }
 
-/** The `waitedMs` of a request that ignores reservations: no waiter has waited longer. */
+/**
+ * The `waitedMs` of a request that ignores reservations. It is so large that no waiter can have waited
+ * longer.
+ */
 export const IGNORE_RESERVATIONS: number = Number.MAX_SAFE_INTEGER
 
 const RENEW_RESULTS: Readonly<Record<number, RenewResult>> = { 1: 'renewed', 0: 'gone' }
 
-/** Reads what a renewal script answers: 1 renewed, 0 gone, anything else taken. */
+/** Decodes the results of a renewal script: 1 is renewed, 0 is gone, and anything else is taken. */
 export function toRenewReply(reply: { readonly results: readonly number[] } | ForeignReply): RenewReply {
-  // The renewal scripts look at each key by itself, so they never fail for a single key's type.
+  // The renewal scripts handle each key's type themselves, so a WRONGTYPE error is unexpected.
   if (!('results' in reply))
-    throw new EngineError('A renewal was answered with WRONGTYPE', {
+    throw new EngineError('The server unexpectedly returned WRONGTYPE for a renewal', {
       kind: 'refused',
       outcome: 'not-applied',
     })
   return { results: reply.results.map((result) => RENEW_RESULTS[result] ?? 'taken') }
 }
 
-/** The name of a hold. */
+/** Returns a hold's name, as a shared callback for `map`. */
 export function nameOf(hold: HeldName): string {
   return hold.name
 }
 
-/** The owner of a hold. */
+/** Returns a hold's owner, as a shared callback for `map`. */
 export function ownerOf(hold: HeldName): string {
   return hold.owner
 }

@@ -10,7 +10,7 @@ import { requestKey, reservationKey, semaphoreChannel } from '../names.js'
 import * as scripts from '../scripts.js'
 import { IGNORE_RESERVATIONS, type ScriptRunner } from './script-runner.js'
 
-/** The semaphore's operations as scripts. */
+/** The handlers for counting semaphore operations. */
 export const semaphoreHandlers: Handlers<SemaphoreOperation, [ScriptRunner, Delivery], true> = {
   'semaphore.acquire': (
     { permits, initial, requestMs, waitedMs = IGNORE_RESERVATIONS, ...target },
@@ -52,7 +52,7 @@ function toAcquireReply(reply: scripts.SemaphoreAcquireReply | ForeignReply): Se
   }
 }
 
-/** Reads what a look at a number answers. */
+/** Converts the count in a semaphore or latch inspection from a string to a number. */
 export function toCountReply(reply: scripts.SemaphoreInspectReply | ForeignReply): CountReply {
   return reply.outcome === 'counted' ? { outcome: 'counted', count: Number(reply.count) } : reply
 }

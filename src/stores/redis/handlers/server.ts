@@ -4,19 +4,19 @@ import { presenceKey } from '../names.js'
 import * as scripts from '../scripts.js'
 import type { ScriptRunner } from './script-runner.js'
 
-/** The operations on the server as scripts. */
+/** The handler that identifies the server that has a given key. */
 export const serverHandlers: Handlers<ServerOperation, [ScriptRunner, Delivery], true> = {
   'server.identify': async ({ name }, runner, delivery) => {
     const reply = await runner.send(scripts.serverIdentify, { name }, delivery)
     if (reply.outcome === 'known') return reply
-    throw new EngineError('A question about the server was answered with WRONGTYPE', {
+    throw new EngineError('The server unexpectedly returned WRONGTYPE for the script that identifies it', {
       kind: 'refused',
       outcome: 'not-applied',
     })
   },
 }
 
-/** The operations on processes, by commands of the server's own: no script of a lock touches these keys. */
+/** The handlers for presence records. They use plain commands, since no script touches these keys. */
 export const presenceHandlers: Handlers<PresenceOperation, [ScriptRunner, Delivery], true> = {
   'presence.tell': async ({ client, card, ttlMs }, runner, delivery) => {
     const key = presenceKey(client)

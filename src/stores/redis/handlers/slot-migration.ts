@@ -1,7 +1,7 @@
 /**
- * What works while a slot of a cluster is on its way from one node to another. Each of its keys is at one of the two then, and
- * a server refuses every script that names a key which is there beside one that is not, such as a tombstone that nobody has
- * left (`getNodeByQuery` in the servers' cluster.c). A script that names a single key is always served.
+ * Fallbacks for use while a cluster slot is migrating. Each key of the slot is then on one of two nodes, and
+ * a node rejects any script that names both a key that it has and one that it lacks, such as a tombstone that
+ * was never written (`getNodeByQuery` in Redis's cluster.c). A script with a single key is always accepted.
  */
 import { newDelivery, noteNoEffect, type Delivery } from '../../../engine/delivery.js'
 import { EngineError } from '../../../engine/engine.js'
@@ -12,26 +12,26 @@ import { lockTombstoneKey } from '../names.js'
 import * as scripts from '../scripts.js'
 import type { ScriptRunner } from './script-runner.js'
 
-/** The tombstone that a release leaves. */
+/** The arguments that tell a release script which tombstone to write. */
 export interface TombstoneArgs {
   readonly tombstone: string
-  /** 0: none is left, and the object's own key stands in its place. */
+  /** The tombstone's TTL. If it is 0, no tombstone is written and `tombstone` is the object's own key. */
   readonly entombMs: number
 }
 
-/** What a release is sent by, and the key of its object. */
+/** The key of the object being released, and the runner and delivery of the release. */
 export interface ReleaseContext {
   readonly objectKey: string
   readonly runner: ScriptRunner
   readonly delivery: Delivery
 }
 
-/** The grave of an owner on a hash. */
+/** Returns the tombstone arguments for an owner of a lock that is stored as a hash. */
 export function tombstoneArgsFor(name: string, owner: string, entombMs: number): TombstoneArgs {
   return { tombstone: entombMs === 0 ? name : lockTombstoneKey(name, owner), entombMs }
 }
 
-/** Ends an owner: by one script, or, while its keys move, by one for each of them. */
+/** Releases an owner and writes its tombstone in one script, or in two if the slot is migrating. */
 export function releaseWithFallback<R>(
   tombstoneArgs: TombstoneArgs,
   release: (tombstoneArgs: TombstoneArgs) => Promise<R>,
@@ -44,7 +44,11 @@ export function releaseWithFallback<R>(
       )
 }
 
-/** Ends an owner after a first script was refused. @throws the error, unless it was refused because its keys move */
+/**
+ * Retries a failed release as two single-key scripts: the tombstone, then the release.
+ *
+ * @throws the original error, unless slot migration caused it
+ */
 export async function releaseDuringMigration<R>(
   error: unknown,
   {
@@ -59,7 +63,7 @@ export async function releaseDuringMigration<R>(
 ): Promise<R> {
   const { objectKey, runner, delivery } = context
   if (!isSlotMigrationError(error, runner)) throw error
-  // First of all: a late acquire must never find the lock free, and no tombstone yet.
+  // Write the tombstone first: a delayed acquire must never find the lock free and the tombstone missing.
   if (tombstoneArgs.entombMs > 0) await runner.send(scripts.lockEntomb, tombstoneArgs, newDelivery())
   if (delivery.abandoned) throw error
   noteNoEffect(delivery)
@@ -67,8 +71,8 @@ export async function releaseDuringMigration<R>(
 }
 
 /**
- * An attempt to take a lock. While its keys move nobody can get it, since the tombstone has to be looked at with it; but who
- * holds it can be told.
+ * Turns an acquire that slot migration rejected into a `busy` reply if another owner holds the lock. The lock
+ * cannot be acquired during migration, because that needs the tombstone key too, but it can be inspected.
  */
 export function withBusyFallback<R>(
   attempt: Promise<R>,
@@ -78,7 +82,8 @@ export function withBusyFallback<R>(
   if (!runner.cluster) return attempt
   return attempt.catch(async (error: unknown) => {
     if (!isSlotMigrationError(error, runner)) throw error
-    // Whatever becomes of the look, the attempt's own error says whether it may have been applied.
+    // Ignore an error from the inspection: only the acquire's error says whether the acquire may have been
+    // applied.
     const state = await inspect().catch(() => undefined)
     if (state?.outcome !== 'held' || state.holders.has(owner)) throw error
     const [holder = ''] = state.holders.keys()
@@ -86,10 +91,11 @@ export function withBusyFallback<R>(
   })
 }
 
-/** Whether a script was, or may have been, refused because its keys are on the move. */
+/** Whether a script was, or may have been, rejected because its slot is migrating. */
 export function isSlotMigrationError(error: unknown, { cluster }: ScriptRunner): boolean {
   if (!(error instanceof EngineError)) return false
   const code = replyCode(error)
-  // Connections of our own do not follow an ASK. valkey-glide asks again until its time is over, and says no more than that.
+  // Dedicated connections do not follow ASK redirects. valkey-glide retries until it times out and reports
+  // only the timeout.
   return code === 'TRYAGAIN' || code === 'ASK' || (cluster && isTimeout(error.cause))
 }

@@ -1,6 +1,7 @@
 /**
- * Operations on several names. Callers group names by `Engine.batchKey`, which may change before the operation is
- * sent. These wrappers check the group again, and split it if its keys may be on different servers.
+ * Wrappers for operations on several names. Callers group names by `Engine.batchKey`, whose result may change
+ * before the operation is sent. Each wrapper checks the group again, and splits it if its keys may be on
+ * different servers.
  */
 import { newDelivery, noteNoEffect, noteOnce, type Delivery } from '../../../engine/delivery.js'
 import { EngineError, givenUp } from '../../../engine/engine.js'
@@ -10,14 +11,14 @@ import type { ScriptRunner } from './script-runner.js'
 
 type Handler<O, R> = (operation: O, runner: ScriptRunner, delivery: Delivery) => Promise<R>
 
-/** How to send one operation in one script, or in one for each name. */
+/** The two ways to send an operation: as one script call for all names, or as one call per name. */
 interface SplitPlan<R> {
   readonly names: readonly string[]
   readonly sendCombined: () => Promise<R>
   readonly sendSeparately: () => Promise<R>
 }
 
-/** Wraps the handler of a renewal. */
+/** Wraps a renewal handler so that locks that may be on different servers are renewed separately. */
 export function splitRenewal<O extends { readonly holds: readonly HeldName[] }>(
   renew: Handler<O, RenewReply>,
 ): Handler<O, RenewReply> {
@@ -36,7 +37,7 @@ export function splitRenewal<O extends { readonly holds: readonly HeldName[] }>(
 
 type MultiHandlers = Handlers<MultiOperation, [ScriptRunner, Delivery], true>
 
-/** Wraps the handlers of a multi lock. */
+/** Wraps the multi lock handlers so that locks that may be on different servers are sent separately. */
 export function splitMulti({
   'multi.acquire': acquire,
   'multi.release': release,
@@ -50,7 +51,8 @@ export function splitMulti({
           const replies = operation.names.map((name) =>
             acquire({ ...operation, names: [name] }, runner, delivery),
           )
-          // The delivery does not count as sent once, so the caller undoes the other parts after a refusal.
+          // `awaitAll` clears `delivery.once`, so after a refusal the caller releases the locks that were
+          // granted.
           for (const [index, reply] of (await awaitAll(replies, delivery)).entries())
             if (reply.outcome !== 'granted') return { ...reply, index }
           return { outcome: 'granted' }
@@ -72,7 +74,7 @@ export function splitMulti({
 
 type SnapshotHandler = Handlers<WatchOperation, [ScriptRunner, Delivery], true>['watch.look']
 
-/** Wraps the handler that reads watched keys. */
+/** Wraps the snapshot handler so that watched keys that may be on different servers are read separately. */
 export function splitSnapshot(readSnapshots: SnapshotHandler): SnapshotHandler {
   return (operation, runner, delivery) =>
     sendOrSplit(runner, delivery, {
@@ -92,24 +94,25 @@ async function sendOrSplit<R>(
   delivery: Delivery,
   plan: SplitPlan<R>,
 ): Promise<R> {
-  const { names, sendCombined: together, sendSeparately: apart } = plan
+  const { names, sendCombined, sendSeparately } = plan
   const sharesBatchKey = (): boolean => new Set(names.map((name) => topology.batchKey(name))).size <= 1
   if (topology.needsProbe && new Set(names).size > 1) {
     await topology.probe()
     if (delivery.abandoned) throw givenUp()
   }
-  if (!topology.mayBeSingleServer) return sharesBatchKey() ? together() : apart()
+  if (!topology.mayBeSingleServer) return sharesBatchKey() ? sendCombined() : sendSeparately()
   try {
-    return await together()
+    return await sendCombined()
   } catch (error) {
-    // A CROSSSLOT error has changed the batch keys.
+    // Retry separately only if the failure had no effect and changed the batch keys, as a CROSSSLOT error
+    // does.
     if (!(error instanceof EngineError) || error.outcome !== 'not-applied' || sharesBatchKey()) throw error
     noteNoEffect(delivery)
-    return apart()
+    return sendSeparately()
   }
 }
 
-/** Awaits all parts. If one fails, the others may have been applied, so the outcome of the whole is unknown. */
+/** Awaits all calls. If one fails, others may have been applied, so the error's outcome is `unknown`. */
 async function awaitAll<R>(replies: readonly Promise<R>[], delivery: Delivery): Promise<readonly R[]> {
   await Promise.allSettled(replies)
   noteOnce(delivery, false)

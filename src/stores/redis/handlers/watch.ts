@@ -10,12 +10,12 @@ import { watchCheckpointsKey } from '../names.js'
 import * as scripts from '../scripts.js'
 import type { ScriptRunner } from './script-runner.js'
 
-/** A script stops when it has read so much: a few milliseconds' work. */
+/** The snapshot script stops after reading this many bytes, which takes the server a few milliseconds. */
 const BUDGET_BYTES = 262_144
 const KEYS_PER_SCAN = 500
 const VALUES_PER_KEY = 4
 
-/** The operations of watching as scripts. */
+/** The handlers for the operations that watch keys for changes. */
 export const watchHandlers: Handlers<WatchOperation, [ScriptRunner, Delivery], true> = {
   'watch.notices': async (_operation, runner) => ({
     notices: parseNotificationFlags(await runner.readConfig('notify-keyspace-events')),
@@ -44,7 +44,9 @@ export const watchHandlers: Handlers<WatchOperation, [ScriptRunner, Delivery], t
   },
 }
 
-/** What the server's setting means: `K` the channels of keys, `A` all kinds of writes. */
+/**
+ * Interprets `notify-keyspace-events`: `K` enables keyspace channels, and `A` enables all classes of events.
+ */
 function parseNotificationFlags(flags: string | undefined): WatchNoticesReply['notices'] {
   if (flags === undefined) return 'unknown'
   if (!flags.includes('K') || !/[Ag$lshzxetdmn]/.test(flags)) return 'none'
@@ -70,9 +72,9 @@ function wrongTypeReply(name: string): WatchForeignReply {
   return { outcome: 'foreign', key: watchCheckpointsKey(name) }
 }
 
-/** The scripts ask each key for its type first. */
+/** The watch scripts check each key's type first, so a WRONGTYPE error is unexpected. */
 function throwUnexpectedWrongType(): never {
-  throw new EngineError('A look at keys was answered with WRONGTYPE', {
+  throw new EngineError('The server unexpectedly returned WRONGTYPE while reading the watched keys', {
     kind: 'refused',
     outcome: 'not-applied',
   })

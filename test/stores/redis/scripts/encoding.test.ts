@@ -97,7 +97,7 @@ describe('decode', () => {
     [[0, 1234, 'a:1']],
   ])('%j is none of the declared replies: the error names the script and the reply', (reply) => {
     expect(() => decode(reply)).toThrow(
-      `The script lock/acquire gave a reply that it does not declare: ${JSON.stringify(reply)}`,
+      `The script lock/acquire returned a reply that its header does not declare: ${JSON.stringify(reply)}`,
     )
   })
 

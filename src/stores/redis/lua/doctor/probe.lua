@@ -1,12 +1,12 @@
--- Tries commands, and tells what is said to each: the server judges them by the rights of the caller.
--- Sent without its key, which would be judged before anything is tried.
+-- Runs each given command with the caller's ACL permissions and returns its error message, or '' if it succeeded. The
+-- doctor sends this script without its key, because the server would check the key before running any command.
 -- KEYS: unused
 -- ARGV: commands:string...
 -- RETURNS: errors:string...
 local _ = KEYS[1]
 local errors = {}
 local index = 1
--- Each command comes behind the number of its words.
+-- Each command is preceded by its length, the command name included.
 while ARGV[index] do
   local last = index + tonumber(ARGV[index])
   local reply = redis.pcall(unpack(ARGV, index + 1, last))

@@ -1,4 +1,5 @@
--- Ends an owner that was handed to nobody: out of the lock, if it got it, and out of the queue; its late copies are refused.
+-- Cancels a fair acquire: removes the owner from the queue, and from the lock if it was granted in the meantime. The
+-- tombstone rejects delayed duplicates of the acquire.
 -- KEYS: lock, tombstone, queue, deadlines, scratch
 -- ARGV: owner:string, waitMs:integer, entombMs:integer, nowMs:integer, lookMs:integer, channel:string, publish:string
 -- RETURNS 1: left
@@ -9,7 +10,7 @@
 -- INCLUDE: fair/dequeue
 -- INCLUDE: fair/notify
 local lock, queue, deadlines, owner = KEYS[1], KEYS[3], KEYS[4], ARGV[1]
--- Whatever is under the lock's name now, the owner leaves the queue.
+-- Use pcall so that the owner leaves the queue even if the lock key has the wrong type.
 local freed = redis.pcall('hdel', lock, owner) == 1
 writeTombstone(KEYS[2], ARGV[3])
 repairQueue(queue, deadlines)

@@ -1,4 +1,4 @@
--- Takes the lock for a new owner, or puts it into the queue, or repeats an attempt whose reply was lost.
+-- Acquires a fair lock or adds the owner to its queue. Safe to retry after a lost reply.
 -- KEYS: lock, tombstone, queue, deadlines, scratch
 -- ARGV: owner:string, leaseMs:integer, waitMs:integer, nowMs:integer, join:integer, lookMs:integer, channel:string, publish:string, placed:integer
 -- RETURNS 1: granted
@@ -27,7 +27,7 @@ if ttlMs ~= -2 and redis.call('hexists', lock, owner) == 1 then
   end
   return 1
 end
--- Nobody would take an owner that has left out of the queue again.
+-- Reject a delayed duplicate of an abandoned acquire: nothing would remove its queue entry.
 if redis.call('exists', KEYS[2]) == 1 then
   return -2
 end

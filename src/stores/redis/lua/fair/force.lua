@@ -1,4 +1,4 @@
--- Takes the lock from the owners that the caller has seen, and from nobody else.
+-- Force-releases a fair lock by removing only the listed owners, then notifies the head of the queue.
 -- KEYS: lock, queue, deadlines
 -- ARGV: channel:string, publish:string, nowMs:integer, owners:string...
 -- RETURNS 1: freed

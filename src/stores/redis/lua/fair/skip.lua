@@ -1,5 +1,5 @@
--- Takes the head out of the queue that leaves a free lock alone, if nobody listens for it any more, and with it what else its
--- process has left behind; then tells the next one.
+-- Removes a dead waiter from the head of a free lock's queue, along with the dead waiters of the same client directly
+-- after it, then notifies the new head. A waiter counts as dead if its channel has no subscriber.
 -- KEYS: lock, queue, deadlines
 -- ARGV: owner:string, nowMs:integer, channel:string, publish:string
 -- RETURNS 1: skipped
@@ -13,7 +13,7 @@ end
 local clientPrefix = string.match(head, '^[^:]*:?')
 local skipped, alive = false, false
 while head and not alive and string.sub(head, 1, #clientPrefix) == clientPrefix do
-  -- A head that lives hears of it, and comes.
+  -- The message doubles as a liveness check: a live waiter receives it and retries.
   alive = redis.pcall(ARGV[4], ARGV[3] .. ':' .. head, '0') ~= 0
   if not alive then
     redis.call('lpop', queue)

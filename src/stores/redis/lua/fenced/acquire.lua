@@ -1,4 +1,4 @@
--- Takes the lock for an owner with a new token, enters it once more, or repeats an attempt whose reply was lost.
+-- Acquires or re-enters a fenced lock and returns a new fencing token. Safe to retry after a lost reply.
 -- KEYS: lock, tombstone, token, reservation
 -- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted token:string
@@ -38,15 +38,15 @@ local last = lastToken(KEYS[3])
 if not last or last == 9007199254740991 then
   return -4
 end
--- A repeated copy of this call gets a token of its own: the one before may be in use, and none may come twice.
--- First of all writes, so that a full server refuses it before anything else is changed.
+-- A retry gets a new token, because the earlier one may be in use and no token may be issued twice. INCR is the first
+-- write, so a server that is out of memory rejects the script before anything has changed.
 local token = redis.call('incr', KEYS[3])
--- The count is absolute.
+-- The hold count is absolute, so a duplicate of this call does not increase it.
 if not held or tonumber(held) < count then
   redis.call('hset', lock, owner, ARGV[2])
 end
 if redis.call('pttl', lock) < leaseMs then
   redis.call('pexpire', lock, ARGV[3])
 end
--- As text: some clients round integers near 2^53.
+-- Return the token as a string, because some clients round integers near 2^53.
 return {1, string.format('%.0f', token)}

@@ -1,4 +1,4 @@
--- Hands the lock from an owner that ends to another one, with a new token and for a time of its own, or repeats that.
+-- Hands a fenced lock directly to the next owner, with a new fencing token and a new lease. Safe to retry.
 -- KEYS: lock, tombstone, token, reservation
 -- ARGV: owner:string, nextOwner:string, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted token:string
@@ -25,15 +25,15 @@ local last = lastToken(KEYS[3])
 if not last or last == 9007199254740991 then
   return -4
 end
--- First of all writes, so that a full server refuses it before anything else is changed.
+-- INCR is the first write, so a server that is out of memory rejects the script before anything has changed.
 local token = redis.call('incr', KEYS[3])
 if not alreadyPassed then
   redis.call('hdel', lock, ARGV[1])
   redis.call('hset', lock, nextOwner, 1)
 end
--- The key went with its last field, and its time with it.
+-- Removing the last field deleted the key and its TTL, so the TTL must be set again.
 if redis.call('pttl', lock) < tonumber(ARGV[3]) then
   redis.call('pexpire', lock, ARGV[3])
 end
--- As text: some clients round integers near 2^53.
+-- Return the token as a string, because some clients round integers near 2^53.
 return {1, string.format('%.0f', token)}

@@ -1,4 +1,4 @@
--- Lets every token from now on be higher than that of a store; a counter that is as high already stays.
+-- Raises the token counter to at least `floor`, so that every later fencing token is higher. Never lowers the counter.
 -- KEYS: token
 -- ARGV: floor:integer
 -- RETURNS 1: known token:string

@@ -1,4 +1,4 @@
--- Reads the highest token that was given; 0: none yet.
+-- Returns the highest fencing token issued so far, or 0 if none has been issued.
 -- KEYS: token
 -- ARGV:
 -- RETURNS 1: known token:string

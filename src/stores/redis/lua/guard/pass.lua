@@ -1,4 +1,5 @@
--- Reads, writes or removes a guarded value under a fencing token. Every step raises the floor to its token, reads too.
+-- Reads, writes or removes a guarded value, unless the fencing token is lower than the highest one seen. Every accepted
+-- call, including a read, raises that high-water mark to its token.
 -- KEYS: guarded
 -- ARGV: token:integer, step:string, value:string
 -- RETURNS 1: passed values:string...
@@ -8,7 +9,7 @@
 local guarded, step = KEYS[1], ARGV[2]
 local storedToken = redis.call('hget', guarded, 'token')
 local floor = parseToken(storedToken or '0')
--- A hash with other fields is somebody's data, even if one of them is called token.
+-- A hash with any other field is unrelated data, even if it has a field named 'token'.
 local knownFields = (storedToken and 1 or 0) + redis.call('hexists', guarded, 'value')
 if not floor or not storedToken and knownFields > 0 or redis.call('hlen', guarded) ~= knownFields then
   return -3

@@ -1,5 +1,5 @@
--- Removes a number for a request, once: a copy of the request gets the same answer. Without an answer it is removed just now,
--- and others are to be told.
+-- Deletes a counter at most once per request; a duplicate gets the original result. Returns a status code, or nil if
+-- this call deleted the counter and the calling script must notify the waiters.
 local function deleteCounter(key, request, requestMs)
   local record = redis.call('get', request)
   if record == 'deleted' then
@@ -12,7 +12,7 @@ local function deleteCounter(key, request, requestMs)
   if value and not parseInteger(value) then
     return -3
   end
-  -- A full server allows DEL, and after a first write the script may go on to SET.
+  -- A server that is out of memory allows DEL, and then allows all later writes in the script.
   redis.call('del', key)
   redis.call('set', request, value and 'deleted' or 'missing', 'px', requestMs)
   return not value and 0 or nil

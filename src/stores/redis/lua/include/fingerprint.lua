@@ -1,4 +1,4 @@
--- Fingerprints of values of any type.
+-- Computes fingerprints of Redis values of any type, so that a watch can detect changes.
 
 local countCommands = {list = 'llen', set = 'scard', zset = 'zcard', hash = 'hlen', stream = 'xlen'}
 
@@ -6,7 +6,7 @@ local function elementCount(key, kind)
   return countCommands[kind] and redis.call(countCommands[kind], key) or 0
 end
 
--- Roughly the bytes, without reading them.
+-- Estimates the size of a value in bytes without reading it.
 local function estimateBytes(key, kind)
   if kind == 'string' then
     return redis.call('strlen', key)
@@ -19,11 +19,11 @@ local function fullFingerprint(key, kind)
   if kind == 'string' then
     return redis.sha1hex(redis.call('get', key))
   end
-  -- Without its last ten bytes, which tell of the server's version.
+  -- Drop the last ten bytes of the dump (RDB version and checksum), which depend on the server's version.
   return redis.sha1hex(string.sub(redis.call('dump', key), 1, -11))
 end
 
--- The count and both ends, as far as the type has some.
+-- Fingerprints a large value from its length and, where the type is ordered, its first and last elements.
 local function sampledFingerprint(key, kind)
   local parts = {tostring(elementCount(key, kind))}
   if kind == 'string' then

@@ -1,10 +1,10 @@
--- The highest token that was given; nil when the key holds anything else, or more than can be told exactly.
+-- Returns the highest token issued so far (0 if the key is missing), or nil if the key does not hold a valid token.
 local function lastToken(key)
   local value = redis.pcall('get', key) or '0'
   if type(value) == 'table' and string.find(value.err, 'WRONGTYPE', 1, true) then
     return nil
   elseif type(value) == 'table' then
-    -- Not the key's fault: it fails as it would have at first.
+    -- Any other error, such as NOPERM, is unrelated to the stored value. Repeat the command to raise that error.
     value = redis.call('get', key)
   end
   return parseToken(value)

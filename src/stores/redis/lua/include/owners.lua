@@ -1,12 +1,12 @@
--- Whether a field can be an owner: a client's UUID and a number, which Redisson may draw below 0; `:write` for a writer;
--- and the id of a transaction of Redisson, or what stands for the rest of a minimum hold.
+-- Whether a hash field has the form of an owner: `<client UUID>:<number>` (Redisson's number may be negative), then
+-- optionally `:write`, then optionally a Redisson transaction id or the suffix of a minimum hold.
 local function isOwner(field)
   local suffix = string.match(field, '^%x+%-%x+%-%x+%-%x+%-%x+:%-?%d+(.*)$')
   suffix = suffix and string.gsub(suffix, '^:write', '')
   return suffix and (suffix == '' or string.find(suffix, '^:%x+$'))
 end
 
--- The first owner among fields and their values, and whether one of them is neither an owner nor the mode.
+-- Returns the first owner in a list of fields and values, and whether any field is neither an owner nor 'mode'.
 local function findOwner(fields)
   local found
   for i = 1, #fields, 2 do
@@ -20,9 +20,9 @@ local function findOwner(fields)
   return found, false
 end
 
--- The first holder of a lock's hash, or nil when a field is not an owner: then the hash is somebody's data, or, where
--- there is a mode, another kind of lock (`moded`: one that has it). A look at the first fields tells, so a huge hash
--- costs no more. Where many have left, a page of the scan may be empty, which tells nothing.
+-- Returns the first holder in a lock's hash. Returns nil if the hash is unrelated data, or if it is a read/write lock
+-- (it has a 'mode' field) and allowMode is not set. Only the first page with an owner is checked, so a huge hash costs
+-- no more. HSCAN may return empty pages after many deletions, hence the loop.
 local function firstOwner(lock, allowMode)
   if not allowMode and redis.call('hexists', lock, 'mode') == 1 then
     return nil

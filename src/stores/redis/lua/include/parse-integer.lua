@@ -1,4 +1,4 @@
--- The value as a number, or nil where it is not a whole one that a double holds exactly.
+-- Parses a string as an integer. Returns nil unless it is in canonical form and a double represents it exactly.
 local function parseInteger(value)
   if value ~= '0' and not string.find(value, '^-?[1-9]%d*$') then
     return nil

@@ -1,4 +1,4 @@
--- The number that a text is, if it is written as a token would be and can be told exactly; else nil.
+-- Parses a fencing token. Returns nil unless the string is a non-negative safe integer in canonical form.
 local function parseToken(text)
   local canonical = text == '0' or string.find(text, '^[1-9]%d*$')
   local token = canonical and tonumber(text)

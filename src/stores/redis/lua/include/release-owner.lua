@@ -1,15 +1,16 @@
--- Takes an owner out of a hash, or leaves the lock shut for the rest of its minimum hold. Returns whether the owner was there, and
--- whether this call ended it, each as 1 or 0.
+-- Removes an owner from a lock's hash. If keepMs > 0, the lock stays held for that long (the remainder of a minimum
+-- hold). Returns two flags, each 1 or 0: whether the owner was found, and whether this call released it.
 local function releaseOwner(lock, owner, keepMs)
-  -- What is left of a minimum hold stands under a name that no late renewal raises and no late copy of this call finds again.
+  -- A minimum hold is stored under a different field, so that a delayed renewal or duplicate release cannot extend it.
   local suffix = ':0'
   if keepMs > 0 and redis.call('hexists', lock, owner) == 1 then
-    -- Before the owner goes, and the key with it: while its slot moves, a key is not made anew where it was.
-    -- A full server allows HDEL, and after a first write, even of nothing, the script may go on to HSET.
+    -- Write the new field before removing the owner, which would delete the key: during slot migration a deleted key
+    -- cannot be recreated on the same node. The HDEL is a no-op. A server that is out of memory allows it, and then
+    -- allows all later writes in the script.
     redis.call('hdel', lock, '')
     redis.call('hset', lock, owner .. suffix, 1)
   end
-  -- HDEL removes the key with its last field, and is a write that a full server allows.
+  -- HDEL deletes the key along with its last field, and is allowed when the server is out of memory.
   local found = redis.call('hdel', lock, owner)
   if keepMs == 0 then
     found = found == 1 and 1 or redis.call('hdel', lock, owner .. suffix)

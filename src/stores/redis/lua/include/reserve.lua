@@ -1,5 +1,6 @@
--- Makes, refreshes or ends a reservation, and wakes the waiters if it now holds back fewer of them. `current` is the stored
--- '<waitedMs> <permits> <id>', or false; `write` stores a new one. Returns 1 for ours, 0 for theirs and 2 for ended.
+-- Creates, refreshes or removes a reservation, and wakes the waiters if it blocks fewer of them than before. `current`
+-- is the stored '<waitedMs> <permits> <id>' or false, and `write` stores a new value. Returns 1 if the caller has the
+-- reservation, 0 if another waiter keeps it, and 2 for a removal.
 local function reserve(current, write)
   local id, waitedMs, permits = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
   local theirWaitedMs, theirPermits, theirId = string.match(current or '', '^(%d+) (%-?%d+) (.*)$')
@@ -11,11 +12,12 @@ local function reserve(current, write)
     return 2
   end
   if theirId and theirId ~= id then
-    -- Negative permits give way: a smaller request may use the reservation until the larger one resumes.
+    -- Negative permits mark a suspended reservation, which a smaller request may take over until the larger one
+    -- resumes.
     local borrows = permits > 0 and permits < -tonumber(theirPermits)
     local lends = math.abs(tonumber(theirPermits)) < -permits
-    -- The stored wait is up to one refresh old. Without this margin, two waiters would keep replacing each other.
-    -- After 6 s, refreshes may be a second apart.
+    -- The stored wait is up to one refresh old. Without this margin, two waiters would keep replacing each other. After
+    -- 6 s of waiting, refreshes may be a second apart.
     local marginMs = tonumber(theirWaitedMs) < 6000 and 300 or 1300
     if not borrows and (lends or waitedMs <= tonumber(theirWaitedMs) + marginMs) then
       return 0

@@ -1,7 +1,7 @@
--- Leaves a tombstone, by which a late copy of an acquire is refused; '0': none is needed.
+-- Writes a tombstone, which makes the acquire scripts reject delayed duplicates. Does nothing if ttlMs is '0'.
 local function writeTombstone(tombstone, ttlMs)
   if ttlMs ~= '0' then
-    -- A full server allows DEL, and after a first write the script may go on to SET.
+    -- A server that is out of memory allows DEL, and then allows all later writes in the script.
     redis.call('del', tombstone)
     redis.call('set', tombstone, '1', 'px', ttlMs)
   end

@@ -1,4 +1,4 @@
--- Counts a latch down by one. At zero the key goes, and everybody is told that the latch is open.
+-- Decrements a latch. When the count reaches zero, deletes the key and notifies the waiters that the latch is open.
 -- KEYS: latch, request, round
 -- ARGV: requestMs:integer, channel:string, publish:string
 -- RETURNS 1: counted left:string
@@ -20,11 +20,11 @@ local count = parseInteger(value or '0')
 if not count then
   return -3
 end
--- A full server allows DEL, and after a first write the script may go on to SET.
+-- A server that is out of memory allows DEL, and then allows all later writes in the script.
 redis.call('del', request)
 if count > 1 then
   redis.call('decr', latch)
-  -- As text, since clients read the largest integers wrongly.
+  -- Return the count as a string, because some clients round integers near 2^53.
   local remaining = string.format('%.0f', count - 1)
   local roundId = redis.call('hget', round, 'id')
   redis.call('set', request, roundId and remaining .. ' ' .. roundId or remaining, 'px', ARGV[1])

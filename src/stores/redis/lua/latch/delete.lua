@@ -1,4 +1,4 @@
--- Removes a latch, which opens it, and tells everybody.
+-- Deletes a latch, which opens it, and notifies the waiters.
 -- KEYS: latch, request, round
 -- ARGV: requestMs:integer, channel:string, publish:string
 -- RETURNS 1: deleted
@@ -15,7 +15,7 @@ if status then
   return status
 end
 startRound(round, request, ARGV[1])
--- Not 1, as Redisson tells it: its listeners would sleep on, although the latch is open.
+-- Publish '0' (open). Redisson publishes '1' here, which leaves its waiters blocked although the latch is open.
 local published = redis.pcall(ARGV[3], ARGV[2], '0')
 if type(published) == 'table' then
   return 2

@@ -1,4 +1,4 @@
--- Sets the count of a latch that is open, and tells everybody that it is shut.
+-- Sets the count of an open latch and notifies subscribers that it is closed. Leaves a closed latch unchanged.
 -- KEYS: latch, request, round
 -- ARGV: count:integer, requestMs:integer, channel:string, publish:string, ttlMs:integer
 -- RETURNS 1: set
@@ -25,7 +25,7 @@ redis.call('set', request, count > 0 and 'kept' or 'set', 'px', ARGV[2])
 if count > 0 then
   return 0
 end
--- At zero it is open, which needs no key: one would keep the next round from being set.
+-- An open latch has no key. A key with a count of zero would prevent the next round from being set.
 if ARGV[1] == '0' then
   redis.call('del', latch)
   return 1

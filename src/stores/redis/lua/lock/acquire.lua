@@ -1,4 +1,4 @@
--- Takes the lock for an owner, enters it once more, or repeats an attempt whose reply was lost.
+-- Acquires or re-enters a lock. Safe to retry after a lost reply.
 -- KEYS: lock, tombstone, reservation
 -- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted
@@ -12,7 +12,7 @@
 -- BATCH: 32
 local lock, owner = KEYS[1], ARGV[1]
 
--- A free lock is taken with strings alone, since converting numbers costs the server time.
+-- Fast path for a free lock. It uses only strings, because converting numbers costs server time.
 local found = ARGV[2] == '1' and redis.call('exists', lock, KEYS[2], KEYS[3])
 local onlyReserved = found == 1 and redis.call('hget', KEYS[3], 'waiter')
 if found == 0 or onlyReserved then
@@ -25,7 +25,7 @@ if found == 0 or onlyReserved then
 end
 
 local count, leaseMs = tonumber(ARGV[2]), tonumber(ARGV[3])
--- The count is absolute, so a repeated or late copy of this call changes nothing.
+-- The hold count is absolute, so a duplicate of this call does not increase it.
 local held = redis.call('hget', lock, owner)
 if held then
   if redis.call('pttl', lock) < leaseMs then

@@ -1,9 +1,9 @@
--- Leaves a tombstone by itself: while the slot of its lock moves, one script may not name both.
+-- Writes a tombstone in a separate call. During slot migration, one script cannot access both a lock and its tombstone.
 -- KEYS: tombstone
 -- ARGV: entombMs:integer
 -- RETURNS 1: entombed
 local tombstone = KEYS[1]
--- A full server allows PEXPIRE, and after a first write, even of nothing, the script may go on to SET.
+-- A server that is out of memory allows PEXPIRE, even on a missing key, and then allows all later writes in the script.
 redis.call('pexpire', tombstone, ARGV[1])
 redis.call('set', tombstone, '1', 'px', ARGV[1])
 return 1

@@ -1,4 +1,4 @@
--- Takes the lock from the owners that the caller has seen, and from nobody else.
+-- Force-releases a lock by removing only the listed owners, then notifies the waiters.
 -- KEYS: lock
 -- ARGV: channel:string, publish:string, owners:string...
 -- RETURNS 1: freed

@@ -1,4 +1,4 @@
--- Reads who holds the lock: owners and counts in turn.
+-- Returns a lock's TTL and its holders, as alternating owners and hold counts.
 -- KEYS: lock
 -- ARGV:
 -- RETURNS 1: held ttlMs:integer holders:string...

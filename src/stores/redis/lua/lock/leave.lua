@@ -1,4 +1,4 @@
--- Leaves one hold of several: lowers the owner's count to what remains. The TTL stays as it is.
+-- Releases one nested hold by lowering the owner's hold count to `count`. The TTL is unchanged.
 -- KEYS: lock
 -- ARGV: owner:string, count:integer
 -- RETURNS 1: kept
@@ -10,7 +10,7 @@ if not held then
   return redis.call('exists', lock) == 1 and -1 or 0
 end
 if tonumber(held) > tonumber(ARGV[2]) then
-  -- A full server allows HDEL, and after a first write, even of nothing, the script may go on to HSET.
+  -- The HDEL is a no-op. A server that is out of memory allows it, and then allows all later writes in the script.
   redis.call('hdel', lock, '')
   redis.call('hset', lock, owner, ARGV[2])
 end

@@ -1,4 +1,4 @@
--- Hands the lock from an owner that ends to another one, for a time of its own, or repeats that. Nobody is told.
+-- Hands a lock directly to the next owner, with a new lease and without notifying the waiters. Safe to retry.
 -- KEYS: lock, tombstone, reservation
 -- ARGV: owner:string, nextOwner:string, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted
@@ -20,7 +20,7 @@ end
 if mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[4], 0, true) and redis.call('hexists', lock, ARGV[1]) == 1 then
   return -5
 end
--- A full server allows HDEL, and after a first write the script may go on to HSET.
+-- A server that is out of memory allows HDEL, and then allows all later writes in the script.
 if redis.call('hdel', lock, ARGV[1]) == 0 then
   return redis.call('exists', lock) == 1 and -1 or 0
 end

@@ -1,4 +1,5 @@
--- Ends an owner: removes its field, or leaves the lock shut for the rest of its minimum hold, and tells one waiter.
+-- Releases all of an owner's holds on a lock and notifies the waiters. If keepMs > 0, the lock stays held for that long
+-- (the remainder of a minimum hold).
 -- KEYS: lock, tombstone
 -- ARGV: owner:string, channel:string, publish:string, keepMs:integer, entombMs:integer
 -- RETURNS 1: released

@@ -1,4 +1,5 @@
--- Makes, refreshes or ends the reservation of a lock or read/write lock. It is a hash, because their ACL rules lack GET.
+-- Creates, refreshes or removes the reservation of a lock or read/write lock. The reservation is stored in a hash,
+-- because the ACL rules for these locks do not allow GET.
 -- KEYS: reservation
 -- ARGV: id:string, waitedMs:integer, permits:integer, ttlMs:integer, channel:string, publish:string
 -- RETURNS 1: ours

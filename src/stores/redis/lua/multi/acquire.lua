@@ -1,4 +1,4 @@
--- Takes several locks for one owner, all or none, or repeats an attempt whose reply was lost.
+-- Acquires several locks for one owner, either all of them or none. Safe to retry after a lost reply.
 -- KEYS: keys...
 -- ARGV: owner:string, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted
@@ -9,7 +9,7 @@
 -- INCLUDE: reservation
 -- INCLUDE: owners
 
--- The keys are the locks, then their tombstones, then their reservations.
+-- KEYS lists the locks, then their tombstones, then their reservations.
 local owner, leaseMs = ARGV[1], tonumber(ARGV[2])
 local size = #KEYS / 3
 local held = {}
@@ -39,7 +39,7 @@ for i = 1, size do
   if not held[i] then
     redis.call('hset', KEYS[i], owner, 1)
   end
-  -- Never shortened; a new key has no TTL yet.
+  -- Never shorten a TTL. A new key has none yet (-1), so it always gets one.
   if redis.call('pttl', KEYS[i]) < leaseMs then
     redis.call('pexpire', KEYS[i], ARGV[2])
   end

@@ -1,24 +1,25 @@
--- Ends one owner of several locks: removes its fields, and tells one waiter of each lock.
+-- Releases several locks of one owner and notifies the waiters of each. Returns one result per lock: 1 if released, 2
+-- if released but publishing failed, 0 if gone, -1 if held by another owner, -3 if the key has the wrong type.
 -- KEYS: keys...
 -- ARGV: owner:string, entombMs:integer, publish:string, channels:string...
 -- RETURNS: results:integer...
 -- INCLUDE: tombstone
 
--- The first half of the keys are the locks, the second half their tombstones.
+-- KEYS lists the locks, then their tombstones.
 local owner = ARGV[1]
 local size = #KEYS / 2
 local results = {}
 
 for i = 1, size do
   local lock = KEYS[i]
-  -- HDEL removes the key with its last field, and is a write that a full server allows.
+  -- HDEL deletes the key along with its last field, and is allowed when the server is out of memory.
   local found = redis.pcall('hdel', lock, owner)
   if found == 0 then
-    -- What is left of a minimum hold.
+    -- The owner may remain as a minimum hold, which is stored under this field.
     found = redis.call('hdel', lock, owner .. ':0')
   end
   if type(found) == 'table' then
-    -- A server that takes no writes now is asked again, and has not lost the lock.
+    -- Return any other error, such as READONLY, so that the caller retries instead of treating the lock as lost.
     if not string.find(found.err, 'WRONGTYPE', 1, true) then
       return found
     end

@@ -1,4 +1,4 @@
--- Takes the mutex for a token (the classic SET NX PX), or repeats an attempt whose reply was lost.
+-- Acquires a mutex by storing the owner's token, like SET NX PX. Safe to retry after a lost reply.
 -- KEYS: mutex, tombstone, reservation
 -- ARGV: owner:string, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted

@@ -1,4 +1,4 @@
--- Takes the mutex from the token that the caller has seen, and from nobody else.
+-- Force-releases a mutex if it still holds the given token, then notifies the waiters.
 -- KEYS: mutex
 -- ARGV: owner:string, channel:string, publish:string
 -- RETURNS 1: freed

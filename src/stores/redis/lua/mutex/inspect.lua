@@ -1,4 +1,4 @@
--- Reads who holds the mutex.
+-- Returns a mutex's TTL and the token of its holder.
 -- KEYS: mutex
 -- ARGV:
 -- RETURNS 1: held ttlMs:integer holder:string

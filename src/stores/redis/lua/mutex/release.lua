@@ -1,4 +1,5 @@
--- Compare and delete: ends the token's hold, or leaves the mutex shut for the rest of its minimum hold, and tells one waiter.
+-- Releases a mutex if it holds the owner's token (compare-and-delete) and notifies the waiters. If keepMs > 0, the
+-- mutex stays held for that long (the remainder of a minimum hold).
 -- KEYS: mutex, tombstone
 -- ARGV: owner:string, channel:string, publish:string, keepMs:integer, entombMs:integer
 -- RETURNS 1: released
@@ -8,13 +9,13 @@
 -- INCLUDE: tombstone
 -- BATCH: 32
 local mutex, keepMs = KEYS[1], tonumber(ARGV[4])
--- What is left of a minimum hold stands under a name that no late renewal raises and no late copy of this call finds again.
+-- A minimum hold is stored under a different token, so that a delayed renewal or duplicate release cannot extend it.
 local suffix = ':0'
 local holder = redis.call('get', mutex)
 local ours = holder == ARGV[1] or holder == ARGV[1] .. suffix
 local released = false
 if holder == ARGV[1] and keepMs > 0 then
-  -- A write that a full server allows; after it the script may go on to SET.
+  -- A server that is out of memory allows PEXPIRE, and then allows all later writes in the script.
   redis.call('pexpire', mutex, ARGV[4])
   redis.call('set', mutex, ARGV[1] .. suffix, 'px', ARGV[4])
   released = true

@@ -1,4 +1,5 @@
--- Makes, refreshes or ends the reservation of a mutex or semaphore. It is a string, because their ACL rules lack HGET.
+-- Creates, refreshes or removes the reservation of a mutex or semaphore. The reservation is stored in a string, because
+-- the ACL rules for these objects do not allow HGET.
 -- KEYS: reservation
 -- ARGV: id:string, waitedMs:integer, permits:integer, ttlMs:integer, channel:string, publish:string
 -- RETURNS 1: ours

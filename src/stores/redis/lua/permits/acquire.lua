@@ -1,4 +1,4 @@
--- Takes permits under the ids that the caller chose, all or none, or repeats an attempt whose reply was lost.
+-- Acquires leased permits with ids chosen by the caller, either all or none. Safe to retry after a lost reply.
 -- KEYS: count, leases, tombstone, reservation
 -- ARGV: channel:string, publish:string, nowMs:integer, leaseMs:integer, total:integer, waitedMs:integer, ids:string...
 -- RETURNS 1: granted left:string total:string ttlMs:integer
@@ -33,12 +33,12 @@ if not available then
   if ARGV[5] == '-1' then
     return -4
   end
-  -- Permits that are out count, even if somebody removed the number meanwhile.
+  -- Subtract the permits that are still held, in case the counter was deleted while they were in use.
   available = ARGV[5] - redis.call('zcard', leases)
   redis.call('set', counter, available)
   toPublish = available
 end
--- What is left of an attempt that has expired in part goes back, too.
+-- Reclaim expired permits, and those left over from an earlier attempt that has partly expired.
 local limit = math.max(requested, math.min(requested - available, 1000))
 for _, ids in ipairs({held, expiredIds(leases, earlierNowMs, limit)}) do
   local afterReclaim = reclaim(counter, leases, ids, available)

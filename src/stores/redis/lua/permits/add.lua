@@ -1,4 +1,4 @@
--- Changes by how many permits there are in all.
+-- Adds to the total number of permits, or subtracts from it if `permits` is negative.
 -- KEYS: count, leases, request
 -- ARGV: channel:string, publish:string, permits:integer, total:integer, recordTtlMs:integer
 -- RETURNS 1: set
@@ -13,14 +13,14 @@ local available = readAvailable(counter)
 if available == nil then
   return -3
 end
--- A repeated call finds the note of the first one, and answers as that did.
+-- A duplicate finds the idempotency record and returns the original result.
 local record = redis.call('get', request)
 if record then
   return record == 'overflow' and -1 or 1
 end
 local heldCount = redis.call('zcard', KEYS[2])
 local sum = (available or math.max(ARGV[4], 0) - heldCount) + permits
--- What is out comes back to it.
+-- Held permits return to the counter when they are released, so the overflow check includes them.
 if sum < -MAX_SAFE_INTEGER or sum + heldCount > MAX_SAFE_INTEGER then
   redis.call('set', request, 'overflow', 'px', ARGV[5])
   return -1

@@ -1,4 +1,4 @@
--- Counts the permits, and takes back what has expired.
+-- Returns the numbers of available and held permits, and reclaims expired ones.
 -- KEYS: count, leases
 -- ARGV: channel:string, publish:string, nowMs:integer
 -- RETURNS 1: counted available:string acquired:integer
@@ -18,7 +18,7 @@ local acquired = redis.call('zcount', leases, '(' .. string.format('%.0f', earli
 if not available then
   return {0, acquired}
 end
--- A bounded number of them is taken back; the count is right all the same.
+-- Each call reclaims at most 1,000 permits. The remaining expired permits are still counted as available.
 local afterReclaim = reclaim(counter, leases, expiredIds(leases, earlierNowMs, 1000), available)
 available = math.min((afterReclaim or available) + redis.call('zcount', leases, '-inf', earlierNowMs), MAX_SAFE_INTEGER)
 if afterReclaim and afterReclaim > 0 then

@@ -1,4 +1,4 @@
--- Gives permits back by their ids, whoever took them: all of them or none, or those that are out.
+-- Releases permits by id, regardless of which client acquired them. If `all` is 1, releases none unless all are held.
 -- KEYS: count, leases
 -- ARGV: channel:string, publish:string, nowMs:integer, all:integer, ids:string...
 -- RETURNS 1: released number:integer
@@ -18,7 +18,7 @@ end
 local ids = {}
 for _, id in ipairs(idsFromArgs(5)) do
   local score = redis.call('zscore', leases, id)
-  -- What has expired is left to whoever wants a permit next.
+  -- Expired permits are skipped; the next acquire reclaims them.
   if score and tonumber(score) > earlierNowMs then
     ids[#ids + 1] = id
   end

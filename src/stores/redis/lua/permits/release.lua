@@ -1,4 +1,4 @@
--- Ends an owner: takes those of its permits back that are still out, and tells the waiters.
+-- Releases those of an owner's permits that are still in the leases key, and notifies the waiters.
 -- KEYS: count, leases, tombstone
 -- ARGV: channel:string, publish:string, entombMs:integer, ids:string...
 -- RETURNS 1: released
@@ -15,7 +15,7 @@ if available == nil then
   return -3
 end
 local ids = idsFromArgs(4)
--- ZREM is a write that a full server allows, and after it the script may go on.
+-- A server that is out of memory allows ZREM, and then allows all later writes in the script.
 local removed = redis.call('zrem', leases, unpack(ids))
 if ARGV[3] ~= '0' then
   redis.call('set', KEYS[3], '1', 'px', ARGV[3])
@@ -23,7 +23,7 @@ end
 if removed > 0 and available then
   available = returnPermits(counter, available, removed)
 end
--- As on the wire: one permit tells what is available, several tell how many they are.
+-- As in Redisson, releasing one permit publishes the number available, and releasing several the number released.
 local published = removed == 0 or publishPermits(ARGV[2], ARGV[1], #ids == 1 and available or removed)
 if removed < #ids then
   return 0

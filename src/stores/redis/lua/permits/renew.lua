@@ -1,4 +1,5 @@
--- Puts off the expiry of the permits of many owners. Never creates a permit and never brings an expiry forward.
+-- Extends the leases of several owners' permits. Never creates a permit and never shortens a lease. Returns one result
+-- per owner: 1 if renewed, 0 if any of its permits is gone, -1 if the key cannot be read.
 -- KEYS: leases...
 -- ARGV: nowMs:integer, ttlMs:integer, owners:string...
 -- RETURNS: results:integer...
@@ -22,7 +23,7 @@ for i, leases in ipairs(KEYS) do
     end
   end
   if results[i] == 1 and #zaddArgs > 0 then
-    -- A full server allows ZREM, and after a first write, even of nothing, the script may go on to ZADD.
+    -- The ZREM is a no-op. A server that is out of memory allows it, and then allows all later writes in the script.
     redis.call('zrem', leases, '')
     redis.call('zadd', leases, unpack(zaddArgs))
   end

@@ -1,4 +1,4 @@
--- Tells how long a permit is still out; -1: for ever.
+-- Returns the remaining lease of a permit in ms, or -1 if it never expires.
 -- KEYS: leases
 -- ARGV: nowMs:integer, id:string
 -- RETURNS 1: held ttlMs:integer

@@ -1,4 +1,4 @@
--- Sets how many permits there are in all, those that are out included.
+-- Sets the total number of permits, including those that are held.
 -- KEYS: count, leases, request
 -- ARGV: channel:string, publish:string, permits:integer, recordTtlMs:integer
 -- RETURNS 1: set
@@ -11,7 +11,7 @@ local available = readAvailable(counter)
 if available == nil then
   return -3
 end
--- A late copy must not undo what came after it.
+-- A delayed duplicate must not overwrite a later change.
 if redis.call('exists', request) == 1 then
   return 1
 end
@@ -20,7 +20,7 @@ redis.call('set', request, 'set', 'px', ARGV[4])
 if available == newAvailable then
   return 1
 end
--- In two steps: the difference of two numbers may be more than a double holds exactly. Neither touches the TTL.
+-- Use two steps, because the difference may exceed what a double represents exactly. Both commands keep the TTL.
 if available then
   redis.call('decrby', counter, available)
 end

@@ -1,4 +1,4 @@
--- Sets how many permits there are in all, unless somebody has said so before.
+-- Sets the total number of permits, unless the counter already exists.
 -- KEYS: count, leases, request
 -- ARGV: channel:string, publish:string, permits:integer, recordTtlMs:integer
 -- RETURNS 1: set
@@ -12,7 +12,7 @@ local available = readAvailable(counter)
 if available == nil then
   return -3
 end
--- A repeated call finds the note of the first one, and answers as that did.
+-- A duplicate finds the idempotency record and returns the original result.
 local record = redis.call('get', request)
 if record then
   return record == 'exists' and 0 or 1

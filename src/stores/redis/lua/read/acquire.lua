@@ -1,5 +1,5 @@
--- Takes the lock for reading: alone, beside other readers, or inside the writer's own hold; enters once more, or
--- repeats an attempt whose reply was lost. A read hold is there only with its field and its first hold key.
+-- Acquires or re-enters a read lock, unless a writer other than `writer` holds it. Safe to retry after a lost reply. An
+-- owner counts as a reader only if both its hash field and its first hold key exist.
 -- KEYS: lock, tombstone, reservation
 -- ARGV: owner:string, writer:string, count:integer, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted
@@ -30,7 +30,7 @@ end
 if not mode and redis.call('exists', lock) == 1 then
   return -3
 end
--- A reader leaves room for other readers. A read inside a write is a re-entry.
+-- A reader leaves room for other readers, hence 1 remaining permit. A read inside a write ignores reservations.
 if not held and mode ~= 'write' and mustYield(redis.call('hget', KEYS[3], 'waiter'), ARGV[5], 1, not mode) then
   return -5
 end
@@ -41,7 +41,7 @@ end
 local ttlMs = redis.call('pttl', lock)
 if mode and not held then
   local busy = mode ~= 'read' and redis.call('hexists', lock, ARGV[2] .. ':write') == 0
-  -- A lock in use has a TTL; a hash without one may be somebody's data, and must not get one.
+  -- A lock in use always has a TTL. A hash without one may be unrelated data, which must not be made to expire.
   local holder = (busy or ttlMs == -1) and firstOwner(lock, true)
   if holder == nil then
     return -3

@@ -1,4 +1,4 @@
--- Takes the lock from the readers that the caller has seen, and from nobody else; from none while somebody writes.
+-- Force-releases a read lock by removing only the listed readers. Does nothing while the lock is in write mode.
 -- KEYS: lock
 -- ARGV: channel:string, publish:string, owners:string...
 -- RETURNS 1: freed

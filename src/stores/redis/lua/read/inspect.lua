@@ -1,4 +1,5 @@
--- Reads who holds the lock for reading: owners and counts in turn. A reader whose hold has run out has the count 0.
+-- Returns a read/write lock's TTL and its readers, as alternating owners and hold counts. A reader whose hold has
+-- expired has a count of 0.
 -- KEYS: lock
 -- ARGV:
 -- RETURNS 1: held ttlMs:integer holders:string...

@@ -1,4 +1,4 @@
--- Leaves one read hold of several: lowers the owner's count to what remains. The hash's TTL stays as it is.
+-- Releases one nested read hold by lowering the owner's hold count to `count`. The lock's TTL is unchanged.
 -- KEYS: lock
 -- ARGV: owner:string, count:integer
 -- RETURNS 1: kept
@@ -13,7 +13,7 @@ if not held or (redis.call('exists', firstHoldKey) == 0 and not mayBeOnOtherNode
   return redis.call('exists', lock) == 1 and -1 or 0
 end
 if tonumber(held) > count then
-  -- A full server allows DEL, and after a first write the script may go on to HSET.
+  -- A server that is out of memory allows DEL, and then allows all later writes in the script.
   for i = tonumber(held), count + 1, -1 do
     redis.pcall('del', holdKey(lock, owner, i))
   end

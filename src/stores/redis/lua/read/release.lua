@@ -1,5 +1,5 @@
--- Ends a reader: removes its field and its holds, or leaves what remains of its minimum hold. Tells a waiter when the
--- last reader leaves, or those that remain end soon.
+-- Releases all of an owner's read holds, or keeps the lock held for keepMs (the remainder of a minimum hold). Notifies
+-- the waiters if the lock is free or will expire soon.
 -- KEYS: lock, tombstone
 -- ARGV: owner:string, channel:string, publish:string, keepMs:integer, entombMs:integer
 -- RETURNS 1: released
@@ -29,7 +29,7 @@ if held then
   if not found or keepMs == 0 or keepMinimumHold(lock, field, minHoldField, keepMs) then
     dropReader(lock, field, held)
   end
-  -- The hash of a writer lasts as long as the writer needs it.
+  -- In write mode the writer's lease determines the TTL, so it is left unchanged.
   local endsSoon = fields[1] == 'read' and updateExpiry(lock, leaverMs)
   shouldNotify = endsSoon or (found and keepMs > 0)
 end

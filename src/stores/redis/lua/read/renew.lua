@@ -1,5 +1,5 @@
--- Raises the TTL of many read holds and of their hashes. Never creates a key, never shortens a TTL, and touches no
--- reader but those named.
+-- Extends the TTL of each listed reader's hold keys and of its lock. Never creates a key and never shortens a TTL.
+-- Returns one result per reader: 1 if renewed, 0 if the lock is gone, -1 if the lock exists without this reader.
 -- KEYS: locks...
 -- ARGV: ttlMs:integer, owners:string...
 -- RETURNS: results:integer...
@@ -18,18 +18,18 @@ local results = {}
 for i, lock in ipairs(KEYS) do
   local owner = ARGV[i + 1]
   local held = redis.pcall('hget', lock, owner)
-  -- A hold whose key is gone has run out, whatever keeps the hash alive.
+  -- A hold whose key is missing has expired, even if other holders keep the hash alive.
   local firstHoldKey = holdKey(lock, owner, 1)
   if type(held) == 'string' and extendTtl(firstHoldKey, redis.call) then
     for hold = 2, tonumber(held) or 0 do
-      -- While the slot moves it may be missing, and then nobody can look for it.
+      -- During slot migration the server may refuse the key of a nested hold, hence pcall.
       extendTtl(holdKey(lock, owner, hold), redis.pcall)
     end
     extendTtl(lock, redis.call)
     results[i] = 1
   elseif type(held) == 'string' and mayBeOnOtherNode(lock, firstHoldKey) then
-    -- Neither renewed nor lost: the caller has to ask again.
-    return redis.error_reply('TRYAGAIN the read hold is not here while its slot moves')
+    -- The hold is neither renewed nor known to be lost, so the caller must retry.
+    return redis.error_reply('TRYAGAIN the read hold key is unavailable while its slot is migrating')
   else
     results[i] = -redis.call('exists', lock)
   end

@@ -1,4 +1,4 @@
--- Takes permits, or repeats an attempt whose reply was lost. A missing count begins with the initial one, if any.
+-- Acquires permits. A missing counter is created with `initial` permits, unless `initial` is negative. Safe to retry.
 -- KEYS: semaphore, request, reservation
 -- ARGV: permits:integer, initial:integer, requestMs:integer, channel:string, publish:string, waitedMs:integer
 -- RETURNS 1: granted left:string
@@ -16,13 +16,14 @@ local count = parseInteger(value or ARGV[2])
 if not count then
   return -3
 end
--- The note says what this request did before, so a repeated or late copy changes nothing.
+-- The idempotency record shows that this request has already run, so a duplicate takes no permits.
 local record = redis.call('get', request)
 if record then
   if not parseInteger(record) then
     return -2
   end
-  -- WAIT counts from the last write of its connection (since Redis 7.2), and the first copy may have come over another one.
+  -- Write something: since Redis 7.2, WAIT covers only its own connection's writes, and the original may have used
+  -- another.
   redis.call('pexpire', request, ARGV[3])
   return {1, value or '0'}
 end
@@ -36,8 +37,8 @@ end
 local granted = count >= permits
 local reservation = granted and value and redis.call('get', KEYS[3])
 if reservation then
-  -- The number does not show whether permits are held. It counts as idle if it has its initial value, if that is unknown,
-  -- or if the waiter with the reservation could have taken its permits.
+  -- The counter does not show whether permits are held. The semaphore counts as idle if the counter has its initial
+  -- value, if that value is unknown, or if the waiter with the reservation could have acquired its permits.
   local idle = count >= math.min(tonumber(ARGV[2]), tonumber(string.match(reservation, ' (%d+) ') or 0))
   if mustYield(reservation, ARGV[6], count - permits, idle) then
     return -5
@@ -48,7 +49,7 @@ if granted then
   redis.call('set', request, '-' .. ARGV[1], 'px', ARGV[3])
   count = count - permits
 end
--- As text, since clients read the largest integers wrongly.
+-- Return the count as a string, because some clients round integers near 2^53.
 local available = string.format('%.0f', count)
 if not value and count > 0 then
   redis.pcall(ARGV[5], ARGV[4], available)

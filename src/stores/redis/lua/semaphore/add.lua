@@ -1,4 +1,5 @@
--- Adds permits, or takes some off. A missing count begins with the initial one, or stays missing where that is negative.
+-- Adds permits, or removes some if `permits` is negative. A missing counter starts at `initial`, or stays missing if
+-- `initial` is negative.
 -- KEYS: semaphore, request
 -- ARGV: permits:integer, initial:integer, requestMs:integer, channel:string, publish:string
 -- RETURNS 1: added
@@ -26,7 +27,7 @@ if not count then
 end
 local sum = string.format('%.0f', count + tonumber(ARGV[1]))
 
--- A full server allows DEL, and after a first write the script may go on to SET.
+-- A server that is out of memory allows DEL, and then allows all later writes in the script.
 redis.call('del', request)
 if not value and count < 0 then
   redis.call('set', request, 'missing', 'px', ARGV[3])
@@ -37,9 +38,9 @@ if not parseInteger(sum) then
   return -1
 end
 redis.call('set', request, ARGV[1], 'px', ARGV[3])
--- INCRBY leaves the TTL as it is.
+-- Unlike SET, INCRBY keeps the key's TTL.
 redis.call('incrby', semaphore, value and ARGV[1] or sum)
--- Redisson's listeners break on a negative number.
+-- A negative number would break Redisson's listeners.
 local published = redis.pcall(ARGV[5], ARGV[4], tonumber(sum) < 0 and '0' or sum)
 if type(published) == 'table' then
   return 2

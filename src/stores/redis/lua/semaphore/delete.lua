@@ -1,4 +1,4 @@
--- Removes the number of permits, and tells the waiters.
+-- Deletes a semaphore's counter and notifies the waiters.
 -- KEYS: semaphore, request
 -- ARGV: requestMs:integer, channel:string, publish:string
 -- RETURNS 1: deleted

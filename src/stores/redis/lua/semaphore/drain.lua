@@ -1,4 +1,4 @@
--- Takes all permits that are free. A missing count counts as the initial one.
+-- Acquires all available permits and returns their number. A missing counter is treated as having `initial` permits.
 -- KEYS: semaphore, request
 -- ARGV: initial:integer, requestMs:integer
 -- RETURNS 1: drained permits:string
@@ -26,7 +26,7 @@ end
 local permits = string.format('%.0f', count)
 redis.call('set', request, '-' .. permits, 'px', ARGV[2])
 if value then
-  -- DECRBY leaves the TTL as it is.
+  -- Unlike SET, DECRBY keeps the key's TTL.
   redis.call('decrby', semaphore, permits)
 else
   redis.call('set', semaphore, '0')

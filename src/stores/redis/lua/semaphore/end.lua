@@ -1,4 +1,5 @@
--- Ends a request: gives back what it took, once, and notes that it is over, so that a late copy of it does nothing.
+-- Reverses a request's change to the counter at most once, and marks the request as ended so that a delayed duplicate
+-- does nothing. If the request's idempotency record is missing, releases `permits` permits.
 -- KEYS: semaphore, request
 -- ARGV: permits:integer, requestMs:integer, channel:string, publish:string
 -- RETURNS 1: released
@@ -20,8 +21,8 @@ local value = refund ~= 0 and redis.call('get', semaphore)
 local count = value and parseInteger(value)
 local newCount = count and parseInteger(string.format('%.0f', count + refund))
 
--- A full server allows PEXPIRE, and after a first write, even of nothing, the script may go on to SET. Not DEL: while its
--- slot moves, a key is not made anew where it was.
+-- A server that is out of memory allows PEXPIRE, even on a missing key, and then allows all later writes in the script.
+-- DEL is not an option: during slot migration a deleted key cannot be recreated on the same node.
 redis.call('pexpire', request, ARGV[2])
 if refund == 0 then
   redis.call('set', request, 'ended', 'px', ARGV[2])
@@ -34,7 +35,7 @@ end
 redis.call('set', request, 'ended', 'px', ARGV[2])
 redis.call('incrby', semaphore, string.format('%.0f', refund))
 if refund > 0 then
-  -- Redisson's listeners break on a negative number.
+  -- A negative number would break Redisson's listeners.
   local published = redis.pcall(ARGV[4], ARGV[3], string.format('%.0f', math.max(newCount, 0)))
   if type(published) == 'table' then
     return 2

@@ -1,4 +1,4 @@
--- Reads how many permits are free.
+-- Returns the number of available permits.
 -- KEYS: semaphore
 -- ARGV:
 -- RETURNS 1: counted count:string
@@ -12,5 +12,5 @@ end
 if not parseInteger(value) then
   return -3
 end
--- As text, since clients read the largest integers wrongly.
+-- Return the count as a string, because some clients round integers near 2^53.
 return {1, value}

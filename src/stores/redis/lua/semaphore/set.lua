@@ -1,4 +1,4 @@
--- Sets the number of permits where there is none.
+-- Sets the number of permits, unless the counter already exists.
 -- KEYS: semaphore, request
 -- ARGV: permits:integer, ttlMs:integer, requestMs:integer, channel:string, publish:string
 -- RETURNS 1: set

@@ -1,9 +1,9 @@
--- Tells which run of which server this is, and whose data it has.
+-- Returns the server's run id, which identifies the process, and its replication id, which identifies the data set.
 -- KEYS: name
 -- ARGV:
 -- RETURNS 1: known runId:string dataId:string
 
--- The key only leads the call to its node.
+-- The key serves only to route the call to the right node.
 local _ = KEYS[1]
 local server = redis.call('info', 'server')
 local replication = redis.call('info', 'replication')

@@ -1,4 +1,4 @@
--- Takes the lock from the owners that the caller has seen, and from nobody else. Nobody is told.
+-- Force-releases a spin lock by removing only the listed owners. Publishes nothing, since the waiters poll.
 -- KEYS: lock
 -- ARGV: owners:string...
 -- RETURNS 1: freed

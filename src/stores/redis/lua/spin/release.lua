@@ -1,4 +1,5 @@
--- Ends an owner: removes its field, or leaves the lock shut for the rest of its minimum hold. Nobody is told.
+-- Releases a spin lock without publishing, since the waiters poll. If keepMs > 0, the lock stays held for that long
+-- (the remainder of a minimum hold).
 -- KEYS: lock, tombstone
 -- ARGV: owner:string, keepMs:integer, entombMs:integer
 -- RETURNS 1: released

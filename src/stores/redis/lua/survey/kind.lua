@@ -1,4 +1,4 @@
--- Tells what kind of lock is under a name, if it is one. Of other data no more is read than that takes.
+-- Returns the kind of lock stored under a key, if any. Reads as little as possible of unrelated data.
 -- KEYS: name
 -- ARGV:
 -- RETURNS 1: lock

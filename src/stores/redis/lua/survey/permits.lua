@@ -1,4 +1,4 @@
--- Reads which permits are out: until when the first of them is, and their ids.
+-- Returns the earliest expiry time among the held permits, followed by up to `limit` of their ids.
 -- KEYS: leases
 -- ARGV: nowMs:integer, limit:integer
 -- RETURNS 1: out untilMs:string ids:string...
@@ -12,7 +12,7 @@ if #found == 0 then
 end
 local reply = {1, found[2]}
 for i = 1, #found, 2 do
-  -- They are raw bytes, which not every client can read.
+  -- Ids are stored as raw bytes, which not every client can decode.
   reply[#reply + 1] = string.gsub(found[i], '.', toHex)
 end
 return reply

@@ -1,4 +1,4 @@
--- Reads who stands first in the queue of a fair lock.
+-- Returns the first `limit` waiters in a fair lock's queue.
 -- KEYS: queue
 -- ARGV: limit:integer
 -- RETURNS: owners:string...

@@ -1,5 +1,5 @@
--- Looks at keys, each in four words: type, fingerprint, whether all of the value went into it, rest of its life.
--- Stops early when much was read, so that nobody else waits long.
+-- Returns four strings per key: its type, its fingerprint, '1' if the fingerprint covers the whole value, and its TTL.
+-- Stops after reading budgetBytes so as not to block the server, so the reply may cover only the first keys.
 -- KEYS: keys...
 -- ARGV: exactBytes:integer, budgetBytes:integer
 -- RETURNS: values:string...

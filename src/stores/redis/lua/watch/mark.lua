@@ -1,4 +1,4 @@
--- Notes what the handlers of a watch have handled: field and text in turn; an empty text removes the field.
+-- Saves a watch's checkpoints, given as alternating fields and values. An empty value deletes the field.
 -- KEYS: marks
 -- ARGV: ttlMs:integer, notes:string...
 -- RETURNS 1: marked

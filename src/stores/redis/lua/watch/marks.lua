@@ -1,4 +1,4 @@
--- Reads what the handlers of a watch have handled: fields and texts in turn.
+-- Returns a watch's checkpoints as alternating fields and values.
 -- KEYS: marks
 -- ARGV:
 -- RETURNS: marks:string...

@@ -1,4 +1,5 @@
--- Takes a step through all keys that fit a pattern. The pattern stands among the keys, where rights are judged.
+-- Returns one SCAN page of the keys that match a pattern. The pattern is passed as a key, so that ACL rules apply to
+-- it.
 -- KEYS: pattern
 -- ARGV: cursor:string, count:integer
 -- RETURNS 1: scanned cursor:string keys:string...

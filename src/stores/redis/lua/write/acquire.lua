@@ -1,4 +1,4 @@
--- Takes the lock for writing, enters it once more, or repeats an attempt whose reply was lost.
+-- Acquires or re-enters a write lock. Safe to retry after a lost reply.
 -- KEYS: lock, tombstone, reservation
 -- ARGV: owner:string, count:integer, leaseMs:integer, waitedMs:integer
 -- RETURNS 1: granted
@@ -26,7 +26,7 @@ if found == 0 or onlyReserved then
   return 1
 end
 
--- The count is absolute, so a repeated or late copy of this call changes nothing.
+-- The hold count is absolute, so a duplicate of this call does not increase it.
 local held = redis.call('hget', lock, writer)
 if held then
   if redis.call('pttl', lock) < leaseMs then
@@ -44,7 +44,7 @@ if redis.call('exists', KEYS[2]) == 1 then
   return -2
 end
 
--- A hash without a mode is another lock's, or somebody's data.
+-- A hash without a 'mode' field is another kind of lock, or unrelated data.
 local mode = redis.call('hget', lock, 'mode')
 local holder = mode and firstOwner(lock, true)
 if not holder then

@@ -1,4 +1,4 @@
--- Takes the lock from the writer that the caller has seen, and from nobody else. Reads inside the write go on.
+-- Force-releases a write lock by removing only the listed writers. Read holds taken inside the write lock remain.
 -- KEYS: lock
 -- ARGV: channel:string, publish:string, owners:string...
 -- RETURNS 1: freed
@@ -14,8 +14,8 @@ if redis.call('hget', lock, 'mode') ~= 'write' then
 end
 local removed = 0
 for i = 3, #ARGV do
-  -- The rest of a minimum hold, and a write inside a transaction, are fields of their own names; a reader of the
-  -- writer's name is not.
+  -- A minimum hold or a write inside a Redisson transaction is listed by its full field name. Any other owner needs
+  -- ':write', because the bare name is the field of that owner's read hold.
   local isFullField = string.find(ARGV[i], ':00$') or isWriter(ARGV[i])
   local field = isFullField and ARGV[i] or ARGV[i] .. ':write'
   removed = removed + redis.call('hdel', lock, field)

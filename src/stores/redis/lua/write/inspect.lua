@@ -1,4 +1,4 @@
--- Reads who holds the lock for writing: owners and counts in turn.
+-- Returns a read/write lock's TTL and its writers, as alternating owners and hold counts.
 -- KEYS: lock
 -- ARGV:
 -- RETURNS 1: held ttlMs:integer holders:string...
@@ -18,7 +18,7 @@ local reply = {1, redis.call('pttl', lock)}
 local fields = redis.call('hgetall', lock)
 for i = 1, #fields, 2 do
   local field = fields[i]
-  -- The rest of a minimum hold stands there as `:00`.
+  -- A field that ends in ':00' is a writer's minimum hold.
   if mode == 'write' and (isWriter(field) or string.find(field, ':00$')) then
     reply[#reply + 1] = (string.gsub(field, ':write$', ''))
     reply[#reply + 1] = fields[i + 1]

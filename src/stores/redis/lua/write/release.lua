@@ -1,5 +1,5 @@
--- Ends a writer, or leaves the lock shut for the rest of its minimum hold, and tells all waiters. Reads inside the
--- write go on, and others may join them; then the rest is one of them, and keeps writers out.
+-- Releases a write lock, or keeps it held for keepMs (the remainder of a minimum hold), and notifies all waiters. If
+-- the writer also has read holds, the lock switches to read mode and the minimum hold becomes a read hold.
 -- KEYS: lock, tombstone
 -- ARGV: owner:string, channel:string, publish:string, keepMs:integer, entombMs:integer
 -- RETURNS 1: released
@@ -12,9 +12,9 @@
 -- INCLUDE: read-write/writers
 -- BATCH: 32
 local lock, keepMs = KEYS[1], tonumber(ARGV[4])
--- What is left of a minimum hold stands under a name that no late renewal raises and no late copy of this call finds again.
+-- A minimum hold is stored under a different field, so that a delayed renewal or duplicate release cannot extend it.
 local minHoldField = ARGV[1] .. ':00'
--- HDEL is a write that a full server allows; after it the script may go on to others.
+-- A server that is out of memory allows HDEL, and then allows all later writes in the script.
 local found = redis.call('hdel', lock, ARGV[1] .. ':write')
 local released = found
 if keepMs > 0 and found == 0 then
@@ -29,7 +29,7 @@ elseif keepMs > 0 then
   if alone then
     redis.call('pexpire', lock, ARGV[4])
   else
-    -- Refused while the slot moves: then only the readers inside keep others out.
+    -- During slot migration this key cannot be created. Only the writer's own read holds then keep other writers out.
     redis.pcall('set', holdKey(lock, minHoldField, 1), '1', 'px', ARGV[4])
     if redis.call('pttl', lock) < keepMs then
       redis.call('pexpire', lock, ARGV[4])

@@ -1,10 +1,10 @@
--- More values at once are too many for Lua.
+-- Lua's unpack() fails on much longer lists.
 local MAX_UNPACK = 5000
--- The queue's deadlines may be so far behind before they are moved on.
+-- Deadlines are postponed only when they lag by more than this.
 local LAG_TOLERANCE_MS = 100
 
--- Moves the deadlines of a queue's owners from the `first` on, all with one command: one for each would cost far more.
--- The key `spare` lasts no longer than that.
+-- Adds deltaMs to the deadlines of owners[first] and all later owners. One ZUNIONSTORE is much cheaper than a command
+-- per owner. `scratch` is a temporary key, deleted before the function returns.
 local function shiftDeadlines(deadlines, scratch, owners, first, deltaMs)
   if not owners[first] then
     return
@@ -12,28 +12,29 @@ local function shiftDeadlines(deadlines, scratch, owners, first, deltaMs)
   for i = first, #owners, MAX_UNPACK do
     redis.call('sadd', scratch, unpack(owners, i, math.min(i + MAX_UNPACK - 1, #owners)))
   end
-  -- In a set each member counts as 1.
+  -- ZUNIONSTORE gives each member of a plain set a score of 1, so the weight is the amount added.
   redis.call('zunionstore', deadlines, 2, deadlines, scratch, 'weights', 1, deltaMs)
   redis.call('del', scratch)
 end
 
--- How far the queue's deadlines are behind, by that of its head: it counts from the end of the holder's TTL, and all others
--- from it.
+-- Returns how many ms the queue's deadlines must be postponed, or 0. The head's deadline should be waitMs after the
+-- holder's lease ends (leaseEndMs), and each later deadline is based on the one before it.
 local function deadlineLagMs(deadlines, head, waitMs, leaseEndMs)
   local deadline = redis.call('zscore', deadlines, head)
   local lagMs = deadline and leaseEndMs + waitMs - deadline or 0
   return lagMs > LAG_TOLERANCE_MS and lagMs or 0
 end
 
--- Takes an owner out of the queue; those behind it do not count with its wait any more. The holder's TTL ends at `endMs`.
--- Answers whether it was in.
+-- Removes an owner from the queue and subtracts its waitMs from the deadlines of the waiters after it. leaseEndMs is
+-- the time at which the holder's lease ends. Returns whether the owner was queued.
 local function dequeue(queue, deadlines, scratch, owner, waitMs, leaseEndMs)
   local owners = redis.call('lrange', queue, 0, -1)
   local position = 1
   while owners[position] and owners[position] ~= owner do
     position = position + 1
   end
-  -- In a queue that never empties the clock would overtake the deadlines, and the living would be dropped.
+  -- Without this correction, the deadlines in a queue that never empties would fall behind the clock, and live waiters
+  -- would be dropped.
   local lagMs = position == 1 and deadlineLagMs(deadlines, owner, waitMs, leaseEndMs) or 0
   shiftDeadlines(deadlines, scratch, owners, position + 1, lagMs - waitMs)
   local found = redis.call('zrem', deadlines, owner)

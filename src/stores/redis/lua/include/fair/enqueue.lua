@@ -1,11 +1,12 @@
--- Whoever had a place and finds nobody in the queue knows that it was lost: all who stood there are told, and come back.
+-- If the caller was already queued (ARGV[9]) but the queue is empty, the queue was lost. Wakes all waiters so that they
+-- join it again.
 local function wakeIfQueueLost(head, channel, publish)
   if ARGV[9] == '1' and not head then
     notify(nil, channel, publish)
   end
 end
 
--- Puts the caller into the queue, or keeps its place there. Answers when it might come to it.
+-- Appends the owner to the queue, or keeps its existing entry. Returns the estimated wait in ms.
 local function enqueue(queue, deadlines, owner, options)
   local nowMs, waitMs, ttlMs = options.nowMs, options.waitMs, options.ttlMs
   if not redis.call('zscore', deadlines, owner) then
@@ -16,7 +17,7 @@ local function enqueue(queue, deadlines, owner, options)
     return estimatedWaitMs
   end
   local estimatedWaitMs = math.max(0, ttlMs)
-  -- The holder holds on longer than was known: that is true for all who stand behind the head, too.
+  -- If the holder has extended its lease, postpone the deadlines of all waiters, not only that of the head.
   local lagMs = options.head == owner and deadlineLagMs(deadlines, owner, waitMs, nowMs + estimatedWaitMs) or 0
   if lagMs > 0 then
     shiftDeadlines(deadlines, options.scratch, redis.call('lrange', queue, 0, -1), 1, lagMs)

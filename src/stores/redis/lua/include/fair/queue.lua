@@ -1,6 +1,6 @@
--- The queue of a fair lock as Redisson keeps it: a list of owners, and a sorted set with the deadline of each.
+-- A fair lock's queue in Redisson's format: a list of owners, and a sorted set with each owner's deadline.
 
--- Makes both agree again after somebody has touched one of them: one place and one deadline for each owner.
+-- Restores one list entry and one deadline per owner if the two keys differ in size, e.g. after a manual change.
 local function repairQueue(queue, deadlines)
   if redis.call('llen', queue) == redis.call('zcard', deadlines) then
     return
@@ -21,23 +21,24 @@ local function repairQueue(queue, deadlines)
   end
 end
 
--- How long an owner's place is kept. A client whose clock is ahead must not drop others before their time: what is over by
--- its clock has to be over by the server's, too.
+-- Returns the ms until an owner's queue entry expires. An entry has expired only if both the client's and the server's
+-- clock say so, which keeps a client with a fast clock from dropping other waiters early.
 local function msUntilDeadline(deadlines, owner, nowMs)
   local deadline = redis.call('zscore', deadlines, owner) or 0
   if deadline - nowMs > 0 then
     return deadline - nowMs
   end
   local time = redis.pcall('time')
-  -- Without TIME the client's clock decides alone, as in Redisson. A wrong clock then costs fairness, never exclusion.
+  -- If TIME is refused, use only the client's clock, as Redisson does. Clock skew then affects fairness, but never
+  -- mutual exclusion.
   if time.err then
     return deadline - nowMs
   end
   return deadline - math.min(nowMs, time[1] * 1000 + math.floor(time[2] / 1000))
 end
 
--- Drops dead heads, but never the caller, who is alive. Answers the head, how long its place is kept if it is another one,
--- and whether it is new.
+-- Removes expired entries from the front of the queue, except the caller's, since the caller is alive. Returns the
+-- head, the ms until its entry expires (0 for the caller or an empty queue), and whether the head changed.
 local function dropExpiredHeads(queue, deadlines, nowMs, caller)
   local headChanged = false
   while true do

@@ -1,24 +1,25 @@
--- The largest number that a double holds exactly.
+-- The largest integer that a double represents exactly (2^53 - 1).
 local MAX_SAFE_INTEGER = 9007199254740991
 
--- The number under the count's key; false: there is none, nil: it is somebody's data.
+-- Returns the number of available permits, false if the key is missing, or nil if it holds unrelated data.
 local function readAvailable(counter)
   local value = redis.call('get', counter)
   return value and parseInteger(value)
 end
 
--- As text, since clients read the largest integers wrongly.
+-- Formats an integer as a string, because some clients round integer replies near 2^53.
 local function formatInteger(number)
   return string.format('%.0f', number)
 end
 
--- So many permits are available again; returns how many are then. A number that somebody has set too high stays where
--- it can be counted.
+-- Adds permits to the counter and returns its new value. The value is capped at MAX_SAFE_INTEGER, in case the counter
+-- was set too high externally.
 local function returnPermits(counter, available, permits)
   return redis.call('incrby', counter, math.min(permits, MAX_SAFE_INTEGER - available))
 end
 
--- Whether the message to the waiters was published. Never a negative number: Java's listeners break on it.
+-- Publishes a number of permits to the waiters and returns whether that succeeded. Negative numbers are sent as 0,
+-- because they break Redisson's listeners.
 local function publishPermits(publish, channel, permits)
   return type(redis.pcall(publish, channel, math.max(permits, 0))) ~= 'table'
 end

@@ -1,4 +1,4 @@
--- The ids that are already out, and the arguments of ZADD for all ids. An expiry is never brought forward.
+-- Returns the ids that are already held, and the ZADD arguments for all ids. An existing expiry is never shortened.
 local function leaseEntries(leases, ids, expiresAtMs)
   local held, zaddArgs = {}, {}
   for i, id in ipairs(ids) do

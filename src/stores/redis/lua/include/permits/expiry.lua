@@ -1,33 +1,31 @@
--- Takes permits out of the leases, at most 1 000, and counts those that were there as available again; returns what
--- is available then, or false if none was there.
+-- Removes up to 1,000 permit ids from the leases and makes those that were present available again. Returns the new
+-- number of available permits, or false if none was present.
 local function reclaim(counter, leases, ids, available)
   local removed = #ids == 0 and 0 or redis.call('zrem', leases, unpack(ids))
   return removed > 0 and returnPermits(counter, available, removed)
 end
 
--- At most so many of the permits that have expired.
+-- Returns the ids of up to `limit` permits that have expired by atMs.
 local function expiredIds(leases, atMs, limit)
   return redis.call('zrangebyscore', leases, '-inf', atMs, 'limit', 0, limit)
 end
 
--- How long the next permit is still out; -1: none expires.
+-- Returns the ms until the next permit expires, or -1 if no permit expires.
 local function msUntilNextExpiry(leases, atMs)
   local first = redis.call('zrange', leases, 0, 0, 'withscores')
   local score = tonumber(first[2] or NO_EXPIRY_MS)
   return score < NO_EXPIRY_MS and math.max(score - atMs, 0) or -1
 end
 
--- The answer to whoever has what they wanted.
 local function grantedReply(leases, available, ttlMs)
   return {1, formatInteger(available), formatInteger(available + redis.call('zcard', leases)), ttlMs}
 end
 
--- The answer to whoever wants more than there are.
 local function busyReply(leases, available, atMs)
   return {0, formatInteger(available), formatInteger(available + redis.call('zcard', leases)), msUntilNextExpiry(leases, atMs)}
 end
 
--- The leases live as long as the count, and never shorter than before.
+-- Extends the TTL of the leases key so that it does not expire before the counter. Never shortens the TTL.
 local function alignExpiry(counter, leases)
   local counterMs, leasesMs = redis.call('pttl', counter), redis.call('pttl', leases)
   if counterMs > leasesMs then

@@ -1,4 +1,4 @@
--- The ids among the arguments, from this one on.
+-- Decodes the hexadecimal permit ids in ARGV, starting at index `first`.
 local function idsFromArgs(first)
   local ids = {}
   for i = first, #ARGV do

@@ -1,4 +1,4 @@
--- Whether a field is a writer's; inside a transaction Redisson appends the id of that.
+-- Whether a hash field belongs to a writer. Inside a transaction, Redisson appends the transaction id to the field.
 local function isWriter(field)
   return string.find(field, ':write$') or string.find(field, ':write:%x+$')
 end

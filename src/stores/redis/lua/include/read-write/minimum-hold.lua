@@ -1,7 +1,8 @@
--- Leaves what remains of a reader's minimum hold, under a name that no late renewal raises and no late copy of the release
--- finds again. While the slot moves no key can be made for that: then it stands under the reader's own name.
+-- Keeps a released read lock held for keepMs under the field minHoldField, so that a delayed renewal or duplicate
+-- release cannot extend it. During slot migration the new hold key cannot be created, so the owner's own field is kept
+-- instead, and the function returns false.
 local function keepMinimumHold(lock, owner, minHoldField, keepMs)
-  -- HDEL is a write that a full server allows; after it a script may go on to others.
+  -- A server that is out of memory allows HDEL, and then allows all later writes in the script.
   redis.call('hdel', lock, owner)
   local keptField = minHoldField
   if redis.pcall('set', holdKey(lock, minHoldField, 1), '1', 'px', keepMs).err then

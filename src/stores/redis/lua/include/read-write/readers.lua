@@ -1,17 +1,17 @@
--- The key of an owner's i-th read hold; its TTL is the lease of that hold.
+-- Returns the key of an owner's i-th read hold. The key's TTL is the lease of that hold.
 local function holdKey(lock, owner, i)
   local base = string.find(lock, '{', 1, true) and lock or '{' .. lock .. '}'
   return base .. ':' .. owner .. ':rwlock_timeout:' .. i
 end
 
--- Whether a hold's key that seems to be missing may be at another node. While the slot moves, the node that gets it answers
--- for a single key as if it had them all, but refuses two of which one is missing.
+-- Whether a hold key that appears to be missing may be on another node. During slot migration the importing node
+-- reports a single absent key as missing, but refuses a command with two keys if one of them is absent.
 local function mayBeOnOtherNode(lock, key)
   return type(redis.pcall('exists', lock, key)) ~= 'number'
 end
 
--- How long the longest of an owner's read holds still lasts; below 1: all have run out. While the slot moves to another
--- node, that of a key which is not here cannot be told, and may be long.
+-- Returns the longest remaining lease among an owner's read holds, in ms; below 1 if all have expired. Returns
+-- math.huge if a lease is unknown, e.g. because slot migration has put its key on another node.
 local function longestHoldMs(lock, owner, count)
   local longestMs = -2
   for i = tonumber(count) or 0, 1, -1 do
@@ -23,12 +23,12 @@ local function longestHoldMs(lock, owner, count)
   return longestMs
 end
 
--- Removes a reader and its holds.
+-- Removes a reader's field and all of its hold keys.
 local function dropReader(lock, owner, count)
-  -- HDEL and DEL are writes that a full server allows; after them a script may go on to others.
+  -- A server that is out of memory allows HDEL and DEL, and then allows all later writes in the script.
   redis.call('hdel', lock, owner)
   for i = tonumber(count) or 0, 1, -1 do
-    -- Refused for one that is not here while the slot moves.
+    -- During slot migration the server refuses a key that is not on this node, hence pcall.
     redis.pcall('del', holdKey(lock, owner, i))
   end
 end

@@ -1,11 +1,12 @@
--- How long the hash of the readers that remain has to last.
+-- With more readers than this, the readers' holds are sampled instead of all being read.
 local SAMPLE_SIZE = 4
--- What the watchdog renews every third of its time has two thirds of it left, less what the way takes.
+-- A hold that the watchdog renews every third of its lease has at least two thirds left, minus network latency.
 local SIMILAR_LEASE_RATIO = 0.6
--- Waiters look by themselves after so many milliseconds, and learn of a later end in time.
+-- Waiters poll at least this often, so they need no message about an expiry that is further away.
 local POLL_INTERVAL_MS = 5000
 
--- Whether one of a few readers, picked at random, still needs that long. Servers before 6.2 cannot pick.
+-- Whether any of a few random readers has a hold of at least minMs left. Always false before Redis 6.2, which lacks
+-- HRANDFIELD.
 local function sampleHasLongHold(lock, minMs)
   local picked = redis.pcall('hrandfield', lock, SAMPLE_SIZE, 'withvalues')
   for i = 1, #picked, 2 do
@@ -16,14 +17,14 @@ local function sampleHasLongHold(lock, minMs)
   return false
 end
 
--- After a reader is gone whose longest hold had `own` left: lets the hash last as long as the longest hold of
--- those that remain, or frees the lock if none does. True: waiters must be told, since it is free, or will be
--- soon and earlier than they know. The cost must not grow with every reader:
--- with many of them the TTL is looked at only if it was the leaving one's; one that is kept alive like it ends the look.
+-- Called after a reader with leaverMs of lease left has been removed. Shortens the lock's TTL to the longest remaining
+-- hold, or deletes the lock if no hold remains. Returns true if waiters must be woken, because the lock is free or will
+-- expire before their next poll. To keep releases cheap with many readers, the scan runs only if the removed reader
+-- determined the TTL, and stops at the first reader with a similar lease.
 local function updateExpiry(lock, leaverMs)
   local readers = redis.call('hlen', lock) - 1
   local ttlMs = redis.call('pttl', lock)
-  -- On old servers time goes on within a script.
+  -- The 2 ms of tolerance are for old servers, whose clock advances while a script runs.
   if readers > SAMPLE_SIZE and (ttlMs > leaverMs + 2 or sampleHasLongHold(lock, leaverMs * SIMILAR_LEASE_RATIO)) then
     return false
   end

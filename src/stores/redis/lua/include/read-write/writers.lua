@@ -1,4 +1,4 @@
--- After the writer is gone: the writer's own readers go on as readers; without any the lock is free.
+-- Called after the writer has been removed. Switches the lock to read mode if read holds remain, or else deletes it.
 local function downgradeOrFree(lock)
   if redis.call('hlen', lock) == 1 then
     redis.call('del', lock)
@@ -8,7 +8,8 @@ local function downgradeOrFree(lock)
   updateExpiry(lock, math.huge)
 end
 
--- Tells all waiters. Redisson's `1` wakes only those that sleep already, a `0` one that is about to, too: so both.
+-- Wakes all waiters and returns whether publishing succeeded. Both messages are needed: in Redisson, '1' wakes only the
+-- threads that are already waiting, while '0' also wakes one that is about to wait.
 local function notifyAll(publish, channel)
   local published = redis.pcall(publish, channel, '1')
   redis.pcall(publish, channel, '0')
