@@ -9,7 +9,11 @@ import type { ResolvedHoldfastOptions } from '../../options/options.js'
 import { PreparedBackend, type ConnectedBackend } from '../../engine/backend.js'
 import { rejectInapplicableOptions } from '../../options/store-options.js'
 
-/** Opens a session with the ensemble of an address. @throws TypeError for a bad address; rejects with what went wrong last */
+/**
+ * Opens a session with the ensemble at `url`. Rejects with the last connection error if no server accepts one
+ * in time.
+ * @throws TypeError if the address is invalid
+ */
 export async function connectZooKeeper(
   url: string,
   options: ResolvedHoldfastOptions,
@@ -29,7 +33,11 @@ export async function connectZooKeeper(
   }
 }
 
-/** Examines an ensemble without connecting first. Undefined for another store's address. @throws TypeError for a bad address or option */
+/**
+ * Collects the doctor's facts without an existing session. Returns undefined if `url` is not a ZooKeeper
+ * address.
+ * @throws TypeError if the address or an option is invalid
+ */
 export function collectZooKeeperFacts(
   url: string,
   options: ResolvedHoldfastOptions,

@@ -25,7 +25,7 @@ import { Reservations } from './sequential/permits/reservations.js'
 import type { SessionAdapter, StoreAdapter } from './sequential/adapter.js'
 import { SessionManager } from './sequential/session-manager.js'
 
-/** The handlers without their types, whose product is too large for the compiler. */
+/** The handlers by operation name. They are untyped because the combined type is too large for the compiler. */
 const HANDLERS: Readonly<Record<string, unknown>> = {
   ...lockHandlers,
   ...fairHandlers,
@@ -40,14 +40,13 @@ type Handler<O extends Operation> = (
   services: LockServices,
 ) => Promise<ReplyOf<O>>
 
-/** What is there instead of the objects that exist for the sake of other stores. */
+/** The objects that ZooKeeper does not support, each with the advice for its error message. */
 const ALTERNATIVES: Readonly<Partial<Record<ObjectType, string>>> = {
   mutex: 'use lock()',
   spinLock: 'use lock(), whose waiters are told of each release',
   semaphore: 'use permitSemaphore(), whose permits come back when their process ends',
   redLock: 'use lock(): the store is a majority by itself',
 }
-/** What only looks. */
 const READ_ONLY_OPS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'lock.inspect',
   'read.inspect',
@@ -58,7 +57,7 @@ const READ_ONLY_OPS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'permits.rest',
   'survey.look',
 ])
-/** Whoever is given names asks for all of them at once. */
+/** Callers inspect all names of a page concurrently, so pages are kept small. */
 const NAMES_PER_PAGE = 50
 
 /** `index` is set if the operation has several names. */
@@ -68,14 +67,14 @@ function isForeignReply(reply: unknown): reply is IndexedForeignReply {
   return typeof reply === 'object' && reply !== null && 'outcome' in reply && reply.outcome === 'foreign'
 }
 
-/** What the engine works with. */
+/** The clock and timeout of a {@link ZooKeeperEngine}. */
 export interface ZooKeeperEngineOptions {
   readonly clock: Clock
-  /** How long a list waits for a connection, since it has no deadline of its own. */
+  /** How long listing names or clients waits for a connection. These calls have no deadline of their own. */
   readonly listTimeoutMs: number
 }
 
-/** The engine for stores that keep places in order, and end them with the session of their owner. */
+/** Executes Holdfast's operations on ZooKeeper, where a lock is a queue of ephemeral sequential nodes. */
 export class ZooKeeperEngine implements Engine {
   readonly name: string
   readonly keyPrefix = ''
@@ -104,7 +103,7 @@ export class ZooKeeperEngine implements Engine {
     this.#listTimeoutMs = listTimeoutMs
     this.#wakeUps = new WakeUps(() => this.connected)
     this.#entries = new LocalEntries(clock, {
-      // Who waits in this process may have no place yet, since only the first does.
+      // Local waiters may have no node and no watch yet, so wake them directly.
       onReleased: (entry) => {
         this.#wakeUps.notify({ family: entry.family, name: entry.name })
       },
@@ -153,7 +152,7 @@ export class ZooKeeperEngine implements Engine {
     return { address: this.#store.address, trouble: this.#sessions.current.lastError }
   }
 
-  /** A session is proven by writes, and each proof lasts for a time only. */
+  /** How long a committed write guarantees that the session is alive. */
   get trustMs(): number {
     return this.#sessions.current.validityMs
   }
@@ -170,19 +169,20 @@ export class ZooKeeperEngine implements Engine {
 
   async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
     const isFirstSend = delivery.sends === 0
-    // Writes are noted when they are sent. Without a note, whoever gives up is told that there was no connection.
+    // Writes record their own send time. Record reads here, or a timeout would be reported as a missing
+    // connection.
     if (this.connected && READ_ONLY_OPS.has(operation.op)) noteSending(delivery, this.#clock.now())
     const reply = await this.#execute(operation, delivery).catch((error: unknown) => {
-      // A session that was closed to remove a stuck node has a successor.
+      // A session that was closed to remove an undeletable node is replaced, so the caller can retry.
       const replaced = error instanceof EngineError && error.kind === 'closed' && !this.closed
       throw replaced ? sessionEndedError(error.outcome) : error
     })
-    // Nothing is ever sent twice, and what was not answered is looked for.
+    // The client never resends a request, so the first attempt reached the server at most once.
     noteAnswered(delivery, isFirstSend)
     return (isForeignReply(reply) ? await this.#withDescription(operation, reply) : reply) as ReplyOf<O>
   }
 
-  /** Adds what the name holds to the reply. If that cannot be read, the reply stays as it is. */
+  /** Adds a description of the znode's contents to a wrong-type reply, if the znode can be read. */
   async #withDescription(operation: Operation, reply: IndexedForeignReply): Promise<IndexedForeignReply> {
     const names = 'names' in operation ? operation.names : 'name' in operation ? [operation.name] : []
     const name = names[reply.index ?? 0]
@@ -222,13 +222,13 @@ export class ZooKeeperEngine implements Engine {
     }
   }
 
-  /** All renewals share one write. */
+  /** All renewals can share one `multi` request. */
   batchKey(): string {
     return ''
   }
 
   checkName(): void {
-    // What a path cannot have is encoded.
+    // Every name is valid, because `encodeName` escapes what a path cannot contain.
   }
 
   checkObject(type: ObjectType): void {
@@ -245,7 +245,10 @@ export class ZooKeeperEngine implements Engine {
     return this.#store.collectFacts(timeoutMs)
   }
 
-  /** What is still held ends by itself: others must not enter under work that goes on. */
+  /**
+   * Keeps the session open until the last entry has ended. Closing it earlier would free locks whose work is
+   * still running.
+   */
   async close(): Promise<void> {
     this.#closing = true
     this.#entries.minHolds.warnOfExit()
@@ -253,7 +256,10 @@ export class ZooKeeperEngine implements Engine {
     else if (!this.connected) this.#closeIfStillDisconnected()
   }
 
-  /** Without a connection for so long, what is held cannot be ended before its session is. */
+  /**
+   * Stops reconnecting after `close()` once the session's validity has run out. The servers then expire the
+   * remaining nodes.
+   */
   #closeIfStillDisconnected(): void {
     const closeIfDisconnected = (): void => {
       if (!this.connected) void this.#sessions.close()
@@ -280,16 +286,17 @@ export class ZooKeeperEngine implements Engine {
       // This deletes a permit semaphore, since the engine has no other kind.
       case 'semaphore.delete':
         return deleteTotal(this.#services.counters, operation, delivery)
-      // What was deleted has given nobody anything that could be taken back.
+      // This undoes an abandoned semaphore operation. The only one here is delete, which leaves nothing to
+      // undo.
       case 'semaphore.end':
         return { outcome: 'marked' }
-      // Only semaphores reserve. The waiters of a lock already have places in its queue.
+      // Only semaphores use reservations. The waiters of a lock already have nodes in its queue.
       case 'reservation.set':
         return this.#reservations.set(operation, delivery)
       case 'survey.look':
         return this.#services.inspector.inspectAny(operation.name, delivery)
       default: {
-        // The compiler cannot see that handler and reply belong to this operation; the table pairs them.
+        // The table pairs each operation with its reply type, which the compiler cannot infer here.
         const handler = HANDLERS[operation.op] as Handler<Operation> | undefined
         if (handler !== undefined) return handler(operation, delivery, this.#services)
         const reason = `${operation.op} is not offered on ${this.name}`

@@ -5,7 +5,7 @@ import { readStatus } from './four-letter-words.js'
 const DIAGNOSIS_TIMEOUT_MS = 1_000
 const DROPPED = 'the server dropped the connection during the handshake'
 
-/** A server closed the connection instead of answering the handshake. It never says why. */
+/** A server closed the connection instead of answering the handshake. The protocol gives no reason. */
 export class HandshakeDroppedError extends Error {
   readonly #endpoint: Endpoint
   readonly #tls: ConnectionOptions | undefined
@@ -19,7 +19,7 @@ export class HandshakeDroppedError extends Error {
     this.#tls = tls
   }
 
-  /** Narrows the cause down with `srvr`. Never rejects. */
+  /** Returns a more specific error if the `srvr` command reveals the cause. Never rejects. */
   async diagnose(): Promise<Error> {
     const probe = { endpoint: this.#endpoint, tls: this.#tls, timeoutMs: DIAGNOSIS_TIMEOUT_MS }
     const status = await readStatus(probe).catch(() => undefined)
@@ -37,11 +37,14 @@ function tlsMismatch(tls: ConnectionOptions | undefined): string {
   return tls === undefined ? 'expect TLS (zookeepers://)' : 'have other TLS settings'
 }
 
-/** Why the latest connection attempts failed. The last failure alone may hide the one that matters. */
+/** Collects the errors of recent connection attempts, because the last error alone may hide the real cause. */
 export class ConnectFailures {
   readonly #byAddress = new Map<string, Error>()
 
-  /** Records a failure, and keeps the latest `limit`. `endpoint` is undefined if the DNS lookup failed. */
+  /**
+   * Records a failure, and keeps only the latest `limit` addresses. `endpoint` is undefined if the DNS lookup
+   * failed.
+   */
   add(endpoint: Endpoint | undefined, error: Error, limit: number): void {
     const address = endpoint === undefined ? 'DNS' : describeEndpoint(endpoint)
     this.#byAddress.delete(address)
@@ -53,7 +56,7 @@ export class ConnectFailures {
     this.#byAddress.clear()
   }
 
-  /** One error for all recorded failures, or undefined if there are none. */
+  /** Combines the recorded failures into one error. Returns undefined if there are none. */
   summary(): Error | undefined {
     return summarize([...this.#byAddress])
   }

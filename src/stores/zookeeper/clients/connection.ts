@@ -17,47 +17,47 @@ import {
 import { PING, XID, type Request } from './requests.js'
 import type { SessionValidity } from './session.js'
 
-/** What a session shows to its next server. */
+/** The id and password with which a session resumes on a new connection. */
 export interface SessionCredentials {
-  /** 0n: there is no session yet. */
+  /** `0n` requests a new session. */
   readonly id: bigint
   readonly password: Buffer
 }
 
-/** What a server gives in return. */
+/** The server's reply to the handshake, with the negotiated session timeout. */
 export interface ConnectResponse extends SessionCredentials {
   readonly timeoutMs: number
 }
 
-/** Where a connection goes, and what it says first. */
+/** The server to connect to, and the contents of the handshake. */
 export interface ConnectParameters {
   readonly server: Endpoint
-  /** Undefined: no TLS. */
+  /** Undefined for a plain TCP connection. */
   readonly tls: ConnectionOptions | undefined
   readonly credentials: SessionCredentials
-  /** Asked for as the session's time-out. */
+  /** The session timeout to request. */
   readonly sessionTimeoutMs: number
-  /** The last transaction that was seen: a server that is behind refuses. */
+  /** The highest zxid that the client has seen. A server that is behind it rejects the connection. */
   readonly lastZxid: bigint
-  /** For the way there and the answer. */
+  /** Covers both connecting and waiting for the handshake's reply. */
   readonly handshakeTimeoutMs: number
 }
 
-/** The events of a connection. */
+/** The callbacks through which a connection reports to its session. */
 export interface ConnectionEvents {
-  /** A watched node has changed: the event's number, and the path on the server. */
+  /** A watch has fired. `event` is ZooKeeper's event type, and `path` includes the root. */
   onEvent(event: number, path: string): void
   /** The connection was lost after its handshake. Pending requests reject after this call. */
   onLost(cause: Error): void
 }
 
-/** An answer, and what it proves if it is that of a write. */
+/** A decoded reply. `validity` is meaningful only if the request was a write. */
 export interface Reply<T> {
   readonly value: T
   readonly validity: SessionValidity
 }
 
-/** A request on its way. */
+/** A request that was sent and awaits its reply. */
 interface PendingRequest {
   readonly xid: number
   readonly request: Request<unknown>
@@ -66,7 +66,7 @@ interface PendingRequest {
   readonly reject: (error: ZooKeeperError) => void
 }
 
-/** The server's own limit, unless its operator has raised `jute.maxbuffer`: it hangs up on whoever sends more. */
+/** The default `jute.maxbuffer`. A server closes the connection on a larger request. */
 const MAX_REQUEST_BYTES = 0xfffff
 const LENGTH_PREFIX_BYTES = 4
 const PROTOCOL_VERSION = 0
@@ -75,9 +75,14 @@ const NO_SESSION = 0n
 const MAX_INT32 = 2 ** 31 - 1
 const SESSION_MOVED = -118
 
-/** One connection to one server, used until it breaks. It keeps the process alive while an answer is due, and no longer. */
+/**
+ * One connection to one server, used until it fails. It keeps the process alive only while a request is
+ * pending.
+ */
 export class Connection {
-  /** What the server gives; rejects if it does not greet in time, or with `SessionExpired`. */
+  /**
+   * Resolves with the server's reply. Rejects if the handshake fails or times out, or with `SessionExpired`.
+   */
   readonly handshake: Promise<ConnectResponse>
   #resolveHandshake: (response: ConnectResponse) => void = () => undefined
   #rejectHandshake: (cause: Error) => void = () => undefined
@@ -87,13 +92,12 @@ export class Connection {
   readonly #socket: Socket
   readonly #splitter = new FrameSplitter()
   readonly #pending: PendingRequest[] = []
-  /** When the pings were sent that have no answer yet. */
+  /** The send times of the pings that await a reply, oldest first. */
   readonly #unansweredPings: ClockReading[] = []
   #state: 'handshake' | 'open' | 'closed' = 'handshake'
   #handshakeTimedOut = false
   #timer: Timer
   #sessionTimeoutMs: number
-  /** Pings that were answered. */
   #answeredPings: readonly AnsweredPing[] = []
   #lastXid = 0
   #lastZxid: bigint
@@ -123,17 +127,17 @@ export class Connection {
     return this.#state === 'open'
   }
 
-  /** Whether it was given up since the server said nothing at all. */
+  /** Whether the connection was closed because the handshake did not complete in time. */
   get handshakeTimedOut(): boolean {
     return this.#handshakeTimedOut
   }
 
-  /** The last transaction of which an answer has told. */
+  /** The highest zxid seen in a reply. */
   get lastZxid(): bigint {
     return this.#lastZxid
   }
 
-  /** Sends a request behind those before it. Rejects with {@link ZooKeeperError}. */
+  /** Sends a request without waiting for earlier replies. Rejects with {@link ZooKeeperError}. */
   request<T>(request: Request<T>): Promise<Reply<T>> {
     if (this.#state !== 'open') return Promise.reject(connectionLossError(request.description, 'not-applied'))
     const xid = request.xid ?? this.#nextXid()
@@ -149,7 +153,7 @@ export class Connection {
     })
   }
 
-  /** Ends it, and tells so with this cause. */
+  /** Destroys the socket, and rejects the handshake and all pending requests with this cause. */
   close(cause: Error): void {
     const previousState = this.#state
     if (previousState === 'closed') return
@@ -189,7 +193,7 @@ export class Connection {
     this.#write(request.bool(READ_ONLY).frame())
   }
 
-  /** The requests of one turn of the event loop leave together. */
+  /** Corks the socket, so that the requests of one tick are sent in one write. */
   #write(frame: Buffer): void {
     if (this.#socket.writableCorked === 0) {
       this.#socket.cork()
@@ -207,7 +211,10 @@ export class Connection {
     return this.#lastXid
   }
 
-  /** What came while this process stood still is read before the server is judged. */
+  /**
+   * `setImmediate` lets replies that arrived during a process pause be read before the server is declared
+   * silent.
+   */
   #schedulePing(): void {
     const ping = (): void => void setImmediate(() => this.#ping())
     this.#timer = this.#clock.setTimer(ping, pingIntervalMs(this.#sessionTimeoutMs), false)
@@ -238,7 +245,7 @@ export class Connection {
     }
   }
 
-  /** Some servers give a new session in silence when the old one is over. */
+  /** Some servers answer an expired session with a new one, so a changed id also counts as expiry. */
   #readConnectResponse(reader: JuteReader): void {
     reader.int()
     const response = { timeoutMs: reader.int(), id: reader.long(), password: reader.buffer() }
@@ -248,7 +255,7 @@ export class Connection {
     this.#timer.cancel()
     this.#sessionTimeoutMs = response.timeoutMs
     this.#state = 'open'
-    // No ping before the login: some servers want that first.
+    // Do not ping at once: some servers require the login as the first request.
     this.#schedulePing()
     this.#resolveHandshake(response)
   }
@@ -303,7 +310,10 @@ function encodeRequest(request: Request<unknown>, xid: number): Buffer {
   return frame.frame()
 }
 
-/** The answer to a `multi` has the error of a step inside. */
+/**
+ * Returns a {@link ZooKeeperError} instead of throwing it. A failed `multi` reports its error in the body,
+ * and the connection stays usable.
+ */
 function decodeResult(request: Request<unknown>, reader: JuteReader): unknown {
   try {
     return request.read(reader)
@@ -327,7 +337,7 @@ function replyTooLarge({ description }: Request<unknown>, size: number): ZooKeep
   )
 }
 
-/** The error for a request that has no answer, since there is no connection any more. */
+/** Builds the error for a request that could not be sent or answered for lack of a connection. */
 export function connectionLossError(
   description: string,
   outcome: 'not-applied' | 'unknown',

@@ -14,7 +14,7 @@ export class EphemeralTracker {
   /** Creates that are in flight, or whose reply was lost. */
   readonly #unconfirmed = new Set<MultiOp>()
 
-  /** Records the effect of a write. Call it in the turn in which the write is sent. */
+  /** Records the effect of a write. Call this in the same tick in which the write is sent. */
   track(ops: readonly MultiOp[], reply: Promise<readonly MultiOpResult[]>): void {
     const creates = ops.filter(isEphemeralCreate)
     for (const op of creates) this.#unconfirmed.add(op)
@@ -34,8 +34,9 @@ export class EphemeralTracker {
   }
 
   /**
-   * Call it right after a reconnect, when no write is in flight. The returned function takes the session's nodes as the
-   * server lists them, and returns those that this session had already deleted or found missing.
+   * Starts a check for restored nodes. Call this right after a reconnect, when no write is in flight. The
+   * returned function takes the server's list of the session's nodes, and returns those that this session had
+   * already deleted or found missing.
    */
   audit(): (listed: readonly string[]) => readonly string[] {
     const lost = new Set(this.#unconfirmed)

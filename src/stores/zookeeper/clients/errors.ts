@@ -1,4 +1,4 @@
-/** What a server, or the way to it, answered instead of a result. The first ones are part of the steps of every recipe. */
+/** The reasons why a request fails. The first four are expected outcomes within the lock recipes. */
 export type ZooKeeperErrorCode =
   | 'NoNode'
   | 'NodeExists'
@@ -11,37 +11,40 @@ export type ZooKeeperErrorCode =
   | 'AuthFailed'
   | 'InvalidACL'
   | 'BadArguments'
-  /** An operator allows no more nodes or data here. */
+  /** The path has reached its quota of nodes or bytes. */
   | 'QuotaExceeded'
-  /** The server does not know the kind of request, as one before 3.5.1 does not know containers. */
+  /** The server does not support the request. Container nodes, for example, need 3.5.1. */
   | 'Unimplemented'
   /** The request exceeds the server's size limit and was not sent, or the reply exceeds the client's. */
   | 'TooLarge'
-  /** The session is over, and all its ephemeral nodes are or will be gone. */
+  /** The session has expired. The servers delete all its ephemeral nodes. */
   | 'SessionExpired'
-  /** There is no connection now, it was lost before the answer, or the server was too busy to take the request. */
+  /** There was no connection, it was lost before the reply, or the server throttled the request. */
   | 'ConnectionLoss'
   /** `close()` was called. */
   | 'Closed'
-  /** Any other error; the message has its number. */
+  /** Any other server error. The message contains its number. */
   | 'Other'
 
-/** What is known about a request without a result. */
+/** The optional fields of a {@link ZooKeeperError}. */
 export interface ZooKeeperErrorDetails {
-  /** `unknown`: it may have been carried out. @defaultValue `not-applied` */
+  /** `unknown` if the server may have executed the request. @defaultValue `not-applied` */
   readonly outcome?: 'not-applied' | 'unknown'
-  /** Which step of a `multi` failed, counted from 0. */
+  /** The zero-based index of the operation that failed a `multi`. */
   readonly opIndex?: number | undefined
   readonly cause?: unknown
 }
 
-/** A request without a result. */
+/** A request was rejected by the server, or failed on its way there or back. */
 export class ZooKeeperError extends Error {
   override readonly name: string = 'ZooKeeperError'
   readonly code: ZooKeeperErrorCode
-  /** Whether the request may have been carried out. Only a `ConnectionLoss`, or the end of the session, leaves that open. */
+  /**
+   * `unknown` if the server may have executed the request, which happens only when the connection is lost
+   * during a write.
+   */
   readonly outcome: 'not-applied' | 'unknown'
-  /** Which step of a `multi` failed, counted from 0; none of them was carried out. */
+  /** The zero-based index of the operation that failed a `multi`. No operation of that `multi` was applied. */
   readonly opIndex: number | undefined
 
   constructor(code: ZooKeeperErrorCode, message: string, details: ZooKeeperErrorDetails = {}) {

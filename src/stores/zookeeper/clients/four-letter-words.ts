@@ -14,7 +14,9 @@ export interface ProbeOptions {
   readonly timeoutMs: number
 }
 
-/** What `srvr` shows. `rejecting`: the server closed the connection without a reply. */
+/**
+ * The result of the `srvr` command. `rejecting` means that the server closed the connection without a reply.
+ */
 export interface ServerStatus {
   readonly state: 'serving' | 'no-quorum' | 'read-only' | 'rejecting'
   readonly version: string | undefined
@@ -34,7 +36,10 @@ function stateOf(reply: string): ServerStatus['state'] {
   throw new Error('the reply is not from ZooKeeper')
 }
 
-/** Sends a command, and returns the reply. It is empty if the server closes the connection without one. */
+/**
+ * Sends a four-letter command and returns the reply, which is empty if the server closes the connection
+ * without one.
+ */
 export async function sendCommand(
   command: string,
   { endpoint, tls, timeoutMs }: ProbeOptions,

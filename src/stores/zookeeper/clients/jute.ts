@@ -5,10 +5,10 @@ export const MAX_FRAME_BYTES: number = 16 * 1024 * 1024
 const REPLY_HEADER_BYTES = 16
 const NULL_LENGTH = -1
 
-/** Puts the values of one frame in a row, as Jute does, ZooKeeper's own format: big-endian, with lengths in front. */
+/** Encodes one frame in Jute, ZooKeeper's serialisation format: big-endian and length-prefixed. */
 export class JuteWriter {
   #bytes = Buffer.allocUnsafe(INITIAL_BUFFER_BYTES)
-  /** The frame's own length comes first. */
+  /** The first four bytes are reserved for the frame's length. */
   #length = 4
 
   int(value: number): this {
@@ -46,7 +46,7 @@ export class JuteWriter {
     return this
   }
 
-  /** All of it, with its length in front. */
+  /** Returns the finished frame, including its length prefix. */
   frame(): Buffer {
     this.#bytes.writeInt32BE(this.#length - 4)
     return this.#bytes.subarray(0, this.#length)
@@ -64,12 +64,12 @@ export class JuteWriter {
   }
 }
 
-/** Takes the values of one frame apart. Throws where the frame is too short for what it says. */
+/** Decodes the Jute values of one frame. Throws if a value extends past the end of the frame. */
 export class JuteReader {
   readonly #bytes: Buffer
   #offset = 0
 
-  /** `bytes`: without the frame's own length. */
+  /** `bytes` excludes the frame's length prefix. */
   constructor(bytes: Buffer) {
     this.#bytes = bytes
   }
@@ -82,7 +82,7 @@ export class JuteReader {
     return this.#bytes.readBigInt64BE(this.#skip(8))
   }
 
-  /** A long as a number: exact up to 2⁵³. */
+  /** Reads a 64-bit integer as a number, which is exact up to 2⁵³. */
   number(): number {
     const offset = this.#skip(8)
     return this.#bytes.readInt32BE(offset) * 2 ** 32 + this.#bytes.readUInt32BE(offset + 4)
@@ -92,12 +92,12 @@ export class JuteReader {
     return this.#bytes[this.#skip(1)] !== 0
   }
 
-  /** A copy; empty for none. */
+  /** Returns a copy of the bytes. A null buffer is read as empty. */
   buffer(): Buffer {
     return Buffer.from(this.#slice())
   }
 
-  /** Empty for none. */
+  /** A null string is read as empty. */
   string(): string {
     return this.#slice().toString()
   }
@@ -140,7 +140,10 @@ export class FrameSplitter {
   #neededBytes = 4
   /** How many bytes of an oversized frame are still to be discarded. */
   #bytesToDiscard = 0
-  /** The first frame is a short handshake. A huge length there is the text of another protocol. */
+  /**
+   * The first frame is a short handshake reply. A huge length there means that the server speaks another
+   * protocol.
+   */
   #isFirst = true
 
   /** Returns the frames that this chunk completes. Throws on an impossible length. */

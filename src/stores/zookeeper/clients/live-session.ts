@@ -28,19 +28,19 @@ import { Watches } from './watches.js'
 
 const NO_PASSWORD = Buffer.alloc(16)
 const NO_DATA = Buffer.alloc(0)
-/** Java's client begins a new packet there, too. */
+/** The Java client splits `setWatches` requests at a similar size. */
 const MAX_WATCH_BATCH_LENGTH = 100_000
 const CLOSE_TIMEOUT_MS = 2_000
-/** A server that is being started may take a connection and never say anything on it. */
+/** A server that is still starting may accept a connection and never answer it. */
 const INITIAL_HANDSHAKE_TIMEOUT_MS = 2_000
 /** A server that does not support `getEphemerals` drops the connection, so it must not be asked on every reconnect. */
 const MAX_FAILED_AUDITS = 2
 
 /**
- * A session over one connection after the other:
+ * Implements {@link Session} by reconnecting to the next server whenever the connection fails.
  *
- *   down ──a server greets, and has the login──▶ up ──the connection breaks──▶ down
- *   down, up ──a server says that it has ended, or close()──▶ over
+ *   down ──handshake and login succeed──▶ up ──connection lost──▶ down
+ *   down, up ──a server reports expiry, or close()──▶ ended
  */
 export class ClientSession implements Session {
   readonly #config: SessionConfig
@@ -53,22 +53,21 @@ export class ClientSession implements Session {
   readonly #failures = new ConnectFailures()
   readonly #listeners = new Set<SessionListener>()
   #negotiated: ConnectResponse
-  /** The present one, or the one that may become it. */
+  /** The open connection, or the current connection attempt. */
   #connection: Connection | undefined
   #lastZxid = 0n
   #state: Session['state'] = 'down'
   #downSinceMs: number
   #wasUp = false
-  /** Why it is over. */
   #endReason: ZooKeeperError | undefined
   #closing: Promise<void> | undefined
   #validity: SessionValidity | undefined
   #lastError: Error | undefined
-  /** How many servers in a row have said nothing. */
+  /** The number of handshakes and DNS lookups that have timed out since the last successful connection. */
   #timedOutAttempts = 0
   #failedAudits = 0
 
-  /** Looks for a server at once. */
+  /** Starts connecting immediately. */
   constructor(config: SessionConfig) {
     const { address, login = 'digest' } = config
     const { user, password = '' } = address
@@ -102,7 +101,7 @@ export class ClientSession implements Session {
     return this.#lastError
   }
 
-  /** Like `trouble`, but first probes the servers that dropped the handshake. */
+  /** Like `lastError`, but first probes the servers that dropped the handshake. */
   async diagnose(): Promise<Error | undefined> {
     return (await this.#failures.diagnose()) ?? this.#lastError
   }
@@ -130,7 +129,7 @@ export class ClientSession implements Session {
   }
 
   multi(ops: readonly MultiOp[]): Promise<WriteResult<{ readonly results: readonly MultiOpResult[] }>> {
-    // A server would do nothing even in a session that is over.
+    // A server accepts an empty `multi` even for an expired session, so it would confirm nothing.
     if (ops.length === 0)
       return Promise.resolve({ results: [], validity: { sentAtMs: this.#clock.now(), durationMs: 0 } })
     const reply = this.#write(this.#requests.multi(ops))
@@ -226,7 +225,7 @@ export class ClientSession implements Session {
     const isUp = this.#state === 'up'
     const reason = new ZooKeeperError('Closed', 'The ZooKeeper session was closed')
     this.#finish(reason)
-    // What is under way is answered before.
+    // The server answers pending requests before it closes the session.
     if (isUp && this.#connection !== undefined)
       await withTimeout(CLOSE_TIMEOUT_MS, this.#connection.request(CLOSE), true).catch(() => undefined)
     this.#connection?.close(reason)
@@ -238,7 +237,7 @@ export class ClientSession implements Session {
     return { ...value, validity }
   }
 
-  /** `watch` is called before anything behind the answer is read: the event may be the next. */
+  /** Registers the watch while the reply is decoded, because the very next frame may be its event. */
   async #read<T>(request: Request<T>, watch: (() => void) | undefined): Promise<T> {
     const read: Request<T>['read'] = (reader) => {
       const value = request.read(reader)
@@ -248,7 +247,7 @@ export class ClientSession implements Session {
     return (await this.send({ ...request, read })).value
   }
 
-  /** Sends it in the same turn. */
+  /** Sends a request synchronously, so that requests keep the order of the calls. */
   async send<T>(request: Request<T>): Promise<Reply<T>> {
     if (this.#endReason !== undefined) throw this.#endReason
     if (this.#state !== 'up' || this.#connection === undefined)
@@ -256,13 +255,13 @@ export class ClientSession implements Session {
     try {
       return await this.#connection.request(request)
     } catch (error) {
-      // Servers that want a login by SASL say so to the first request, and end the session.
+      // A server that requires SASL rejects the first request with `AuthFailed`, and ends the session.
       if (hasCode(error, 'SessionExpired', 'AuthFailed')) this.#expire(error)
       throw error
     }
   }
 
-  /** Tries one address after another until one accepts the session, or the session is over. */
+  /** Tries one address after another until a server accepts the session, or the session has ended. */
   async #connect(): Promise<void> {
     while (this.#endReason === undefined) {
       let endpoint: Endpoint | undefined
@@ -311,7 +310,10 @@ export class ClientSession implements Session {
     this.#adopt(connection)
   }
 
-  /** Each server has its turn in time, and more time in every round in which none has spoken: there may be none that is quicker. */
+  /**
+   * Starts short enough to try every server within `openTimeoutMs`. Doubles after each round of timeouts, in
+   * case all servers are slow.
+   */
   #handshakeTimeoutMs(): number {
     const { size } = this.#servers
     const initialMs = Math.min(
@@ -322,9 +324,9 @@ export class ClientSession implements Session {
     return Math.min(this.timeoutMs, initialMs * 2 ** Math.floor(this.#timedOutAttempts / size))
   }
 
-  /** Goes on over a connection. What was watched, and what others have written, is known before anything that is asked from now on. */
+  /** Switches to a new connection. Restores the watches and sends a `sync` before any caller's request. */
   #adopt(connection: Connection): void {
-    // It may have been lost in the turn of its last answer.
+    // The connection may have closed in the same tick as its last reply.
     if (!connection.isOpen) throw new Error('the server dropped the connection')
     const isResumed = this.#wasUp
     this.#state = 'up'

@@ -3,18 +3,18 @@ import type { Connection } from './connection.js'
 import { ZooKeeperError } from './errors.js'
 import { auth, sasl } from './requests.js'
 
-/** Who logs in, and how the server is told. */
+/** The user's credentials, and the authentication method. */
 export interface Login {
   readonly user: string
   readonly password: string
   readonly method: 'digest' | 'sasl'
 }
 
-/** What every server and client of ZooKeeper calls the service. */
+/** The service name that all ZooKeeper servers and clients use for DIGEST-MD5. */
 const DIGEST_URI = 'zookeeper/zk-sasl-md5'
 const NONCE_COUNT = '00000001'
 
-/** Tells a server who asks. Rejects with {@link ZooKeeperError}: `AuthFailed` if it does not agree. */
+/** Authenticates a connection. Rejects with `AuthFailed` if the server refuses the credentials. */
 export async function logIn(connection: Connection, { user, password, method }: Login): Promise<void> {
   if (method === 'digest') {
     await connection.request(auth('digest', `${user}:${password}`))
@@ -34,14 +34,17 @@ export async function logIn(connection: Connection, { user, password, method }: 
     )
 }
 
-/** Who answers a challenge, with a word that is used once. */
+/** The inputs of a DIGEST-MD5 response. `nonce` is the client nonce. */
 interface DigestCredentials {
   readonly user: string
   readonly password: string
   readonly nonce: string
 }
 
-/** The answer of DIGEST-MD5 (RFC 2831, section 2.1.2) to a challenge, and what a server that knows the password says to it. */
+/**
+ * Computes the DIGEST-MD5 response to a challenge (RFC 2831, section 2.1.2), and the `rspauth` value that the
+ * server must return.
+ */
 export function digestResponse(
   challenge: string,
   { user, password, nonce: clientNonce }: DigestCredentials,
@@ -87,7 +90,7 @@ function md5(input: string | Buffer): string {
   return createHash('md5').update(input).digest('hex')
 }
 
-/** Where all letters allow it the hash is that of the shorter code, whatever the charset of the rest. */
+/** RFC 2831 hashes the credentials as ISO 8859-1 if all their characters fit, even with `charset=utf-8`. */
 function encodeForDigest(text: string): Buffer {
   return Buffer.from(text, /^[\0-\xff]*$/.test(text) ? 'latin1' : 'utf8')
 }

@@ -7,26 +7,30 @@ import { hasCode } from './errors.js'
 import { ClientSession } from './live-session.js'
 import type { Session, SessionConfig } from './session.js'
 
-/** The pause before setup is retried. A server that throttles a request keeps the connection open. */
+/**
+ * The delay before setup is retried. Without it, a server that throttles requests but keeps the connection
+ * would cause a busy loop.
+ */
 const RETRY_DELAY_MS = 100
 
-/** Parses an address that must be one of ZooKeeper. @throws TypeError */
+/** Parses a `zookeeper://` or `zookeepers://` address. @throws TypeError if it is anything else */
 export function parseZooKeeperAddress(text: string): ZooKeeperAddress {
   return parseAddressOf(text, 'zookeeper')
 }
 
 /**
- * Opens a session, and creates the root unless `createRoot` is false. Lost connections are retried until `openWithinMs`,
- * and then reported as `ConnectionLoss`. A refusal (`AuthFailed`, `NoAuth`) rejects at once.
- * `keepAlive` false lets the process exit meanwhile.
- * @throws TypeError for invalid settings; ZooKeeperError
+ * Opens a session, and creates the root unless `createRoot` is false. Lost connections are retried for
+ * `openTimeoutMs`, and then reported as `ConnectionLoss`. A refusal (`AuthFailed`, `NoAuth`) rejects at once.
+ * If `keepAlive` is false, the process may exit in the meantime.
+ * @throws TypeError if the configuration is invalid
+ * @throws ZooKeeperError if no session could be opened
  */
 export async function openSession(config: SessionConfig, keepAlive = true): Promise<Session> {
   validateSessionConfig(config)
   const { clock, openTimeoutMs } = config
   const deadlineMs = clock.now() + openTimeoutMs
   let session = new ClientSession(config)
-  // A session's background work does not keep the process alive.
+  // The session's own sockets and timers do not keep the process alive.
   const keepAliveTimer = clock.setTimer(() => undefined, Number.MAX_SAFE_INTEGER, keepAlive)
   try {
     for (;;) {
@@ -37,7 +41,8 @@ export async function openSession(config: SessionConfig, keepAlive = true): Prom
       } catch (error) {
         if (!hasCode(error, 'ConnectionLoss', 'SessionExpired')) throw error
         if (clock.now() + RETRY_DELAY_MS >= deadlineMs) {
-          // A background attempt is repeated for as long as the outage lasts, and must not keep the process alive.
+          // A background attempt skips the diagnosis: it repeats throughout an outage, and the probes would
+          // keep the process alive.
           const cause =
             session.state !== 'down' ? error : keepAlive ? await session.diagnose() : session.lastError
           throw connectionLossError(`open a session within ${openTimeoutMs} ms`, 'not-applied', cause)
@@ -54,7 +59,10 @@ export async function openSession(config: SessionConfig, keepAlive = true): Prom
   }
 }
 
-/** A refused login may end the session through its own first request, which fails ours as a lost connection. */
+/**
+ * Starts a new session unless the old one ended with `AuthFailed`. That error can reach the session's own
+ * first request, while the caller sees only a lost connection.
+ */
 async function replaceSession(ended: ClientSession, config: SessionConfig): Promise<ClientSession> {
   await ended.whenUp(0).catch((cause: unknown) => {
     if (hasCode(cause, 'AuthFailed')) throw cause
@@ -72,7 +80,10 @@ async function prepareRoot(
   else if (!(await session.hasRoot()) && createRoot) await session.ensureRoot()
 }
 
-/** Validates the settings without I/O. @throws TypeError */
+/**
+ * Validates the configuration without I/O.
+ * @throws TypeError if the TLS, login or ACL options do not fit the address
+ */
 export function validateSessionConfig({ address, login, acl, tls }: SessionConfig): void {
   const credentials = 'a user and a password in the address'
   if (tls !== undefined && !address.tls)

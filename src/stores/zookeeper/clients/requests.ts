@@ -2,21 +2,21 @@ import { serverError } from './errors.js'
 import type { JuteReader, JuteWriter } from './jute.js'
 import type { Children, CreatedNode, CreateMode, NodeData, Stat, MultiOp, MultiOpResult } from './session.js'
 
-/** What is asked of a server, and how its answer is read. */
+/** A request, with the functions that encode it and decode its reply. */
 export interface Request<T> {
-  /** The number of its kind. */
+  /** ZooKeeper's opcode. */
   readonly op: number
-  /** For messages: `create /locks/a`. */
+  /** Names the request in error messages, for example `create /locks/a`. */
   readonly description: string
-  /** A write is committed through the leader, so its answer proves that the session lives. */
+  /** A write is committed through the leader, so its reply confirms that the session is alive. */
   readonly isWrite: boolean
-  /** Where one number stands for all requests of a kind. */
+  /** Set for the request types that use a reserved xid instead of the next sequential one. */
   readonly xid?: number
   write(writer: JuteWriter): void
   read(reader: JuteReader): T
 }
 
-/** Numbers that stand for messages which are no answers, or for requests of which only one is on its way. */
+/** The xids that the protocol reserves for watch events and for special requests. */
 export const XID = { event: -1, ping: -2, auth: -4, setWatches: -8 } as const
 
 const OP = {
@@ -49,29 +49,32 @@ const FLAGS: Readonly<Record<CreateMode, number>> = {
 
 const ALL_PERMISSIONS = 31
 const ANY_VERSION = -1
-/** Stands where an answer has the number of an error. */
+/** The value of the error field in the operation headers of a `multi` request. */
 const NO_ERROR = -1
 const noop = (): void => undefined
 
-/** Keeps the connection, and tells whether the server is there. */
+/** The heartbeat that keeps the session alive and detects a silent server. */
 export const PING: Request<void> = plainRequest(OP.ping, 'ping', { xid: XID.ping })
 
-/** Ends the session. */
+/** The request that ends the session and deletes its ephemeral nodes. */
 export const CLOSE: Request<void> = plainRequest(OP.closeSession, 'close the session')
 
-/** Logs in with what the scheme asks for. */
+/** Builds the request that authenticates with a scheme such as `digest`. */
 export function auth(scheme: string, secret: string): Request<void> {
   const write = (writer: JuteWriter): JuteWriter => writer.int(0).string(scheme).string(secret)
   return plainRequest(OP.auth, 'log in', { xid: XID.auth, write })
 }
 
-/** One step of a login by SASL; the answer is the server's next word. */
+/** Builds one step of a SASL exchange. The reply is the server's next token. */
 export function sasl(token: string): Request<string> {
   const write = (writer: JuteWriter): JuteWriter => writer.string(token)
   return { ...plainRequest(OP.sasl, 'log in', { write }), read: (reader) => reader.string() }
 }
 
-/** Sets watches anew. Those that would have told something since that transaction do so at once. */
+/**
+ * Builds the request that restores watches after a reconnect. A watch fires at once if its node changed after
+ * `sinceZxid`.
+ */
 export function setWatches(
   sinceZxid: bigint,
   watched: { readonly data: readonly string[]; readonly children: readonly string[] },
@@ -89,18 +92,18 @@ function plainRequest(
   return { op: opcode, description, isWrite: false, write: noop, read: noop, ...overrides }
 }
 
-/** The requests for nodes, whose paths begin at a root. */
+/** Builds the requests on znodes. Paths are relative to a root, and new nodes get the configured ACL. */
 export class NodeRequests {
   readonly #root: string
   readonly #acl: 'open' | 'creator'
 
-  /** `root`: '' is that of the server. */
+  /** An empty `root` stands for the server's own root. */
   constructor(root: string, acl: 'open' | 'creator') {
     this.#root = root
     this.#acl = acl
   }
 
-  /** The path on the server. */
+  /** Prefixes a path with the root. */
   serverPath(path: string): string {
     return path === '/' ? this.#root : this.#root + path
   }
@@ -157,7 +160,8 @@ export class NodeRequests {
   multi(operations: readonly MultiOp[]): Request<{ readonly results: readonly MultiOpResult[] }> {
     const write = (writer: JuteWriter): void => {
       for (const operation of operations) {
-        // Servers before 3.9 answer to a `create2` in here as to a `create`.
+        // Inside a `multi`, servers before 3.9 answer `create2` as if it were `create`, so always send
+        // `create`.
         const opcode = opcodeOf(operation)
         writer
           .int(opcode === OP.create2 ? OP.create : opcode)
@@ -214,7 +218,10 @@ export class NodeRequests {
     return reader.string().slice(this.#root.length)
   }
 
-  /** Where one step fails, all answer with errors: 0 before it, and "inconsistency" behind it. */
+  /**
+   * If one operation fails, every result is an error: 0 before the failed one, and `RuntimeInconsistency`
+   * after it.
+   */
   #readResults(reader: JuteReader, operations: readonly MultiOp[]): MultiOpResult[] {
     return operations.map((operation, i) => {
       const [opcode] = [reader.int(), reader.bool(), reader.int()]
@@ -243,13 +250,13 @@ function opcodeOf(operation: MultiOp): number {
 
 function readStat(reader: JuteReader): Stat {
   const [czxid, mzxid, ctime] = [reader.number(), reader.number(), reader.number()]
-  reader.number() // when it was changed
+  reader.number() // mtime
   const version = reader.int()
-  reader.int() // how often its children were
-  reader.int() // and its rights
+  reader.int() // cversion
+  reader.int() // aversion
   const ephemeralOwner = reader.long()
-  reader.int() // the length of its data
+  reader.int() // dataLength
   const numChildren = reader.int()
-  reader.number() // the transaction that changed its children last
+  reader.number() // pzxid
   return { czxid, mzxid, ctime, version, ephemeralOwner, numChildren }
 }

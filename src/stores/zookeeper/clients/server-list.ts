@@ -23,7 +23,7 @@ export class ServerList {
     this.#servers = shuffled(servers)
   }
 
-  /** The number of attempts in one round, as far as it is known. */
+  /** The number of addresses in one round. A server that has not been resolved yet counts as one. */
   get size(): number {
     return this.#servers.reduce((sum, server) => sum + (this.#addressCounts.get(server) ?? 1), 0)
   }
@@ -45,7 +45,7 @@ export class ServerList {
     return backoffMs(rounds - 1, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS) * (0.5 + Math.random() / 2)
   }
 
-  /** Records that the current address works. The untried ones may be stale by the time it fails. */
+  /** Resets the backoff, and drops the untried addresses, which may be stale by the next failure. */
   recordSuccess(): void {
     this.#failedServers = 0
     this.#untried = []

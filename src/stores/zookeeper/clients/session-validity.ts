@@ -1,49 +1,56 @@
 import type { SessionValidity } from './session.js'
 
 /**
- * The leader ends a session when it has not heard of it for its whole time-out T. Of clients at other servers it hears only with
- * these servers' answers to its own heartbeat, every half tick, and T is at least two ticks: T/4 after a server has heard of
- * a session, the leader has, too. So the rules are:
+ * The leader expires a session when it has seen no activity for the session timeout T. It learns of activity
+ * on a follower only from the follower's reply to its heartbeat, which it sends every half tick. T is at
+ * least two ticks, so the leader knows of a ping at most T/4 after a follower has received it. The client
+ * therefore follows three rules:
  *
- * 1. A ping goes out every T/15, whatever else is sent or received.
- * 2. A server that leaves something without an answer for T/6 is left for the next one.
- * 3. A committed write proves the session until T after the last ping that was answered T/4 before the write was sent: the leader
- *    knew of that ping when it took the write. With steady pings and quick answers this is a little more than ⅔ T after the write,
- *    and it never counts for more than that.
+ * 1. It sends a ping every T/15, regardless of other traffic.
+ * 2. It moves to the next server if a request or ping has had no reply for T/6.
+ * 3. After a committed write, the session is valid until T after the last ping that was answered at
+ *    least T/4 before the write was sent, since the leader knew of that ping when it accepted the
+ *    write. With prompt replies this is slightly more than ⅔ T after the write. It is capped at ⅔ T.
  */
 const PING_INTERVAL_RATIO = 1 / 15
 const REPLY_TIMEOUT_RATIO = 1 / 6
 const LEADER_LAG_RATIO = 1 / 4
 const MAX_VALIDITY_RATIO = 2 / 3
 
-/** The pause between two pings. */
+/** Returns the ping interval for a session timeout. */
 export function pingIntervalMs(timeoutMs: number): number {
   return timeoutMs * PING_INTERVAL_RATIO
 }
 
-/** How long a server may leave something without an answer. */
+/** Returns how long the client waits for a reply before it moves to another server. */
 export function replyTimeoutMs(timeoutMs: number): number {
   return timeoutMs * REPLY_TIMEOUT_RATIO
 }
 
-/** A moment on two clocks: the monotonic one stands still while the machine sleeps, and the other may be set. */
+/**
+ * One instant on both clocks. The monotonic clock stops while the machine sleeps, and the wall clock can be
+ * adjusted.
+ */
 export interface ClockReading {
   readonly monotonicMs: number
   readonly wallMs: number
 }
 
-/** A ping that was answered. */
+/** When a ping was sent, and when its reply arrived. */
 export interface AnsweredPing {
   readonly sent: ClockReading
   readonly answeredAtMs: number
 }
 
-/** What is known after a greeting: of that the leader itself has heard before it was answered. */
+/**
+ * Starts the ping history. The handshake counts as a ping that the leader already knows of, because the
+ * leader takes part in it.
+ */
 export function pingsAfterHandshake(sent: ClockReading): readonly AnsweredPing[] {
   return [{ sent, answeredAtMs: -Infinity }]
 }
 
-/** Adds a ping, and forgets those that will not count any more. */
+/** Adds a ping to the history, and drops those superseded by a later ping that the leader knows of. */
 export function recordPing(
   pings: readonly AnsweredPing[],
   ping: AnsweredPing,
@@ -53,7 +60,7 @@ export function recordPing(
   return [...pings.slice(Math.max(0, known.length - 1)), ping]
 }
 
-/** What a write proves that is sent now, if it is answered. */
+/** Computes the session validity that a write sent now will establish if it commits. */
 export function validityOfWrite(
   pings: readonly AnsweredPing[],
   now: ClockReading,
@@ -67,12 +74,12 @@ export function validityOfWrite(
   }
 }
 
-/** Whether the leader surely knows of it. */
+/** Whether the ping was answered long enough ago that the leader must know of it. */
 function hasReachedLeader({ answeredAtMs }: AnsweredPing, nowMs: number, timeoutMs: number): boolean {
   return answeredAtMs <= nowMs - timeoutMs * LEADER_LAG_RATIO
 }
 
-/** The longest time that may have passed. */
+/** Returns the larger of the two clocks' elapsed times, which is the safe estimate. */
 function elapsedMs(since: ClockReading, now: ClockReading): number {
   return Math.max(now.monotonicMs - since.monotonicMs, now.wallMs - since.wallMs)
 }

@@ -1,9 +1,9 @@
 import type { WatchEvent, Watcher } from './session.js'
 
-/** What is watched of a node: its data, or which children it has. */
+/** Whether a watch covers a znode's data or its list of children. */
 export type WatchType = 'data' | 'children'
 
-/** The numbers of the events, and whom they concern. Others have nothing to say to locks. */
+/** Maps ZooKeeper's event types to the watches that they fire. Locks need no other event types. */
 const EVENTS: Readonly<Record<number, { readonly event: WatchEvent; readonly types: readonly WatchType[] }>> =
   {
     2: { event: 'deleted', types: ['data', 'children'] },
@@ -11,7 +11,7 @@ const EVENTS: Readonly<Record<number, { readonly event: WatchEvent; readonly typ
     4: { event: 'children', types: ['children'] },
   }
 
-/** Who watches what. A server tells once and forgets, so does this. Paths are those on the server. */
+/** The session's watchers, by server path. Like a watch on the server, each fires once and is then removed. */
 export class Watches {
   readonly #watchers = { data: new Map<string, Set<Watcher>>(), children: new Map<string, Set<Watcher>>() }
   #ended = false
@@ -30,7 +30,7 @@ export class Watches {
     }
   }
 
-  /** Tells what a server has told. */
+  /** Fires the watchers that match an event from the server. */
   dispatch(eventType: number, path: string): void {
     const known = EVENTS[eventType]
     if (known === undefined) return
@@ -41,7 +41,7 @@ export class Watches {
     }
   }
 
-  /** Tells everybody that nothing more will come. */
+  /** Fires all watchers with `ended`. A watcher that is added later fires at once. */
   end(): void {
     this.#ended = true
     for (const watchers of Object.values(this.#watchers)) {
@@ -51,7 +51,10 @@ export class Watches {
     }
   }
 
-  /** All that is watched, in portions whose paths have no more than so many letters together, or one path each. */
+  /**
+   * Splits the watched paths into batches of at most `maxLength` characters. A longer path gets a batch of
+   * its own.
+   */
   *batches(maxLength: number): Iterable<Readonly<Record<WatchType, readonly string[]>>> {
     let batch = { data: [] as string[], children: [] as string[] }
     let size = 0

@@ -1,22 +1,20 @@
-/** Collects the facts about an ensemble that the doctor judges. */
-import type {
-  Asked,
-  EnsembleExamination,
-  EnsemblePath,
-  EnsembleSession,
-} from '../../../engine/facts.js'
+/** Collects the facts about an ensemble that the doctor evaluates. */
+import type { Asked, EnsembleExamination, EnsemblePath, EnsembleSession } from '../../../engine/facts.js'
 import { hasCode } from '../clients/errors.js'
 import { openSession, validateSessionConfig } from '../clients/open-session.js'
 import type { Session, SessionConfig } from '../clients/session.js'
 import { decodeName, parseQueueNode } from '../znodes/layout.js'
 import { probeHost, messageOf, probeLock } from './probes.js'
 
-/** The most names that are examined. */
+/** The maximum number of children of the root that are inspected. */
 const MAX_NAMES = 100
-/** What Holdfast and Curator put below a name besides places. */
+/** The children that Holdfast and Curator create below a name, apart from queue nodes. */
 const KNOWN_CHILDREN: ReadonlySet<string> = new Set(['latch', 'permits', 'leases', 'locks'])
 
-/** Examines the servers and the root. Needs neither an existing session nor a quorum. @throws TypeError for invalid settings */
+/**
+ * Probes the servers and inspects the root. Needs neither an existing session nor a quorum.
+ * @throws TypeError if the configuration is invalid
+ */
 export async function collectFacts(config: SessionConfig, timeoutMs: number): Promise<EnsembleExamination> {
   validateSessionConfig(config)
   const { address, tls = {} } = config
@@ -27,7 +25,10 @@ export async function collectFacts(config: SessionConfig, timeoutMs: number): Pr
   return { ensemble: { servers: hosts.flat(), session, path: address.root, user: address.user } }
 }
 
-/** Uses its own session, because the session of the locks cannot see above its root. */
+/**
+ * Opens a session without a root, because the probes read `/zookeeper/config` and may need the root's
+ * ancestors.
+ */
 async function collectSessionFacts(config: SessionConfig, timeoutMs: number): Promise<EnsembleSession> {
   const unrooted = { ...config, address: { ...config.address, root: '' }, openTimeoutMs: timeoutMs }
   const session = await openSession(unrooted)
@@ -44,7 +45,7 @@ async function collectSessionFacts(config: SessionConfig, timeoutMs: number): Pr
   }
 }
 
-/** Counts the voting servers. A standalone server names none. */
+/** Counts the voting servers. The configuration of a standalone server lists none. */
 async function countVotingMembers(session: Session): Promise<number> {
   const { data } = await session.getData('/zookeeper/config')
   return data.toString().match(/^server\.\d+=(?!.*:observer)/gm)?.length ?? 1
@@ -66,7 +67,7 @@ async function inspectChildren(
   root: string,
   names: readonly string[],
 ): Promise<EnsemblePath> {
-  // These nodes are Holdfast's own records, not locks.
+  // Names that start with `~` are Holdfast's own records, not locks.
   const sampled = names.filter((name) => !name.startsWith('~')).slice(0, MAX_NAMES)
   const kinds = await Promise.all(
     sampled.map(async (znodeName) => [znodeName, await classifyZnode(session, root, znodeName)] as const),
@@ -76,7 +77,7 @@ async function inspectChildren(
   return { foreign: namesOfKind('foreign'), shut: namesOfKind('unreadable') }
 }
 
-/** Whether the node of a name is that of a lock; `shut`: it belongs to another user. */
+/** Classifies a child of the root as a Holdfast object, as unrelated data, or as unreadable under its ACL. */
 async function classifyZnode(
   session: Session,
   root: string,
@@ -88,7 +89,7 @@ async function classifyZnode(
       KNOWN_CHILDREN.has(name) || parseQueueNode(`/${name}`) !== undefined
     return decodeName(znodeName) !== undefined && listed.names.every(isKnownChild) ? 'holdfast' : 'foreign'
   } catch (error) {
-    // One that is gone by now was empty.
+    // The node was deleted after the listing, which ZooKeeper allows only if it had no children.
     if (hasCode(error, 'NoNode')) return 'holdfast'
     if (hasCode(error, 'NoAuth')) return 'unreadable'
     if (hasCode(error, 'TooLarge')) return 'foreign'
@@ -96,7 +97,7 @@ async function classifyZnode(
   }
 }
 
-/** Resolves to the result, or to the reason why there is none. Never rejects. */
+/** Resolves to the result of `work`, or to its error message. Never rejects. */
 export async function attempt<T>(work: Promise<T>): Promise<Asked<T>> {
   try {
     return { value: await work }

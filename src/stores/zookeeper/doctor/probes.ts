@@ -1,4 +1,4 @@
-/** Probes the servers of an address without a session. */
+/** The doctor's active checks: four-letter commands to each server, and a trial lock. */
 import { randomUUID } from 'node:crypto'
 import { isError } from '../../../util/errors.js'
 import type { EnsembleServer, SilentServer, TrialFailure } from '../../../engine/facts.js'
@@ -81,7 +81,7 @@ async function acquireAndRelease(session: Session, parent: string): Promise<void
   }
 }
 
-/** The message of a thrown value. */
+/** Returns the message of a thrown value. */
 export function messageOf(error: unknown): string {
   return isError(error) ? error.message : String(error)
 }

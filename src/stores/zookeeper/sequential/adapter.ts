@@ -3,191 +3,211 @@ import type { Place, PlaceKind } from '../../../engine/model/sequence-queue.js'
 import type { ReservationSet } from '../../../engine/operations.js'
 import type { CounterStore } from './counter-data.js'
 
-/** Opens sessions with a store that keeps places in order, and ends them with the session of their owner. */
+/** The engine's view of an ensemble: a source of sessions. */
 export interface StoreAdapter {
-  /** For messages, e.g. `zookeeper`. */
+  /** The store's name in messages. */
   readonly name: string
-  /** Where its servers are, as a user would write it. */
+  /** The servers and the root path, for messages. */
   readonly address: string
   /**
-   * Looks for a server until one gives a session; `keepAlive` false lets the process exit meanwhile. Rejects with `EngineError`; of the
-   * kind `refused`, if another try is of no use.
+   * Opens a session. If `keepAlive` is false, the process may exit in the meantime. Rejects with an
+   * `EngineError`, whose kind is `refused` if a retry would not help.
    */
   open(keepAlive: boolean): Promise<SessionAdapter>
-  /** Finds out what there is to know of its servers. `limitMs`: for each question. Never rejects. */
+  /** Collects the doctor's facts about the servers. `timeoutMs` applies to each probe. */
   collectFacts(timeoutMs: number): Promise<AnyExamination>
 }
 
-/** A place, and how its store finds it. */
+/** A queue entry together with the path of its znode. */
 export interface QueueNode extends Place {
   readonly path: string
 }
 
-/** All that is under one name. */
+/** The children of a lock's znode at one moment. */
 export interface QueueSnapshot {
   readonly nodes: readonly QueueNode[]
-  /** The name also holds data that is not a place. */
+  /** True if some child is not a queue node. */
   readonly hasUnrelatedData: boolean
-  /** The highest token that was given; 0: none, as far as the store remembers. */
+  /** The last fencing token issued, or 0 if there was none since the lock's znode was created. */
   readonly token: number
 }
 
-/** Who wants a place. */
+/** Describes a queue node to create. */
 export interface NodeSpec {
   readonly name: string
   readonly kind: PlaceKind
-  /** The id of the new place, a fresh UUID. */
+  /** A fresh UUID, which becomes part of the node's name. */
   readonly id: string
   readonly owner: string
 }
 
 /**
- * A committed write has shown that the session lives. Until `provenAtMs` + {@link SessionAdapter.validityMs}, less what clocks may
- * drift, nobody else can get what its places hold.
+ * Evidence from a committed write that the session is alive. Its nodes keep their locks until `confirmedAtMs`
+ * plus {@link SessionAdapter.validityMs}, minus a margin for clock drift.
  */
 export interface Confirmation {
-  /** Monotonic milliseconds: when the write was sent, or earlier if it proves less than usual. */
+  /**
+   * The monotonic time at which the write was sent, moved back if the write guarantees less than
+   * `validityMs`.
+   */
   readonly confirmedAtMs: number
 }
 
-/** What is wanted with a confirmation. */
+/** What to write in the transaction that confirms a node. */
 export interface ConfirmOptions {
-  /** Who has the place from now on. @defaultValue the same owner */
+  /** The node's new owner. @defaultValue the current owner */
   readonly owner?: string | undefined
-  /** A token higher than all before it. */
+  /** Whether to issue a fencing token higher than all earlier ones. */
   readonly issueToken: boolean
 }
 
-/** Room for one place within the limit of a session. */
+/** One node's share of the session's limit on ephemeral path bytes. */
 export interface PathAllocation {
-  /** Returns the room, once the place is known not to exist. Idempotent. */
+  /** Returns the bytes to the budget. Call this once the node is known not to exist. Idempotent. */
   free(): void
 }
 
-/** Permits that are out: places of which many are held at once. */
+/** Stores the acquired permits of a semaphore, one node each. */
 export interface PermitStore {
   /**
-   * Lists the permits of a name, including all that anybody wrote before this call. `onChange` is called once when one
-   * comes or goes.
+   * Lists the permits, including all that were committed before this call. `onChange` is called once, when a
+   * permit is created or deleted.
    */
   list(name: string, onChange?: () => void): Promise<readonly QueueNode[]>
-  /** Adds permits with these ids, all or none, and gives all that are out then. They can be found by their ids. */
+  /** Creates permits with these ids in one transaction, and then lists all permits of the semaphore. */
   create(name: string, ids: readonly string[]): Promise<Confirmation & { readonly all: readonly QueueNode[] }>
-  /** Ends permits, all or none. False: one of them had ended. */
+  /** Deletes permits in one transaction. Returns false, and deletes none, if one of them is missing. */
   deleteAll(permits: readonly QueueNode[]): Promise<boolean>
 }
 
-/** What a waiter reserves. See `ReservationSet`. */
+/** The fields of a `ReservationSet` operation that are stored in the reservation's node. */
 export type ReservationData = Pick<ReservationSet, 'id' | 'waitedMs' | 'permits' | 'ttlMs'>
 
-/** A reservation as it was read. */
+/** A reservation read from its node. */
 export interface StoredReservation extends ReservationData {
   readonly node: QueueNode
-  /** Changes with each update. */
+  /** The node's data version, which changes with each refresh. */
   readonly version: number
 }
 
-/** The queue of a semaphore, in order. */
+/** The nodes in a semaphore's queue, in sequence order. */
 export interface PermitQueue {
   readonly reservations: readonly QueueNode[]
-  /** The waiters of other programs. The first of them also has a place among the permits while it waits. */
+  /** The waiters of other clients, such as Curator. The first of them also has a permit node while it waits. */
   readonly otherWaiters: readonly QueueNode[]
 }
 
-/** Reservations, as places in the queue of a semaphore. One for no permits does not block that queue. */
+/**
+ * Stores reservations as nodes in a semaphore's queue. A reservation whose `permits` is not positive does not
+ * block that queue.
+ */
 export interface ReservationStore {
-  /** With `fresh`, the list includes all earlier writes. `onChange` is called once when a place comes or goes. */
+  /**
+   * With `fresh`, the list includes all earlier writes. `onChange` is called once, when a node is created or
+   * deleted.
+   */
   list(
     name: string,
     options?: { readonly fresh?: boolean; readonly onChange?: (() => void) | undefined },
   ): Promise<PermitQueue>
-  /** Returns undefined if the place has ended. */
+  /** Returns undefined if the node no longer exists. */
   read(node: QueueNode): Promise<StoredReservation | undefined>
-  /** Takes a place at the end of the queue. If the outcome is unknown, it can be found by the entrant's id. */
+  /** Creates a node at the end of the queue. After a lost reply, the node can be found by `spec.id`. */
   create(spec: NodeSpec, data: ReservationData): Promise<QueueNode>
-  /** Returns false if the place has ended, or if these terms need a new one. */
+  /**
+   * Returns false if the node no longer exists, or must be recreated because it changes between blocking and
+   * non-blocking.
+   */
   update(node: QueueNode, data: ReservationData): Promise<boolean>
   /** Deletes a reservation unless it has been updated since it was read. */
   deleteIfUnchanged(reservation: StoredReservation): Promise<void>
 }
 
-/** What becomes of a session. */
+/** Callbacks for changes of a session's state. */
 export interface SessionAdapterListener {
   onDown(): void
-  /** Watches go on, but something may have been missed. */
+  /** The session has reconnected. Watches are restored, but events may have been missed. */
   onUp(): void
-  /** The session has ended, and all its places with it. */
+  /** The session has ended, and its ephemeral nodes with it. */
   onEnded(): void
 }
 
 /**
- * One session with a store. All methods that give a promise reject with `EngineError` only. They send in the turn in which they are
- * called, and what is asked later is done later.
+ * The engine's view of one session, in terms of lock names and queue nodes. Requests are executed in the
+ * order in which they are sent. Store failures reject with `EngineError`.
  */
 export interface SessionAdapter {
   readonly state: 'up' | 'down' | 'ended'
-  /** How long a proof lasts. */
+  /** How long a committed write guarantees that the session is alive. */
   readonly validityMs: number
-  /** What went wrong last on the way to a server; undefined since all went well. */
+  /** Why the session is disconnected. A successful connection clears it. */
   readonly lastError: Error | undefined
   listen(listener: SessionAdapterListener): () => void
 
-  /** Reserves room for a place before it is created. @throws EngineError if the session has reached its limit */
+  /**
+   * Charges a node to the ephemeral budget before it is created.
+   * @throws EngineError if the budget is exhausted
+   */
   allocate(spec: NodeSpec): PathAllocation
   /**
-   * Takes a place at the end of the line, and lists the places before it. If the outcome is unknown, the place can be
-   * found by its id.
+   * Creates a node at the end of the queue, and lists the queue. After a lost reply, the node can be found by
+   * `spec.id`.
    */
   enqueue(spec: NodeSpec): Promise<Confirmation & { readonly place: QueueNode; readonly line: QueueSnapshot }>
-  /** Takes a place beside another one, with its number; undefined: that one has ended. It can be found by its id, too. */
+  /** Creates a node with the same sequence number as `node`. Returns undefined if `node` no longer exists. */
   createBeside(
     spec: NodeSpec,
     node: QueueNode,
   ): Promise<(Confirmation & { readonly place: QueueNode }) | undefined>
-  /** Lists the places of a name. With `fresh`, the list includes all that anybody wrote before this call. */
+  /** Lists a lock's queue. With `fresh`, the list includes all writes committed before this call. */
   listQueue(name: string, fresh?: boolean): Promise<QueueSnapshot>
-  /** Calls back once when the place ends or changes. Gives its owner, and how to stop; undefined: it has ended, and nobody is called. */
+  /**
+   * Sets a one-time watch for the node's deletion or change. Returns the node's owner and a function that
+   * removes the watch, or undefined if the node no longer exists.
+   */
   watch(
     node: QueueNode,
     onChange: () => void,
   ): Promise<{ readonly owner: string; readonly stop: () => void } | undefined>
-  /** Who has a place; undefined: it has ended. */
+  /** Returns undefined if the node no longer exists. */
   readOwner(node: QueueNode): Promise<string | undefined>
-  /** When a place was created, in milliseconds of the store's clock; undefined if it has ended. */
+  /** Returns the node's `ctime` by the server's clock, or undefined if the node no longer exists. */
   readCreationTime(node: QueueNode): Promise<number | undefined>
-  /** Makes sure by a write that a place is there; undefined: it is not. `token`: 0, unless one was wanted. */
+  /**
+   * Confirms with a write that the node exists, and returns undefined if it does not. `token` is 0 unless one
+   * was requested.
+   */
   confirmNode(
     node: QueueNode,
     options: ConfirmOptions,
   ): Promise<(Confirmation & { readonly token: number }) | undefined>
-  /** Makes sure by a write that these places exist, and names those that are gone. */
+  /** Confirms with a write that these nodes exist, and reports those that are missing. */
   confirmNodes(
     nodes: readonly QueueNode[],
   ): Promise<Confirmation & { readonly missing: ReadonlySet<QueueNode> }>
-  /** Ends a place. False: it had ended. */
+  /** Returns false if the node was already deleted. */
   deleteNode(node: QueueNode): Promise<boolean>
-  /** Restarts the sequence numbers of a name at 0, unless it still has places. */
+  /** Restarts a lock's sequence numbers at 0, unless its queue still has nodes. */
   resetSequence(name: string): Promise<void>
-  /** Says where a name is stored and what it holds, for the message of a `WrongTypeError`. */
+  /** Describes a name's path and contents, for the message of a `WrongTypeError`. */
   describe(name: string): Promise<string>
-  /** Stores the state that is not a place in a line. */
+  /** Latch counts and permit totals. */
   readonly counters: CounterStore
   readonly permits: PermitStore
   readonly reservations: ReservationStore
-  /** The number of a write that is made now. */
+  /** Performs a write, and returns its zxid. */
   nextZxid(): Promise<number>
-  /** All names under which there is anything. */
+  /** Lists the names of all objects that have a znode. */
   listNames(): Promise<readonly string[]>
-  /** Lets others read a text for as long as the session lives. */
+  /** Stores a client's presence record in an ephemeral node. */
   publishPresence(client: string, record: string): Promise<void>
-  /** The text of a process; undefined: it tells none. */
+  /** Returns a client's presence record, or undefined if it is missing or unreadable. */
   readPresence(client: string): Promise<string | undefined>
-  /** Lists the processes that have stored a text with `tell`. */
+  /** Lists the clients that have a presence record. */
   listClients(): Promise<readonly string[]>
-  /** Takes the text back. */
   deletePresence(client: string): Promise<void>
-  /** Gives an id of the store's data, which is equal for all sessions that see the same data. */
+  /** Returns an id that is the same for all sessions on this ensemble and root. The first call creates it. */
   readDataId(): Promise<string>
-  /** Ends the session, and so all its places. Never rejects. */
+  /** Ends the session, which deletes its ephemeral nodes. Never rejects. */
   close(): Promise<void>
 }

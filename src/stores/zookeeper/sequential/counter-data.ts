@@ -1,38 +1,43 @@
 import { Notes } from '../../../engine/model/request-records.js'
 import { FREE, isEmpty, type KeyState } from '../../../engine/model/state.js'
 
-/** What a text under a name is about. Each kind has one place beside those of lines, so that nobody takes it for a lock. */
+/** The kind of a counter. It is also the name of the counter's znode, a child of the object's znode. */
 export type CounterKind = 'latch' | 'permits'
 
-/** A text as it was read. */
+/** A counter as read from ZooKeeper, with the version needed to update it. */
 export interface StoredCounter {
-  /** The stored text; undefined if there is none. */
+  /** Undefined if the counter has no node. */
   readonly json: string | undefined
-  /** The version that was read. A write succeeds only with the latest version. */
+  /** The version of the object's znode, or -1 if that is missing. A write succeeds only if it is unchanged. */
   readonly version: number
-  /** Something else is under the name. */
+  /** True if the name has children that do not belong to this kind of object. */
   readonly hasUnrelatedData: boolean
-  /** The name has a queue for permits, which may be empty. */
+  /** True if the name has a `locks` child, the semaphore's queue, even an empty one. */
   readonly hasQueue: boolean
 }
 
-/** What is to stand there; undefined: nothing. */
+/** A conditional write of a counter. An undefined `json` deletes the node. */
 export interface CounterWrite {
   readonly json: string | undefined
-  /** False: it may go with the session of its writer. */
+  /** If false, the node is ephemeral and ends with the writer's session. */
   readonly persistent: boolean
   readonly previous: StoredCounter
 }
 
-/** Texts that are read and written as a whole, and only over what was read. */
+/** Reads counters, and writes them with compare-and-set. */
 export interface CounterStore {
-  /** `onChange` is called once when a text that is there changes or ends. */
+  /** If the counter exists, `onChange` is called once, when it changes or is deleted. */
   read(name: string, kind: CounterKind, onChange?: () => void): Promise<StoredCounter>
-  /** False: somebody else was faster, and nothing was written. */
+  /**
+   * Returns false if the counter was not written and the caller must read it again, usually after a conflict.
+   */
   write(name: string, kind: CounterKind, write: CounterWrite): Promise<boolean>
 }
 
-/** A number, what is known of requests to it, and its round, in epoch milliseconds. */
+/**
+ * The stored format: the value, its expiry, the idempotency records and a latch's round. Times are epoch
+ * milliseconds.
+ */
 interface CounterJson {
   readonly count?: number
   readonly until?: number
@@ -42,7 +47,7 @@ interface CounterJson {
 
 const FOREIGN: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
 
-/** The state that a text says. */
+/** Converts a stored counter to the model's state. */
 export function decodeCounter({ json, hasUnrelatedData }: StoredCounter): KeyState {
   if (hasUnrelatedData) return FOREIGN
   if (json === undefined) return FREE
@@ -62,7 +67,7 @@ export function decodeCounter({ json, hasUnrelatedData }: StoredCounter): KeySta
   }
 }
 
-/** The text for a state; undefined: none is needed. */
+/** Converts the model's state to JSON. Returns undefined if there is nothing to store. */
 export function encodeCounter(state: KeyState): string | undefined {
   if (isEmpty(state)) return undefined
   const { value, expiresAtMs, requests = new Notes(), round } = state

@@ -9,18 +9,21 @@ import type { QueueDependencies } from './shared.js'
 import type { SessionManager } from './session-manager.js'
 import { decodeCounter, encodeCounter, type StoredCounter, type CounterKind } from './counter-data.js'
 
-/** What notes of requests are kept beyond their time, so that clocks may differ. */
+/** The delay added before an expired counter is deleted, to allow for clock skew between hosts. */
 const CLOCK_SKEW_MS = 5_000
 
-/** What is done to a number. */
+/** A read-modify-write operation on a counter. */
 export interface CounterUpdate<R> {
   readonly name: string
   readonly kind: CounterKind
-  /** May run several times. */
+  /** Computes the next state. It runs again after each write conflict, so it must be pure. */
   readonly step: (state: KeyState, nowMs: number, stored: StoredCounter) => Step<R>
 }
 
-/** Numbers that nobody owns, each a text of its own: a pure model says what becomes of it, and the store compares. */
+/**
+ * Updates latch counts and permit totals with optimistic concurrency: read, run the model, and write if the
+ * version is unchanged.
+ */
 export class Counters {
   readonly #clock: Clock
   readonly #sessions: SessionManager
@@ -32,7 +35,7 @@ export class Counters {
     this.#wakeUps = wakeUps
   }
 
-  /** Reads the state, and writes what becomes of it, if anything does. */
+  /** Runs the update, and retries it on a write conflict. Writes nothing if the state is unchanged. */
   async apply<R>({ name, kind, step }: CounterUpdate<R>, delivery: Delivery): Promise<R> {
     const session = await this.#sessions.ready(delivery)
     const topic: Topic = { family: kind === 'latch' ? 'latch' : 'semaphore', name }
@@ -55,7 +58,7 @@ export class Counters {
     }
   }
 
-  /** Its time is limited, or nothing is left but notes: nobody needs it when these are due. */
+  /** Deletes the counter's node once its value and all its idempotency records have expired. */
   #scheduleCleanup(name: string, kind: CounterKind, { value, expiresAtMs, requests, round }: KeyState): void {
     const recordEndsMs = Array.from(requests ?? [], ([, { endMs }]) => endMs)
     const endMs = Math.max(round?.endMs ?? 0, value === undefined ? 0 : expiresAtMs, ...recordEndsMs)
@@ -68,7 +71,8 @@ export class Counters {
     }
     this.#clock.setTimer(
       () => {
-        // What only notes are left of goes with this session at last.
+        // Cleanup is best effort. A node with only idempotency records is ephemeral, and ends with this
+        // session.
         cleanUp().catch(() => undefined)
       },
       endMs + CLOCK_SKEW_MS - this.#clock.wall(),
@@ -93,13 +97,13 @@ const LATCH_STEPS: LatchSteps = {
   'latch.inspect': latch.inspect,
 }
 
-/** The count-down latch: its model, on a number. */
+/** Applies a latch operation by running the latch model on the stored counter. */
 export function applyToLatch<O extends LatchOperation>(
   operation: O,
   delivery: Delivery,
   counters: Counters,
 ): Promise<ReplyOf<O>> {
-  // The compiler cannot see that model and reply belong to this operation; the table pairs them.
+  // The table pairs each operation with its reply type, which the compiler cannot infer here.
   const model = LATCH_STEPS[operation.op] as unknown as (
     state: KeyState,
     operation: O,

@@ -18,7 +18,7 @@ import type {
 import type { QueueLocks, AcquireResult } from './locks.js'
 import type { QueueInspector } from './inspector.js'
 
-/** What there is to be done with lines. */
+/** The services that the lock handlers call. */
 export interface LockServices {
   readonly locks: QueueLocks
   readonly inspector: QueueInspector
@@ -36,7 +36,7 @@ const READ = { ...PLAIN, kind: 'read' } as const
 const WRITE = { ...PLAIN, kind: 'write' } as const
 const FENCED = { ...PLAIN, tokens: true } as const
 
-/** The re-entrant lock. */
+/** The operations of the re-entrant lock. */
 export const lockHandlers: HandlerTable<LockOperation> = {
   'lock.acquire': async (operation, delivery, { locks }) =>
     withoutToken(await locks.acquire({ ...PLAIN, ...operation }, delivery)),
@@ -53,7 +53,7 @@ export const lockHandlers: HandlerTable<LockOperation> = {
     force('lock', operation, { delivery, view: inspector }),
 }
 
-/** The fair lock: each caller has a place of its own. */
+/** The operations of the fair lock, in which every caller has its own queue node. */
 export const fairHandlers: HandlerTable<FairOperation> = {
   'fair.acquire': async ({ join, ...operation }, delivery, { locks }) =>
     withoutToken(await locks.acquire({ ...PLAIN, ...operation, waits: join, count: 1 }, delivery)),
@@ -61,14 +61,14 @@ export const fairHandlers: HandlerTable<FairOperation> = {
     const deleted = await locks.release({ kind: 'lock', name, owner }, 0, delivery)
     return { outcome: deleted ? 'left' : 'none' }
   },
-  // A place ends with its process.
+  // There are no dead waiters to skip: their nodes are deleted with their sessions.
   'fair.skip': () => Promise.resolve({ outcome: 'kept' }),
   'fair.release': (operation, delivery, { locks }) => release('lock', operation, { delivery, locks }),
   'fair.force': (operation, delivery, { inspector }) =>
     force('lock', operation, { delivery, view: inspector }),
 }
 
-/** The fenced lock, whose tokens are the numbers of the store's own writes. */
+/** The operations of the fenced lock, whose tokens are zxids. */
 export const fencedHandlers: HandlerTable<FencedOperation> = {
   'fenced.acquire': async (operation, delivery, { locks }) => {
     const result = await locks.acquire({ ...FENCED, ...operation }, delivery)
@@ -84,7 +84,7 @@ export const fencedHandlers: HandlerTable<FencedOperation> = {
     tokenReply(name, await inspector.raiseToken(name, floor, delivery)),
 }
 
-/** Both sides of the read/write lock stand in one line. */
+/** The operations of the read/write lock. Readers and writers share one queue. */
 export const readWriteHandlers: HandlerTable<ReadWriteOperation> = {
   'read.acquire': async ({ writer, ...operation }, delivery, { locks }) => {
     const request = { ...READ, ...operation, reads: operation.reads === true }
@@ -141,7 +141,6 @@ async function pass(
   return result.outcome === 'granted' ? result : { outcome: 'gone' }
 }
 
-/** A lock without tokens says nothing of them. */
 function withoutToken(result: AcquireResult): AcquireReply {
   return result.outcome === 'granted' ? { outcome: 'granted' } : result
 }

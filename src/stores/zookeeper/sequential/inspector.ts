@@ -8,17 +8,16 @@ import { isWrongType, remainingMs, UNKNOWN_TTL_MS, type QueueDependencies } from
 import type { QueueNode } from './adapter.js'
 import type { SessionManager } from './session-manager.js'
 
-/** The most owners that a reply lists. */
 const MAX_LISTED_OWNERS = 100
 
-/** Permits are the only other things of ours that somebody holds. */
+/** Builds the reply for a name that is not a lock. Permits are the only other object that has holders. */
 function permitsReply(permits: readonly QueueNode[]): SurveyReply {
   const holders = new Map(permits.slice(0, MAX_LISTED_OWNERS).map(({ id }) => [id, 1]))
   if (holders.size === 0) return { outcome: 'none' }
   return { outcome: 'held', type: 'permits', ttlMs: UNKNOWN_TTL_MS, holders, queue: [] }
 }
 
-/** Locks from outside: who has them, and how to take them away. */
+/** The operations that need no queue node of their own: inspection, forced release and token queries. */
 export class QueueInspector {
   readonly #clock: Clock
   readonly #sessions: SessionManager
@@ -30,7 +29,7 @@ export class QueueInspector {
     this.#entries = entries
   }
 
-  /** Who holds a lock. */
+  /** Returns the holders of a lock and its remaining time. */
   async inspect(name: string, kind: PlaceKind, delivery: Delivery): Promise<InspectReply> {
     const session = await this.#sessions.ready(delivery)
     const queue = await session.listQueue(name)
@@ -44,14 +43,14 @@ export class QueueInspector {
       if (owner === undefined) return
       const entry = this.#entries.find({ name, kind, owner })
       holders.set(owner, entry?.count ?? 1)
-      // There is one time for all, and that of another process's holder is not known.
+      // The reply has one TTL for all holders. It is unknown if any holder is in another process.
       expiresAtMs = Math.max(expiresAtMs, entry?.expiresAtMs ?? Infinity)
     })
     if (holders.size === 0) return { outcome: 'free' }
     return { outcome: 'held', ttlMs: remainingMs({ expiresAtMs }, this.#clock.now()), holders }
   }
 
-  /** Ends the places of these owners, whoever has them. */
+  /** Deletes the nodes with which these owners hold the lock, in whichever process they are. */
   async force(
     name: string,
     { kind, owners }: { readonly kind: PlaceKind; readonly owners: readonly string[] },
@@ -61,7 +60,7 @@ export class QueueInspector {
     const queue = await session.listQueue(name)
     if (isWrongType(queue, kind)) return 'foreign'
     const { holding } = sharesOf(queue.nodes)
-    // A reader inside of a writer is none of the lock's readers yet.
+    // A read hold nested in a write hold does not count as a reader until the writer has released.
     if (holding.some((node) => node.kind === 'write') && kind === 'read') return 'none'
     noteSending(delivery, this.#clock.now())
     const deleted = await Promise.all(
@@ -74,13 +73,16 @@ export class QueueInspector {
     return deleted.includes(true) ? 'freed' : 'none'
   }
 
-  /** The highest token that was given, as far as the store remembers. */
+  /** Returns the last fencing token issued, or 0 if the lock's znode has been deleted since. */
   async readToken(name: string, delivery: Delivery): Promise<number> {
     const session = await this.#sessions.ready(delivery)
     return (await session.listQueue(name)).token
   }
 
-  /** Tokens are the numbers of the store's own writes, which nobody can raise. Gives one that is below all later tokens. */
+  /**
+   * Returns a current zxid, which is below all future tokens. Zxids cannot be raised, so this throws if it is
+   * below `minimum`.
+   */
   async raiseToken(name: string, minimum: number, delivery: Delivery): Promise<number> {
     const session = await this.#sessions.ready(delivery)
     noteSending(delivery, this.#clock.now())
@@ -92,7 +94,7 @@ export class QueueInspector {
     )
   }
 
-  /** What anybody sees who looks at a name. */
+  /** Returns the type, holders and waiters of whatever object has this name. */
   async inspectAny(name: string, delivery: Delivery): Promise<SurveyReply> {
     const session = await this.#sessions.ready(delivery)
     const snapshot = await session.listQueue(name)

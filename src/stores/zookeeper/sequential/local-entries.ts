@@ -7,26 +7,32 @@ import { LocalEntry, type EntryKey } from './local-entry.js'
 import { MinHolds } from './min-holds.js'
 import type { SessionAdapter, QueueNode } from './adapter.js'
 
-/** The pause before a place that could not be ended is ended again. */
+/** The delay before a failed deletion is retried. */
 const RETRY_DELAY_MS = 100
-/** After a refusal the pause doubles, up to this limit. */
+/** The delay doubles after each refusal by the server, up to this limit. */
 const MAX_RETRY_DELAY_MS = 2_000
 
-/** The events that {@link LocalEntries} reports to the engine. */
+/** The events that {@link SessionManager} reports to the engine. */
 export interface LocalEntriesListener {
-  /** A lock was left, so that its line goes on. */
+  /** The node of a held entry was deleted, so the next waiter may proceed. */
   onReleased(entry: LocalEntry): void
-  /** The last one has ended. */
+  /** The last entry has ended. */
   onEmpty(): void
 }
 
-/** All that this process has and wants in lines, and the times for which it was taken. A store ends places with their session only. */
+/**
+ * Tracks all queue nodes of this engine. Ephemeral nodes have no TTL, so this class also deletes a node when
+ * its lease expires, and retries deletions that fail.
+ */
 export class LocalEntries {
   readonly minHolds: MinHolds
   readonly #clock: Clock
   readonly #listener: LocalEntriesListener
   readonly #entries = new Map<string, LocalEntry>()
-  /** By name, the claim whose refused deletion was reported. Later attempts on that lock leave nodes too, without a warning each. */
+  /**
+   * By lock name, the entry whose refused deletion caused a warning. Further refusals on that lock are not
+   * reported.
+   */
   readonly #warned = new Map<string, LocalEntry>()
 
   constructor(clock: Clock, listener: LocalEntriesListener) {
@@ -35,17 +41,16 @@ export class LocalEntries {
     this.#listener = listener
   }
 
-  /** Whether any place is held, or may be. */
+  /** True if this engine neither has a queue node nor may have one. */
   get isEmpty(): boolean {
     return this.#entries.size === 0
   }
 
-  /** What an owner has; undefined: nothing that is still there. */
   find(key: EntryKey): LocalEntry | undefined {
     return this.#entries.get(mapKey(key))
   }
 
-  /** Somebody of this process who reads, and has one of these places; undefined: nobody does. */
+  /** Finds a local entry that holds the read lock with one of these nodes. */
   findActiveReader(name: string, nodes: readonly Place[]): LocalEntry | undefined {
     for (const entry of this.#entries.values()) {
       const isReading = entry.name === name && entry.kind === 'read' && entry.state === 'held'
@@ -54,7 +59,10 @@ export class LocalEntries {
     return undefined
   }
 
-  /** What an owner has in this session; made if there is nothing. */
+  /**
+   * Returns the owner's entry in this session. An entry that is being discarded, or is from an older session,
+   * is replaced.
+   */
   getOrCreate(key: EntryKey, session: SessionAdapter): LocalEntry {
     const found = this.find(key)
     const isDiscarded = found?.isDiscarded === true
@@ -66,8 +74,8 @@ export class LocalEntries {
   }
 
   /**
-   * Does something for an owner, in this session, when all that was asked of it before is done. That may have ended what it had: then
-   * it begins anew.
+   * Runs `work` on the owner's entry after its earlier operations. If one of them ended the entry, uses a new
+   * entry.
    */
   async serialize<T>(
     key: EntryKey,
@@ -80,12 +88,12 @@ export class LocalEntries {
         entry.state === 'ended' ? undefined : { value: await work(entry) },
       )
       if (result !== undefined) return result.value
-      // The owner may have something in the next one by now.
+      // Retrying in an ended session could replace the owner's entry in the next session.
       if (session.state === 'ended') throw sessionEndedError()
     }
   }
 
-  /** Ends the place of an owner, who is about to take another one. */
+  /** Deletes the entry's node in the background, and resets the entry so that it can create another. */
   abandonNode(entry: LocalEntry): void {
     const orphan = new LocalEntry(entry, entry.session, entry)
     orphan.takeAllocation(entry)
@@ -93,7 +101,7 @@ export class LocalEntries {
     void this.discard(orphan)
   }
 
-  /** Another owner of this process has the place from now on. */
+  /** Transfers a node to another owner in this process. */
   transfer(previous: LocalEntry, key: EntryKey): LocalEntry {
     const { id, node, session } = previous
     const entry = new LocalEntry(key, session, { id, node })
@@ -103,32 +111,32 @@ export class LocalEntries {
     return entry
   }
 
-  /** The owner keeps its place until then, as it has asked for at that time. */
+  /** Extends a hold after a renewal, unless the expiry was overridden after the renewal was sent. */
   extend(entry: LocalEntry, expiresAtMs: number, sentAtMs: number): void {
     if (entry.expirySetAtMs < sentAtMs) this.hold(entry, expiresAtMs)
   }
 
   /** Starts or extends a hold after the store has confirmed it. @throws EngineError if the session has ended meanwhile */
   grant(entry: LocalEntry, expiresAtMs: number): void {
-    // Replies still arrive after this process has closed the session, and the place is gone by then.
+    // Replies still arrive after this process has closed the session, and the node is gone by then.
     if (entry.session.state === 'ended') throw sessionEndedError()
     this.hold(entry, expiresAtMs)
   }
 
-  /** The owner has its place until then, unless that is later already. */
+  /** Marks the entry as held until at least `expiresAtMs`, and schedules the deletion of its node. */
   hold(entry: LocalEntry, expiresAtMs: number): void {
     const wasHeld = entry.state === 'held'
     entry.markHeld(expiresAtMs)
     if (!wasHeld) this.#scheduleExpiry(entry)
   }
 
-  /** The owner has left its place, which stays closed until then. */
+  /** Overrides when the node is deleted, for `minHold` or for a permit's new lease time. */
   setExpiry(entry: LocalEntry, expiresAtMs: number): void {
     entry.setExpiry(expiresAtMs, this.#clock.now())
     this.#scheduleExpiry(entry)
   }
 
-  /** Nothing is left of it. */
+  /** Removes an entry whose node does not exist or belongs to another entry. */
   forget(entry: LocalEntry): void {
     entry.end()
     this.minHolds.delete(entry)
@@ -137,14 +145,14 @@ export class LocalEntries {
     if (this.#entries.size === 0) this.#listener.onEmpty()
   }
 
-  /** The session is over, and all that was in it. */
+  /** Removes all entries after the session has ended. */
   forgetAll(): void {
     this.minHolds.warnOfLoss()
     this.#warned.clear()
     for (const entry of [...this.#entries.values()]) this.forget(entry)
   }
 
-  /** Ends a place, however often that has to be tried, unless its session ends first. Never rejects. */
+  /** Deletes the entry's node, retrying until that succeeds or the session ends. Store errors do not reject. */
   discard(entry: LocalEntry): Promise<void> {
     return entry.discardOnce(() => this.#discard(entry))
   }
@@ -161,7 +169,8 @@ export class LocalEntries {
         if (error.kind === 'refused') {
           this.#warnOfRefusal(entry, error)
           delayMs = backoffMs(refusals++, RETRY_DELAY_MS, MAX_RETRY_DELAY_MS)
-          // The end of a session removes its places whatever the permissions. Waiters queue again in the next one.
+          // Closing the session deletes its ephemeral nodes regardless of the ACL. Waiters requeue in the
+          // next session.
           if (!this.#holdsAny()) await entry.session.close()
         }
       }
@@ -187,7 +196,7 @@ export class LocalEntries {
     )
   }
 
-  /** Ends a place. False: there was none. To be called in the turn of its owner; rejects with {@link EngineError}. */
+  /** Deletes the entry's node, and returns false if there was none. Call this inside `entry.serialize`. */
   async deleteNode(entry: LocalEntry): Promise<boolean> {
     if (entry.state === 'ended') return false
     if (entry.state === 'unknown') await this.recoverNode(entry)
@@ -198,7 +207,7 @@ export class LocalEntries {
     return deleted
   }
 
-  /** Finds out what became of a place when no answer came. */
+  /** Searches the queue for the entry's id, to learn whether a create with a lost reply was applied. */
   async recoverNode(entry: LocalEntry): Promise<void> {
     const node = (await listAfterSync(entry)).find(({ id }) => id === entry.id)
     if (node === undefined) entry.reset()
@@ -210,12 +219,12 @@ export class LocalEntries {
   }
 }
 
-/** The error for an operation whose session ended before it was complete. The next session can serve it. */
+/** Builds the error for an operation whose session ended under it. The caller can retry in the next session. */
 export function sessionEndedError(outcome: EngineError['outcome'] = 'not-applied'): EngineError {
   return new EngineError('The session is over', { kind: 'unavailable', outcome })
 }
 
-/** The places of the claim's kind and name, including all that were written before this call. */
+/** Lists the nodes of the entry's queue, including all that were committed before this call. */
 async function listAfterSync({ name, kind, session }: LocalEntry): Promise<readonly QueueNode[]> {
   if (kind === 'permit') return session.permits.list(name)
   if (kind === 'reservation') return (await session.reservations.list(name, { fresh: true })).reservations

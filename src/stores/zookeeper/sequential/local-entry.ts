@@ -12,52 +12,52 @@ const FAMILIES: Readonly<Record<PlaceKind, Topic['family']>> = {
   reservation: 'semaphore',
 }
 
-/** Who wants what. */
+/** Identifies a local entry by the object's name, the kind of node and the owner. */
 export type EntryKey = Omit<NodeSpec, 'id'>
 
 type EntryState = 'new' | 'unknown' | 'waiting' | 'held' | 'ended'
 
-/** Where another claim stands; without a state it is a new one's. */
+/** The node that a new entry takes over from another entry. `state` defaults to `new`. */
 interface InheritedNode {
   readonly id: string
   readonly node: QueueNode | undefined
   readonly state?: EntryState
 }
 
-/** The time that taking a place has proved, and the wall clock when that was sent. */
+/** The confirmation from creating a queue node, and the wall-clock time at which the create was sent. */
 interface CreateConfirmation {
   readonly confirmedAtMs: number
   readonly wallMs: number
 }
 
 /**
- * What one owner of this process has, or wants, in one line.
+ * This process's record of one owner's node in one queue, whether the owner waits or holds.
  *
- *     new ──entered──▶ waiting ──first, and confirmed──▶ held ──released, or its time is over──▶ ended
- *      ▲ └──no answer──▶ unsure ──found──▲
- *      └────────not found──┘
+ *     new ──created──▶ waiting ──first, and confirmed──▶ held ──released or expired──▶ ended
+ *      ▲ └──reply lost──▶ unknown ──node found──▶ waiting
+ *      └──node not found────┘
  */
 export class LocalEntry implements NodeSpec {
   readonly name: string
   readonly kind: PlaceKind
   readonly owner: string
-  /** The claim's place ends with this session. */
+  /** The session that owns the entry's ephemeral node. */
   readonly session: SessionAdapter
   /** The owner's hold count. */
   count = 1
-  /** The proof from taking the place. A place that was found again after a lost answer has none. */
+  /** The confirmation from creating the node. Undefined if the node was recovered after a lost reply. */
   creation: CreateConfirmation | undefined
-  /** When a write last proved that the owner holds. */
+  /** When a write last confirmed the hold. */
   confirmedAtMs = 0
   /** When the hold expires; `Infinity` while the owner waits. */
   expiresAtMs: number = Infinity
-  /** A release before this time leaves the place closed until then. */
+  /** A release before this time keeps the node until then. */
   minHoldUntilMs = 0
-  /** When the owner released a place that stays closed. A renewal sent before that does not extend it. */
+  /** When `setExpiry` last fixed the expiry. A renewal sent before that time must not extend it. */
   expirySetAtMs: number = -Infinity
-  /** When the owner first entered the line. */
+  /** When the owner first joined the queue. */
   enqueuedAtMs = 0
-  /** How long the owner had waited when it joined a reader, past waiting writers. */
+  /** How long this reader had waited when it overtook waiting writers, or 0 if it did not. */
   overtookAfterMs = 0
   #timer: Timer | undefined
   #allocation: PathAllocation | undefined
@@ -68,7 +68,7 @@ export class LocalEntry implements NodeSpec {
   #watched: { readonly id: string; readonly owner: string; readonly stop: () => void } | undefined
   #tail: Promise<unknown> = Promise.resolve()
 
-  /** `from`: it has the place of another one, which is about to end. */
+  /** Pass `from` to take over the node of another entry. */
   constructor({ name, kind, owner }: EntryKey, session: SessionAdapter, from?: InheritedNode) {
     this.name = name
     this.kind = kind
@@ -83,7 +83,7 @@ export class LocalEntry implements NodeSpec {
     return this.#state
   }
 
-  /** The name of its place in the line. */
+  /** The id in the node's name, by which the node is found after a lost reply. */
   get id(): string {
     return this.#id
   }
@@ -92,17 +92,20 @@ export class LocalEntry implements NodeSpec {
     return this.#node
   }
 
-  /** Whether the claim is being ended, and belongs to nobody any more. */
+  /** Whether the node is being deleted in the background. The owner gets a new entry for its next request. */
   get isDiscarded(): boolean {
     return this.#discarding !== undefined
   }
 
-  /** Where its waiters listen. */
+  /** The topic family on which this entry's waiters are woken. */
   get family(): Topic['family'] {
     return FAMILIES[this.kind]
   }
 
-  /** Runs what is asked of this owner after what was asked before: its caller may have given up, but the store is still at it. */
+  /**
+   * Runs `work` after this entry's earlier operations, which may still be in flight although their callers
+   * have given up.
+   */
   serialize<T>(work: () => Promise<T>): Promise<T> {
     const result = this.#tail.then(work)
     this.#tail = result.catch(() => undefined)
@@ -110,15 +113,15 @@ export class LocalEntry implements NodeSpec {
   }
 
   /**
-   * Reserves room in the session before a place is created. The room is kept until the claim ends, so it also covers a place
-   * whose creation was never confirmed.
-   * @throws EngineError if the session has reached its limit
+   * Charges the node to the session's ephemeral budget before it is created. The allocation lasts until the
+   * entry ends, so it also covers a node whose creation was never confirmed.
+   * @throws EngineError if the budget is exhausted
    */
   allocate(): void {
     if (this.#state !== 'ended') this.#allocation ??= this.session.allocate(this)
   }
 
-  /** Moves the reservation from a claim whose place this one takes over. */
+  /** Takes the allocation of the entry whose node this one takes over. */
   takeAllocation(from: LocalEntry): void {
     this.#allocation = from.#detachAllocation()
   }
@@ -129,64 +132,59 @@ export class LocalEntry implements NodeSpec {
     return allocation
   }
 
-  /** Sets the claim's place without changing its state. */
+  /** Sets the node without changing the state. */
   setNode(node: QueueNode | undefined): void {
     this.#node = node
   }
 
-  /** The owner has taken this place by a write sent at `sentAtMs`, and waits in it. */
+  /** Records the node that a create sent at `sentAtMs` has returned. */
   markEnqueued(node: QueueNode, confirmation: CreateConfirmation, sentAtMs: number): void {
     this.creation = confirmation
     this.enqueuedAtMs ||= sentAtMs
     this.markWaiting(node)
   }
 
-  /** The owner waits in this place. */
   markWaiting(node: QueueNode): void {
     this.#node = node
     this.#state = 'waiting'
   }
 
-  /** No answer came: it may have a place or none. */
+  /** Records that the node may or may not exist, because no reply to its create has arrived. */
   markUnknown(): void {
     this.#state = 'unknown'
   }
 
-  /** The owner holds until `untilMs`. An existing hold is never shortened. */
+  /** Starts or extends the hold. An existing hold is never shortened. */
   markHeld(expiresAtMs: number): void {
     this.expiresAtMs = this.#state === 'held' ? Math.max(this.expiresAtMs, expiresAtMs) : expiresAtMs
     this.#state = 'held'
     this.unwatch()
   }
 
-  /** A write has proved that the owner holds. */
   setConfirmedAt(atMs: number): void {
     this.confirmedAtMs = atMs
   }
 
-  /** The owner has entered or left a nested hold. */
   setCount(count: number): void {
     this.count = count
   }
 
-  /** The owner passes waiting writers after it has waited so long; 0 if it passes nobody. */
   setOvertookAfter(ms: number): void {
     this.overtookAfterMs = ms
   }
 
-  /** The owner has released, but its place stays closed until `untilMs`. The expiry has to be scheduled anew. */
+  /** Overrides the expiry, even with an earlier one. The caller must call `scheduleExpiry` again. */
   setExpiry(expiresAtMs: number, nowMs: number): void {
     this.expiresAtMs = expiresAtMs
     this.expirySetAtMs = nowMs
     this.#timer?.cancel()
   }
 
-  /** When the owner releases, its place is to stay closed until `untilMs`. */
   setMinHoldUntil(untilMs: number): void {
     this.minHoldUntilMs = untilMs
   }
 
-  /** Calls back when the hold expires, however often it is extended before. */
+  /** Calls `onExpiry` when the hold expires, taking later extensions into account. */
   scheduleExpiry(clock: Clock, onExpiry: () => void): void {
     const check = (): void => {
       if (clock.now() < this.expiresAtMs) this.scheduleExpiry(clock, onExpiry)
@@ -195,12 +193,12 @@ export class LocalEntry implements NodeSpec {
     this.#timer = clock.setTimer(check, this.expiresAtMs - clock.now(), false)
   }
 
-  /** Starts `dismiss` on the first call. Later calls share its promise. */
+  /** Runs `discard` on the first call. Later calls share its promise. */
   discardOnce(discard: () => Promise<void>): Promise<void> {
     return (this.#discarding ??= discard())
   }
 
-  /** There is no such place: the next one has another id. */
+  /** Forgets the node and returns to `new`. The next node gets a fresh id. */
   reset(): void {
     this.unwatch()
     this.#state = 'new'
@@ -209,12 +207,15 @@ export class LocalEntry implements NodeSpec {
     this.creation = undefined
   }
 
-  /** The owner of the place that is watched, if it is this one and nothing has happened to it. */
+  /** Returns the owner of `node` if this entry has a watch on it that has not fired. */
   watchedOwner(node: QueueNode): string | undefined {
     return this.#watched?.id === node.id ? this.#watched.owner : undefined
   }
 
-  /** Watches a place from now on, and no other. `onChange` is told once. */
+  /**
+   * Replaces the current watch with one on `node`. Returns the node's owner, or undefined if the node no
+   * longer exists.
+   */
   async watch(node: QueueNode, onChange: () => void): Promise<string | undefined> {
     this.unwatch()
     const watch = { changed: false }
@@ -224,7 +225,7 @@ export class LocalEntry implements NodeSpec {
       onChange()
     })
     if (result === undefined) return undefined
-    // The change may be reported before the answer arrives.
+    // The watch may have fired before this continuation runs.
     if (!watch.changed) this.#watched = { id: node.id, ...result }
     return result.owner
   }
@@ -234,7 +235,7 @@ export class LocalEntry implements NodeSpec {
     this.#watched = undefined
   }
 
-  /** Ends the claim in this process. Nothing is written to the store. */
+  /** Ends the entry locally, without deleting its node. */
   end(): void {
     this.#state = 'ended'
     this.#timer?.cancel()
@@ -242,7 +243,7 @@ export class LocalEntry implements NodeSpec {
     this.unwatch()
   }
 
-  /** A permit is found by its owner, which is never used for another one. */
+  /** A permit's node carries the permit id, which is unique and lets other processes find it. */
   #newId(): string {
     return this.kind === 'permit' ? this.owner : randomUUID()
   }

@@ -17,16 +17,16 @@ import type { QueueSnapshot, SessionAdapter, Confirmation, QueueNode } from './a
 import type { SessionManager } from './session-manager.js'
 import { MIN_OVERTAKE_WAIT_MS, StalledReaders, type OvertakeDecision } from './stalled-readers.js'
 
-/** How a lock is wanted. */
+/** The parameters of an attempt to acquire a lock. */
 export interface LockRequest extends EntryKey {
-  /** 1: a new owner; more: one that has it already. */
+  /** The hold count after this acquisition. Above 1, the owner re-enters. */
   readonly count: number
   readonly leaseMs: number
-  /** Stay in the line if it cannot be had at once. */
+  /** Whether to stay in the queue if the lock is busy. */
   readonly waits: boolean
-  /** Each grant has a token. */
+  /** Whether the grant needs a fencing token. */
   readonly tokens: boolean
-  /** The caller reads already. */
+  /** True if the caller already holds the read lock, and so must not wait behind a writer. */
   readonly reads?: boolean | undefined
 }
 
@@ -38,28 +38,33 @@ export type AcquireResult =
   | { readonly outcome: 'lost' }
   | { readonly outcome: 'foreign' }
 
-/** One try of a caller. */
+/** A lock request together with its delivery record. */
 interface Attempt {
   readonly request: LockRequest
   readonly delivery: Delivery
 }
 
-/** The place that a caller waits for, and when to check again without a notification. */
+/** The node that a waiter must watch, and when to check again without a notification. */
 interface Blocked {
   readonly predecessor: QueueNode
   readonly queue: QueueSnapshot
   readonly recheckAfterMs: number
 }
 
-/** This part of a hold's time may have passed since its proof: to prove it anew would cost a write, and its caller that time. */
+/**
+ * A waiter that becomes first reuses the confirmation from its create, which saves a write, if no more than
+ * this fraction of the lease or session validity has elapsed.
+ */
 const MAX_CONFIRMATION_AGE_RATIO = 1 / 20
 const FOREIGN = { outcome: 'foreign' } as const
 const NO_OVERTAKE = { recheckAfterMs: Infinity } as const
 const LOST = { outcome: 'lost' } as const
-/** The lock cannot be had, and that is all that is known. */
 const BUSY_UNKNOWN_HOLDER = { outcome: 'busy', ttlMs: UNKNOWN_TTL_MS, holder: '' } as const
 
-/** Locks that are places in a line: who is first has it. */
+/**
+ * ZooKeeper's lock recipe: create an ephemeral sequential node, then watch its predecessor until no earlier
+ * node conflicts. No call blocks: a waiter gets `queued`, and calls `acquire` again when it is woken.
+ */
 export class QueueLocks {
   readonly #clock: Clock
   readonly #sessions: SessionManager
@@ -75,7 +80,7 @@ export class QueueLocks {
     this.#stalledReaders = new StalledReaders(clock)
   }
 
-  /** Takes a lock, or a place in its line, or looks whether the place that the owner has is the first by now. */
+  /** Joins the queue, or rechecks the owner's existing node, and grants the lock if that node is first. */
   async acquire(request: LockRequest, delivery: Delivery): Promise<AcquireResult> {
     const session = await this.#sessions.ready(delivery)
     const { count } = request
@@ -92,7 +97,10 @@ export class QueueLocks {
     })
   }
 
-  /** Lets a reader in beside an owner that writes, and nobody else. */
+  /**
+   * Grants the read lock to a caller that holds the write lock as `writer`. The read node shares the write
+   * node's sequence number.
+   */
   async joinWriter(request: LockRequest, writer: string, delivery: Delivery): Promise<AcquireResult> {
     const session = await this.#sessions.ready(delivery)
     const writerNode = this.#findHeld(session, { name: request.name, kind: 'write', owner: writer })?.node
@@ -109,7 +117,7 @@ export class QueueLocks {
     })
   }
 
-  /** Lowers a hold count, which nobody else knows. */
+  /** Lowers the hold count. It is kept only in this process, so nothing is sent. */
   lowerCount({ count, ...key }: EntryKey & { readonly count: number }): 'kept' | 'gone' {
     const entry = this.#findHeld(this.#sessions.current, key)
     if (entry === undefined) return 'gone'
@@ -117,7 +125,7 @@ export class QueueLocks {
     return 'kept'
   }
 
-  /** Gives the place of an owner to another one of this process. */
+  /** Hands a held node to another owner in this process by rewriting its data. */
   async pass(
     from: EntryKey,
     to: Omit<LockRequest, 'count' | 'waits'>,
@@ -131,7 +139,7 @@ export class QueueLocks {
       const sentAtMs = noteSending(delivery, this.#clock.now())
       const confirmation =
         node && (await session.confirmNode(node, { owner: to.owner, issueToken: to.tokens }))
-      // Whoever has waited in a place of its own does not need that any more.
+      // The new owner's own queue node, if it has one, is no longer needed.
       const waiting = this.#entries.find(to)
       if (confirmation === undefined || node === undefined) return LOST
       if (waiting !== undefined) void this.#entries.discard(waiting)
@@ -140,7 +148,10 @@ export class QueueLocks {
     })
   }
 
-  /** Ends an owner, at once or after a time. False: it had nothing. */
+  /**
+   * Deletes the owner's node, or keeps it for `keepMs` if that is positive. Returns false if the owner had no
+   * node.
+   */
   async release(key: EntryKey, keepMs: number, delivery: Delivery): Promise<boolean> {
     const entry = this.#entries.find(key)
     if (entry === undefined || entry.session.state === 'ended') return false
@@ -151,14 +162,14 @@ export class QueueLocks {
       try {
         return await this.#entries.deleteNode(entry)
       } catch (error) {
-        // The caller may give up, but the place still has to be ended.
+        // Keep retrying in the background, even if the caller gives up.
         void this.#entries.discard(entry)
         throw error
       }
     })
   }
 
-  /** Makes sure by one write that the owners have their places, and lets them keep these for so long. */
+  /** Confirms in one transaction that the holders' nodes exist, and extends their leases to `ttlMs`. */
   async renew(
     kind: PlaceKind,
     { holds, ttlMs }: { readonly holds: readonly HeldName[]; readonly ttlMs: number },
@@ -179,7 +190,7 @@ export class QueueLocks {
     return { results }
   }
 
-  /** Brings a claim on, from wherever it is. */
+  /** Runs the recipe from the entry's current state until the lock is granted or the caller has to wait. */
   async #advance(entry: LocalEntry, request: LockRequest, delivery: Delivery): Promise<AcquireResult> {
     const { session } = entry
     if (entry.state === 'unknown') await this.#entries.recoverNode(entry)
@@ -228,7 +239,7 @@ export class QueueLocks {
               delivery,
             }))
         if (result !== undefined) return result
-        // The reader has ended meanwhile: this one did not pass anybody.
+        // The predecessor or the reader to join was deleted meanwhile, so no writer was overtaken.
         entry.setOvertookAfter(0)
       }
       queue = undefined
@@ -236,8 +247,8 @@ export class QueueLocks {
   }
 
   /**
-   * Deletes a place whose number gives no order, and restarts the numbers if the line is empty then. Otherwise the caller waits
-   * without a place, so that the line drains.
+   * Deletes a node created after the sequence counter overflowed, and resets the counter if the queue is then
+   * empty. Otherwise the caller waits without a node, so that the queue drains.
    */
   async #discardExhausted(
     entry: LocalEntry,
@@ -248,12 +259,15 @@ export class QueueLocks {
     entry.reset()
     await entry.session.resetSequence(entry.name)
     const others = queue.nodes.filter(({ id }) => id !== node.id)
-    // Prefer a regular place. Callers that watched each other's discarded places would keep waking each other.
+    // Prefer a regular node. Callers that watched each other's discarded nodes would keep waking each other.
     const predecessor = firstOf(others.filter(({ number }) => !isExhausted(number))) ?? others[0]
     return predecessor === undefined ? 'gone' : { behind: predecessor }
   }
 
-  /** Gives the proof from taking the place, if it is recent enough. The monotonic clock stands still while the machine sleeps. */
+  /**
+   * Returns the confirmation from the create if it is recent enough. Checks both clocks, because the
+   * monotonic one stops while the machine sleeps.
+   */
   #recentConfirmation(
     { creation, session }: LocalEntry,
     { tokens, leaseMs }: LockRequest,
@@ -266,7 +280,10 @@ export class QueueLocks {
       : undefined
   }
 
-  /** An attempt was not answered to its end: what is known of its place decides what the caller is told. */
+  /**
+   * Updates the entry after a failed attempt, and returns the error to throw. Its outcome is `unknown` if a
+   * node may exist, so that the caller cleans up.
+   */
   #handleFailure(entry: LocalEntry, error: unknown): unknown {
     if (!(error instanceof EngineError)) return error
     if (entry.node === undefined && entry.state !== 'unknown') {
@@ -279,8 +296,8 @@ export class QueueLocks {
   }
 
   /**
-   * Whether a reader passes waiting writers to join an active reader, because it runs inside that read or the read may depend on
-   * it. Only a writer can admit readers into its write.
+   * Decides whether a reader overtakes waiting writers to join an active reader, because it is nested in that
+   * read or the read may depend on it. A reader that is nested in a write hold cannot be joined.
    */
   async #decideOvertake(
     entry: LocalEntry,
@@ -291,7 +308,8 @@ export class QueueLocks {
     if (reader?.node === undefined) return this.#stalledReaders.check(entry, queue)
     const { node: beside, overtookAfterMs } = reader
     const waitedMs = this.#clock.now() - entry.enqueuedAtMs
-    // Twice as long as that reader waited. Otherwise there would always be a reader to join, and writers would starve.
+    // Wait twice as long as the active reader did. Otherwise there would always be a reader to join, and
+    // writers would starve.
     const tooEarly = reads !== true && waitedMs < Math.max(MIN_OVERTAKE_WAIT_MS, 2 * overtookAfterMs)
     const sharesWithWriter = queue.nodes.some(
       ({ kind, number }) => kind === 'write' && number === beside.number,
@@ -301,7 +319,10 @@ export class QueueLocks {
     return { beside }
   }
 
-  /** Leaves the place in the line for one beside a reader; undefined: that has ended meanwhile. */
+  /**
+   * Replaces the entry's node with one that shares a holder's sequence number. Returns undefined if that
+   * holder is gone.
+   */
   async #moveBeside(
     entry: LocalEntry,
     { beside, ...attempt }: Attempt & { readonly beside: QueueNode },
@@ -310,7 +331,10 @@ export class QueueLocks {
     return this.#createBeside(entry, { beside, ...attempt })
   }
 
-  /** Watches the place before; undefined: it has ended meanwhile. */
+  /**
+   * Watches the predecessor, or leaves the queue if the caller does not wait. Returns undefined if the
+   * predecessor is gone.
+   */
   async #waitFor(
     entry: LocalEntry,
     { predecessor, queue, recheckAfterMs, ...attempt }: Attempt & Blocked,
@@ -323,7 +347,8 @@ export class QueueLocks {
         (request.waits ? this.#watch(entry, predecessor) : entry.session.readOwner(predecessor)),
     ])
     if (owner === undefined) return undefined
-    // Parts of one call may come to one lock over several sessions. A writer never joins a reader, as other readers may.
+    // One call can reach the same lock through several sessions, and must not wait for itself. A read node is
+    // never joined here, since other readers may share the lock.
     if (owner === entry.owner && first.id === predecessor.id && predecessor.kind !== 'read')
       return this.#moveBeside(entry, { ...attempt, beside: predecessor })
     const held = this.#entries.find({ name: entry.name, kind: first.kind, owner: holder ?? owner })
@@ -345,7 +370,10 @@ export class QueueLocks {
     })
   }
 
-  /** Takes a place beside a holder, who may have ended: undefined. */
+  /**
+   * Grants the lock with a node that shares the sequence number of `beside`. Returns undefined if `beside` is
+   * gone.
+   */
   async #createBeside(
     entry: LocalEntry,
     { beside, request, delivery }: Attempt & { readonly beside: QueueNode },
@@ -353,7 +381,7 @@ export class QueueLocks {
     const { node, session } = entry
     entry.allocate()
     const sentAtMs = noteSending(delivery, this.#clock.now())
-    // The place may exist already, if only the answer was lost.
+    // The node already exists if an earlier attempt only lost its reply.
     const created = await (node === undefined
       ? session.createBeside(entry, beside)
       : session
@@ -364,7 +392,7 @@ export class QueueLocks {
     return this.#grant(entry, { ...request, ...created, sentAtMs, token: 0 }, delivery)
   }
 
-  /** Another hold of an owner needs a write only for a token. Its time is a matter of this process. */
+  /** Re-entry needs a write only for a fencing token. The count and the expiry are kept in this process. */
   async #reenter(entry: LocalEntry, request: LockRequest, delivery: Delivery): Promise<AcquireResult> {
     const { node, session, confirmedAtMs } = entry
     if (node === undefined || entry.state !== 'held') return LOST
@@ -388,7 +416,7 @@ export class QueueLocks {
     },
     delivery: Delivery,
   ): AcquireResult {
-    // The place must outlast the holder's deadline, which counts from the proof.
+    // The node must outlast the holder's deadline, which counts from the confirmation.
     this.#entries.grant(entry, Math.max(grant.sentAtMs, grant.confirmedAtMs) + grant.leaseMs)
     noteProof(delivery, grant.confirmedAtMs)
     entry.setConfirmedAt(grant.confirmedAtMs)
@@ -396,13 +424,15 @@ export class QueueLocks {
     return { outcome: 'granted', token: grant.token }
   }
 
-  /** What an owner holds in this session; undefined: nothing. */
   #findHeld(session: SessionAdapter, key: EntryKey): LocalEntry | undefined {
     const entry = this.#entries.find(key)
     return entry?.session === session && entry.state === 'held' ? entry : undefined
   }
 
-  /** Whether the place of an owner that has left stays closed for a time. A writer with a reader inside leaves that to the reader. */
+  /**
+   * Keeps a released node for the rest of its `minHold`, and returns whether it did. A writer with a nested
+   * read hold passes that time on to the read node instead.
+   */
   #startMinHold(entry: LocalEntry, keepMs: number): boolean {
     const untilMs = Math.max(entry.minHoldUntilMs, this.#clock.now() + keepMs)
     if (untilMs <= this.#clock.now()) return false

@@ -5,7 +5,10 @@ import type { LocalEntry } from './local-entry.js'
 
 const WARNING_CODE = 'HOLDFAST_MIN_HOLD'
 
-/** The instances with pending claims. They share one `exit` listener, so that many of them do not trip Node's leak warning. */
+/**
+ * These instances share one `exit` listener, so that many of them do not trigger Node's listener leak
+ * warning.
+ */
 const instancesWithPending = new Set<MinHolds>()
 
 /** `process.emitWarning` waits for the next tick, which never comes during `exit`. */
@@ -21,8 +24,9 @@ function onExit(): void {
 }
 
 /**
- * Tracks released locks that stay taken for the rest of their `minHold`, and warns when that time may not be kept. The
- * store knows no expiry: only this process can delete the node on time, and the node cannot outlive the session.
+ * Tracks released locks that stay taken for the rest of their `minHold`, and warns when that time may not be
+ * kept. Ephemeral nodes have no TTL: only this process can delete the node on time, and the node cannot
+ * outlive the session.
  */
 export class MinHolds {
   readonly #clock: Clock
@@ -56,7 +60,7 @@ export class MinHolds {
     this.#warn(warn, 'The ZooKeeper session has ended, so the lock is free already')
   }
 
-  /** Emits one warning for all pending claims, and none for them later. */
+  /** Emits one warning for all pending entries, and stops tracking them. */
   #warn(emit: typeof warn, consequence: string): void {
     const nowMs = this.#clock.now()
     const [first, ...others] = [...this.#pending].filter(({ expiresAtMs }) => expiresAtMs > nowMs)

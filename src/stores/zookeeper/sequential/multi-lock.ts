@@ -10,7 +10,10 @@ import type { Handlers, MultiAcquire, MultiAcquireReply, MultiOperation } from '
 import type { LockServices } from './handlers.js'
 import type { AcquireResult } from './locks.js'
 
-/** Several locks at once: all are asked for at the same time, and given back unless all are had. */
+/**
+ * The operations of the multi-lock. All locks are requested concurrently, and released again unless all are
+ * granted.
+ */
 export const multiHandlers: Handlers<MultiOperation, [Delivery, LockServices], true> = {
   'multi.acquire': acquireAll,
   'multi.release': async ({ names, owner }, delivery, { locks }) => {
@@ -24,7 +27,7 @@ async function acquireAll(
   delivery: Delivery,
   { locks }: LockServices,
 ): Promise<MultiAcquireReply> {
-  // Whoever holds one does not stand in the line of another.
+  // Never wait in one queue while holding another lock, which could deadlock.
   const request = { kind: 'lock', owner, leaseMs, count: 1, tokens: false, waits: false } as const
   const attempts = names.map((name) => ({ name, delivery: newDelivery() }))
   setAbandonListener(delivery, () => {
@@ -43,7 +46,7 @@ async function acquireAll(
   const index = results.findIndex((result) => !isGranted(result))
   const firstFailure = results[index]
   if (firstFailure === undefined) return { outcome: 'granted' }
-  // What cannot be given back now is given back in the background.
+  // A release that fails here is retried in the background.
   const possiblyHeld = names.filter((_, i) => results[i]?.status === 'rejected' || isGranted(results[i]))
   await Promise.allSettled(
     possiblyHeld.map((name) => locks.release({ kind: 'lock', name, owner }, 0, newDelivery())),

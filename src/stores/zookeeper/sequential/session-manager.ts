@@ -3,10 +3,10 @@ import { setAbandonListener, type Delivery } from '../../../engine/delivery.js'
 import { EngineError, givenUp } from '../../../engine/engine.js'
 import type { SessionAdapter, StoreAdapter } from './adapter.js'
 
-/** The pause before a store that gave no session is asked again. */
+/** The delay after a failed attempt to open a session. */
 const RETRY_DELAY_MS = 500
 
-/** Where sessions come from. */
+/** What a {@link SessionManager} needs to open further sessions. */
 export interface SessionManagerDependencies {
   readonly store: StoreAdapter
   /** The first session, which is open already. */
@@ -16,23 +16,23 @@ export interface SessionManagerDependencies {
 
 /** The events that {@link SessionManager} reports to the engine. */
 export interface SessionManagerListener {
-  /** There is no connection now. */
+  /** The connection was lost. */
   onDown(): void
-  /** There is one, in the old session or in a new one. */
+  /** The old session has reconnected, or a new one has opened. */
   onUp(): void
-  /** The session is over, and with it all that it held. */
+  /** The session has ended, and all its locks are lost. */
   onEnded(): void
 }
 
-/** The session with a store, and the next one when that is over. */
+/** Holds the current session, and opens a new one whenever it ends. */
 export class SessionManager {
   readonly #store: StoreAdapter
   readonly #clock: Clock
   readonly #listener: SessionManagerListener
   #current: SessionAdapter
-  /** Told when there may be something new for those who wait for a connection. */
+  /** Wakes the operations that are waiting in `ready`. */
   readonly #waiters = new Set<() => void>()
-  /** Why the store gives no more sessions, until somebody asks again; and how often it has refused. */
+  /** Why the servers last refused a new session. No further attempt is made until an operation needs one. */
   #refusal: EngineError | undefined
   #refusalCount = 0
   #opening = false
@@ -46,7 +46,7 @@ export class SessionManager {
     this.#listen(first)
   }
 
-  /** The last one that was opened, whatever became of it. */
+  /** The most recently opened session, which may be disconnected or ended. */
   get current(): SessionAdapter {
     return this.#current
   }
@@ -56,7 +56,8 @@ export class SessionManager {
   }
 
   /**
-   * The session, as soon as it has a connection. Rejects with {@link EngineError} when the operation is given up, or the store refuses.
+   * Resolves to the session once it is connected. Rejects with {@link EngineError} if the operation is
+   * abandoned, the manager is closed, or the servers refuse a new session.
    */
   async ready(delivery: Delivery): Promise<SessionAdapter> {
     const refusalCountAtStart = this.#refusalCount
@@ -64,7 +65,7 @@ export class SessionManager {
       if (this.#closed) throw closedError()
       if (delivery.abandoned) throw givenUp()
       if (this.#refusal !== undefined) {
-        // An older one says nothing about now.
+        // A refusal from before this call may be out of date, so try again first.
         if (this.#refusalCount > refusalCountAtStart) throw this.#refusal
         void this.#openNext()
       }
@@ -74,14 +75,14 @@ export class SessionManager {
     return this.#current
   }
 
-  /** Ends the session, and opens no other. */
+  /** Ends the current session without opening another. */
   async close(): Promise<void> {
     this.#closed = true
     this.#wake()
     await this.#current.close()
   }
 
-  /** Resolves when something may have changed. */
+  /** Resolves when the session's state may have changed, or the operation is abandoned. */
   #nextChange(delivery: Delivery): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
@@ -114,7 +115,7 @@ export class SessionManager {
     })
   }
 
-  /** Opens the next session, however long that takes. */
+  /** Opens the next session, retrying until it succeeds, is refused, or the manager is closed. */
   async #openNext(): Promise<void> {
     if (this.#opening) return
     this.#opening = true

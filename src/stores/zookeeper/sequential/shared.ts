@@ -8,10 +8,10 @@ import type { WakeUps } from './wake-ups.js'
 import type { QueueSnapshot, SessionAdapter, QueueNode } from './adapter.js'
 import type { SessionManager } from './session-manager.js'
 
-/** When a holder's time is over is known to its own process only, and it lasts as long as that lives. */
+/** The TTL reported for a lock whose expiry is unknown. Only the holder's process knows its lease time. */
 export const UNKNOWN_TTL_MS = -1
 
-/** What the operations on lines work with. */
+/** The collaborators shared by the lock, permit and counter implementations. */
 export interface QueueDependencies {
   readonly clock: Clock
   readonly sessions: SessionManager
@@ -19,25 +19,31 @@ export interface QueueDependencies {
   readonly wakeUps: WakeUps
 }
 
-/** How long an owner still has its place. */
+/** Returns the time until a hold expires, or {@link UNKNOWN_TTL_MS} if it has no known expiry. */
 export function remainingMs({ expiresAtMs }: Pick<LocalEntry, 'expiresAtMs'>, nowMs: number): number {
   return expiresAtMs === Infinity ? UNKNOWN_TTL_MS : Math.max(0, Math.ceil(expiresAtMs - nowMs))
 }
 
-/** Whether something else is under the name: a line belongs to the kind of its first place. */
+/**
+ * Whether the name is in use by something other than this kind of lock. The first node determines a queue's
+ * type.
+ */
 export function isWrongType({ nodes, hasUnrelatedData }: QueueSnapshot, kind: PlaceKind): boolean {
   const first = firstOf(nodes)
   return hasUnrelatedData || (first !== undefined && (first.kind === 'lock') !== (kind === 'lock'))
 }
 
-/** What a renewal has shown. */
+/** The timing of a renewal, and the nodes that it found missing. */
 interface RenewalConfirmation {
   readonly sentAtMs: number
   readonly confirmedAtMs: number
   readonly missing: ReadonlySet<QueueNode>
 }
 
-/** Makes sure by one write that these places are there, and that the session lives for long enough to count on it. */
+/**
+ * Confirms in one transaction that the nodes exist.
+ * @throws EngineError if the write guarantees less than half of the usual session validity
+ */
 export async function confirmRenewal(
   session: SessionAdapter,
   nodes: readonly QueueNode[],
@@ -45,7 +51,8 @@ export async function confirmRenewal(
 ): Promise<RenewalConfirmation> {
   const sentAtMs = noteSending(delivery, clock.now())
   const { confirmedAtMs, missing } = await session.confirmNodes(nodes)
-  // Nobody can tell a wall clock that was set forward from a sleep. The next writes prove more, unless the session is over.
+  // A forward step of the wall clock looks like a system sleep. Fail retryably: if the session is alive, a
+  // later write gets the full validity again.
   if (missing.size < nodes.length && sentAtMs - confirmedAtMs > session.validityMs / 2)
     throw new EngineError('No server has confirmed the session for too long', {
       kind: 'unavailable',

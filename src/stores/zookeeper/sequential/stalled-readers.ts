@@ -10,8 +10,9 @@ export const MIN_OVERTAKE_WAIT_MS = 5_000
 export type OvertakeDecision = { readonly beside: QueueNode } | { readonly recheckAfterMs: number }
 
 /**
- * Decides when a reader passes waiting writers to join a reader of another process. That reader may be waiting
- * for this one, while the writer waits for both. So the queue gives way if no active reader leaves.
+ * Decides when a reader overtakes waiting writers to join a reader in another process. That reader may be
+ * waiting for this one, while the writer waits for both. To break the deadlock, overtaking is allowed once no
+ * active reader has released for some time.
  */
 export class StalledReaders {
   readonly #clock: Clock
@@ -21,7 +22,7 @@ export class StalledReaders {
     this.#clock = clock
   }
 
-  /** Checks the queue for a reader that waits behind a writer. */
+  /** Decides whether a reader that is queued behind a writer overtakes it now. */
   async check(entry: LocalEntry, { nodes }: QueueSnapshot): Promise<OvertakeDecision> {
     const { holding, waiting } = sharesOf(nodes)
     const [beside] = holding
@@ -47,8 +48,8 @@ function hasNoOrder({ number }: QueueNode): boolean {
 }
 
 /**
- * Twice as long as the writer had waited when it was last passed. With a fixed time, longer reads would always
- * overlap and the writer would starve.
+ * Returns twice the time that the writer had waited when it was last overtaken. With a fixed time, longer
+ * reads would always overlap and the writer would starve.
  */
 async function requiredStallMs(
   { session }: LocalEntry,

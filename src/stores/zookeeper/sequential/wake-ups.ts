@@ -4,17 +4,16 @@ type Listener = (hint: Hint) => void
 
 interface SharedWatch {
   readonly onChange: () => void
-  /** There is something to watch. */
+  /** Call this once the server has set the watch. */
   readonly markActive: () => void
 }
 
-/** Who of this process waits for what: places that are watched tell them, and the session tells all. */
+/** Delivers wake-up notifications from watches and session changes to the waiters in this process. */
 export class WakeUps {
   readonly #isConnected: () => boolean
   readonly #listeners = new Map<string, Set<Listener>>()
   readonly #watched = new Set<string>()
 
-  /** `isUp`: whether anything can be heard now. */
   constructor(isConnected: () => boolean) {
     this.#isConnected = isConnected
   }
@@ -23,7 +22,7 @@ export class WakeUps {
     const key = keyOf(topic)
     const listeners = this.#listeners.get(key) ?? new Set()
     this.#listeners.set(key, listeners.add(listener))
-    // Who comes while there is no connection hears `resync` as soon as there is one.
+    // A listener that subscribes while disconnected receives `resync` after the reconnect.
     const live = this.#isConnected() ? Promise.resolve(true) : new Promise<boolean>(() => undefined)
     const close = (): void => {
       listeners.delete(listener)
@@ -32,7 +31,10 @@ export class WakeUps {
     return { live, close }
   }
 
-  /** How to watch something for those who wait, who are told once; undefined: nobody waits, or the last watch is still to tell them. */
+  /**
+   * Returns the callbacks for a watch on `target` that wakes the topic's waiters. Returns undefined if no
+   * watch is needed, because there are no waiters or an earlier watch has not fired yet.
+   */
   watchFor(topic: Topic, target: string): SharedWatch | undefined {
     const key = `${target} ${topic.name}`
     if (!this.#listeners.has(keyOf(topic)) || this.#watched.has(key)) return undefined
@@ -43,21 +45,21 @@ export class WakeUps {
         this.#watched.delete(key)
         this.notify(topic)
       },
-      // It may have changed before the answer was read.
+      // The watch may have fired before the caller saw the reply.
       markActive: () => {
         if (!fired) this.#watched.add(key)
       },
     }
   }
 
-  /** A place ended that somebody stood behind. */
+  /** Notifies the listeners of this topic, and those of the same name that subscribed without an owner. */
   notify(topic: Topic): void {
     const sharedKey = keyOf({ family: topic.family, name: topic.name })
     for (const key of new Set([keyOf(topic), sharedKey]))
       for (const listener of [...(this.#listeners.get(key) ?? [])]) listener('one')
   }
 
-  /** Something is to be known to everybody. */
+  /** Notifies every listener that the connection was lost or restored. */
   notifyAll(hint: 'resync' | 'down'): void {
     for (const listeners of [...this.#listeners.values()])
       for (const listener of [...listeners]) listener(hint)

@@ -7,24 +7,27 @@ import { toEngineError, ignoreCodes } from './errors.js'
 import { encodeName } from './layout.js'
 
 const NO_DATA = Buffer.alloc(0)
-/** What says that somebody else was faster. */
+/** The errors which mean that another client wrote first. */
 const CONFLICT_CODES: ReadonlySet<ZooKeeperErrorCode> = new Set<ZooKeeperErrorCode>([
   'NoNode',
   'NodeExists',
   'BadVersion',
 ])
-/** Whatever is below a name besides its text. */
+/** The other children that may exist next to a counter's node. */
 const ALLOWED_SIBLINGS: Readonly<Record<CounterKind, readonly string[]>> = {
   latch: [],
   permits: ['leases', 'locks'],
 }
 
-/** A node below that of the name. Each write counts up the version of the one above, which goes on where the text is made anew. */
+/**
+ * Stores a counter as a child of the name's znode. Writes compare and increment the version of the parent,
+ * because the child is recreated by each write and its own version restarts.
+ */
 export class CounterZnodes implements CounterStore {
   readonly #session: Session
   readonly #createParent: (path: string) => Promise<void>
   readonly #budget: EphemeralBudget
-  /** The ephemeral nodes that this session has or may have, by path. Each write replaces the entry. */
+  /** The ephemeral counter nodes that this session may own, by path. Each write replaces the map entry. */
   readonly #ephemeral = new Map<string, { readonly allocation: PathAllocation }>()
 
   constructor(session: Session, createParent: (path: string) => Promise<void>, budget: EphemeralBudget) {
@@ -36,7 +39,7 @@ export class CounterZnodes implements CounterStore {
   async read(name: string, kind: CounterKind, onChange?: () => void): Promise<StoredCounter> {
     const path = `/${encodeName(name)}`
     const entry = this.#ephemeral.get(`${path}/${kind}`)
-    // In this order: what is written over that version has seen this text.
+    // Read the parent's version first. A write between the two reads then fails the version check.
     const [parent, counter] = await Promise.all([
       ignoreCodes('NoNode', this.#session.children(path)),
       ignoreCodes('NoNode', this.#session.getData(`${path}/${kind}`, onChange)),
@@ -65,7 +68,7 @@ export class CounterZnodes implements CounterStore {
     }
     const path = `${parentPath}/${kind}`
     const mode = persistent ? 'persistent' : 'ephemeral'
-    // Made anew, since it may have to last longer or shorter than before.
+    // Delete and recreate the node, since it may have to change between persistent and ephemeral.
     const ops: MultiOp[] = [{ op: 'setData', path: parentPath, data: NO_DATA, version: previous.version }]
     if (previous.json !== undefined) ops.push({ op: 'delete', path })
     if (json !== undefined) ops.push({ op: 'create', path, data: Buffer.from(json), mode })
@@ -83,7 +86,10 @@ export class CounterZnodes implements CounterStore {
     }
   }
 
-  /** Frees the room of a node that is not this session's any more, unless a later write may have recreated it. */
+  /**
+   * Frees the allocation of a node that this session no longer owns, unless a later write may have recreated
+   * it.
+   */
   #free(path: string, entry: { readonly allocation: PathAllocation } | undefined): void {
     if (entry === undefined || this.#ephemeral.get(path) !== entry) return
     entry.allocation.free()

@@ -1,9 +1,9 @@
 import { EngineError } from '../../../engine/engine.js'
 import type { PathAllocation } from '../sequential/adapter.js'
 
-/** Just below the default `jute.maxbuffer` of 1 MiB. The rest is room for the process's presence node. */
+/** Just below the default `jute.maxbuffer` of 1 MiB. The difference leaves room for the presence node. */
 const DEFAULT_LIMIT_BYTES = 1_000_000
-/** A transaction stores each path after its length. */
+/** A transaction stores a length prefix before each path. */
 const LENGTH_PREFIX_BYTES = 4
 
 /**
@@ -21,7 +21,10 @@ export class EphemeralBudget {
     this.#limitBytes = limitBytes
   }
 
-  /** Reserves room for a node that is about to be created. @throws EngineError if there is none */
+  /**
+   * Charges the path of a new ephemeral node to the budget.
+   * @throws EngineError if it would exceed the limit
+   */
   allocate(path: string): PathAllocation {
     let bytes = LENGTH_PREFIX_BYTES + Buffer.byteLength(this.#root + path)
     if (this.#usedBytes + bytes > this.#limitBytes)

@@ -1,19 +1,22 @@
 import { EngineError, type EngineErrorKind } from '../../../engine/engine.js'
 import { hasCode, ZooKeeperError, type ZooKeeperErrorCode } from '../clients/errors.js'
 
-/** What another try may mend. */
+/** The errors that may go away on a retry. */
 const RETRYABLE_CODES: ReadonlySet<ZooKeeperErrorCode> = new Set<ZooKeeperErrorCode>([
   'ConnectionLoss',
   'SessionExpired',
 ])
 
-/** The error for those who know no store. An answer that only means something within a recipe has to be dealt with before. */
+/**
+ * Converts a {@link ZooKeeperError} to an {@link EngineError}, and rethrows any other error. Callers must
+ * first handle the codes that a recipe expects, such as `NoNode`.
+ */
 export function toEngineError(error: unknown): EngineError {
   if (!(error instanceof ZooKeeperError)) throw error
   const { message, code } = error
   const kind: EngineErrorKind =
     code === 'Closed' ? 'closed' : RETRYABLE_CODES.has(code) ? 'unavailable' : 'refused'
-  // What a session that is over may have done ends with it.
+  // Any ephemeral node that the request created is deleted with the expired session.
   const outcome = code === 'SessionExpired' ? 'not-applied' : error.outcome
   return new EngineError(message, { kind, outcome, cause: error })
 }
@@ -40,7 +43,10 @@ export async function withEngineErrors<T>(work: Promise<T>): Promise<T> {
   }
 }
 
-/** What was written is there, whatever became of the list that was asked for behind it. */
+/**
+ * Rethrows the failure of a listing that followed a successful create. The outcome becomes `unknown`, so that
+ * the caller searches for the new node instead of forgetting it.
+ */
 export function rethrowAsUnknownOutcome(error: unknown): never {
   if (!(error instanceof ZooKeeperError)) throw error
   throw new ZooKeeperError(error.code, error.message, { outcome: 'unknown', cause: error.cause })

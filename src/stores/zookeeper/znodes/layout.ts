@@ -1,9 +1,12 @@
-/** The names and data of queue nodes. Holdfast writes those of Apache Curator's recipes, and also reads other clients'. */
+/**
+ * The names and data of znodes. Holdfast writes the format of Apache Curator's recipes, and also reads that
+ * of other clients.
+ */
 import { firstOf, type PlaceKind } from '../../../engine/model/sequence-queue.js'
 import type { NodeSpec, QueueSnapshot, QueueNode } from '../sequential/adapter.js'
 import type { Children } from '../clients/session.js'
 
-/** What stands before the number, by which Curator's programs know each other's places. */
+/** The text before the sequence number, by which Curator recognises the kind of a node. */
 const MARKERS: Readonly<Record<PlaceKind, string>> = {
   lock: 'lock-',
   read: '__READ__',
@@ -17,7 +20,7 @@ const KIND_BY_MARKER: Readonly<Record<string, PlaceKind>> = {
   __WRIT__: 'write',
   'lease-': 'permit',
 }
-/** The other objects, by the names of their child nodes. */
+/** The child znodes that identify an object other than a lock. */
 const OBJECT_BY_CHILD: ReadonlyMap<string, string> = new Map([
   ['latch', 'a latch'],
   ['permits', 'a semaphore'],
@@ -33,20 +36,23 @@ const CURATOR_NODE =
 const OTHER_CLIENT_NODE = /(?:-lock-|__r?lock__)(-?\d{9,10})$/
 const OWNER_PREFIX = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}:\d+(?= |$)/
 
-/** The path of a new place, without its number. The UUID finds it again when the answer was lost. */
+/**
+ * Returns the path of a new queue node without its sequence number. As in Curator's protected mode, the UUID
+ * identifies the node if the reply to the create is lost.
+ */
 export function nodePathPrefix(parentPath: string, { id, kind }: NodeSpec): string {
   return `${parentPath}/_c_${id}-${MARKERS[kind]}`
 }
 
-/** The path of a place that has the number of another one. */
+/** Returns the path for a new node that shares the sequence number of an existing one. */
 export function pathBeside({ path, number }: QueueNode, spec: NodeSpec): string {
   const parentPath = path.slice(0, path.lastIndexOf('/'))
-  // The number is formatted as the server does it.
+  // Pad the number as the server does (`%010d`).
   const digits = `${number < 0 ? '-' : ''}${String(Math.abs(number)).padStart(number < 0 ? 9 : 10, '0')}`
   return nodePathPrefix(parentPath, spec) + digits
 }
 
-/** The place at a path; undefined: it is none. */
+/** Parses the last segment of a path. Returns undefined if it is not the name of a queue node. */
 export function parseQueueNode(path: string): QueueNode | undefined {
   const name = path.slice(path.lastIndexOf('/') + 1)
   const [, uuid, marker = '', digits] = CURATOR_NODE.exec(name) ?? []
@@ -56,7 +62,10 @@ export function parseQueueNode(path: string): QueueNode | undefined {
   return number === undefined ? undefined : { id: name, kind: 'lock', number: Number(number), path }
 }
 
-/** Says what the children of a name's node are. A child that is not a queue node comes first, since it blocks every lock. */
+/**
+ * Describes the children of a lock's znode for an error message. A child that is not a queue node takes
+ * priority, since it blocks every lock.
+ */
 export function describeChildren(names: readonly string[]): string {
   const other = names.find((name) => parseQueueNode(name) === undefined)
   if (other !== undefined) return `${OBJECT_BY_CHILD.get(other) ?? 'unrelated data'} (child node '${other}')`
@@ -65,7 +74,10 @@ export function describeChildren(names: readonly string[]): string {
   return `${first.kind === 'lock' ? 'a lock' : 'a read/write lock'} (child node '${first.path}')`
 }
 
-/** All that is in a line. The number of the last write to the node itself is the highest token. */
+/**
+ * Parses the children of a lock's znode. The zxid of the last write to that znode is the highest fencing
+ * token.
+ */
 export function parseQueue(path: string, { names, stat }: Children): QueueSnapshot {
   const nodes = names.flatMap((name) => parseQueueNode(`${path}/${name}`) ?? [])
   return {
@@ -75,23 +87,29 @@ export function parseQueue(path: string, { names, stat }: Children): QueueSnapsh
   }
 }
 
-/** What a place says of its owner: for other processes, and for operators. `process`: where that is. */
+/** Builds a queue node's data: the owner id for other processes, then the host and pid for operators. */
 export function encodeOwner(owner: string, processLabel: string): Buffer {
   return Buffer.from(processLabel === '' ? owner : `${owner} ${processLabel}`)
 }
 
-/** Whose a place is. Other programs write what they like: then its own name has to do. */
+/**
+ * Reads the owner id from a queue node's data. Other clients store arbitrary data, so their owner is the
+ * node's name.
+ */
 export function decodeOwner(data: Buffer, { path }: QueueNode): string {
   return OWNER_PREFIX.exec(data.toString())?.[0] ?? path.slice(path.lastIndexOf('/') + 1)
 }
 
-/** They stay as they are, so that other programs find them by the names that they know. */
+/** These characters are not encoded, so that other clients find a lock under its plain name. */
 const SAFE_CHARACTER = /^[A-Za-z0-9\-_.:@+=,]$/
 const PERCENT_ESCAPE = /%([\dA-F]{2})/g
 
-/** One name, one part: a slash inside must not put places of one lock among those of another. */
+/**
+ * Encodes a lock name as one path segment. A slash is encoded too, or one lock's nodes could end up below
+ * another's.
+ */
 export function encodeName(name: string): string {
-  // As parts of a path, these two mean something else.
+  // ZooKeeper rejects these as relative path segments.
   if (name === '.' || name === '..') return name.replaceAll('.', '%2E')
   let znodeName = ''
   for (const character of name)
@@ -99,7 +117,7 @@ export function encodeName(name: string): string {
   return znodeName
 }
 
-/** The name again; undefined: it was made by somebody else. */
+/** Reverses {@link encodeName}. Returns undefined for a znode name that Holdfast would not have produced. */
 export function decodeName(znodeName: string): string | undefined {
   try {
     const bytes = Buffer.from(

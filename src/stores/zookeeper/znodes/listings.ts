@@ -4,11 +4,13 @@ import { parseQueue } from './layout.js'
 
 interface Listing {
   readonly snapshot: Promise<QueueSnapshot>
-  /** For all who ask while this one is under way: it may have left before what they have written. */
+  /** The follow-up request, shared by all later callers. The request in flight may predate their writes. */
   next: Promise<QueueSnapshot> | undefined
 }
 
-/** Lists of lines, which are as long as the lines are: many callers of this process at a time share one. */
+/**
+ * Lets concurrent callers share `getChildren` requests, because the reply grows with the length of the queue.
+ */
 export class SharedListings {
   readonly #session: Session
   readonly #inFlight = new Map<string, Listing>()
@@ -17,7 +19,7 @@ export class SharedListings {
     this.#session = session
   }
 
-  /** All that is there when this is called, or later. */
+  /** Lists a queue with a request that is sent no earlier than this call. */
   list(path: string): Promise<QueueSnapshot> {
     const listing = this.#inFlight.get(path)
     if (listing === undefined) return this.#start(path)

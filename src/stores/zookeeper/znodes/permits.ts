@@ -3,16 +3,19 @@ import type { SessionValidity, Session, MultiOp } from '../clients/session.js'
 import { rethrowAsUnknownOutcome, withEngineErrors, ignoreCodes } from './errors.js'
 import { encodeOwner, nodePathPrefix, encodeName, parseQueueNode } from './layout.js'
 
-/** What a session does with permits. */
+/** What {@link PermitZnodes} needs from its session. */
 export interface PermitZnodesDependencies {
   readonly session: Session
-  /** Where this process is, for operators. */
+  /** The host and pid, stored in each queue node for operators. */
   readonly processLabel: string
   readonly createParent: (path: string) => Promise<void>
   readonly toConfirmation: (proof: SessionValidity) => Confirmation
 }
 
-/** Permits as those of Curator's semaphore: a node each, below `leases`. An id is the UUID of its node without dashes. */
+/**
+ * Stores each permit as a node below `leases`, as Curator's semaphore does. A permit's id is its node's UUID
+ * without dashes.
+ */
 export class PermitZnodes implements PermitStore {
   readonly #dependencies: PermitZnodesDependencies
 
@@ -43,7 +46,7 @@ export class PermitZnodes implements PermitStore {
       mode: 'ephemeral-sequential',
     }))
     for (;;) {
-      // The list shows whoever was before, since it is asked for behind.
+      // The listing is pipelined after the creates, so it shows every older permit.
       const adding = session.multi(ops)
       const listing = session.children(path)
       listing.catch(() => undefined)
@@ -64,7 +67,7 @@ export class PermitZnodes implements PermitStore {
   }
 }
 
-/** The path of a new permit, without its number. */
+/** Returns the path of a new permit node without its sequence number. */
 export function permitPathPrefix(name: string, id: string): string {
   return nodePathPrefix(leasesPath(name), { name, kind: 'permit', id: uuidOf(id), owner: id })
 }

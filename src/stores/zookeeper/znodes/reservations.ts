@@ -10,15 +10,18 @@ import type { Session } from '../clients/session.js'
 import { ignoreCodes } from './errors.js'
 import { nodePathPrefix, encodeName, parseQueueNode } from './layout.js'
 
-/** Curator sorts nodes by the text after `lock-`. This sorts after every sequence number, so its node blocks nobody. */
+/**
+ * Curator sorts nodes by the text after `lock-`. This suffix sorts after every sequence number, so its node
+ * blocks no waiter.
+ */
 const LAST_SUFFIX = 'last'
 const LAST_NUMBER = 2 ** 31 - 1
 const RESERVATION_NAME = /^_c_([\da-f-]{36})-reserved-lock-(-?\d+|last)$/
 const RESERVATION_DATA = /^(\S+) (\d+) (\d+) (\d+)$/
 
 /**
- * Reservations as nodes below `locks`, the mutex that Curator's semaphore takes for each permit. A node's data is
- * `id waitedMs permits ttlMs`. Released versions of Holdfast do not read these nodes.
+ * Stores reservations as nodes below `locks`, the mutex that Curator's semaphore takes for each permit. A
+ * node's data is `id waitedMs permits ttlMs`. Holdfast versions without reservations ignore these nodes.
  */
 export class ReservationZnodes implements ReservationStore {
   readonly #session: Session
@@ -49,7 +52,7 @@ export class ReservationZnodes implements ReservationStore {
   async read(node: QueueNode): Promise<StoredReservation | undefined> {
     const found = await ignoreCodes('NoNode', this.#session.getData(node.path))
     if (found === undefined) return undefined
-    // A node with other data counts as expired, and reserves nothing.
+    // A node whose data does not parse counts as expired, and reserves nothing.
     const [, id = '', ...numbers] = RESERVATION_DATA.exec(found.data.toString()) ?? []
     const [waitedMs = 0, permits = 0, ttlMs = 0] = numbers.map(Number)
     return { node, version: found.stat.version, id, waitedMs, permits, ttlMs }
@@ -82,7 +85,7 @@ export class ReservationZnodes implements ReservationStore {
   }
 }
 
-/** The path of a new reservation, without its number. */
+/** Returns the path of a new reservation node without its sequence number. */
 export function reservationPathPrefix(spec: NodeSpec): string {
   return nodePathPrefix(queuePath(spec.name), spec)
 }

@@ -31,22 +31,25 @@ import {
 
 const NO_DATA = Buffer.alloc(0)
 const VALIDITY_RATIO = 2 / 3
-/** No name is encoded so: what is not locked lies here. */
+/** `encodeName` escapes `~`, so these paths cannot collide with a lock. */
 const PRESENCE_PATH = '/~processes'
 const DATA_ID_PATH = '/~id'
 const ZXID_PROBE_PREFIX = '/~writes-'
-/** As long as the suffix that the server appends to a sequential node. */
+/** Has the length of the suffix that the server appends to a sequential node. */
 const SEQUENCE_PLACEHOLDER = '0000000000'
 /** With `acl: 'creator'`, the presence nodes of another user are unreadable. Its processes then count as unknown. */
 const UNREADABLE_CODES = ['NoNode', 'NoAuth'] as const
 
-/** The root node on the server, and the option `zookeeper.maxEphemeralBytes`. */
+/** The root path on the server, and the option `zookeeper.maxEphemeralBytes`. */
 export interface ZnodeSessionOptions {
   readonly root?: string
   readonly maxEphemeralBytes?: number | undefined
 }
 
-/** Places as ephemeral, sequential nodes below one node for each name. */
+/**
+ * Implements {@link SessionAdapter} on a client session. Each lock is a znode whose ephemeral sequential
+ * children form its queue.
+ */
 export class ZnodeSession implements SessionAdapter {
   readonly validityMs: number
   readonly counters: CounterZnodes
@@ -54,7 +57,7 @@ export class ZnodeSession implements SessionAdapter {
   readonly reservations: ReservationZnodes
   readonly #session: Session
   readonly #listings: SharedListings
-  /** Where this process is, for operators. */
+  /** The host and pid, stored in each queue node for operators. */
   readonly #processLabel: string
   readonly #root: string
   readonly #budget: EphemeralBudget
@@ -104,7 +107,7 @@ export class ZnodeSession implements SessionAdapter {
     const path = lockPath(spec.name)
     const data = encodeOwner(spec.owner, this.#processLabel)
     const [created, queue] = await this.#withParent(path, () => {
-      // Both leave in this turn, and the server keeps their order: the list shows whoever was before.
+      // Pipeline both requests. The server executes them in order, so the listing shows every predecessor.
       const creating = this.#session.create(nodePathPrefix(path, spec), data, 'ephemeral-sequential')
       const listing = this.#listings.list(path)
       listing.catch(() => undefined)
@@ -189,7 +192,7 @@ export class ZnodeSession implements SessionAdapter {
         const { validity } = await this.#session.multi(remaining.map(({ path }) => ({ op: 'check', path })))
         return { ...this.#toConfirmation(validity), missing }
       } catch (error) {
-        // A missing node fails the whole transaction, and the error names its step.
+        // A missing node fails the whole transaction. The error gives its index, so retry without it.
         const missingIndex =
           error instanceof ZooKeeperError && error.code === 'NoNode' ? error.opIndex : undefined
         const node = remaining[missingIndex ?? -1]
@@ -276,18 +279,21 @@ export class ZnodeSession implements SessionAdapter {
     return this.#session.close()
   }
 
-  /** What a shorter proof gives away is taken off its beginning. */
+  /** The engine assumes a fixed `validityMs`, so a shorter validity is expressed as an earlier confirmation. */
   #toConfirmation({ sentAtMs, durationMs }: SessionValidity): Confirmation {
     return { confirmedAtMs: sentAtMs - Math.max(0, this.validityMs - durationMs) }
   }
 
-  /** Writes to the node above the places, and nothing else to it: its number is a token, and wakes nobody. */
+  /**
+   * Rewrites the lock's znode with its current data. The zxid of that write is the fencing token, and it
+   * fires no waiter's watch.
+   */
   async #tokenOps(path: string): Promise<readonly MultiOp[]> {
     const found = await ignoreCodes('NoNode', this.#session.getData(path))
     return [{ op: 'setData', path, data: found?.data ?? NO_DATA }]
   }
 
-  /** Makes what is missing above a new node first. */
+  /** Runs `work`, and retries it after creating the parent at `path` if that is missing. */
   async #withParent<T>(path: string, work: () => Promise<T>): Promise<T> {
     for (;;) {
       const result = await ignoreCodes('NoNode', work())

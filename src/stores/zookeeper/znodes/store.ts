@@ -10,7 +10,7 @@ import { ZnodeSession, type ZnodeSessionOptions } from './session.js'
 
 type StoreConfig = SessionConfig & Pick<ZnodeSessionOptions, 'maxEphemeralBytes'>
 
-/** An ensemble of ZooKeeper's servers. */
+/** Opens sessions with one ZooKeeper ensemble, and collects the doctor's facts about it. */
 export class ZooKeeperStore implements StoreAdapter {
   readonly name = 'zookeeper'
   readonly address: string

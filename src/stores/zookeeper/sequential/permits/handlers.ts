@@ -4,7 +4,7 @@ import type { Counters } from '../counters.js'
 import { addToTotal, setTotal } from './totals.js'
 import type { Permits } from './permits.js'
 
-/** The semaphore whose permits have ids and leases. */
+/** The operations of the permit semaphore, whose permits have ids and leases. */
 export const permitsHandlers: Handlers<
   PermitsOperation,
   [Delivery, { readonly permits: Permits; readonly counters: Counters }],

@@ -30,8 +30,9 @@ import type { SessionManager } from '../session-manager.js'
 const GONE = { outcome: 'gone' } as const
 
 /**
- * Permits of which many are out at once. Whoever finds room adds its own and looks again: of those that have added too many, the
- * first have them, and the others take theirs back.
+ * The permit semaphore. A caller that sees enough free permits creates a node for each, and lists the permits
+ * again. If concurrent callers have exceeded the total, the lowest sequence numbers win, and the others
+ * delete their nodes.
  */
 export class Permits {
   readonly #clock: Clock
@@ -69,7 +70,10 @@ export class Permits {
     })
   }
 
-  /** Ends an owner. False: one of its permits was not there any more. */
+  /**
+   * Releases the permits in `owner`, a comma-separated list of ids. Returns false if any of them was already
+   * gone.
+   */
   async release(name: string, owner: string, delivery: Delivery): Promise<boolean> {
     const entries = this.#entriesOf(name, owner)
     if (entries.length === 0) return false
@@ -107,7 +111,7 @@ export class Permits {
     return { results }
   }
 
-  /** Ends permits by their ids, whoever has them. */
+  /** Deletes permits by id, whichever process holds them. */
   async releaseByIds({ name, ids, all }: PermitsGive, delivery: Delivery): Promise<PermitsGiveReply> {
     const session = await this.#sessions.ready(delivery)
     const existing = (await session.permits.list(name)).filter(({ id }) => ids.includes(id))
@@ -123,7 +127,7 @@ export class Permits {
     return { outcome: 'released', number }
   }
 
-  /** Only the process that has a permit ends it in time. */
+  /** Changes a permit's lease time. Only the holding process can, because its timer enforces the expiry. */
   async update({ name, id, leaseMs }: PermitsUpdate, delivery: Delivery): Promise<PermitsUpdateReply> {
     const [entry] = this.#entriesOf(name, id)
     if (entry !== undefined) {
@@ -154,14 +158,15 @@ export class Permits {
     ])
     if (total === 'foreign') return { outcome: 'foreign' }
     if (total === undefined) return { outcome: 'uninitialised', acquired: nodeCount }
-    // Curator's first waiter adds its permit in advance, and waits until the number is within the total.
+    // Curator's first waiter creates its permit node in advance, and waits until the count is within the
+    // total.
     const hasCuratorWaiter =
       hasQueue && nodeCount > total && (await session.reservations.list(name)).otherWaiters.length > 0
     const acquired = hasCuratorWaiter ? nodeCount - 1 : nodeCount
     return { outcome: 'counted', available: total - acquired, acquired }
   }
 
-  /** Does something for several owners when all that was asked of any of them before is done. */
+  /** Runs `work` after the earlier operations of all these entries. */
   #serializeAll<T>(
     [first, ...others]: readonly EntryKey[],
     session: SessionAdapter,
@@ -173,7 +178,10 @@ export class Permits {
     )
   }
 
-  /** An attempt was not answered to its end. Permits that may be there stay so until somebody has looked, however often that fails. */
+  /**
+   * Updates the entries after a failed attempt, and returns the error to throw. Entries whose nodes may exist
+   * stay `unknown` until a listing succeeds.
+   */
   #handleFailure(entries: readonly LocalEntry[], error: unknown): unknown {
     if (!(error instanceof EngineError)) return error
     const { message, kind, outcome, cause } = error
@@ -211,7 +219,7 @@ export class Permits {
         ? await this.#reservations.admit(session, operation, availability)
         : undefined
     if (admission === 'reserved') return RESERVED
-    // Whoever gave up before this was told that nothing was sent, and undoes nothing.
+    // A caller that has already given up assumes that nothing was sent, and would not clean up these nodes.
     throwIfAbandoned(delivery)
     for (const entry of entries) entry.allocate()
     const sentAtMs = noteSending(delivery, this.#clock.now())
@@ -239,14 +247,13 @@ export class Permits {
   }
 }
 
-/** @throws EngineError for what nobody waits for any more */
 function throwIfAbandoned({ abandoned }: Delivery): void {
   if (abandoned) throw givenUp()
 }
 
-/** Whether so many permits are enough for these, and for all that were there before them. */
+/** Whether the caller's own permit nodes and all older ones together stay within `total`. */
 export function fitsInTotal(all: readonly QueueNode[], own: readonly QueueNode[], total: number): boolean {
-  // Without an order, any other permit may be the older one.
+  // After a sequence overflow the order is unknown, so any other permit may be older.
   if (own.some(({ number }) => isExhausted(number))) return all.length <= total
   const last = own.reduce((one, other) => (isBefore(one.number, other.number) ? other : one))
   return all.filter(({ number }) => !isBefore(last.number, number)).length <= total

@@ -14,18 +14,25 @@ import type { SessionManager } from '../session-manager.js'
 type SetReply = ReservationReplies['reservation.set']
 
 const kind = 'reservation'
-/** How long other programs' waiters are first blocked if no holder leaves. It doubles each time. */
+/**
+ * How long other clients' waiters are blocked at first if no holder releases. The time doubles with each
+ * requeue.
+ */
 const FIRST_STALL_MS = 5_000
 
-/** Whether a request may take free permits, and what to do once it has. */
+/**
+ * `reserved` if a request must leave the free permits to a longer waiter; otherwise a callback to run after
+ * the grant.
+ */
 export type Admission = 'reserved' | { readonly onGrant: () => void }
 
 /**
- * The [reservation](../../model/reservation.ts) of a semaphore, stored as a place in the queue that other programs pass
- * through for each permit. It thus holds back their later waiters too, and is served after their earlier ones.
+ * Stores a semaphore's reservation (see `engine/model/reservation.ts`) as a node in the queue that Curator
+ * passes through for each permit. It therefore also holds back Curator's later waiters, and is served after
+ * its earlier ones.
  *
- * Places have no TTL. The owner deletes a reservation that it stops refreshing. If the owner is dead, a caller that is
- * held back deletes it.
+ * Nodes have no TTL. The owner deletes a reservation that it stops refreshing. If the owner is dead, a caller
+ * that is held back deletes it.
  */
 export class Reservations {
   readonly #clock: Clock
@@ -43,7 +50,7 @@ export class Reservations {
     this.#wakeUps = wakeUps
   }
 
-  /** Makes, refreshes or ends a reservation. */
+  /** Creates or refreshes a reservation, or ends it if `ttlMs` is 0. */
   async set(operation: ReservationSet, delivery: Delivery): Promise<SetReply> {
     const key = { name: operation.name, kind, owner: operation.id } as const
     if (operation.ttlMs === 0) {
@@ -63,7 +70,7 @@ export class Reservations {
     })
   }
 
-  /** Decides whether a request for which there is room must leave it to a longer waiter. */
+  /** Decides whether a request that fits the free permits must leave them to a longer waiter. */
   async admit(
     session: SessionAdapter,
     request: PermitsAcquire,
@@ -76,8 +83,9 @@ export class Reservations {
     const current = await this.#current(session, name, queue)
     if (isHeldBack(stateOf(current), request, availability)) return 'reserved'
     const onGrant = (): void => {
-      // The next local waiter inherits the reservation, but must queue behind other programs' waiters.
-      // A smaller request that reports the same wait has only overtaken the waiter.
+      // The next local waiter inherits the reservation, but must requeue behind other clients' waiters. A
+      // smaller request that reports the same wait has only overtaken the waiter, and does not count as
+      // served.
       const served =
         current !== undefined &&
         (request.waitedMs ?? 0) >= current.waitedMs &&
@@ -114,7 +122,10 @@ export class Reservations {
     return reply
   }
 
-  /** Whether to move to the end of the queue, because the holders may depend on another program's waiter behind us. */
+  /**
+   * Whether to move the reservation to the end of the queue, because the holders may depend on another
+   * client's waiter behind it.
+   */
   async #shouldRequeue(entry: LocalEntry, { otherWaiters }: PermitQueue): Promise<boolean> {
     const { node, session, name } = entry
     if (node === undefined || !otherWaiters.some(({ number }) => isBefore(node.number, number))) return false
@@ -124,7 +135,7 @@ export class Reservations {
     return stalled
   }
 
-  /** The reservation in force. If several were created at once, the first one counts. */
+  /** Reads the reservation in force. If several were created concurrently, the first one counts. */
   async #current(
     session: SessionAdapter,
     name: string,
@@ -136,7 +147,10 @@ export class Reservations {
     return current
   }
 
-  /** Deletes a reservation unless it is refreshed within its TTL. This compares no clocks of different hosts. */
+  /**
+   * Deletes a reservation unless it is refreshed within its TTL. A local timer avoids comparing the clocks of
+   * different hosts.
+   */
   #expireLater(session: SessionAdapter, reservation: StoredReservation): void {
     const { path } = reservation.node
     if (this.#expiring.has(path)) return

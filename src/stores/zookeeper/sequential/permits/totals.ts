@@ -14,18 +14,18 @@ import type {
 import type { CounterUpdate, Counters } from '../counters.js'
 
 const kind = 'permits'
-/** How long the note of a change is kept, by which a repeated one knows that it was made. */
+/** How long an idempotency record is kept, so that a retried change is not applied twice. */
 const requestMs = 60_000
 
-/** What one read shows of a semaphore. */
+/** The result of reading a semaphore's total. */
 export interface TotalSnapshot {
-  /** How many permits there are in all; undefined if that has not been set. */
+  /** The total number of permits: undefined if it is not set, or `foreign` if the name holds another type. */
   readonly total: number | undefined | 'foreign'
-  /** Without a queue there are neither reservations nor waiters of other programs, which saves a request. */
+  /** If false, there are no reservations and no waiters of other clients, so the queue need not be listed. */
   readonly hasQueue: boolean
 }
 
-/** Reads the total. If there is none, it is set to `initial`. */
+/** Reads the total, and initialises it to `initial` if it is not set. */
 export function readTotal(
   counters: Counters,
   { name, initial }: { readonly name: string; readonly initial: number | undefined },
@@ -40,7 +40,7 @@ export function readTotal(
   return counters.apply({ name, kind, step }, delivery)
 }
 
-/** Sets how many there are, or does so only where nobody has. */
+/** Sets the total. `permits.try-set` does so only if it is not set yet. */
 export function setTotal(
   counters: Counters,
   operation: PermitsSet<'permits.set' | 'permits.try-set'>,
@@ -52,7 +52,7 @@ export function setTotal(
   return changeTotal(counters, { ...operation, next, refusal: 'exists' }, delivery)
 }
 
-/** Changes how many there are. */
+/** Adds to the total, which may also reduce it. Replies `overflow` if the result is out of range. */
 export function addToTotal(
   counters: Counters,
   operation: PermitsAdd,
@@ -63,7 +63,7 @@ export function addToTotal(
   return changeTotal(counters, { ...operation, next, refusal: 'overflow' }, delivery)
 }
 
-/** Forgets how many there are. What is out stays so. */
+/** Deletes the total. Acquired permits are not affected. */
 export function deleteTotal(
   counters: Counters,
   operation: SemaphoreDelete,
@@ -78,12 +78,12 @@ type ChangeReply<Refusal extends string> = ForeignReply | { readonly outcome: 's
 interface TotalChange<Refusal extends string> {
   readonly name: string
   readonly request: string
-  /** What becomes of the number; undefined: it stays, and the outcome is `otherwise`. */
+  /** Computes the new total. Returning undefined keeps the old one, and replies with `refusal`. */
   readonly next: (count: number | undefined) => number | undefined
   readonly refusal: Refusal
 }
 
-/** Makes a change once, however often it is asked for: its note has the outcome. */
+/** Applies a change at most once per request id. A retry gets its outcome from the idempotency record. */
 function changeTotal<Refusal extends string>(
   counters: Counters,
   { name, request, next, refusal }: TotalChange<Refusal>,
