@@ -108,7 +108,7 @@ const objects: readonly (readonly [string, Call, Call, RegExp])[] = [
     'latch',
     (h) => h.countDownLatch('l').trySetCount(3),
     (h) => h.countDownLatch('l').wait(),
-    /latch 'l' .* it has still to be counted down 3 times/,
+    /latch 'l' .* it still has a count of 3/,
   ],
 ]
 

@@ -18,50 +18,52 @@ import { attemptOnce, EXCLUSIVE_STRATEGY, awaitFirstAttempt, waitInQueue } from 
 import { admit } from '../commands/run-call.js'
 
 const NOT_REENTRANT_ADVICE =
-  "this kind of lock does not re-enter. Pass the lease on; or set nesting: 'within', if a queue or a server has brought the call there"
+  "this lock is not re-entrant. Pass the existing lease to the nested code, or set nesting: 'within' if this is unrelated work that inherited the async context from a queue or server"
 
-/** What a part receives from its parent call. */
+/** Links the call for one member of a multi-lock or quorum lock to the call for the whole group. */
 export interface SubCall {
   readonly parent: Call
-  /** The owner of the first attempt: the same for all parts. */
+  /** The owner ID for the first attempt, shared by all members of the group. */
   readonly owner: string
-  /** Receives the function that undoes this owner's attempt. If absent, the attempt is undone at once. */
+  /** Lets the parent decide when to undo a failed attempt. If absent, the attempt is undone immediately. */
   readonly deferUndo?: (undo: () => void) => void
 }
 
-/** What to acquire, and for whom. */
+/** The lock to acquire, the caller's options and the context of the call. */
 export interface AcquireRequest extends NestableLock {
   readonly options: ResolvedAcquireOptions
-  /** Re-entering is allowed (a re-entrant lock). */
+  /** Whether a nested call may re-enter a lease of this lock. */
   readonly reentrant: boolean
   /** Paces the retries for lock types that publish no releases. */
   readonly backoff?: BackoffPolicy | undefined
-  /** The owner of the first attempt, for types whose owner encodes the number of permits. */
+  /** The owner ID for the first attempt. Set by semaphores, whose owner lists the permit IDs. */
   readonly owner?: string | undefined
   /** The number of permits to acquire, for a semaphore. */
   readonly permits?: number | undefined
-  /**
-   * Replaces the default waiting for objects with several holders. It also handles calls that try only once.
-   */
+  /** Replaces the default attempt-and-wait logic, even if `waitTime` is 0. Used by semaphores. */
   readonly customWait?: ((runtime: LockRuntime, call: LockCall) => Promise<HeldLease | Busy>) | undefined
-  /** Set if this call is a part of another call. */
+  /** Set if this call acquires one member of a multi-lock or quorum lock. */
   readonly subCall?: SubCall | undefined
   /**
-   * The parent checks whether the holder awaits the call, because the part's stack trace does not show that.
+   * Leaves it to the parent call to check whether the holder awaits this call, because a sub-call's async
+   * stack trace does not reach the holder.
    */
   readonly parentChecksNesting?: true
-  /** The path of the calling code before this call. */
+  /** The leases that enclosed the calling code when it made this call. */
   readonly callerPath: LeasePath | undefined
-  /** The step that a read by `acquire()` adds to that path. */
+  /**
+   * The scope's record of a read lock requested with `acquire()`. It receives the lease when the call ends.
+   */
   readonly readStep?: PathStep | undefined
 }
 
 /**
- * Acquires and converts the result. The call either re-enters an outer lease or competes as a new owner.
+ * Acquires a lock and passes the result through `convert`. The call either re-enters an enclosing lease or
+ * competes as a new owner.
  *
- * This function is the whole fast path for a free lock: the first attempt is sent synchronously and granted.
- * Throws, or rejects with, the caller's abort reason, ClosedError, UnavailableError, WrongTypeError,
- * SelfHeldError or LeaseLostError.
+ * This function contains the whole fast path for a free lock, whose first attempt is sent synchronously.
+ * @throws the caller's abort reason, ClosedError, UnavailableError, WrongTypeError, SelfHeldError or
+ * LeaseLostError, either synchronously or as a rejection
  */
 export function acquire<R>(
   runtime: LockRuntime,
@@ -72,7 +74,7 @@ export function acquire<R>(
   const pending = canUseFastPath(runtime, call, request)
     ? awaitFirstAttempt(runtime, call, { strategy: EXCLUSIVE_STRATEGY, firstAttempt: attempt(runtime, call) })
     : (call.nested ? reenter : acquireAsNewOwner)(runtime, call, request)
-  // Still synchronous, but after the send, so that it overlaps with the server's work.
+  // Register the call after the send, so that this bookkeeping overlaps with the round trip.
   runtime.begin(call)
   runtime.callSites.capture(call)
   return pending.then(
@@ -90,7 +92,10 @@ export function acquire<R>(
   )
 }
 
-/** Creates the call and publishes `start`. @throws if the call is not allowed, before anything is sent */
+/**
+ * Creates the call and publishes its `start` event.
+ * @throws if the call is not allowed; nothing has been sent at that point
+ */
 function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
   const { target, options, subCall } = request
   try {
@@ -113,7 +118,7 @@ function createCall(runtime: LockRuntime, request: AcquireRequest): LockCall {
     return call
   } catch (error) {
     settleRead(request.readStep, null)
-    // These are thrown so deep that our own frames would fill the ten that Node keeps.
+    // Drop the library's frames, which would otherwise fill the ten that Node.js keeps by default.
     if (error instanceof SelfHeldError || error instanceof UpgradeError)
       Error.captureStackTrace(error, acquire)
     throw error
@@ -134,6 +139,9 @@ function canUseFastPath(
   )
 }
 
+/**
+ * Unregisters the call, and undoes any queue entry or unconfirmed grant that it may have left in the engine.
+ */
 function finishCall(runtime: LockRuntime, call: LockCall, { subCall }: AcquireRequest): void {
   runtime.finish(call)
   if (!call.outcomeUnknown && !call.queued) return
@@ -144,7 +152,7 @@ function finishCall(runtime: LockRuntime, call: LockCall, { subCall }: AcquireRe
   else runUndo()
 }
 
-/** The lease that the call re-enters. */
+/** Returns the lease that the call should re-enter: the `within` option, or an enclosing lease in scope. */
 function findLeaseToReenter(runtime: LockRuntime, request: AcquireRequest): EnclosingLease | undefined {
   const { target, options } = request
   const { within } = options
@@ -176,11 +184,11 @@ function leaseFromWithin(
   within: object,
 ): EnclosingLease {
   if (!(within instanceof HeldLease) || !within.belongsTo(runtime))
-    throw new TypeError('within must be a lease of this lock, made by the same Holdfast')
+    throw new TypeError('within must be a lease of this lock from the same Holdfast instance')
   if (!reentrant) throw new TypeError('within cannot be used with a lock that does not re-enter')
   if (!sameLock(within.hold.target, target))
     throw new TypeError(
-      `within must be a lease of lock '${target.displayName}', but is one of '${within.lock}'`,
+      `within must be a lease of lock '${target.displayName}', but it is a lease of '${within.lock}'`,
     )
   within.assertLive()
   return selectLease(runtime, target, { lease: within, entry: undefined })

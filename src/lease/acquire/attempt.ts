@@ -208,8 +208,8 @@ export function throwIfLeaseTooShort(
   const { leaseMs } = call.options
   if (leaseMs === undefined || call.countLateGrant() < maxLateGrants) return
   const message =
-    `it was granted, but its leaseTime of ${String(leaseMs)} ms was over when the answer came, after ` +
-    `${latencyMs.toFixed(0)} ms; times are in milliseconds`
+    `the leaseTime of ${String(leaseMs)} ms had already expired when the grant arrived after ` +
+    `${latencyMs.toFixed(0)} ms; times are in milliseconds. Use a longer leaseTime`
   throw new EngineError(message, { kind: 'refused', outcome: 'unknown' })
 }
 
@@ -296,7 +296,7 @@ export function undoAttempts(
     diagnose(
       target.displayName,
       'compensating',
-      `The acquire of ${owner} has an unknown outcome and is undone`,
+      `Undoing the acquire by ${owner}, because its outcome is unknown`,
     )
   runtime.compensations.abandon(operation, leaseMs + waitMs + TOMBSTONE_MS)
 }

@@ -12,10 +12,13 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf } from '../targets/target.js'
 import { wallOffset, type Hold } from '../hold/hold.js'
 
-const EARLIER_COMMANDS_TIMEOUT = new EngineError('Other commands of the same owner are not answered', {
-  kind: 'unavailable',
-  outcome: 'not-applied',
-})
+const EARLIER_COMMANDS_TIMEOUT = new EngineError(
+  'Timed out waiting for replies to earlier commands of the enclosing lease',
+  {
+    kind: 'unavailable',
+    outcome: 'not-applied',
+  },
+)
 
 /**
  * Re-enters a lease, taking turns with its other nested holders. `closed` means the lease ended meanwhile.
@@ -45,7 +48,7 @@ export async function enterNested(
     if (outcome === 'timeout')
       throw new SelfHeldError(
         call.target.displayName,
-        'another use inside the same lease does not end. End it first',
+        'timed out waiting for another nested lease inside the same outer lease. Release that nested lease first',
       )
   }
   if (outer.released) return outerLeaseEnded(call, outer)

@@ -64,7 +64,7 @@ export function invalidTokenError(target: Target, key: string): WrongTypeError {
   return new WrongTypeError(
     target.displayName,
     key,
-    'a fencing token that can grow (a whole number below 2^53−1)',
+    'a valid fencing token counter (an integer below 2^53−1)',
   )
 }
 

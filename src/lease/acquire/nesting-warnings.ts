@@ -25,19 +25,19 @@ export async function warnIfNotAwaited(call: LockCall, { lease, entry }: Enclosi
   const unseen = awaited === 'unseen'
   const site = callSiteOf(call)
   warnOnce(unseen ? 'HOLDFAST_AWAITS_UNSEEN' : 'HOLDFAST_NOT_AWAITED', unseen ? '' : site, () => {
-    const entering = `Entering lock '${call.displayName}' at ${site}, in the async context of its holder at ${holderSiteOf(lease)}`
-    return `${entering}${unseen ? AWAITS_UNSEEN_EXPLANATION : ', which is not seen to await this call'}. ${NOT_AWAITED_ADVICE}`
+    const entering = `Lock '${call.displayName}' was re-entered at ${site}, in the async context of its holder at ${holderSiteOf(lease)}`
+    return `${entering}${unseen ? AWAITS_UNSEEN_EXPLANATION : ', but the holder does not appear to await this call'}. ${NOT_AWAITED_ADVICE}`
   })
 }
 
 /** Reported once per process, because it may apply to many call sites that are all correct. */
 const AWAITS_UNSEEN_EXPLANATION =
-  '. Whether that awaits this call cannot be seen, here and perhaps elsewhere: the program is bundled into one file, its ' +
-  'async functions are compiled to something older, or Node runs with --no-async-stack-traces'
+  '. Holdfast cannot check whether the holder awaits this or other nested calls, because the program is bundled into ' +
+  'one file, its async functions are transpiled, or Node.js runs with --no-async-stack-traces'
 
 const NOT_AWAITED_ADVICE =
-  'If it belongs to the holder, wrap it in lease.run(). If a queue or a timer brought it here, bind the job ' +
-  "(AsyncResource.bind), or use nesting: 'within'"
+  "If the call is part of the holder's work, wrap it in lease.run(). If it inherited the context from a queue or " +
+  "timer, bind the job with AsyncResource.bind() or set nesting: 'within'"
 
 /** Warns after a delay if a call waits for its own outer lease: a deadlock if the holder awaits the call. */
 export function scheduleSelfWaitWarning({ clock }: LockRuntime, call: LockCall): void {
@@ -52,7 +52,7 @@ export function scheduleSelfWaitWarning({ clock }: LockRuntime, call: LockCall):
         site,
         () =>
           `Waiting for lock '${call.displayName}' at ${site}, in the async context of its holder at ${holderSiteOf(lease)}. ` +
-          'If the holder awaits this call, they wait for ever: wrap it in lease.run(), or use the option within',
+          'If the holder awaits this call, this is a deadlock: wrap the call in lease.run(), or pass the lease as the within option',
       )
       if (message !== undefined) diagnose(call.displayName, 'self-wait', message)
     },

@@ -157,7 +157,7 @@ export abstract class GroupLease implements MemberLease {
   async confirm(query: SqlQuery): Promise<void> {
     if (this.#type === 'redLock' && this.quorum > 1)
       throw new TypeError(
-        'confirm needs locks in one database, and those of a red lock are on several servers',
+        'confirm() requires all locks to be in one database, but the members of a red lock are on several servers',
       )
     this.#loss.observe()
     this.assertLive()

@@ -34,9 +34,8 @@ export class LatchCall extends Call<ResolvedWaitOptions> {
   }
 
   override describeBlocker(): Promise<string> {
-    const left =
-      this.count === undefined ? 'has not opened' : `has still to be counted down ${String(this.count)} times`
-    return Promise.resolve(left)
+    const state = this.count === undefined ? 'has not opened' : `still has a count of ${String(this.count)}`
+    return Promise.resolve(state)
   }
 }
 

@@ -201,7 +201,7 @@ export class LockQueue {
     diagnose(
       this.target.displayName,
       'no-ttl',
-      'The holder has no TTL: if it is dead, only forceRelease() frees the lock',
+      'The lock is held without a TTL. If its holder has died, only forceRelease() can free it',
     )
   }
 

@@ -67,7 +67,7 @@ function findMemberToReenter({
   const named = members.find((member) => member.findOwnLease(within) !== undefined)
   if (named !== undefined) return named
   throw new TypeError(
-    `within must be a lease of '${displayName}' or of a part of it, made by the same Holdfast`,
+    `within must be a lease of '${displayName}' or of one of its members, from the same Holdfast instance`,
   )
 }
 

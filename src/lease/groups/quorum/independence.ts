@@ -28,8 +28,8 @@ export function checkIndependence(lock: QuorumLockConfig): void {
 
 function memberCountMessage(count: number): string {
   return count === 1
-    ? 'A lock over one server is no safer than a plain lock, which costs less'
-    : `A lock over ${String(count)} servers bears no more failures than one over ${String(count - 1)}`
+    ? 'A red lock with one member is no safer than a plain lock and has more overhead. Use at least three members, or a plain lock'
+    : `A red lock with ${String(count)} members tolerates no more failures than one with ${String(count - 1)}. Use an odd number of members`
 }
 
 async function warnIfDependent(
@@ -49,8 +49,8 @@ async function warnIfDependent(
       : 'have the same data (a primary and its replica)'
   if (identity.runId !== otherIdentity.runId && identity.dataId !== otherIdentity.dataId) return
   const message =
-    `Members ${String(i)} and ${String(j)} of lock '${lock.displayName}' ${relation}: a majority of them proves nothing. ` +
-    'Give each a server of its own, where more than tests depend on the lock'
+    `Members ${String(i)} and ${String(j)} of lock '${lock.displayName}' ${relation}, so one failure can lose several votes. ` +
+    'Outside of tests, give each member an independent server'
   diagnose(lock.displayName, 'members', message)
   warn('HOLDFAST_MEMBERS', message, lock.displayName)
 }

@@ -82,7 +82,7 @@ function leaseFromWithin(
     const memberLease = findMemberLease(within, runtime, target)
     if (memberLease !== undefined) return memberLease
   }
-  throw new TypeError(`within must be a lease of lock '${displayName}', made by the same Holdfast`)
+  throw new TypeError(`within must be a lease of lock '${displayName}' from the same Holdfast instance`)
 }
 
 /** The outer lease on a member that the calling code re-enters. */

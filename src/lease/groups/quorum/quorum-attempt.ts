@@ -318,5 +318,7 @@ export class QuorumAttempt {
 }
 
 function memberTimeoutError(displayName: string): UnavailableError {
-  return new UnavailableError(`Lock '${displayName}': no answer in time`, displayName, { outcome: 'unknown' })
+  return new UnavailableError(`Lock '${displayName}': the member server did not answer in time`, displayName, {
+    outcome: 'unknown',
+  })
 }
