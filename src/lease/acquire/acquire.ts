@@ -162,7 +162,10 @@ function findLeaseToReenter(runtime: LockRuntime, request: AcquireRequest): Encl
   return step === undefined ? undefined : checkReentry(runtime, request, step)
 }
 
-/** @throws SelfHeldError or UpgradeError if this call cannot re-enter the outer lease */
+/**
+ * Checks that the call may re-enter `outer`, and returns the lease to re-enter.
+ * @throws SelfHeldError if the lock is not re-entrant; UpgradeError for a write inside a read
+ */
 function checkReentry(
   runtime: LockRuntime,
   { target, reentrant }: AcquireRequest,
@@ -178,6 +181,7 @@ function selectLease(runtime: LockRuntime, target: Target, outer: EnclosingLease
   return isOtherSide ? selectReadWriteLease(runtime, target, outer) : outer
 }
 
+/** Validates the `within` option and returns the lease to re-enter. */
 function leaseFromWithin(
   runtime: LockRuntime,
   { target, reentrant }: Pick<AcquireRequest, 'target' | 'reentrant'>,
@@ -195,8 +199,8 @@ function leaseFromWithin(
 }
 
 /**
- * Re-enters the innermost outer lease. If that ends meanwhile, tries the next one out, and finally competes
- * as a new owner.
+ * Re-enters the innermost enclosing lease. If that lease ends meanwhile, tries the next enclosing lease, and
+ * finally competes as a new owner.
  */
 async function reenter(
   runtime: LockRuntime,
@@ -235,8 +239,9 @@ function acquireAsNewOwner(
 }
 
 /**
- * Waits like any other caller for an outer lease that the call may not re-enter.
- * @throws the error that a nested use would get, if the holder is known to await this call
+ * Waits, like any other caller, for an enclosing lease that `nesting: 'within'` does not let the call
+ * re-enter.
+ * @throws SelfHeldError or UpgradeError if the holder awaits this call and re-entry would be refused anyway
  */
 async function waitForEnclosingLease(
   runtime: LockRuntime,
@@ -257,7 +262,7 @@ function tryOrWait(runtime: LockRuntime, call: LockCall, request: AcquireRequest
   return strategy === READ_STRATEGY ? waitToRead(runtime, call) : waitInQueue(runtime, call, strategy)
 }
 
-/** Hands the result over, if the caller still wants it. */
+/** Publishes the outcome and returns it. If the call was aborted meanwhile, releases the lease and throws. */
 function deliverResult(runtime: LockRuntime, call: LockCall, result: HeldLease | Busy): HeldLease | Busy {
   if (result instanceof Busy) {
     publishTimeout(runtime, call)

@@ -17,9 +17,9 @@ import type { AcquireOperation, PassOperation } from '../targets/lock-type.js'
 import { Hold, type TtlAcknowledgement } from '../hold/hold.js'
 import { holdsRead } from '../hold/scope.js'
 
-/** This many grants that expired before they arrived mean that the lease time is too short, not bad luck. */
+/** If this many grants expire before their replies arrive, the lease time is considered too short. */
 const MAX_LATE_GRANTS = 3
-/** The lock is free, but reserved for a longer waiter. */
+/** The result when the lock is free but reserved for a caller that has waited longer. */
 const BUSY_RESERVED = new Busy(undefined, {
   expiresInMs: RESERVED_RETRY_MS,
   minDelayMs: 5,
@@ -27,8 +27,8 @@ const BUSY_RESERVED = new Busy(undefined, {
 })
 
 /**
- * Sends the acquire once. `again` means that a retry may do better: the grant had already expired, the owner
- * had been ended, or a hand-off failed.
+ * Sends one acquire command. Resolves to `retry` if the grant had already expired on arrival, the owner ID
+ * has a tombstone, or a hand-off failed.
  */
 export function attempt(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
   const { clock, commands } = runtime
@@ -89,7 +89,7 @@ function acquireOperation(
   })
 }
 
-/** The operation that replaces the previous holder's owner in a local hand-off. */
+/** Builds the operation that replaces the previous holder's owner in a local hand-off, if there is one. */
 function handOffOperation(
   call: LockCall,
   previousHolder: PreviousHolder | undefined,
@@ -106,7 +106,9 @@ function failedHandOffOutcome(error: unknown, delivery: Delivery): 'replaced' | 
   return delivery.sends > 0 && maybeApplied(error) ? 'unknown' : 'not-replaced'
 }
 
-/** Undoes a grant that is unreliable or may have gone unnoticed. The next attempt uses a new owner. */
+/**
+ * Undoes a grant that was not replicated or may have gone unnoticed, and switches the call to a new owner.
+ */
 function undoAndReplaceOwner(runtime: LockRuntime, call: LockCall, leaseMs: number): void {
   undoAttempts(runtime, call, { leaseMs, sure: false })
   replaceOwner(runtime, call)
@@ -117,7 +119,7 @@ interface AttemptReply {
   readonly delivery: Delivery
   readonly wallOffsetMs: number
   readonly ttlMs: number
-  /** The attempt was a local hand-off. */
+  /** Whether the attempt was a local hand-off. */
   readonly isHandOff: boolean
 }
 
@@ -149,11 +151,11 @@ function interpretReply(
       return lease
     }
     case 'busy':
-      // Another copy of the attempt may still be on its way over an old link.
+      // A duplicate of the command may still be in flight on an old connection.
       if (!delivery.once) call.markUnsure()
       if ('holder' in reply) return new Busy(reply.holder === '' ? undefined : reply)
       call.recordPermitCount({ free: reply.available, total: reply.total, nextExpiryMs: reply.ttlMs })
-      // Permits taken by an older copy would go unnoticed, because only the head of the queue retries.
+      // Undo now: only the head of the queue retries, so permits taken by a duplicate would go unnoticed.
       if (call.outcomeUnknown) undoAndReplaceOwner(runtime, call, ttlMs)
       return new Busy(undefined)
     case 'reserved':
@@ -174,17 +176,17 @@ function interpretReply(
     case 'badToken':
       throw invalidTokenError(call.target, reply.key)
     default:
-      // Only an owner that was ended before is refused; the next attempt has a new one.
+      // The engine refused the owner because it has a tombstone, so retry with a new owner.
       replaceOwner(runtime, call)
       return 'retry'
   }
 }
 
 function isTransferable({ settings, queues }: LockRuntime, call: LockCall, isHandOff: boolean): boolean {
-  // The parts of one call share their owner, so it cannot be handed to another caller.
+  // The members of a group share one owner, so that owner cannot be handed to another caller.
   if (!settings.handOff || call.parent !== undefined) return false
-  // A run of hand-offs ends with its queue. Otherwise two callers could start a new run with each turn, and
-  // waiters in other processes would never see a release.
+  // A run of hand-offs ends when the queue empties. Otherwise two local callers could keep starting new runs,
+  // and waiters in other processes would never see a release.
   return !isHandOff || (queues.find(call.target)?.size ?? 0) > 1
 }
 
@@ -197,8 +199,8 @@ function busyReserved(runtime: LockRuntime, call: LockCall, { delivery, ttlMs }:
 }
 
 /**
- * Fails the call if its lease time keeps running out before the grant arrives. Retrying will not help: most
- * likely the caller meant seconds.
+ * Counts a grant that expired before its reply arrived, and fails the call after `maxLateGrants` of them.
+ * Retrying would not help: the caller most likely gave `leaseTime` in seconds.
  */
 export function throwIfLeaseTooShort(
   call: LockCall,
@@ -213,22 +215,26 @@ export function throwIfLeaseTooShort(
   throw new EngineError(message, { kind: 'refused', outcome: 'unknown' })
 }
 
-/** The fencing token of a grant; 0: it has none. */
+/** Returns the fencing token of a grant, or 0 if the lock type has no tokens. */
 export function tokenOf(
   reply: Extract<ReplyOf<AcquireOperation | PassOperation>, { readonly outcome: 'granted' }>,
 ): number {
   return 'token' in reply ? reply.token : 0
 }
 
-/** A granted attempt. */
+/** The details of a successful attempt that are needed to create its lease. */
 export interface Grant extends TtlAcknowledgement {
+  /** Whether the command was sent exactly once, so that no duplicate can arrive later. */
   readonly sentOnce: boolean
   readonly token: number
-  /** Another caller of this process may take the owner over. */
+  /** Whether the lock may later be handed off to another local caller. */
   readonly transferable?: boolean | undefined
 }
 
-/** Creates the lease for a grant. A grant that has expired or is in doubt is undone instead. */
+/**
+ * Creates the lease for a grant. If the grant has expired, or a clock jump makes its validity uncertain,
+ * undoes it and returns `retry`.
+ */
 export function createLease(runtime: LockRuntime, call: LockCall, grant: Grant): HeldLease | 'retry' {
   const { clock, settings, watchdog } = runtime
   const { target, owner, options } = call
@@ -267,14 +273,14 @@ export function replaceOwner(runtime: LockRuntime, call: LockCall): void {
   call.setOwner(typeOf(call.target).shared?.newOwner(call.owner) ?? runtime.newOwner())
 }
 
-/** The TTL that a grant of this call has. */
+/** Returns the TTL that the call requests: its `leaseTime`, or else the watchdog timeout. */
 export function leaseMsOf(runtime: LockRuntime, call: LockCall): number {
   return call.options.leaseMs ?? runtime.settings.lockWatchdogTimeout
 }
 
 /**
- * Undoes in the background whatever the attempts of the call's owner left in the engine. `sure` means that
- * all were answered, so no tombstone is needed against late copies.
+ * Removes, in the background, any grant or queue entry that the call's attempts left in the engine. `sure`
+ * means that every attempt was answered, so no tombstone is needed to block late duplicates.
  */
 export function undoAttempts(
   runtime: LockRuntime,
@@ -285,7 +291,7 @@ export function undoAttempts(
   const waitMs = queueEntryTtlMs(runtime, call)
   const entombMs = sure ? 0 : TOMBSTONE_MS
   const type = typeOf(target)
-  // On engines that queue waiters for every lock, a release also gives up the place.
+  // On engines that queue waiters for every lock, a release also removes the queue entry.
   const leaveQueue = call.queued ? type.release(target, owner, { keepMs: 0, entombMs }) : undefined
   const operation = type.abandon?.(target, owner, { waitMs, entombMs }) ?? leaveQueue
   if (operation === undefined) {

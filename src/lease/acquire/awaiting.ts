@@ -1,23 +1,25 @@
 import type { CallbackEntry } from '../hold/scope.js'
 import { libraryPath } from '../commands/call-sites.js'
 
-/** Whether a holder awaits the running code. `unseen` means that stack traces cannot show it. */
+/**
+ * Whether a lock's holder awaits the running code. `unseen` means that stack traces cannot show the answer.
+ */
 export type AwaitStatus = 'yes' | 'no' | 'unseen'
 
 /** Deeper than any realistic nesting, but bounded, because each captured frame costs time. */
 const MAX_STACK_FRAMES = 1_000
 
 /**
- * Whether a holder is awaiting the calling async function, which makes that function the holder's own work.
- * Code that a queue, a timer or a server merely runs in the holder's async context is awaited elsewhere, or
- * not at all.
+ * Checks the async stack trace to see whether a holder awaits the calling async function, which makes that
+ * function the holder's own work. Code that a queue, timer or server merely runs in the holder's async
+ * context is awaited elsewhere, or not at all.
  */
 export async function isAwaitedByHolder({
   frame,
   isAsync,
 }: Pick<CallbackEntry, 'frame' | 'isAsync'>): Promise<AwaitStatus> {
-  // The caller's caller starts awaiting in this microtask, or in the next if an async function returns the
-  // promise.
+  // Wait two microtasks for the await chain to form. The caller's caller starts awaiting in the first, or in
+  // the second if an async function returns the promise.
   await Promise.resolve()
   await Promise.resolve()
   const trace = captureCallSites()
@@ -30,18 +32,21 @@ export async function isAwaitedByHolder({
     : 'unseen'
 }
 
-/** Our public methods. Bundlers do not rename methods. */
+/** Public methods that identify library frames even in a bundle, because bundlers do not rename methods. */
 const PUBLIC_METHOD_NAMES: ReadonlySet<string | null> = new Set(['using', 'tryUsing'])
 
 /**
- * Whether any function awaits one of our public methods. In a bundle, file names cannot identify user code.
+ * Whether any function awaits one of the library's public methods. Such a function must be user code, which
+ * file names cannot reveal in a bundle.
  */
 function isPublicMethodAwaited(awaiting: readonly NodeJS.CallSite[]): boolean {
   const methodIndex = awaiting.findIndex((site) => PUBLIC_METHOD_NAMES.has(site.getFunctionName()))
   return methodIndex !== -1 && methodIndex < awaiting.length - 1
 }
 
-/** The names of all functions that await the calling async function; empty without async stack traces. */
+/**
+ * Returns the names of all functions that await the calling async function. Empty without async stack traces.
+ */
 export async function awaitingFunctionNames(): Promise<ReadonlySet<string | null>> {
   await Promise.resolve()
   await Promise.resolve()
@@ -50,8 +55,8 @@ export async function awaitingFunctionNames(): Promise<ReadonlySet<string | null
 }
 
 /**
- * Distinguishes user frames from library frames. If any user frame appears as awaiting, the program uses
- * native async functions, so an awaiting holder would appear too.
+ * Returns a predicate that matches frames of user code. If any user frame appears in the await chain, the
+ * program uses native async functions, so an awaiting holder would appear too.
  */
 function userFramePredicate([nearest]: readonly NodeJS.CallSite[]): (site: NodeJS.CallSite) => boolean {
   const libraryPrefix = libraryPath(nearest?.getFileName() ?? '')

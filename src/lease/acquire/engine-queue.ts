@@ -5,16 +5,16 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { DEFAULT_MAX_POLL_MS } from '../waiting/poll-schedule.js'
 import { typeOf } from '../targets/target.js'
 
-/** The last attempt starts this long before `waitTime` ends, which is also the deadline for its reply. */
+/** The last attempt starts this long before `waitTime` ends, so that its reply can arrive in time. */
 const LAST_ATTEMPT_LEAD_MS = 250
 const MIN_POLL_MS = 50
 const WITH_JITTER = { jitter: true } as const
-/** A live head would claim a free lock within this time. */
+/** A live waiter at the head of the queue would take a free lock within this time. */
 const IDLE_HEAD_TIMEOUT_MS = 5_000
 
 /**
- * How long the engine keeps the call's place in its queue. All attempts must use the same value, because
- * leaving the queue subtracts it again.
+ * Returns how long the engine keeps the call's queue entry. All attempts must send the same value, because
+ * leaving the queue subtracts it from the timeouts of later entries.
  */
 export function queueEntryTtlMs(runtime: LockRuntime, call: LockCall): number {
   const { waitTimeMs } = call.options
@@ -22,8 +22,9 @@ export function queueEntryTtlMs(runtime: LockRuntime, call: LockCall): number {
 }
 
 /**
- * Plans the wait of a call in the engine's queue. The head retries when the holder's TTL ends, and the others
- * when the head's place may have expired. All of them also poll, in case a message is lost.
+ * Plans the next attempt of a call that waits in the engine's queue. The head retries when the holder's TTL
+ * ends; other waiters retry when the head's entry may have expired. All waiters also poll, in case a message
+ * is lost.
  */
 export function busyInEngineQueue(
   { ttlMs, holder, head, headMs }: QueuedReply,
@@ -33,12 +34,12 @@ export function busyInEngineQueue(
   const blocker = holder === '' ? undefined : { holder, ttlMs }
   const lastAttemptInMs = untilLastAttemptMs(call)
   if (head === call.owner) {
-    // The head's place expires `waitMs` after the holder's TTL.
+    // The head's entry expires `entryTtlMs` after the holder's TTL ends.
     const maxDelayMs = Math.min(clampPollInterval(Math.max(0, ttlMs) + entryTtlMs / 3), lastAttemptInMs)
     return new Busy(blocker, { expiresInMs: ttlMs, minDelayMs: 5, maxDelayMs, strictMax: true })
   }
-  // This waiter can become the head at any moment without a message, and its place may then expire after only
-  // `waitMs`. A place that is kept for the call's own `waitTime` outlasts the call.
+  // This waiter can become the head at any moment without a message, and its entry may then expire after only
+  // `entryTtlMs`. With a finite `waitTime`, the entry outlasts the call.
   const entryCanExpire = typeOf(call.target).engineQueue === true && call.options.waitTimeMs === Infinity
   const maxDelayMs = Math.min(clampPollInterval(entryCanExpire ? entryTtlMs / 3 : Infinity), lastAttemptInMs)
   const jitter = ttlMs !== -2 && maxDelayMs < lastAttemptInMs
@@ -56,21 +57,22 @@ function clampPollInterval(intervalMs: number): number {
 }
 
 /**
- * The time until a fair lock's waiter makes its last attempt, so that a lost message does not make it time
- * out on a lock that is kept free for it. `Infinity` if the attempt just made was late enough.
+ * Returns the time until a fair lock's waiter makes its last attempt, or `Infinity` if no further one is
+ * needed. Without that attempt, a lost message could make the waiter time out while the lock is kept free for
+ * it.
  */
 function untilLastAttemptMs({ target, remainingMs: restMs }: LockCall): number {
   const needsLastAttempt = typeOf(target).engineQueue === true && restMs > 2 * LAST_ATTEMPT_LEAD_MS
   return needsLastAttempt ? restMs - LAST_ATTEMPT_LEAD_MS : Infinity
 }
 
-/** Per call: the head that it saw while the lock was free, and since when. */
+/** For each call, the queue head that it saw while the lock was free, and when it first saw that head. */
 const idleHeads = new WeakMap<LockCall, { readonly head: string; readonly sinceMs: number }>()
 
 /**
- * Tracks how long a free lock has been reserved for the head of the engine's queue. A head that does not
- * claim it may have been killed, and would keep its place for minutes. The engine is then asked to skip that
- * head, unless its channel still has a subscriber.
+ * Asks the engine to skip the head of its queue if that waiter has left a free lock unclaimed for too long.
+ * Its process may have been killed, and its entry could block the queue for minutes. The engine keeps a head
+ * whose channel still has a subscriber.
  */
 export function skipHeadIfIdle(runtime: LockRuntime, call: LockCall, { ttlMs, head }: QueuedReply): void {
   const previous = idleHeads.get(call)
@@ -83,7 +85,7 @@ export function skipHeadIfIdle(runtime: LockRuntime, call: LockCall, { ttlMs, he
   }
 }
 
-/** Fire and forget: if the command fails, a later attempt sends it again. */
+/** Sends the skip command without waiting. If it fails, a later attempt sends it again. */
 function sendSkip({ clock, commands }: LockRuntime, { target }: LockCall, owner: string): void {
   const sendOptions = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: false }
   commands

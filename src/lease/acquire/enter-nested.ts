@@ -21,7 +21,8 @@ const EARLIER_COMMANDS_TIMEOUT = new EngineError(
 )
 
 /**
- * Re-enters a lease, taking turns with its other nested holders. `closed` means the lease ended meanwhile.
+ * Re-enters the `outer` lease, after any sibling call nested in it has released. Resolves to `closed` if the
+ * outer lease ended meanwhile.
  */
 export async function enterNested(
   runtime: LockRuntime,
@@ -61,7 +62,8 @@ export async function enterNested(
 }
 
 /**
- * Throws if the ended lease was passed as `within`. Otherwise the call falls back to the next outer lease.
+ * Handles an outer lease that has ended: throws if it was passed as `within`, and otherwise lets the call
+ * fall back to the next enclosing lease.
  */
 function outerLeaseEnded(call: LockCall, outer: HeldLease): 'closed' {
   if (call.options.within !== undefined) outer.assertLive()
@@ -96,7 +98,10 @@ async function createNestedLease(
   })
 }
 
-/** Raises the hold count after the owner's earlier commands, waiting at most until the attempt's deadline. */
+/**
+ * Increments the hold count once the owner's earlier commands have finished. Stops waiting for those commands
+ * at the attempt's deadline.
+ */
 async function incrementSerially(runtime: LockRuntime, call: LockCall, hold: Hold): Promise<void> {
   const { clock, commands } = runtime
   const slot = { started: false, timedOut: false, onStart: (): void => undefined }
@@ -126,7 +131,7 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
   const { target, options } = call
   if (hold.countFrozen && !needsReply(call, hold)) return
   const ttlMs = hold.ttlToRequest(options.leaseMs ?? runtime.settings.lockWatchdogTimeout)
-  // A count of 1 would create the key anew if it is lost.
+  // Never send a count of 1, which would recreate the key if the lock has been lost.
   const count = hold.countFrozen ? Math.max(2, hold.count) : hold.count + 1
   const delivery = newDelivery()
   const wallOffsetMs = wallOffset(clock)
@@ -160,8 +165,9 @@ function needsReply({ options, target }: LockCall, hold: Hold): boolean {
 }
 
 /**
- * Continues without the engine's count, since we hold the lock either way.
- * @throws if the call was interrupted, needs the missing reply, or the lock is no longer held
+ * Lets a nested call proceed although the engine did not confirm the new hold count. This is safe because the
+ * outer lease holds the lock either way.
+ * @throws if the call was interrupted or needs the missing reply, or if the lock is no longer held
  */
 function continueWithoutReply(
   call: LockCall,

@@ -3,16 +3,17 @@ import { ClosedError, WrongTypeError } from '../../errors.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf, type Target } from '../targets/target.js'
 
-/** Who holds a lock. */
+/** The current holders of a lock and its remaining TTL. */
 export interface Holders {
-  /** -1: the key has no TTL. */
+  /** The remaining TTL, or -1 if the key has none. */
   readonly ttlMs: number
-  /** Owner → hold count; never empty. */
+  /** The hold count of each owner. Never empty. */
   readonly holders: ReadonlyMap<string, number>
 }
 
 /**
- * Fetches the holders; undefined if the lock is free. @throws UnavailableError, WrongTypeError, ClosedError
+ * Fetches the lock's holders, or undefined if the lock is free.
+ * @throws UnavailableError, WrongTypeError, ClosedError
  */
 export async function inspectHolders(runtime: LockRuntime, target: Target): Promise<Holders | undefined> {
   if (runtime.closed) throw new ClosedError(target.displayName)
@@ -23,7 +24,11 @@ export async function inspectHolders(runtime: LockRuntime, target: Target): Prom
   return reply.outcome === 'held' ? reply : undefined
 }
 
-/** Removes the lock's current holders, but no later ones. @throws UnavailableError, WrongTypeError */
+/**
+ * Reads the lock's holders and removes exactly those, so that a later holder is unaffected. Resolves to
+ * whether any holder was removed.
+ * @throws UnavailableError, WrongTypeError, ClosedError
+ */
 export async function forceRelease(runtime: LockRuntime, target: Target): Promise<boolean> {
   const current = await inspectHolders(runtime, target)
   if (current === undefined) return false
@@ -59,7 +64,7 @@ export async function raiseToken(runtime: LockRuntime, target: Target, floor: nu
   return reply.token
 }
 
-/** The error for a token key whose value cannot be incremented. */
+/** Creates the error for a fencing token key whose value cannot be incremented. */
 export function invalidTokenError(target: Target, key: string): WrongTypeError {
   return new WrongTypeError(
     target.displayName,
@@ -68,7 +73,7 @@ export function invalidTokenError(target: Target, key: string): WrongTypeError {
   )
 }
 
-/** The error for a lock name that holds data of another type. */
+/** Creates the error for a lock name that holds data of another type. */
 export function wrongLockTypeError(target: Target, { found }: ForeignReply): WrongTypeError {
   return new WrongTypeError(
     target.displayName,

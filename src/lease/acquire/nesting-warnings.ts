@@ -7,16 +7,16 @@ import { SITE_NOT_CAPTURED } from '../commands/call-sites.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import type { EnclosingLease } from '../hold/scope.js'
 
-/** How long a call may wait for its own outer lease before a warning. */
+/** How long a call may wait for a lease that encloses it before a warning is emitted. */
 const SELF_WAIT_WARNING_DELAY_MS = 1_000
 
 /** The warnings already emitted, so that each appears once per call site. */
 const emittedWarnings = new Set<string>()
 
 /**
- * Warns if a call re-entered a lease from its async context although the holder does not await the call. It
- * may be unrelated work that a queue, a timer, a server or a batch carried into that context. The call itself
- * must await this function.
+ * Warns if a call re-entered a lease through its async context although the holder does not await the call.
+ * The call may be unrelated work that inherited the context from a queue, timer, server or batch. The caller
+ * must await this function, or the stack trace will not reach the holder.
  */
 export async function warnIfNotAwaited(call: LockCall, { lease, entry }: EnclosingLease): Promise<void> {
   if (entry === undefined) return
@@ -30,7 +30,10 @@ export async function warnIfNotAwaited(call: LockCall, { lease, entry }: Enclosi
   })
 }
 
-/** Reported once per process, because it may apply to many call sites that are all correct. */
+/**
+ * The text of `HOLDFAST_AWAITS_UNSEEN`, which is emitted once per process because many correct call sites may
+ * trigger it.
+ */
 const AWAITS_UNSEEN_EXPLANATION =
   '. Holdfast cannot check whether the holder awaits this or other nested calls, because the program is bundled into ' +
   'one file, its async functions are transpiled, or Node.js runs with --no-async-stack-traces'
@@ -39,7 +42,10 @@ const NOT_AWAITED_ADVICE =
   "If the call is part of the holder's work, wrap it in lease.run(). If it inherited the context from a queue or " +
   "timer, bind the job with AsyncResource.bind() or set nesting: 'within'"
 
-/** Warns after a delay if a call waits for its own outer lease: a deadlock if the holder awaits the call. */
+/**
+ * Warns after a delay if the call still waits for a lease that encloses it. That is a deadlock if the holder
+ * awaits the call.
+ */
 export function scheduleSelfWaitWarning({ clock }: LockRuntime, call: LockCall): void {
   const lease = call.blockingLease?.lease
   if (lease === undefined || call.parent !== undefined) return

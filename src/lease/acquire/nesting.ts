@@ -7,17 +7,22 @@ import { typeOf, type Target } from '../targets/target.js'
 /** The properties of a lock that govern nested calls. */
 export interface NestableLock {
   readonly target: Target
-  /** Undefined for objects whose nested calls neither re-enter nor count as waiting for their outer lease. */
+  /** The `nesting` option. Undefined for semaphores, whose nested calls never re-enter. */
   readonly nesting?: Nesting | undefined
 }
 
-/** The outer lease that the running code re-enters implicitly, without `within`. */
+/**
+ * Returns the enclosing lease that the running code would re-enter implicitly, without the `within` option.
+ */
 export function findReenterableLease(runtime: LockRuntime, lock: NestableLock): LiveStep | undefined {
   const step = runtime.scope.find(lock.target)
   return step !== undefined && allowsImplicitReentry(lock, step) ? step : undefined
 }
 
-/** The outer lease that the running code may not re-enter without `within`, and so has to wait for. */
+/**
+ * Returns the enclosing lease that the running code must wait for, because `nesting: 'within'` forbids
+ * implicit re-entry.
+ */
 export function findBlockingLease(runtime: LockRuntime, lock: NestableLock): LiveStep | undefined {
   if (lock.nesting !== 'within') return undefined
   const step = runtime.scope.find(lock.target)

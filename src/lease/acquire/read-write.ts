@@ -17,10 +17,12 @@ import {
 import { Outage } from '../waiting/outage.js'
 import { sleep } from '../commands/sleep.js'
 
-/** The next caller in the queue is held back too, so it needs no particular time to retry. */
+/**
+ * The retry plan after a held-back reader times out. The next reader is held back too, so it may retry soon.
+ */
 const HELD_BACK_RETRY_PLAN: RetryPlan = { expiresInMs: 0, minDelayMs: 50, maxDelayMs: 5_000 }
 
-/** Read attempts. The lock is shared, so the first reader to get it lets the other local readers try. */
+/** The strategy for read locks. The lock is shared, so the first local reader to get it wakes the others. */
 export const READ_STRATEGY: AcquireStrategy<HeldLease> = {
   attempt: attemptToRead,
   onGranted: (_runtime, _call, queue) => {
@@ -31,10 +33,10 @@ export const READ_STRATEGY: AcquireStrategy<HeldLease> = {
   },
 }
 
-/** Attempts to write. */
+/** The strategy for write locks, which are exclusive but let waiting local readers go first after a write. */
 const WRITE_STRATEGY: AcquireStrategy<HeldLease> = { ...EXCLUSIVE_STRATEGY, attempt: attemptToWrite }
 
-/** How this lock is attempted, as its entry in the table of lock types decides. */
+/** Returns the acquire strategy for the target's lock type. */
 export function strategyFor(target: Target): AcquireStrategy<HeldLease> {
   const { keyspace, isReadLock: reading } = typeOf(target)
   if (keyspace !== 'read-write') return EXCLUSIVE_STRATEGY
@@ -46,7 +48,7 @@ export function strategyFor(target: Target): AcquireStrategy<HeldLease> {
  * precedence.
  */
 export function waitToRead(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy> {
-  // A caller that already reads must not queue behind readers that are held back.
+  // A caller that already holds the read lock must not queue behind readers that are held back.
   if (holdsRead(call.callerPath, call.target)) return attemptThenQueue(runtime, call, READ_STRATEGY)
   const heldBack = findOrder(runtime, call.target)?.holdsBackReaders() === true
   return heldBack
@@ -71,8 +73,8 @@ export function selectReadWriteLease(
 }
 
 /**
- * Takes the read lock inside the caller's write lock, without queueing. As in Redisson, the first such read
- * uses the writer's owner. `closed` means that the server no longer has the write lock.
+ * Acquires the read lock inside the caller's write lock, without queueing. As in Redisson, the first such
+ * read uses the writer's owner ID. Resolves to `closed` if the server no longer has the write lock.
  */
 export async function downgrade(
   runtime: LockRuntime,
@@ -108,7 +110,8 @@ async function attemptToRead(runtime: LockRuntime, call: LockCall): Promise<Held
   const { target, options } = call
   const order = findOrder(runtime, target)
   const hasPrecedence = call.reader?.takePrecedence() === true
-  // A caller that already reads must not be held back for a writer that is waiting for that read.
+  // A caller that already holds the read lock must not be held back, because the writer is waiting for that
+  // read to end.
   if (!hasPrecedence && order?.holdsBackReaders() === true && !holdsRead(call.callerPath, target)) {
     if (options.waitTimeMs === 0) return new Busy(undefined)
     runtime.waitMonitor.begin()
@@ -135,7 +138,7 @@ function recordBusyReader(runtime: LockRuntime, call: LockCall, writesBefore: nu
 async function attemptToWrite(runtime: LockRuntime, call: LockCall): Promise<HeldLease | Busy | 'retry'> {
   const { target, options } = call
   const yielding = findOrder(runtime, target)?.yieldToReaders(call)
-  // A needless `await` would let later callers in the same turn go first.
+  // Await only if necessary: an extra `await` would let later callers in the same tick go first.
   if (yielding !== undefined) await yielding
   if (call.fired) throw call.reason
   const result = await attempt(runtime, call)

@@ -8,26 +8,28 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { throwIfFinal } from '../waiting/outage.js'
 import { sleep } from '../commands/sleep.js'
 
-/** How a call attempts to get its grant (`G`), and how its success affects the queue. */
+/** Defines how one kind of lock is attempted and how a grant (of type `G`) affects the local queue. */
 export interface AcquireStrategy<G extends object> {
   /**
-   * One attempt. `again` means that a retry may do better, for example after a grant that had expired.
-   * For most locks this is the `attempt` of {@link EXCLUSIVE_STRATEGY}.
+   * Makes one attempt. Resolves to `retry` if the attempt should be repeated, for example because the grant
+   * had expired on arrival.
    */
   attempt(runtime: LockRuntime, call: LockCall): Promise<G | Busy | 'retry'>
-  /** Only one caller at a time asks the engine, so a lone caller needs no queue. */
+  /** Set if only one local caller sends attempts at a time. A sole caller then needs no queue. */
   readonly exclusive?: true
-  /** The queue to join. @defaultValue the lock's own queue */
+  /** Returns the local queue to join. @defaultValue the lock's own queue */
   openQueue?(runtime: LockRuntime, call: LockCall): LockQueue
   /** Notifies the queue that its head got the grant. */
   onGranted(runtime: LockRuntime, call: LockCall, queue: LockQueue): void
-  /** Called when another local caller got a shared lock, so that this call may try at once. */
+  /**
+   * Called when another local caller got a shared lock, just before this call leaves the queue to try too.
+   */
   onAdmitted?(call: LockCall): void
-  /** The grant that another caller of this process has handed to this call, if any. */
+  /** Returns the grant that another local caller has handed off to this call, if any. */
   handedOffGrant?(call: LockCall): G | undefined
 }
 
-/** Attempts of locks with one holder at a time. */
+/** The strategy for locks that have one holder at a time. */
 export const EXCLUSIVE_STRATEGY: AcquireStrategy<HeldLease> = {
   attempt,
   exclusive: true,
@@ -37,7 +39,10 @@ export const EXCLUSIVE_STRATEGY: AcquireStrategy<HeldLease> = {
   handedOffGrant: (call) => call.handedOffLease,
 }
 
-/** One attempt, without queueing; a grant without validity left does not count as one. */
+/**
+ * Tries to acquire without queueing, for `waitTime: 0`. Repeats an attempt that returns `retry` until the
+ * command timeout has passed.
+ */
 export async function attemptOnce<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
@@ -84,7 +89,7 @@ export function awaitFirstAttempt<G extends object>(
   call: LockCall,
   { strategy, firstAttempt }: FirstAttempt<G>,
 ): Promise<G | Busy> {
-  // Still synchronous, but after the send, so that it overlaps with the server's work.
+  // Register the caller after the send, so that this bookkeeping overlaps with the round trip.
   runtime.queues.addSoleCaller(call)
   return firstAttempt.then(
     (result) => {
@@ -99,7 +104,7 @@ export function awaitFirstAttempt<G extends object>(
   )
 }
 
-/** An attempt that was made before there was a queue. */
+/** An unsuccessful attempt that a call made before it joined the queue. */
 interface FinishedAttempt<G extends object> {
   readonly strategy: AcquireStrategy<G>
   readonly outcome: UnsuccessfulOutcome
@@ -148,7 +153,7 @@ export function attemptThenQueue<G extends object>(
   )
 }
 
-/** Queues up with an attempt made already. */
+/** Joins the queue after an unsuccessful attempt, and continues waiting there. */
 function joinAfterAttempt<G extends object>(
   runtime: LockRuntime,
   call: LockCall,
@@ -156,9 +161,10 @@ function joinAfterAttempt<G extends object>(
 ): Promise<G | Busy> {
   const context = createWaitContext(runtime, call, strategy)
   const { queue } = context
-  // A queue that formed behind a lone caller already has it as its head.
+  // If a queue formed during a sole caller's attempt, that caller is already its head.
   if (queue.has(call)) return waitAsHead(context, outcome)
-  // Call `ask` before the outcome is judged: a hint that arrived during the attempt had no queue to reach.
+  // Count the finished attempt as the queue's first, so that the head subscribes before it retries. The
+  // subscription's acknowledgement covers any release that was missed while there was no queue.
   if (queue.join(call)) {
     queue.beginAttempt()
     return waitAsHead(context, outcome)
@@ -174,7 +180,7 @@ async function waitBehindHead<G extends object>(context: WaitContext<G>): Promis
     context.strategy.onAdmitted?.(call)
     return attemptThenQueue(runtime, call, context.strategy)
   }
-  // As in `lead`: a holder that offered this call a hand-off is waiting for the outcome.
+  // A holder that offered this call a hand-off is waiting for the outcome.
   call.takePreviousHolder()?.settle('not-replaced')
   queue.leave(call)
   return endWait(context)
@@ -197,14 +203,15 @@ interface WaitContext<G extends object> {
   readonly call: LockCall
   readonly queue: LockQueue
   readonly strategy: AcquireStrategy<G>
+  /** When the attempt that was made before joining the queue began. */
   readonly firstAttemptAtMs: number
 }
 
 type UnsuccessfulOutcome = { readonly result: Busy | 'retry' } | { readonly error: unknown }
 
 /**
- * The loop of the queue's head: attempt, subscribe, attempt, sleep, and so on. `first` is the outcome of an
- * attempt already made.
+ * Runs the loop of the queue's head: attempt, subscribe, attempt again, sleep, and so on. `firstOutcome` is
+ * the outcome of an attempt that the call has already made.
  */
 async function waitAsHead<G extends object>(
   context: WaitContext<G>,
@@ -230,8 +237,9 @@ async function waitAsHead<G extends object>(
 }
 
 /**
- * Makes an attempt, unless `outcome` is given, and updates the queue with the result.
- * @throws if a retry is pointless, or the time for retrying is up
+ * Makes an attempt, unless `outcome` is given, and records the result in the queue. Backs off after a
+ * failure.
+ * @throws the attempt's error, if it is not retryable or the outage has lasted too long
  */
 async function runAttemptStep<G extends object>(
   context: WaitContext<G>,

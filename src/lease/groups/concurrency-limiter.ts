@@ -1,10 +1,10 @@
-/** How many locks a group has commands in flight for. */
+/** The maximum number of locks for which one group has commands in flight. */
 const MAX_LOCKS_IN_FLIGHT = 100
 
 /**
- * Limits the commands that a large group has in flight. Each command has its own deadline, so thousands that are sent at
- * once would time out while they queue for a connection. After a failure the rest start at once: otherwise an outage
- * would cost one timeout for every hundred members.
+ * Limits the commands that a large group has in flight. Each command has its own deadline, so thousands sent
+ * at once would time out while they queue for a connection. After a failure the remaining tasks start at
+ * once, because an outage would otherwise cost one timeout for every hundred members.
  */
 export class ConcurrencyLimiter {
   readonly #queue: { readonly lockCount: number; readonly start: () => void }[] = []
@@ -12,7 +12,10 @@ export class ConcurrencyLimiter {
   #locksInFlight = 0
   #limit = MAX_LOCKS_IN_FLIGHT
 
-  /** Runs a task for so many locks, in the same turn if there is room. `failed` recognises a failure that resolves. */
+  /**
+   * Runs a task that covers `lockCount` locks, synchronously if the limit allows. `isFailure` identifies
+   * results that count as a failure although the task resolved.
+   */
   run<R>(task: () => Promise<R>, lockCount = 1, isFailure?: (result: R) => boolean): Promise<R> {
     const tracked = async (): Promise<R> => {
       let succeeded = false
@@ -42,7 +45,7 @@ export class ConcurrencyLimiter {
   }
 }
 
-/** Like `items.map(task)`, with the limit of a {@link ConcurrencyLimiter}. */
+/** Like `items.map(task)`, but starts the tasks through a {@link ConcurrencyLimiter}. */
 export function mapLimited<T, R>(
   items: readonly T[],
   task: (item: T) => Promise<R>,

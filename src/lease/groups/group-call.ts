@@ -10,7 +10,10 @@ import type { LockRuntime } from '../waiting/lock-runtime.js'
 /** How long a caller waits for partial grants to be released before it continues. */
 const PARTIAL_RELEASE_TIMEOUT_MS = 100
 
-/** Hands the result over, if the caller still wants it. */
+/**
+ * Publishes the outcome of a group call and returns it. If the call was aborted meanwhile, releases the lease
+ * and throws.
+ */
 export function deliverGroupResult<L extends GroupLease>(
   runtime: LockRuntime,
   call: LockCall,
@@ -27,7 +30,7 @@ export function deliverGroupResult<L extends GroupLease>(
   return result
 }
 
-/** Releases the leases of a failed attempt, waiting at most `GIVE_BACK_MS` for the replies. */
+/** Releases the member leases of a failed attempt, and waits only briefly for the replies. */
 export async function releasePartialGrants(
   { clock }: LockRuntime,
   leases: Iterable<MemberLease>,

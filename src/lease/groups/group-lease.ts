@@ -10,7 +10,7 @@ import type { MemberLease } from './member.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { sameLock, type Target } from '../targets/target.js'
 
-/** What a lease of several locks begins with. */
+/** The identity and limits of a {@link GroupLease}. */
 export interface GroupLeaseConfig {
   readonly type: 'multiLock' | 'redLock'
   /** The name of the group. */
@@ -21,7 +21,10 @@ export interface GroupLeaseConfig {
   readonly maxHoldMs: number
 }
 
-/** One lease over several members. It is held while a quorum of them is, and is lost once, as a whole. */
+/**
+ * The base class of multi-lock and quorum leases. The lease is held while a quorum of its members is held,
+ * and its loss is reported once for the whole group.
+ */
 export abstract class GroupLease implements MemberLease {
   readonly lock: string
   readonly owner: string
@@ -29,7 +32,7 @@ export abstract class GroupLease implements MemberLease {
   confirmed = false
   protected readonly quorum: number
   protected readonly members: MemberLease[]
-  /** Renewal has been stopped, also for members that join later. */
+  /** Whether renewal has been stopped, which also applies to members that are added later. */
   protected renewalStopped = false
   /** Called when a member is lost but a quorum remains. */
   protected onMemberLost: ((member: MemberLease) => void) | undefined
@@ -39,7 +42,8 @@ export abstract class GroupLease implements MemberLease {
   readonly #type: GroupLeaseConfig['type']
   readonly #grantedAtMs: number
   /**
-   * Whether the group publishes `lost` and `release` events. It does not if a member with the same name does.
+   * Whether the group publishes `lost` and `release` events. False if a member with the same name publishes
+   * them.
    */
   readonly #publishesEvents: boolean
   readonly #maxHoldAtMs: number
@@ -50,7 +54,10 @@ export abstract class GroupLease implements MemberLease {
   #runningCallbacks = 0
   /** The group that has this one as a member. */
   #parent: GroupLease | undefined
-  /** The single leases among {@link allMembers}, by name. Built on first use, and again after a member has joined. */
+  /**
+   * The single leases among {@link allMembers}, by name. Built on first use and cleared when a member is
+   * added.
+   */
   #byName: ReadonlyMap<string, readonly HeldLease[]> | undefined
 
   constructor(runtime: LockRuntime, config: GroupLeaseConfig, members: readonly MemberLease[]) {
@@ -80,6 +87,7 @@ export abstract class GroupLease implements MemberLease {
 
   /** Releases all members. */
   protected abstract releaseMembers(): Promise<ReleaseOutcome>
+  /** Extends the members to at least `ms` milliseconds from now, without stopping their renewal. */
   abstract ensureTtl(ms: number): Promise<void>
 
   /** Suppresses the process warning, for a loss that is reported in another way. */
@@ -126,7 +134,8 @@ export abstract class GroupLease implements MemberLease {
   }
 
   /**
-   * The hold count for the `granted` event. Unlike `holdCount`, it does not count as a check by the holder.
+   * The hold count for the `granted` event. Unlike reading `holdCount`, reading this does not mark the lease
+   * as checked by its holder.
    */
   get grantedHoldCount(): number {
     return this.#quorumValue((member) => member.holdCount)
@@ -181,12 +190,15 @@ export abstract class GroupLease implements MemberLease {
     }
   }
 
-  /** What `JSON.stringify` and loggers show. */
+  /** Returns the fields that `JSON.stringify` and loggers show. */
   toJSON(): { readonly lock: string; readonly owner: string } {
     return { lock: this.lock, owner: this.owner }
   }
 
-  /** Bound, so that it can be passed on: `promise.finally(lease.release)`. */
+  /**
+   * Releases all members. Never rejects. Bound, so it can be passed as a callback:
+   * `promise.finally(lease.release)`.
+   */
   readonly release = (): Promise<ReleaseOutcome> => (this.#released ??= this.#end())
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -212,14 +224,14 @@ export abstract class GroupLease implements MemberLease {
     this.#loss.watch(listener, isObserved)
   }
 
-  /** The members, including those of nested groups. */
+  /** Returns all member leases, including nested groups and their members. */
   allMembers(): readonly object[] {
     return this.members.flatMap((member) =>
       member instanceof GroupLease ? [member, ...member.allMembers()] : [member],
     )
   }
 
-  /** The single leases with this name in the engine, including those of nested groups. */
+  /** Returns the single leases whose lock has this name in the engine, including those in nested groups. */
   leasesNamed(name: string): readonly HeldLease[] {
     this.#byName ??= groupBy(
       this.allMembers().filter((member) => member instanceof HeldLease),
@@ -228,7 +240,10 @@ export abstract class GroupLease implements MemberLease {
     return this.#byName.get(name) ?? []
   }
 
-  /** @throws LeaseLostError or NotHeldError */
+  /**
+   * Checks that the lease has been neither lost nor released.
+   * @throws LeaseLostError if it was lost; NotHeldError if it was released
+   */
   protected assertLive(): void {
     if (this.#released !== undefined) throw new NotHeldError(this.lock)
     this.#stillHeld()
@@ -254,7 +269,11 @@ export abstract class GroupLease implements MemberLease {
     if (this.#parent !== undefined) this.#parent.#clearNameIndex()
   }
 
-  /** The single leases that a callback runs in. Adds this group and its nested ones to `groups`. @throws if it is over */
+  /**
+   * Returns the single leases that a callback must enter, and adds this group and its nested groups to
+   * `groups`.
+   * @throws LeaseLostError or NotHeldError if the lease has ended
+   */
   #collectLeasesToEnter(groups: GroupLease[]): readonly HeldLease[] {
     this.assertLive()
     groups.push(this)
@@ -269,7 +288,7 @@ export abstract class GroupLease implements MemberLease {
   #watchMember(member: MemberLease): void {
     if (member instanceof GroupLease) member.#parent = this
     const onLoss = (reason: LossReason): void => {
-      // Counting the members again for each one that is lost would take quadratic time.
+      // Return early after the loss: recounting for every lost member would take quadratic time.
       if (!this.live) return
       if (this.members.filter(({ live }) => live).length < this.quorum) this.#lose(reason)
       else this.onMemberLost?.(member)
@@ -288,7 +307,7 @@ export abstract class GroupLease implements MemberLease {
     return this.#maxHoldAtMs - this.#runtime.clock.now()
   }
 
-  /** The highest value that a quorum of members reaches. */
+  /** Returns the highest value that at least a quorum of members reaches. */
   #quorumValue(value: (member: MemberLease) => number): number {
     return this.members.map(value).sort((a, b) => b - a)[this.quorum - 1] ?? 0
   }
@@ -316,7 +335,7 @@ export abstract class GroupLease implements MemberLease {
     this.#loss.report(this.#origin)
   }
 
-  /** The call site that acquired the group. Every part records it. */
+  /** The call site that acquired the group, which every member lease records. */
   get #origin(): HeldLease['origin'] {
     return this.allMembers().find((member) => member instanceof HeldLease)?.origin
   }
@@ -334,7 +353,7 @@ export abstract class GroupLease implements MemberLease {
   }
 }
 
-/** Finds the lease of `target`, which is either `lease` itself or one of its parts. */
+/** Finds the lease of `target`, which is either `lease` itself or one of its members. */
 export function findMemberLease(lease: object, runtime: LockRuntime, target: Target): HeldLease | undefined {
   const candidates: readonly object[] = lease instanceof GroupLease ? lease.leasesNamed(target.name) : [lease]
   return candidates.find(

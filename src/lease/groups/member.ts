@@ -9,11 +9,11 @@ import type { Target } from '../targets/target.js'
 
 /** What a group lease needs from each member's lease. */
 export interface MemberLease extends Lease {
-  /** Neither released nor lost. */
+  /** Whether the lease has been neither released nor lost. */
   readonly live: boolean
   /** The fixed lease time; undefined if the watchdog renews the lease. */
   readonly fixedLeaseMs: number | undefined
-  /** Makes a release leave the lock taken until `ms` from now. */
+  /** Applies `minHold`: a release leaves the lock taken until `ms` milliseconds from now. */
   keepFor(ms: number): void
   /** Cancels `minHold`: a release frees the lock at once. */
   waiveMinHold(): void
@@ -22,8 +22,8 @@ export interface MemberLease extends Lease {
   /** Stops the renewal. The lock stays taken until it is released or its TTL runs out. */
   letExpire(): void
   /**
-   * Calls `listener` once when the lease is lost, immediately if it already is. `isHeeded` returns whether
-   * the holder has checked the group lease.
+   * Calls `listener` once when the lease is lost, or immediately if it already is. `isObserved` returns
+   * whether the holder has checked the group lease.
    */
   watchLoss(listener: (reason: LossReason) => void, isObserved: () => boolean): void
 }
@@ -35,14 +35,19 @@ export interface GroupMember {
   readonly reentrant: boolean
   /** Distinguishes a quorum lock from others with the same name. Undefined for a lock on one server. */
   readonly quorumKey: string | undefined
-  /** Whether this is a plain re-entrant lock on one engine, which can share a script with similar members. */
+  /**
+   * Whether this is a plain lock on one engine, which can be acquired in one command with similar members.
+   */
   readonly batchable: boolean
   /** Whether the calling code runs inside a lease of this lock and would re-enter it. */
   wouldReenter(): boolean
-  /** The outer lease of this lock that the calling code may not re-enter, and so has to wait for. */
+  /** Returns an enclosing lease of this lock that the calling code may not re-enter and must wait for. */
   blockingLease(): LiveStep | undefined
-  /** The part of a `within` lease that belongs to this lock, if any. */
+  /** Returns this lock's share of a lease that was passed as `within`, if there is one. */
   findOwnLease(lease: object): object | undefined
-  /** Rejects rather than throwing synchronously. @throws the same errors as the lock's `acquire` */
+  /**
+   * Acquires this member on behalf of the group. Never throws synchronously.
+   * @throws the same errors as the lock's own `acquire`
+   */
   acquire(options: ResolvedAcquireOptions, subCall: SubCall): Promise<MemberLease | Busy>
 }

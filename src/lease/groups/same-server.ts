@@ -10,7 +10,7 @@ import type { Target } from '../targets/target.js'
 /** How long the result of asking for a server's identity is cached, whether or not the server answered. */
 const IDENTITY_CACHE_MS = 60_000
 
-/** A lock, and the `Holdfast` whose servers store it. */
+/** A lock and the runtime whose server stores it. */
 export interface LockLocation {
   readonly runtime: CallRuntime
   readonly target: Target
@@ -23,11 +23,11 @@ interface CachedIdentity {
 
 const identityCache = new WeakMap<CallRuntime, CachedIdentity>()
 
-/** Whether two members are one server, as far as they say. Never rejects. */
+/** Whether two locks are on the same server, judged by run ID or, failing that, by address. Never rejects. */
 async function isSameServer(one: LockLocation, other: LockLocation): Promise<boolean> {
   const [identity, otherIdentity] = await Promise.all([identifyServer(one), identifyServer(other)])
   if (identity !== undefined && otherIdentity !== undefined) return identity.runId === otherIdentity.runId
-  // Fall back to the addresses, for example if the user may not ask for a server's identity.
+  // Fall back to the addresses, for example if the ACL user may not query the server's identity.
   const [address, otherAddress] = [one, other].map(
     ({ runtime }) => runtime.commands.engine.whereabouts?.address ?? '',
   )
@@ -54,7 +54,7 @@ export interface MemberRelease {
   readonly outcome: ReleaseOutcome
 }
 
-/** An owner that was freed, and where. */
+/** An owner that was released, and the lock that it held. */
 export interface ReleasedOwner {
   readonly owner: string
   readonly location: LockLocation
@@ -62,8 +62,9 @@ export interface ReleasedOwner {
 
 /**
  * Corrects the release outcomes of members that share one key on one server, as is common in development. The
- * first release removes the owner for all of them, and the others find nothing. Servers are asked for their
- * identity only in that case. `others` lists released owners that never joined the lease. Never rejects.
+ * first release removes the owner for all of them, so the others would report `stolen` or `expired`. Servers
+ * are asked for their identity only after such an outcome. `otherOwners` lists released owners that never
+ * joined the lease. Never rejects.
  */
 export function correctSameServerOutcomes(
   releases: readonly MemberRelease[],
@@ -92,7 +93,8 @@ export function correctSameServerOutcomes(
 
 async function sharesKey(one: HeldLease, other: ReleasedOwner): Promise<boolean> {
   const [location, otherLocation] = [one.location, other.location]
-  // With two leases on the same `Holdfast`, the later one was taken because the earlier one really was lost.
+  // Two leases on the same `Holdfast` mean that the earlier one really was lost and the later one replaced
+  // it.
   if (one.owner !== other.owner || location.runtime === otherLocation.runtime) return false
   return isSameServer(location, otherLocation)
 }

@@ -1,27 +1,24 @@
 import type { Clock, Timer } from '../../util/clock.js'
 import { afterTurns } from '../../util/defer.js'
 
-/** After this time other processes get their turn, however short the queue is. */
+/** A run of hand-offs ends this long after the grant, even if local callers are still waiting. */
 const MAX_RUN_MS = 10
 
-/** The turns allowed in a row when no other process waits. The limit lets this process do other work. */
+/** The hand-offs allowed in a row when no other process waits. The limit lets this process do other work. */
 const UNCONTENDED_HAND_OFFS = 64
 
-/** A run of hand-offs among callers of one process, during which no other process can get the lock. */
+/** Limits a run of consecutive local hand-offs, during which no other process can get the lock. */
 export class HandOffBudget {
   #remaining: number
   readonly #deadlineMs: number
 
-  /**
-   * Allows one turn per waiting caller, or more if no other process waits. The time limit runs from the
-   * grant.
-   */
+  /** Allows one hand-off per waiting caller, or more if no other process waits. */
   constructor(waiterCount: number, grantedAtMs: number, uncontended: boolean) {
     this.#remaining = uncontended ? Math.max(waiterCount, UNCONTENDED_HAND_OFFS) : waiterCount
     this.#deadlineMs = grantedAtMs + MAX_RUN_MS
   }
 
-  /** Takes the next turn. Returns false if the run is over. */
+  /** Uses up one hand-off. Returns false if the count or the time limit is exhausted. */
   tryConsume(nowMs: number): boolean {
     if (this.#remaining === 0 || nowMs >= this.#deadlineMs) return false
     this.#remaining -= 1
@@ -29,33 +26,33 @@ export class HandOffBudget {
   }
 }
 
-/** What a {@link HandOffCooldown} works with. */
+/** The clock and callbacks that a {@link HandOffCooldown} needs. */
 export interface HandOffCooldownDependencies {
   readonly clock: Clock
-  /** The number of other subscribers to releases; undefined if unknown. */
+  /** Counts the other subscribers to the lock's releases. Resolves to undefined if that is unknown. */
   readonly countOtherSubscribers: () => Promise<number | undefined>
-  /** Called when it is this process's turn again. */
+  /** Called when the cooldown times out, so that the queue tries again. */
   readonly onEnd: () => void
 }
 
 const TIMEOUT_ROUND_TRIPS = 3
 
 /**
- * Lets other processes go first after a run of local turns. Otherwise our next attempt would directly follow
- * our release, and no other process would ever be in time. We skip enough release messages to give each of
- * them a turn. If no message arrives for about three round trips we resume, since they may have left.
- * This keeps waits at milliseconds among processes near the server. Distant ones rely on their reservation.
+ * Lets other processes go first after a run of local hand-offs. Otherwise this process's next attempt would
+ * directly follow its own release and always win. The cooldown skips enough release messages to give each
+ * other process a turn. It ends early if no message arrives for about three round trips, because those
+ * processes may have left. This keeps waits short for processes near the server; distant ones rely on
+ * reservations.
  */
 export class HandOffCooldown {
-  /** Whether no other process was subscribed when the last run of local turns ended. */
+  /** Whether no other process was subscribed when the last run of hand-offs ended. */
   uncontended = false
   readonly #dependencies: HandOffCooldownDependencies
   /** The shortest round trip seen. Longer ones only reflect a busy machine. */
   #minRoundTripMs = Infinity
   #timer: Timer | undefined
-  /** Whether this process is currently yielding. */
   #active = false
-  /** The message of our own release is still to come. */
+  /** Whether the message for this process's own release is still to come. */
   #expectsOwnRelease = false
   /** How many more releases to leave to other processes. */
   #releasesToSkip = 0
@@ -65,7 +62,7 @@ export class HandOffCooldown {
     this.#dependencies = dependencies
   }
 
-  /** Starts yielding, at the end of a run of local turns. */
+  /** Starts the cooldown at the end of a run of hand-offs. */
   begin(roundTripMs: number): void {
     this.#minRoundTripMs = Math.min(this.#minRoundTripMs, roundTripMs)
     this.#expectsOwnRelease = true
@@ -75,7 +72,7 @@ export class HandOffCooldown {
     void this.#dependencies.countOtherSubscribers().then((count) => {
       this.uncontended = count === 0
       this.#otherSubscribers = Math.max(1, count ?? 1)
-      // Start the pause only with this reply: if this process was stalled, its release was sent late.
+      // Start the timer only after this reply: if this process was stalled, its release was sent late.
       if (this.#active && this.#timer === undefined) this.#restartTimer()
     })
   }
@@ -95,7 +92,7 @@ export class HandOffCooldown {
     return true
   }
 
-  /** Stops yielding. */
+  /** Ends the cooldown without calling `onEnd`. */
   end(): void {
     this.#timer?.cancel()
     this.#timer = undefined
@@ -109,14 +106,14 @@ export class HandOffCooldown {
       this.end()
       this.#dependencies.onEnd()
     }
-    // Timers count from the last whole millisecond.
+    // Add 1 ms, because timers count from the last whole millisecond.
     const timer = this.#dependencies.clock.setTimer(
       resume,
       Math.ceil(TIMEOUT_ROUND_TRIPS * this.#minRoundTripMs) + 1,
       false,
     )
     this.#timer = timer
-    // A round trip takes no time only on a test's clock, which may never advance. Count turns instead.
+    // A round trip of 0 ms implies a test clock, which may never advance, so count event-loop turns instead.
     if (this.#minRoundTripMs === 0) void afterTurns(TIMEOUT_ROUND_TRIPS).then(resume)
   }
 }

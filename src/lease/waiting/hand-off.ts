@@ -1,11 +1,10 @@
 /**
- * Local hand-off: when the last lease of an owner ends while other callers of this process are waiting, the
+ * Local hand-off: when the last lease of an owner ends while other callers in this process are waiting, the
  * lock goes to the next caller without becoming free in between.
  *
- * If both use the watchdog, the next caller takes over the owner with its deadline and renewal, and no
+ * If both callers use the watchdog, the next caller inherits the owner ID, deadline and renewal, and no
  * command is sent. Otherwise one command replaces the owner with a new one that has its own TTL and fencing
- * token. Every caller that was queued at the first hand-off gets a turn, within a time limit. Then the lock
- * is released and other processes go first.
+ * token. [hand-off-fairness.ts](hand-off-fairness.ts) limits how many hand-offs may follow each other.
  */
 import type { ReleaseOutcome } from '../../diagnostics.js'
 import type { NextCaller } from '../hold/hold-runtime.js'
@@ -17,14 +16,19 @@ import type { LockCall, PreviousHolder } from './lock-call.js'
 import type { LockQueue } from './lock-queue.js'
 import type { LockRuntime } from './lock-runtime.js'
 
-/** The local caller to hand an ending hold's lock to; undefined if there is none or it is not its turn. */
+/**
+ * Returns the local caller that should receive the lock when `hold` ends. Returns undefined if no caller is
+ * ready or other processes should go first.
+ */
 export function nextCallerOf(runtime: LockRuntime, hold: Hold): NextCaller | undefined {
   const queue = hold.transferable ? runtime.queues.find(hold.target) : undefined
   const call = queue?.nextHandOffRecipient(hold, isSafeToHandOff(hold))
   return queue === undefined || call === undefined ? undefined : new QueuedCaller(runtime, queue, call)
 }
 
-/** Whether the hold is safe to hand off: surely held, acquired exactly once, and with nothing pending. */
+/**
+ * Whether the hold can be handed off: certainly held, with no duplicate or pending command and no `minHold`.
+ */
 function isSafeToHandOff(hold: Hold): boolean {
   const { held, doubtful, sentOnce: once, countFrozen: frozen, idle, keepMs } = hold
   return held && !doubtful && once && !frozen && idle && keepMs === 0
@@ -71,7 +75,9 @@ class QueuedCaller implements NextCaller {
   }
 }
 
-/** After an unsure hand-off, a missing owner may have been replaced as intended rather than stolen. */
+/**
+ * After a hand-off with an unknown outcome, a missing owner may have been replaced as intended, not stolen.
+ */
 function stolenAsUnknown(outcome: ReleaseOutcome): ReleaseOutcome {
   return outcome === 'stolen' ? 'unknown' : outcome
 }

@@ -12,12 +12,12 @@ import { WakeupSubscription } from './wakeup-subscription.js'
 import { Outage } from './outage.js'
 import { PollTimer, type PollCause } from './poll-timer.js'
 
-/** How a check ends a caller's wait: the latch is open, the caller's time is up, or the check failed. */
+/** How a caller's wait ends: the latch opened, the wait timed out, or reading the count failed. */
 type WaitOutcome = 'open' | 'timeout' | Error
 
 /** One call that waits for a latch. */
 export class LatchCall extends Call<ResolvedWaitOptions> {
-  /** The count seen by the latest check that started after this call did. */
+  /** The count returned by the latest read that started after this call did. */
   count: number | undefined = undefined
 
   get type(): 'countDownLatch' {
@@ -28,7 +28,7 @@ export class LatchCall extends Call<ResolvedWaitOptions> {
     return 'latch'
   }
 
-  /** Always false, because checking a latch changes nothing. */
+  /** Always false, because reading a latch changes nothing. */
   get outcomeUnknown(): boolean {
     return false
   }
@@ -39,7 +39,7 @@ export class LatchCall extends Call<ResolvedWaitOptions> {
   }
 }
 
-/** What a queue works with. */
+/** The latch that a {@link LatchQueue} waits for, and how to read its count. */
 export interface LatchQueueConfig {
   readonly subject: RequestTarget
   readonly topic: Topic
@@ -49,12 +49,12 @@ export interface LatchQueueConfig {
 }
 
 /**
- * The callers of one process that wait for one latch. They share a subscription and every check of the count.
- * Any message triggers a check, as does a period without one. A count of zero releases the callers that were
- * waiting when the check started.
+ * The callers in this process that wait for one latch. They share a subscription and every read of the count.
+ * A read is triggered by a message, a new caller or the poll timer. A count of zero releases the callers that
+ * were waiting when the read started.
  *
- *     checking ──count above zero, or no answer──▶ asleep ──message, timer, new caller──▶ checking
- *        └──zero──▶ its callers leave
+ *     reading ──count above zero, or no reply──▶ asleep ──message, timer, new caller──▶ reading
+ *        └──zero──▶ the waiting callers leave
  */
 export class LatchQueue {
   readonly #outage: Outage
@@ -90,7 +90,7 @@ export class LatchQueue {
 
   /**
    * Resolves to true when the latch opens, or to false when the wait times out.
-   * @throws the error of the last check, if retrying is pointless or time has run out
+   * @throws the error of the last read, if it is not retryable or the wait has ended
    */
   async wait(waiter: LatchCall): Promise<boolean> {
     const { clock, commands } = this.#runtime
@@ -108,7 +108,7 @@ export class LatchQueue {
 
   #closeIfEmpty(): void {
     if (this.#sleepers.size > 0) return
-    // Nobody needs the answer any more.
+    // Cancel the pending read, since no caller needs its reply.
     this.#pendingRead?.fire(undefined)
     this.#pollTimer.stop()
     this.#subscription.unsubscribe()
@@ -156,8 +156,8 @@ export class LatchQueue {
   }
 
   /**
-   * Applies a reply only to callers that were waiting when the check began: later ones may know a newer
-   * count.
+   * Applies a reply only to the callers that were waiting when the read began. For later callers the count
+   * may be stale.
    */
   #onReply(reply: CountReply, waiters: readonly LatchCall[]): void {
     this.#outage.recordReply()
@@ -199,7 +199,7 @@ function isOpen(reply: CountReply): boolean {
   return reply.outcome === 'counted' ? reply.count <= 0 : reply.outcome === 'missing'
 }
 
-/** Marks the error as `not-applied`, because a check changes nothing. */
+/** Marks the error as `not-applied`, because a read changes nothing. */
 function asNotApplied({ message, kind, cause }: EngineError): EngineError {
   return new EngineError(message, { kind, outcome: 'not-applied', cause })
 }

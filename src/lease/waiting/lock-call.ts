@@ -8,11 +8,17 @@ import type { LiveStep, LeasePath } from '../hold/scope.js'
 import type { LockRuntime } from './lock-runtime.js'
 import type { RetryPlan } from './poll-schedule.js'
 
-/** The lock was still busy at the end: what `tryAcquire` turns into null and `acquire` into an error. */
+/**
+ * The result of an attempt or wait that found the lock busy. At the end of a wait, `tryAcquire` turns it into
+ * null and `acquire` into an error.
+ */
 export class Busy {
-  /** `readers` is set if a writer found the lock held for reading. */
+  /**
+   * The holder that blocked the attempt, if known. `readers` is set if a writer found the lock held for
+   * reading.
+   */
   readonly blocker: { readonly holder: string; readonly ttlMs: number; readonly readers?: true } | undefined
-  /** When to retry; undefined means when the observed TTL runs out. */
+  /** When to retry. If undefined, the waiter retries when the blocker's TTL runs out. */
   readonly retryPlan: RetryPlan | undefined
 
   constructor(blocker: Busy['blocker'], retryPlan?: RetryPlan) {
@@ -23,9 +29,9 @@ export class Busy {
 
 /** The permit counts of a semaphore, as reported in a reply. */
 export interface PermitCount {
-  /** How many are free. */
+  /** The number of free permits. */
   readonly free: number
-  /** How many there are in all; undefined if not reported. */
+  /** The total number of permits; undefined if not reported. */
   readonly total: number | undefined
   /** The time until the next permit expires; `Infinity` if none will, undefined if not reported. */
   readonly nextExpiryMs: number | undefined
@@ -47,7 +53,7 @@ class ReaderPrecedence {
     this.#hasPrecedence = true
   }
 
-  /** Whether the attempt that begins now goes ahead of waiting writers. */
+  /** Returns whether the next attempt may go ahead of waiting writers, and clears the one-time precedence. */
   takePrecedence(): boolean {
     const hadPrecedence = this.#hasPrecedence
     this.#hasPrecedence = false
@@ -55,14 +61,17 @@ class ReaderPrecedence {
   }
 }
 
-/** A holder in this process whose owner the next caller is about to replace. */
+/** A local holder whose owner ID the next caller is about to replace in a hand-off. */
 export interface PreviousHolder {
   readonly owner: string
-  /** Called once with the outcome. `unsure` means that the owner may have been replaced. */
+  /**
+   * Reports the outcome of the hand-off; call it exactly once. `unknown` means that the owner may have been
+   * replaced.
+   */
   settle(result: 'replaced' | 'not-replaced' | 'unknown'): void
 }
 
-/** Several locks that are taken as one. */
+/** The member locks of a multi-lock or quorum lock. */
 export interface LockGroup {
   /** The group's type in events. */
   readonly type: ObjectType
@@ -71,19 +80,17 @@ export interface LockGroup {
   readonly quorum: number
 }
 
-/** What is known of a call for a lock when it begins. */
+/** The initial state of a {@link LockCall}. */
 export interface LockCallConfig extends CallContext {
-  /** The owner of the first attempt. */
+  /** The owner ID for the first attempt. */
   readonly owner: string
-  /** The path of the calling code. */
+  /** The leases that enclose the calling code. */
   readonly callerPath?: LeasePath | undefined
-  /**
-   * The outer lease that the caller runs under but may not re-enter, and so waits for like any other caller.
-   */
+  /** An enclosing lease that the call may not re-enter, and therefore waits for like any other caller. */
   readonly blockingLease?: LiveStep | undefined
-  /** The locks that the call wants, if these are several. */
+  /** The member locks, if the call is for a multi-lock or quorum lock. */
   readonly group?: LockGroup | undefined
-  /** How many permits the call wants. @defaultValue 1 */
+  /** The number of permits requested. @defaultValue 1 */
   readonly permits?: number | undefined
   /** Paces the retries for lock types that publish no releases. */
   readonly backoff?: BackoffPolicy | undefined
@@ -98,11 +105,11 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
   readonly backoff: BackoffPauses | undefined
   /** Set only if the call is for a read lock. */
   readonly reader: ReaderPrecedence | undefined
-  /** The holder that the last answered attempt saw. */
+  /** The holder that blocked the last answered attempt. */
   lastBlocker: Busy['blocker'] = undefined
-  /** The permits that the last answered attempt counted. */
+  /** The permit counts in the last reply. */
   permitCount: PermitCount | undefined = undefined
-  /** The lease that another caller of this process has handed over. */
+  /** The lease that another local caller has handed off to this call. */
   handedOffLease: HeldLease | undefined = undefined
   readonly #callerPath: LeasePath | undefined
   #owner: string
@@ -123,7 +130,10 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     this.#owner = config.owner
   }
 
-  /** The path of the calling code; undefined while the call re-enters, since it competes with nobody then. */
+  /**
+   * The leases that enclose the calling code. Undefined during re-entry, when the call competes with no other
+   * caller.
+   */
   get callerPath(): LeasePath | undefined {
     return this.nested ? undefined : this.#callerPath
   }
@@ -138,12 +148,12 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     this.permitCount = count
   }
 
-  /** Counts a grant that had expired when it arrived, and returns how many there were. */
+  /** Counts a grant that had expired on arrival, and returns the total so far. */
   countLateGrant(): number {
     return ++this.#lateGrants
   }
 
-  /** Receives the lease that another caller of this process hands over. */
+  /** Accepts a lease that another local caller hands off. */
   receiveHandOff(lease: HeldLease): void {
     this.handedOffLease = lease
   }
@@ -169,17 +179,17 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     return this.#unsure
   }
 
-  /** The owner has a place in a queue of the engine. */
+  /** Whether the owner has an entry in the engine's queue. */
   get queued(): boolean {
     return this.#queued
   }
 
-  /** Records that an attempt may have been applied unnoticed, or that a copy may still be in flight. */
+  /** Records that an attempt may have been applied unnoticed, or that a duplicate may still be in flight. */
   markUnsure(): void {
     this.#unsure = true
   }
 
-  /** The engine has put the owner into its queue. */
+  /** Records that the engine has added the owner to its queue. */
   markQueued(): void {
     this.#queued = true
   }
@@ -192,7 +202,7 @@ export class LockCall extends Call<ResolvedAcquireOptions> {
     this.#queued = false
   }
 
-  /** Switches to a new owner. */
+  /** Switches to a new owner ID, which has nothing to undo yet. */
   setOwner(owner: string): void {
     this.#owner = owner
     this.clearUndoState()

@@ -16,7 +16,7 @@ import { HandOffBudget, HandOffCooldown } from './hand-off-fairness.js'
 
 type WakeupCause = WakeupEvent['cause']
 
-/** What a queue works with. */
+/** The services and callbacks that a {@link LockQueue} needs. */
 export interface LockQueueDependencies {
   readonly runtime: CallRuntime
   readonly pubSub: Pick<Engine, 'subscribe' | 'audience'>
@@ -27,19 +27,20 @@ export interface LockQueueDependencies {
 }
 
 /**
- * The callers of one process that want one lock. Only the head talks to the engine. The queue owns the state
- * of the lock, the subscription and any outage, so the next head continues where the last one stopped.
+ * The callers in this process that wait for one lock. Only the head sends attempts. The queue keeps the
+ * lock's last known state, the subscription and any outage, so the next head continues where the last one
+ * stopped.
  *
- *        ┌─────── pause ◀──not served──┐
- *        ▼                             │
- *     must ask ──────────────────▶ asking ──granted──▶ gone; the next head sleeps until that lease ends
- *        ▲                             │
- *        │                            busy
- *        │                             ▼
- *        └──message, end of a TTL,── asleep ──another caller gives it its hold──▶ gone
- *           nothing for long, or another caller's place to take
+ *          ┌───── back off ◀──failure───┐
+ *          ▼                            │
+ *     attempt due ──────────────▶ attempt in flight ──granted──▶ leaves; the next head sleeps
+ *          ▲                            │
+ *          │                           busy
+ *          │                            ▼
+ *          └──message, expiry, poll── asleep ──lease handed off──▶ leaves
+ *             or hand-off by command
  *
- * A hint that arrives while the head is asking takes effect after the reply. The deadline, the signal and
+ * A wake-up that arrives during an attempt takes effect after the reply. The deadline, the signal and
  * `close()` end a call in any state. Callers behind the head sleep until they become the head.
  */
 export class LockQueue {
@@ -59,11 +60,11 @@ export class LockQueue {
   #wakeHead: ((cause: WakeupCause) => void) | undefined
   /** The cause of a wake-up that arrived while the head was awake. */
   #pendingWakeup: WakeupCause | undefined
-  /** The current run of local hand-offs. */
+  /** The remaining budget of the current run of local hand-offs. */
   #handOffBudget: HandOffBudget | undefined
-  /** The next grant continues the current run of local turns instead of starting a new one. */
+  /** Whether the next grant results from a hand-off by command, and so continues the current run. */
   #ownerHandOffPending = false
-  /** Lets other processes go first after local turns. Created on first use. */
+  /** Lets other processes go first after a run of hand-offs. Created on first use. */
   #cooldown: HandOffCooldown | undefined
   /** Reserves the lock for a head that is being overtaken. Created on first use. */
   #reserver: Reserver | undefined
@@ -91,12 +92,12 @@ export class LockQueue {
     this.#schedule = new PollSchedule(() => this.#subscription.live && !typeOf(target).polls)
   }
 
-  /** How many callers there are. */
+  /** The number of callers, including the head. */
   get size(): number {
     return this.#head === undefined ? 0 : 1 + (this.#followers?.size ?? 0)
   }
 
-  /** Whether the head is to ask the engine now. */
+  /** Whether the head should make an attempt now instead of sleeping. */
   get attemptDue(): boolean {
     return this.#attemptDue
   }
@@ -123,7 +124,9 @@ export class LockQueue {
     return this.#head === call || this.#followers?.has(call) === true
   }
 
-  /** Waits until the caller is the head (`mine`), or its waiting is over. */
+  /**
+   * Sleeps until the caller becomes the head or `wakeAll` removes it (both `turn`), or until its wait ends.
+   */
   waitForTurn(call: LockCall): Promise<WakeReason | 'timeout' | 'interrupted'> {
     return this.#sleepingFollowers.sleep(call, call.remainingMs)
   }
@@ -132,7 +135,7 @@ export class LockQueue {
   leave(call: LockCall): void {
     const wasHead = call === this.#head
     if (wasHead) {
-      // The unanswered attempt may have consumed a hint, so the next head must ask.
+      // The unanswered attempt may have consumed a wake-up, so the next head must try at once.
       if (this.#attemptInFlight) this.#attemptDue = true
       this.#attemptInFlight = false
     }
@@ -162,7 +165,8 @@ export class LockQueue {
   }
 
   /**
-   * Marks the start of the head's attempt. Call it before sending, so that a hint arriving meanwhile is kept.
+   * Marks the start of the head's attempt. Call it before sending, so that a wake-up during the attempt is
+   * kept.
    */
   beginAttempt(): void {
     this.#attemptDue = false
@@ -171,13 +175,13 @@ export class LockQueue {
     this.#pendingWakeup = undefined
   }
 
-  /** The engine has answered the head. */
+  /** Records that the engine answered the head's attempt, which ends any outage. */
   recordReply(): void {
     this.#attemptInFlight = false
     this.#outage.recordReply()
   }
 
-  /** Records a grant to the head. The next head waits for that lease to end instead of asking. */
+  /** Records a grant to the head. The next head sleeps until that lease ends instead of trying at once. */
   recordGrant(leaseMs: number): void {
     this.recordReply()
     this.#lastHolder = this.#head?.owner
@@ -188,7 +192,10 @@ export class LockQueue {
     this.#schedule.recordReply(this.#dependencies.runtime.clock.now(), leaseMs)
   }
 
-  /** Records that another owner holds the lock or is ahead of us, and plans the next attempt. */
+  /**
+   * Records that another owner holds the lock or is ahead in the engine's queue, and schedules the next
+   * attempt.
+   */
   recordBusy({ blocker, retryPlan }: Busy): void {
     // A lock can be busy without a holder, for example when others are ahead in the engine's queue.
     if (blocker !== undefined) this.checkForMissedRelease(blocker)
@@ -205,7 +212,10 @@ export class LockQueue {
     )
   }
 
-  /** Checks for a missed release, given the holder that the head saw (undefined if the lock was free). */
+  /**
+   * Tests the subscriber connection if the reply reveals a release whose message never arrived. `holder` is
+   * undefined if the lock was free.
+   */
   checkForMissedRelease(holder: ObservedHolder | undefined): void {
     const nowMs = this.#dependencies.runtime.clock.now()
     const { polls, engineQueue, keyspace } = typeOf(this.target)
@@ -213,21 +223,25 @@ export class LockQueue {
     const releaseIsPublished = holder === undefined || (keyspace === 'lock' && engineQueue !== true)
     if (releaseIsPublished && this.#missedRelease.wasMissed(nowMs, holder?.holder))
       this.#subscription.checkConnection()
-    // A pending hint may be newer than this reply.
+    // A pending wake-up may be newer than this reply.
     if (holder === undefined || !this.#subscription.live || this.#attemptDue || polls)
       this.#missedRelease.reset()
     else this.#missedRelease.expect(holder, nowMs)
   }
 
   /**
-   * Records a grant that had expired on arrival. An immediate retry would too, so the back-off keeps growing.
+   * Records a grant that had expired on arrival. An immediate retry would expire too, so the backoff keeps
+   * growing.
    */
   recordLateGrant(): void {
     this.#outage.endOutage()
     this.#reserver?.reset()
   }
 
-  /** An attempt of the head was not served. @throws as {@link Outage.handleFailure} */
+  /**
+   * Records that the head's attempt failed with an error.
+   * @throws the error, if the call should not retry; see {@link Outage.handleFailure}
+   */
   recordFailure(failed: FailedAttempt): void {
     this.#attemptInFlight = false
     this.#attemptDue = true
@@ -237,7 +251,10 @@ export class LockQueue {
     )
   }
 
-  /** Called when a call's wait has ended. @throws as {@link Outage.throwIfFailed} */
+  /**
+   * Ends a wait: throws the abort reason or the last attempt's error, and returns if the lock was merely
+   * busy.
+   */
   throwIfFailed(call: LockCall): void {
     this.#outage.throwIfFailed(call)
   }
@@ -245,19 +262,19 @@ export class LockQueue {
   /** Pauses the head before a retry, longer each time. Returns false if its wait has ended. */
   async backOff(call: LockCall): Promise<boolean> {
     this.#attemptDue = true
-    // Where a grant was undone, the next attempt has another owner.
+    // If a grant was undone, the next attempt uses a new owner, which may have its own channel.
     this.#subscription.switchOwner(call.owner)
     await this.#pause(call, Math.min(this.#outage.nextBackoffMs(), this.#outage.remainingGraceMs(call)))
     return !call.overdue && !call.fired
   }
 
   /**
-   * Sleeps until a hint, the holder's expiry or the next poll. Returns false if the call's wait has ended.
-   * The head's loop around it is `lead` in [wait.ts](../acquire/wait.ts).
+   * Sleeps until a wake-up, the holder's expiry or the next poll. Returns false if the call's wait has ended.
+   * Called from `waitAsHead` in [wait.ts](../acquire/wait.ts).
    */
   async sleep(call: LockCall): Promise<boolean> {
     this.#subscription.subscribe()
-    // The lock may have been handed over before the call got here, when there was no sleeper to wake.
+    // The lease may have been handed off before the call began to sleep, when there was no sleeper to wake.
     if (this.#attemptDue || call.handedOffLease !== undefined) return true
     const { backoff, deadlineMs } = call
     // The head polls for the whole queue, so the shortest interval applies.
@@ -276,7 +293,10 @@ export class LockQueue {
     return true
   }
 
-  /** The caller to hand an ending hold's lock to; undefined if there is none or other processes go first. */
+  /**
+   * Returns the caller that should receive the lock when a hold ends, and charges the hand-off budget.
+   * Returns undefined if no caller is ready or other processes should go first.
+   */
   nextHandOffRecipient({ grantedAtMs, roundTripMs }: Hold, safeToHandOff: boolean): LockCall | undefined {
     const next = safeToHandOff ? this.#idleHead : undefined
     const uncontended = this.#cooldown?.uncontended === true
@@ -289,13 +309,13 @@ export class LockQueue {
     return undefined
   }
 
-  /** Hands the lock to the head. */
+  /** Hands a lease to the head without sending a command. */
   handOffLease(head: LockCall, lease: HeldLease): void {
     head.receiveHandOff(lease)
     this.#wakeHead?.('hand-off')
   }
 
-  /** Wakes the head to replace the owner of a releasing holder. */
+  /** Wakes the head to send the command that replaces the releasing holder's owner with its own. */
   handOffByCommand(head: LockCall, previousHolder: PreviousHolder): void {
     head.setPreviousHolder(previousHolder)
     this.#ownerHandOffPending = true
@@ -303,14 +323,17 @@ export class LockQueue {
     this.#wakeHead?.('hand-off')
   }
 
-  /** The head, if it is idly waiting and is not a part of another call. */
+  /**
+   * The head, if it can accept a hand-off: it is asleep, still waiting, and not acquiring a member of a
+   * group.
+   */
   get #idleHead(): LockCall | undefined {
     const head = this.#head
     const isIdle = !this.#attemptInFlight && !this.#attemptDue && head?.fired === false && !head.overdue
     return isIdle && head.parent === undefined ? head : undefined
   }
 
-  /** A change of the holder means that the queue was overtaken. */
+  /** Passes the current holder to the reserver. A change of holder means that this queue was overtaken. */
   #trackHolder(blocker: Busy['blocker']): void {
     const { runtime } = this.#dependencies
     const { reserves } = typeOf(this.target)
@@ -338,7 +361,7 @@ export class LockQueue {
     this.#reserver.setBehindReaders(blocker?.readers === true)
   }
 
-  /** Ends the run of local turns and lets other processes go first. */
+  /** Ends the run of hand-offs and lets other processes go first. */
   #beginCooldown(roundTripMs: number): void {
     this.#handOffBudget = undefined
     this.#ownerHandOffPending = false
@@ -355,7 +378,7 @@ export class LockQueue {
   }
 
   #remove(call: LockCall): void {
-    // `open` may already have removed the call just as its wait ended.
+    // `wakeAll` may already have removed the call just as its wait ended.
     if (!this.has(call)) return
     const { pollMs } = call.options
     const remainingCount = pollMs === undefined ? 0 : (this.#pollIntervalCounts?.get(pollMs) ?? 0) - 1

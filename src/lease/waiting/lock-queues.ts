@@ -18,19 +18,19 @@ export class LockQueues {
     this.#runtime = runtime
   }
 
-  /** The number of queues and lone callers. */
+  /** The number of queues plus the number of sole callers. */
   get size(): number {
     let size = 0
     for (const queues of this.#byType.values()) size += queues.size
     return size
   }
 
-  /** Whether a caller of this process is acquiring the lock. */
+  /** Whether a caller in this process is acquiring the lock. */
   has({ type, name }: Target): boolean {
     return this.#byType.get(type)?.has(name) === true
   }
 
-  /** The queue for a lock, if there is one. */
+  /** Returns the queue for a lock, if one exists. */
   find({ type, name }: Target): LockQueue | undefined {
     const found = this.#byType.get(type)?.get(name)
     return found instanceof LockQueue ? found : undefined
@@ -42,7 +42,10 @@ export class LockQueues {
     if (typeOf(call.target).engineQueue !== true) this.#queuesOfType(call.target).set(call.target.name, call)
   }
 
-  /** Called when the lone caller gets the lock. Returns the queue that has formed behind it, if any. */
+  /**
+   * Unregisters a sole caller that got the lock. If a queue has formed behind that caller, returns it
+   * instead.
+   */
   removeSoleCaller({ target }: LockCall): LockQueue | undefined {
     const queues = this.#queuesOfType(target)
     const found = queues.get(target.name)

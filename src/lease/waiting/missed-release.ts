@@ -1,7 +1,7 @@
-/** Who holds a lock, and for how long at most if nobody renews it. */
+/** A lock's holder and remaining TTL, as reported in a reply. */
 export interface ObservedHolder {
   readonly holder: string
-  /** -1: the key has no TTL. */
+  /** The remaining TTL, or -1 if the key has none. */
   readonly ttlMs: number
 }
 

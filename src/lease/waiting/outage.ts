@@ -3,15 +3,17 @@ import type { Call } from '../commands/call.js'
 import { RetryDelays } from '../commands/retry.js'
 import { isRetryable } from '../commands/failures.js'
 
-/** An attempt that the end of `waitTime` cut off within this time says nothing about the server. */
+/** An attempt must go unanswered for this long before the end of `waitTime` counts as a server failure. */
 export const UNRESPONSIVE_AFTER_MS = 500
 
-/** Why a queued caller is woken: it is its turn, or the outage has lasted too long to keep waiting. */
+/**
+ * Why a queued caller is woken: it may make an attempt, or the outage has lasted too long to keep waiting.
+ */
 export type WakeReason = 'turn' | 'give-up'
 
 type OutageDependencies = Pick<CallRuntime, 'clock' | 'settings'>
 
-/** An attempt that the engine did not serve. */
+/** An attempt that failed with an error. */
 export interface FailedAttempt<E = unknown> {
   readonly call: Call
   readonly error: E
@@ -20,8 +22,8 @@ export interface FailedAttempt<E = unknown> {
 }
 
 /**
- * The outage state that a queue's callers share: when and why the engine stopped serving, how long to back
- * off, and when to give up. A call's own `waitTime` running out does not count as an engine failure.
+ * The outage state that a queue's callers share: when and why attempts began to fail, how long to back off,
+ * and when to give up. A call's own `waitTime` running out does not count as an engine failure.
  */
 export class Outage<E = unknown> {
   readonly #runtime: OutageDependencies
@@ -39,39 +41,39 @@ export class Outage<E = unknown> {
     return this.#error
   }
 
-  /** When the current run of failed attempts began; undefined if the last attempt was served. */
+  /** When the current run of failed attempts began; undefined if the last attempt was answered. */
   get sinceMs(): number | undefined {
     return this.#sinceMs
   }
 
-  /** Whether any attempt has been served, or has failed. */
+  /** Whether any attempt has been answered or has failed. */
   get hasOutcome(): boolean {
     return this.#hasReplied || this.#error !== undefined
   }
 
-  /** Records a reply, and resets the back-off. */
+  /** Records a reply, which ends the outage and resets the backoff. */
   recordReply(): void {
     this.endOutage()
     this.#backoff.restart()
   }
 
-  /** Records a reply that was of no use. The outage is over, but the back-off keeps growing. */
+  /** Ends the outage without resetting the backoff, for a reply that still requires a retry. */
   endOutage(): void {
     this.#hasReplied = true
     this.#error = undefined
     this.#sinceMs = undefined
   }
 
-  /** Records a failed attempt that began at `sinceMs`. */
+  /** Records a failed attempt. The outage dates from the start of the first such attempt. */
   recordFailure(error: E, startedAtMs: number): void {
     this.#error = error
     this.#sinceMs ??= startedAtMs
   }
 
   /**
-   * Decides whether a call tries again after a failed attempt. `onOutage` is called if the failure counts
+   * Records a failed attempt and returns if the call should retry. Calls `onOutage` if the failure counts
    * against the engine.
-   * @throws the attempt's error, if another attempt is of no use or the call has run out of patience
+   * @throws the attempt's error, if it is not retryable or the outage has outlasted `unavailableAfter`
    */
   handleFailure({ call, error, startedAtMs }: FailedAttempt<E>, onOutage?: () => void): void {
     throwIfFinal(call, error)
@@ -82,7 +84,7 @@ export class Outage<E = unknown> {
   }
 
   /**
-   * Called when a call's wait has ended. Returns normally if the object was merely busy.
+   * Ends a call's wait, and returns normally if the object was merely busy.
    * @throws the abort reason, or the error of the last attempt
    */
   throwIfFailed(call: Call): void {
@@ -100,18 +102,23 @@ export class Outage<E = unknown> {
     )
   }
 
-  /** The next back-off pause: longer each time, with jitter so that processes do not retry together. */
+  /**
+   * Returns the next backoff delay: longer each time, with jitter so that processes do not retry together.
+   */
   nextBackoffMs(): number {
     return this.#backoff.next() * (0.75 + Math.random() / 2)
   }
 
   /**
-   * Whether a call without a time limit should give up. Sleeping calls are checked too, because waiting for
-   * their turns would add one time-out each.
+   * Whether a call without a `waitTime` should give up. Queues check their sleeping calls too, because
+   * letting each take its turn would add one timeout per call.
    */
   readonly shouldGiveUp = (call: Call): boolean => this.remainingGraceMs(call) <= 0
 
-  /** How much longer a call goes on trying to reach the engine; `Infinity`: until its own end. */
+  /**
+   * Returns the time until the call gives up under `unavailableAfter`. Returns `Infinity` if there is no
+   * outage or the call has its own `waitTime`.
+   */
   remainingGraceMs({ options, startedMs }: Call): number {
     const { clock, settings } = this.#runtime
     if (this.#sinceMs === undefined || options.waitTimeMs !== Infinity) return Infinity
@@ -119,7 +126,7 @@ export class Outage<E = unknown> {
   }
 }
 
-/** @throws the error of an attempt, if the call was ended or another attempt would fail alike */
+/** Rethrows an attempt's error if the call was interrupted or the error is not retryable. */
 export function throwIfFinal(call: Call, error: unknown): void {
   if (call.fired || !isRetryable(error)) throw error
 }

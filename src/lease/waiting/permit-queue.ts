@@ -13,28 +13,31 @@ import { PollTimer, type PollCause } from './poll-timer.js'
 
 /** The maximum number of concurrent attempts while the number of free permits is unknown. */
 const MAX_INITIAL_ATTEMPTS = 64
-/** A refresh of the reservation can overtake an attempt that was sent up to this much earlier. */
+/**
+ * Added to the wait that a backfilling caller reports, because a refresh of the reservation can overtake an
+ * attempt that was sent up to this much earlier.
+ */
 const REFRESH_LEAD_MS = 200
 
-/** One caller in the queue. */
+/** A call that waits for permits. */
 export interface PermitWaiter extends Call<ResolvedWaitOptions> {
   readonly permits: number
 }
 
-/** The free permits, according to a reply of the engine. */
+/** The state of a semaphore according to one reply, and any grant in that reply. */
 export interface PermitAvailability {
   readonly free: number
   /** The time until the next permit expires; `Infinity` if none will, undefined if not reported. */
   readonly nextExpiryMs: number | undefined
   /** How many permits exist; undefined if not reported. */
   readonly total?: number | undefined
-  /** What was granted, if anything was. */
+  /** The grant, if the attempt succeeded. */
   readonly grant?: unknown
-  /** Reports the end of the grant. */
+  /** Notifies the queue when the granted permits are released or lost. */
   readonly releasable?: Releasable | undefined
 }
 
-/** What a queue works with. */
+/** The semaphore that a {@link PermitQueue} waits for. */
 export interface PermitQueueConfig {
   readonly runtime: CallRuntime
   readonly displayName: string
@@ -44,13 +47,13 @@ export interface PermitQueueConfig {
 }
 
 /**
- * The callers of one process that want permits of one semaphore, in arrival order. Until one has to wait,
- * they all try concurrently. After that the first caller retries on each hint, and the reply shows how many
- * permits are free. All callers whose requests fit then try together.
+ * The callers in this process that wait for permits of one semaphore, in arrival order. Until one has to
+ * wait, they all try concurrently. After that, the first caller retries on each wake-up, and the reply shows
+ * how many permits are free. All callers whose requests fit then try together.
  *
- *     comes ──▶ trying ──granted──▶ leaves
+ *     joins ──▶ attempt in flight ──granted──▶ leaves
  *                 │ ▲
- *            busy ▼ │ looks, or fits
+ *            busy ▼ │ polls for the queue, or its request fits
  *                asleep ──deadline, signal──▶ leaves
  */
 export class PermitQueue {
@@ -78,7 +81,7 @@ export class PermitQueue {
   /** Reserves permits for a head that is being overtaken. Created on first use. */
   #reserver: Reserver | undefined
   readonly #rounds = new BackfillRounds<PermitWaiter>()
-  /** A release was announced since the head's last reply. */
+  /** Whether a release message has arrived since the head's last reply. */
   #releaseAnnounced = false
   /** How many permits exist, as far as replies have shown. */
   #total = Infinity
@@ -113,13 +116,13 @@ export class PermitQueue {
       this.#sleepers.size === 0 &&
       this.#inFlight.size < MAX_INITIAL_ATTEMPTS &&
       this.#outage.error === undefined
-    // Under the queue's own reservation, a new caller waits for the next round.
+    // While this queue holds a reservation, a new caller waits for the next backfill round.
     if (!uncontended || this.#reserver?.reservesPermits === true) return false
     this.#beginAttempt(waiter)
     return true
   }
 
-  /** Sleeps until the caller may try (`mine`), or its waiting is over. */
+  /** Sleeps until the caller may make an attempt (`turn`), or until its wait ends. */
   waitForTurn(waiter: PermitWaiter): Promise<WakeReason | 'timeout' | 'interrupted'> {
     const turn = this.#sleepers.sleep(waiter, waiter.remainingMs)
     this.#subscription.subscribe()
@@ -136,7 +139,7 @@ export class PermitQueue {
       this.#reserver?.headChanged()
       this.#rounds.reset()
     }
-    // The unanswered attempt may have consumed a hint, so the next caller must check.
+    // The unanswered attempt may have consumed a wake-up, so the next caller must poll.
     if (this.#endAttempt(waiter)) this.#pollTimer.request()
     if (this.#callers.size > 0) {
       this.#dispatch()
@@ -173,7 +176,7 @@ export class PermitQueue {
     if (nextExpiryMs === undefined && this.#free > 0 && this.#sleepers.size > 0) this.#pollTimer.request()
   }
 
-  /** Backs off after a grant that had expired on arrival, because an immediate retry would too. */
+  /** Backs off after a grant that had expired on arrival, because an immediate retry would expire too. */
   recordLateGrant(waiter: PermitWaiter): void {
     this.#endAttempt(waiter)
     this.#outage.endOutage()
@@ -181,7 +184,10 @@ export class PermitQueue {
     this.#pollTimer.backOff(this.#outage)
   }
 
-  /** An attempt was not served. @throws as {@link Outage.handleFailure} */
+  /**
+   * Records that an attempt failed with an error.
+   * @throws the error, if the call should not retry; see {@link Outage.handleFailure}
+   */
   recordFailure(failed: FailedAttempt & { readonly call: PermitWaiter }): void {
     if (failed.call === this.#head || failed.call === this.#reservingWaiter) this.#reserver?.reset()
     this.#outage.handleFailure(failed, () => {
@@ -192,7 +198,10 @@ export class PermitQueue {
     })
   }
 
-  /** Called when a call's wait has ended. @throws as {@link Outage.throwIfFailed} */
+  /**
+   * Ends a wait: throws the abort reason or the last attempt's error, and returns if permits were merely
+   * short.
+   */
   throwIfFailed(waiter: PermitWaiter): void {
     this.#outage.throwIfFailed(waiter)
   }
@@ -225,7 +234,8 @@ export class PermitQueue {
     if (this.#sleepers.size > 0 && !this.#pollTimer.isBackingOff(nowMs)) {
       if (this.#pollTimer.dueCause !== undefined && !this.#isHeadInFlight())
         this.#wakeFirstToPoll(this.#pollTimer.dueCause)
-      // During an outage a single caller probes the engine. The unsure callers retry once it has answered.
+      // During an outage a single caller probes the engine. Callers with unanswered attempts retry once it
+      // replies.
       if (this.#outage.error === undefined)
         for (const waiter of this.#unsure) if (this.#sleepers.has(waiter)) this.#wake(waiter)
       this.#wakeSatisfiable()
@@ -234,7 +244,7 @@ export class PermitQueue {
   }
 
   /**
-   * Whether the head has an attempt in flight. A caller behind it must not check meanwhile, or it could take
+   * Whether the head has an attempt in flight. A caller behind it must not poll meanwhile, or it could take
    * permits that were freed just after the head's attempt.
    */
   #isHeadInFlight(): boolean {
@@ -251,7 +261,10 @@ export class PermitQueue {
     this.#wake(first)
   }
 
-  /** Wakes the callers whose requests fit, in order. They overtake a reserving request only in rounds. */
+  /**
+   * Wakes, in order, the callers whose requests fit the free permits. They may overtake a request that holds
+   * a reservation only in a backfill round.
+   */
   #wakeSatisfiable(): void {
     let overtaken: PermitWaiter | undefined
     for (const waiter of this.#callers) {
@@ -274,10 +287,10 @@ export class PermitQueue {
     }
   }
 
-  /** Makes the head retry when the last member of a round releases. */
+  /** Makes the head retry when the last member of a backfill round releases its permits. */
   #retryAfterRound(member: PermitWaiter, releasable: Releasable): void {
     releasable.onceEnded(() => {
-      // The attempt must follow the release, which is sent later in this turn.
+      // The attempt must follow the release, which is sent later in this tick.
       defer(() => {
         if (!this.#rounds.recordRelease(member)) return
         this.#pollTimer.request()
@@ -287,8 +300,8 @@ export class PermitQueue {
   }
 
   /**
-   * Handles a refusal of the head. Replies name no holders, so it counts as overtaken if permits were released
-   * since its last refusal, or if it has waited for long and would not have been notified of that.
+   * Records that the head was refused. Replies name no holders, so the head counts as overtaken if permits
+   * were released since its last refusal, or if it has waited long without a subscription.
    */
   #recordHeadRefusal(head: PermitWaiter, free: number): void {
     const { runtime, topic } = this.#config
@@ -311,7 +324,10 @@ export class PermitQueue {
     this.#reserver.recordOvertaken()
   }
 
-  /** Each reply postpones the next poll, so without messages a stream of overtakers would keep the head asleep. */
+  /**
+   * Requests a poll for a starving head that has no subscription. Each reply postpones the next poll, so a
+   * stream of overtaking callers would otherwise keep the head asleep.
+   */
   #pollIfHeadStarves(): void {
     if (this.#subscription.live || this.#reserver?.reservesPermits === true) return
     if ((this.#head?.waitedMs ?? 0) >= STARVATION_THRESHOLD_MS) this.#pollTimer.request()
@@ -322,7 +338,10 @@ export class PermitQueue {
     return head
   }
 
-  /** The first caller that can be served. A request for more permits than exist would block others in vain. */
+  /**
+   * The caller to reserve for: the first whose request does not exceed the total. A larger request would
+   * block others in vain.
+   */
   get #reservingWaiter(): PermitWaiter | undefined {
     for (const waiter of this.#callers) if (waiter.permits <= this.#total) return waiter
     return undefined
@@ -333,7 +352,7 @@ export class PermitQueue {
     return undefined
   }
 
-  /** Sets the timer for what comes next if nothing else happens. */
+  /** Runs the poll timer only while callers sleep and no attempt is in flight. */
   #updateTimer(nowMs: number): void {
     // No timer is needed while attempts are in flight: each one ends in another dispatch.
     if (this.#sleepers.size === 0 || this.#inFlight.size > 0) this.#pollTimer.stop()

@@ -1,48 +1,51 @@
 import type { WakeupEvent } from '../../diagnostics.js'
 import type { BackoffPauses } from '../targets/backoff.js'
 
-/**
- * The default limit on the pause between checks, so that a lost message costs seconds and not a whole lease.
- */
+/** The default maximum time between polls, so that a lost message costs seconds and not a whole lease. */
 export const DEFAULT_MAX_POLL_MS = 5_000
-/** Without a subscription, the poll interval grows by half each time, from the first value to the last. */
+/**
+ * Without a subscription, the poll interval starts at this value and grows by half each time, up to the
+ * maximum.
+ */
 const UNSUBSCRIBED_INITIAL_POLL_MS = 20
 const UNSUBSCRIBED_MAX_POLL_MS = 500
-/** The shortest pause before checking for an expiry. It doubles while the expected expiry fails to happen. */
+/**
+ * The minimum delay before polling for an expiry. It doubles each time the expected expiry fails to happen.
+ */
 const MIN_EXPIRY_DELAY_MS = 5
 
 /** When a waiter retries if no message wakes it. */
 export interface RetryPlan {
   /** The time until the next expected expiry; -1 if none is known. */
   readonly expiresInMs: number
-  /** The shortest pause before checking for that expiry. It grows while the expiry fails to happen. */
+  /** The minimum delay before polling for that expiry. It grows while the expiry fails to happen. */
   readonly minDelayMs: number
-  /** The longest pause, unless the caller sets `pollInterval`. */
+  /** The maximum delay between polls, unless the caller sets `pollInterval`. */
   readonly maxDelayMs: number
-  /** `pollInterval` can only shorten `capMs`. */
+  /** If set, `pollInterval` can shorten `maxDelayMs` but not extend it. */
   readonly strictMax?: true
   /** Adds jitter, because many waiters may have the same plan. */
   readonly jitter?: true
 }
 
-/** What a waiter has asked for. */
+/** The waiter's own options that affect polling. */
 export interface PollOptions {
-  /** The option `pollInterval`. */
+  /** The `pollInterval` option. */
   readonly pollMs: number | undefined
-  /** The waiter's back-off, for lock types that publish no releases. */
+  /** The waiter's backoff, for lock types that publish no releases. */
   readonly backoff?: BackoffPauses | undefined
 }
 
-/** When to check next, and why. */
+/** The time and the cause of the next poll. */
 export interface ScheduledPoll {
   readonly atMs: number
   readonly cause: Extract<WakeupEvent['cause'], 'expiry' | 'poll'>
 }
 
-/** The pause until the next poll. */
+/** The delay between the last reply and the next poll. */
 interface PollDelay {
   readonly startMs: number
-  /** The polling or back-off interval; `Infinity` while waiting for a message. */
+  /** The polling or backoff interval; `Infinity` while subscribed. */
   readonly intervalMs: number
   /** The upper limit, unless the caller sets `pollInterval`. */
   readonly maxDelayMs: number
@@ -54,9 +57,9 @@ const DEFAULT_LIMITS: Omit<RetryPlan, 'expiresInMs'> = {
 }
 
 /**
- * Plans when a queue checks the engine without a message: when a holder's TTL runs out, occasionally while
- * subscribed, and often while not. A plan stays fixed until the engine answers again. Otherwise callers that
- * join and leave could postpone the check forever.
+ * Decides when a queue polls the engine without a message: when the holder's TTL runs out, occasionally while
+ * subscribed, and often while not. The schedule stays fixed until the next reply. Otherwise callers that join
+ * and leave could postpone the poll forever.
  */
 export class PollSchedule {
   readonly #isSubscribed: () => boolean
@@ -64,18 +67,17 @@ export class PollSchedule {
   #pollMs = UNSUBSCRIBED_INITIAL_POLL_MS
   #minDelayMs = MIN_EXPIRY_DELAY_MS
   #expiryAtMs = Infinity
-  /** The pause until the next poll. Cleared when the engine answers. */
+  /** The delay until the next poll. Cleared when the engine replies. */
   #delay: PollDelay | undefined
-  /** The cause of the last check, if this plan triggered it. */
+  /** The cause of the last poll; undefined if something other than this schedule triggered it. */
   #lastPollCause: ScheduledPoll['cause'] | undefined
 
-  /** `hears` returns whether messages are being delivered. */
   constructor(isSubscribed: () => boolean) {
     this.#isSubscribed = isSubscribed
   }
 
   /**
-   * Records a reply. `untilMs` is the time until the next expiry: -1 or `Infinity` if there is none, or
+   * Records a reply. `expiresInMs` is the time until the next expiry: -1 or `Infinity` if there is none, or
    * undefined if it was not reported, which keeps the previous value.
    */
   recordReply(
@@ -89,14 +91,14 @@ export class PollSchedule {
     if (expiresInMs > this.#minDelayMs) this.#minDelayMs = limits.minDelayMs
     else if (this.#lastPollCause === 'expiry') {
       this.#minDelayMs = Math.min(this.#minDelayMs * 2, DEFAULT_MAX_POLL_MS)
-      // Double the floor only once per premature check.
+      // Double the minimum delay only once per premature poll.
       this.#lastPollCause = undefined
     }
     this.#minDelayMs = Math.max(limits.minDelayMs, this.#minDelayMs)
     this.#expiryAtMs = expiresInMs < 0 ? Infinity : nowMs + Math.max(expiresInMs + 1, this.#minDelayMs)
   }
 
-  /** Resets the floor after a message, since the overdue event has now happened. */
+  /** Resets the minimum delay, because a message shows that the lock's state has changed. */
   recordMessage(): void {
     this.#minDelayMs = this.#limits.minDelayMs
     this.#lastPollCause = undefined
@@ -108,7 +110,7 @@ export class PollSchedule {
     this.#delay = undefined
   }
 
-  /** The next check, unless something wakes the queue first. */
+  /** Returns the next poll, which happens unless something wakes the queue first. */
   next(nowMs: number, options: PollOptions): ScheduledPoll {
     const { startMs, intervalMs, maxDelayMs } = (this.#delay ??= this.#planDelay(nowMs, options.backoff))
     const { pollMs } = options
@@ -120,7 +122,7 @@ export class PollSchedule {
       : { atMs: pollAtMs, cause: 'poll' }
   }
 
-  /** Records the cause of the check that starts now; undefined if this plan did not trigger it. */
+  /** Records the cause of the poll that starts now; undefined if this schedule did not trigger it. */
   recordPoll(cause: ScheduledPoll['cause'] | undefined): void {
     this.#lastPollCause = cause
     if (cause === 'expiry') this.#expiryAtMs = Infinity

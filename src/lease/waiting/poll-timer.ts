@@ -7,16 +7,17 @@ import { DEFAULT_MAX_POLL_MS, PollSchedule, type ScheduledPoll } from './poll-sc
 import type { Outage } from './outage.js'
 
 /**
- * Why a queue has to check the engine. A `local` cause lies in this process and publishes no `wakeup` event.
+ * Why a queue polls the engine. `local` is a change in this process, for which no `wakeup` event is
+ * published.
  */
 export type PollCause = WakeupEvent['cause'] | 'local'
 
-/** What a {@link PollTimer} works with. */
+/** The clock, sleeping calls and callbacks that a {@link PollTimer} needs. */
 export interface PollTimerDependencies {
   readonly clock: Clock
   /** Whether messages are being delivered. */
   readonly isSubscribed: () => boolean
-  /** The calls that sleep: the shortest `pollInterval` among them counts. */
+  /** The sleeping calls. The shortest `pollInterval` among them applies. */
   readonly sleepers: Iterable<Call<ResolvedWaitOptions>>
   /** Called when the timer fires. */
   readonly onTimer: () => void
@@ -24,8 +25,8 @@ export interface PollTimerDependencies {
 
 /**
  * Runs a {@link PollSchedule} for a queue whose callers all sleep, as with semaphores and latches. It tracks
- * whether a check is due and why, and keeps one timer for the next. A lock queue needs no such timer, because
- * its head sleeps until the planned time.
+ * whether a poll is due and why, and keeps one timer for the next poll. A lock queue needs no such timer,
+ * because its head sleeps until the scheduled time.
  */
 export class PollTimer {
   readonly #dependencies: PollTimerDependencies
@@ -39,46 +40,46 @@ export class PollTimer {
     this.#schedule = new PollSchedule(dependencies.isSubscribed)
   }
 
-  /** Why a check is due; undefined if none is. */
+  /** Why a poll is due; undefined if none is. */
   get dueCause(): PollCause | undefined {
     return this.#dueCause
   }
 
-  /** Whether the queue is backing off, which delays even a check that is due. */
+  /** Whether the queue is backing off after a failure, which delays even a poll that is due. */
   isBackingOff(nowMs: number): boolean {
     return nowMs < this.#backoffUntilMs
   }
 
-  /** Requests a check because of a change in this process. */
+  /** Makes a poll due because of a change in this process. */
   request(): void {
     this.#dueCause ??= 'local'
   }
 
-  /** Makes a check due after a message, or switches to polling when the subscription goes down. */
+  /** Makes a poll due after a message, or switches to fast polling when the subscription goes down. */
   recordHint(hint: Hint): void {
     if (hint === 'down') this.#schedule.recordSubscriptionDown()
     else this.#dueCause = hint === 'resync' ? 'resync' : 'message'
   }
 
-  /** Marks the start of a check, which satisfies all requests so far. */
+  /** Marks the start of a poll, which satisfies all requests so far. */
   beginPoll(): void {
     this.#dueCause = undefined
   }
 
-  /** Records the reply to a check. For `untilMs`, see {@link PollSchedule.recordReply}. */
+  /** Records the reply to a poll. For `expiresInMs`, see {@link PollSchedule.recordReply}. */
   recordReply(expiresInMs: number | undefined): void {
     this.#backoffUntilMs = 0
     this.#schedule.recordReply(this.#dependencies.clock.now(), expiresInMs)
   }
 
-  /** Schedules a failed check for a retry after a pause. Checks that fail together share one pause. */
+  /** Schedules a retry of a failed poll. Polls that fail together share one backoff delay. */
   backOff(outage: Pick<Outage, 'nextBackoffMs'>): void {
     const nowMs = this.#dependencies.clock.now()
     this.request()
     if (!this.isBackingOff(nowMs)) this.#backoffUntilMs = nowMs + outage.nextBackoffMs()
   }
 
-  /** Sets the timer to the end of the back-off, if any, and otherwise to the next planned check. */
+  /** Sets the timer for the end of the backoff, if any, and otherwise for the next scheduled poll. */
   start(nowMs: number): void {
     const { clock, onTimer } = this.#dependencies
     const backingOff = this.isBackingOff(nowMs)

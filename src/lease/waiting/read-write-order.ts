@@ -7,22 +7,25 @@ import type { Hold } from '../hold/hold.js'
 /** A local writer that has waited this long holds back new local readers. */
 const HOLD_BACK_DELAY_MS = 50
 /**
- * Holding back readers is useless while other processes hold the lock, so the delay grows, up to this limit.
+ * The upper limit for that delay, which doubles whenever holding back readers fails to get a writer the lock.
  */
 const MAX_HOLD_BACK_DELAY_MS = 5_000
 /** If a writer does not get the lock this soon after the last local reader left, another process has it. */
 const WRITER_GRACE_MS = 50
-/** If no active reader leaves, new readers are held back this long. The reservation outwaits slower ones. */
+/**
+ * If no active reader releases for this long, new readers are admitted again. The writer's reservation deals
+ * with slower readers.
+ */
 const READER_STALL_TIMEOUT_MS = 1_000
 
-/** What an order works with. */
+/** The time limits and callbacks of a {@link ReadWriteOrder}. */
 export interface ReadWriteOrderConfig {
   readonly clock: Clock
-  /** The longest time for which new readers are held back at a stretch. */
+  /** The maximum time for which new readers are held back without a break. */
   readonly maxHoldBackMs: number
-  /** The longest time for which a writer waits for the reply to a reader's attempt. */
+  /** The maximum time that a writer waits for the reply to a reader's attempt. */
   readonly attemptTimeoutMs: number
-  /** Makes the local waiters of that side try again. */
+  /** Makes the waiting local readers or writers try again. */
   wakeWaiters(side: 'read' | 'write'): void
   /** Called when no caller of this process holds the lock or waits for it. */
   onIdle(): void
@@ -30,11 +33,11 @@ export interface ReadWriteOrderConfig {
 
 /**
  * Orders one process's readers and writers of a read/write lock, so that neither side starves. A writer that
- * has waited for a while holds back new readers until the active readers have left and it has had a chance.
- * After a write, waiting readers go before the next writer. Holding back also ends if no active reader
- * leaves, because they may be waiting for a reader that is held back.
+ * has waited for a while holds back new readers until the active readers have released and it has had a
+ * chance. After a write, waiting readers go before the next writer. Holding back also ends if no active
+ * reader releases, because the active readers may be waiting for one that is held back.
  *
- *     open ──a writer has waited 50 ms──▶ holding ──granted, gave up, drained and in vain, or nobody leaves──▶ open
+ *     open ──a writer has waited 50 ms──▶ holding back ──no writer waits, or a timeout──▶ open
  */
 export class ReadWriteOrder {
   readonly #config: ReadWriteOrderConfig
@@ -42,10 +45,10 @@ export class ReadWriteOrder {
   #activeWriters = 0
   readonly #waitingReaders = new Set<LockCall>()
   readonly #waitingWriters = new Set<LockCall>()
-  /** The last local hold was a write, and no waiting reader has had a chance since. */
+  /** Whether the last local hold was a write and no waiting reader has had a chance since. */
   #readersTurn = false
   #completedWrites = 0
-  /** When new readers are held back next. */
+  /** The time from which new readers are held back. */
   #holdBackFromMs = Infinity
   #holdBackDelayMs = HOLD_BACK_DELAY_MS
   #holdBackTimer: Timer | undefined
@@ -60,12 +63,12 @@ export class ReadWriteOrder {
     this.#yieldingWriters = new Sleepers(config.clock)
   }
 
-  /** How many writes have ended here. */
+  /** The number of write locks that callers in this process have released or lost. */
   get completedWrites(): number {
     return this.#completedWrites
   }
 
-  /** Records that a caller of this process got the lock. */
+  /** Counts a local reader or writer as active until its hold ends. */
   recordGrant(side: 'read' | 'write', hold: Hold): void {
     if (side === 'read') this.#activeReaders += 1
     else this.#activeWriters += 1
@@ -76,7 +79,7 @@ export class ReadWriteOrder {
     })
   }
 
-  /** A reader has found the lock busy and waits, until its call is over. */
+  /** Counts a reader that found the lock busy as waiting, until its call ends. */
   addWaitingReader(call: LockCall): void {
     if (this.#waitingReaders.has(call)) return
     this.#waitingReaders.add(call)
@@ -88,14 +91,14 @@ export class ReadWriteOrder {
   }
 
   /**
-   * Records that a reader found the lock busy. `writes` is the count when its attempt began: if another write
-   * has ended since, the readers keep their turn.
+   * Ends the readers' turn after a reader found the lock busy. `writesBefore` is `completedWrites` at the
+   * start of its attempt: if another write has ended since, the readers keep their turn.
    */
   recordReaderRefusal(writesBefore: number): void {
     if (writesBefore >= this.#completedWrites) this.#endReadersTurn()
   }
 
-  /** A writer has found the lock busy and waits, until its call is over. */
+  /** Counts a writer that found the lock busy as waiting, until its call ends. */
   addWaitingWriter(call: LockCall): void {
     if (this.#waitingWriters.has(call)) return
     if (this.#waitingWriters.size === 0) this.#holdBackFromMs = this.#now() + this.#holdBackDelayMs
@@ -107,7 +110,10 @@ export class ReadWriteOrder {
     })
   }
 
-  /** Whether new readers have to wait for a writer of this process. */
+  /**
+   * Returns whether new readers must wait for a local writer. Starts holding back if a writer has waited long
+   * enough.
+   */
   holdsBackReaders(): boolean {
     if (this.#waitingWriters.size === 0 || this.#readersTurn) return false
     if (this.#holdBackTimer !== undefined) return true
@@ -117,7 +123,7 @@ export class ReadWriteOrder {
     return true
   }
 
-  /** Waits until readers are not held back any more, or the call's own waiting is over. */
+  /** Waits until readers are admitted again, or until the call times out or is interrupted. */
   async waitForAdmission(call: LockCall): Promise<void> {
     while (this.holdsBackReaders() && !call.fired && !call.overdue)
       await this.#heldBackReaders.sleep(call, call.remainingMs)
@@ -173,7 +179,7 @@ export class ReadWriteOrder {
     this.#notifyIfIdle()
   }
 
-  // Deferred until the release has been sent, which happens later in this turn.
+  // The wake-up is deferred until the release has been sent, which happens later in this tick.
   #wakeAfterRelease(side: 'read' | 'write'): void {
     defer(() => {
       this.#config.wakeWaiters(side)

@@ -4,38 +4,47 @@ import { ALL_PERMITS, SINGLE_ATTEMPT, type ReservationSet } from '../../engine/o
 import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Call } from '../commands/call.js'
 
-/** An overtaken caller reserves once it has waited this long. */
+/** A caller that has been overtaken makes a reservation once it has waited this long. */
 export const STARVATION_THRESHOLD_MS = 1_000
-/** A caller that is held back retries after this time, because the expiry of a reservation sends no message. */
+/**
+ * A caller that is refused because of a reservation retries after this time, since a reservation expires
+ * without a message.
+ */
 export const RESERVED_RETRY_MS = 500
 /** How long a reservation outlives a dead waiter. */
 const RESERVATION_TTL_MS = 2_000
 const REFRESH_INTERVAL_MS = 250
-/** How often a starving caller asks for a reservation that a longer waiter has. */
+/** How often a starving caller tries to take over a reservation from a caller that has waited longer. */
 const CHALLENGE_INTERVAL_MS = 500
-/** A caller that has reserved or challenged for this long is behind a long holder, and sends less often. */
+/**
+ * After reserving or challenging for this long, a caller is probably behind a long-running holder and sends
+ * less often.
+ */
 const SLOW_AFTER_MS = 5_000
 const SLOW_INTERVAL_MS = 1_000
-/** The object is idle until the caller with the reservation notices a release, so any polling starts fast. */
+/**
+ * The shortest retry delay under a reservation. It is short because a released lock stays idle until the
+ * reserving caller notices.
+ */
 const MIN_RETRY_MS = 20
-/** How long other callers are first held back if no holder leaves. */
+/** How long a reservation first blocks other callers if no holder releases. */
 const INITIAL_STALL_TIMEOUT_MS = 1_000
-/** The limit for that while the same holders may be there all along. */
+/** The upper limit for the stall timeout while there is no evidence that holders ever release. */
 const MAX_STALL_WITHOUT_TURNOVER_MS = 5_000
 
-/** The `waitedMs` of a call's attempt. */
+/** Returns the wait time that an attempt reports, which the engine compares with any reservation. */
 export function waitedMsOf({ options, parent, startedMs, inheritedWaitMs }: Call, nowMs: number): number {
   if (options.waitTimeMs === 0) return SINGLE_ATTEMPT
   return Math.floor(Math.max(inheritedWaitMs, parent?.waitedMs ?? nowMs - startedMs))
 }
 
-/** The first caller of a local queue, and what it needs. */
+/** The caller for which a local queue reserves: when it began to wait, and how many permits it needs. */
 export interface ReservingWaiter {
   readonly startedMs: number
   readonly permits: number
 }
 
-/** What a {@link Reserver} works with. */
+/** The object that a {@link Reserver} reserves, and its access to the local queue. */
 export interface ReserverConfig {
   readonly runtime: Pick<CallRuntime, 'clock' | 'settings' | 'commands' | 'compensations' | 'newOwner'>
   readonly family: Topic['family']
@@ -49,8 +58,9 @@ export interface ReserverConfig {
 }
 
 /**
- * Keeps the [reservation](../../engine/model/reservation.ts) for the first caller of one local queue. A caller that
- * was never overtaken sends nothing, unless it is a writer behind readers or has to poll for permits.
+ * Maintains the [reservation](../../engine/model/reservation.ts) that keeps the first caller of a local queue
+ * from starving. Nothing is sent for a caller that was never overtaken, unless it is a writer behind readers
+ * or has to poll for permits.
  *
  *     idle ──overtaken, and has waited 1 s──▶ challenging ◀──a longer waiter has it──▶ reserved
  *       ▲                                          │                                      │
@@ -63,7 +73,7 @@ export class Reserver {
   #behindReaders = false
   /** The last command; undefined while idle. */
   #lastCommand: { readonly operation: ReservationSet; readonly atMs: number; answered: boolean } | undefined
-  /** Since when the store has confirmed the reservation as ours. */
+  /** When the store confirmed this queue's reservation; undefined while the queue has none. */
   #reservedAtMs: number | undefined
   /** When the first caller began to reserve or challenge. */
   #beganAtMs: number | undefined
@@ -75,7 +85,7 @@ export class Reserver {
     this.#config = config
   }
 
-  /** Whether the store currently keeps permits back for the first caller. */
+  /** Whether the store currently reserves permits for the first caller. */
   get reservesPermits(): boolean {
     return this.#reservedAtMs !== undefined && (this.#lastCommand?.operation.permits ?? 0) > 0
   }
@@ -87,19 +97,22 @@ export class Reserver {
     this.#update(this.#reservedAtMs === undefined)
   }
 
-  /** Records whether readers block a writer. It then counts as overtaken, because it cannot see new readers arrive. */
+  /**
+   * Records whether readers block the waiting writer. Such a writer counts as overtaken, because it cannot
+   * see new readers arrive.
+   */
   setBehindReaders(behind: boolean): void {
     if (behind === this.#behindReaders) return
     this.#behindReaders = behind
     this.#update(false)
   }
 
-  /** Records that a holder has left. For a semaphore, `free` is the number of free permits. */
+  /** Records that a holder has released. For a semaphore, `free` is the number of free permits. */
   recordProgress(free?: number): void {
     this.#stallDetector?.recordProgress(this.#config.runtime.clock.now(), free)
   }
 
-  /** Called when the queue has another first caller, or none. */
+  /** Updates the reservation after the queue's first caller has changed or left. */
   headChanged(): void {
     this.#stallDetector = undefined
     this.#beganAtMs = undefined
@@ -131,7 +144,10 @@ export class Reserver {
     if (overtaken) this.#startTimer(nowMs, STARVATION_THRESHOLD_MS - waitedMs)
   }
 
-  /** While it gives way, a reservation stays in place, so that only a smaller request can use the gap. */
+  /**
+   * Returns the `permits` value to send. A suspended reservation stays in the store, with 0 or a negative
+   * value, so that only a smaller request can replace it.
+   */
   #permitsToReserve({ permits }: ReservingWaiter, nowMs: number): number {
     const ours = this.#reservedAtMs !== undefined
     if (permits === 1 || (!ours && this.#stallDetector === undefined)) return permits
@@ -152,7 +168,8 @@ export class Reserver {
     const sent = this.#lastCommand
     const reservedAtMs = this.#reservedAtMs
     const intervalMs = this.#intervalMs(nowMs)
-    // The longer wait of the previous caller would hold back its own successor.
+    // After a change of head, the stored wait of the previous head would block the new one, so resend at
+    // once.
     const outdated =
       sent === undefined ||
       request.waitedMs < sent.operation.waitedMs ||
@@ -187,7 +204,8 @@ export class Reserver {
       sent.answered = true
       if (this.#lastCommand !== sent || ours === (this.#reservedAtMs !== undefined)) return
       this.#reservedAtMs = ours ? runtime.clock.now() : undefined
-      // The stalls are kept: very distant waiters keep replacing each other, and must still give way.
+      // Keep the stall detector: distant waiters can keep replacing each other's reservation, and each must
+      // still suspend it after a stall.
       this.#update(false)
     }
     const deadlineMs = nowMs + runtime.commands.timeoutMs
@@ -212,7 +230,9 @@ export class Reserver {
     this.#reservedAtMs = undefined
   }
 
-  /** Keeps a timer that fires earlier, so that a busy queue does not set one for each caller. */
+  /**
+   * Sets the timer unless it would fire earlier anyway, so that a busy queue does not create one per caller.
+   */
   #startTimer(nowMs: number, ms: number): void {
     if (this.#timerAtMs <= nowMs + ms) return
     this.#stopTimer()
@@ -231,32 +251,39 @@ export class Reserver {
     this.#update(false)
     if (this.#reservedAtMs === undefined) return
     const { head, subscribed, retry } = this.#config
-    // Giving way depends on the progress of the holders, which no message shows.
+    // Writers and large requests also poll: stall detection needs the holders' progress, which no message
+    // shows.
     if (!subscribed() || head()?.permits !== 1) retry()
   }
 }
 
 /**
- * Decides when the reservation of a writer or a large request gives way. The remaining holders may be waiting for
- * a caller that is held back, or may just be slow. So it gives way if none leaves within a limit, for just as long,
- * and then doubles the limit.
+ * Decides when to suspend the reservation of a writer or a large request. The remaining holders may be
+ * waiting for a caller that the reservation blocks, or may just be slow. If no holder releases within a
+ * timeout, the reservation is suspended for the same time, and the timeout then doubles.
  *
- *     holding back ──no holder has left──▶ giving way ──the time is over, and overtaken again──▶ holding back
+ *     holding back ──no holder has released──▶ suspended ──time is up, and overtaken again──▶ holding back
  */
 class StallDetector {
   readonly #maxTimeoutMs: number
   #timeoutMs = INITIAL_STALL_TIMEOUT_MS
   #phaseEndMs: number
-  /** When giving way began; undefined while holding back. */
+  /** When the suspension began; undefined while holding back. */
   #stalledAtMs: number | undefined
   #holdingBackSinceMs: number
-  /** Since when another waiter has had the reservation. */
+  /** When another waiter was last seen to have the reservation; undefined while this queue has it. */
   #displacedAtMs: number | undefined
   #maxFree = 0
-  /** Slow holders are known to leave. A count alone does not distinguish them from one long job. */
+  /**
+   * Whether slow holders are known to release eventually. A permit count alone does not distinguish them from
+   * one long job.
+   */
   #turnoverSeen: boolean
 
-  /** `namesHolders`: being overtaken proves that the previous holder has left. */
+  /**
+   * If replies name the holder (`repliesNameHolders`), being overtaken proves that the previous holder has
+   * released.
+   */
   constructor(nowMs: number, maxTimeoutMs: number, repliesNameHolders: boolean) {
     this.#maxTimeoutMs = Math.max(maxTimeoutMs, MAX_STALL_WITHOUT_TURNOVER_MS)
     this.#turnoverSeen = repliesNameHolders
@@ -266,14 +293,15 @@ class StallDetector {
 
   recordProgress(nowMs: number, free: number | undefined): void {
     if (this.#stalledAtMs !== undefined || this.#displacedAtMs !== undefined) return
-    // Without a free permit nobody is held back. Programs that ignore reservations make the number go up and down.
+    // Only a new maximum of free permits is progress, because clients that ignore reservations make the count
+    // go up and down. With no free permit, the reservation blocks no caller, so it need not time out.
     if (free !== undefined && free > 0 && free <= this.#maxFree) return
     this.#turnoverSeen ||= (free ?? 0) > 0 && nowMs - this.#holdingBackSinceMs > INITIAL_STALL_TIMEOUT_MS
     this.#maxFree = Math.max(this.#maxFree, free ?? 0)
     this.#phaseEndMs = nowMs + this.#timeoutMs
   }
 
-  /** Stops the clock of holding back while another waiter has the reservation. */
+  /** Pauses the stall timeout while another waiter has the reservation. */
   excludeDisplacedTime(nowMs: number, ours: boolean): void {
     const displacedMs = this.#stalledAtMs === undefined ? nowMs - (this.#displacedAtMs ?? nowMs) : 0
     this.#phaseEndMs += displacedMs
@@ -281,11 +309,15 @@ class StallDetector {
     this.#displacedAtMs = ours ? undefined : nowMs
   }
 
-  /** Whether smaller requests may reserve. The start of each gap is left to the callers that were held back. */
+  /**
+   * Whether smaller requests may reserve. The start of each suspension is left to the callers that were
+   * blocked.
+   */
   allowsSmallerReservations(nowMs: number): boolean {
     return nowMs >= (this.#stalledAtMs ?? Infinity) + INITIAL_STALL_TIMEOUT_MS
   }
 
+  /** Advances the state machine to `nowMs`, and returns whether the reservation is suspended. */
   isSuspended(nowMs: number, overtakenAtMs: number): boolean {
     if (nowMs < this.#phaseEndMs) return this.#stalledAtMs !== undefined
     if (this.#stalledAtMs === undefined) this.#stalledAtMs = nowMs
@@ -304,26 +336,26 @@ class StallDetector {
   }
 }
 
-/** A granted request, seen from its queue. */
+/** A grant whose end a queue can observe. */
 export interface Releasable {
   /** Calls back when the release begins, or the grant is lost. */
   onceEnded(listener: () => void): void
 }
 
 /**
- * Lets smaller local callers use the permits that their process has reserved, so that a long job does not leave them
- * idle. They go in rounds. Between two rounds the large request is refused while none of them holds permits, so they
- * delay it by at most one hold.
+ * Lets smaller local requests use the permits that this process has reserved for a large request, so that
+ * they do not sit idle behind a long job. The small requests are admitted in rounds. Between rounds, the
+ * large request retries while none of them holds permits, so they delay it by at most one hold.
  *
- *     closed ──refused while no member is left──▶ open ──callers are admitted, or the request retries──▶ closed
+ *     closed ──large request refused, no member left──▶ open ──callers admitted, or it retries──▶ closed
  */
 export class BackfillRounds<W extends { readonly permits: number }> {
   /** The callers of the current round, until they are refused or release. */
   readonly #members = new Map<W, 'trying' | 'holding'>()
   #canStart = false
-  /** No member has tried or released since the large request's attempt began. */
+  /** Whether no member has tried or released since the large request's attempt began. */
   #countIsReliable = true
-  /** A round has begun, so the reservation is known to hold back permits. */
+  /** Whether any round has started, which shows that the reservation holds back free permits. */
   #anyRoundStarted = false
 
   /** Whether a round may begin. */
@@ -364,8 +396,9 @@ export class BackfillRounds<W extends { readonly permits: number }> {
   }
 
   /**
-   * Records a refusal of the large request. Returns how many permits would be free without the round, or undefined
-   * if the reply does not show that. A round that counted as progress would keep the reservation from giving way.
+   * Records a refusal of the large request. Returns how many permits would be free without the round, or
+   * undefined if the reply does not show that. If a round's releases counted as progress, the reservation
+   * would never be suspended.
    */
   recordHeadRefusal(free: number): number | undefined {
     if (!this.#countIsReliable) return undefined

@@ -3,22 +3,28 @@ import { beginWait } from '../commands/call-events.js'
 import type { LockRuntime } from './lock-runtime.js'
 import { PermitQueue, type PermitAvailability, type PermitWaiter } from './permit-queue.js'
 
-/** The result of one attempt. */
+/** The result of one attempt to acquire permits. */
 export interface PermitAttemptResult<G extends object> extends PermitAvailability {
-  /** Undefined if there were too few permits; `again` if the grant arrived too late and was undone. */
+  /**
+   * The grant; undefined if too few permits were free, or `retry` if the grant arrived too late and was
+   * undone.
+   */
   readonly grant: G | 'retry' | undefined
 }
 
-/** One call in its process's permit queue. */
+/** A call that waits for permits, its local queue and its attempt function. */
 export interface PermitWaitContext<G extends object> {
   readonly runtime: LockRuntime
   readonly queue: PermitQueue
   readonly call: PermitWaiter
-  /** Tries once. */
+  /** Makes one attempt to acquire the permits. */
   attempt(): Promise<PermitAttemptResult<G>>
 }
 
-/** This process's queue for a semaphore. `kind` separates the two semaphore types, which share a channel. */
+/**
+ * Returns this process's queue for a semaphore. `kind` separates the two semaphore types, which share a
+ * channel.
+ */
 export function getPermitQueue(
   runtime: LockRuntime,
   kind: 'semaphore' | 'permits',
@@ -30,7 +36,10 @@ export function getPermitQueue(
   })
 }
 
-/** Waits until permits are granted. Returns undefined if the wait times out. @throws the last error */
+/**
+ * Waits until permits are granted. Resolves to undefined if the wait times out.
+ * @throws the abort reason, or the error of the last attempt
+ */
 export async function waitForPermits<G extends object>(
   context: PermitWaitContext<G>,
 ): Promise<G | undefined> {

@@ -1,7 +1,7 @@
 import { diagnose } from '../../diagnostics.js'
 import type { Engine, Hint, Subscription, Topic } from '../../engine/engine.js'
 
-/** What to listen for. */
+/** The topic and callback of a {@link WakeupSubscription}. */
 export interface WakeupSubscriptionConfig {
   readonly pubSub: Pick<Engine, 'subscribe' | 'audience'>
   readonly displayName: string
@@ -13,7 +13,10 @@ export interface WakeupSubscriptionConfig {
   readonly onHint: (hint: Hint) => void
 }
 
-/** The subscription that all callers of a queue share, from the first wait until the last caller leaves. */
+/**
+ * The subscription that wakes a local queue. All its callers share it, from the first wait until the last
+ * caller leaves.
+ */
 export class WakeupSubscription {
   readonly #config: WakeupSubscriptionConfig
   #topic: Topic | undefined
@@ -31,8 +34,8 @@ export class WakeupSubscription {
   }
 
   /**
-   * Subscribes, unless already subscribed. The acknowledgement acts as a wake-up, to cover anything published
-   * before it.
+   * Subscribes, unless already subscribed. The server's acknowledgement counts as a wake-up, because a
+   * message may have been published before it.
    */
   subscribe(): void {
     const topic = this.#topic
@@ -44,11 +47,18 @@ export class WakeupSubscription {
       if (this.#subscription !== subscription) return
       if (live) this.#onHint('resync')
       else if (subscription.silent !== true)
-        diagnose(displayName, 'subscribe-failed', `No pubSub about ${about}: waiting by polling`)
+        diagnose(
+          displayName,
+          'subscribe-failed',
+          `Could not subscribe to notifications about ${about}; polling instead`,
+        )
     })
   }
 
-  /** Switches to a new owner's channel, for lock types where each waiter has its own. */
+  /**
+   * Unsubscribes if the topic belongs to a previous owner, so that the next `subscribe` uses the new owner's
+   * channel. Only lock types with one channel per waiter are affected.
+   */
   switchOwner(owner: string): void {
     if (this.#topic?.owner === undefined || this.#topic.owner === owner) return
     this.unsubscribe()
@@ -62,18 +72,18 @@ export class WakeupSubscription {
         diagnose(
           this.#config.displayName,
           'link-silent',
-          'The link for pubSub was dead without a word; another one is opened',
+          'The subscriber connection stopped responding; opening a new one',
         )
     })
   }
 
-  /** The number of other subscribed connections; undefined if unknown. */
+  /** Counts the other connections that subscribe to the topic. Resolves to undefined if that is unknown. */
   async countOtherSubscribers(): Promise<number | undefined> {
     const count = this.#topic === undefined ? undefined : await this.#config.pubSub.audience?.(this.#topic)
     return count === undefined ? undefined : Math.max(0, count - (this.#live ? 1 : 0))
   }
 
-  /** Unsubscribes. */
+  /** Closes the subscription. A later `subscribe` opens a new one. */
   unsubscribe(): void {
     this.#subscription?.close()
     this.#subscription = undefined

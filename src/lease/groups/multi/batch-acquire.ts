@@ -10,15 +10,15 @@ import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { waitedMsOf } from '../../waiting/reserver.js'
 import { wallOffset } from '../../hold/hold.js'
 
-/** The result of one script over all members. */
+/** The result of trying to acquire all members with one command. */
 export type BatchResult =
   | { readonly leases: ReadonlyMap<GroupMember, HeldLease> }
-  /** Nothing was taken, because of the member at this index. */
+  /** Nothing was acquired, because the member at `index` was unavailable. */
   | { readonly busy: Busy; readonly index: number }
 
 /**
- * Whether one script can take all of these locks: re-entrant locks of one engine whose keys share a slot,
- * none of them entered, and no more than the engine's limit.
+ * Whether one command can acquire all of these locks. They must be plain locks of one engine whose keys share
+ * a slot, within the engine's batch limit, and the caller must not be re-entering any of them.
  */
 export function canAcquireInBatch(members: readonly GroupMember[]): boolean {
   const [first] = members
@@ -37,8 +37,8 @@ export function canAcquireInBatch(members: readonly GroupMember[]): boolean {
 }
 
 /**
- * Takes all of the locks by one script, or none.
- * @throws EngineError when it was not answered, WrongTypeError
+ * Acquires all of the locks with one command, or none of them.
+ * @throws EngineError if the command fails; WrongTypeError if a name holds unrelated data
  */
 export async function attemptBatch(
   runtime: LockRuntime,
@@ -73,7 +73,7 @@ export async function attemptBatch(
     throw error
   }
   if (reply.outcome !== 'granted') {
-    // Another copy of the attempt may still be on its way over an old link.
+    // A duplicate of the command may still be in flight on an old connection.
     if (!delivery.once) undoAll()
     else if (reply.outcome === 'dead') replaceOwner(runtime, call)
     return toBusyResult(reply, members)
@@ -113,7 +113,10 @@ function toBusyResult(
   return { busy: new Busy(reply.outcome === 'busy' ? reply : undefined), index: reply.index }
 }
 
-/** The grants share one deadline, so they are accepted all or none. Expired ones have already been undone. */
+/**
+ * Accepts the leases only if every grant is valid, and otherwise releases them. Expired grants have already
+ * been undone.
+ */
 function acceptAllOrNone(results: readonly (readonly [GroupMember, HeldLease | 'retry'])[]): BatchResult {
   const leases = new Map<GroupMember, HeldLease>()
   for (const [member, result] of results) if (result !== 'retry') leases.set(member, result)

@@ -7,7 +7,7 @@ import type { HoldRuntime } from '../../hold/hold-runtime.js'
 import type { Hold } from '../../hold/hold.js'
 import { ConcurrencyLimiter } from '../concurrency-limiter.js'
 
-/** An owner of one lock that is ended together with others. */
+/** One lock that waits to be released in a batch. */
 interface PendingRelease {
   readonly runtime: HoldRuntime
   readonly hold: Hold
@@ -15,8 +15,8 @@ interface PendingRelease {
 }
 
 /**
- * Releases several leases; owners of re-entrant locks whose keys share a slot are ended by one script. Never
- * rejects.
+ * Releases several leases, and returns one outcome per lease. Plain locks with the same owner whose keys
+ * share a slot are released by one command. The promises never reject.
  */
 export function releaseInBatches(leases: readonly HeldLease[]): readonly Promise<ReleaseOutcome>[] {
   const groups = new Map<string, PendingRelease[]>()

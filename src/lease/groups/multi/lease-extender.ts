@@ -2,14 +2,16 @@ import type { Clock, Timer } from '../../../util/clock.js'
 import type { MemberLease } from '../member.js'
 import { mapLimited } from '../concurrency-limiter.js'
 
-/** Keeps leases with a lease time alive while the rest of the members is being waited for. */
+/**
+ * Keeps extending the members already acquired with a fixed `leaseTime` while a round waits for the others.
+ */
 export class LeaseExtender {
   readonly #clock: Clock
   readonly #leaseMs: number
   readonly #leases: ReadonlyMap<unknown, MemberLease>
   #timer: Timer | undefined
 
-  /** `taken` may grow while this runs. */
+  /** Starts the timer. The caller may add to `leases` until it calls `stop`. */
   constructor(clock: Clock, leaseMs: number, leases: ReadonlyMap<unknown, MemberLease>) {
     this.#clock = clock
     this.#leaseMs = leaseMs

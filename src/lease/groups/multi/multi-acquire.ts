@@ -13,14 +13,17 @@ import { typeOf } from '../../targets/target.js'
 /** The locks to acquire together. */
 export interface MultiAcquireRequest {
   readonly displayName: string
-  /** In the order in which the lease names them. */
+  /** The members in the order in which the lease lists them. */
   readonly members: readonly GroupMember[]
-  /** In the order in which all callers of all processes take them. */
+  /** The members in the order in which every process acquires them. */
   readonly acquireOrder: readonly GroupMember[]
   readonly options: ResolvedAcquireOptions
 }
 
-/** Takes all members, or none. @throws what `acquire` throws */
+/**
+ * Acquires all members or none.
+ * @throws the same errors as acquiring a single lock
+ */
 export async function acquireAll(
   runtime: LockRuntime,
   request: MultiAcquireRequest,
@@ -57,7 +60,10 @@ function eventTypeOf([first, ...others]: readonly GroupMember[]): ObjectType {
   return first === undefined || others.length > 0 ? 'multiLock' : typeOf(first.target).eventType
 }
 
-/** A member that the call re-enters. @throws TypeError if `within` belongs to none of the members */
+/**
+ * Returns a member that the call re-enters, if any.
+ * @throws TypeError if `within` belongs to none of the members
+ */
 function findMemberToReenter({
   displayName,
   members,

@@ -7,16 +7,31 @@ import { correctSameServerOutcomes } from '../same-server.js'
 import { mapLimited } from '../concurrency-limiter.js'
 import { releaseInBatches } from './batch-release.js'
 
-/** One lease of several locks: held as long as all of them are. */
+/**
+ * Holds all locks of a multi-lock as one lease. The lease is lost as soon as any member is lost.
+ *
+ * `remaining` is the shortest remaining time of any member, in milliseconds. `extend()` and `release()` apply
+ * to every member, and `release()` resolves to the worst outcome among them.
+ * @example
+ * ```ts
+ * const accounts = holdfast.multiLock([holdfast.lock('account:1'), holdfast.lock('account:2')])
+ * const lease = await accounts.acquire({ waitTime: 5_000 })
+ * try {
+ *   console.log(lease.leases.map((member) => member.lock))
+ * } finally {
+ *   await lease.release()
+ * }
+ * ```
+ */
 export interface MultiLease extends Lease {
   /**
-   * The member leases, in the order in which the locks were given; a lock given twice appears once. Release
-   * them through this lease.
+   * Lists the member leases in the order in which the locks were given. A lock that was given twice appears
+   * once. Release the multi-lock's lease, not the individual members.
    */
   readonly leases: readonly Lease[]
 }
 
-/** From the best to the worst. */
+/** Release outcomes from best to worst. A multi-lock reports the worst outcome of its members. */
 const OUTCOMES_BY_SEVERITY: readonly ReleaseOutcome[] = [
   'released',
   'still-held',
@@ -25,7 +40,7 @@ const OUTCOMES_BY_SEVERITY: readonly ReleaseOutcome[] = [
   'stolen',
 ]
 
-/** The lease of a multi-lock that users hold. */
+/** The implementation of {@link MultiLease}. */
 export class HeldMultiLease extends GroupLease implements MultiLease {
   get leases(): readonly MemberLease[] {
     return this.members

@@ -8,14 +8,14 @@ import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { typeOf } from '../../targets/target.js'
 import { UNRESPONSIVE_AFTER_MS, type Outage, type WakeReason } from '../../waiting/outage.js'
 
-/** Why a server did not serve a multi-lock. */
+/** A server failure and the members of a multi-lock that it affects. */
 export interface MemberFailure {
   readonly error: ServerFailure
-  /** The locks on that server that were asked for. */
+  /** The requested locks that are on the failed server. */
   readonly members: readonly GroupMember[]
 }
 
-/** A caller in the queue. */
+/** A multi-lock call that has its turn or is waiting for it. */
 interface MultiLockWaiter {
   readonly call: LockCall
   /**
@@ -27,12 +27,12 @@ interface MultiLockWaiter {
 }
 
 /**
- * The callers of one process that are acquiring multi-locks. Callers whose locks overlap take turns, so that
- * they do not keep taking members from each other. Each turn is short, and a caller that fails goes to the
- * tail.
+ * The callers in this process that are acquiring multi-locks. Callers whose locks overlap take turns, so that
+ * they do not keep taking members from each other. A turn lasts one round, and a caller whose round fails
+ * rejoins at the tail.
  *
- *     comes ──no earlier caller overlaps──▶ has its turn ──round over──▶ leaves
- *       └──▶ asleep ──those have left──────────▲
+ *     joins ──no earlier caller overlaps──▶ has its turn ──round ends──▶ leaves
+ *       └──▶ asleep ──those callers have left───▲
  *               └──deadline, signal, outage──▶ leaves
  */
 export class MultiLockQueue {
@@ -47,7 +47,7 @@ export class MultiLockQueue {
     this.#sleepers = new Sleepers(runtime.clock)
   }
 
-  /** Returns the runtime's group queue. */
+  /** Returns the queue that all multi-lock calls of this runtime share. */
   static of(runtime: LockRuntime): MultiLockQueue {
     return runtime.sharedQueue('multi', (onEmpty) => new MultiLockQueue(runtime, onEmpty))
   }
@@ -104,8 +104,8 @@ export class MultiLockQueue {
   }
 
   /**
-   * Finds the cause for a caller that timed out knowing nothing about its servers. Outage state is passed on
-   * when a caller leaves, and the one ahead may not have left yet.
+   * Determines whether a caller that timed out before its first attempt did so because of an outage. Outage
+   * state is normally passed on when a caller leaves, but the caller ahead may not have left yet.
    */
   #findTimeoutCause(waiter: MultiLockWaiter): void {
     const { call, outage } = waiter
@@ -131,7 +131,7 @@ function inheritOutage(source: MultiLockWaiter, { call, outage, keys }: MultiLoc
     outage.recordFailure({ ...failure, error: withLockName(failure.error, call.displayName) }, sinceMs)
 }
 
-/** Copies the error with the lock name of another call. */
+/** Copies another call's error, replacing the lock name with `title`. */
 function withLockName(error: ServerFailure, displayName: string): ServerFailure {
   // A `QuorumError` describes the servers, not the call.
   if (error instanceof QuorumError) return error

@@ -18,7 +18,7 @@ import { backoffMs } from '../../../util/timeouts.js'
 /** The leases of all members. */
 export type MemberLeases = ReadonlyMap<GroupMember, MemberLease>
 
-/** A duration that doubles each round up to `longestMs`, less random jitter. */
+/** A duration that starts at `initialMs` and doubles each round up to `maxMs`, reduced by random jitter. */
 interface BackoffRange {
   readonly initialMs: number
   readonly maxMs: number
@@ -31,7 +31,7 @@ const LATER_MEMBER_WAIT: BackoffRange = { initialMs: 25, maxMs: 2_000 }
 /** The pause between two rounds. */
 const ROUND_PAUSE: BackoffRange = { initialMs: 5, maxMs: 100 }
 
-/** What stopped a round. */
+/** The member that stopped a round, and its holder or error. */
 interface RoundFailure {
   readonly member: GroupMember | undefined
   readonly blocker?: Busy['blocker']
@@ -40,10 +40,10 @@ interface RoundFailure {
 }
 
 /**
- * Acquires all members or none, in rounds. A round first tries them all at once, if one script can do that.
- * It then takes them one by one, starting with the member that was blocked, and waits long for that one but
- * only briefly for the rest. A failed round releases what it took before the next begins. So two callers
- * never wait long for each other, whatever else they hold.
+ * Acquires all members or none, in rounds. A round first tries all members with one command, if possible. It
+ * then acquires them one by one, starting with the member that was busy, and waits long for that member but
+ * only briefly for the rest. A failed round releases what it acquired before the next begins, so two callers
+ * cannot deadlock over the members.
  */
 export class MultiLockRounds {
   readonly #runtime: LockRuntime
@@ -51,7 +51,6 @@ export class MultiLockRounds {
   readonly #call: LockCall
   readonly #outage: Outage<MemberFailure>
   #round = 0
-  /** When a server was asked last. */
   #lastRequestAtMs = 0
 
   constructor(runtime: LockRuntime, members: readonly GroupMember[], call: LockCall) {
@@ -61,14 +60,14 @@ export class MultiLockRounds {
     this.#outage = new Outage(runtime)
   }
 
-  /** Goes on until all are taken, or the waiting is over. */
+  /** Runs rounds until all members are acquired or the wait ends. */
   async run(): Promise<MemberLeases | Busy> {
     const call = this.#call
     for (let blocked: GroupMember | undefined; ; this.#round += 1) {
       const turn = this.#skipsQueue
         ? undefined
         : MultiLockQueue.of(this.#runtime).takeTurn(call, this.#members, this.#outage)
-      // Awaiting a turn that is already ours would let later callers in the same event-loop turn go first.
+      // Await only if necessary: an extra `await` would let later callers in the same tick go first.
       const endTurn = turn instanceof Promise ? await turn : turn
       if (endTurn === undefined && !this.#skipsQueue) return this.#endWait()
       const result = await this.#runRound(blocked).finally(endTurn)
@@ -81,7 +80,10 @@ export class MultiLockRounds {
     }
   }
 
-  /** Pauses between two rounds. @throws the reason, if the call is interrupted */
+  /**
+   * Pauses between two rounds.
+   * @throws the abort reason, if the call is interrupted
+   */
   async #pause(): Promise<void> {
     const call = this.#call
     const { clock } = this.#runtime
@@ -112,28 +114,32 @@ export class MultiLockRounds {
 
   #toMemberFailure(error: ServerFailure, member: GroupMember | undefined): MemberFailure {
     const previousError = this.#outage.error?.error
-    // An attempt may have been cut short before its replicas could answer.
+    // Keep an earlier ReplicationError: this attempt may merely have been cut short before the replicas
+    // answered.
     const keepPrevious = previousError instanceof ReplicationError && error instanceof UnavailableError
     return {
       error: keepPrevious ? previousError : error,
-      // Members that share a script are on one server, so its failure affects them all.
+      // Members that share a command are on one server, so its failure affects them all.
       members: member === undefined || this.#canUseBatch ? this.#members : [member],
     }
   }
 
-  /** Whether another round is of no use. */
+  /** Whether to stop: the call tries only once, has timed out, or has outlasted `unavailableAfter`. */
   get #shouldGiveUp(): boolean {
     return this.#call.options.waitTimeMs === 0 || this.#call.overdue || this.#outage.shouldGiveUp(this.#call)
   }
 
-  /** Ends the wait as `Busy`. @throws the server error instead, if the last attempt failed with one */
+  /**
+   * Ends the wait with `Busy`.
+   * @throws the server error instead, if the last attempt failed with one
+   */
   #endWait(): Busy {
     const failure = this.#outage.error
     if (failure !== undefined) throw failure.error
     return new Busy(this.#call.lastBlocker)
   }
 
-  /** One round: the leases, or what was in the way. */
+  /** Runs one round, and returns the leases of all members or the reason why the round failed. */
   async #runRound(blocked: GroupMember | undefined): Promise<Map<GroupMember, MemberLease> | RoundFailure> {
     const batchResult = this.#canUseBatch ? await this.#attemptBatch() : undefined
     if (batchResult !== undefined) this.#recordOutcome(batchResult instanceof Map ? {} : batchResult)
@@ -141,8 +147,9 @@ export class MultiLockRounds {
     if (batchResult !== undefined && (this.#call.options.waitTimeMs === 0 || this.#call.overdue))
       return batchResult
     if (batchResult?.blocker !== undefined) beginWait(this.#runtime, this.#call, batchResult.blocker)
-    // The script stops at the first busy member, so a later one that blocked the last round may still be busy.
-    // Callers that forgot it would pass the earlier member between them and keep it from everybody else.
+    // The batch stops at the first busy member, so a later member that blocked the last round may still be
+    // busy. Wait for the later one. Otherwise callers would keep passing the earlier member between them and
+    // starve its other waiters.
     const first = this.#members
       .filter((member) => member === blocked || member === batchResult?.member)
       .at(-1)
@@ -155,7 +162,7 @@ export class MultiLockRounds {
     return this.#call.options.within === undefined && canAcquireInBatch(this.#members)
   }
 
-  /** Tries all members in one script. Returns undefined if that turns out to be impossible. */
+  /** Tries all members with one command. Returns undefined if the engine turns out not to support that. */
   async #attemptBatch(): Promise<Map<GroupMember, MemberLease> | RoundFailure | undefined> {
     const call = this.#call
     const [first] = this.#members
@@ -249,8 +256,8 @@ export class MultiLockRounds {
       if (!this.#outage.hasOutcome) this.#outage.recordReply()
       return result instanceof Busy ? { failure: { member, blocker: result.blocker } } : { lease: result }
     } catch (error) {
-      // The step's time limit may just have been too short. If the call times out, the last error is
-      // reported.
+      // The short wait for this member may simply have run out, so try another round. If the call times out,
+      // the last error is reported.
       if (this.#call.fired || isSoleMember || !isTransient(error)) throw error
       return { failure: { member, error } }
     }
@@ -270,7 +277,7 @@ export class MultiLockRounds {
   }
 }
 
-/** The options for one member, without those that apply to the group as a whole. */
+/** Returns the options for one member, without those that apply to the group as a whole. */
 function optionsFor(member: GroupMember, options: ResolvedAcquireOptions): ResolvedAcquireOptions {
   const { within } = options
   return {

@@ -3,10 +3,15 @@ import { identifyServer } from '../same-server.js'
 import type { QuorumLockConfig, QuorumMember } from './quorum.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 
+/**
+ * For each runtime, the runtimes it has been compared with. A runtime paired with itself marks the count as
+ * reported.
+ */
 const checkedPairs = new WeakMap<LockRuntime, WeakSet<LockRuntime>>()
 
 /**
- * Checks once, in the background, that the members are independent servers and that their number makes sense.
+ * Checks in the background that the members are independent servers, and reports a member count of one or an
+ * even number. Each pair of members is checked once.
  */
 export function checkIndependence(lock: QuorumLockConfig): void {
   const { members } = lock

@@ -21,10 +21,10 @@ import type { LiveStep } from '../../hold/scope.js'
 import { typeOf } from '../../targets/target.js'
 import { attemptOnce, waitInQueue, type AcquireStrategy } from '../../acquire/wait.js'
 
-/** How to take the lock. */
+/** The options for acquiring a quorum lock. */
 export interface QuorumAcquireRequest {
   readonly options: ResolvedAcquireOptions
-  /** The call that this one is a part of. */
+  /** The multi-lock call, if the quorum lock is one of its members. */
   readonly parent?: Call | undefined
 }
 
@@ -36,7 +36,10 @@ class QuorumCall extends LockCall {
   }
 }
 
-/** Takes the lock on a majority of the members. @throws what `acquire` throws, and QuorumError */
+/**
+ * Acquires the lock on a majority of the members.
+ * @throws QuorumError if too few members answer; otherwise the same errors as acquiring a single lock
+ */
 export async function acquireQuorum(
   runtime: LockRuntime,
   lock: QuorumLockConfig,
@@ -69,8 +72,8 @@ export async function acquireQuorum(
 }
 
 /**
- * The member lease that `within` is or contains.
- * @throws TypeError if `within` is unrelated to the lock; LeaseLostError or NotHeldError if it is over
+ * Returns the member lease that the `within` option is or contains.
+ * @throws TypeError if `within` is unrelated to the lock; LeaseLostError or NotHeldError if it has ended
  */
 function leaseFromWithin(
   { displayName, members }: QuorumLockConfig,
@@ -85,12 +88,12 @@ function leaseFromWithin(
   throw new TypeError(`within must be a lease of lock '${displayName}' from the same Holdfast instance`)
 }
 
-/** The outer lease on a member that the calling code re-enters. */
+/** Returns an enclosing lease on any member that the calling code would re-enter. */
 export function findReenterableVote({ members, nesting }: QuorumLockConfig): LiveStep | undefined {
   return findOnMembers(members, ({ runtime, target }) => findReenterableLease(runtime, { target, nesting }))
 }
 
-/** The outer lease on a member that the calling code may not re-enter, and so has to wait for. */
+/** Returns an enclosing lease on any member that the calling code may not re-enter and must wait for. */
 export function findBlockingVote({ members, nesting }: QuorumLockConfig): LiveStep | undefined {
   return findOnMembers(members, ({ runtime, target }) => findBlockingLease(runtime, { target, nesting }))
 }
@@ -106,7 +109,7 @@ function quorumStrategy(
   lock: QuorumLockConfig,
   outer: HeldQuorumLease | undefined,
 ): AcquireStrategy<HeldQuorumLease> {
-  // The prefix keeps the members' own locks, which have the same name, from counting as rivals.
+  // The prefix keeps the members' own locks, which have the same name, from counting as competing callers.
   const name = `red ${lock.displayName}`
   return {
     attempt: (runtime, call) =>

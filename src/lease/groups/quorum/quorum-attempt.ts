@@ -32,19 +32,18 @@ interface BusyVote {
   readonly holder: string | undefined
 }
 
-/** The call that makes the attempt. */
+/** The call that makes a {@link QuorumAttempt}, and its enclosing lease. */
 export interface QuorumAttemptConfig {
   readonly call: LockCall
   /** The outer lease of the same lock, if the call is nested. */
   readonly outer: HeldQuorumLease | undefined
 }
 
-/** The result of an attempt. */
 type QuorumAttemptResult = HeldQuorumLease | Busy | 'retry'
 
 /**
- * One attempt on all members at once, with the same new owner on each. It is decided as soon as a majority
- * has granted or no longer can. Later grants join the lease or are released.
+ * One attempt on all members at once, with the same new owner ID on each. It is decided as soon as a majority
+ * has granted the lock or can no longer do so. Later grants are added to the lease or released.
  */
 export class QuorumAttempt {
   readonly #runtime: LockRuntime
@@ -78,8 +77,9 @@ export class QuorumAttempt {
   }
 
   /**
-   * Asks all members.
-   * @throws EngineError with the QuorumError as its cause, or the QuorumError itself if a retry is pointless
+   * Requests a vote from every member.
+   * @throws EngineError with the QuorumError as its cause, or the QuorumError itself if the failure is
+   * permanent
    */
   run(): Promise<QuorumAttemptResult> {
     const { clock } = this.#runtime
@@ -161,8 +161,8 @@ export class QuorumAttempt {
   }
 
   /**
-   * The lease to re-enter when the scope does not supply one: it was passed as `within`, or joined the outer
-   * lease after the callback started.
+   * Returns the lease to re-enter on a member if the async scope does not supply it. Such a lease was passed
+   * as `within`, or was added to the outer lease after the callback started.
    */
   #explicitOuterLease(
     { runtime, target }: QuorumMember,
@@ -229,8 +229,8 @@ export class QuorumAttempt {
   }
 
   /**
-   * Keeps a member that starts closing from undoing its pending vote under running work before its drain
-   * ends.
+   * Makes `close()` of each member wait for its pending vote. Otherwise the member would undo that vote
+   * before its drain ends, while work still runs under the lease.
    */
   #delayCloseForPendingVotes(): void {
     for (const [index, { runtime }] of this.#lock.members.entries())
@@ -283,8 +283,8 @@ export class QuorumAttempt {
   }
 
   /**
-   * Returns `Busy` to wait for a lasting holder, or `again` after a split vote, since competing attempts
-   * release their votes just as ours does.
+   * Returns `Busy` to wait for a stable holder, or `retry` after a split vote, because competing attempts
+   * release their votes just as this one does.
    */
   #busyOrRetry(): Busy | 'retry' {
     const votes = this.#votes.flatMap(({ result, ttlMs = -1 }) =>
@@ -303,8 +303,9 @@ export class QuorumAttempt {
   }
 
   /**
-   * Whether the busy votes show a lasting holder: a single owner, or the same owners as in earlier attempts.
-   * Redisson uses a different owner on each server, whereas our attempts use a new owner each time.
+   * Whether the busy votes belong to a real holder and not to competing attempts: they show a single owner,
+   * or the same owners as in earlier attempts. Redisson holds a lock with a different owner on each server,
+   * whereas each Holdfast attempt uses a new owner.
    */
   #hasStableHolder(votes: readonly BusyVote[]): boolean {
     const blockers = previousBlockers.get(this.#call) ?? new Map<number, string | undefined>()
@@ -318,7 +319,11 @@ export class QuorumAttempt {
 }
 
 function memberTimeoutError(displayName: string): UnavailableError {
-  return new UnavailableError(`Lock '${displayName}': the member server did not answer in time`, displayName, {
-    outcome: 'unknown',
-  })
+  return new UnavailableError(
+    `Lock '${displayName}': the member server did not answer in time`,
+    displayName,
+    {
+      outcome: 'unknown',
+    },
+  )
 }

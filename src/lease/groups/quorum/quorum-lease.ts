@@ -4,29 +4,33 @@ import { GroupLease } from '../group-lease.js'
 import type { HeldLease, QuorumHold } from '../../hold/lease.js'
 import { correctSameServerOutcomes, type MemberRelease, type ReleasedOwner } from '../same-server.js'
 import { quorumError, type QuorumLockConfig, type QuorumMember, type UnansweredAttempt } from './quorum.js'
-import { VoteRecovery } from './vote-recovery.js'
+import { VoteRecovery, type VoteHolder } from './vote-recovery.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { sameLock } from '../../targets/target.js'
 
-/** What a lease over several servers begins with. */
+/** The lock, owner and time limits of a {@link HeldQuorumLease}. */
 export interface QuorumLeaseConfig {
   readonly lock: QuorumLockConfig
   readonly owner: string
-  /** Undefined: kept alive by the watchdogs. */
+  /** The fixed lease time; undefined if the members' watchdogs renew the votes. */
   readonly leaseMs: number | undefined
   readonly maxHoldMs: number
   /** The outer lease of the same lock, if this lease is nested. */
   readonly outer: HeldQuorumLease | undefined
 }
 
-/** The lease of a lock over several servers that users hold: held as long as a majority of them is. */
-export class HeldQuorumLease extends GroupLease implements QuorumHold {
+/**
+ * The lease of a red lock. It consists of one lease (a vote) per server, and is held while a majority of
+ * those is held.
+ */
+export class HeldQuorumLease extends GroupLease implements QuorumHold, VoteHolder {
   readonly #runtime: LockRuntime
   readonly #config: QuorumLeaseConfig
   /** The votes by member index. A lost vote stays until it is replaced. */
   readonly #votes: Map<number, HeldLease>
   /**
-   * The member index of each vote, including replaced ones: code running inside those looks up the successor.
+   * The member index of each vote, including replaced votes, so that code running inside one can find its
+   * successor.
    */
   readonly #indices = new WeakMap<HeldLease, number>()
   readonly #recoveries = new Map<number, VoteRecovery>()
@@ -50,7 +54,10 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
     for (const [index, vote] of this.#votes) if (!vote.live) this.startRecovery(index)
   }
 
-  /** How much longer a majority of the votes lasts; undefined while the watchdogs renew them. */
+  /**
+   * The time in milliseconds until fewer than a majority of votes remain; undefined while watchdogs renew
+   * them.
+   */
   get majorityRemainingMs(): number | undefined {
     if (this.#config.leaseMs === undefined && !this.renewalStopped) return undefined
     const remainingTimes = [...this.#votes.values()].map(({ remaining }) => remaining).sort((a, b) => b - a)
@@ -71,18 +78,20 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
     if (this.renewalStopped) vote.letExpire()
   }
 
-  /** Gives back a vote that never counted, since the lease is over. */
+  /** Releases a vote that arrived too late to count, because the lease has ended. */
   releaseUncountedVote(vote: HeldLease): void {
     this.#uncountedReleases.push(vote.release().then((outcome) => (outcome === 'released' ? [vote] : [])))
   }
 
-  /** Undoes an unanswered attempt that may have won a vote, since the lease is over. */
+  /** Undoes an unanswered attempt that may have won a vote, because the lease has ended. */
   undoUnanswered(member: QuorumMember, { owner, undo }: UnansweredAttempt): void {
     this.#uncountedReleases.push(Promise.resolve([{ owner, location: member }]))
     undo()
   }
 
-  /** Records that the lease has no known vote on this member, and starts trying to get one. */
+  /**
+   * Starts recovering the vote on member `index`. If the lease has ended, only undoes the unanswered attempt.
+   */
   startRecovery(index: number, unanswered?: UnansweredAttempt): void {
     const { lock, outer } = this.#config
     const member = lock.members[index]
@@ -103,7 +112,10 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
     this.#recoveries.set(index, new VoteRecovery(this.#runtime, config))
   }
 
-  /** The live vote on a server; null if there is none right now, undefined if the server is not a member. */
+  /**
+   * Returns the live vote on a server: null if there is none at present, or undefined if the server is not a
+   * member.
+   */
   voteOn({ runtime, target }: QuorumMember): HeldLease | null | undefined {
     const index = this.#config.lock.members.findIndex(
       (member) => member.runtime === runtime && sameLock(member.target, target),
@@ -117,12 +129,14 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
     return this.#votes.get(this.#indices.get(vote) ?? -1)
   }
 
-  /** Asks for proof that a majority of the votes has been held without a gap. Never rejects. */
+  /** Checks with the servers that a majority of the votes has been held without a gap. Never rejects. */
   async confirmMajority(): Promise<boolean> {
     return (await this.#runOnMajority((vote) => vote.ensureTtl(1))) === undefined
   }
 
-  /** Resolves as soon as a majority has released. The remaining releases finish in the background. */
+  /**
+   * Releases all votes, and resolves as soon as a majority is released. The rest finish in the background.
+   */
   protected override releaseMembers(): Promise<ReleaseOutcome> {
     this.#endRecoveries()
     const releases = this.members.map((lease) => [lease, lease.release()] as const)
@@ -170,7 +184,10 @@ export class HeldQuorumLease extends GroupLease implements QuorumHold {
     }
   }
 
-  /** Runs `ask` on every vote. Resolves to undefined once a quorum succeeds, otherwise to all the results. */
+  /**
+   * Runs `action` on every vote. Resolves to undefined once a quorum succeeds, and otherwise to all the
+   * results.
+   */
   #runOnMajority(action: (vote: HeldLease) => Promise<void>): Promise<readonly MemberResult[] | undefined> {
     return new Promise((resolve) => {
       const results: MemberResult[] = []

@@ -5,35 +5,35 @@ import type { HeldLease } from '../../hold/lease.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import type { Target } from '../../targets/target.js'
 
-/** A lock over several servers: the same re-entrant lock on each of them. */
+/** Describes a quorum lock (red lock): the same re-entrant lock on each of several servers. */
 export interface QuorumLockConfig {
   readonly displayName: string
   readonly members: readonly QuorumMember[]
   /** The number of members that form a majority. */
   readonly quorum: number
-  /** How long one attempt waits for a member; undefined: a part of the lease time. */
+  /** How long one attempt waits for a member. If undefined, it is derived from the lease time. */
   readonly memberTimeoutMs: number | undefined
   readonly nesting: Nesting
-  /** Equal for two objects if they are the same lock on the same members. */
+  /** Identifies the lock: two lock objects with the same name and members have the same key. */
   readonly key: string
 }
 
-/** The lock on one server. */
+/** One server's instance of a quorum lock. */
 export interface QuorumMember {
   readonly runtime: LockRuntime
   readonly target: Target
 }
 
-/** What one member answered. */
+/** One member's response to an attempt. */
 export interface Vote {
   readonly result: MemberResult
-  /** Set if the member granted. */
+  /** The member's lease, if it granted the lock. */
   readonly lease?: HeldLease
   /** Set if the member is busy: its holder's remaining TTL, or -1 if there is none. */
   readonly ttlMs?: number
 }
 
-/** What an attempt may have left on a member that did not answer it. */
+/** An attempt that a member did not answer and that may have acquired the lock there. */
 export interface UnansweredAttempt {
   readonly owner: string
   readonly undo: () => void
@@ -42,7 +42,10 @@ export interface UnansweredAttempt {
 const MIN_MEMBER_TIMEOUT_MS = 50
 const MAX_MEMBER_TIMEOUT_MS = 500
 
-/** How long an attempt waits for a member. Short relative to the lease, so a hung member cannot use it up. */
+/**
+ * Returns how long an attempt waits for a member: a small fraction of the lease, so that a hung member cannot
+ * use it up.
+ */
 export function memberTimeoutMs(lock: QuorumLockConfig, leaseMs: number | undefined): number {
   if (lock.memberTimeoutMs !== undefined) return lock.memberTimeoutMs
   const leaseFractionMs = initialTtlMs(lock, leaseMs) / 10
@@ -50,12 +53,17 @@ export function memberTimeoutMs(lock: QuorumLockConfig, leaseMs: number | undefi
   return Math.min(commandTimeoutMs, MAX_MEMBER_TIMEOUT_MS, Math.max(MIN_MEMBER_TIMEOUT_MS, leaseFractionMs))
 }
 
-/** The TTL that a grant begins with; without a lease time the shortest of the members' watchdogs counts. */
+/**
+ * Returns the TTL of a new grant: the lease time, or else the shortest watchdog timeout among the members.
+ */
 export function initialTtlMs(lock: QuorumLockConfig, leaseMs: number | undefined): number {
   return leaseMs ?? Math.min(...lock.members.map(({ runtime }) => runtime.settings.lockWatchdogTimeout))
 }
 
-/** The error when too few members have answered; a lock over one server fails as a plain one does. */
+/**
+ * Creates the error for an operation that too few members completed. With a single member, returns that
+ * member's own error.
+ */
 export function quorumError(
   {
     displayName,

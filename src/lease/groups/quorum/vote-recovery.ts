@@ -3,52 +3,63 @@ import { attempt, leaseMsOf } from '../../acquire/attempt.js'
 import { LockCall } from '../../waiting/lock-call.js'
 import { HeldLease } from '../../hold/lease.js'
 import { initialTtlMs, type QuorumLockConfig, type QuorumMember, type UnansweredAttempt } from './quorum.js'
-import type { HeldQuorumLease } from './quorum-lease.js'
 import type { LockRuntime } from '../../waiting/lock-runtime.js'
 import { RetryDelays } from '../../commands/retry.js'
 
 /**
- * Checking whether the outer lease has the vote costs no command, so it is done more often than asking a
- * server.
+ * How often a nested lease checks whether its outer lease has the vote. This sends no command, so it can be
+ * frequent.
  */
 const OUTER_LEASE_POLL_MS = 1_000
 
+/** The part of a quorum lease that vote recovery uses. Implemented by `HeldQuorumLease`. */
+export interface VoteHolder {
+  readonly owner: string
+  readonly live: boolean
+  readonly majorityRemainingMs: number | undefined
+  voteOn(member: QuorumMember): HeldLease | null | undefined
+  confirmMajority(): Promise<boolean>
+  addVote(vote: HeldLease, index: number): void
+  releaseUncountedVote(vote: HeldLease): void
+  undoUnanswered(member: QuorumMember, attempt: UnansweredAttempt): void
+}
+
 /** Describes the vote that a quorum lease is missing. */
 export interface VoteRecoveryConfig {
-  readonly lease: HeldQuorumLease
+  readonly lease: VoteHolder
   readonly lock: QuorumLockConfig
   readonly member: QuorumMember
   readonly index: number
   /** The outer lease of the same lock, if the lease is nested. */
-  readonly outer: HeldQuorumLease | undefined
+  readonly outer: VoteHolder | undefined
   /** The lost vote; undefined if the lease never had one on this member. */
   readonly lostVote: HeldLease | undefined
-  /** What an unanswered attempt may have left on the member. */
+  /** An unanswered attempt that may have acquired the vote. */
   readonly unanswered: UnansweredAttempt | undefined
 }
 
 /**
- * Recovers a vote that a quorum lease is missing. While the other votes form a majority, it retries right
- * away and then at growing intervals, at least once per renewal period, and takes the vote when it is free.
+ * Recovers a vote that a quorum lease is missing. While the other votes form a majority, it retries at once
+ * and then at growing intervals, at least once per renewal period, and acquires the vote when it is free.
  * Otherwise a long lease would survive only a fixed number of failures, however far apart.
  *
- *     missing ──free──▶ taken ──a majority confirms itself──▶ counted
- *        └────────────────┴──the lease is over──▶ given back
+ *     missing ──free──▶ acquired ──existing majority confirmed──▶ counted
+ *        └─────────────────┴──the lease ends──▶ released
  *
- * A server that has lost its data may have forgotten another owner's vote, and must stay out for the longest
- * lease time before it contributes to a new majority. Recovery creates no new majority: one that is proven
- * after the vote was taken has existed all along, so the vote's previous owner had none. Without that proof,
- * a lock that was force-released, or freed on several servers at once, could be reassembled vote by vote even
- * though others held it in between.
+ * A server that has lost its data may have forgotten another owner's vote, so it must not contribute to a new
+ * majority for the longest lease time. Recovery creates no new majority: a majority that is confirmed after
+ * the vote was acquired has existed all along, so the vote's previous owner had none. Without that
+ * confirmation, a lock that was force-released, or freed on several servers at once, could be reassembled
+ * vote by vote even though other owners held it in between.
  */
 export class VoteRecovery {
   readonly #runtime: LockRuntime
   readonly #config: VoteRecoveryConfig
-  /** The owner that has the votes of the other servers. */
+  /** The owner ID to request the vote for, initially the one that holds the other votes. */
   #owner: string
-  /** A copy of an acquire of this owner may be on its way. */
+  /** An attempt of this owner that may have been applied or may still be in flight. */
   #unanswered: UnansweredAttempt | undefined
-  /** Settles the debt that keeps the member's `Holdfast` from closing. */
+  /** Lets the member's `Holdfast` finish closing. Set while an attempt may need to be undone. */
   #allowClose: (() => void) | undefined
   #vote: HeldLease | undefined
   #timer: Timer | undefined
@@ -67,7 +78,7 @@ export class VoteRecovery {
     this.#scheduleRetry(lostVote === undefined ? this.#backoff.next(this.#maxIntervalMs) : 0)
   }
 
-  /** Stops retrying and releases whatever was taken, because the lease is over. */
+  /** Stops retrying and releases any vote that was acquired, because the lease has ended. */
   end(): void {
     this.#timer?.cancel()
     if (this.#vote !== undefined) this.#config.lease.releaseUncountedVote(this.#vote)
@@ -99,7 +110,7 @@ export class VoteRecovery {
     else this.#scheduleRetry(this.#backoff.next(this.#maxIntervalMs))
   }
 
-  /** Takes the vote if it is free, or shares the outer lease's vote. */
+  /** Acquires the vote if it is free, or shares the outer lease's vote. */
   #obtainVote(): Promise<HeldLease | undefined> | HeldLease | undefined {
     const { member, outer } = this.#config
     const outerVote = outer?.live === true ? outer.voteOn(member) : undefined
@@ -121,7 +132,7 @@ export class VoteRecovery {
       const result = await attempt(runtime, call)
       return result instanceof HeldLease ? result : undefined
     } catch {
-      // The server is unreachable or refuses. The next check retries.
+      // The server is unreachable or refused the command. The next retry tries again.
       return undefined
     } finally {
       // The attempt may have replaced an owner that was ended on this member.
@@ -132,7 +143,7 @@ export class VoteRecovery {
   }
 
   /**
-   * Records what may be left on the member, and keeps its `Holdfast` open while there is something to undo.
+   * Records or clears the unanswered attempt, and delays the member's `close()` while there is one to undo.
    */
   #setUnanswered(unanswered: UnansweredAttempt | undefined): void {
     this.#unanswered = unanswered
