@@ -3,7 +3,7 @@ import { toJsonValue } from './util/error-json.js'
 import type { LossReason } from './errors.js'
 import { withPrintableName } from './identity.js'
 
-/** Fields of every event. */
+/** The fields that every diagnostics event has. */
 export interface NamedEvent {
   /** The name of the lock, as the caller gave it. */
   readonly lock: string
@@ -25,7 +25,7 @@ export type ObjectType =
   | 'permitSemaphore'
   | 'countDownLatch'
 
-/** Fields of events about an object. */
+/** The fields of events about a lock, semaphore, latch or leader election. */
 export interface ObjectEvent extends NamedEvent {
   /** The object's type. */
   readonly type: ObjectType
@@ -33,7 +33,7 @@ export interface ObjectEvent extends NamedEvent {
   readonly engine: string
 }
 
-/** Fields of events about one call. */
+/** The fields of events about one call that acquires or waits. */
 export interface CallEvent extends ObjectEvent {
   /** An object unique to the call: compare by identity to correlate events. Logs show it as `{ id }`. */
   readonly call: object
@@ -47,25 +47,25 @@ export interface LockEvent extends ObjectEvent {
 
 /** Fields of events that end a call. */
 export interface WaitedEvent extends CallEvent {
-  /** From the call to this event, in milliseconds. */
+  /** Milliseconds from the start of the call to this event. */
   readonly waited: number
 }
 
-/** `holdfast:acquire:start`: a call begins. */
+/** Published on `holdfast:acquire:start` when a call starts to acquire. */
 export interface AcquireStartEvent extends CallEvent {
-  /** The call's wait limit in milliseconds; `Infinity`: until aborted. */
+  /** The call's wait limit in milliseconds, or `Infinity` if it has none. */
   readonly waitTime: number
 }
 
-/** `holdfast:acquire:wait`: the lock is busy and the call begins to wait. */
+/** Published on `holdfast:acquire:wait` when the lock is busy and the call starts to wait. */
 export interface AcquireWaitEvent extends CallEvent {
   /** The observed holder; undefined if the call joined a queue in its own process. */
   readonly holder: string | undefined
-  /** The holder's TTL in milliseconds; -1: its key has none. */
+  /** The holder's TTL in milliseconds, or -1 if its key has no TTL. */
   readonly holderTtl: number | undefined
 }
 
-/** `holdfast:acquire:granted`. */
+/** Published on `holdfast:acquire:granted` when a call acquires its lock or permits, or its latch opens. */
 export interface AcquireGrantedEvent extends LockEvent, WaitedEvent {
   /** The owner's hold count. For a semaphore, the permits taken; for a latch, 0. */
   readonly holdCount: number
@@ -73,28 +73,31 @@ export interface AcquireGrantedEvent extends LockEvent, WaitedEvent {
   readonly token: number | undefined
 }
 
-/** `holdfast:acquire:timeout`: `waitTime` is over. */
+/** Published on `holdfast:acquire:timeout` when a call's `waitTime` elapses. */
 export type AcquireTimeoutEvent = WaitedEvent
 
-/** `holdfast:acquire:aborted`: the caller's signal, or closing, ended the waiting. */
+/** Published on `holdfast:acquire:aborted` when the caller's signal or `close()` ends a wait. */
 export interface AcquireAbortedEvent extends WaitedEvent {
   /** What the call rejects with. */
   readonly reason: unknown
 }
 
-/** `holdfast:acquire:failed`: the store was unavailable, or the key holds other data. */
+/**
+ * Published on `holdfast:acquire:failed` when a call fails, e.g. because the store is unavailable or the key
+ * holds unrelated data.
+ */
 export interface AcquireFailedEvent extends WaitedEvent {
   /** What the call rejects with. */
   readonly error: unknown
 }
 
-/** `holdfast:renew:ok`. */
+/** Published on `holdfast:renew:ok` when the store confirms the renewal of a lease. */
 export interface RenewOkEvent extends LockEvent {
   /** Milliseconds left on the lease when the renewal was confirmed. Low values are an early warning. */
   readonly slack: number
 }
 
-/** `holdfast:renew:failed`: a renewal got no answer; it is tried again until the lease ends. */
+/** Published on `holdfast:renew:failed` when a renewal fails. Holdfast retries it until the lease expires. */
 export interface RenewFailedEvent extends LockEvent {
   /** How much of the lease is left, in milliseconds. */
   readonly slack: number
@@ -102,31 +105,31 @@ export interface RenewFailedEvent extends LockEvent {
   readonly error: unknown
 }
 
-/** `holdfast:lost`: a lease ended without `release()`. */
+/** Published on `holdfast:lost` when a lease ends without `release()`. */
 export interface LostEvent extends LockEvent {
   /** Why the lease was lost. */
   readonly reason: LossReason
-  /** From the grant to the loss, in milliseconds. */
+  /** Milliseconds from the grant to the loss of the lease. */
   readonly held: number
 }
 
-/** `holdfast:release`: a release has finished. */
+/** Published on `holdfast:release` when a release has finished. */
 export interface ReleaseEvent extends LockEvent {
   /** The result of `release()` on the lease or semaphore grant. */
   readonly outcome: ReleaseOutcome | GiveBackOutcome
-  /** From the grant to the end of the release, in milliseconds. */
+  /** Milliseconds from the grant to the end of the release. */
   readonly held: number
 }
 
 /** The result of `release()`. */
 export type ReleaseOutcome =
-  /** The lock was ours and is free now (or will be when `minHold` is over). */
+  /** The lock was held and is now free, or will be when `minHold` elapses. */
   | 'released'
   /** This lease has ended; other leases of the same owner keep the lock. */
   | 'still-held'
-  /** The lease had run out before; somebody else may have the lock by now. */
+  /** The lease had already expired, so another caller may hold the lock. */
   | 'expired'
-  /** The lock had been removed, or somebody else has it. Nothing of theirs was touched. */
+  /** The lock had been removed or has another owner. The release changed nothing. */
   | 'stolen'
   /** No reply came in time, or the server may have received the release more than once. */
   | 'unknown'
@@ -140,25 +143,30 @@ export type GiveBackOutcome =
   /** No reply in time; the release is retried in the background. */
   | 'unknown'
 
-/** `holdfast:wakeup`: a waiter is about to try again. */
+/** Published on `holdfast:wakeup` when a waiter is about to retry. */
 export interface WakeupEvent extends ObjectEvent {
   /**
-   * `message`: a release was published. `expiry`: the holder's TTL elapsed. `poll`: a timer. `resync`:
-   * messages may have been missed. `hand-off`: a caller in this process passed the lock on.
+   * What woke the waiter:
+   * - `message`: a release was published.
+   * - `expiry`: the holder's TTL elapsed.
+   * - `poll`: the poll interval elapsed.
+   * - `resync`: release messages may have been missed.
+   * - `hand-off`: a caller in this process passed the lock on.
    */
   readonly cause: 'message' | 'poll' | 'expiry' | 'resync' | 'hand-off'
   /** The retrying call, as in its other events; undefined if one poll serves all waiters. */
   readonly call: object | undefined
 }
 
-/** `holdfast:diagnosis`: something that works, but not as it should. */
+/** Published on `holdfast:diagnosis` for a problem that does not fail a call, such as degraded operation. */
 export interface DiagnosisEvent extends NamedEvent {
   /**
+   * The type of problem:
    * - `no-ttl`: a holder's key has no TTL.
    * - `unannounced`: the server refused to publish a release.
    * - `subscribe-failed`: waiters fall back to polling.
    * - `link-silent`: the subscriber connection died silently and is being replaced.
-   * - `self-wait`: a call waits for a lock its own async tree holds, or calls wait for each other.
+   * - `self-wait`: a call waits for a lock that its own async context holds, or calls wait for each other.
    * - `long-wait`: a call has waited for `longWait`.
    * - `left-open`: a result of `acquire()` has not been released or checked for a long time.
    * - `renewal-late`: a lease was renewed with less than half its time left.
@@ -167,7 +175,7 @@ export interface DiagnosisEvent extends NamedEvent {
    * - `term-lost`: a leader lost its term and campaigns again.
    * - `permits`: a semaphore's count differs from its `permits` option.
    * - `watch-callback`: a watch's callback failed.
-   * - `watch-trouble`: a watch cannot read.
+   * - `watch-trouble`: a watch cannot read its keys.
    * - `watch-polling`: a watch polls because it gets no notifications.
    * - `watch-missed`: a watch found a change it was not notified of.
    * - `watch-sampled`: a value is too large to compare in full.
@@ -192,7 +200,7 @@ export interface DiagnosisEvent extends NamedEvent {
     | 'watch-missed'
     | 'watch-sampled'
     | 'watch-pattern'
-  /** A readable description. */
+  /** A human-readable description of the problem. */
   readonly message: string
 }
 
@@ -220,7 +228,7 @@ export interface HoldfastEvents {
   'holdfast:release': ReleaseEvent
   /** A waiter tries again. */
   'holdfast:wakeup': WakeupEvent
-  /** Something works, but not as it should. */
+  /** Holdfast detected a problem that does not fail a call. */
   'holdfast:diagnosis': DiagnosisEvent
 }
 
@@ -277,20 +285,20 @@ const CHANNELS = {
 
 type Channels = typeof CHANNELS
 
-/** The channels by short name. */
+/** The diagnostics channels, keyed by short name. */
 export const events = Object.fromEntries(
   Object.entries(CHANNELS).map(([short, name]) => [short, new EventChannel(name)]),
 ) as unknown as { readonly [Short in keyof Channels]: EventChannel<HoldfastEvents[Channels[Short]]> }
 
 const diagnoses = channel('holdfast:diagnosis')
 
-/** Publishes a diagnosis, if anybody listens. */
+/** Publishes a diagnosis if the channel has subscribers. */
 export function diagnose(lock: string, kind: DiagnosisEvent['kind'], message: string): void {
   if (diagnoses.hasSubscribers)
     diagnoses.publish({ lock, kind, message: withPrintableName(message, lock) } satisfies DiagnosisEvent)
 }
 
-/** Emits a process warning. `lock`: the name that the message is about. */
+/** Emits a process warning. `lock` is a name in the message, which is made safe to print. */
 export function warn(code: string, message: string, lock?: string): void {
   process.emitWarning(withPrintableName(message, lock), { type: 'HoldfastWarning', code })
 }

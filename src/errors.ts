@@ -26,12 +26,12 @@ export type HoldfastErrorCode =
  * `JSON.stringify(error)` gives `name`, `code`, `message`, the error's own fields and its causes, but no stack.
  */
 export abstract class HoldfastError extends Error {
-  /** Says which kind of error this is. */
+  /** A stable string that identifies the type of error. */
   abstract readonly code: HoldfastErrorCode
-  /** The name of the lock, as the caller gave it; undefined where no single lock is meant. */
+  /** The name of the lock, as the caller passed it; undefined if the error is not about a single lock. */
   readonly lock: string | undefined
 
-  /** Made by Holdfast only. */
+  /** Only Holdfast creates this error. */
   constructor(message: string, lock: string | undefined, cause?: unknown) {
     super(withPrintableName(message, lock), cause === undefined ? undefined : { cause })
     this.lock = lock
@@ -56,12 +56,12 @@ Object.defineProperty(HoldfastError.prototype, 'toJSON', {
 /** `waitTime` elapsed before the lock or permits became available, or the latch opened. */
 export class WaitTimeoutError extends HoldfastError {
   readonly code = 'HOLDFAST_WAIT_TIMEOUT'
-  /** The owner that was seen last, if one was seen. */
+  /** The owner id of the last observed holder, if there was one. */
   readonly holder: string | undefined
-  /** The TTL of that holder in milliseconds when it was seen; -1: the key had none. */
+  /** The holder's TTL in milliseconds when it was last observed, or -1 if its key had no TTL. */
   readonly holderTtl: number | undefined
 
-  /** Made by Holdfast only. */
+  /** Only Holdfast creates this error. */
   constructor(lock: string, waitTime: number, seen: SeenHolder | string | undefined) {
     const holder = typeof seen === 'object' ? seen : undefined
     const who = holder === undefined ? '' : ` by ${formatHolder(holder)}`
@@ -76,17 +76,17 @@ export class WaitTimeoutError extends HoldfastError {
 
 /** The last observed holder of a lock. */
 export interface SeenHolder {
-  /** The owner. */
+  /** The holder's owner id. */
   readonly holder: string
-  /** Its TTL; -1: it has none. */
+  /** The lock's TTL in milliseconds, or -1 if it has none. */
   readonly ttlMs: number
-  /** The process, as far as it is known. */
+  /** A description of the holder's process, if known. */
   readonly who?: string | undefined
 }
 
-/** What is known about a command without a reply. */
+/** The outcome and cause of a failed command, from which an `UnavailableError` is built. */
 export interface UnavailableWhy {
-  /** Whether it may have been executed. */
+  /** `unknown` if the command may have been executed; `not-applied` if it certainly was not. */
   readonly outcome: 'unknown' | 'not-applied'
   /** The client's or server's own error. */
   readonly cause?: unknown
@@ -96,12 +96,13 @@ export interface UnavailableWhy {
 export class UnavailableError extends HoldfastError {
   readonly code = 'HOLDFAST_UNAVAILABLE'
   /**
-   * `not-applied`: surely nothing was changed. `unknown`: the command may have been executed, or may be
-   * later; Holdfast undoes it in the background.
+   * Whether the command took effect:
+   * - `not-applied`: nothing was changed.
+   * - `unknown`: the command may have been executed, or may still be. Holdfast undoes it in the background.
    */
   readonly outcome: 'unknown' | 'not-applied'
 
-  /** Made by Holdfast only. */
+  /** Only Holdfast creates this error. */
   constructor(message: string, lock: string | undefined, why: UnavailableWhy) {
     super(message, lock, why.cause)
     this.outcome = why.outcome
@@ -120,8 +121,8 @@ export class UnavailableError extends HoldfastError {
 export type LossReason = 'expired' | 'stolen' | 'max-hold' | 'closed' | 'unknown'
 
 /**
- * The lease is lost, or in doubt: somebody else may hold the lock by now. Also the reason of `lease.signal`,
- * when it is lost.
+ * The lease is lost or in doubt, so another caller may hold the lock. When a lease is lost, `lease.signal`
+ * aborts with this error as its reason.
  */
 export class LeaseLostError extends HoldfastError {
   readonly code = 'HOLDFAST_LEASE_LOST'
@@ -130,7 +131,7 @@ export class LeaseLostError extends HoldfastError {
   /** What the callback of `using` returned, if it ended normally although the lease was lost. */
   readonly value: unknown
 
-  /** Made by Holdfast only. `loss` is the reason, optionally with the lease time. */
+  /** Only Holdfast creates this error. `loss` is the reason, optionally with the lease time. */
   constructor(
     lock: string,
     loss: LossReason | { readonly reason: LossReason; readonly leaseMs: number | undefined },
@@ -151,7 +152,7 @@ export class LeaseLostError extends HoldfastError {
 /** A loss reason and the lease time. */
 export interface Loss {
   readonly reason: LossReason
-  /** Undefined: the watchdog renewed it. */
+  /** The fixed lease time; undefined for a lease that the watchdog renewed. */
   readonly leaseMs: number | undefined
 }
 
@@ -163,43 +164,47 @@ function expiryText(leaseMs: number): string {
 
 const LOSS_TEXT: Readonly<Record<LossReason, string>> = {
   expired: 'lost: its time ran out before it was renewed or released',
-  stolen: 'lost: the key was removed or belongs to somebody else',
-  'max-hold': 'lost: it was held for the whole of maxHold',
+  stolen: 'lost: the key was removed or belongs to another owner',
+  'max-hold': 'lost: it was held longer than maxHold allows',
   closed: 'lost: the Holdfast was closed',
   unknown:
-    'in doubt until the server has confirmed it: the machine slept, its clock was set, or its permits are being changed',
+    'in doubt until the server has confirmed it: the machine was suspended, its clock was changed, or its permits are being changed',
 }
 
-/** A released lease was asserted, extended or entered, or a permit to be released is not held. */
+/**
+ * A lease was used after its release (by `assertHeld`, `extend` or re-entry), or a permit that the caller
+ * tried to release is not held.
+ */
 export class NotHeldError extends HoldfastError {
   readonly code = 'HOLDFAST_NOT_HELD'
 
-  /** Made by Holdfast only. */
-  constructor(lock: string, what = `The lease of '${lock}' was released: to go on, acquire again`) {
+  /** Only Holdfast creates this error. */
+  constructor(
+    lock: string,
+    what = `The lease of '${lock}' was released: acquire the lock again to continue`,
+  ) {
     super(what, lock)
   }
 }
 
-/**
- * Nobody has set how many permits the semaphore has, so waiting for one would never end. Nothing was taken.
- */
+/** The semaphore's number of permits has not been set, so a wait would never end. No permit was acquired. */
 export class NotInitialisedError extends HoldfastError {
   readonly code = 'HOLDFAST_NOT_INITIALISED'
 
-  /** Made by Holdfast only. */
+  /** Only Holdfast creates this error. */
   constructor(lock: string) {
     super(
-      `Semaphore '${lock}' has no number of permits: set it with trySet(), or give the option permits`,
+      `Semaphore '${lock}' is not initialised: set its number of permits with trySet() or the permits option`,
       lock,
     )
   }
 }
 
-/** The caller's own scope holds the lock, so waiting would deadlock. */
+/** The calling code already holds the lock and cannot re-enter it, so waiting would deadlock. */
 export class SelfHeldError extends HoldfastError {
   readonly code = 'HOLDFAST_SELF_HELD'
 
-  /** Made by Holdfast only. */
+  /** Only Holdfast creates this error. */
   constructor(lock: string, why: string) {
     super(`Lock '${lock}' is held by the caller's own scope: ${why}`, lock)
   }
@@ -210,23 +215,27 @@ export interface MemberResult {
   /** The index in the list of members. */
   readonly member: number
   /**
-   * `granted`: it agreed; `busy`: somebody else holds the lock there; `error`: it could not be asked, or did
-   * not answer in time.
+   * The member's response:
+   * - `granted`: the member granted the lock.
+   * - `busy`: another owner holds the lock on this member.
+   * - `error`: the request failed or timed out.
    */
   readonly outcome: 'granted' | 'busy' | 'error'
-  /** Who holds the lock there, when it is busy. */
+  /** The owner that holds the lock on this member, if the outcome is `busy`. */
   readonly holder?: string | undefined
-  /** Why it did not answer. */
+  /** The error, if the outcome is `error`. */
   readonly error?: unknown
 }
 
-/** Too few members of a red lock were reachable. Any that were acquired are released or lost. */
+/**
+ * Too few members of a red lock were reachable. The lock is released or lost on the members that granted it.
+ */
 export class QuorumError extends HoldfastError {
   readonly code = 'HOLDFAST_QUORUM'
   /** Each member's result; `member` is its index in the list of members. */
   readonly members: readonly MemberResult[]
 
-  /** Made by Holdfast only. */
+  /** Only Holdfast creates this error. */
   constructor(lock: string, quorum: number, members: readonly MemberResult[]) {
     const failed = members.filter((result) => result.outcome === 'error')
     const failures = failed.map(({ member, error }) => `member ${String(member)}: ${messageOf(error)}`)
@@ -250,18 +259,18 @@ export class ReplicationError extends HoldfastError {
   readonly code = 'HOLDFAST_REPLICATION'
   /** How many replicas confirmed the last attempt in time. */
   readonly acks: number
-  /** How many were required. */
+  /** How many replica acknowledgements were required. */
   readonly wanted: number
 
-  /** Made by Holdfast only. */
+  /** Only Holdfast creates this error. */
   constructor(
     lock: string,
     { acks, wanted }: { readonly acks: number; readonly wanted: number },
     cause?: unknown,
   ) {
-    const counts = `only ${String(acks)} of ${String(wanted)} wanted replicas`
+    const counts = `only ${String(acks)} of ${String(wanted)} required replicas`
     super(
-      `'${lock}' was granted, but ${counts} confirmed it in time; it was given back. ${REPLICATION_ADVICE}`,
+      `'${lock}' was granted, but ${counts} confirmed it in time; the grant was undone. ${REPLICATION_ADVICE}`,
       lock,
       cause,
     )
@@ -271,29 +280,29 @@ export class ReplicationError extends HoldfastError {
 }
 
 /**
- * The caller asked for the write lock inside its own read. It would deadlock with itself, or with another
- * upgrading reader. Nothing was sent.
+ * The caller requested the write lock while holding the read lock. That would deadlock with the caller's own
+ * read or with another upgrading reader, so no request was sent.
  */
 export class UpgradeError extends HoldfastError {
   readonly code = 'HOLDFAST_UPGRADE'
 
-  /** Made by Holdfast only. */
+  /** Only Holdfast creates this error. */
   constructor(lock: string) {
     super(
-      `Lock '${lock}' is held for reading by the caller's own scope, and cannot be taken for writing inside of it: ` +
-        'take the write lock first, or end the read',
+      `Lock '${lock}' is held for reading by the caller's own scope, and cannot be upgraded to a write lock: ` +
+        'acquire the write lock first, or release the read lock',
       lock,
     )
   }
 }
 
-/** The lock's key holds another type of value, or unrelated data. It was not touched. */
+/** The lock's key holds another type of object, or unrelated data. Holdfast left the key unchanged. */
 export class WrongTypeError extends HoldfastError {
   readonly code = 'HOLDFAST_WRONG_TYPE'
   /** The Redis key, or the stored name on other stores. */
   readonly key: string
 
-  /** Made by Holdfast only. */
+  /** Only Holdfast creates this error. */
   constructor(lock: string, key: string, expected: string | Readonly<Record<'found', string>>) {
     super(
       typeof expected === 'string'
@@ -311,14 +320,14 @@ export class WrongTypeError extends HoldfastError {
  */
 export class StaleTokenError extends HoldfastError {
   readonly code = 'HOLDFAST_STALE_TOKEN'
-  /** What was to be read or written. */
+  /** The guarded resource that the caller tried to read or write. */
   readonly resource: string
   /** The token that was refused. */
   readonly token: number
   /** The highest token that the store has seen. */
   readonly floor: number
 
-  /** Made by Holdfast only. */
+  /** Only Holdfast creates this error. */
   constructor(resource: string, token: number, floor: number) {
     super(
       `The token ${String(token)} is stale: '${printable(resource)}' has seen ${String(floor)}. Stop, since a newer holder has taken over. ` +
@@ -335,7 +344,7 @@ export class StaleTokenError extends HoldfastError {
 export class ClosedError extends HoldfastError {
   readonly code = 'HOLDFAST_CLOSED'
 
-  /** Made by Holdfast only. `waiting`: the call was under way. */
+  /** Only Holdfast creates this error. `waiting` is true if `close()` interrupted a waiting call. */
   constructor(lock?: string, waiting = false) {
     const whileWaiting =
       'This Holdfast was closed while the call was still waiting: if that was not intended, an await is missing'

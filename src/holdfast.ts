@@ -61,34 +61,38 @@ import {
 } from './watch/watch-options.js'
 import { DataWatch, type Watch } from './watch/watch.js'
 
-/** How to close. */
+/** Options of {@link Holdfast.close}. */
 export interface CloseOptions {
   /**
-   * How long held leases may go on before they are ended, in milliseconds. 0…2^53−1. Of several calls the one counts that
-   * ends it first. @defaultValue 10 000, or what another call has said
+   * How long held leases may continue before they are ended, in milliseconds. If `close()` is called again,
+   * the earliest deadline wins. Range: 0 to 2^53−1.
+   * @defaultValue 10 000, unless another call to `close()` sets it
    */
   readonly drain?: number | undefined
 }
 
-/** What `doctor()` is to look at. */
+/** Options of `holdfast.doctor()`. */
 export interface DoctorOptions extends ExaminationOptions {
-  /** The members of a red lock, to be examined and compared. @defaultValue none */
+  /**
+   * The members of a red lock. The doctor checks each one and compares them.
+   * @defaultValue none
+   */
   readonly members?: readonly Holdfast[] | undefined
 }
 
-/** What a `Holdfast` has to do right now. */
+/** Counts of the work that a `Holdfast` has in progress. */
 export interface HoldfastStats {
-  /** Owners that hold a lock, and handles of bare permits that were not given back. */
+  /** The number of owners that hold a lock or leased permits, plus unreleased grants of plain semaphores. */
   readonly held: number
-  /** Calls that have not got their lock yet. */
+  /** The number of calls that are still waiting to acquire. */
   readonly waiting: number
-  /** Locks, semaphores and latches with at least one waiting call. */
+  /** The number of locks, semaphores and latches with at least one waiting call. */
   readonly queues: number
   /** Alias of `queues`, kept for compatibility. */
   readonly contests: number
-  /** Releases under way. */
+  /** The number of releases in progress. */
   readonly pending: number
-  /** Calls of unknown outcome that are being undone. */
+  /** The number of commands with an unknown outcome that are being undone in the background. */
   readonly compensating: number
 }
 
@@ -99,7 +103,18 @@ const CLOSE_KEYS: ReadonlySet<string> = new Set<keyof CloseOptions>(['drain'])
 const SPIN_KEYS: ReadonlySet<string> = new Set<keyof SpinLockOptions>(['backoff', 'nesting'])
 const DEFAULT_BACKOFF = exponentialBackoff()
 
-/** Makes every lock. One per process and server is enough; it owns the watchdog and the subscriber connection. */
+/**
+ * The entry point: creates locks, semaphores, latches and leader elections on one store. One instance per
+ * process and store is enough. It owns the watchdog that renews leases, and the subscriber connection.
+ *
+ * Factory methods such as {@link Holdfast.lock} do no I/O, so you can call them for every use. They throw a
+ * `TypeError` if the store does not support that type of object.
+ * @example
+ * ```ts
+ * await using holdfast = await Holdfast.connect('redis://localhost:6379')
+ * await holdfast.lock('report').using((lease) => buildReport(lease.signal))
+ * ```
+ */
 export class Holdfast implements AsyncDisposable {
   readonly #settings: ResolvedHoldfastOptions
   readonly #runtime: Runtime
@@ -107,28 +122,47 @@ export class Holdfast implements AsyncDisposable {
   #closed: Promise<void> | undefined
 
   /**
-   * On a client of yours, recognised by shape: ioredis 5 or 6, iovalkey, node-redis or @redis/client 5 or 6, valkey-glide 2, or a pool of pg, postgres or mysql2.
-   * No I/O. The client stays yours: it is never closed, and none of its settings are relied on.
-   * @throws TypeError for something that is not a client or is in subscriber mode, and for bad options
+   * Creates an instance on an existing client, without I/O. Holdfast never closes the client and does not
+   * rely on its settings.
+   *
+   * Supported clients are ioredis 5 or 6, iovalkey, node-redis or `@redis/client` 5 or 6, valkey-glide 2, and
+   * pools of pg, postgres or mysql2.
+   * @throws TypeError if `client` is not a supported client or is in subscriber mode
+   * @throws TypeError or RangeError for an invalid option
+   * @example
+   * ```ts
+   * import { Redis } from 'ioredis'
+   *
+   * const holdfast = new Holdfast(new Redis(), { keyPrefix: 'shop:' })
+   * ```
    */
   constructor(client: object, options?: HoldfastOptions) {
     this.#settings = resolveHoldfastOptions(options)
     this.#backing =
       client instanceof PreparedBackend ? client.make(this.#settings) : onClient(client, this.#settings)
     this.#runtime = new Runtime(this.#backing.engine, this.#settings)
-    // Passed on as it is: `process.once('SIGTERM', holdfast.close)`, `server.closed.finally(holdfast.close)`.
+    // Bound, so that it can be passed as a callback: `process.once('SIGTERM', holdfast.close)`.
     this.close = this.close.bind(this)
   }
 
   /**
-   * Connects to the store at an address, and resolves when the server has answered. `docs/addresses.md` lists the
-   * forms, parameters and TLS settings.
+   * Connects to the store at an address, and resolves when the server has answered. `docs/addresses.md` lists
+   * the address forms, parameters and TLS settings.
    *
-   * It uses the first client that is installed: ioredis, redis, valkey-glide, iovalkey or `@redis/client`; pg or
-   * postgres; mysql2 or mariadb. ZooKeeper needs none. `memory:` is a private store, and `memory:x` is shared within
-   * this process.
-   * @throws TypeError for a malformed address, and if no client is installed; UnavailableError if the server refuses,
-   * or has not answered within the longer of `commandTimeout` and `unavailableAfter` (plus up to 2 s to find the cause)
+   * Holdfast uses the first client package that is installed:
+   * - Redis: ioredis, redis, valkey-glide, iovalkey or `@redis/client`.
+   * - PostgreSQL: pg or postgres.
+   * - MySQL and MariaDB: mysql2 or mariadb.
+   *
+   * ZooKeeper needs no package. `memory:` creates a private in-memory store, and `memory:NAME` is shared
+   * within this process.
+   * @throws TypeError if the address is malformed or no client package is installed
+   * @throws UnavailableError if the server refuses the connection, or does not answer within the longer of
+   * `commandTimeout` and `unavailableAfter` (plus up to 2 s to find the cause)
+   * @example
+   * ```ts
+   * const holdfast = await Holdfast.connect('postgres://app@localhost/shop', { table: 'public.locks' })
+   * ```
    */
   static async connect(url: string, options?: HoldfastOptions): Promise<Holdfast> {
     const store = await connectBackend(url, resolveHoldfastOptions(options))
@@ -143,14 +177,15 @@ export class Holdfast implements AsyncDisposable {
   }
 
   /**
-   * Runs the doctor on an address, and reports a failure to connect as a finding. ZooKeeper servers are examined even if
-   * they have no quorum. `settings` are the options of {@link Holdfast.connect}.
+   * Connects to an address, checks whether the store is configured safely for locks, and disconnects. A
+   * failure to connect is reported as a finding. ZooKeeper servers are checked even if they have no quorum.
+   * `settings` are the options of {@link Holdfast.connect}.
+   * @throws TypeError or RangeError for an invalid address or option
    * @example
    * ```ts
    * const report = await Holdfast.doctor('zookeeper://a:2181,b:2181,c:2181/locks')
    * console.log(report.text())
    * ```
-   * @throws TypeError or RangeError for a bad address or option
    */
   static async doctor(
     url: string,
@@ -172,30 +207,74 @@ export class Holdfast implements AsyncDisposable {
     }
   }
 
-  /** The re-entrant lock of this name. Cheap; make it anew as often as you like. @throws TypeError or RangeError for a bad name or option */
+  /**
+   * Returns the re-entrant lock with this name. This is the general-purpose lock.
+   * @throws TypeError or RangeError for an invalid name or option
+   * @example
+   * ```ts
+   * await holdfast.lock('report').using({ waitTime: 5_000 }, async (lease) => {
+   *   await buildReport(lease.signal)
+   * })
+   * ```
+   */
   lock(name: string, options: LockOptions = {}): Lock {
     const reentry = resolveReentry(options, 'lock options')
     return new PlainLeaseLock(this.#runtime, this.#target('lock', name), reentry)
   }
 
-  /** The lock of this name that serves its waiters in the order of their coming. @throws TypeError or RangeError for a bad name or option */
+  /**
+   * Returns a fair lock: waiters of all processes acquire it in arrival order.
+   * @throws TypeError or RangeError for an invalid name or option
+   * @example
+   * ```ts
+   * await holdfast.fairLock('printer').using((lease) => doWork(lease.signal))
+   * ```
+   */
   fairLock(name: string, options: FairLockOptions = {}): FairLock {
     const reentry = resolveReentry(options, 'fair lock options')
     return new PlainLeaseLock(this.#runtime, this.#target('fair', name), reentry)
   }
 
-  /** The lock of this name whose leases carry a fencing token. @throws TypeError or RangeError for a bad name or option */
+  /**
+   * Returns a fenced lock: each lease carries a fencing token that is higher than those of earlier holders.
+   * Storage that checks the token can reject the writes of a holder whose lease has expired.
+   * @throws TypeError or RangeError for an invalid name or option
+   * @example
+   * ```ts
+   * await holdfast.fencedLock('ledger').using(async (lease) => {
+   *   await fetch('https://storage.example/ledger', {
+   *     method: 'PUT',
+   *     headers: { 'fencing-token': String(lease.token) },
+   *   })
+   * })
+   * ```
+   */
   fencedLock(name: string, options: NestingOptions = {}): FencedLock {
     const nesting = resolveNestingOptions(options, 'fenced lock options')
     return new FencedLockImpl(this.#runtime, this.#target('fenced', name), nesting)
   }
 
-  /** The office of this name: one leader among all who campaign for it. @throws TypeError or RangeError for a bad name */
+  /**
+   * Returns the leader election with this name. Of all processes that campaign, one leads at a time.
+   * @throws TypeError or RangeError for an invalid name
+   * @example
+   * ```ts
+   * await holdfast.leader('scheduler').run((term) => doWork(term.signal))
+   * ```
+   */
   leader(name: string): Leader {
     return new LeaderElection(this.#runtime, this.#target('leader', name))
   }
 
-  /** The lock of this name that is waited for by trying again. @throws TypeError or RangeError for a bad name or option */
+  /**
+   * Returns a spin lock: waiters poll with backoff instead of subscribing to releases.
+   * @throws TypeError or RangeError for an invalid name or option
+   * @example
+   * ```ts
+   * const lock = holdfast.spinLock('counter:42', { backoff: constantBackoff(10) })
+   * await lock.using(() => doWork())
+   * ```
+   */
   spinLock(name: string, options: SpinLockOptions = {}): SpinLock {
     rejectUnknownKeys(options, SPIN_KEYS, 'spin lock options')
     const backoff = options.backoff === undefined ? DEFAULT_BACKOFF : checkPolicy(options.backoff)
@@ -209,7 +288,16 @@ export class Holdfast implements AsyncDisposable {
     })
   }
 
-  /** The read/write lock of this name. @throws TypeError or RangeError for a bad name or option */
+  /**
+   * Returns a read/write lock, which admits many readers or one writer.
+   * @throws TypeError or RangeError for an invalid name or option
+   * @example
+   * ```ts
+   * const catalogue = holdfast.readWriteLock('catalogue')
+   * await catalogue.read.using((lease) => buildReport(lease.signal))
+   * await catalogue.write.using((lease) => doWork(lease.signal))
+   * ```
+   */
   readWriteLock(name: string, options: NestingOptions = {}): ReadWriteLock {
     const reentry = { reentrant: true, nesting: resolveNestingOptions(options, 'read/write lock options') }
     const read = new PlainLeaseLock(this.#runtime, this.#target('read', name), reentry)
@@ -217,30 +305,53 @@ export class Holdfast implements AsyncDisposable {
     return { name, read, write }
   }
 
-  /** The plain lock of this name. @throws TypeError or RangeError for a bad name or option */
+  /**
+   * Returns a mutex: a lock that is not re-entrant. On Redis it is compatible with other libraries that use
+   * `SET key token NX PX`.
+   * @throws TypeError or RangeError for an invalid name or option
+   * @example
+   * ```ts
+   * const result = await holdfast.mutex('cache:refresh').tryUsing((lease) => doWork(lease.signal))
+   * if (!result.acquired) console.log('Another process is refreshing the cache')
+   * ```
+   */
   mutex(name: string, options: NestingOptions = {}): Mutex {
     const reentry = { reentrant: false, nesting: resolveNestingOptions(options, 'mutex options') }
     return new PlainLeaseLock(this.#runtime, this.#target('mutex', name), reentry)
   }
 
   /**
-   * Several locks as one, all or none: of any kinds, of this and of other Holdfasts. One that is given twice is taken
-   * once. @throws TypeError for what is no lock; RangeError for none, and for two kinds of lock under one name
+   * Combines several locks into one that acquires all of them or none. The locks may be of any type, and may
+   * belong to other `Holdfast` instances. A lock that is listed twice is acquired once.
+   * @throws TypeError if an element is not a lock
+   * @throws RangeError if the list is empty, or has two types of lock with the same name
+   * @example
+   * ```ts
+   * const accounts = holdfast.multiLock([holdfast.lock('account:1'), holdfast.lock('account:2')])
+   * await accounts.using((lease) => doWork(lease.signal))
+   * ```
    */
   multiLock(locks: readonly ExclusiveLock[]): MultiLock {
     return new MultiLockImpl(this.#runtime, locks)
   }
 
   /**
-   * One lock over several independent servers, held by whoever has a majority of them: three or five. The members are
-   * those that are given, whichever Holdfast is asked.
-   * @throws TypeError for what is no Holdfast, and for a bad name or option; RangeError for none, and for one given twice
+   * Returns a red lock: one lock over several independent servers, usually three or five. A caller holds it
+   * by acquiring a majority. Only `members` vote; this instance votes only if it is listed.
+   * @throws TypeError if a member is not a `Holdfast`, and for an invalid name or option
+   * @throws RangeError if `members` is empty or lists an instance twice
+   * @example
+   * ```ts
+   * const urls = ['redis://a:6379', 'redis://b:6379', 'redis://c:6379']
+   * const members = await Promise.all(urls.map((url) => Holdfast.connect(url)))
+   * await holdfast.redLock('payout', members).using((lease) => doWork(lease.signal))
+   * ```
    */
   redLock(name: string, members: readonly Holdfast[], options: RedLockOptions = {}): RedLock {
     const checked = Holdfast.#checkMembers(members)
     if (checked.length === 0) throw new RangeError('members must not be empty')
     if (new Set(checked).size < checked.length)
-      throw new RangeError('members must be different Holdfasts, each on a server of its own')
+      throw new RangeError('members must be distinct Holdfast instances, each on its own server')
     const quorumMembers = checked.map((member, i) => {
       member.#backing.engine.checkObject?.('redLock')
       const target = member.#target('lock', name)
@@ -250,19 +361,45 @@ export class Holdfast implements AsyncDisposable {
     return new RedLockImpl(this.#runtime, createQuorumLock(name, quorumMembers, options))
   }
 
-  /** The semaphore of this name: a bare number of permits. @throws TypeError or RangeError for a bad name or option */
+  /**
+   * Returns a plain semaphore: a shared counter of permits. The permits have no leases, so those of a crashed
+   * process are lost. To reclaim them automatically, use {@link Holdfast.permitSemaphore}.
+   * @throws TypeError or RangeError for an invalid name or option
+   * @example
+   * ```ts
+   * await holdfast.semaphore('downloads', { permits: 5 }).using(() => doWork())
+   * ```
+   */
   semaphore(name: string, options: SemaphoreOptions = {}): Semaphore {
     this.#backing.engine.checkObject?.('semaphore')
     return new SemaphoreImpl(this.#runtime, { name: this.#storedName(name), displayName: name }, options)
   }
 
-  /** The count-down latch of this name. @throws TypeError or RangeError for a bad name */
+  /**
+   * Returns a count-down latch, which lets processes wait until a shared counter reaches zero.
+   * @throws TypeError or RangeError for an invalid name
+   * @example
+   * ```ts
+   * const latch = holdfast.countDownLatch('import:42')
+   * await latch.trySetCount(3)
+   * // Each of three workers calls latch.countDown() when it has finished.
+   * await latch.wait({ waitTime: 60_000 })
+   * ```
+   */
   countDownLatch(name: string): CountDownLatch {
     this.#backing.engine.checkObject?.('countDownLatch')
     return new CountDownLatchImpl(this.#runtime, { name: this.#storedName(name, 'latch'), displayName: name })
   }
 
-  /** The semaphore of this name whose permits have ids and leases. @throws TypeError or RangeError for a bad name or option */
+  /**
+   * Returns a semaphore whose permits have ids and leases, so the permits of a crashed process are reclaimed.
+   * @throws TypeError or RangeError for an invalid name or option
+   * @example
+   * ```ts
+   * const slots = holdfast.permitSemaphore('exports', { permits: 3 })
+   * await slots.using((lease) => buildReport(lease.signal))
+   * ```
+   */
   permitSemaphore(name: string, options: PermitSemaphoreOptions = {}): PermitSemaphore {
     rejectUnknownKeys(options, PERMIT_SEMAPHORE_KEYS, 'permit semaphore options')
     const total = options.permits === undefined ? undefined : checkInteger(options.permits, 'permits')
@@ -270,9 +407,17 @@ export class Holdfast implements AsyncDisposable {
   }
 
   /**
-   * Watches data: a key, several, or all that fit a pattern, whoever writes them. Starts at once. Keys are what your
-   * client calls them: a prefix of the client applies, `keyPrefix` and `nameMapper` do not.
-   * @throws TypeError or RangeError for bad keys, pattern or options, and for a pattern on a cluster; ClosedError
+   * Starts watching a key, a list of keys, or all keys that match a pattern, for changes by any client. The
+   * client's own key prefix applies to the keys; `keyPrefix` and `nameMapper` do not.
+   * @throws TypeError or RangeError for invalid keys or options, and for a pattern on a cluster
+   * @throws ClosedError after `close()`
+   * @example
+   * ```ts
+   * const watch = holdfast.watch('config:flags', {
+   *   onChange: (change) => console.log(change.key, 'changed'),
+   * })
+   * await watch.ready
+   * ```
    */
   watch(keys: WatchKeys, options?: WatchOptions): Watch {
     const resolved = resolveWatchOptions(options)
@@ -285,10 +430,18 @@ export class Holdfast implements AsyncDisposable {
   }
 
   /**
-   * Asks the servers (in a cluster every primary) how they are set up, and what the user may do there, and says what
-   * that means for locks and what to do about it. Each question is bounded by `commandTimeout`; a server that does not
-   * answer or refuses to is a finding, never an error. Nothing stays on the servers.
-   * @throws TypeError or RangeError for bad options; ClosedError
+   * Checks the configuration of the servers (in a cluster, of every primary) and the user's permissions. Each
+   * finding states a fact, its consequence for locks, and a remedy. The checks leave no data on the servers.
+   *
+   * Each query times out after `commandTimeout`. A server that refuses a query or does not answer is reported
+   * as a finding, not as an error.
+   * @throws TypeError or RangeError for an invalid option
+   * @throws ClosedError after `close()`
+   * @example
+   * ```ts
+   * const report = await holdfast.doctor()
+   * if (!report.ok) console.error(report.text())
+   * ```
    */
   async doctor(options: DoctorOptions = {}): Promise<DoctorReport> {
     const resolved = resolveDoctorOptions(options)
@@ -299,9 +452,18 @@ export class Holdfast implements AsyncDisposable {
   }
 
   /**
-   * Looks through the locks and permits that anybody holds, on all servers, in no order. A look at thousands of names takes its time and does
-   * not hold the servers up. What is taken or released meanwhile may be missing; on Redis other data costs some time, too: give a pattern.
-   * @throws TypeError or RangeError for a bad pattern; while it is read UnavailableError, ClosedError
+   * Lists the locks and permits that any process holds, on all servers of the store, in no particular order.
+   *
+   * The scan is incremental and does not block the servers, so it may miss locks that are acquired or
+   * released meanwhile. On Redis, unrelated keys slow it down: pass a `pattern`.
+   * @throws TypeError or RangeError for an invalid pattern
+   * @throws ClosedError after `close()`; UnavailableError during iteration
+   * @example
+   * ```ts
+   * for await (const lock of holdfast.locks({ pattern: 'order:*' })) {
+   *   console.log(lock.name, lock.holders[0]?.process?.host, lock.remaining)
+   * }
+   * ```
    */
   locks(options: LocksOptions = {}): AsyncIterableIterator<LockInUse> {
     const prefix = this.#backing.engine.keyPrefix + this.#settings.keyPrefix
@@ -314,40 +476,80 @@ export class Holdfast implements AsyncDisposable {
    * Returns the lock table's qualified name, and whether the table exists. Creates nothing. On stores other than
    * PostgreSQL, MySQL and MariaDB it resolves to `undefined` without I/O.
    * @throws UnavailableError, ClosedError
+   * @example
+   * ```ts
+   * const table = await holdfast.lockTable()
+   * if (table?.exists === false) console.log(`${table.name} has not been created yet`)
+   * ```
    */
   lockTable(): Promise<LockTable | undefined> {
     return lockTable(this.#runtime)
   }
 
-  /** What this `Holdfast` holds and waits for right now, and where in the program that was asked for. Without I/O. */
+  /**
+   * Lists what this instance holds and waits for, each with the call site that requested it. Does no I/O.
+   * @example
+   * ```ts
+   * for (const { name, state, place } of holdfast.held()) console.log(name, state, place)
+   * ```
+   */
   held(): readonly OwnLock[] {
     return ownLocks(this.#runtime)
   }
 
-  /** What there is to do right now; everything is 0 when idle. */
+  /**
+   * Returns counts of this instance's work in progress, without I/O. All counts are 0 when it is idle.
+   * @example
+   * ```ts
+   * const { held, waiting } = holdfast.stats()
+   * console.log(`${held} held, ${waiting} waiting`)
+   * ```
+   */
   stats(): HoldfastStats {
     const stats = this.#runtime.stats()
     return { ...stats, queues: stats.contests }
   }
 
   /**
-   * Aborts as soon as `close()` is called, with a `ClosedError` as reason: for work that would go on for long, such as that of a
-   * leader, and can end early. Its lease is held and renewed until it ends or `drain` is over; a loss is told by `lease.signal`.
+   * A signal that aborts with a `ClosedError` as soon as `close()` is called. Use it to end long-running work
+   * early, such as a leader's. The work's lease is still renewed until the work ends or `drain` elapses;
+   * `lease.signal` aborts only when the lease is lost.
+   * @example
+   * ```ts
+   * await holdfast.leader('scheduler').run(async (term) => {
+   *   await doWork(AbortSignal.any([term.signal, holdfast.closing]))
+   * })
+   * ```
    */
   get closing(): AbortSignal {
     return this.#runtime.closingSignal
   }
 
   /**
-   * Ends gracefully. From now on what acquires or waits gets a `ClosedError`: `acquire`, `using` and their kin,
-   * `latch.wait`, `watch`, and all that wait already; running work is told by {@link Holdfast.closing}. Held leases stay
-   * renewed until their work ends or `drain` is over, then their signals abort with reason `closed`. A lease whose callback has
-   * not settled is never released under running work, but when that ends: callbacks that have looked at their lease are
-   * waited for up to a second more, and later ones release as long as your client is open; else the lease expires. Leases
-   * without a callback are released. Nested uses inside running work still enter, and
-   * until the end of it all goes on that needs no waiting: `release` and `extend`, `countDown` and `trySetCount`, `add`,
-   * `drain` and `trySet`, and what only looks. After it they get a `ClosedError`, too. Only connections that
-   * Holdfast opened are closed. Idempotent; a later call can shorten the drain. Never rejects for a good `drain`.
+   * Shuts down gracefully: stops new acquisitions, waits up to `drain` milliseconds for held leases to be
+   * released, then closes the connections that Holdfast opened. A client that you passed in stays open.
+   *
+   * While draining:
+   * - {@link Holdfast.closing} is aborted, and held leases are still renewed.
+   * - Calls that acquire or wait, such as `acquire`, `using`, `latch.wait` and `watch`, fail with
+   *   `ClosedError`. That includes calls that are already waiting. Running work can still re-enter its own
+   *   locks.
+   * - Non-blocking calls still work: `release`, `extend`, `countDown`, `trySetCount`, `add`, `drain`,
+   *   `trySet` and queries. Once the instance is closed, they fail with `ClosedError` too.
+   *
+   * When `drain` elapses:
+   * - The signals of the remaining leases abort with the reason `closed`.
+   * - Leases without a callback are released.
+   * - A lease whose callback is still running is released only when the callback settles. `close()` waits up
+   *   to one more second for callbacks that have checked their lease or its signal. After that, the release
+   *   succeeds only while your own client is open; otherwise the lease expires.
+   *
+   * It is safe to call `close()` again, and a later call can shorten the drain.
+   * @throws TypeError or RangeError for an invalid option; it never rejects otherwise
+   * @example
+   * ```ts
+   * process.once('SIGTERM', () => void holdfast.close({ drain: 5_000 }))
+   * ```
    */
   async close(options: CloseOptions = {}): Promise<void> {
     const given = isSignalName(options) ? {} : options
@@ -357,17 +559,23 @@ export class Holdfast implements AsyncDisposable {
     await (this.#closed ??= closed.then(() => this.#backing.close()))
   }
 
-  /** `close()` without a drain of its own. */
+  /**
+   * Calls `close()` with the default drain time, at the end of an `await using` block.
+   * @example
+   * ```ts
+   * await using holdfast = await Holdfast.connect('memory:')
+   * ```
+   */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
   }
 
   static #checkMembers(members: readonly Holdfast[]): readonly Holdfast[] {
     if (!Array.isArray(members))
-      throw new TypeError(`members must be an array of Holdfasts, but is ${describeValue(members)}`)
+      throw new TypeError(`members must be an array of Holdfast instances, but is ${describeValue(members)}`)
     return (members as readonly unknown[]).map((member) => {
       if (typeof member === 'object' && member !== null && #runtime in member) return member
-      throw new TypeError(`members must hold Holdfasts, but one of them is ${describeValue(member)}`)
+      throw new TypeError(`members must contain only Holdfast instances, but one is ${describeValue(member)}`)
     })
   }
 
@@ -382,7 +590,7 @@ export class Holdfast implements AsyncDisposable {
     return { type, name: this.#storedName(displayName), displayName }
   }
 
-  /** The base name in the engine. */
+  /** Returns the name as the store sees it, after `nameMapper` and the key prefixes are applied. */
   #storedName(displayName: string, family?: Topic['family']): string {
     const { engine } = this.#backing
     const mapped = checkMappedName(this.#settings.nameMapper(checkName(displayName)), displayName)
@@ -392,7 +600,7 @@ export class Holdfast implements AsyncDisposable {
   }
 }
 
-/** What a listener for signals of the system is given first. */
+/** Whether the value is a name such as `SIGTERM`, which `close` receives when used as a signal listener. */
 function isSignalName(value: unknown): boolean {
   return typeof value === 'string' && value.startsWith('SIG')
 }

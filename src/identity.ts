@@ -6,7 +6,7 @@ import { describeValue, rejectUnknownKeys } from './options/option-checks.js'
  * tables stay valid.
  */
 export interface Identity {
-  /** The UUID that prefixes its lock owners. */
+  /** The UUID of the `Holdfast` instance. The owner ids of its locks start with it. */
   readonly client: string
   /** The machine's name: 1 to 255 characters. */
   readonly host: string
@@ -20,26 +20,26 @@ export interface Identity {
   readonly since: number
 }
 
-/** How this process identifies itself. */
+/** The process details that a `Holdfast` publishes, so that other processes can see who holds a lock. */
 export interface IdentityOptions {
-  /** The application, e.g. `billing`. 1 to 64 characters. @defaultValue none */
+  /** The application's name, e.g. `billing`: 1 to 64 characters. @defaultValue none */
   readonly name?: string | undefined
-  /** Its version. 1 to 64 characters. @defaultValue none */
+  /** The application's version: 1 to 64 characters. @defaultValue none */
   readonly version?: string | undefined
-  /** The machine. 1 to 255 characters. @defaultValue the system's host name */
+  /** The machine's name: 1 to 255 characters. @defaultValue the system's host name */
   readonly host?: string | undefined
 }
 
 /** Maximum lengths in UTF-16 code units. Control characters are not allowed. */
 export const MAX_IDENTITY_LENGTHS = { host: 255, name: 64, version: 64 } as const
 
-/** The identity fields not specific to one `Holdfast`. */
+/** The identity fields that describe the process rather than one `Holdfast` instance. */
 export type ProcessIdentity = Omit<Identity, 'client' | 'since'>
 
 const KEYS: ReadonlySet<string> = new Set<keyof IdentityOptions>(['name', 'version', 'host'])
 const CONTROL_CHAR = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Cs}]/u
 const ALL_CONTROL_CHARS = new RegExp(CONTROL_CHAR, 'gu')
-/** The name of a single object is never longer. */
+/** The maximum length of one object's name. Only the joined name of a multi-lock or watch can exceed it. */
 const MAX_UNABBREVIATED_LENGTH = 1_024
 const ABBREVIATED_LENGTH = 200
 
@@ -75,8 +75,8 @@ export function printable(text: string): string {
 }
 
 /**
- * Sanitises only `name` within a message: text from a server or callback may contain legitimate line breaks.
- * Abbreviates the name of a large multi-lock or watch, which lists all its members.
+ * Returns the message with each occurrence of `name` made safe to print, and abbreviated if it is very long.
+ * The rest is unchanged, because text from a server or callback may contain legitimate line breaks.
  */
 export function withPrintableName(message: string, name = ''): string {
   return message.split(name).join(printable(abbreviated(name)))

@@ -10,40 +10,43 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { describeValue, rejectUnknownKeys } from '../options/option-checks.js'
 import { toHolder, type Holder } from '../locks/holder.js'
 
-/** Which locks to list. */
+/** Options of `holdfast.locks()`. */
 export interface LocksOptions {
-  /** A Redis glob for their names (`*`, `?`, `[abc]`, `\` to escape). @defaultValue `'*'` */
+  /** A Redis glob pattern for the lock names: `*`, `?`, `[abc]`, and `\` to escape. @defaultValue `'*'` */
   readonly pattern?: string | undefined
 }
 
-/** Somebody who waits for a lock. */
+/** A caller that is waiting for a lock. */
 export interface Waiter {
-  /** The owner in a fair lock's queue; undefined for other locks, which do not order processes. */
+  /**
+   * The waiter's owner id in a fair lock's queue; undefined for other locks, which have no queue in the
+   * store.
+   */
   readonly owner: string | undefined
   /** The waiter's process, if it publishes its identity. */
   readonly process: Identity | undefined
   /**
-   * When the wait began, in epoch milliseconds on the waiter's clock. Undefined until published, after a
-   * second.
+   * When the wait began, in epoch milliseconds on the waiter's clock. Undefined until the waiter publishes
+   * it, which it does after waiting for a second.
    */
   readonly since: number | undefined
 }
 
-/** A lock that is held. */
+/** A held lock, as listed by `holdfast.locks()`. */
 export interface LockInUse {
   /** The name in the store, without the `keyPrefix` of this `Holdfast`. */
   readonly name: string
   /** The type, inferred from stored data: a spin lock, or a fair lock without waiters, appears as `lock`. */
   readonly type: ObjectType
-  /** The holders; at most 100 for permits. */
+  /** The current holders. For a permit semaphore, at most 100 are listed. */
   readonly holders: readonly Holder[]
-  /** Milliseconds until it expires; `Infinity` if its key has no TTL. */
+  /** Milliseconds until the lock expires; `Infinity` if its key has no TTL. */
   readonly remaining: number
   /** Known waiters, in a fair lock's queue order or else oldest first; at most 100 per process. */
   readonly queue: readonly Waiter[]
 }
 
-/** What an error names: the lock or the pattern that the caller asked for. */
+/** The lock or pattern that the caller requested, as named in error messages. */
 interface ErrorSubject {
   readonly noun: 'Lock' | 'Locks'
   readonly title: string
@@ -59,7 +62,7 @@ export function resolvePattern(options: LocksOptions, prefix: string): string {
     throw new TypeError(`pattern must be a string, but is ${describeValue(pattern)}`)
   const mistake = findGlobMistake(pattern)
   if (mistake !== undefined)
-    throw new RangeError(`pattern must be a glob pattern, but ${describeValue(pattern)}: ${mistake}`)
+    throw new RangeError(`pattern must be a glob pattern, but is ${describeValue(pattern)}: ${mistake}`)
   return globEscape(prefix) + pattern
 }
 
@@ -100,7 +103,7 @@ async function* singlePage(name: string): AsyncGenerator<readonly string[], void
   yield await Promise.resolve([name])
 }
 
-/** Reads one lock. With `must`, a permission error is thrown rather than skipped. */
+/** Reads one lock. A lock that the user may not read counts as free, unless `throwIfForbidden` is set. */
 async function inspectLock(
   runtime: LockRuntime,
   name: string,
@@ -119,7 +122,7 @@ function isForbidden(error: unknown): boolean {
   return error instanceof UnavailableError && isRefusal(error)
 }
 
-/** Fetches the cards of all processes that publish one. */
+/** Fetches the presence records of all processes that publish one. */
 async function fetchAllPresenceRecords(
   runtime: LockRuntime,
   subject: ErrorSubject,
@@ -184,7 +187,9 @@ function toLockInUse({ name, title, lock, records: cards }: InspectedLock): Lock
   }
 }
 
-/** Finds an owner's card by its client id prefix or, for a permit, by the card's list of holds. */
+/**
+ * Finds an owner's presence record by its client id prefix or, for a permit, by the record's list of holds.
+ */
 function presenceRecordOf(owner: string, records: readonly PresenceRecord[]): PresenceRecord | undefined {
   return records.find(
     ({ identity, holding }) =>

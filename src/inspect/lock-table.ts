@@ -4,7 +4,9 @@ import { engineError, withEndpoint, unavailable } from '../lease/commands/failur
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { withTimeout } from '../util/timeouts.js'
 
-/** Asks the engine for its lock table; undefined if it has none. @throws UnavailableError, ClosedError */
+/**
+ * Returns the engine's lock table, or undefined if the store has none. @throws UnavailableError, ClosedError
+ */
 export async function lockTable({ closed, commands }: LockRuntime): Promise<LockTable | undefined> {
   if (closed) throw new ClosedError()
   const { engine, timeoutMs } = commands

@@ -7,13 +7,13 @@ import { SITE_NOT_CAPTURED } from '../lease/commands/call-sites.js'
 import { typeOf } from '../lease/targets/target.js'
 import type { Runtime } from '../lease/runtime.js'
 
-/** Something that a `Holdfast` holds, or waits for. */
+/** A lock, semaphore or latch that this `Holdfast` holds or waits for, as listed by `holdfast.held()`. */
 export interface OwnLock {
-  /** The name, as it was given. */
+  /** The name that was passed to the factory method, without any prefix. */
   readonly name: string
   /** The object's type. */
   readonly type: ObjectType
-  /** Whether it is held, or waited for. */
+  /** Whether the object is held or is being waited for. */
   readonly state: 'held' | 'waiting'
   /** The owner in the store; undefined while waiting, or if the object has no owners. */
   readonly owner: string | undefined
@@ -37,7 +37,10 @@ export function ownLocks(runtime: Runtime): readonly OwnLock[] {
   ]
 }
 
-function describeHold({ target, owner, displayOwner: shown, leases, grantedAtMs }: Hold, nowMs: number): OwnLock {
+function describeHold(
+  { target, owner, displayOwner: shown, leases, grantedAtMs }: Hold,
+  nowMs: number,
+): OwnLock {
   const origins = leases.flatMap((lease) => (lease instanceof HeldLease ? [lease.origin] : []))
   return {
     name: target.displayName,

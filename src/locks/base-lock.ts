@@ -6,19 +6,22 @@ import { waitTimeOf, type AcquireOptions } from '../options/options.js'
 import type { TryUsingResult, UnderLease } from './lock.js'
 import { parseUsingArguments, runWithLease, type RunnableLease } from './run-with-lease.js'
 
-/** What `using` needs of a lease. */
+/** A lease whose `minHold` can be dropped when the callback of `using` fails. */
 interface LeaseWithMinHold extends RunnableLease {
   waiveMinHold(): void
 }
 
-/** Implements `using` and `tryUsing` for all locks; subclasses supply the acquisition. */
+/**
+ * The base class of all locks. It implements `using` and `tryUsing`; subclasses supply the acquisition. `L`
+ * is the public lease type and `H` the internal one.
+ */
 export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
   abstract readonly name: string
 
   protected abstract get runtime(): LockRuntime
   /** Acquires the lock. With `trying`, `waitTime` defaults to 0. */
   protected abstract acquireLease(options: AcquireOptions | undefined, trying: boolean): Promise<H | Busy>
-  /** The lease as callers see it. */
+  /** Converts the internal lease to the type that callers receive. */
   protected abstract toPublicLease(held: H): L
 
   using<T>(callback: UnderLease<T, L>): Promise<T>
@@ -50,7 +53,10 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
     throw new WaitTimeoutError(this.name, waitMs, seen && { ...seen, who })
   }
 
-  /** Runs a callback under a lease, then releases. With `waives`, a failure drops `minHold`. */
+  /**
+   * Runs a callback while holding a lease, then releases the lease. With `waiveMinHoldOnError`, a failure of
+   * the callback drops `minHold`.
+   */
   protected runAndRelease<T>(held: H, callback: UnderLease<T, L>, waives: boolean): Promise<T> {
     const failed = waives ? () => held.waiveMinHold() : undefined
     return runWithLease(held, this.toPublicLease(held), {

@@ -9,24 +9,39 @@ import { SingleLock } from './single-lock.js'
 import type { CountingLock } from './lock.js'
 
 /**
- * The re-entrant lock with fencing tokens, on the same keys as Redisson's `RFencedLock`. A lock cannot stop
- * an expired holder from writing; a store that rejects lower tokens can: see `RedisGuard` and `SqlGuard`.
+ * A re-entrant lock whose leases carry increasing fencing tokens, compatible with Redisson's `RFencedLock`. A
+ * lock alone cannot stop a holder from writing after its lease has expired. A store that rejects lower tokens
+ * can: see `RedisGuard` and `SqlGuard`.
  */
 export interface FencedLock extends CountingLock<FencedLease> {
-  /** The highest token issued so far, or 0. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * Returns the highest token issued so far, or 0 if there is none.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   token(): Promise<number>
   /**
-   * Makes all future tokens exceed `floor` (a store's `StaleTokenError.floor`), and resolves to the previous
-   * highest token. Use it when the lock's server has lost its data: the counter restarts at 1, and the store
-   * rejects every holder until it catches up. The counter is never lowered, so it is safe to call this on
-   * every `StaleTokenError` and acquire again.
-   * @throws UnavailableError, WrongTypeError, ClosedError; TypeError or RangeError for a floor outside
-   * 1…2^53−2
+   * Makes all future tokens exceed `floor`, and resolves to the previous highest token.
+   *
+   * Use it when the lock's server has lost its data: tokens then restart at 1, and guarded stores reject
+   * every holder. The counter is never lowered, so it is safe to call this on every `StaleTokenError` and
+   * acquire again.
+   * @throws TypeError or RangeError unless `floor` is an integer from 1 to 2^53−2
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * const lock = holdfast.fencedLock('ledger')
+   * try {
+   *   await lock.using((lease) => doWork(lease.signal))
+   * } catch (error) {
+   *   if (isHoldfastError(error, 'HOLDFAST_STALE_TOKEN')) await lock.raiseToken(error.floor)
+   *   throw error
+   * }
+   * ```
    */
   raiseToken(floor: number): Promise<number>
 }
 
-/** Implements `FencedLock`. */
+/** Implements `FencedLock`: a `SingleLock` whose leases carry a fencing token. */
 export class FencedLockImpl extends SingleLock<FencedLease> implements FencedLock {
   readonly #runtime: LockRuntime
   readonly #target: Target

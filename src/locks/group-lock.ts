@@ -12,7 +12,7 @@ import type { ExclusiveLock } from './lock.js'
 import type { Holder } from './holder.js'
 import { BaseLock } from './base-lock.js'
 
-/** Base class of multi-locks and red locks. Cheap: no I/O and no registration until used. */
+/** The base class of locks that consist of several member locks: multi-locks and red locks. */
 export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
   extends BaseLock<L, H>
   implements ExclusiveLock<L>
@@ -44,8 +44,8 @@ export abstract class GroupLock<L extends Lease, H extends GroupLease & L>
   }
 
   /**
-   * Validates a call's options. `take` calls this rather than being wrapped by it, because call-site capture
-   * counts stack frames.
+   * Validates a call's options. `acquireLease` calls this rather than being wrapped by it, because call-site
+   * capture counts stack frames.
    */
   protected resolveOptions(options: AcquireOptions | undefined, trying: boolean): ResolvedAcquireOptions {
     return resolveAcquireOptions(options, this.runtime.settings, trying)

@@ -6,19 +6,19 @@ import { LOCK_TYPES } from '../lease/targets/lock-type-table.js'
 import type { Target } from '../lease/targets/target.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 
-/** Who holds a lock. */
+/** The holder of a lock, as reported by `lock.holder()` and `holdfast.locks()`. */
 export interface Holder {
   /** The holder's `lease.owner`. */
   readonly owner: string
-  /** How many times the owner has entered. */
+  /** How many times the owner has entered the lock. */
   readonly holdCount: number
   /** Milliseconds until the lock expires; `Infinity` if its key has no TTL. */
   readonly remaining: number
   /** The holder's process; undefined if it has exited or publishes no identity (e.g. Java). */
   readonly process: Identity | undefined
   /**
-   * When the hold began, in epoch milliseconds on the holder's clock. Undefined until published, after a
-   * second or two.
+   * When the hold began, in epoch milliseconds on the holder's clock. Undefined until the holder publishes
+   * it, which it does after holding the lock for a second or two.
    */
   readonly since: number | undefined
   /**
@@ -28,7 +28,7 @@ export interface Holder {
   readonly acquiredAs?: ObjectType | undefined
 }
 
-/** Fetches a lock's holder, or its first reader. @throws what `look` throws */
+/** Fetches a lock's holder, or its first reader. @throws UnavailableError, WrongTypeError, ClosedError */
 export async function fetchHolder(runtime: LockRuntime, target: Target): Promise<Holder | undefined> {
   const seen = await inspectHolders(runtime, target)
   const [found] = [...(seen?.holders ?? [])].filter(([, count]) => count > 0)
@@ -43,7 +43,7 @@ export function toHolder(
   presence: PresenceRecord | undefined,
 ): Holder {
   const entry = presence?.holding.find((held) => held.owner === owner)
-  // Another process wrote the type, perhaps with a later version.
+  // Ignore an unknown type: a process with a later version may have written it.
   const type = Object.values(LOCK_TYPES).find(({ eventType: toldAs }) => toldAs === entry?.type)
   return {
     owner,

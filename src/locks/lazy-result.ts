@@ -2,10 +2,10 @@
 import { warn } from '../diagnostics.js'
 import { awaitingSite, SITE_NOT_CAPTURED } from '../lease/commands/call-sites.js'
 
-/** Where a result came from. */
+/** The lock, callback and call site that produced a result. */
 export interface ResultOrigin {
   readonly displayName: string
-  readonly callback: (...given: never[]) => unknown
+  readonly callback: (...args: never[]) => unknown
   /** The `Holdfast` option of the same name. */
   readonly lazyResults: 'warn' | 'error'
   /** The call site of the acquire, if the object records it. Formatted only on demand. */
@@ -19,7 +19,7 @@ const REMEDIES = {
   'an Observable': 'return lastValueFrom(observable)',
   'a generator': 'iterate over it with for … of',
   'an async iterator': 'iterate over it with for await',
-  'a stream': 'return what resolves at its end, as pipeline() of node:stream/promises does',
+  'a stream': 'await its end, e.g. with pipeline() from node:stream/promises',
 } as const
 
 /**
@@ -39,7 +39,7 @@ export function checkLazyResult(
   const text = code.replace(/\s+/g, ' ')
   const message =
     `The work under '${displayName}' has given back ${kind}, which begins only when it is used: after the release, and ` +
-    `without the lock. Use it inside of the callback: ${REMEDIES[kind]}. The callback: ` +
+    `without the lock. Consume it inside the callback: ${REMEDIES[kind]}. The callback: ` +
     (text.length > MAX_QUOTED_LENGTH ? `${text.slice(0, MAX_QUOTED_LENGTH)}…` : text)
   if (lazyResults === 'error') throw new TypeError(message)
   const at = String(site ?? awaitingSite())
@@ -53,7 +53,7 @@ function lazyKindOf(value: object): keyof typeof REMEDIES | undefined {
   // Test with `in` first: some objects throw when a missing property is read.
   const has = (name: string | symbol): boolean =>
     name in value && typeof Reflect.get(value, name) === 'function'
-  // With `next` it is a Subject, which is already running.
+  // An Observable that has `next` is an RxJS Subject, which is already running.
   if (has('subscribe') && has('pipe') && !has('next')) return 'an Observable'
   if (has('read') && has('pipe')) return isConsumed(value) ? undefined : 'a stream'
   if (has(Symbol.asyncIterator)) return isConsumed(value) ? undefined : 'an async iterator'

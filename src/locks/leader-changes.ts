@@ -18,17 +18,17 @@ import { fetchHolder, type Holder } from './holder.js'
 
 /** The current leader. */
 export interface CurrentLeader extends Holder {
-  /** The token of the term. */
+  /** The fencing token of the leader's term. */
   readonly token: number
 }
 
-/** How to observe. */
+/** Options of `leader.observe()`. */
 export interface ObserveOptions {
   /** Stops the iterator, which then throws the signal's reason. */
   readonly signal?: AbortSignal | undefined
   /**
-   * The longest pause between polls, in milliseconds. With pub/sub, a resignation is seen immediately.
-   * 1…2^53−1.
+   * The longest delay between polls, in milliseconds. With pub/sub, a resignation is seen immediately. Range:
+   * 1 to 2^53−1.
    * @defaultValue 1 000
    */
   readonly pollInterval?: number | undefined
@@ -38,7 +38,9 @@ const KEYS: ReadonlySet<string> = new Set<keyof ObserveOptions>(['signal', 'poll
 const DEFAULT_POLL_MS = 1_000
 const STOPPED = Symbol('left')
 
-/** Fetches the leader and the token of the same term. @throws what `holderOf` throws */
+/**
+ * Fetches the leader and the token of the same term. @throws UnavailableError, WrongTypeError, ClosedError
+ */
 export async function currentLeader(
   runtime: LockRuntime,
   target: Target,

@@ -19,30 +19,66 @@ export type UnderTerm<T> = (term: Term) => T | PromiseLike<T>
  * renewed while the process leads.
  */
 export interface Leader {
-  /** The name, as it was given. */
+  /** The name that was passed to the factory method, without any prefix. */
   readonly name: string
   /**
-   * Waits until this process leads.
-   * @throws WaitTimeoutError when `waitTime` is over, UnavailableError, WrongTypeError, ClosedError, or the
-   * signal's reason
+   * Waits until this process becomes the leader, and resolves to its term. The term is renewed until it is
+   * released or lost. By default there is no time limit.
+   * @throws WaitTimeoutError if `waitTime` (in milliseconds) elapses first
+   * @throws UnavailableError, WrongTypeError, ClosedError, or the reason of an aborted `signal`
+   * @example
+   * ```ts
+   * await using term = await holdfast.leader('scheduler').campaign()
+   * await doWork(term.signal)
+   * ```
    */
   campaign(options?: WaitOptions): Promise<Term>
   /**
-   * Campaigns, runs the callback as leader, and resigns when it settles. If the term is lost first, discards
-   * the callback's result or error, campaigns again and reruns it. Once the `Holdfast` has reached its store,
-   * the campaign continues through any outage, until `signal` aborts or, before the first term, `waitTime` is over.
-   * @throws what the callback or `campaign` throws; ClosedError in a standby when `close()` is called
+   * Campaigns, runs the callback as leader, and resigns when the callback settles. If the term is lost first,
+   * `run` discards the callback's result or error, campaigns again, and reruns the callback.
+   *
+   * Once the `Holdfast` has reached its store, the campaign continues through any outage. It ends early only
+   * if `signal` aborts or, before the first term, `waitTime` elapses.
+   * @throws the callback's error, or the errors of `campaign`
+   * @throws ClosedError if `close()` is called while this process is not the leader
+   * @example
+   * ```ts
+   * await holdfast.leader('scheduler').run(async (term) => {
+   *   while (!term.signal.aborted) await doWork(term.signal)
+   * })
+   * ```
    */
   run<T>(callback: UnderTerm<T>): Promise<T>
-  /** Campaigns and runs the callback as leader. The options apply to each campaign, not to the term. */
+  /**
+   * Campaigns and runs the callback as leader. The options apply to each campaign, not to the term.
+   * @example
+   * ```ts
+   * await holdfast.leader('scheduler').run({ waitTime: 60_000 }, (term) => doWork(term.signal))
+   * ```
+   */
   run<T>(options: WaitOptions, callback: UnderTerm<T>): Promise<T>
-  /** The current leader, if any. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * Returns the current leader, or undefined if there is none.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * const leader = await holdfast.leader('scheduler').current()
+   * console.log(leader?.process?.host ?? 'no leader')
+   * ```
+   */
   current(): Promise<CurrentLeader | undefined>
   /**
-   * Yields the leader (undefined if none) now and after each change. May miss terms that begin and end
-   * between two polls, and yields nothing while the server is unreachable.
-   * @throws during iteration: ClosedError, WrongTypeError, the signal's reason; UnavailableError if the
-   * server refuses
+   * Yields the current leader, and then the new one after each change; undefined means that there is no
+   * leader. It may miss terms that begin and end between two polls, and yields nothing while the server is
+   * unreachable.
+   * @throws during iteration: ClosedError, WrongTypeError, the reason of an aborted `signal`, or
+   * UnavailableError if the server refuses the query
+   * @example
+   * ```ts
+   * for await (const leader of holdfast.leader('scheduler').observe()) {
+   *   console.log('The leader is now', leader?.owner)
+   * }
+   * ```
    */
   observe(options?: ObserveOptions): AsyncIterableIterator<CurrentLeader | undefined>
 }
@@ -89,7 +125,10 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
     return observeLeader(this.runtime, this.#target, options)
   }
 
-  /** Campaigns through outages. A store that has never answered is reported, since its address may be wrong. */
+  /**
+   * Campaigns, retrying through outages. Fails if the store has never answered, because its address may be
+   * wrong.
+   */
   async #campaignThroughOutages(options: CampaignOptions, led: boolean): Promise<HeldLease> {
     const { clock, closingSignal, commands } = this.runtime
     const pauses = new RetryDelays()
@@ -97,7 +136,7 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
       try {
         return this.leaseOrThrow(await this.acquireLease(options, false), options.waitTime)
       } catch (error) {
-        // A finite `waitTime` is over by now. A former leader outlasts the outage regardless.
+        // A finite `waitTime` has already elapsed here. A former leader keeps retrying regardless.
         const continues = led || (commands.reached && options.waitTime === Infinity)
         if (!continues || !isTransient(error)) throw error
       }
@@ -114,7 +153,7 @@ export class LeaderElection extends SingleLock<Term> implements Leader {
 
 function asTerm(lease: HeldLease): Term {
   if (lease instanceof HeldTerm) return lease
-  throw new TypeError(`The lease of lock '${lease.lock}' is no term`)
+  throw new TypeError(`The lease of lock '${lease.lock}' is not a leader's term`)
 }
 
 /**

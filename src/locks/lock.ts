@@ -9,7 +9,7 @@ export type UnderLease<T, L extends Lease = Lease> = (lease: L) => T | PromiseLi
 /** The result of `tryUsing`. */
 export type TryUsingResult<T> = Acquired<T> | NotAcquired
 
-/** The callback ran. */
+/** The result of `tryUsing` when the lock was acquired and the callback ran. */
 export interface Acquired<T> {
   /** The lock was acquired. */
   readonly acquired: true
@@ -17,65 +17,117 @@ export interface Acquired<T> {
   readonly value: T
 }
 
-/** Somebody else had the lock; the callback did not run. */
+/** The result of `tryUsing` when the lock was busy, so the callback did not run. */
 export interface NotAcquired {
   /** The lock was busy. */
   readonly acquired: false
 }
 
-/** The methods shared by all locks with one holder at a time. */
+/** The methods that every type of lock has. */
 export interface ExclusiveLock<L extends Lease = Lease> {
-  /** The name, as it was given. */
+  /** The name that was passed to the factory method, without any prefix. */
   readonly name: string
   /**
-   * Waits for the lock, by default until `signal` aborts.
-   * @throws WaitTimeoutError when `waitTime` is over, UnavailableError, WrongTypeError, ClosedError, or the
-   * signal's reason
+   * Waits for the lock and resolves to a lease, which the caller must release. By default there is no time
+   * limit, and the lease is renewed until it is released.
+   * @throws WaitTimeoutError if `waitTime` (in milliseconds) elapses first
+   * @throws UnavailableError, WrongTypeError, ClosedError, or the reason of an aborted `signal`
+   * @example
+   * ```ts
+   * await using lease = await holdfast.lock('report').acquire({ waitTime: 5_000 })
+   * await buildReport(lease.signal)
+   * ```
    */
   acquire(options?: AcquireOptions): Promise<L>
   /**
-   * Tries once, or for `waitTime`. Resolves to null if the lock is busy.
-   * @throws UnavailableError, WrongTypeError, ClosedError, or the signal's reason
+   * Tries to acquire the lock, and resolves to a lease, or to null if the lock is busy. Makes one attempt
+   * unless `waitTime` (in milliseconds) is set.
+   * @throws UnavailableError, WrongTypeError, ClosedError, or the reason of an aborted `signal`
+   * @example
+   * ```ts
+   * await using lease = await holdfast.lock('report').tryAcquire()
+   * if (lease !== null) await buildReport(lease.signal)
+   * ```
    */
   tryAcquire(options?: AcquireOptions): Promise<L | null>
   /**
-   * Acquires, runs the callback, releases. If the lease is lost, `lease.signal` aborts, but the callback is
-   * still awaited and its error takes precedence.
-   * @throws what the callback throws; LeaseLostError with the callback's `value` if the lease was lost; what
-   * `acquire` throws
+   * Acquires the lock, runs the callback, releases the lock, and resolves to the callback's result. If the
+   * lease is lost, `lease.signal` aborts, but the callback is still awaited.
+   * @throws the callback's error, which takes precedence over a lost lease
+   * @throws LeaseLostError if the lease was lost; its `value` is the callback's result
+   * @throws the errors of `acquire`
+   * @example
+   * ```ts
+   * const report = await holdfast.lock('report').using((lease) => buildReport(lease.signal))
+   * ```
    */
   using<T>(callback: UnderLease<T, L>): Promise<T>
-  /** Acquires with these options, runs the callback, releases. */
+  /**
+   * Acquires the lock with these options, runs the callback, and releases the lock. Times are in
+   * milliseconds.
+   * @throws the callback's error, LeaseLostError if the lease was lost, or the errors of `acquire`
+   * @example
+   * ```ts
+   * await holdfast.lock('report').using({ waitTime: 5_000 }, (lease) => buildReport(lease.signal))
+   * ```
+   */
   using<T>(options: AcquireOptions, callback: UnderLease<T, L>): Promise<T>
-  /** Like `using`, but tries only once, or for `waitTime`. @throws as `using`, but not when busy */
+  /**
+   * Runs the callback under the lock if the lock is free, and otherwise resolves to `{ acquired: false }`.
+   * @throws the errors of `using`, except WaitTimeoutError
+   * @example
+   * ```ts
+   * const result = await holdfast.lock('report').tryUsing((lease) => buildReport(lease.signal))
+   * if (result.acquired) console.log(result.value)
+   * ```
+   */
   tryUsing<T>(callback: UnderLease<T, L>): Promise<TryUsingResult<T>>
-  /** Tries to acquire with these options, and runs the callback on success. */
+  /**
+   * Tries to acquire the lock with these options, and runs the callback on success. Makes one attempt unless
+   * `waitTime` (in milliseconds) is set.
+   * @throws the errors of `using`, except WaitTimeoutError
+   * @example
+   * ```ts
+   * // Of several hosts that start this job within a minute, only one runs it.
+   * await holdfast.lock('nightly').tryUsing({ minHold: 60_000 }, (lease) => doWork(lease.signal))
+   * ```
+   */
   tryUsing<T>(options: AcquireOptions, callback: UnderLease<T, L>): Promise<TryUsingResult<T>>
   /**
-   * Whether anybody holds the lock. Asks the primary.
+   * Checks whether any process holds the lock. Reads from the primary, never from a replica.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   isLocked(): Promise<boolean>
   /**
-   * Whether this owner (`lease.owner`) holds the lock.
+   * Checks whether the given owner, a value of `lease.owner`, holds the lock.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   isHeldBy(owner: string): Promise<boolean>
   /**
-   * The holder of the lock (or of this side of a read/write lock), if any; the first if there are several
-   * readers.
+   * Returns the holder of the lock, or undefined if it is free. For a read/write lock, returns the holder of
+   * this side, or the first of several readers.
    * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * const holder = await holdfast.lock('report').holder()
+   * console.log(holder?.process?.host, holder?.remaining)
+   * ```
    */
   holder(): Promise<Holder | undefined>
   /**
-   * Milliseconds until the lock expires: 0 if free, `Infinity` if its key has no TTL.
+   * Returns the milliseconds until the lock expires: 0 if it is free, `Infinity` if its key has no TTL.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   remainingTime(): Promise<number>
   /**
-   * For operators: frees the lock regardless of its holder, who finds out at the next renewal. Resolves to
-   * whether it was held.
-   * @throws UnavailableError, ClosedError, WrongTypeError (data of another kind stays untouched)
+   * Frees the lock regardless of its holder, and resolves to whether it was held. Meant for operators: the
+   * holder keeps running, and detects the loss only at its next renewal.
+   * @throws WrongTypeError if the key holds other data, which is left unchanged
+   * @throws UnavailableError, ClosedError
+   * @example
+   * ```ts
+   * if (await holdfast.lock('report').forceRelease()) console.log('Freed a stuck lock')
+   * ```
    */
   forceRelease(): Promise<boolean>
 }
@@ -83,71 +135,77 @@ export interface ExclusiveLock<L extends Lease = Lease> {
 /** A lock that counts how many times its holder has entered. */
 export interface CountingLock<L extends Lease = Lease> extends ExclusiveLock<L> {
   /**
-   * The hold count of `owner` (by default the current holder), or 0 if not held.
+   * Returns how many times `owner` has entered the lock, or 0 if it does not hold it. `owner` defaults to the
+   * current holder.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   holdCount(owner?: string): Promise<number>
 }
 
 /**
- * The re-entrant lock: a hash owner → hold count, on the same key as Redisson's `RLock`. Nested use of the
- * same lock inside `using` or `lease.run` enters it once more.
+ * A re-entrant lock: acquiring it again inside `using` or `lease.run` raises its hold count instead of
+ * waiting. On Redis it is a hash from owner to hold count, compatible with Redisson's `RLock`.
  */
 export type Lock = CountingLock
 
-/** How a lock behaves. */
+/** Options of `holdfast.lock()`. */
 export interface LockOptions extends NestingOptions {
   /**
-   * False: nested use throws `SelfHeldError` instead of entering (Redisson's `getNonReentrantLock`).
+   * Whether a nested call re-enters the lock. If false, it throws `SelfHeldError`, like Redisson's
+   * `getNonReentrantLock`.
    * @defaultValue true
    */
   readonly reentrant?: boolean | undefined
 }
 
 /**
- * The fair lock, on the same keys as Redisson's `RFairLock`. Waiters of all processes queue in the store and
- * acquire in arrival order. A waiter that gives up leaves the queue. A dead waiter keeps its position for its
- * `waitTime` (or else `fairLockWaitTimeout`); the next attempt then removes it.
+ * A lock that waiters of all processes acquire in arrival order, compatible with Redisson's `RFairLock`. A
+ * waiter that times out or aborts leaves the queue. A crashed waiter keeps its position for its `waitTime`,
+ * or for `fairLockWaitTimeout` if it had none; the next attempt then removes it.
  */
 export type FairLock = CountingLock
 
-/** How a fair lock behaves. */
+/** Options of `holdfast.fairLock()`. */
 export interface FairLockOptions extends NestingOptions {
   /**
-   * False: nested use throws `SelfHeldError` instead of entering (Redisson's `getNonReentrantFairLock`).
+   * Whether a nested call re-enters the lock. If false, it throws `SelfHeldError`, like Redisson's
+   * `getNonReentrantFairLock`.
    * @defaultValue true
    */
   readonly reentrant?: boolean | undefined
 }
 
 /**
- * The re-entrant lock without pub/sub, on the same key as Redisson's spin lock: waiters retry with backoff.
- * Suits large numbers of locks that are held for milliseconds.
+ * A re-entrant lock whose waiters poll with backoff instead of using pub/sub, compatible with Redisson's spin
+ * lock. It suits large numbers of locks that are each held for milliseconds.
  */
 export type SpinLock = CountingLock
 
-/** How a spin lock waits. */
+/** Options of `holdfast.spinLock()`. */
 export interface SpinLockOptions extends NestingOptions {
   /**
-   * The pauses between attempts.
-   * @defaultValue `exponentialBackoff()`: from 1 ms, doubling with jitter, to 128 ms
+   * The policy for the delays between a waiter's attempts.
+   * @defaultValue `exponentialBackoff()`: starts at 1 ms and doubles, with jitter, up to 128 ms
    */
   readonly backoff?: BackoffPolicy | undefined
 }
 
 /**
- * The plain lock: one string key, `SET key token NX PX` and compare-and-delete, as in Redis' own
- * documentation; interoperable with other libraries that do the same. It does not re-enter.
+ * A lock that is not re-entrant. On Redis it is one string key, acquired with `SET key token NX PX` and
+ * released by compare-and-delete, so it is compatible with other libraries that follow Redis' documented
+ * pattern.
  */
 export type Mutex = ExclusiveLock
 
 /**
- * Many readers or one writer, on the same keys as Redisson's `RReadWriteLock`. Both sides re-enter inside
- * `using` and `lease.run`. A read inside the caller's own write is granted and may outlive the write
- * (downgrade). A write inside a read throws `UpgradeError` at once, unless a write encloses both.
+ * A lock that admits many readers or one writer, compatible with Redisson's `RReadWriteLock`.
+ *
+ * Both sides are re-entrant inside `using` and `lease.run`. The holder of the write lock may also acquire the
+ * read lock, and keep it after releasing the write lock (a downgrade). Acquiring the write lock while holding
+ * only the read lock throws `UpgradeError`.
  */
 export interface ReadWriteLock {
-  /** The name, as it was given. */
+  /** The name that was passed to the factory method, without any prefix. */
   readonly name: string
   /**
    * The shared lock. Even a lease with a `leaseTime` is confirmed with the server every third of

@@ -14,9 +14,11 @@ import type { ExclusiveLock } from './lock.js'
 import { RedLockImpl } from './red-lock.js'
 
 /**
- * Several locks acquired as one: all or none. `isLocked` is true if any member is held, since a caller would
- * then have to wait; `isHeldBy` requires every member; `remainingTime` is the time until all expire;
- * `forceRelease` frees every member.
+ * Several locks that are acquired together: all or none.
+ * - `isLocked` is true if any member is held, since a caller would then have to wait.
+ * - `isHeldBy` is true if the owner holds every member.
+ * - `remainingTime` is the time until all members have expired.
+ * - `forceRelease` frees every member.
  */
 export type MultiLock = ExclusiveLock<MultiLease>
 
@@ -26,7 +28,7 @@ interface MemberLock {
   readonly member: GroupMember
 }
 
-/** Implements `MultiLock`. */
+/** Implements `MultiLock`. Nested multi-locks are flattened into one list of members. */
 export class MultiLockImpl extends GroupLock<MultiLease, HeldMultiLease> implements MultiLock {
   readonly memberLocks: readonly MemberLock[]
   readonly #members: readonly GroupMember[]
@@ -90,11 +92,13 @@ function flattenLocks(locks: unknown): readonly MemberLock[] {
   return locks.flatMap((lock: unknown): readonly MemberLock[] => {
     if (lock instanceof MultiLockImpl) return lock.memberLocks
     if (lock instanceof SingleLock || lock instanceof RedLockImpl) return [{ lock, member: lock.asMember }]
-    throw new TypeError(`locks must hold locks made by Holdfast, but one of them is ${describeValue(lock)}`)
+    throw new TypeError(
+      `locks must contain only locks created by Holdfast, but one is ${describeValue(lock)}`,
+    )
   })
 }
 
-/** A lock that was given twice is taken once. */
+/** Removes duplicate locks. If one duplicate is not re-entrant, that one is kept. */
 function deduplicate(parts: readonly MemberLock[]): readonly MemberLock[] {
   const kept: MemberLock[] = []
   const indicesByName = new Map<string, readonly number[]>()
@@ -108,7 +112,7 @@ function deduplicate(parts: readonly MemberLock[]): readonly MemberLock[] {
   return kept
 }
 
-/** @throws RangeError if they are two kinds of lock under one name */
+/** Whether two members are the same lock. @throws RangeError if they share a name but differ in type */
 function isSameMember(one: GroupMember, other: GroupMember): boolean {
   if (one.runtime !== other.runtime || one.quorumKey !== other.quorumKey) return false
   if (!sameLock(one.target, other.target)) return false

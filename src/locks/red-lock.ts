@@ -20,25 +20,28 @@ import { checkOwner } from './single-lock.js'
 import type { ExclusiveLock } from './lock.js'
 
 /**
- * One lock over several independent servers. Holding it takes a majority, so it survives the loss of the
- * rest. Each server stores the re-entrant lock of that name. Queries go by majority: `isLocked` if a majority
- * is held, `isHeldBy` if this owner holds one, `remainingTime` until no majority is held. They throw
- * QuorumError if too few servers answer.
+ * One lock over several independent servers. A holder needs a majority of them, so the lock survives the
+ * failure of the rest. Each server stores a re-entrant lock with the same name.
+ *
+ * Queries use the majority too, and throw `QuorumError` if too few servers answer:
+ * - `isLocked` is true if the lock is held on a majority.
+ * - `isHeldBy` is true if the owner holds it on a majority.
+ * - `remainingTime` is the time until it is no longer held on a majority.
  */
 export type RedLock = ExclusiveLock
 
-/** How a lock over several servers behaves. */
+/** Options of `holdfast.redLock()`. */
 export interface RedLockOptions extends NestingOptions {
   /**
-   * How long one attempt waits for a member, in milliseconds. 1…2^53−1.
-   * @defaultValue a tenth of the lease time, from 50 to 500
+   * How long one attempt waits for a member, in milliseconds. Range: 1 to 2^53−1.
+   * @defaultValue a tenth of the lease time, but at least 50 and at most 500
    */
   readonly memberTimeout?: number | undefined
 }
 
 const OPTION_KEYS: ReadonlySet<string> = new Set<keyof RedLockOptions>(['memberTimeout', 'nesting'])
 
-/** Makes the lock over these members. @throws TypeError or RangeError */
+/** Validates a red lock's options and builds its configuration. @throws TypeError or RangeError */
 export function createQuorumLock(
   name: string,
   members: readonly QuorumMember[],
@@ -59,7 +62,7 @@ export function createQuorumLock(
   }
 }
 
-/** Implements `RedLock`. */
+/** Implements `RedLock` by sending each operation to all members and counting their replies. */
 export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements RedLock {
   readonly #lock: QuorumLockConfig
 
@@ -131,7 +134,10 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
     return { displayName, quorum, size: members.length }
   }
 
-  /** Whether `question` holds on a majority; settles as soon as that is certain. @throws QuorumError */
+  /**
+   * Whether `predicate` is true on a majority of members. Settles as soon as the result is certain.
+   * @throws QuorumError
+   */
   #majority(question: (seen: Holders | undefined) => boolean): Promise<boolean> {
     const { members, quorum } = this.#lock
     if (this.runtime.closed) return Promise.reject(new ClosedError(this.name))

@@ -6,7 +6,7 @@ import { describeValue } from '../options/option-checks.js'
 import type { AcquireOptions, ResolvedHoldfastOptions } from '../options/options.js'
 import { checkLazyResult } from './lazy-result.js'
 
-/** A lease that work can run under. */
+/** A lease or semaphore grant that can run a callback, as `using` requires. */
 export interface RunnableLease {
   /** The name of the object. */
   readonly lock: string
@@ -15,16 +15,16 @@ export interface RunnableLease {
   /** The call site of the acquire, if recorded. */
   readonly origin?: CallSite | string | undefined
   readonly lossReason: LossReason | undefined
-  /** `confirm()` proved ownership for the work's writes, whatever happened to the lease later. */
+  /** Whether `confirm()` verified ownership for the callback's writes, even if the lease expired later. */
   readonly confirmed?: boolean
   /** The fixed lease time, if there is one. */
   readonly fixedLeaseMs: number | undefined
-  /** Runs a callback in its scope. */
+  /** Runs a callback in the lease's async scope. */
   runCallback<T>(callback: () => T | PromiseLike<T>, terms: CallbackTraits): Promise<T>
   release(): Promise<string>
 }
 
-/** What to run, and with which settings. */
+/** The callback and settings for `runWithLease`. */
 interface RunOptions<T, L> {
   readonly callback: (lease: L) => T | PromiseLike<T>
   readonly settings: Pick<ResolvedHoldfastOptions, 'lazyResults'>
@@ -32,7 +32,7 @@ interface RunOptions<T, L> {
   readonly onFailure?: (() => void) | undefined
 }
 
-/** Runs the callback under a lease and releases it; see `using`. */
+/** Runs the callback while holding a lease, then releases the lease. Implements the contract of `using`. */
 export async function runWithLease<T, L>(
   lease: RunnableLease,
   publicLease: L,
@@ -58,7 +58,8 @@ export async function runWithLease<T, L>(
   const { lossReason, fixedLeaseMs: leaseMs } = lease
   const outcome = await lease.release()
   const reason = lossReason ?? (outcome === 'expired' || outcome === 'stolen' ? outcome : undefined)
-  // Expiry after `confirm()` is not a loss: it may have come before the COMMIT, when nobody else could enter.
+  // Expiry after `confirm()` is not a loss: until the transaction commits, no other caller can acquire the
+  // lock.
   const expiredAfterConfirm = reason === 'expired' && lease.confirmed === true
   if (reason !== undefined && !expiredAfterConfirm)
     throw new LeaseLostError(lease.lock, { reason, leaseMs }, value)
@@ -73,7 +74,7 @@ interface UsingArguments<C> {
   readonly waiveMinHoldOnError: boolean
 }
 
-/** The arguments of `using`, with or without options. @throws TypeError */
+/** Parses the arguments of `using`: `([options], callback)`. @throws TypeError */
 export function parseUsingArguments<C extends (...given: never[]) => unknown>(
   first: AcquireOptions | C,
   second: C | undefined,

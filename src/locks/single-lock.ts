@@ -37,7 +37,10 @@ export interface LockConfig<L extends Lease> extends Reentry {
   readonly toPublicLease: (lease: HeldLease) => L
 }
 
-/** Implements the lock interfaces. Cheap: no I/O and no registration until used. */
+/**
+ * A lock with one name on one store, as opposed to a `GroupLock`. `L` is the type of lease that it returns.
+ * Creating one does no I/O and registers nothing.
+ */
 export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implements CountingLock<L> {
   readonly #runtime: LockRuntime
   readonly #config: LockConfig<L>
@@ -66,7 +69,8 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
       target,
       reentrant,
       quorumKey: undefined,
-      // A non-reentrant lock that the scope already holds is acquired separately, since it may throw.
+      // Plain locks are acquired in one batch. A non-reentrant lock that the caller already holds is acquired
+      // separately, because that may throw.
       get batchable() {
         return target.type === 'lock' && (reentrant || runtime.scope.find(target) === undefined)
       },
@@ -145,7 +149,7 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
     return this.#config.toPublicLease(lease)
   }
 
-  /** Builds the request for `acquire` and `tryAcquire`, which return the lease. */
+  /** Builds the request for `acquire` and `tryAcquire`, whose caller releases the lease manually. */
   #manualRequest(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
     const wanted = this.#request(options, trying)
     // Record the read, so that further reads in this async call tree can pass waiting writers.
@@ -168,7 +172,7 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
   }
 }
 
-/** A lock object with plain leases. */
+/** A `SingleLock` whose leases have no fencing token: a lock, fair lock, mutex, read lock or write lock. */
 export class PlainLeaseLock extends SingleLock<Lease> {
   /** A boolean `reentry` is short for `{ reentrant }`. */
   constructor(runtime: LockRuntime, target: Target, reentry: Reentry | boolean) {
@@ -181,7 +185,7 @@ function asPlainLease(lease: HeldLease): Lease {
   return lease
 }
 
-/** Checks an owner. @throws TypeError */
+/** Checks that an owner id is a non-empty string. @throws TypeError */
 export function checkOwner(owner: unknown): string {
   if (typeof owner === 'string' && owner !== '') return owner
   throw new TypeError(`owner must be a non-empty string, but is ${describeValue(owner)}`)

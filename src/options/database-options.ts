@@ -3,8 +3,9 @@ import { describeValue, checkRange } from './option-checks.js'
 /** Options for PostgreSQL, MySQL and MariaDB. */
 export interface DatabaseOptions {
   /**
-   * The lock table, preferably with its schema: `'public.holdfast_locks'`. Programs with different tables do not
-   * exclude each other. Case matters. Put a part with characters other than letters, digits and `_` in double quotes.
+   * The name of the lock table, preferably with its schema: `'public.holdfast_locks'`. Programs that use
+   * different tables do not exclude each other. The name is case-sensitive. Use double quotes around a schema
+   * or table name that has characters other than letters, digits and `_`.
    * @defaultValue `'holdfast_locks'`
    */
   readonly table?: string | undefined
@@ -13,7 +14,11 @@ export interface DatabaseOptions {
    * @defaultValue `true`
    */
   readonly createTable?: boolean | undefined
-  /** The most connections Holdfast opens for statements; idle ones are closed. 1…100. @defaultValue 3 */
+  /**
+   * The maximum number of connections that Holdfast opens for statements. Idle ones are closed. Range: 1 to
+   * 100.
+   * @defaultValue 3
+   */
   readonly connections?: number | undefined
 }
 
@@ -51,7 +56,7 @@ export function resolveDatabase({ table, createTable, connections }: DatabaseOpt
   return { table: parseTableName(table), createTable: createTable ?? true, connections: poolSize }
 }
 
-/** Writes a table's name as the option `table` accepts it. */
+/** Formats a table's name in the syntax of the `table` option. */
 export function formatTableName({ schema, name }: TableName): string {
   const parts = schema === undefined ? [name] : [schema, name]
   return parts.map((part) => (/^\w+$/.test(part) ? part : `"${part.replaceAll('"', '""')}"`)).join('.')

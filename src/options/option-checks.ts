@@ -9,7 +9,10 @@ export interface Range {
 /** The longest finite duration, in milliseconds. */
 export const MAX_DURATION_MS: number = Number.MAX_SAFE_INTEGER
 
-/** Validates a count. @throws TypeError or RangeError naming the option, the bounds and the value */
+/**
+ * Checks that a value is a safe integer of at least `min`.
+ * @throws TypeError or RangeError naming the option, the bounds and the value
+ */
 export function checkInteger(value: unknown, option: string, min = 1): number {
   if (typeof value !== 'number' || Number.isNaN(value))
     throw new TypeError(`${option} must be a number, but is ${describeValue(value)}`)
@@ -19,7 +22,7 @@ export function checkInteger(value: unknown, option: string, min = 1): number {
   )
 }
 
-/** Checks a lock's name; `what` begins the messages. @throws TypeError or RangeError */
+/** Checks a lock's name. Error messages start with `label`. @throws TypeError or RangeError */
 export function checkName(name: unknown, label = "A lock's name"): string {
   if (typeof name !== 'string')
     throw new TypeError(`${label} must be a string, but is ${describeValue(name)}`)
@@ -39,7 +42,7 @@ export function checkMappedName(mapped: unknown, name: string): string {
   try {
     return checkName(mapped)
   } catch (error) {
-    if (isError(error)) error.message += `: this is what nameMapper returns for '${name}'`
+    if (isError(error)) error.message += ` (returned by nameMapper for '${name}')`
     throw error
   }
 }
@@ -81,7 +84,10 @@ export function describeValue(value: unknown): string {
   }
 }
 
-/** Checks a number. @throws TypeError or RangeError naming the option, its bounds and the value */
+/**
+ * Checks that a value is a number within the bounds.
+ * @throws TypeError or RangeError naming the option, its bounds and the value
+ */
 export function checkRange(value: unknown, option: string, { min, max }: Range): number {
   if (typeof value !== 'number' || Number.isNaN(value))
     throw new TypeError(`${option} must be a number, but is ${describeValue(value)}`)
@@ -90,7 +96,7 @@ export function checkRange(value: unknown, option: string, { min, max }: Range):
   return value
 }
 
-/** Checks a signal. @throws TypeError */
+/** Checks that a value is an `AbortSignal`. @throws TypeError */
 export function checkAbortSignal(value: unknown): AbortSignal {
   // Duck-typed, because test environments have their own AbortSignal class.
   const shape = value as Partial<AbortSignal> | null

@@ -28,59 +28,70 @@ export type Nesting = 'context' | 'within'
 /** Options of a re-entrant lock. */
 export interface NestingOptions {
   /**
-   * Which calls re-enter this lock: see the `Holdfast` option `nesting`.
-   * @defaultValue the `Holdfast` setting
+   * Which nested calls re-enter this lock: see {@link HoldfastOptions.nesting}.
+   * @defaultValue the `nesting` option of the `Holdfast`
    */
   readonly nesting?: 'context' | 'within' | undefined
 }
 
 /** Defaults for acquire options that a call omits. */
 export interface AcquireDefaults {
-  /** For `acquire` and `using`. @defaultValue `Infinity` */
+  /** How long `acquire` and `using` wait, in milliseconds. @defaultValue `Infinity` */
   readonly waitTime?: number | undefined
-  /** @defaultValue none: the watchdog keeps locks alive */
+  /**
+   * The fixed lease time, in milliseconds, after which the server frees a lock.
+   * @defaultValue none: the watchdog renews each lease until it is released
+   */
   readonly leaseTime?: number | undefined
 }
 
 /** Settings of a `Holdfast`. All times are milliseconds. */
 export interface HoldfastOptions extends DatabaseOptions {
-  /** Prepended to every name. @defaultValue `''` */
+  /** A prefix for the name of every object in the store. @defaultValue `''` */
   readonly keyPrefix?: string | undefined
   /** Maps every name before `keyPrefix` is added. @defaultValue the name itself */
   readonly nameMapper?: ((name: string) => string) | undefined
   /**
-   * The TTL of leases without `leaseTime`; they are renewed every third of it. 100…2^53−1.
+   * The TTL, in milliseconds, of leases without a `leaseTime`. The watchdog renews them every third of this
+   * time. Range: 100 to 2^53−1.
    * @defaultValue 30 000
    */
   readonly lockWatchdogTimeout?: number | undefined
   /**
-   * How long a fair lock keeps a dead waiter queued if it had no `waitTime`. The default is Redisson's.
-   * 1…2^53−1.
+   * How long a fair lock keeps a crashed waiter in its queue, in milliseconds, if the waiter had no
+   * `waitTime`. The default matches Redisson's. Range: 1 to 2^53−1.
    * @defaultValue 300 000
    */
   readonly fairLockWaitTimeout?: number | undefined
-  /** The timeout of each command to the server. 1…2^53−1. @defaultValue 3 000 */
+  /**
+   * The timeout of each command to the server, in milliseconds. Range: 1 to 2^53−1.
+   * @defaultValue 3 000
+   */
   readonly commandTimeout?: number | undefined
   /**
-   * How long a call without `waitTime` retries an unreachable server before failing; may overrun by one
-   * `commandTimeout`. 0…∞.
+   * How long a call without a `waitTime` retries an unreachable server before it fails, in milliseconds. The
+   * call may take up to one `commandTimeout` longer. Range: 0 to `Infinity`.
    * @defaultValue 10 000
    */
   readonly unavailableAfter?: number | undefined
   /**
-   * After this time a lease counts as lost (`max-hold`): its signal aborts and renewal ends; the key stays
-   * until its release or the end of its TTL. 1…∞.
+   * The longest time that a lease may be held, in milliseconds. After that, its signal aborts with the reason
+   * `max-hold` and renewal stops. The lock stays taken until it is released or its TTL elapses. Range: 1 to
+   * `Infinity`.
    * @defaultValue `Infinity`
    */
   readonly maxHold?: number | undefined
   /**
-   * Allowed drift between client and server clocks, as a fraction of the lease time; 2 ms are added. 0…0.5.
+   * The allowed drift between client and server clocks, as a fraction of the lease time. The client treats a
+   * lease as expired earlier by this fraction plus 2 ms. Range: 0 to 0.5.
    * @defaultValue 0.01
    */
   readonly clockDrift?: number | undefined
   /**
-   * How waiters learn of releases. `'auto'`: a dedicated connection, open while calls wait and briefly after.
-   * `'off'`: polling. Or pass a client used only for subscribing.
+   * How waiters are notified of releases:
+   * - `'auto'`: over a dedicated connection, which is open while calls wait and briefly afterwards.
+   * - `'off'`: not at all; waiters poll.
+   * - A client: over this client, which must be used only for subscribing.
    * @defaultValue `'auto'`
    */
   readonly subscriber?: 'auto' | 'off' | object | undefined
@@ -91,49 +102,55 @@ export interface HoldfastOptions extends DatabaseOptions {
    */
   readonly shardedPubSub?: 'auto' | 'on' | 'off' | undefined
   /**
-   * Whether locks with different names may share a Redis script, which is unsafe behind a sharding proxy. `'auto'`:
-   * if `INFO` reports a standalone server, or within one slot of a cluster. `'on'`: you guarantee that the address
-   * leads to one server. `'off'`: never.
+   * Whether commands for different locks may be batched into one Redis script. Batching is unsafe behind a
+   * sharding proxy.
+   * - `'auto'`: batch if `INFO` reports a standalone server, or within one slot of a cluster.
+   * - `'on'`: batch; you guarantee that the address leads to one server.
+   * - `'off'`: never batch.
    * @defaultValue `'auto'`
    */
   readonly batching?: 'auto' | 'on' | 'off' | undefined
   /**
-   * How a grant waits for replicas, if any. By default it waits up to a second for the first. (Redisson waits
-   * up to a second for all, then requires one: the same guarantee, but slower.)
+   * How many Redis replicas must acknowledge a grant, and how long to wait for them. By default, if the
+   * server has replicas, a grant waits up to a second for the first. Redisson gives the same guarantee more
+   * slowly: it waits up to a second for all, then requires one.
    * @defaultValue `{ acks: 'any', timeout: 1_000 }`
    */
   readonly replication?: ReplicationOptions | undefined
   /**
-   * Whether a lock passes between waiting callers of this process without a command. Each queued caller gets
-   * one turn before other processes get theirs; hand-offs stop 10 ms after the grant.
+   * Whether a released lock passes directly to the next waiter in this process, without a round trip to the
+   * server. Each queued caller gets the lock once before other processes can compete for it, and hand-offs
+   * stop 10 ms after the server's grant.
    * @defaultValue true
    */
   readonly handOff?: boolean | undefined
   /**
-   * Which calls re-enter a lock held by their async context. `'context'`: all, even unrelated calls that
-   * inherited the context through a queue, timer, server or batch; a call that the holder does not await
-   * causes a process warning, once per call site. `'within'`: only calls inside `lease.run` or with the
-   * `within` option; others wait.
+   * Which calls re-enter a lock that their async context holds:
+   * - `'context'`: all of them, even unrelated calls that inherited the context through a queue, timer,
+   *   server or batch. A call that the holder does not await causes a process warning, once per call site.
+   * - `'within'`: only calls inside `lease.run` or with the `within` option. Other calls wait.
    * @defaultValue `'context'`
    */
   readonly nesting?: 'context' | 'within' | undefined
   /**
-   * What happens if a callback under a lock or permit returns an unconsumed Observable, iterator or stream,
-   * whose work would run after the release. `'warn'`: a process warning, once per call site. `'error'`: the
-   * call rejects with a `TypeError`.
+   * What happens if the callback of `using` returns an unconsumed Observable, iterator or stream, whose work
+   * would run after the release:
+   * - `'warn'`: a process warning is emitted, once per call site.
+   * - `'error'`: the call rejects with a `TypeError`.
    * @defaultValue `'warn'`
    */
   readonly lazyResults?: 'warn' | 'error' | undefined
   /**
-   * After waiting this long, a call reports once what blocks it, as a process warning and a `long-wait`
-   * diagnosis. Calls waiting for the same object share one report. 0…∞; 0 disables it.
+   * After waiting this many milliseconds, a call reports once what blocks it, as a process warning and a
+   * `long-wait` diagnosis. Calls that wait for the same object share one report. 0 disables the report.
    * @defaultValue 30 000
    */
   readonly longWait?: number | undefined
   /**
-   * What this process publishes about itself while it holds or awaits a lock, for messages and holder
-   * queries; `false` for nothing. Visible to anyone who can read the store.
-   * @defaultValue machine and process id
+   * The details that this process publishes about itself while it holds or waits for a lock; `false`
+   * publishes nothing. They appear in error messages and `holder()`, and anyone who can read the store can
+   * see them.
+   * @defaultValue the host name and process id
    */
   readonly identity?: false | IdentityOptions | undefined
   /** Defaults for options that a call omits; `waitTime` is for `acquire` and `using` only. */
@@ -150,66 +167,75 @@ export interface HoldfastOptions extends DatabaseOptions {
   readonly clock?: Clock | undefined
 }
 
-/** The part of a lease that `within` needs. */
+/** A lease of any type of lock, as accepted by the `within` option. */
 export interface AnyLease {
-  /** The name of its lock. */
+  /** The name of the lease's lock. */
   readonly lock: string
-  /** Its owner. */
+  /** The lease's owner id. */
   readonly owner: string
 }
 
-/** How to acquire. All times are milliseconds; fractions are rounded up. */
+/** Options for acquiring a lock. All times are in milliseconds; fractions are rounded up. */
 export interface AcquireOptions {
   /**
-   * How long to wait: 0 one attempt, `Infinity` until `signal` aborts.
+   * How long to wait for the lock, in milliseconds. 0 makes one attempt; `Infinity` waits until `signal`
+   * aborts.
    * @defaultValue `Infinity` for `acquire` and `using`, 0 for `tryAcquire` and `tryUsing`
    */
   readonly waitTime?: number | undefined
   /**
-   * After this time the server frees the lock by itself. 1…2^53−1.
-   * @defaultValue none: the watchdog keeps the lock alive
+   * A fixed lease time in milliseconds, after which the server frees the lock. Range: 1 to 2^53−1.
+   * @defaultValue none: the watchdog renews the lease until it is released
    */
   readonly leaseTime?: number | undefined
-  /** Aborts the wait, never a held lease. The call rejects with the signal's reason. */
+  /** Aborts the wait: the call rejects with the signal's reason. It has no effect once the lock is held. */
   readonly signal?: AbortSignal | undefined
-  /** A lease of the same lock to re-enter. */
+  /** A held lease of the same lock. The call re-enters that lease instead of waiting for it. */
   readonly within?: AnyLease | undefined
   /**
-   * Keeps the lock taken for this long after the grant, even if released earlier. For a job that several
-   * hosts start, choose more than their clock skew and well below the job's period. 0…2^53−1.
+   * Keeps the lock taken for this many milliseconds after the grant, even if it is released earlier. For a
+   * scheduled job that several hosts start, choose more than their clock skew and well below the job's
+   * period. Range: 0 to 2^53−1, and at most `leaseTime`.
    * @defaultValue 0
    */
   readonly minHold?: number | undefined
   /**
-   * Whether `minHold` also counts when the callback of `using` or `tryUsing` throws. `false`: the lock is
-   * free at once, so that another host can try.
+   * Whether `minHold` also applies when the callback of `using` or `tryUsing` throws. If false, the lock is
+   * freed immediately, so that another host can retry the work.
    * @defaultValue `true`
    */
   readonly minHoldOnError?: boolean | undefined
   /**
-   * After this time the lease counts as lost (`max-hold`): its signal aborts and renewal ends; the key stays
-   * until its release or the end of its TTL. 1…∞.
-   * @defaultValue that of the `Holdfast`
+   * The longest time that the lease may be held, in milliseconds. After that, its signal aborts with the
+   * reason `max-hold` and renewal stops. The lock stays taken until it is released or its TTL elapses. Range:
+   * 1 to `Infinity`.
+   * @defaultValue the `maxHold` option of the `Holdfast`
    */
   readonly maxHold?: number | undefined
-  /** The longest pause between two attempts of a waiter. 1…2^53−1. @defaultValue 5 000; 500 for a mutex */
+  /**
+   * The longest delay between a waiter's attempts, in milliseconds. Range: 1 to 2^53−1.
+   * @defaultValue 5 000; 500 for a mutex
+   */
   readonly pollInterval?: number | undefined
 }
 
 /** Options for calls that wait. All times are milliseconds; fractions are rounded up. */
 export interface WaitOptions {
   /**
-   * How long to wait: 0 for one attempt, `Infinity` until `signal` aborts.
-   * @defaultValue `Infinity`; 0 for `try…` methods
+   * How long to wait, in milliseconds. 0 makes one attempt; `Infinity` waits until `signal` aborts.
+   * @defaultValue `Infinity`; 0 for the methods whose name starts with `try`
    */
   readonly waitTime?: number | undefined
-  /** Ends the waiting. The call rejects with the signal's reason. */
+  /** Aborts the wait: the call rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined
-  /** The longest pause between a waiter's polls. 1…2^53−1. @defaultValue 5 000 */
+  /**
+   * The longest delay between a waiter's polls, in milliseconds. Range: 1 to 2^53−1.
+   * @defaultValue 5 000
+   */
   readonly pollInterval?: number | undefined
 }
 
-/** Settings with everything filled in. */
+/** Validated `Holdfast` options, with the defaults applied. Times are in milliseconds. */
 export interface ResolvedHoldfastOptions {
   readonly keyPrefix: string
   readonly nameMapper: (name: string) => string
@@ -226,9 +252,9 @@ export interface ResolvedHoldfastOptions {
   readonly handOff: boolean
   readonly nesting: Nesting
   readonly lazyResults: 'warn' | 'error'
-  /** 0: never. */
+  /** 0 disables long-wait warnings. */
   readonly longWait: number
-  /** Undefined: no identity is published. */
+  /** Undefined if the process publishes no identity. */
   readonly identity: ProcessIdentity | undefined
   readonly waitTime: number | undefined
   readonly leaseTime: number | undefined
@@ -236,14 +262,14 @@ export interface ResolvedHoldfastOptions {
   readonly database: ResolvedDatabase
   readonly zookeeper: ResolvedZooKeeper
   readonly resolveFrom: string | undefined
-  /** The options that the user set explicitly. */
+  /** The names of the options that the user set explicitly. */
   readonly explicitKeys: ReadonlySet<string>
 }
 
-/** Acquire options, checked. */
+/** Validated acquire options, with the defaults applied. */
 export interface ResolvedAcquireOptions {
   readonly waitTimeMs: number
-  /** Undefined: kept alive by the watchdog. */
+  /** Undefined if the watchdog renews the lease. */
   readonly leaseMs: number | undefined
   readonly signal: AbortSignal | undefined
   readonly within: object | undefined
@@ -252,7 +278,7 @@ export interface ResolvedAcquireOptions {
   readonly pollMs: number | undefined
 }
 
-/** Wait options, checked. */
+/** Validated wait options, with the defaults applied. */
 export interface ResolvedWaitOptions {
   readonly waitTimeMs: number
   readonly signal: AbortSignal | undefined
@@ -380,7 +406,8 @@ export function resolveAcquireOptions(
 }
 
 /**
- * A call's `waitTime`, unvalidated. Read it before the call, since the caller may mutate the options later.
+ * Returns a call's `waitTime` without validating it. Read it before waiting, because the caller may mutate
+ * the options meanwhile.
  */
 export function waitTimeOf(
   options: { readonly waitTime?: number | undefined } | undefined,

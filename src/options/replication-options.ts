@@ -9,16 +9,18 @@ import {
 /** How a grant waits for the server's replicas. */
 export interface ReplicationOptions {
   /**
-   * How many replicas must acknowledge a grant before the caller gets it. `'any'`: one, if there are any.
-   * `'majority'`: a majority, counting the primary. `'all'`: all that are in sync. A number (0 for none)
-   * blocks grants while there are fewer replicas.
+   * How many replicas must acknowledge a grant before the caller receives it:
+   * - `'any'`: one, if the server has any.
+   * - `'majority'`: a majority of the servers, counting the primary.
+   * - `'all'`: all replicas that are in sync.
+   * - A number: that many, or none for 0. Nothing is granted while there are fewer replicas.
    * @defaultValue `'any'`
    */
   readonly acks?: number | 'any' | 'majority' | 'all' | undefined
   /**
-   * Milliseconds to wait for replicas before the grant is undone and retried. 1…2^53−1, and less than
-   * `commandTimeout`.
-   * @defaultValue 1 000, or a third of a `commandTimeout` below 3 000
+   * Milliseconds to wait for replicas before the grant is undone and retried. Must be at least 1 and less
+   * than `commandTimeout`.
+   * @defaultValue 1 000, or a third of `commandTimeout` if that is less
    */
   readonly timeout?: number | undefined
 }

@@ -1,43 +1,42 @@
 import { DATABASE_KEYS } from './database-options.js'
 import type { ResolvedHoldfastOptions } from './options.js'
 
-/** A kind of store. */
 type StoreKind = 'redis' | 'database' | 'zookeeper'
 
-/** Options that mean nothing on a kind of store, and what is there instead. */
+/** For each kind of store, the options that do not apply to it and the text of the error. */
 const INAPPLICABLE_OPTIONS: Readonly<
-  Record<StoreKind, readonly { readonly keys: readonly string[]; readonly why: string }[]>
+  Record<StoreKind, readonly { readonly keys: readonly string[]; readonly reason: string }[]>
 > = {
   redis: [
-    { keys: DATABASE_KEYS, why: 'is for databases, and this is a client of Redis' },
-    { keys: ['zookeeper'], why: 'is for ZooKeeper, and this is a client of Redis' },
+    { keys: DATABASE_KEYS, reason: 'applies only to SQL databases, but the store is Redis' },
+    { keys: ['zookeeper'], reason: 'applies only to ZooKeeper, but the store is Redis' },
   ],
   database: [
     {
       keys: ['replication', 'shardedPubSub'],
-      why: 'is for Redis: in a database its own settings decide that',
+      reason: 'applies only to Redis; a SQL database uses its own server settings',
     },
-    { keys: ['batching'], why: 'applies only to Redis, and this is a database' },
-    { keys: ['zookeeper'], why: 'is for ZooKeeper, and this is a database' },
+    { keys: ['batching'], reason: 'applies only to Redis, but the store is a SQL database' },
+    { keys: ['zookeeper'], reason: 'applies only to ZooKeeper, but the store is a SQL database' },
   ],
   zookeeper: [
-    { keys: DATABASE_KEYS, why: 'is for databases, and this is ZooKeeper' },
-    { keys: ['batching'], why: 'applies only to Redis, and this is ZooKeeper' },
+    { keys: DATABASE_KEYS, reason: 'applies only to SQL databases, but the store is ZooKeeper' },
+    { keys: ['batching'], reason: 'applies only to Redis, but the store is ZooKeeper' },
     {
       keys: ['replication'],
-      why: 'is for Redis: ZooKeeper answers when a majority of its servers has a write',
+      reason: 'applies only to Redis; ZooKeeper always replicates a write to a majority of its servers',
     },
-    { keys: ['subscriber', 'shardedPubSub'], why: 'is for Redis: a session with ZooKeeper hears by itself' },
+    { keys: ['subscriber', 'shardedPubSub'], reason: 'applies only to Redis; ZooKeeper uses watches' },
   ],
 }
 
-/** Refuses what would have no effect. @throws TypeError */
+/** Rejects options that would have no effect on this kind of store. @throws TypeError */
 export function rejectInapplicableOptions(
   { explicitKeys: given }: ResolvedHoldfastOptions,
   store: StoreKind,
 ): void {
-  for (const { keys, why } of INAPPLICABLE_OPTIONS[store]) {
+  for (const { keys, reason } of INAPPLICABLE_OPTIONS[store]) {
     const inapplicable = keys.find((key) => given.has(key))
-    if (inapplicable !== undefined) throw new TypeError(`${inapplicable} ${why}`)
+    if (inapplicable !== undefined) throw new TypeError(`${inapplicable} ${reason}`)
   }
 }

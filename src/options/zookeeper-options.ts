@@ -5,9 +5,9 @@ export type Pem = string | Uint8Array
 
 /** TLS options, named as in `node:tls`. */
 export interface TlsOptions {
-  /** Trusted CA certificates. @defaultValue Node's */
+  /** The trusted CA certificates. @defaultValue Node's built-in CA certificates */
   readonly ca?: Pem | undefined
-  /** The client's certificate, where servers want one. @defaultValue none */
+  /** The client certificate, for servers that require one. @defaultValue none */
   readonly cert?: Pem | undefined
   /** The private key for `cert`. */
   readonly key?: Pem | undefined
@@ -30,12 +30,12 @@ export interface ZooKeeperOptions {
    * @defaultValue `'open'`
    */
   readonly acl?: 'open' | 'creator' | undefined
-  /** For addresses that begin with `zookeepers:`. */
+  /** TLS settings, for addresses that start with `zookeepers:`. */
   readonly tls?: TlsOptions | undefined
   /**
-   * The limit for the paths of the session's ephemeral nodes together, in bytes. A call that would exceed it rejects with
-   * `UnavailableError`. ZooKeeper ends a session in one transaction that lists these paths, and cannot read back an
-   * oversized one, so keep this below the servers' `jute.maxbuffer`.
+   * The maximum total size, in bytes, of the paths of the session's ephemeral nodes. A call that would exceed
+   * it rejects with `UnavailableError`. Keep it below the servers' `jute.maxbuffer`: ZooKeeper closes a
+   * session in one transaction that lists these paths, and cannot read back an oversized transaction.
    * @defaultValue 1 000 000
    */
   readonly maxEphemeralBytes?: number | undefined
@@ -50,9 +50,9 @@ export interface ZooKeeperOptions {
 export interface ResolvedZooKeeper {
   readonly login: 'digest' | 'sasl' | undefined
   readonly acl: 'open' | 'creator'
-  /** Undefined: none was given. */
+  /** Undefined if the `tls` option was not set. */
   readonly tls: ResolvedTls | undefined
-  /** Undefined: the store's default. */
+  /** Undefined selects the store's default. */
   readonly maxEphemeralBytes: number | undefined
   readonly createRoot: boolean
 }

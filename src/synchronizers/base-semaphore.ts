@@ -6,7 +6,7 @@ import { parsePermitArguments, parsePermitUsingArguments, type PermitArguments }
 
 /** The result of a call that ended without its permits. */
 export class TooFewPermits {
-  /** How many were free at the last check, if that is known. */
+  /** How many permits were free at the last attempt, if known. */
   readonly available: number | undefined
 
   constructor(available?: number) {
@@ -14,7 +14,10 @@ export class TooFewPermits {
   }
 }
 
-/** The four ways to acquire permits, which are the same with and without leases. `H` is what the caller holds. */
+/**
+ * The base class of both semaphores. It implements `acquire`, `tryAcquire`, `using` and `tryUsing`. `H` is
+ * the grant or lease that the caller receives.
+ */
 export abstract class BaseSemaphore<H extends RunnableLease, O extends WaitOptions> {
   abstract readonly name: string
   readonly #settings: ResolvedHoldfastOptions
@@ -23,9 +26,9 @@ export abstract class BaseSemaphore<H extends RunnableLease, O extends WaitOptio
     this.#settings = settings
   }
 
-  /** Takes the permits. `trying` makes one attempt the default. */
+  /** Acquires the permits. With `trying`, `waitTime` defaults to 0. */
   protected abstract take(wanted: PermitArguments<O>, trying: boolean): Promise<H | TooFewPermits>
-  /** Says what was missing at a time-out, in words that follow the semaphore's name. */
+  /** Describes the shortage of permits for a timeout message. The text follows the semaphore's name. */
   protected abstract describeShortage(permits: number, found: TooFewPermits): string
 
   async acquire(...given: readonly unknown[]): Promise<H> {

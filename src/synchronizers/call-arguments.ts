@@ -43,13 +43,13 @@ function describeArguments(args: readonly unknown[]): string {
 
 /** Options of `trySet` and `trySetCount`. */
 export interface TrySetOptions {
-  /** Milliseconds until the count expires. 1…2^53−1. @defaultValue never */
+  /** Milliseconds until the count expires. Range: 1 to 2^53−1. @defaultValue no expiry */
   readonly ttl?: number | undefined
 }
 
 const KEYS: ReadonlySet<string> = new Set<keyof TrySetOptions>(['ttl'])
 
-/** The TTL; 0: none. @throws TypeError or RangeError for bad options of the method */
+/** Validates the options of `method` and returns the TTL, or 0 for none. @throws TypeError or RangeError */
 export function resolveTtlMs(method: string, options: TrySetOptions = {}): number {
   rejectUnknownKeys(options, KEYS, `${method} options`)
   return checkDuration(options.ttl, 'ttl', { min: 1, max: Number.MAX_SAFE_INTEGER }) ?? 0

@@ -16,50 +16,76 @@ import {
 import { resolveTtlMs, type TrySetOptions } from './call-arguments.js'
 
 /**
- * A counter that releases all waiters at zero, on the same key as Redisson's `RCountDownLatch`. A latch that
- * was never set, set to zero, counted down to zero or deleted is open and can be set: Redis stores these
- * states alike.
+ * A shared counter that releases all waiters when it reaches zero, compatible with Redisson's
+ * `RCountDownLatch`.
+ *
+ * A latch is *open* if it was never set, was set or counted down to zero, or was deleted. These states are
+ * indistinguishable, and an open latch can be set again.
  */
 export interface CountDownLatch {
-  /** The name, as it was given. */
+  /** The name that was passed to the factory method, without any prefix. */
   readonly name: string
   /**
-   * Sets the count if the latch is open, and resolves to whether it did; 0 leaves it open. After
-   * `outcome: 'unknown'`, retry: the count may be set, and is not undone because others may rely on it. False
-   * also means a count exists, in use or left by a dead process. With `ttl` the count expires, which opens
-   * the latch for remaining waiters.
-   * @throws UnavailableError, WrongTypeError, ClosedError; RangeError outside 0…2^53−1
+   * Sets the count if the latch is open, and resolves to whether it did. A count of 0 leaves the latch open.
+   * False means that a count exists, possibly one left by a crashed process. With `ttl` (in milliseconds) the
+   * count expires, which opens the latch.
+   *
+   * If the call rejects with `outcome: 'unknown'`, retry it. The count may have been set, and is not undone
+   * because other processes may rely on it.
+   * @throws RangeError unless `count` is an integer from 0 to 2^53−1
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * await holdfast.countDownLatch('import:42').trySetCount(3, { ttl: 600_000 })
+   * ```
    */
   trySetCount(count: number, options?: TrySetOptions): Promise<boolean>
   /**
-   * Counts down by one and resolves to what is left; an open latch stays open. Counted at most once: a call
-   * that rejects with `outcome: 'unknown'` is undone in the background, unless it opened the latch or the
-   * next round began.
+   * Decrements the count and resolves to the remaining count. An open latch stays open.
+   *
+   * Each call is counted at most once. A call that rejects with `outcome: 'unknown'` is undone in the
+   * background, unless it opened the latch or the latch has been set again.
    * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * await doWork()
+   * await holdfast.countDownLatch('import:42').countDown()
+   * ```
    */
   countDown(): Promise<number>
-  /** The remaining count; 0 if the latch is open. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * Returns the remaining count, or 0 if the latch is open.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   getCount(): Promise<number>
   /**
-   * Waits until the latch is open, by default until `signal` aborts.
-   * @throws WaitTimeoutError when `waitTime` is over, UnavailableError, WrongTypeError, ClosedError, or the
-   * signal's reason
+   * Waits until the latch is open. By default there is no time limit.
+   * @throws WaitTimeoutError if `waitTime` (in milliseconds) elapses first
+   * @throws UnavailableError, WrongTypeError, ClosedError, or the reason of an aborted `signal`
+   * @example
+   * ```ts
+   * await holdfast.countDownLatch('import:42').wait({ waitTime: 60_000 })
+   * ```
    */
   wait(options?: WaitOptions): Promise<void>
   /**
-   * Whether the latch is open, or opens within `waitTime`.
-   * @throws UnavailableError, WrongTypeError, ClosedError, or the signal's reason
+   * Resolves to whether the latch is open, or opens within `waitTime` (in milliseconds, by default 0).
+   * @throws UnavailableError, WrongTypeError, ClosedError, or the reason of an aborted `signal`
+   * @example
+   * ```ts
+   * if (await holdfast.countDownLatch('import:42').tryWait()) await buildReport()
+   * ```
    */
   tryWait(options?: WaitOptions): Promise<boolean>
   /**
-   * Deletes the latch and releases all waiters, including Java's; resolves to whether it existed. After
-   * `outcome: 'unknown'` it may be deleted: retry.
+   * Deletes the latch, which releases all waiters, including Redisson's. Resolves to whether it existed. If
+   * the call rejects with `outcome: 'unknown'`, the latch may have been deleted; retry it.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   delete(): Promise<boolean>
 }
 
-/** Implements `CountDownLatch`. Cheap: no I/O and no registration until used. */
+/** Implements `CountDownLatch`. Creating one does no I/O and registers nothing. */
 export class CountDownLatchImpl implements CountDownLatch {
   readonly #runtime: LockRuntime
   readonly #subject: RequestTarget
@@ -108,8 +134,8 @@ export class CountDownLatchImpl implements CountDownLatch {
     const waiter = this.#newWaiter(options, false)
     if (await this.#wait(waiter)) return
     const { waitTimeMs } = waiter.options
-    const left = waiter.count === undefined ? '' : `: ${String(waiter.count)} to go,`
-    throw new WaitTimeoutError(this.name, waitTimeMs, `Latch '${this.name}' is still shut${left}`)
+    const left = waiter.count === undefined ? '' : ` with a count of ${String(waiter.count)}`
+    throw new WaitTimeoutError(this.name, waitTimeMs, `Latch '${this.name}' is still closed${left}`)
   }
 
   async tryWait(options?: WaitOptions): Promise<boolean> {

@@ -17,7 +17,8 @@ export function deleteCounter(
 }
 
 /**
- * The most semaphores one `Holdfast` warns about: changing a per-user limit would otherwise flood the log.
+ * The maximum number of semaphores that one `Holdfast` warns about. Changing a per-user limit would otherwise
+ * flood the log.
  */
 const MAX_WARNED_SEMAPHORES = 10
 /** How long a call may wait for more permits than are free before a warning. */
@@ -28,7 +29,7 @@ const warnedNames = new WeakMap<LockRuntime, Set<string>>()
 /** A semaphore as the caller configured it. */
 export interface SemaphoreConfig {
   readonly displayName: string
-  /** The option `permits`. */
+  /** The value of the `permits` option. */
   readonly configuredPermits: number | undefined
 }
 
@@ -48,8 +49,8 @@ export function warnIfTotalDiffers(
 }
 
 /**
- * Warns if a bare semaphore exceeds the `permits` option. It stores no total, so the permits free or just
- * taken serve as a lower bound.
+ * Warns if a plain semaphore has more permits than its `permits` option. It stores no total, so the permits
+ * that are free or were just acquired serve as a lower bound.
  */
 export function warnIfMoreThanConfigured(
   runtime: LockRuntime,

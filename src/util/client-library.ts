@@ -1,6 +1,6 @@
-// Client libraries are optional, and are loaded by `require` first and `import()` second: Jest has no `import()`,
-// and a bundle written as ESM may have no `require`. Each call names its package by a literal and stands in a
-// `try`, so that bundlers include the installed packages and accept the absence of the others.
+// Client libraries are optional, and are loaded by `require` first and `import()` second: Jest has no
+// `import()`, and an ESM bundle may have no `require`. Each call names its package with a string literal
+// inside a `try`, so that bundlers include the installed packages and tolerate the missing ones.
 import { isDeepStrictEqual } from 'node:util'
 import { isError } from './errors.js'
 
@@ -17,22 +17,28 @@ export function isMissing(error: unknown): boolean {
   )
 }
 
-/** A required package, or undefined for the `{ default: {} }` that Vite 7 puts in the place of a missing one. */
+/**
+ * Returns the loaded package, or undefined if it is the `{ default: {} }` stub that Vite 7 substitutes for a
+ * missing one.
+ */
 export function undefinedIfStub(library: unknown): unknown {
   const exported = library as { default?: unknown }
   return Object.keys(exported).length === 1 && isDeepStrictEqual(exported.default, {}) ? undefined : library
 }
 
-/** For the `catch` around the import of a package: undefined if it is not installed. @throws what else went wrong */
+/**
+ * Handles a failed import: returns undefined if the package is not installed.
+ * @throws the given error, if it has another cause
+ */
 export function undefinedIfMissing(error: unknown): unknown {
   if (isMissing(error)) return undefined
   throw error
 }
 
 /**
- * For a package that failed to load. Jest's CommonJS mode has no `import()`, and cannot `require` an ES module
- * such as postgres.js, so Node's own loader imports the package instead, or reports what is wrong with it.
- * @throws the given error, if it has another cause
+ * Retries a failed import with Node's own loader. Jest's CommonJS mode has no `import()`, and cannot
+ * `require` an ES module such as postgres.js.
+ * @throws the given error, if the missing `import()` did not cause it
  */
 export async function importOutsideJest(name: string, error: unknown): Promise<unknown> {
   const { code } = Object(error) as { code?: unknown }
@@ -45,15 +51,17 @@ export async function importOutsideJest(name: string, error: unknown): Promise<u
   return await importing
 }
 
-/** What esbuild writes as ESM has no `require`, which CommonJS packages need. */
+/** Advice for ESM bundles from esbuild, which lack the `require` that CommonJS packages need. */
 const ESM_BUNDLE_ADVICE =
   '. Write the bundle as CommonJS, or give it a `require`: see "Bundles" in docs/clients.md of the package holdfast'
 
-/** A package that is there and does not work is nobody's server. */
+/**
+ * Builds the error for an installed package that fails to load: a `TypeError`, since no server is at fault.
+ */
 export function loadFailure(name: string, error: unknown): TypeError {
   const why = isError(error) ? error.message : String(error)
   const advice = why.startsWith('Dynamic require of') ? ESM_BUNDLE_ADVICE : ''
-  const what = `Holdfast.connect() finds the package '${name}', but cannot load it`
+  const what = `Holdfast.connect() found the package '${name}', but cannot load it`
   return new TypeError(`${what}: ${why}${advice}`, { cause: error })
 }
 

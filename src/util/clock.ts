@@ -3,28 +3,31 @@ import { afterTurns } from './defer.js'
 
 /** A pending timer. */
 export interface Timer {
-  /** Withdraws it; harmless when it has fired. */
+  /** Cancels the timer. Does nothing if it has already fired. */
   cancel(): void
-  /** Whether it keeps the process alive from now on. */
+  /** Sets whether the timer keeps the process alive. */
   keepAlive(on: boolean): void
 }
 
 /**
- * Where Holdfast takes its time from. Promises about leases rest on the monotonic `now()`; the other
- * two only tell whether the machine slept, because a monotonic clock stands still meanwhile.
+ * The source of time for a `Holdfast`. Lease deadlines use the monotonic `now()`. That clock stops while the
+ * machine is suspended, so `wall()` and `uptime()` are used to detect a suspension.
  */
 export interface Clock {
   /** Monotonic milliseconds from an arbitrary start. */
   now(): number
   /** Wall-clock milliseconds since the epoch. */
   wall(): number
-  /** Milliseconds since the machine was booted, its sleep included. */
+  /** Milliseconds since the machine booted, including time spent suspended. */
   uptime(): number
-  /** Calls back once after `delayMs` (any length). `keepAlive` false lets the process exit meanwhile. */
+  /**
+   * Calls the callback once after `delayMs`, which has no upper limit. If `keepAlive` is false, the timer
+   * does not keep the process alive.
+   */
   setTimer(callback: () => void, delayMs: number, keepAlive: boolean): Timer
 }
 
-/** Resolves after so many milliseconds. `keepAlive` false lets the process exit meanwhile. */
+/** Resolves after `ms` milliseconds. If `keepAlive` is false, the process may exit meanwhile. */
 export function pause(clock: Clock, ms: number, keepAlive: boolean): Promise<void> {
   return new Promise((resolve) => {
     clock.setTimer(resolve, ms, keepAlive)
@@ -83,11 +86,11 @@ class SystemTimer implements Timer {
   }
 }
 
-/** The clock of the machine. */
+/** The default clock, which uses the real time and Node's timers. */
 export const systemClock: Clock = {
   now: () => performance.now(),
   wall: () => Date.now(),
-  // Real time that passes while a fake clock stands still would be taken for a sleep of the machine.
+  // Under fake timers, real uptime would advance while `now()` does not, which looks like a suspension.
   uptime: () => (timersAreFake() ? performance.now() : uptime() * 1_000),
   setTimer: (callback, delayMs, keepAlive) => new SystemTimer(callback, delayMs, keepAlive),
 }
@@ -99,8 +102,15 @@ interface ManualTimer extends Timer {
 }
 
 /**
- * A clock that stands still until a test moves it, for unit tests on the memory engine:
- * `Holdfast.connect('memory:', { clock })`.
+ * A clock that advances only when a test moves it. Use it for unit tests with the `memory:` store.
+ * @example
+ * ```ts
+ * const clock = new ManualClock()
+ * const holdfast = await Holdfast.connect('memory:', { clock })
+ * const lease = await holdfast.lock('job').acquire({ leaseTime: 1_000 })
+ * await clock.advance(1_000)
+ * console.log(lease.held) // false
+ * ```
  */
 export class ManualClock implements Clock {
   #nowMs = 0
@@ -109,7 +119,7 @@ export class ManualClock implements Clock {
   readonly #startWallMs: number
   readonly #timers = new Set<ManualTimer>()
 
-  /** `startWallMs` is the wall clock at the start, in epoch milliseconds. */
+  /** Creates a clock whose wall time starts at `startWallMs`, in epoch milliseconds. */
   constructor(startWallMs = 1_000_000) {
     this.#startWallMs = startWallMs
   }
@@ -119,12 +129,12 @@ export class ManualClock implements Clock {
     return this.#nowMs
   }
 
-  /** The start plus all time that has passed, machine sleep included. */
+  /** The wall time in epoch milliseconds: the start time plus all elapsed time, including simulated sleep. */
   wall(): number {
     return this.#startWallMs + this.#nowMs + this.#sleptMs
   }
 
-  /** All time that has passed, machine sleep included. */
+  /** Milliseconds since the clock was created, including simulated sleep. */
   uptime(): number {
     return this.#nowMs + this.#sleptMs
   }
@@ -161,18 +171,23 @@ export class ManualClock implements Clock {
       timer.callback()
       await settle()
     }
-    // Another advance, or a block in a timer, may have gone further.
+    // A concurrent `advance`, or a `block` inside a timer, may have moved the clock past the target.
     this.#nowMs = Math.max(this.#nowMs, targetMs)
     await settle()
   }
 
-  /** Jumps over `ms` without firing timers on the way, as a blocked event loop does; what is overdue fires at the next {@link advance}. */
+  /**
+   * Simulates a blocked event loop: moves time forward by `ms` without firing timers. Overdue timers fire at
+   * the next {@link advance}.
+   */
   block(ms: number): void {
     checkStep(ms)
     this.#nowMs += ms
   }
 
-  /** Lets the machine sleep: wall clock and uptime move by `ms`, the monotonic clock stands still. */
+  /**
+   * Simulates a suspended machine: wall time and uptime advance by `ms`, but the monotonic clock does not.
+   */
   sleepMachine(ms: number): void {
     checkStep(ms)
     this.#sleptMs += ms
@@ -195,10 +210,10 @@ export class ManualClock implements Clock {
 
 function checkStep(ms: number): void {
   if (!Number.isFinite(ms) || ms < 0)
-    throw new RangeError(`ms must be a number from 0 on, but is ${String(ms)}`)
+    throw new RangeError(`ms must be a finite number of at least 0, but is ${String(ms)}`)
 }
 
-/** Two turns of the event loop: enough for chains of promises of any length. */
+/** Waits for two event-loop turns, which lets promise chains of any length settle. */
 function settle(): Promise<void> {
   return afterTurns(2)
 }

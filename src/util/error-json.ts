@@ -131,7 +131,9 @@ function placeholderFor(instance: object): string {
   return `[${instance.constructor.name}]`
 }
 
-/** Compares no prototypes by identity, so that it also works across realms. */
+/**
+ * Whether a value is a plain object. Prototypes are not compared by identity, so this works across realms.
+ */
 function isPlain(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value)
   return prototype === null || Object.getPrototypeOf(prototype) === null

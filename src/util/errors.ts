@@ -9,8 +9,8 @@ export function isError(value: unknown): value is Error {
 }
 
 /**
- * What a call rejects with whose signal has aborted. Signals of older libraries and environments have no reason; the
- * platform's own ones give an `AbortError` where nobody has named another.
+ * Returns a signal's abort reason. Signals from older libraries have none, so this falls back to an
+ * `AbortError`, as native signals do.
  */
 export function abortReason(signal: AbortSignal): unknown {
   const reason: unknown = signal.reason

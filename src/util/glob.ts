@@ -8,7 +8,7 @@ interface Token {
   readonly matches: ((character: string) => boolean) | undefined
 }
 
-/** Why a pattern is probably not what its author meant, or undefined. */
+/** Describes a likely mistake in a pattern, such as an unclosed `[`; undefined if there is none. */
 export function findGlobMistake(pattern: string): string | undefined {
   const characters = bytesOf(pattern)
   for (let at = 0; at < characters.length; at += 1) {
@@ -16,8 +16,8 @@ export function findGlobMistake(pattern: string): string | undefined {
       const set = parseSet(characters, at)
       if (set === undefined) return "its '[' is never closed"
       if (set.ranges.length === 0) return 'it has an empty set'
-      // Redis matches single bytes, but such a character has several, and how they compare depends on the
-      // CPU.
+      // Redis matches single bytes. A non-ASCII character has several, and their order in a range depends on
+      // whether the CPU's `char` is signed.
       if (set.ranges.flat().some((end) => end > '\x7f')) return 'it has a character outside ASCII in a set'
       at = set.end
     } else if (characters[at] === '\\') {
@@ -39,7 +39,7 @@ export function globLiteral(pattern: string): string | undefined {
   return /[*?[]/.test(plain) ? undefined : pattern.replace(/\\([^])/g, '$1')
 }
 
-/** Compiles a pattern that has passed `globMistake`. */
+/** Compiles a pattern in which `findGlobMistake` found no mistake. */
 export function globMatcher(pattern: string): (text: string) => boolean {
   const tokens = tokenize(pattern)
   return (text) => matchesTokens(tokens, bytesOf(text))
@@ -86,7 +86,7 @@ function tokenize(pattern: string): readonly Token[] {
   return tokens
 }
 
-/** A character for each byte. */
+/** Splits text into its UTF-8 bytes, each represented by one Latin-1 character. */
 function bytesOf(text: string): readonly string[] {
   return Array.from(Buffer.from(text).toString('latin1'))
 }

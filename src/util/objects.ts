@@ -1,4 +1,4 @@
-/** Whether all of these are methods of the object. */
+/** Whether the object has a method for each of the names. */
 export function hasMethods(value: object, names: readonly string[]): boolean {
   return names.every((name) => typeof Reflect.get(value, name) === 'function')
 }

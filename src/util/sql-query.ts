@@ -1,4 +1,4 @@
-/** Statements on the caller's own connection, through any driver or ORM. */
+/** Helpers for running statements on the caller's own connection, through any driver or ORM. */
 import { describeValue } from '../options/option-checks.js'
 
 /**
@@ -7,7 +7,7 @@ import { describeValue } from '../options/option-checks.js'
  */
 export type SqlQuery = (text: string, values: unknown[]) => PromiseLike<SqlResult | readonly unknown[]>
 
-/** A driver's result. */
+/** A query result that has its rows in a `rows` property, as pg returns it. */
 export interface SqlResult {
   /** The rows, as objects or arrays. */
   readonly rows: readonly unknown[]
@@ -48,7 +48,10 @@ export async function isInMysqlTransaction(query: SqlQuery): Promise<boolean> {
   return (await keepsSavepoint(query)) || refusesTransactionOptions(query)
 }
 
-/** Outside a transaction, a savepoint is discarded at once. Also false if the client prepares statements on MySQL. */
+/**
+ * Whether a savepoint survives until the next statement, which it does only inside a transaction. Also false
+ * if the client prepares statements on MySQL.
+ */
 async function keepsSavepoint(query: SqlQuery): Promise<boolean> {
   // Queued together, so that a concurrent check in the same transaction cannot release the savepoint in between.
   const [, released] = await Promise.allSettled([
@@ -58,7 +61,10 @@ async function keepsSavepoint(query: SqlQuery): Promise<boolean> {
   return released.status === 'fulfilled'
 }
 
-/** Inside a transaction, this statement fails without aborting it. */
+/**
+ * Whether the server rejects `SET TRANSACTION`. Inside a transaction it does, without aborting the
+ * transaction.
+ */
 async function refusesTransactionOptions(query: SqlQuery): Promise<boolean> {
   try {
     await query('SET TRANSACTION READ WRITE', [])

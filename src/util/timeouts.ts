@@ -1,8 +1,8 @@
 import { systemClock, type Clock } from './clock.js'
 
 /**
- * Awaits `work`, but rejects after `limitMs`: clients wait forever on a server that accepts connections and
- * never replies.
+ * Awaits `work`, but rejects after `timeoutMs`. Clients would wait forever on a server that accepts
+ * connections and never replies.
  */
 export function withTimeout<T>(timeoutMs: number, work: Promise<T>, keepAlive: boolean): Promise<T> {
   return new Promise((resolve, reject) => {
@@ -18,7 +18,7 @@ export function withTimeout<T>(timeoutMs: number, work: Promise<T>, keepAlive: b
   })
 }
 
-/** Resolves when `work` settles, or after `limitMs`. */
+/** Resolves when `work` settles or after `timeoutMs`, whichever is first. Never rejects. */
 export function waitAtMost(
   timeoutMs: number,
   work: Promise<unknown>,
@@ -34,7 +34,9 @@ export function waitAtMost(
   })
 }
 
-/** The pause after so many earlier ones: each is twice as long as the one before, up to the longest. */
+/**
+ * Returns the exponential backoff delay: `firstMs` for attempt 0, doubling with each attempt up to `maxMs`.
+ */
 export function backoffMs(attempt: number, firstMs: number, maxMs: number): number {
   return Math.min(firstMs * 2 ** attempt, maxMs)
 }

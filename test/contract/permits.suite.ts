@@ -217,7 +217,7 @@ function numbers(stage: Stage, semaphore: Semaphores): void {
       const late = await semaphore(name, { permits: 16 })
       await expect(stage.world.settled(late.acquire(12))).rejects.toMatchObject({
         name: 'RangeError',
-        message: `permits must not be more than semaphore '${name}' has in all (8), but is 12; the option permits (16) does not change that, but set() does`,
+        message: `permits must not be more than semaphore '${name}' has in all (8), but is 12; the permits option (16) does not change an existing total: call set()`,
       })
       await late.set(0)
       const waiter = new Watched(late.acquire(12))

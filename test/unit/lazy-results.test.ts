@@ -47,7 +47,7 @@ describe.each(Object.entries(OBJECTS))('under %s', (_, make) => {
       })
     const object = make(holdfast)
     await expect(object.using(() => next())).rejects.toThrow(
-      /'.*route.*' has given back an Observable.*lastValueFrom.*The callback: \(\) => next\(\)/,
+      /'.*route.*' returned an Observable.*lastValueFrom.*The callback: \(\) => next\(\)/,
     )
     expect(ran).toBe(false)
     expect(holdfast.stats().held).toBe(0)
@@ -109,7 +109,7 @@ test.each<[string, () => unknown]>([
   const lock = (await open({ lazyResults: 'error' })).lock('route')
   let given: unknown
   const seen = lock.using(() => (given = work()))
-  await expect(seen).rejects.toThrow(`has given back ${kind}, which begins only when it is used`)
+  await expect(seen).rejects.toThrow(`returned ${kind}, whose work starts only when it is consumed`)
   if (given instanceof Readable) given.destroy()
 })
 

@@ -20,7 +20,7 @@ it.each<[string, (name: string) => unknown, string]>([
     () => holdfast.countDownLatch('ab'),
   ]
   for (const make of makers)
-    expect(make).toThrow(`A lock's name ${message}: this is what nameMapper returns for 'ab'`)
+    expect(make).toThrow(`A lock's name ${message} (returned by nameMapper for 'ab')`)
   expect(() => holdfast.lock('')).toThrow("A lock's name must not be empty")
   await holdfast.close()
 })

@@ -10,6 +10,6 @@ it('says which package is missing', async () => {
 it('says of a package that cannot be loaded that it is that, and no server', async () => {
   const broken = () => Promise.reject(new Error('Dynamic require is not supported'))
   await expect(openSql('mysql://x', 1, broken)).rejects.toThrow(
-    /finds the package 'mysql2', but cannot load it/,
+    /found the package 'mysql2', but cannot load it/,
   )
 })

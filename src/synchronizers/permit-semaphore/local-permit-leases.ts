@@ -4,8 +4,8 @@ import type { Target } from '../../lease/targets/target.js'
 import { wallOffset, type Hold } from '../../lease/hold/hold.js'
 
 /**
- * Keeps local leases in step while their permits are released or changed by id: a lease must not appear held
- * once one of its permits is gone.
+ * The leases of this `Holdfast` that hold any of the given permits. Updates them while those permits are
+ * released or changed by id, because a lease must not appear held once one of its permits is gone.
  */
 export class LocalPermitLeases {
   readonly #runtime: LockRuntime
@@ -28,7 +28,7 @@ export class LocalPermitLeases {
       )
   }
 
-  /** Call before sending the release: the leases are in doubt until the engine replies. */
+  /** Marks the leases as in doubt until the engine replies. Call it before sending the release. */
   markInDoubt(): void {
     for (const hold of this.#holds) hold.invalidateAcknowledgements()
   }
@@ -47,7 +47,7 @@ export class LocalPermitLeases {
     }
   }
 
-  /** Call before setting a permit to expire in `ms`: caps longer leases at that time. */
+  /** Caps the leases at `ms` from now. Call it before setting a permit to expire at that time. */
   shorten(ms: number): void {
     const { watchdog } = this.#runtime
     for (const hold of this.#holds) {

@@ -2,7 +2,7 @@ import { describeValue, rejectUnknownKeys } from '../../options/option-checks.js
 import { type AcquireOptions } from '../../options/options.js'
 import type { PermitArguments } from '../call-arguments.js'
 
-/** How to acquire permits. All times are milliseconds; fractions are rounded up. */
+/** Options for acquiring leased permits. All times are in milliseconds; fractions are rounded up. */
 export type PermitOptions = Omit<AcquireOptions, 'within' | 'minHold' | 'minHoldOnError'>
 
 /** The most permits one call may acquire or release: each is a separate entry in Redis. */
@@ -40,17 +40,17 @@ export function checkPermitId(value: unknown): string {
 /** Validates permit ids. @throws TypeError or RangeError, also for an empty list or duplicates */
 export function checkPermitIds(value: unknown): readonly string[] {
   if (!Array.isArray(value))
-    throw new TypeError(`The ids of permits must be an array, but are ${describeValue(value)}`)
-  if (value.length === 0) throw new RangeError('The ids of permits must not be empty')
+    throw new TypeError(`Permit ids must be an array, but are ${describeValue(value)}`)
+  if (value.length === 0) throw new RangeError('The list of permit ids must not be empty')
   if (value.length > MAX_PERMITS_PER_CALL)
     throw new RangeError(
-      `The ids of permits must not be more than ${String(MAX_PERMITS_PER_CALL)}, but are ${String(value.length)}`,
+      `The list of permit ids must not have more than ${String(MAX_PERMITS_PER_CALL)} entries, but has ${String(value.length)}`,
     )
-  // Not `map`, which leaves out the holes of a sparse list.
+  // `Array.from` rather than `map`, which would skip the holes of a sparse array.
   const ids = Array.from(value as readonly unknown[], checkPermitId)
   const seen = new Set<string>()
   for (const id of ids) {
-    if (seen.has(id)) throw new RangeError(`The ids of permits must differ, but ${id} is there twice`)
+    if (seen.has(id)) throw new RangeError(`Permit ids must be unique, but ${id} is listed twice`)
     seen.add(id)
   }
   return ids

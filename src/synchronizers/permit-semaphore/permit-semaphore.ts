@@ -29,9 +29,10 @@ import { TooFewPermits, BaseSemaphore } from '../base-semaphore.js'
 /** Options of a permit semaphore. */
 export interface PermitSemaphoreOptions {
   /**
-   * The total number of permits, if none is set yet. A different existing total stays (use `set`) and causes
-   * a `HOLDFAST_PERMITS` process warning. With this option, requests above the total are rejected. 1…2^53−1.
-   * @defaultValue none: call `trySet` first
+   * The total number of permits, used if the semaphore has none yet. A different existing total is kept
+   * (change it with `set`) and causes a `HOLDFAST_PERMITS` process warning. With this option, requests above
+   * the total are rejected. Range: 1 to 2^53−1.
+   * @defaultValue none: acquiring fails until `trySet` or `set` is called
    */
   readonly permits?: number | undefined
 }
@@ -40,132 +41,196 @@ export interface PermitSemaphoreOptions {
 export type UnderPermitLease<T> = UnderLease<T, PermitLease>
 
 /**
- * A semaphore whose permits each have an id and a lease, so those of a crashed process are reclaimed. On the
- * same keys as Redisson's `RPermitExpirableSemaphore`. The watchdog renews permits taken without `leaseTime`.
- * Not re-entrant: nested use takes another permit.
+ * A semaphore whose permits each have an id and a lease, so the permits of a crashed process are reclaimed.
+ * Compatible with Redisson's `RPermitExpirableSemaphore`. The watchdog renews permits that are acquired
+ * without a `leaseTime`. It is not re-entrant: a nested call acquires another permit.
  */
 export interface PermitSemaphore {
-  /** The name, as it was given. */
+  /** The name that was passed to the factory method, without any prefix. */
   readonly name: string
   /**
-   * Waits for permits (default 1, at most 1 000), all or none, by default until `signal` aborts. With the
-   * `permits` option, a request above the server's total, as changed by `set` or `add`, throws `RangeError`
-   * rather than wait forever. A total of 0 means paused: requests within the option wait. Without the option,
-   * oversized requests wait, since the total may still grow.
-   * @throws RangeError; WaitTimeoutError when `waitTime` is over, NotInitialisedError, UnavailableError,
-   * WrongTypeError, ClosedError, or the signal's reason
+   * Waits for permits (one by default, at most 1 000), acquires all of them at once, and resolves to a lease
+   * that the caller must release. By default there is no time limit.
+   *
+   * With the `permits` option, a request above the current total is rejected rather than left to wait
+   * forever. A total of 0 pauses the semaphore: requests up to the option's value then wait. Without the
+   * option, oversized requests wait, since the total may still grow.
+   * @throws RangeError if the request is too large
+   * @throws WaitTimeoutError if `waitTime` (in milliseconds) elapses first
+   * @throws NotInitialisedError if the total has not been set
+   * @throws UnavailableError, WrongTypeError, ClosedError, or the reason of an aborted `signal`
+   * @example
+   * ```ts
+   * await using lease = await holdfast.permitSemaphore('exports', { permits: 3 }).acquire()
+   * await buildReport(lease.signal)
+   * ```
    */
   acquire(permits?: number, options?: PermitOptions): Promise<PermitLease>
   /** Waits for one permit, with these options. */
   acquire(options: PermitOptions): Promise<PermitLease>
   /**
-   * Tries once, or for `waitTime`. Resolves to null if too few permits are available.
-   * @throws RangeError as `acquire`; NotInitialisedError, UnavailableError, WrongTypeError, ClosedError, or
-   * the signal's reason
+   * Tries to acquire permits (one by default), and resolves to a lease, or to null if too few are free. Makes
+   * one attempt unless `waitTime` (in milliseconds) is set.
+   * @throws the errors of `acquire`, except WaitTimeoutError
+   * @example
+   * ```ts
+   * await using lease = await holdfast.permitSemaphore('exports', { permits: 3 }).tryAcquire()
+   * if (lease !== null) await buildReport(lease.signal)
+   * ```
    */
   tryAcquire(permits?: number, options?: PermitOptions): Promise<PermitLease | null>
   /** Tries to take one permit, with these options. */
   tryAcquire(options: PermitOptions): Promise<PermitLease | null>
   /**
-   * Acquires, runs the callback, releases. If the lease is lost, `lease.signal` aborts, but the callback is
-   * still awaited and its error takes precedence.
-   * @throws what the callback throws; LeaseLostError with the callback's `value` if the lease was lost; what
-   * `acquire` throws
+   * Acquires one permit, runs the callback, releases the permit, and resolves to the callback's result. If
+   * the lease is lost, `lease.signal` aborts, but the callback is still awaited.
+   * @throws the callback's error, which takes precedence over a lost lease
+   * @throws LeaseLostError if the lease was lost; its `value` is the callback's result
+   * @throws the errors of `acquire`
+   * @example
+   * ```ts
+   * const slots = holdfast.permitSemaphore('exports', { permits: 3 })
+   * const report = await slots.using((lease) => buildReport(lease.signal))
+   * ```
    */
   using<T>(callback: UnderPermitLease<T>): Promise<T>
-  /** Runs the callback under this many permits, or one with these options. */
+  /**
+   * Runs the callback while holding permits. `first` is the number of permits, or the options for one permit.
+   */
   using<T>(first: number | PermitOptions, callback: UnderPermitLease<T>): Promise<T>
-  /** Runs the callback under this many permits, with these options. */
+  /** Acquires this many permits with these options, runs the callback, and releases them. */
   using<T>(permits: number, options: PermitOptions, callback: UnderPermitLease<T>): Promise<T>
   /**
-   * Like `using`, but tries only once, or for `waitTime`.
-   * @throws as `using`, but not when too few are available
+   * Runs the callback with one permit if one is free, and otherwise resolves to `{ acquired: false }`.
+   * @throws the errors of `using`, except WaitTimeoutError
+   * @example
+   * ```ts
+   * const slots = holdfast.permitSemaphore('exports', { permits: 3 })
+   * const result = await slots.tryUsing((lease) => buildReport(lease.signal))
+   * if (!result.acquired) console.log('Too many exports are running')
+   * ```
    */
   tryUsing<T>(callback: UnderPermitLease<T>): Promise<TryUsingResult<T>>
-  /** Tries for this many permits, or one with these options; runs the callback on success. */
+  /**
+   * Tries to acquire permits, and runs the callback on success. `first` is the number of permits, or the
+   * options for one permit.
+   */
   tryUsing<T>(first: number | PermitOptions, callback: UnderPermitLease<T>): Promise<TryUsingResult<T>>
-  /** Tries for this many permits with these options; runs the callback on success. */
+  /** Tries to acquire this many permits with these options, and runs the callback on success. */
   tryUsing<T>(
     permits: number,
     options: PermitOptions,
     callback: UnderPermitLease<T>,
   ): Promise<TryUsingResult<T>>
   /**
-   * Releases a permit by id, e.g. one taken by another process or handed over. Its holder's lease is lost
-   * (`stolen`), immediately if in this `Holdfast`. **A lease elsewhere finds out only at its next renewal**,
-   * or at its end if it has a `leaseTime`; until then it appears held while another caller may have the
-   * permit. If you have the lease, prefer its `release()`.
-   * @throws NotHeldError if the permit is unknown, released or expired (nothing changes); UnavailableError,
-   * WrongTypeError, ClosedError
+   * Releases a permit by its id, e.g. one that another process acquired. If you have the lease, use its
+   * `release()` instead.
+   *
+   * The permit's lease is lost with the reason `stolen`, immediately if it belongs to this `Holdfast`. **A
+   * lease in another instance detects the loss only at its next renewal**, or at its expiry if it has a
+   * `leaseTime`. Until then it appears held, although another caller may have the permit.
+   * @throws NotHeldError if the permit is unknown, released or expired; nothing is changed
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * async function onExportFinished(permitId: string): Promise<void> {
+   *   await holdfast.permitSemaphore('exports').release(permitId)
+   * }
+   * ```
    */
   release(id: string): Promise<void>
   /**
-   * Releases up to 1,000 permits by id, all or none. Affected leases of this `Holdfast` are not `held` during
-   * the call, and recover if nothing was released.
-   * @throws NotHeldError if any permit is not held, and as `release`
+   * Releases up to 1 000 permits by id: all or none. During the call, affected leases of this `Holdfast`
+   * report `held` as false; they recover if nothing was released.
+   * @throws NotHeldError if any permit is not held
+   * @throws UnavailableError, WrongTypeError, ClosedError
    */
   releaseAll(ids: readonly string[]): Promise<void>
   /**
-   * Releases whichever of up to 1,000 permits are held, affecting their leases as `release` does. Resolves to
-   * how many, which may be too low after a dropped connection.
+   * Releases those of the given permits (at most 1 000) that are held, and resolves to their number. The
+   * number may be too low after a dropped connection. Their leases are lost, as with `release`.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   tryRelease(ids: readonly string[]): Promise<number>
   /**
-   * Sets a permit to expire `ms` from now, earlier or later than before; false if it is not held. Meant for
-   * permits held elsewhere without a watchdog, or by Java: if you have the lease, use `extend`. **A lease
-   * elsewhere does not learn of an earlier expiry**: it appears held until its own deadline, and its
-   * watchdog, if any, keeps renewing. A lease of this `Holdfast` ends with its earliest permit, and renewal
-   * stops unless it has several permits and `ms` ≥ `lockWatchdogTimeout`. After `outcome: 'unknown'` the
-   * change may have been applied.
-   * @throws UnavailableError, WrongTypeError, ClosedError; RangeError for `ms` outside 1…2^53−1
+   * Sets a permit to expire `ms` milliseconds from now, which may be earlier or later than before. Resolves
+   * to false if the permit is not held. It is meant for permits that another process holds with a fixed lease
+   * time, or through Redisson. If you have the lease, use its `extend()` instead.
+   *
+   * - **A lease in another instance is not notified of an earlier expiry.** It appears held until its own
+   *   deadline, and its watchdog, if it has one, keeps renewing.
+   * - A lease of this `Holdfast` ends when its first permit expires. Its renewal stops, unless it has several
+   *   permits and `ms` is at least `lockWatchdogTimeout`.
+   * - If the call rejects with `outcome: 'unknown'`, the change may have been applied.
+   * @throws RangeError unless `ms` is from 1 to 2^53−1
+   * @throws UnavailableError, WrongTypeError, ClosedError
    */
   updateLeaseTime(id: string, ms: number): Promise<boolean>
   /**
-   * Milliseconds until a permit expires: 0 if not held, `Infinity` if it never does.
+   * Returns the milliseconds until a permit expires: 0 if it is not held, `Infinity` if it never expires.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   remainingTime(id: string): Promise<number>
   /**
-   * How many permits are free, counting expired ones; negative if the total was lowered below the number
-   * held.
+   * Returns the number of free permits, including expired ones. It is negative if the total was lowered below
+   * the number of held permits.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   available(): Promise<number>
-  /** How many unexpired permits are held. @throws UnavailableError, WrongTypeError, ClosedError */
+  /**
+   * Returns the number of permits that are held and have not expired.
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   */
   acquired(): Promise<number>
   /**
-   * The total number of permits; if unset, the `permits` option or 0.
+   * Returns the total number of permits. If none is set, returns the `permits` option, or 0 without it.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   total(): Promise<number>
   /**
-   * Sets the total (0 or more) if it is unset; resolves to whether it did.
+   * Sets the total number of permits (0 or more) unless one is already set. Resolves to whether it did.
    * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * await holdfast.permitSemaphore('exports').trySet(3)
+   * ```
    */
   trySet(permits: number): Promise<boolean>
   /**
-   * Sets the total, which includes held permits; 0 stops new grants.
+   * Sets the total number of permits, including those that are held. A total of 0 stops new grants.
    * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * await holdfast.permitSemaphore('exports').set(10)
+   * ```
    */
   set(permits: number): Promise<void>
   /**
-   * Adds to the total; a negative number lowers it.
-   * @throws UnavailableError, WrongTypeError, ClosedError; RangeError if the result exceeds ±(2^53−1)
+   * Raises the total number of permits, or lowers it if `permits` is negative.
+   * @throws RangeError if `permits` is 0, or the total would exceed ±(2^53−1)
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * await holdfast.permitSemaphore('exports').add(2)
+   * ```
    */
   add(permits: number): Promise<void>
   /**
-   * Deletes the counter, so that an idle limit (e.g. per user) leaves no key; resolves to whether it existed.
-   * Held permits stay held and are counted when the next `acquire` recreates it, so this is always safe if
-   * all callers pass the `permits` option. Without it, and in Java, acquiring fails until a total is set.
-   * On Redis it also removes up to 1,000 expired permits; any others stay until the semaphore is used again.
-   * After `outcome: 'unknown'` it may be deleted: retry.
+   * Deletes the counter, so that an idle semaphore (e.g. one per user) leaves no key behind. Resolves to
+   * whether the counter existed.
+   *
+   * Held permits stay held, and are counted when the next `acquire` recreates the counter. Deleting is
+   * therefore safe if all callers pass the `permits` option. Without the option, and in Redisson, acquiring
+   * fails until a total is set.
+   *
+   * On Redis this also removes up to 1 000 expired permits; any others stay until the semaphore is used
+   * again. If the call rejects with `outcome: 'unknown'`, the counter may have been deleted; retry it.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   delete(): Promise<boolean>
 }
 
-/** Implements `PermitSemaphore`. Cheap: no I/O and no registration until used. */
+/** Implements `PermitSemaphore`. Creating one does no I/O and registers nothing. */
 export class PermitSemaphoreImpl
   extends BaseSemaphore<HeldPermitLease, AcquireOptions>
   implements PermitSemaphore
@@ -343,7 +408,7 @@ export class PermitSemaphoreImpl
   }
 
   #reportIfUnpublished<R extends { readonly outcome: string }>(reply: R): R {
-    reportIfUnannounced(this.name, 'what became free', reply.outcome)
+    reportIfUnannounced(this.name, 'that permits became free', reply.outcome)
     return reply
   }
 }
@@ -357,7 +422,7 @@ type PermitChange = Extract<
 function asPermitLease(result: HeldLease | Busy): HeldPermitLease | TooFewPermits {
   if (result instanceof HeldPermitLease) return result
   if (result instanceof Busy) return new TooFewPermits()
-  throw new TypeError('The lease is not one of permits')
+  throw new TypeError('The lease is not a permit lease')
 }
 
 function sentOnce(deliveries: readonly Delivery[]): boolean {

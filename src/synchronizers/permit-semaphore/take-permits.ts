@@ -51,7 +51,9 @@ function rejectIfAboveTotal(target: Target, permits: number, total: number): voi
   const { total: option } = target
   if (option === undefined || permits <= total || (permits <= option && total < 1)) return
   const why =
-    permits > option ? '' : `; the option permits (${String(option)}) does not change that, but set() does`
+    permits > option
+      ? ''
+      : `; the permits option (${String(option)}) does not change an existing total: call set()`
   throw new RangeError(
     `permits must not be more than semaphore '${target.displayName}' has in all (${String(total)}), but is ${String(permits)}${why}`,
   )

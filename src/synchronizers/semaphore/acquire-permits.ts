@@ -73,7 +73,7 @@ class PermitCall extends Call<ResolvedWaitOptions> {
     const reply = await commands.query({ op: 'semaphore.inspect', name: this.subject.name }, this.displayName)
     return reply.outcome === 'counted'
       ? `has ${String(reply.count)} permits left, and ${describeRequest(this.permits)}`
-      : 'has no number of permits'
+      : 'is not initialised'
   }
 }
 
@@ -131,8 +131,9 @@ async function attemptFromQueue(
 }
 
 /**
- * Detects a self-wait. Returns a local grant whose callback awaits this call, or one from `acquire()` if such
- * grants hold so many permits that releases by others cannot satisfy the call.
+ * Finds a grant of this instance that blocks the call, which would be a self-deadlock. That is a grant whose
+ * callback awaits the call, or a grant from `acquire()` if such grants hold so many permits that releases by
+ * other processes cannot satisfy the call.
  */
 async function findBlockingOwnGrant(
   { openPermits }: LockRuntime,
@@ -162,8 +163,8 @@ async function attempt(
     warnIfMoreThanConfigured(runtime, call, reply.left + call.permits)
     return { left: reply.left }
   }
-  // No copy has been applied yet, but a late one could take permits unnoticed, since only the head of the
-  // queue retries. So cancel the request.
+  // A delayed duplicate of this request could still take permits, and would go unnoticed because only the
+  // head of the queue retries. So cancel the request.
   if (!delivery.once || call.outcomeUnknown) replaceRequest(runtime, call)
   switch (reply.outcome) {
     case 'busy':
@@ -226,7 +227,7 @@ function replaceRequest(runtime: LockRuntime, call: PermitCall): void {
   call.outcomeUnknownSinceMs = undefined
 }
 
-/** Undoes what the request may have done, or may do yet. */
+/** Undoes the request in the background, whether the server has already applied it or receives it later. */
 function abandonRequest(runtime: LockRuntime, { subject, request }: PermitCall): void {
   undoInBackground(runtime, subject, releaseCommand(runtime, { subject, request, permits: 0 }))
 }
@@ -238,7 +239,10 @@ function createGrant(
   return new HeldPermits(runtime, { subject, request, permits, origin })
 }
 
-/** Hands the result over, if the caller still wants it. */
+/**
+ * Publishes the call's result and returns it. If the call was aborted meanwhile, releases the permits and
+ * throws.
+ */
 function finishCall(
   runtime: LockRuntime,
   call: PermitCall,

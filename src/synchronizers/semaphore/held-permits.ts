@@ -18,15 +18,26 @@ const RELEASE_RETRY_MS = 300_000
 
 /** A handle to acquired permits. They have no lease: if this process dies, they are lost. */
 export interface SemaphoreGrant extends AsyncDisposable {
-  /** The name of the semaphore, as it was given. */
+  /** The name of the semaphore, without any prefix. */
   readonly semaphore: string
   /** The number of permits. */
   readonly permits: number
   /** Whether the release has started or finished. */
   readonly released: boolean
-  /** Releases all permits of this grant. Idempotent; never rejects. */
+  /**
+   * Releases all permits of this grant, and resolves to the outcome. Safe to call again; never rejects.
+   * @example
+   * ```ts
+   * const grant = await holdfast.semaphore('downloads', { permits: 5 }).acquire()
+   * try {
+   *   await doWork()
+   * } finally {
+   *   await grant.release()
+   * }
+   * ```
+   */
   release(): Promise<GiveBackOutcome>
-  /** Gives the permits back, as `release()` does. */
+  /** Calls `release()` at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void>
 }
 
@@ -40,9 +51,9 @@ export interface AcquiredPermits {
   readonly origin?: CallSite | undefined
 }
 
-/** Implements `SemaphoreGrant`. */
+/** Implements `SemaphoreGrant`, and registers the permits with the runtime until they are released. */
 export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLease {
-  /** Bare permits have no lease to lose. */
+  /** Always undefined: the permits of a plain semaphore have no lease to lose. */
   readonly lossReason = undefined
   readonly fixedLeaseMs = undefined
   readonly permits: number
@@ -74,7 +85,7 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
     return this.#acquired.subject.displayName
   }
 
-  /** The name of the semaphore, for the code that runs under the permits. */
+  /** The name of the semaphore, under the property name that `RunnableLease` requires. */
   get lock(): string {
     return this.displayName
   }
@@ -83,7 +94,7 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
     return this.frame !== undefined
   }
 
-  /** Runs a callback under the permits. */
+  /** Runs a callback while holding the permits, and keeps the process alive until it settles. */
   runCallback<T>(callback: () => T | PromiseLike<T>): Promise<T> {
     const frame = takeFrame()
     this.frame = frame
@@ -104,7 +115,7 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
     return { semaphore: this.semaphore, permits: this.permits, released: this.released }
   }
 
-  /** Bound, so that it can be passed on: `promise.finally(grant.release)`. */
+  /** An arrow function, so that it can be passed as a callback: `promise.finally(grant.release)`. */
   readonly release = (): Promise<GiveBackOutcome> => {
     if (this.#release !== undefined) return this.#release
     this.#release = this.#sendRelease().then((outcome) => this.#publishRelease(outcome))
@@ -141,7 +152,7 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
     } catch {
       runtime.compensations.background(
         this.semaphore,
-        'A return of permits got no answer and is repeated',
+        'A release of permits got no reply and is being retried',
         () => repeated.sendUntil(clock.now() + RELEASE_RETRY_MS, false),
       )
       return 'unknown'

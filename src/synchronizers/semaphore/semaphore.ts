@@ -20,9 +20,10 @@ import { BaseSemaphore, type TooFewPermits } from '../base-semaphore.js'
 /** Options of a semaphore. */
 export interface SemaphoreOptions {
   /**
-   * The initial count if none is set, and the most this object takes in one call. An existing count stays
-   * (use `add`); a higher one causes a `HOLDFAST_PERMITS` process warning. 1…2^53−1.
-   * @defaultValue none: acquiring fails until `trySet` was called
+   * The initial number of permits, used if the semaphore has none yet. It is also the most that one call may
+   * acquire. An existing count is kept (change it with `add`), and a higher one causes a `HOLDFAST_PERMITS`
+   * process warning. Range: 1 to 2^53−1.
+   * @defaultValue none: acquiring fails until `trySet` is called
    */
   readonly permits?: number | undefined
 }
@@ -31,9 +32,9 @@ export interface SemaphoreOptions {
 export type UnderPermits<T> = (grant: SemaphoreGrant) => T | PromiseLike<T>
 
 /**
- * A permit counter shared by all processes, on the same key as Redisson's `RSemaphore`. It has no owners or
- * leases: **permits of a process that dies are lost** until added again. If that matters, use a permit
- * semaphore.
+ * A permit counter shared by all processes, compatible with Redisson's `RSemaphore`. It has no owners or
+ * leases, so **the permits of a crashed process are lost** until they are added again. If that matters, use a
+ * `PermitSemaphore`.
  *
  * Permit counts are integers from 1 to 2^53−1; other values throw `RangeError` or `TypeError` before any I/O.
  * So does a request above the `permits` option, which would wait forever. If `add` raises the total, pass the
@@ -42,75 +43,136 @@ export type UnderPermits<T> = (grant: SemaphoreGrant) => T | PromiseLike<T>
  * A change that rejects with `outcome: 'unknown'` is undone in the background, except `trySet` and `delete`.
  */
 export interface Semaphore {
-  /** The name, as it was given. */
+  /** The name that was passed to the factory method, without any prefix. */
   readonly name: string
   /**
-   * Takes permits (one by default), all or none, and waits for them, by default until `signal` aborts.
-   * @throws WaitTimeoutError when `waitTime` is over, NotInitialisedError, UnavailableError, WrongTypeError,
-   * ClosedError, or the signal's reason
+   * Waits for permits (one by default), acquires all of them at once, and resolves to a grant that the caller
+   * must release. By default there is no time limit.
+   * @throws WaitTimeoutError if `waitTime` (in milliseconds) elapses first
+   * @throws NotInitialisedError if the number of permits has not been set
+   * @throws UnavailableError, WrongTypeError, ClosedError, or the reason of an aborted `signal`
+   * @example
+   * ```ts
+   * await using grant = await holdfast.semaphore('downloads', { permits: 5 }).acquire(2)
+   * await doWork()
+   * ```
    */
   acquire(permits?: number, options?: WaitOptions): Promise<SemaphoreGrant>
   /** Waits for one permit, with these options. */
   acquire(options: WaitOptions): Promise<SemaphoreGrant>
   /**
-   * Tries once, or for `waitTime`. Resolves to null if too few permits are free.
-   * @throws NotInitialisedError, UnavailableError, WrongTypeError, ClosedError, or the signal's reason
+   * Tries to acquire permits (one by default), and resolves to a grant, or to null if too few are free. Makes
+   * one attempt unless `waitTime` (in milliseconds) is set.
+   * @throws NotInitialisedError, UnavailableError, WrongTypeError, ClosedError, or the reason of an aborted
+   * `signal`
+   * @example
+   * ```ts
+   * await using grant = await holdfast.semaphore('downloads', { permits: 5 }).tryAcquire()
+   * if (grant !== null) await doWork()
+   * ```
    */
   tryAcquire(permits?: number, options?: WaitOptions): Promise<SemaphoreGrant | null>
   /** Tries to take one permit, with these options. */
   tryAcquire(options: WaitOptions): Promise<SemaphoreGrant | null>
   /**
-   * Takes one permit, runs the callback, gives it back.
-   * @throws what the callback throws, or what `acquire` throws
+   * Acquires one permit, runs the callback, releases the permit, and resolves to the callback's result.
+   * @throws the callback's error, or the errors of `acquire`
+   * @example
+   * ```ts
+   * await holdfast.semaphore('downloads', { permits: 5 }).using(() => doWork())
+   * ```
    */
   using<T>(callback: UnderPermits<T>): Promise<T>
-  /** Runs the callback under this many permits, or one with these options. */
+  /**
+   * Runs the callback while holding permits. `first` is the number of permits, or the options for one permit.
+   */
   using<T>(first: number | WaitOptions, callback: UnderPermits<T>): Promise<T>
-  /** Runs the callback under this many permits, with these options. */
+  /** Acquires this many permits with these options, runs the callback, and releases them. */
   using<T>(permits: number, options: WaitOptions, callback: UnderPermits<T>): Promise<T>
   /**
-   * Like `using`, but tries only once, or for `waitTime`.
-   * @throws as `using`, but not when there are too few
+   * Runs the callback with one permit if one is free, and otherwise resolves to `{ acquired: false }`.
+   * @throws the errors of `using`, except WaitTimeoutError
+   * @example
+   * ```ts
+   * const result = await holdfast.semaphore('downloads', { permits: 5 }).tryUsing(() => doWork())
+   * if (!result.acquired) console.log('Too many downloads')
+   * ```
    */
   tryUsing<T>(callback: UnderPermits<T>): Promise<TryUsingResult<T>>
-  /** Tries for this many permits, or one with these options; runs the callback on success. */
+  /**
+   * Tries to acquire permits, and runs the callback on success. `first` is the number of permits, or the
+   * options for one permit.
+   */
   tryUsing<T>(first: number | WaitOptions, callback: UnderPermits<T>): Promise<TryUsingResult<T>>
-  /** Tries for this many permits with these options; runs the callback on success. */
+  /** Tries to acquire this many permits with these options, and runs the callback on success. */
   tryUsing<T>(permits: number, options: WaitOptions, callback: UnderPermits<T>): Promise<TryUsingResult<T>>
   /**
-   * Releases permits regardless of who took them, e.g. Java or `drain`. For permits from `acquire`, use the
-   * grant's `release()`. An unset semaphore starts at this count, unless it has the `permits` option: then
-   * nothing changes.
-   * @throws UnavailableError, WrongTypeError, ClosedError; RangeError above 2^53−1
+   * Releases permits (one by default) regardless of who acquired them, e.g. a Redisson client or `drain`. For
+   * permits from `acquire`, use the grant's `release()` instead.
+   *
+   * If the semaphore has no count yet, this sets it to `permits`. With the `permits` option, it changes
+   * nothing in that case.
+   * @throws RangeError if the count would exceed 2^53−1
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * // Lets ten more consumers through.
+   * await holdfast.semaphore('tickets').release(10)
+   * ```
    */
   release(permits?: number): Promise<void>
-  /** Like `release`, but only if the count is set; resolves to whether it was. @throws as `release` */
+  /**
+   * Releases permits as `release` does, but only if the semaphore has a count. Resolves to whether it had
+   * one.
+   * @throws the errors of `release`
+   */
   releaseIfExists(permits?: number): Promise<boolean>
   /**
-   * Takes all permits that are free, and resolves to how many. The TTL stays.
+   * Acquires all free permits, and resolves to their number. The counter keeps its TTL.
    * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * const semaphore = holdfast.semaphore('downloads', { permits: 5 })
+   * const drained = await semaphore.drain()
+   * await doWork()
+   * if (drained > 0) await semaphore.release(drained)
+   * ```
    */
   drain(): Promise<number>
   /**
-   * How many permits are free; negative if `add` removed more than were free.
+   * Returns the number of free permits. It is negative if `add` removed more permits than were free.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   available(): Promise<number>
   /**
-   * Sets the count (0 or more) if it is unset; resolves to whether it did. After `outcome: 'unknown'`, retry:
-   * the count may be set, and is not undone because others may rely on it. False also means a count exists.
+   * Sets the number of permits (0 or more) unless the semaphore already has a count. Resolves to whether it
+   * did.
+   *
+   * If the call rejects with `outcome: 'unknown'`, retry it. The count may have been set, and is not undone
+   * because other processes may rely on it.
    * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * await holdfast.semaphore('tickets').trySet(100, { ttl: 3_600_000 })
+   * ```
    */
   trySet(permits: number, options?: TrySetOptions): Promise<boolean>
   /**
-   * Adds permits; a negative number removes them without waiting. Keeps the TTL.
-   * @throws UnavailableError, WrongTypeError, ClosedError; RangeError beyond 2^53−1
+   * Adds permits, or removes them without waiting if `permits` is negative. The counter keeps its TTL.
+   * @throws RangeError if `permits` is 0, or the count would exceed ±(2^53−1)
+   * @throws UnavailableError, WrongTypeError, ClosedError
+   * @example
+   * ```ts
+   * await holdfast.semaphore('tickets').add(-10)
+   * ```
    */
   add(permits: number): Promise<void>
   /**
-   * Deletes the counter; resolves to whether it existed. With the `permits` option the next `acquire`
-   * recreates it, **ignoring permits still held**: use it when idle, or to recover those of dead processes.
-   * After `outcome: 'unknown'` it may be deleted: retry.
+   * Deletes the counter, and resolves to whether it existed. With the `permits` option, the next `acquire`
+   * recreates it, **ignoring permits that are still held**. Call it when the semaphore is idle, or to recover
+   * the permits of crashed processes.
+   *
+   * If the call rejects with `outcome: 'unknown'`, the counter may have been deleted; retry it.
    * @throws UnavailableError, WrongTypeError, ClosedError
    */
   delete(): Promise<boolean>
@@ -118,7 +180,7 @@ export interface Semaphore {
 
 const SEMAPHORE_KEYS: ReadonlySet<string> = new Set<keyof SemaphoreOptions>(['permits'])
 
-/** Implements `Semaphore`. Cheap: no I/O and no registration until used. */
+/** Implements `Semaphore`. Creating one does no I/O and registers nothing. */
 export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> implements Semaphore {
   readonly #runtime: LockRuntime
   readonly #subject: RequestTarget
@@ -215,7 +277,10 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
     })
   }
 
-  /** Resolves to whether the counter existed or was created. */
+  /**
+   * Adds to the counter, and resolves to false if it is missing and was not created. A missing counter starts
+   * at `initial`, or stays missing if `initial` is -1.
+   */
   async #add(permits: number, initial: number): Promise<boolean> {
     const on = newRequest(this.#runtime, this.#subject)
     const { outcome } = await this.#change(on, (delivery, terms) =>
@@ -224,7 +289,7 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
     this.#reportIfUnpublished(outcome)
     if (outcome === 'overflow')
       throw new RangeError(
-        `Semaphore '${this.name}' cannot hold ${String(permits)} permits more: the count would exceed ±(2^53−1)`,
+        `Semaphore '${this.name}' cannot add ${String(permits)} permits: the count would exceed ±(2^53−1)`,
       )
     return outcome !== 'missing'
   }

@@ -63,8 +63,10 @@ describe('an object that is not offered', () => {
   test('nor is a red lock, or an option of another store', async () => {
     const holdfast = await connect()
     expect(() => holdfast.redLock('x', [holdfast])).toThrow('use lock()')
-    await expect(connect(server.url, { subscriber: 'off' })).rejects.toThrow(/subscriber is for Redis/)
-    await expect(connect(server.url, { table: 'x' })).rejects.toThrow(/table is for databases/)
+    await expect(connect(server.url, { subscriber: 'off' })).rejects.toThrow(
+      /subscriber applies only to Redis/,
+    )
+    await expect(connect(server.url, { table: 'x' })).rejects.toThrow(/table applies only to SQL databases/)
   })
 })
 

@@ -50,6 +50,6 @@ it('says of a library that cannot be loaded that it is that, and no server', asy
   const broken = (): Promise<never> =>
     Promise.reject(new Error('Dynamic require of "events" is not supported'))
   const connecting = connectTo('redis://127.0.0.1:1', LONG, broken)
-  await expect(connecting).rejects.toThrow(/finds the package 'ioredis', but cannot load it: Dynamic require/)
+  await expect(connecting).rejects.toThrow(/found the package 'ioredis', but cannot load it: Dynamic require/)
   await expect(connecting).rejects.toBeInstanceOf(TypeError)
 })

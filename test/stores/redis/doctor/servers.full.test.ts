@@ -311,7 +311,7 @@ describe('asked', () => {
       [{ name: '' }, /must not be empty/],
       [{ clockTolerance: -1 }, /clockTolerance must be from 0/],
       [{ members: 'all' }, /members must be an array of Holdfasts/],
-      [{ members: [{}] }, /members must hold Holdfasts, but one of them is an object/],
+      [{ members: [{}] }, /members must contain only Holdfast instances, but one is an object/],
     ]
     for (const [options, message] of refusals)
       await expect(holdfast.doctor(options as never)).rejects.toThrow(message)

@@ -1,0 +1,111 @@
+/** Type-checks the examples in the doc comments of `src/`, and requires one for each method of `Holdfast`. */
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import ts from 'typescript'
+import { expect, test } from 'vitest'
+
+const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
+const ENTRY_POINTS = { holdfast: 'src/index.ts', 'holdfast/otel': 'src/otel/index.ts' }
+
+/** What an example may use without declaring it, besides the package's exports. */
+const PLACEHOLDERS = `
+  const holdfast: import('holdfast').Holdfast
+  function doWork(signal?: AbortSignal): Promise<void>
+  function buildReport(signal?: AbortSignal): Promise<string>
+`
+
+interface Example {
+  /** The file and line of the `@example` tag. */
+  readonly location: string
+  /** Undefined if the tag is not followed by a `ts` code fence. */
+  readonly code: string | undefined
+}
+
+function parse(file: string): ts.SourceFile {
+  return ts.createSourceFile(file, readFileSync(join(ROOT, file), 'utf8'), ts.ScriptTarget.Latest, true)
+}
+
+function examplesIn(file: string): readonly Example[] {
+  const source = readFileSync(join(ROOT, file), 'utf8')
+  return [...source.matchAll(/@example\b(.*?)(?=@example\b|\*\/)/gs)].map((match) => ({
+    location: `${file}:${String(source.slice(0, match.index).split('\n').length)}`,
+    code: /```ts\n(.*?)```/s.exec((match[1] ?? '').replace(/^ *\* ?/gm, ''))?.[1],
+  }))
+}
+
+/** Declares the placeholders and the exported values as globals, so that an example may shadow or import them. */
+function preamble(): string {
+  const globals = Object.entries(ENTRY_POINTS).flatMap(([module, file]) =>
+    exportedValues(parse(file)).map((name) => `const ${name}: typeof import('${module}').${name}`),
+  )
+  return `export {}\ndeclare global {\n${globals.join('\n')}${PLACEHOLDERS}}`
+}
+
+function exportedValues({ statements }: ts.SourceFile): readonly string[] {
+  return statements.flatMap((statement) => {
+    if (ts.isFunctionDeclaration(statement))
+      return hasModifier(statement, ts.ModifierFlags.Export) ? (statement.name?.text ?? []) : []
+    if (!ts.isExportDeclaration(statement) || statement.isTypeOnly) return []
+    const { exportClause } = statement
+    if (exportClause === undefined || !ts.isNamedExports(exportClause)) return []
+    return exportClause.elements.filter(({ isTypeOnly }) => !isTypeOnly).map(({ name }) => name.text)
+  })
+}
+
+function hasModifier(declaration: ts.Declaration, flags: ts.ModifierFlags): boolean {
+  return (ts.getCombinedModifierFlags(declaration) & flags) !== 0
+}
+
+/** Compiles each example as its own module, all in one program, and returns the errors. */
+function typeErrors(examples: readonly Example[]): readonly string[] {
+  const modules = new Map(
+    [{ location: 'preamble', code: preamble() }, ...examples].map((example, i) => [
+      join(ROOT, `doc-example-${String(i)}.ts`),
+      example,
+    ]),
+  )
+  const options: ts.CompilerOptions = {
+    strict: true,
+    noUncheckedIndexedAccess: true,
+    skipLibCheck: true,
+    target: ts.ScriptTarget.ESNext,
+    module: ts.ModuleKind.NodeNext,
+    moduleDetection: ts.ModuleDetectionKind.Force,
+    lib: ['lib.esnext.d.ts'],
+    types: ['node'],
+    paths: Object.fromEntries(Object.entries(ENTRY_POINTS).map(([name, file]) => [name, [join(ROOT, file)]])),
+  }
+  const host = ts.createCompilerHost(options)
+  host.readFile = (file) => modules.get(file)?.code ?? ts.sys.readFile(file)
+  const program = ts.createProgram([...modules.keys()], options, host)
+  return [...modules].flatMap(([file, { location }]) => {
+    const source = program.getSourceFile(file)
+    if (source === undefined) return [`${location}: @example is not followed by a ts code fence`]
+    return [...program.getSyntacticDiagnostics(source), ...program.getSemanticDiagnostics(source)].map(
+      ({ messageText }) => `${location}: ${ts.flattenDiagnosticMessageText(messageText, '\n')}`,
+    )
+  })
+}
+
+test('every @example in src/ type-checks', { timeout: 120_000 }, () => {
+  const examples = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith('.ts'))
+    .flatMap((file) => examplesIn(join('src', file)))
+  expect(examples).not.toEqual([])
+  expect(typeErrors(examples)).toEqual([])
+})
+
+test('the constructor and every public method of Holdfast have an @example', () => {
+  const methods = parse('src/holdfast.ts')
+    .statements.filter(ts.isClassDeclaration)
+    .flatMap(({ members }) => members.filter(ts.isFunctionLike))
+    .filter((method) => !hasModifier(method, ts.ModifierFlags.NonPublicAccessibilityModifier))
+    .map((method) => ({
+      name: method.name?.getText() ?? 'constructor',
+      hasExample: ts.getJSDocTags(method).some(({ tagName }) => tagName.text === 'example'),
+    }))
+    .filter(({ name }) => !name.startsWith('#'))
+  expect(methods.map(({ name }) => name)).toContain('lock')
+  expect(methods.filter(({ hasExample }) => !hasExample).map(({ name }) => name)).toEqual([])
+})
