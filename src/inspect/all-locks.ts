@@ -139,10 +139,10 @@ async function fetchAllPresenceRecords(
 }
 
 async function fetchPresenceRecords(
-  { acquaintances }: LockRuntime,
+  { holderInfoCache }: LockRuntime,
   owners: Iterable<string>,
 ): Promise<readonly PresenceRecord[]> {
-  const records = await Promise.all([...owners].map((owner) => acquaintances.cardOf(owner)))
+  const records = await Promise.all([...owners].map((owner) => holderInfoCache.fetchRecord(owner)))
   return records.filter((card) => card !== undefined)
 }
 

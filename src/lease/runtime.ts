@@ -47,7 +47,7 @@ export class Runtime implements LockRuntime {
   readonly queues: LockQueues
   readonly waitMonitor: WaitMonitor
   readonly presence: Presence
-  readonly acquaintances: HolderInfoCache
+  readonly holderInfoCache: HolderInfoCache
   readonly clientId: string = randomUUID()
   /** Whether shutdown is complete except for closing the connections. */
   closed = false
@@ -92,7 +92,7 @@ export class Runtime implements LockRuntime {
       calls: () => this.#calls.all(),
       holds: () => this.watchdog.holds(),
     })
-    this.acquaintances = new HolderInfoCache(this.commands)
+    this.holderInfoCache = new HolderInfoCache(this.commands)
     this.#drain = new Drain(clock)
     registerRuntime(this)
     // Any number of running tasks may listen, which is no leak.
@@ -147,7 +147,7 @@ export class Runtime implements LockRuntime {
    * Registers something that may have to be undone later. Closing waits until the returned function is
    * called, and runs `undo` itself if the drain ends first.
    */
-  owe(undo: () => void): () => void {
+  delayClose(undo: () => void): () => void {
     return this.#drain.registerUndo(undo)
   }
 

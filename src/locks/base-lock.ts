@@ -49,7 +49,7 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
   protected leaseOrThrow(result: H | Busy, waitMs: number): H {
     if (!(result instanceof Busy)) return result
     const { blocker: seen } = result
-    const who = seen === undefined ? undefined : this.runtime.acquaintances.inWords(seen.holder)
+    const who = seen === undefined ? undefined : this.runtime.holderInfoCache.describe(seen.holder)
     throw new WaitTimeoutError(this.name, waitMs, seen && { ...seen, who })
   }
 

@@ -34,7 +34,7 @@ export async function fetchHolder(runtime: LockRuntime, target: Target): Promise
   const [found] = [...(seen?.holders ?? [])].filter(([, count]) => count > 0)
   if (seen === undefined || found === undefined) return undefined
   const [owner, holdCount] = found
-  return toHolder({ owner, holdCount, ttlMs: seen.ttlMs }, await runtime.acquaintances.cardOf(owner))
+  return toHolder({ owner, holdCount, ttlMs: seen.ttlMs }, await runtime.holderInfoCache.fetchRecord(owner))
 }
 
 /** Combines an observed owner with what its process has published. */

@@ -1,6 +1,6 @@
 import type { ForeignReply } from '../../engine/operations.js'
 import { ClosedError, WrongTypeError } from '../../errors.js'
-import type { LockRuntime } from '../waiting/lock-runtime.js'
+import type { CallRuntime } from '../commands/call-runtime.js'
 import { typeOf, type Target } from '../targets/target.js'
 
 /** The current holders of a lock and its remaining TTL. */
@@ -15,7 +15,7 @@ export interface Holders {
  * Fetches the lock's holders, or undefined if the lock is free.
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
-export async function inspectHolders(runtime: LockRuntime, target: Target): Promise<Holders | undefined> {
+export async function inspectHolders(runtime: CallRuntime, target: Target): Promise<Holders | undefined> {
   if (runtime.closed) throw new ClosedError(target.displayName)
   const operation = typeOf(target).inspect(target)
   if (operation === undefined) return undefined
@@ -29,7 +29,7 @@ export async function inspectHolders(runtime: LockRuntime, target: Target): Prom
  * whether any holder was removed.
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
-export async function forceRelease(runtime: LockRuntime, target: Target): Promise<boolean> {
+export async function forceRelease(runtime: CallRuntime, target: Target): Promise<boolean> {
   const current = await inspectHolders(runtime, target)
   if (current === undefined) return false
   const operation = typeOf(target).force(target, [...current.holders.keys()])
@@ -43,7 +43,7 @@ export async function forceRelease(runtime: LockRuntime, target: Target): Promis
  * Fetches the highest token that a fenced lock has issued, or 0 if there is none yet.
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
-export async function highestToken(runtime: LockRuntime, target: Target): Promise<number> {
+export async function highestToken(runtime: CallRuntime, target: Target): Promise<number> {
   if (runtime.closed) throw new ClosedError(target.displayName)
   const reply = await runtime.commands.query({ op: 'fenced.token', name: target.name }, target.displayName)
   if (reply.outcome === 'badToken') throw invalidTokenError(target, reply.key)
@@ -54,7 +54,7 @@ export async function highestToken(runtime: LockRuntime, target: Target): Promis
  * Ensures that the next token is higher than `floor`. Resolves to the value that the next token will exceed.
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
-export async function raiseToken(runtime: LockRuntime, target: Target, floor: number): Promise<number> {
+export async function raiseToken(runtime: CallRuntime, target: Target, floor: number): Promise<number> {
   if (runtime.closed) throw new ClosedError(target.displayName)
   const reply = await runtime.commands.query(
     { op: 'fenced.raise', name: target.name, floor },

@@ -263,7 +263,7 @@ async function runAttemptStep<G extends object>(
 }
 
 function recordBusy({ runtime, call, queue }: WaitContext<object>, result: Busy): void {
-  runtime.acquaintances.meet(result.blocker?.holder)
+  runtime.holderInfoCache.prefetch(result.blocker?.holder)
   beginWait(runtime, call, result.blocker)
   call.recordBlocker(result.blocker)
   queue.recordBusy(result)

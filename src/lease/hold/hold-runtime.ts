@@ -18,14 +18,14 @@ export interface HoldRuntime extends CallRuntime {
   /**
    * The local caller to hand the lock to after the hold's last lease. Undefined if none is waiting, or if it
    * is the turn of other processes.
-   * Implemented by `nextCallerOf` in [local-turns.ts](../waiting/local-turns.ts).
+   * Implemented by `nextCallerOf` in [hand-off.ts](../waiting/hand-off.ts).
    */
   nextCaller(hold: Hold): NextCaller | undefined
 }
 
 /**
  * A caller of this process that is waiting for a lock that is being released.
- * Implemented by `QueuedCaller` in [local-turns.ts](../waiting/local-turns.ts).
+ * Implemented by `QueuedCaller` in [hand-off.ts](../waiting/hand-off.ts).
  */
 export interface NextCaller {
   /** Whether the caller can take over the hold unchanged, including its remaining time. */

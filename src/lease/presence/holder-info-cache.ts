@@ -33,7 +33,7 @@ export class HolderInfoCache {
   }
 
   /** Looks up the process behind an owner that a local caller is waiting for. */
-  meet(owner: string | undefined): void {
+  prefetch(owner: string | undefined): void {
     const client = clientOf(owner)
     if (owner === undefined || client === undefined) return
     if (!this.#firstSeenAtMs.has(owner)) {
@@ -46,7 +46,7 @@ export class HolderInfoCache {
   }
 
   /** Describes the holder as far as known: `billing@host-3, pid 412, for at least 12 s`. */
-  inWords(owner: string): string | undefined {
+  describe(owner: string): string | undefined {
     const cached = this.#records.get(clientOf(owner) ?? '')
     if (cached === undefined) return undefined
     const { card, heardMs } = cached
@@ -64,7 +64,7 @@ export class HolderInfoCache {
   /**
    * The card of the process behind an owner; undefined if it has none, as with Java clients. Never rejects.
    */
-  cardOf(owner: string): Promise<PresenceRecord | undefined> {
+  fetchRecord(owner: string): Promise<PresenceRecord | undefined> {
     const client = clientOf(owner)
     return client === undefined ? Promise.resolve(undefined) : this.#cachedLookup(client)
   }

@@ -5,7 +5,8 @@ import { Call, type CallContext } from '../commands/call.js'
 import { typeOf, type Target } from '../targets/target.js'
 import type { HeldLease } from '../hold/lease.js'
 import type { LiveStep, LeasePath } from '../hold/scope.js'
-import type { LockRuntime } from './lock-runtime.js'
+import type { HoldRuntime } from '../hold/hold-runtime.js'
+import type { PresenceRecord } from '../targets/presence-record.js'
 import type { RetryPlan } from './poll-schedule.js'
 
 /**
@@ -71,11 +72,23 @@ export interface PreviousHolder {
   settle(result: 'replaced' | 'not-replaced' | 'unknown'): void
 }
 
+/** A runtime that can identify the process that holds a lock. */
+export interface HolderInfoRuntime extends HoldRuntime {
+  readonly holderInfoCache: {
+    /** Starts looking up the owner's process in the background, for use in later messages. */
+    prefetch(owner: string | undefined): void
+    /** Describes the owner's process and how long it has held the lock, as far as known. */
+    describe(owner: string): string | undefined
+    /** Fetches the presence record of the owner's process. Never rejects. */
+    fetchRecord(owner: string): Promise<PresenceRecord | undefined>
+  }
+}
+
 /** The member locks of a multi-lock or quorum lock. */
 export interface LockGroup {
   /** The group's type in events. */
   readonly type: ObjectType
-  readonly locks: readonly { readonly runtime: LockRuntime; readonly target: Target }[]
+  readonly locks: readonly { readonly runtime: HolderInfoRuntime; readonly target: Target }[]
   /** How many of the locks are needed. */
   readonly quorum: number
 }

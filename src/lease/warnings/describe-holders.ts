@@ -1,5 +1,5 @@
 import { printable } from '../../identity.js'
-import type { LockCall } from '../waiting/lock-call.js'
+import type { HolderInfoRuntime, LockCall } from '../waiting/lock-call.js'
 import { inspectHolders } from '../acquire/holders.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import { typeOf, type Target } from '../targets/target.js'
@@ -51,7 +51,7 @@ export async function describeHolders(runtime: LockRuntime, call: LockCall): Pro
   return held.length === 0 ? NOT_HELD : `waits ${held.join('; ')}`
 }
 
-async function describeLock(runtime: LockRuntime, target: Target): Promise<string> {
+async function describeLock(runtime: HolderInfoRuntime, target: Target): Promise<string> {
   // For a read/write lock, the caller may be blocked by the other side.
   const opposite = OPPOSITE_SIDE[target.type]
   const seen =
@@ -65,11 +65,11 @@ async function describeLock(runtime: LockRuntime, target: Target): Promise<strin
   return `is held by ${listed.join(', ')}${more} (${ttl})`
 }
 
-async function describeOwner({ acquaintances }: LockRuntime, owner: string): Promise<string> {
+async function describeOwner({ holderInfoCache }: HolderInfoRuntime, owner: string): Promise<string> {
   const origin = callSiteOfOwner(owner)
   if (origin !== undefined) return `${owner}, which is this process at ${origin}`
-  await acquaintances.cardOf(owner)
-  const holderInfo = acquaintances.inWords(owner)
+  await holderInfoCache.fetchRecord(owner)
+  const holderInfo = holderInfoCache.describe(owner)
   const printableOwner = printable(owner)
   return holderInfo === undefined ? printableOwner : `${holderInfo} (owner ${printableOwner})`
 }

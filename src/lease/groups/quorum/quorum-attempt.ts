@@ -237,7 +237,7 @@ export class QuorumAttempt {
       if (!runtime.closing && !this.#votes.some(({ result }) => result.member === index))
         this.#allowClose.set(
           index,
-          runtime.owe(() => this.#allowClose.delete(index)),
+          runtime.delayClose(() => this.#allowClose.delete(index)),
         )
   }
 

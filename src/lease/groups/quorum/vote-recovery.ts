@@ -155,7 +155,7 @@ export class VoteRecovery {
   }
 
   #delayClose(): void {
-    this.#allowClose ??= this.#config.member.runtime.owe(() => {
+    this.#allowClose ??= this.#config.member.runtime.delayClose(() => {
       this.#undoUnanswered()
     })
   }
