@@ -71,8 +71,8 @@ export const DEPLOYMENT_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'stores/redis/clients/errors.ts',
-        from: `if (kind !== 'refused' || isForbidden(message) || isUnknown(message) || UNSUPPORTED.test(message))`,
-        to: `if (kind.length > 0)`,
+        from: `kind !== 'refused' ||`,
+        to: `kind.length > 0 ||`,
       },
     ],
     faults: [REPLICAS_FAULTS.demotePrimary],

@@ -51,7 +51,7 @@ import { allLocks, resolvePattern, type LockInUse, type LocksOptions } from './i
 import { lockTable } from './inspect/lock-table.js'
 import { ownLocks, type OwnLock } from './inspect/own-locks.js'
 import { PreparedBackend, type Backend } from './engine/backend.js'
-import { connectBackend, onClient } from './stores/connect.js'
+import { connectBackend, backendForClient } from './stores/connect.js'
 import { collectZooKeeperFacts } from './stores/zookeeper/backend.js'
 import {
   resolveWatchKeys,
@@ -139,7 +139,9 @@ export class Holdfast implements AsyncDisposable {
   constructor(client: object, options?: HoldfastOptions) {
     this.#settings = resolveHoldfastOptions(options)
     this.#backing =
-      client instanceof PreparedBackend ? client.make(this.#settings) : onClient(client, this.#settings)
+      client instanceof PreparedBackend
+        ? client.make(this.#settings)
+        : backendForClient(client, this.#settings)
     this.#runtime = new Runtime(this.#backing.engine, this.#settings)
     // Bound, so that it can be passed as a callback: `process.once('SIGTERM', holdfast.close)`.
     this.close = this.close.bind(this)

@@ -1,7 +1,7 @@
 import { systemClock } from '../util/clock.js'
 import { abandon, newDelivery, type Delivery } from '../engine/delivery.js'
-import { createPort } from '../stores/redis/clients/detect.js'
-import { type ClientPort, plainRun, PortError } from '../stores/redis/clients/adapter.js'
+import { createAdapter } from '../stores/redis/clients/detect.js'
+import { type ClientAdapter, passThroughRun, AdapterError } from '../stores/redis/clients/adapter.js'
 import { guardPass, type GuardPassReply } from '../stores/redis/scripts.js'
 import { StaleTokenError, UnavailableError, WrongTypeError } from '../errors.js'
 import { describeValue, checkDuration, rejectUnknownKeys } from '../options/option-checks.js'
@@ -34,7 +34,7 @@ const KEYS: ReadonlySet<string> = new Set<keyof RedisGuardOptions>(['commandTime
  * one script per access compares and raises it, on reads too. It need not be the server that the lock is on.
  */
 export class RedisGuard implements AsyncDisposable {
-  readonly #port: ClientPort
+  readonly #port: ClientAdapter
   readonly #timeoutMs: number
 
   /** On a client of yours: ioredis 5 or 6, node-redis 5 or 6, valkey-glide 2. No I/O; the client stays yours. @throws TypeError or RangeError */
@@ -43,7 +43,7 @@ export class RedisGuard implements AsyncDisposable {
     this.#timeoutMs =
       checkDuration(options.commandTimeout, 'commandTimeout', { min: 1, max: Number.MAX_SAFE_INTEGER }) ??
       3_000
-    this.#port = createPort(client)
+    this.#port = createAdapter(client)
     this.close = this.close.bind(this)
   }
 
@@ -129,7 +129,7 @@ export class RedisGuard implements AsyncDisposable {
       })
     const { keys, args: values } = guardPass.encode(args)
     return guardPass.decode(
-      await this.#port.run({ script: guardPass.script, keys, args: values }, plainRun(delivery)),
+      await this.#port.run({ script: guardPass.script, keys, args: values }, passThroughRun(delivery)),
     )
   }
 
@@ -153,7 +153,7 @@ function sent({ sends }: Delivery): 'unknown' | 'not-applied' {
 
 /** @throws UnavailableError, unless the key has another type */
 function failed(error: unknown): GuardPassReply {
-  if (!(error instanceof PortError)) throw error
+  if (!(error instanceof AdapterError)) throw error
   if (error.kind === 'wrong-type') return { outcome: 'foreign' }
   const { message, outcome, cause = error } = error
   throw new UnavailableError(`The guard: ${message}`, undefined, { outcome, cause })

@@ -2,7 +2,7 @@ import { parseAddress, type Address } from './address/address.js'
 import { removeSecrets } from './address/secrets.js'
 import { createPackageLoader } from '../util/client-library.js'
 import { warn } from '../diagnostics.js'
-import { advised } from './redis/clients/shared/advice.js'
+import { withAdvice } from './redis/clients/shared/advice.js'
 import { connectTo } from './redis/clients/connect.js'
 import { isRedisClient } from './redis/clients/detect.js'
 import { openSql } from './sql/clients/connect.js'
@@ -17,10 +17,10 @@ import { createRedisBackend } from './redis/backend.js'
 import { connectZooKeeper } from './zookeeper/backend.js'
 import { rejectInapplicableOptions } from '../options/store-options.js'
 
-const nothing = (): Promise<void> => Promise.resolve()
+const noop = (): Promise<void> => Promise.resolve()
 
 /** An engine on a client or a pool of the user's, which stays theirs. @throws TypeError for what is none */
-export function onClient(client: unknown, settings: ResolvedHoldfastOptions): Backend {
+export function backendForClient(client: unknown, settings: ResolvedHoldfastOptions): Backend {
   const driver = isRedisClient(client) ? undefined : sqlDriverOf(client)
   rejectInapplicableOptions(settings, driver === undefined ? 'redis' : 'database')
   return driver === undefined ? createRedisBackend(client, settings) : onDatabase(driver, settings, true)
@@ -32,46 +32,46 @@ export async function connectBackend(
   settings: ResolvedHoldfastOptions,
 ): Promise<ConnectedBackend> {
   const address = parseAddress(url)
-  const namesSchema = settings.database.table.schema !== undefined
+  const hasSchemaOption = settings.database.table.schema !== undefined
   const warnings = address.warnings
-    .filter(({ aboutSchema }) => !(namesSchema && aboutSchema === true))
+    .filter(({ aboutSchema }) => !(hasSchemaOption && aboutSchema === true))
     .map(({ message }) => message)
   for (const message of warnings) warn('HOLDFAST_ADDRESS', `${address.display}: ${message}`)
   try {
-    return await reach(url, address, settings)
+    return await openStore(url, address, settings)
   } catch (error) {
     removeSecrets(error, url)
     if (error instanceof TypeError) throw error
-    const reason = advised(isError(error) ? error.message : String(error))
+    const reason = withAdvice(isError(error) ? error.message : String(error))
     // An ignored parameter is a likely cause, and process warnings are often not shown.
     const message = [`Cannot connect to ${address.display}: ${reason}`, ...warnings].join('. ')
     throw new UnavailableError(message, undefined, { outcome: 'not-applied', cause: error })
   }
 }
 
-async function reach(
+async function openStore(
   url: string,
   address: Address,
   settings: ResolvedHoldfastOptions,
 ): Promise<ConnectedBackend> {
-  const limitMs = Math.max(settings.commandTimeout, settings.unavailableAfter)
+  const timeoutMs = Math.max(settings.commandTimeout, settings.unavailableAfter)
   switch (address.store) {
     case 'memory': {
       const clock = settings.explicitKeys.has('clock') ? settings.clock : undefined
-      return { backend: inMemory(address.name, clock), abandon: nothing }
+      return { backend: inMemory(address.name, clock), abandon: noop }
     }
     case 'postgres':
     case 'mysql': {
       rejectInapplicableOptions(settings, 'database')
-      const driver = await openSql(url, limitMs, createPackageLoader(settings.resolveFrom))
-      return { backend: new PreparedBackend((own) => onDatabase(driver, own, false)), abandon: nothing }
+      const driver = await openSql(url, timeoutMs, createPackageLoader(settings.resolveFrom))
+      return { backend: new PreparedBackend((own) => onDatabase(driver, own, false)), abandon: noop }
     }
     case 'zookeeper':
       rejectInapplicableOptions(settings, 'zookeeper')
-      return connectZooKeeper(url, settings, limitMs)
+      return connectZooKeeper(url, settings, timeoutMs)
     case 'redis': {
       rejectInapplicableOptions(settings, 'redis')
-      const own = await connectTo(url, limitMs, createPackageLoader(settings.resolveFrom))
+      const own = await connectTo(url, timeoutMs, createPackageLoader(settings.resolveFrom))
       const close = (): Promise<void> => own.close()
       return {
         backend: new PreparedBackend((resolved) => ({

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { ClientPort, Script, ScriptCall } from '../../src/stores/redis/clients/adapter.js'
+import type { ClientAdapter, Script, ScriptCall } from '../../src/stores/redis/clients/adapter.js'
 
 /** A script broken on purpose: in the text of one script some words are replaced. */
 export interface Change {
@@ -9,35 +9,35 @@ export interface Change {
 }
 
 /** The same port, but for one script, which takes the place of the one of its name. */
-export function changed(port: ClientPort, script: Script): ClientPort {
+export function changed(port: ClientAdapter, script: Script): ClientAdapter {
   const altered = (call: ScriptCall): ScriptCall =>
     call.script.name === script.name ? { ...call, script } : call
   return {
-    client: port.client,
+    library: port.library,
     cluster: port.cluster,
     keyPrefix: port.keyPrefix,
     database: port.database,
-    entry: port.entry,
+    seedAddress: port.seedAddress,
     get readiness() {
       return port.readiness
     },
-    get epoch() {
-      return port.epoch
+    get connectionGeneration() {
+      return port.connectionGeneration
     },
-    adopt: () => port.adopt(),
+    markOwned: () => port.markOwned(),
     onReadonly: () => port.onReadonly(),
     onceReady: (listener) => port.onceReady(listener),
-    onLinkChange: (listener) => port.onLinkChange(listener),
+    onReconnect: (listener) => port.onReconnect(listener),
     run: (call, delivery) => port.run(altered(call), delivery),
     command: (words, key, delivery) => port.command(words, key, delivery),
     runAndWait: (call, delivery, demand) => port.runAndWait(altered(call), delivery, demand),
     primaryOf: (key) => port.primaryOf(key),
-    ask: (command, key) => port.ask(command, key),
+    query: (command, key) => port.query(command, key),
     primaries: () => port.primaries(),
-    askAt: (address, command) => port.askAt(address, command),
-    linkTo: (address) => port.linkTo(address),
-    settings: () => port.settings(),
-    subscriber: (events, sharded) => port.subscriber(events, sharded),
+    queryAt: (address, command) => port.queryAt(address, command),
+    openConnection: (address) => port.openConnection(address),
+    harmfulSettings: () => port.harmfulSettings(),
+    createSubscriber: (events, sharded) => port.createSubscriber(events, sharded),
     close: () => port.close(),
   }
 }

@@ -5,7 +5,7 @@ import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { MemoryStore } from '../../src/stores/memory/store.js'
 import type { FairQueue, KeyState } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
-import type { ClientPort } from '../../src/stores/redis/clients/adapter.js'
+import type { ClientAdapter } from '../../src/stores/redis/clients/adapter.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
 import type { Change } from './changed-port.js'
 import { FAIR_NAME, FAIR_OWNERS, WALL_MS, type FairAct } from './fair-history.js'
@@ -71,7 +71,7 @@ export class FairSides implements AsyncDisposable {
   }
 
   /** Sends all steps, each with a look behind it, and has the model do the same meanwhile. */
-  async #sendAll(history: readonly FairAct[], port: ClientPort): Promise<readonly Step[]> {
+  async #sendAll(history: readonly FairAct[], port: ClientAdapter): Promise<readonly Step[]> {
     const model = new FairModel()
     // Both sides have one wall clock, and no other thing of the engine asks it.
     const scripts = new RedisEngine(port, { clock: model.clock, subscriber: undefined, batching: 'on' })

@@ -5,7 +5,7 @@ import { reserve } from '../../src/engine/model/reservation.js'
 import * as model from '../../src/engine/model/permits.js'
 import { FREE, type KeyState, type Step } from '../../src/engine/model/state.js'
 import type { PermitsOperation } from '../../src/engine/operations.js'
-import type { ClientPort } from '../../src/stores/redis/clients/adapter.js'
+import type { ClientAdapter } from '../../src/stores/redis/clients/adapter.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
 import type { Change } from './changed-port.js'
 import { GRAIN_MS, NAME, type PermitAct } from './permits-history.js'
@@ -107,7 +107,7 @@ export class PermitSides implements AsyncDisposable {
   }
 
   /** Sends all steps, each with a look behind it, and has the model do the same meanwhile. */
-  async #sendAll(history: readonly PermitAct[], port: ClientPort): Promise<readonly Sent[]> {
+  async #sendAll(history: readonly PermitAct[], port: ClientAdapter): Promise<readonly Sent[]> {
     let skewMs = 0
     const clock = { ...systemClock, wall: () => Date.now() + skewMs }
     const scripts = new RedisEngine(port, { clock, subscriber: undefined, batching: 'on' })

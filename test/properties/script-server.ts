@@ -2,8 +2,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import { Redis } from 'ioredis'
 import { expect } from 'vitest'
-import { createPort } from '../../src/stores/redis/clients/detect.js'
-import type { ClientPort, Script } from '../../src/stores/redis/clients/adapter.js'
+import { createAdapter } from '../../src/stores/redis/clients/detect.js'
+import type { ClientAdapter, Script } from '../../src/stores/redis/clients/adapter.js'
 import type { ScriptDefinition } from '../../src/stores/redis/script.js'
 import * as scripts from '../../src/stores/redis/scripts.js'
 import { startRedis, type RedisServer } from '../support/server.js'
@@ -103,8 +103,8 @@ export class ScriptServer implements AsyncDisposable {
   }
 
   /** Empties the server, and gives a port to it, with a script that is broken on purpose if there is a change. */
-  async begin(change: Change | undefined): Promise<ClientPort> {
-    const port = createPort(this.redis)
+  async begin(change: Change | undefined): Promise<ClientAdapter> {
+    const port = createAdapter(this.redis)
     const begun = change === undefined ? port : changed(port, await this.#break(change))
     this.#gather()
     // If this fails, so does all that is sent behind it.

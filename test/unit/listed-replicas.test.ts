@@ -1,11 +1,11 @@
 /** What servers say of their replicas in INFO, as seen on Redis 7.0 and 8.6 and on Valkey 9. */
 import { describe, expect, it } from 'vitest'
-import { fieldsIn } from '../../src/stores/redis/clients/replies.js'
+import { parseInfoFields } from '../../src/stores/redis/clients/replies.js'
 import { listedReplicas } from '../../src/engine/replicas.js'
 
 const listed = (...lines: readonly string[]) =>
   listedReplicas(
-    fieldsIn(['# Replication', 'role:master', ...lines, 'repl_backlog_size:1048576'].join('\r\n')),
+    parseInfoFields(['# Replication', 'role:master', ...lines, 'repl_backlog_size:1048576'].join('\r\n')),
   )
 
 describe('replicas in INFO', () => {

@@ -1,24 +1,24 @@
 import { expect, test } from 'vitest'
 import { ManualClock } from '../../src/util/clock.js'
 import { newDelivery } from '../../src/engine/engine.js'
-import type { ClientPort } from '../../src/stores/redis/clients/adapter.js'
+import type { ClientAdapter } from '../../src/stores/redis/clients/adapter.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
 
 /** A client on a server without replicas, which answers every script with 1. */
-function listeningPort(sent: string[]): ClientPort {
-  const port: Partial<ClientPort> = {
-    client: 'none',
+function listeningPort(sent: string[]): ClientAdapter {
+  const port: Partial<ClientAdapter> = {
+    library: 'none',
     cluster: false,
     keyPrefix: '',
     readiness: 'ready',
     primaryOf: () => '',
-    ask: () => Promise.resolve('redis_mode:standalone\r\nrole:master\r\nconnected_slaves:0\r\n'),
+    query: () => Promise.resolve('redis_mode:standalone\r\nrole:master\r\nconnected_slaves:0\r\n'),
     run: ({ script, keys }, { decode }) => {
       sent.push(script.name)
       return Promise.resolve(decode(script.name.endsWith('many') ? keys.map(() => 1) : 1))
     },
   }
-  return port as ClientPort
+  return port as ClientAdapter
 }
 
 test('a grant does not overtake the releases of its turn while the replicas are counted anew', async () => {

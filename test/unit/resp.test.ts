@@ -1,10 +1,15 @@
 import { describe, expect, it } from 'vitest'
-import { encode, ReplyError, ReplyReader, type Reply } from '../../src/stores/redis/clients/shared/resp.js'
+import {
+  encodeCommand,
+  ReplyError,
+  ReplyReader,
+  type RespReply,
+} from '../../src/stores/redis/clients/shared/resp.js'
 
 const BYTES = Buffer.from(
   '+OK\r\n:-7\r\n$6\r\nü\r\n12\r\n$0\r\n\r\n$-1\r\n*-1\r\n*0\r\n*3\r\n:1\r\n*2\r\n+a\r\n$-1\r\n$1\r\nb\r\n-WRONGTYPE no\r\n*1\r\n-ERR inner\r\n',
 )
-const REPLIES: readonly Reply[] = [
+const REPLIES: readonly RespReply[] = [
   ...['OK', -7, 'ü\r\n12', '', null, null, []],
   ...[[1, ['a', null], 'b'], new ReplyError('WRONGTYPE no'), [new ReplyError('ERR inner')]],
 ]
@@ -14,7 +19,7 @@ describe('reading replies', () => {
     expect(new ReplyReader().read(BYTES)).toEqual(REPLIES)
     for (let size = 1; size < 12; size += 1) {
       const reader = new ReplyReader()
-      const found: Reply[] = []
+      const found: RespReply[] = []
       for (let at = 0; at < BYTES.length; at += size)
         found.push(...reader.read(BYTES.subarray(at, at + size)))
       expect(found, `in pieces of ${String(size)}`).toEqual(REPLIES)
@@ -32,7 +37,7 @@ describe('reading replies', () => {
     const reader = new ReplyReader()
     const text = 'x'.repeat(100_000)
     const bytes = Buffer.from(`$${String(text.length)}\r\n${text}\r\n:1\r\n`)
-    const found: Reply[] = []
+    const found: RespReply[] = []
     for (let at = 0; at < bytes.length; at += 997) found.push(...reader.read(bytes.subarray(at, at + 997)))
     expect(found).toEqual([text, 1])
   })
@@ -43,5 +48,5 @@ describe('reading replies', () => {
 })
 
 it('writes a command with the lengths in bytes', () => {
-  expect(encode(['SET', 'ключ', ''])).toBe('*3\r\n$3\r\nSET\r\n$8\r\nключ\r\n$0\r\n\r\n')
+  expect(encodeCommand(['SET', 'ключ', ''])).toBe('*3\r\n$3\r\nSET\r\n$8\r\nключ\r\n$0\r\n\r\n')
 })

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, describe, expect, test } from 'vitest'
 import {
-  PortError,
+  AdapterError,
   type SubscriberEvents,
   type SubscriberPort,
 } from '../../src/stores/redis/clients/adapter.js'
@@ -39,7 +39,7 @@ class Shards implements ShardSource {
         this.late.delete(channel)
         if (late !== undefined) return late
         if (this.refused.has(channel))
-          return Promise.reject(new PortError('MOVED', { kind: 'refused', outcome: 'not-applied' }))
+          return Promise.reject(new AdapterError('MOVED', { kind: 'refused', outcome: 'not-applied' }))
         channels.add(channel)
         return Promise.resolve()
       },
@@ -82,7 +82,7 @@ describe('a sharded subscriber', () => {
     const begun = own.subscribe('y').catch((error: unknown) => error)
     shards.slots.set('x', 'b').set('y', 'b')
     await eventually(() => shards.heard.get('b')?.has('y') === true, 'it is heard at the new node')
-    refuse(new PortError('closed', { kind: 'closed', outcome: 'not-applied' }))
+    refuse(new AdapterError('closed', { kind: 'closed', outcome: 'not-applied' }))
     await begun
     await own.unsubscribe('y')
     expect(shards.heard.get('b')).toEqual(new Set(['x']))

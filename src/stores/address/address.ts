@@ -1,10 +1,10 @@
 // The parser for the addresses of all stores. It does no I/O.
 import { describeValue } from '../../options/option-checks.js'
 import type { AddressWarning } from './parameters.js'
-import { redisAddress, type RedisAddress } from './redis.js'
-import { mysqlAddress, postgresAddress, type MysqlAddress, type PostgresAddress } from './sql.js'
-import { invalid, split, trimEnd, unwrap } from './syntax.js'
-import { zooKeeperAddress, type ZooKeeperAddress } from './zookeeper.js'
+import { parseRedisAddress, type RedisAddress } from './redis.js'
+import { parseMysqlAddress, parsePostgresAddress, type MysqlAddress, type PostgresAddress } from './sql.js'
+import { invalidAddress, splitAddress, trimEnd, stripQuotes } from './syntax.js'
+import { parseEnsembleAddress, type ZooKeeperAddress } from './zookeeper.js'
 
 /** What {@link describeAddress} returns. */
 export interface AddressDescription {
@@ -31,7 +31,7 @@ const SCHEMES =
   'postgres://, mysql://, mariadb://, zookeeper://, zookeepers:// or memory:'
 
 /** Likely causes of an unknown scheme. The first match counts. */
-const MISTAKES: readonly (readonly [RegExp, string])[] = [
+const COMMON_MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^$/, 'is empty'],
   [/^["'`\u201C\u2018].*\s#/s, 'ends with a comment: put the comment on a line of its own'],
   [/^["'`\u201C\u2018]/, 'has a quote without a matching one at its end'],
@@ -59,18 +59,18 @@ export function describeAddress(address: string): AddressDescription {
 }
 
 /** Parses an address of any store. `env` supplies PostgreSQL's variables. @throws TypeError that contains no secret */
-export function parseAddress(given: string, env: NodeJS.ProcessEnv = process.env): Address {
-  if (typeof given !== 'string') throw invalid(`must be a string, but is ${describeValue(given)}`)
-  const text = unwrap(given).replace(/^jdbc:/i, '')
+export function parseAddress(input: string, env: NodeJS.ProcessEnv = process.env): Address {
+  if (typeof input !== 'string') throw invalidAddress(`must be a string, but is ${describeValue(input)}`)
+  const text = stripQuotes(input).replace(/^jdbc:/i, '')
   const scheme = /^([^:]*):/.exec(text)?.[1]?.toLowerCase() ?? ''
   if (scheme === 'memory') return memoryAddress(trimEnd(text).slice('memory:'.length))
   if (/^((redis|valkey)(s?(\+sentinel|\+cluster)?|\+unix|\+socket)|unix)$/.test(scheme))
-    return redisAddress(split(text))
-  if (/^(postgres|postgresql|postgis)$/.test(scheme)) return postgresAddress(split(text), env)
-  if (/^(mysql2?|mariadb|trilogy)$/.test(scheme)) return mysqlAddress(split(text))
-  if (/^zookeepers?$/.test(scheme)) return zooKeeperAddress(split(text))
-  const [, mistake] = MISTAKES.find(([pattern]) => pattern.test(text)) ?? []
-  throw invalid(
+    return parseRedisAddress(splitAddress(text))
+  if (/^(postgres|postgresql|postgis)$/.test(scheme)) return parsePostgresAddress(splitAddress(text), env)
+  if (/^(mysql2?|mariadb|trilogy)$/.test(scheme)) return parseMysqlAddress(splitAddress(text))
+  if (/^zookeepers?$/.test(scheme)) return parseEnsembleAddress(splitAddress(text))
+  const [, mistake] = COMMON_MISTAKES.find(([pattern]) => pattern.test(text)) ?? []
+  throw invalidAddress(
     mistake ?? `must begin with ${SCHEMES}. For another kind of connection use new Holdfast(client)`,
   )
 }
@@ -82,7 +82,7 @@ export function parseAddressOf<Store extends Address['store']>(
 ): Extract<Address, { readonly store: Store }> {
   const address = parseAddress(text)
   if (stores.some((store) => store === address.store)) return address as Extract<Address, { store: Store }>
-  throw invalid(`is for ${address.store}, but must be for ${stores.join(' or ')}`)
+  throw invalidAddress(`is for ${address.store}, but must be for ${stores.join(' or ')}`)
 }
 
 function memoryAddress(name: string): MemoryAddress {

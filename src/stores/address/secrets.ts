@@ -12,11 +12,11 @@ export function removeSecrets(error: unknown, address: string): void {
   const secrets = secretsOf(address)
   const seen = new Set<object>()
   const visit = (value: unknown): void => {
-    if (!isData(value) || seen.has(value)) return
+    if (!isPlainData(value) || seen.has(value)) return
     seen.add(value)
     for (const key of Object.getOwnPropertyNames(value)) {
       const field: unknown = Reflect.get(value, key)
-      if (typeof field === 'string') Reflect.set(value, key, secrets.reduce(without, field))
+      if (typeof field === 'string') Reflect.set(value, key, secrets.reduce(redact, field))
       else visit(field)
     }
   }
@@ -24,7 +24,7 @@ export function removeSecrets(error: unknown, address: string): void {
 }
 
 /** Excludes instances such as sockets and clients, which are still in use. */
-function isData(value: unknown): value is object {
+function isPlainData(value: unknown): value is object {
   if (typeof value !== 'object' || value === null) return false
   const prototype: unknown = Object.getPrototypeOf(value)
   return (
@@ -44,7 +44,7 @@ function secretsOf(address: string): string[] {
   return [password, ...values, ...decoded].filter((text) => text !== '').sort((a, b) => b.length - a.length)
 }
 
-function without(text: string, secret: string): string {
+function redact(text: string, secret: string): string {
   if (text === secret || secret.length >= DISTINCTIVE_LENGTH) return text.replaceAll(secret, '…')
   const escaped = secret.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&')
   return text.replace(new RegExp(`(?<=['"\`:=])${escaped}(?![\\w.])`, 'g'), '…')

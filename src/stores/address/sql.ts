@@ -1,27 +1,33 @@
-import { caveatsOf, forwarded, MYSQL, POSTGRES, type AddressWarning } from './parameters.js'
+import {
+  caveatWarnings,
+  driverParameters,
+  MYSQL_PARAMETERS,
+  POSTGRES_PARAMETERS,
+  type AddressWarning,
+} from './parameters.js'
 import {
   credentialsOf,
-  decode,
+  percentDecode,
   formatHost,
   hostsOf,
-  invalid,
-  join,
+  invalidAddress,
+  joinAddress,
   nonEmpty,
-  valueOf,
+  parameterValue,
   type Parameter,
-  type Parts,
+  type AddressParts,
 } from './syntax.js'
-import { fold, readTls, refuseChannelBinding, type Tls } from './tls.js'
+import { normaliseName, readTls, rejectChannelBinding, type Tls } from './tls.js'
 
 /** Each setting is undefined where the driver's default applies. */
-interface Endpoint {
+interface SqlEndpoint {
   /** A name, an IP address without brackets, or the path of a socket. */
   readonly host: string | undefined
   readonly port: number | undefined
   readonly database: string | undefined
 }
 
-interface Common extends Endpoint {
+interface SqlAddressBase extends SqlEndpoint {
   readonly display: string
   readonly warnings: readonly AddressWarning[]
   /** Undefined: neither the address nor the environment mentions TLS. */
@@ -29,7 +35,7 @@ interface Common extends Endpoint {
 }
 
 /** The address of PostgreSQL. */
-export interface PostgresAddress extends Common {
+export interface PostgresAddress extends SqlAddressBase {
   readonly store: 'postgres'
   /** For the drivers, which choose the server and the database from it. It has no TLS parameters. */
   readonly url: string
@@ -42,7 +48,7 @@ export interface PostgresAddress extends Common {
 }
 
 /** The address of MySQL or MariaDB. */
-export interface MysqlAddress extends Common {
+export interface MysqlAddress extends SqlAddressBase {
   readonly store: 'mysql'
   readonly user: string | undefined
   readonly password: string | undefined
@@ -55,7 +61,7 @@ export interface MysqlAddress extends Common {
 type Environment = Readonly<Record<string, string | undefined>>
 
 /** The variables that stand in for TLS parameters. Each driver reads only some of them. */
-const VARIABLES = {
+const TLS_VARIABLES = {
   PGSSLMODE: 'sslmode',
   PGSSL: 'ssl',
   PGREQUIRESSL: 'requiressl',
@@ -64,56 +70,66 @@ const VARIABLES = {
   PGGSSENCMODE: 'gssencmode',
 }
 const DEFAULT_PORTS = { postgres: 5_432, mysql: 3_306 }
-const LEVELS = ['disable', 'prefer', 'require'] as const
+const REQUIREMENT_LEVELS = ['disable', 'prefer', 'require'] as const
 
 /** Reads the address of PostgreSQL, with the `PG…` variables as defaults. @throws TypeError */
-export function postgresAddress(parts: Parts, env: Environment): PostgresAddress {
-  const defaults = Object.entries(VARIABLES).flatMap(([variable, name]) => {
+export function parsePostgresAddress(parts: AddressParts, env: Environment): PostgresAddress {
+  const defaults = Object.entries(TLS_VARIABLES).flatMap(([variable, name]) => {
     const value = env[variable]?.trim().replace(/^(["'])(.*)\1$/, '$2') ?? ''
     return value === '' ? [] : { name, value, raw: '', label: `the variable ${variable}` }
   })
-  const last = (key: string): Parameter | undefined =>
-    [...defaults, ...parts.parameters].filter(({ name, value }) => fold(name) === key && value !== '').at(-1)
-  const channelBinding = levelOf(last('channelbinding'))
-  if (levelOf(last('gssencmode')) === 'require')
-    throw invalid(
+  const lastParameter = (key: string): Parameter | undefined =>
+    [...defaults, ...parts.parameters]
+      .filter(({ name, value }) => normaliseName(name) === key && value !== '')
+      .at(-1)
+  const channelBinding = levelOf(lastParameter('channelbinding'))
+  if (levelOf(lastParameter('gssencmode')) === 'require')
+    throw invalidAddress(
       'requires GSSAPI encryption (gssencmode), which the drivers lack: write sslmode=verify-full',
     )
   const { tls, others, warnings } = readTls(parts, { required: channelBinding === 'require', defaults })
-  const parameters = others.filter(({ name }) => !['channelbinding', 'gssencmode'].includes(fold(name)))
+  const parameters = others.filter(
+    ({ name }) => !['channelbinding', 'gssencmode'].includes(normaliseName(name)),
+  )
   const written = endpointOf(parts)
   const endpoint = {
-    host: valueOf(parameters, 'host') ?? written.host ?? nonEmpty(env['PGHOST']),
-    port: portOf(valueOf(parameters, 'port')) ?? written.port ?? portOf(env['PGPORT']),
+    host: parameterValue(parameters, 'host') ?? written.host ?? nonEmpty(env['PGHOST']),
+    port: portOf(parameterValue(parameters, 'port')) ?? written.port ?? portOf(env['PGPORT']),
     database: written.database ?? nonEmpty(env['PGDATABASE']),
   }
-  const negotiation = last('sslnegotiation')
+  const negotiation = lastParameter('sslnegotiation')
   return {
     ...{ store: 'postgres', ...endpoint, display: displayOf('postgres', endpoint), tls, channelBinding },
-    url: join({ ...parts, scheme: 'postgres', parameters: forwarded(parameters, POSTGRES) }),
-    sslNegotiation: negotiation === undefined ? undefined : fold(negotiation.value),
-    ...pgReadingOf(parts, env),
+    url: joinAddress({
+      ...parts,
+      scheme: 'postgres',
+      parameters: driverParameters(parameters, POSTGRES_PARAMETERS),
+    }),
+    sslNegotiation: negotiation === undefined ? undefined : normaliseName(negotiation.value),
+    ...tlsAsReadByPg(parts, env),
     warnings: [
       ...warnings.map((message) => ({ message })),
-      ...caveatsOf(parameters, POSTGRES, endpoint),
-      ...disagreements(parts, env),
+      ...caveatWarnings(parameters, POSTGRES_PARAMETERS, endpoint),
+      ...driverMismatchWarnings(parts, env),
     ],
   }
 }
 
 /** Follows pg's order of precedence, so that no parameter or variable that pg ignores can weaken its checks. */
-function pgReadingOf(
-  { parameters }: Parts,
+function tlsAsReadByPg(
+  { parameters }: AddressParts,
   env: Environment,
 ): Pick<PostgresAddress, 'libpqCompatible' | 'verifiedByPg'> {
-  const mode = valueOf(parameters, 'sslmode')
+  const mode = parameterValue(parameters, 'sslmode')
   if (mode !== undefined) {
-    const libpqCompatible = valueOf(parameters, 'uselibpqcompat') === 'true'
+    const libpqCompatible = parameterValue(parameters, 'uselibpqcompat') === 'true'
     const weaker = libpqCompatible ? ['prefer', 'require', 'verify-ca'] : ['no-verify']
     return { libpqCompatible, verifiedByPg: mode !== 'disable' && !weaker.includes(mode) }
   }
-  const hasFile = ['sslrootcert', 'sslcert', 'sslkey'].some((name) => valueOf(parameters, name) !== undefined)
-  const ssl = valueOf(parameters, 'ssl')
+  const hasFile = ['sslrootcert', 'sslcert', 'sslkey'].some(
+    (name) => parameterValue(parameters, name) !== undefined,
+  )
+  const ssl = parameterValue(parameters, 'ssl')
   const isOn =
     ssl === undefined
       ? ['prefer', 'require', 'verify-ca', 'verify-full'].includes(env['PGSSLMODE'] ?? '')
@@ -122,25 +138,25 @@ function pgReadingOf(
 }
 
 /** What pg and postgres.js read differently, apart from parameters. */
-function disagreements(parts: Parts, env: Environment): AddressWarning[] {
+function driverMismatchWarnings(parts: AddressParts, env: Environment): AddressWarning[] {
   const { path, parameters } = parts
   const found: AddressWarning[] = []
   const risk = 'so other clients may use other locks'
-  if (decodeURI(path) !== decode(path))
+  if (decodeURI(path) !== percentDecode(path))
     found.push({ message: `pg does not decode every %XX in the database name, ${risk}: use PGDATABASE` })
-  if (/search_path|role/i.test(env['PGOPTIONS'] ?? '') && valueOf(parameters, 'options') === undefined)
+  if (/search_path|role/i.test(env['PGOPTIONS'] ?? '') && parameterValue(parameters, 'options') === undefined)
     found.push({ message: `PGOPTIONS is read only by pg, ${risk}: write ?options=…`, aboutSchema: true })
-  const user = valueOf(parameters, 'user') ?? nonEmpty(credentialsOf(parts).user)
+  const user = parameterValue(parameters, 'user') ?? nonEmpty(credentialsOf(parts).user)
   if (user === undefined && (nonEmpty(env['PGUSERNAME']) ?? env['PGUSER']) !== env['PGUSER'])
     found.push({ message: `PGUSERNAME is read only by postgres.js, ${risk}: use PGUSER` })
   return found
 }
 
-function levelOf(parameter: Parameter | undefined): (typeof LEVELS)[number] | undefined {
+function levelOf(parameter: Parameter | undefined): (typeof REQUIREMENT_LEVELS)[number] | undefined {
   if (parameter === undefined) return undefined
-  const level = LEVELS.find((one) => one === fold(parameter.value))
+  const level = REQUIREMENT_LEVELS.find((one) => one === normaliseName(parameter.value))
   if (level !== undefined) return level
-  throw new TypeError(`The value of ${parameter.label} is invalid: expected ${LEVELS.join(', ')}`)
+  throw new TypeError(`The value of ${parameter.label} is invalid: expected ${REQUIREMENT_LEVELS.join(', ')}`)
 }
 
 function portOf(text = ''): number | undefined {
@@ -148,30 +164,38 @@ function portOf(text = ''): number | undefined {
 }
 
 /** Reads the address of MySQL or MariaDB. Parameters supply a missing user, password or database. @throws TypeError */
-export function mysqlAddress(parts: Parts): MysqlAddress {
+export function parseMysqlAddress(parts: AddressParts): MysqlAddress {
   const { tls, others, warnings } = readTls(parts)
-  refuseChannelBinding(others)
+  rejectChannelBinding(others)
   const { user, password } = credentialsOf(parts)
   const written = endpointOf(parts)
-  const endpoint = { ...written, database: written.database ?? valueOf(others, 'database') }
+  const endpoint = { ...written, database: written.database ?? parameterValue(others, 'database') }
   const selected = { ...endpoint, port: endpoint.port ?? DEFAULT_PORTS.mysql }
   return {
     ...{ store: 'mysql', ...endpoint, display: displayOf('mysql', endpoint), tls },
-    user: nonEmpty(user) ?? valueOf(others, 'user'),
-    password: nonEmpty(password) ?? valueOf(others, 'password'),
-    tlsProfile: valueOf(parts.parameters, 'ssl') === 'Amazon RDS' ? 'Amazon RDS' : undefined,
-    parameters: forwarded(others, MYSQL),
-    warnings: [...warnings.map((message) => ({ message })), ...caveatsOf(others, MYSQL, selected)],
+    user: nonEmpty(user) ?? parameterValue(others, 'user'),
+    password: nonEmpty(password) ?? parameterValue(others, 'password'),
+    tlsProfile: parameterValue(parts.parameters, 'ssl') === 'Amazon RDS' ? 'Amazon RDS' : undefined,
+    parameters: driverParameters(others, MYSQL_PARAMETERS),
+    warnings: [
+      ...warnings.map((message) => ({ message })),
+      ...caveatWarnings(others, MYSQL_PARAMETERS, selected),
+    ],
   }
 }
 
-function endpointOf(parts: Parts): Endpoint {
+function endpointOf(parts: AddressParts): SqlEndpoint {
   const [server, ...more] = hostsOf(parts)
-  if (more.length > 0) throw invalid('has several hosts, but locks are on one server: name the primary')
-  return { host: nonEmpty(server?.host), port: server?.port, database: nonEmpty(decode(parts.path.slice(1))) }
+  if (more.length > 0)
+    throw invalidAddress('has several hosts, but locks are on one server: name the primary')
+  return {
+    host: nonEmpty(server?.host),
+    port: server?.port,
+    database: nonEmpty(percentDecode(parts.path.slice(1))),
+  }
 }
 
-function displayOf(store: keyof typeof DEFAULT_PORTS, endpoint: Endpoint): string {
+function displayOf(store: keyof typeof DEFAULT_PORTS, endpoint: SqlEndpoint): string {
   const { host = 'localhost', port = DEFAULT_PORTS[store], database = '' } = endpoint
   const server = host.startsWith('/') ? encodeURIComponent(host) : formatHost({ host, port })
   return `${store}://${server}/${encodeURIComponent(database)}`

@@ -12,7 +12,7 @@ export interface Parameter {
 }
 
 /** An address split at its delimiters. Only `parameters` are percent-decoded. */
-export interface Parts {
+export interface AddressParts {
   /** In lower case. */
   readonly scheme: string
   /** The text before the `@`. */
@@ -34,20 +34,20 @@ export interface Host {
 /** Matches the names of parameters whose values are secret. */
 export const SECRET_NAME: RegExp = /pass|pwd|secret|token|key|credential/i
 
-const FORM = /^([^:]*):\/\/(?:([^/?]*)@)?([^/?@]*)(\/[^?]*)?(?:\?(.*))?$/s
-const HOST = /^(?:\[([0-9a-f:.]+)\]|([^:[\]=&;]*))(?::(\d{1,5}))?$/i
+const ADDRESS_PATTERN = /^([^:]*):\/\/(?:([^/?]*)@)?([^/?@]*)(\/[^?]*)?(?:\?(.*))?$/s
+const HOST_PATTERN = /^(?:\[([0-9a-f:.]+)\]|([^:[\]=&;]*))(?::(\d{1,5}))?$/i
 const MAX_PORT = 65_535
 /** `\s` includes the byte order mark and the no-break space, but not the zero-width space. */
 const BLANK = /[\s\u200B]/
 const QUOTES = ['""', "''", '``', '\u201C\u201D', '\u2018\u2019']
 /** The parameters in whose values an `@` is not the end of a password that contains a `?`. */
-const MAY_HAVE_AT = /user|pass|pwd|name$|^options$|ssl|tls|socket|^host$|^path$/i
+const MAY_CONTAIN_AT_SIGN = /user|pass|pwd|name$|^options$|ssl|tls|socket|^host$|^path$/i
 /** As in .NET's connection strings: `host:6380,password=…`. */
 const PAIR_IN_HOSTS = new RegExp(`,\\w*(${SECRET_NAME.source})\\w*=|,ssl=`, 'i')
-const ENCODE = 'In a user or password write %23 for #, %2F for /, %3F for ? and %40 for @'
+const ENCODING_HINT = 'In a user or password write %23 for #, %2F for /, %3F for ? and %40 for @'
 
 /** The error for a malformed address. `problem` continues the sentence "The address". */
-export function invalid(problem: string): TypeError {
+export function invalidAddress(problem: string): TypeError {
   return new TypeError(`The address ${problem}`)
 }
 
@@ -55,7 +55,7 @@ export function invalid(problem: string): TypeError {
  * Removes what env files and terminals add: leading white space, and a pair of quotes with the white space around it.
  * Other trailing white space stays, because ZooKeeper has to refuse it.
  */
-export function unwrap(text: string): string {
+export function stripQuotes(text: string): string {
   const rest = text.replace(/^[\s\u200B]+/, '')
   const trimmed = trimEnd(rest)
   return QUOTES.includes(trimmed.charAt(0) + trimmed.slice(-1)) ? trimmed.slice(1, -1).trimStart() : rest
@@ -69,20 +69,21 @@ export function trimEnd(text: string): string {
 }
 
 /** Splits `scheme://login@hosts/path?query`. @throws TypeError */
-export function split(text: string): Parts {
-  if (/\s#[^@]*$/.test(text)) throw invalid('ends with a comment: put the comment on a line of its own')
-  if (text.includes('#')) throw invalid(`contains a #. ${ENCODE}`)
-  const [, scheme, login, hosts = '', fullPath = '', query = ''] = FORM.exec(text) ?? []
-  if (scheme === undefined) throw invalid('must have :// after its scheme')
+export function splitAddress(text: string): AddressParts {
+  if (/\s#[^@]*$/.test(text))
+    throw invalidAddress('ends with a comment: put the comment on a line of its own')
+  if (text.includes('#')) throw invalidAddress(`contains a #. ${ENCODING_HINT}`)
+  const [, scheme, login, hosts = '', fullPath = '', query = ''] = ADDRESS_PATTERN.exec(text) ?? []
+  if (scheme === undefined) throw invalidAddress('must have :// after its scheme')
   const path = trimEnd(fullPath)
   const parameters = parametersOf(trimEnd(query))
   const hasStrayAt = parameters.some(
-    ({ name, raw }) => raw.includes('@') && (name.includes('@') || !MAY_HAVE_AT.test(name)),
+    ({ name, raw }) => raw.includes('@') && (name.includes('@') || !MAY_CONTAIN_AT_SIGN.test(name)),
   )
-  if (hasStrayAt || path.includes('@')) throw invalid(`has an @ after the host. ${ENCODE}`)
+  if (hasStrayAt || path.includes('@')) throw invalidAddress(`has an @ after the host. ${ENCODING_HINT}`)
   if (PAIR_IN_HOSTS.test(`${login ?? ''}@${hosts}`))
-    throw invalid('has settings among its hosts: write user:password@host:port?name=value')
-  if (/[\r\n]/.test(path)) throw invalid('contains a line break')
+    throw invalidAddress('has settings among its hosts: write user:password@host:port?name=value')
+  if (/[\r\n]/.test(path)) throw invalidAddress('contains a line break')
   const pathWasTrimmed = path !== fullPath
   return {
     scheme: scheme.toLowerCase(),
@@ -107,7 +108,7 @@ function parametersOf(query: string): Parameter[] {
 }
 
 /** The last value of a parameter; undefined if it is missing or empty. */
-export function valueOf(parameters: readonly Parameter[], name: string): string | undefined {
+export function parameterValue(parameters: readonly Parameter[], name: string): string | undefined {
   return nonEmpty(parameters.filter((parameter) => parameter.name === name).at(-1)?.value)
 }
 
@@ -117,28 +118,33 @@ export function nonEmpty(text: string | undefined): string | undefined {
 }
 
 /** The decoded user and password. The password is undefined if the login has no colon. @throws TypeError */
-export function credentialsOf({ login }: Parts): { readonly user?: string; readonly password?: string } {
+export function credentialsOf({ login }: AddressParts): {
+  readonly user?: string
+  readonly password?: string
+} {
   if (login === undefined) return {}
   const colon = login.indexOf(':')
-  if (colon < 0) return { user: decode(login) }
-  return { user: decode(login.slice(0, colon)), password: decode(login.slice(colon + 1)) }
+  if (colon < 0) return { user: percentDecode(login) }
+  return { user: percentDecode(login.slice(0, colon)), password: percentDecode(login.slice(colon + 1)) }
 }
 
 /** The hosts, separated by commas or white space. A host may be empty, and a port undefined. @throws TypeError */
-export function hostsOf({ hosts }: Parts): { readonly host: string; readonly port: number | undefined }[] {
+export function hostsOf({
+  hosts,
+}: AddressParts): { readonly host: string; readonly port: number | undefined }[] {
   return hosts.split(/\s*,\s*|\s+/).map((text, i) => {
-    const [, ipv6, name, digits] = HOST.exec(text) ?? []
+    const [, ipv6, name, digits] = HOST_PATTERN.exec(text) ?? []
     const host = ipv6 ?? name
     const port = digits === undefined ? undefined : Number(digits)
     if (host === undefined || port === 0 || (port ?? 0) > MAX_PORT) throw invalidHost(i)
-    return { host: decode(host), port }
+    return { host: percentDecode(host), port }
   })
 }
 
 /** The error for the host at this index. */
 export function invalidHost(index: number): TypeError {
   const expected = `host:port or [IPv6]:port with a port from 1 to ${MAX_PORT}`
-  return invalid(`has an invalid host (number ${index + 1}): expected ${expected}. ${ENCODE}`)
+  return invalidAddress(`has an invalid host (number ${index + 1}): expected ${expected}. ${ENCODING_HINT}`)
 }
 
 /** `host:port`, with brackets around an IPv6 address. */
@@ -147,16 +153,22 @@ export function formatHost({ host, port }: Host): string {
 }
 
 /** Builds a URL from parts as they were written. */
-export function join({ scheme, login, hosts, path, parameters }: Omit<Parts, 'pathWasTrimmed'>): string {
+export function joinAddress({
+  scheme,
+  login,
+  hosts,
+  path,
+  parameters,
+}: Omit<AddressParts, 'pathWasTrimmed'>): string {
   const query = parameters.map(({ raw }) => raw).join('&')
   return `${scheme}://${login === undefined ? '' : `${login}@`}${hosts}${path}${query === '' ? '' : `?${query}`}`
 }
 
 /** Percent-decodes one part. @throws TypeError */
-export function decode(part: string): string {
+export function percentDecode(part: string): string {
   try {
     return decodeURIComponent(part)
   } catch {
-    throw invalid('has a % that does not start an escape sequence: write %25')
+    throw invalidAddress('has a % that does not start an escape sequence: write %25')
   }
 }

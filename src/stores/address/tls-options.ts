@@ -13,7 +13,9 @@ export type NodeTlsOptions = Readonly<Record<string, unknown>>
  */
 export function tlsOptions(tls: Tls | undefined): NodeTlsOptions | undefined {
   if (tls === undefined || tls.mode === 'disable' || tls.mode === 'allow') return undefined
-  const files = Object.entries(tls.files).map(([option, parameter]) => [option, read(parameter)] as const)
+  const files = Object.entries(tls.files).map(
+    ([option, parameter]) => [option, readTlsFile(parameter)] as const,
+  )
   const options = { ...tls.options, ...Object.fromEntries(files) }
   if (tls.mode === 'no-verify') return { ...options, rejectUnauthorized: false }
   if (tls.mode.startsWith('verify-') && 'rejectUnauthorized' in options)
@@ -30,7 +32,7 @@ export function serverNameOf(host: string): string | undefined {
 }
 
 /** Gives `prefer` and `require` libpq's meaning: the certificate is checked only against a CA that the address names. */
-export function asInLibpq(tls: Tls | undefined): Tls | undefined {
+export function withLibpqSemantics(tls: Tls | undefined): Tls | undefined {
   if (tls?.mode !== 'prefer' && tls?.mode !== 'require') return tls
   if (tls.options['rejectUnauthorized'] === true) return tls
   return { ...tls, mode: tls.files.ca === undefined ? 'no-verify' : 'verify-ca' }
@@ -53,7 +55,7 @@ export function checkCertificates(tls: Tls | undefined): void {
   }
 }
 
-function read({ value, label }: Parameter): Buffer {
+function readTlsFile({ value, label }: Parameter): Buffer {
   try {
     return readFileSync(value)
   } catch (error) {

@@ -1,5 +1,5 @@
 // What an address says about TLS, in the spellings of libpq, MySQL, JDBC, Prisma, Rails, Go and redis-py.
-import { invalid, SECRET_NAME, type Parameter, type Parts } from './syntax.js'
+import { invalidAddress, SECRET_NAME, type Parameter, type AddressParts } from './syntax.js'
 
 /** Of several modes in one address the last in this list wins, so a request for TLS is never overruled. */
 const MODES = [
@@ -28,7 +28,7 @@ export interface Tls {
 }
 
 /** What `readTls` finds. */
-export interface TlsReading {
+export interface ParsedTls {
   /** Undefined: the address does not mention TLS. */
   readonly tls: Tls | undefined
   /** The parameters that are not about TLS. */
@@ -45,27 +45,28 @@ export interface TlsContext {
 }
 
 /** The mode for each value, in folded spelling. `null`: the value requests nothing. */
-type Values = Readonly<Record<string, TlsMode | null>>
+type ModeByValue = Readonly<Record<string, TlsMode | null>>
 
-const ON: Values = { true: 'on', 1: 'on', yes: 'on', on: 'on', enable: 'on', enabled: 'on' }
-const OFF = ['false', '0', 'no', 'off', 'disable', 'disabled', 'null']
-const off = (mode: TlsMode | null): Values => Object.fromEntries(OFF.map((value) => [value, mode]))
-const MODE_VALUES: Values = {
-  ...{ ...ON, ...off('disable'), allow: 'allow', prefer: 'prefer', preferred: 'prefer' },
+const ON_VALUES: ModeByValue = { true: 'on', 1: 'on', yes: 'on', on: 'on', enable: 'on', enabled: 'on' }
+const OFF_VALUES = ['false', '0', 'no', 'off', 'disable', 'disabled', 'null']
+const offValuesAs = (mode: TlsMode | null): ModeByValue =>
+  Object.fromEntries(OFF_VALUES.map((value) => [value, mode]))
+const MODE_VALUES: ModeByValue = {
+  ...{ ...ON_VALUES, ...offValuesAs('disable'), allow: 'allow', prefer: 'prefer', preferred: 'prefer' },
   ...{ require: 'require', required: 'require', noverify: 'no-verify', skipverify: 'no-verify' },
   ...{ verifyca: 'verify-ca', verifyfull: 'verify-full', verifyidentity: 'verify-full' },
 }
 
 /** Parameters that switch TLS on or off. */
-const SWITCHES: Readonly<Record<string, Values>> = {
+const MODE_PARAMETERS: Readonly<Record<string, ModeByValue>> = {
   ...{ sslmode: MODE_VALUES, ssl: MODE_VALUES, tls: MODE_VALUES, usessl: MODE_VALUES, usetls: MODE_VALUES },
   ...{ secure: MODE_VALUES, encrypt: MODE_VALUES },
-  requiressl: { ...ON, ...off(null) },
+  requiressl: { ...ON_VALUES, ...offValuesAs(null) },
   sslnegotiation: { direct: 'on', postgres: null },
 }
 
 /** Parameters that say how the server's certificate is checked. They imply TLS. */
-const CHECKS: Readonly<Record<string, Values>> = {
+const VERIFICATION_PARAMETERS: Readonly<Record<string, ModeByValue>> = {
   sslaccept: { strict: 'verify-full', acceptinvalidcerts: 'no-verify' },
   sslcertreqs: {
     ...{ none: 'no-verify', certnone: 'no-verify', optional: 'on', certoptional: 'on' },
@@ -75,42 +76,44 @@ const CHECKS: Readonly<Record<string, Values>> = {
 }
 
 /** Parameters that name files. They imply TLS. */
-const FILES: Readonly<Record<string, TlsFile>> = {
+const FILE_PARAMETERS: Readonly<Record<string, TlsFile>> = {
   ...{ sslrootcert: 'ca', sslca: 'ca', sslcacerts: 'ca', tlsca: 'ca', cacert: 'ca', ca: 'ca' },
   ...{ sslcert: 'cert', sslcertfile: 'cert', tlscert: 'cert' },
   ...{ sslkey: 'key', sslkeyfile: 'key', tlskey: 'key', sslidentity: 'pfx' },
 }
 
 /** Known parameters that set no mode. Node always sends the server name and never compresses. */
-const NEUTRAL = ['sslpassword', 'sslsni', 'sslcompression']
+const NEUTRAL_PARAMETERS = ['sslpassword', 'sslsni', 'sslcompression']
 
 /** The names of the sets of CAs that ioredis ships, as values of `tls`. */
 export const IOREDIS_PROFILES: readonly string[] = ['RedisCloudFixed', 'RedisCloudFlexible']
 
 /** Matches "ssl" and "tls" as words of a name, but not in "accessLog". */
-const ABOUT_TLS = /(?:^|[^a-z])(?:ssl|tls)|(?:ssl|tls)(?:$|[^a-z])|SSL|TLS|Ssl|Tls/
+const TLS_IN_NAME = /(?:^|[^a-z])(?:ssl|tls)|(?:ssl|tls)(?:$|[^a-z])|SSL|TLS|Ssl|Tls/
 /** A pair after a wrong delimiter: a second `?`, a `;` as in `&amp;`, or an `&` or space in the path. */
 const MISPLACED_PAIR = /[?;&\s]([\w.[\]-]+)=([^?;&\s]*)/g
 
 /** Ignores case, dashes, underscores and white space: `ssl-mode`, `sslMode` and `ssl_mode` are one name. */
-export function fold(text: string): string {
+export function normaliseName(text: string): string {
   return text.toLowerCase().replace(/[-_\s]/g, '')
 }
 
 /** Reads the TLS parameters. @throws TypeError for a request for TLS that it does not understand */
-export function readTls(parts: Parts, context: TlsContext = {}): TlsReading {
-  refuseMisplaced(parts)
+export function readTls(parts: AddressParts, context: TlsContext = {}): ParsedTls {
+  rejectMisplacedParameters(parts)
   const { parameters } = parts
-  const known = parameters.filter(({ name }) => isKnown(name))
-  const unknown = parameters.filter(({ name }) => !isKnown(name) && ABOUT_TLS.test(name))
+  const known = parameters.filter(({ name }) => isTlsParameter(name))
+  const unknown = parameters.filter(({ name }) => !isTlsParameter(name) && TLS_IN_NAME.test(name))
   const others = parameters.filter((parameter) => !known.includes(parameter) && !unknown.includes(parameter))
   // `ssl=` comes from an empty variable in a template, whereas a bare `ssl` is a flag.
   const given = known.filter(({ raw, value }) => value.trim() !== '' || !raw.includes('='))
   const mode = modeOf(given, context)
-  const unsupported = unknown.filter(({ value }) => !OFF.includes(fold(value)))
+  const unsupported = unknown.filter(({ value }) => !OFF_VALUES.includes(normaliseName(value)))
   const [first] = unsupported
   if (first !== undefined && !isDisabled(given) && !isEnforced(mode))
-    throw invalid(`has ${first.label}, which Holdfast does not support: write sslmode=verify-full for TLS`)
+    throw invalidAddress(
+      `has ${first.label}, which Holdfast does not support: write sslmode=verify-full for TLS`,
+    )
   return {
     tls: mode === undefined ? undefined : { mode, files: filesOf(given), options: optionsOf(given) },
     others,
@@ -118,9 +121,12 @@ export function readTls(parts: Parts, context: TlsContext = {}): TlsReading {
   }
 }
 
-function isKnown(name: string): boolean {
-  const key = fold(name)
-  return NEUTRAL.includes(key) || [SWITCHES, CHECKS, FILES].some((table) => Object.hasOwn(table, key))
+function isTlsParameter(name: string): boolean {
+  const key = normaliseName(name)
+  return (
+    NEUTRAL_PARAMETERS.includes(key) ||
+    [MODE_PARAMETERS, VERIFICATION_PARAMETERS, FILE_PARAMETERS].some((table) => Object.hasOwn(table, key))
+  )
 }
 
 /** Whether the mode rules out plain text with every driver. */
@@ -130,18 +136,18 @@ function isEnforced(mode: TlsMode | undefined): boolean {
 
 /** As in libpq and JDBC, these two switch off what certificate parameters would imply. */
 function isDisabled(parameters: readonly Parameter[]): boolean {
-  const decisive = parameters.filter(({ name }) => ['sslmode', 'usessl'].includes(fold(name)))
-  return strongest(modesIn(decisive, SWITCHES)) === 'disable'
+  const decisive = parameters.filter(({ name }) => ['sslmode', 'usessl'].includes(normaliseName(name)))
+  return strongest(modesIn(decisive, MODE_PARAMETERS)) === 'disable'
 }
 
 function modeOf(parameters: readonly Parameter[], context: TlsContext): TlsMode | undefined {
   const overrides = parameters.some(({ name }) => name === 'sslmode' || name === 'ssl')
-  const inherited = overrides ? [] : modesIn(context.defaults ?? [], SWITCHES)
-  const modes = [...modesIn(parameters, SWITCHES), ...inherited]
+  const inherited = overrides ? [] : modesIn(context.defaults ?? [], MODE_PARAMETERS)
+  const modes = [...modesIn(parameters, MODE_PARAMETERS), ...inherited]
   if (parameters.some(isSystemCa)) modes.push('verify-full')
   const isOff = isDisabled(parameters) && !isEnforced(strongest(modes)) && context.required !== true
   if (isOff && inherited.every((mode) => mode === 'disable')) return 'disable'
-  const mode = strongest([...modes, ...modesIn(parameters, CHECKS)])
+  const mode = strongest([...modes, ...modesIn(parameters, VERIFICATION_PARAMETERS)])
   const isImplied = context.required === true || Object.keys(filesOf(parameters)).length > 0
   return isImplied && !isEnforced(mode) ? 'require' : mode
 }
@@ -150,12 +156,12 @@ function strongest(modes: readonly TlsMode[]): TlsMode | undefined {
   return MODES.filter((mode) => modes.includes(mode)).at(-1)
 }
 
-function modesIn(parameters: readonly Parameter[], table: Readonly<Record<string, Values>>): TlsMode[] {
+function modesIn(parameters: readonly Parameter[], table: Readonly<Record<string, ModeByValue>>): TlsMode[] {
   return parameters.flatMap(({ name, value, label }) => {
-    const values = entry(table, fold(name))
+    const values = lookUp(table, normaliseName(name))
     if (values === undefined) return []
     const isOn = value === '' || isJson(value) || ['Amazon RDS', ...IOREDIS_PROFILES].includes(value)
-    const mode = entry(values, isOn ? 'true' : fold(value))
+    const mode = lookUp(values, isOn ? 'true' : normaliseName(value))
     if (mode !== undefined) return mode ?? []
     const expected =
       values === MODE_VALUES
@@ -165,7 +171,7 @@ function modesIn(parameters: readonly Parameter[], table: Readonly<Record<string
   })
 }
 
-function entry<T>(table: Readonly<Record<string, T>>, key: string): T | undefined {
+function lookUp<T>(table: Readonly<Record<string, T>>, key: string): T | undefined {
   return Object.hasOwn(table, key) ? table[key] : undefined
 }
 
@@ -174,25 +180,26 @@ function isJson(value: string): boolean {
 }
 
 function isSystemCa({ name, value }: Parameter): boolean {
-  return entry(FILES, fold(name)) === 'ca' && value === 'system'
+  return lookUp(FILE_PARAMETERS, normaliseName(name)) === 'ca' && value === 'system'
 }
 
 function filesOf(parameters: readonly Parameter[]): Tls['files'] {
   const files: Partial<Record<TlsFile, Parameter>> = {}
   for (const parameter of parameters) {
-    const file = entry(FILES, fold(parameter.name))
+    const file = lookUp(FILE_PARAMETERS, normaliseName(parameter.name))
     if (file !== undefined && !isSystemCa(parameter)) files[file] = parameter
   }
   // In Prisma's addresses `sslcert` is the CA. In libpq's it is the client's certificate, and comes with a key.
   const { cert, ...rest } = files
-  const isPrisma = files.pfx !== undefined || parameters.some(({ name }) => fold(name) === 'sslaccept')
+  const isPrisma =
+    files.pfx !== undefined || parameters.some(({ name }) => normaliseName(name) === 'sslaccept')
   return isPrisma && cert !== undefined && files.key === undefined ? { ca: cert, ...rest } : files
 }
 
 function optionsOf(parameters: readonly Parameter[]): Tls['options'] {
   let options: Tls['options'] = {}
   for (const { name, value, label } of parameters) {
-    if (fold(name) === 'sslpassword') options = { ...options, passphrase: value }
+    if (normaliseName(name) === 'sslpassword') options = { ...options, passphrase: value }
     else if (isJson(value)) options = { ...options, ...parseObject(value, label) }
   }
   return options
@@ -212,23 +219,31 @@ function parseObject(json: string, label: string): object {
  * parameters, which could select another table.
  * @throws TypeError
  */
-export function refuseMisplaced({ path, parameters }: Parts): void {
+export function rejectMisplacedParameters({ path, parameters }: AddressParts): void {
   const texts = parameters.filter(({ value }) => !isJson(value)).map(({ raw }) => raw.trimStart())
   // These end up in `display`, so they must not contain a secret, not even after a comma.
   const targets = parameters.filter(({ name }) => name === 'host' || name === 'database')
   const displayed = [path, ...targets.map(({ value }) => value)].map((text) => text.replaceAll(',', ';'))
   for (const text of [...displayed, ...texts])
     for (const [, name = '', value = ''] of text.matchAll(MISPLACED_PAIR)) {
-      const isSecurity = isKnown(name) || ABOUT_TLS.test(name) || fold(name) === 'channelbinding'
-      if ((isSecurity && !OFF.includes(fold(value))) || (displayed.includes(text) && SECRET_NAME.test(name)))
-        throw invalid(
+      const isSecurity =
+        isTlsParameter(name) || TLS_IN_NAME.test(name) || normaliseName(name) === 'channelbinding'
+      if (
+        (isSecurity && !OFF_VALUES.includes(normaliseName(value))) ||
+        (displayed.includes(text) && SECRET_NAME.test(name))
+      )
+        throw invalidAddress(
           'has a TLS or password parameter after a wrong delimiter: write ? before the first parameter, and & (not &amp;) before the others',
         )
     }
 }
 
 /** For stores other than PostgreSQL. @throws TypeError */
-export function refuseChannelBinding(parameters: readonly Parameter[]): void {
-  if (parameters.some(({ name, value }) => fold(name) === 'channelbinding' && fold(value) === 'require'))
-    throw invalid('requires channel binding, which only PostgreSQL has: write sslmode=verify-full')
+export function rejectChannelBinding(parameters: readonly Parameter[]): void {
+  if (
+    parameters.some(
+      ({ name, value }) => normaliseName(name) === 'channelbinding' && normaliseName(value) === 'require',
+    )
+  )
+    throw invalidAddress('requires channel binding, which only PostgreSQL has: write sslmode=verify-full')
 }

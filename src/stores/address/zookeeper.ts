@@ -1,15 +1,15 @@
 import type { AddressWarning } from './parameters.js'
 import {
   credentialsOf,
-  decode,
+  percentDecode,
   formatHost,
   hostsOf,
-  invalid,
+  invalidAddress,
   invalidHost,
   type Host,
-  type Parts,
+  type AddressParts,
 } from './syntax.js'
-import { refuseMisplaced } from './tls.js'
+import { rejectMisplacedParameters } from './tls.js'
 
 /** The address of a ZooKeeper ensemble. */
 export interface ZooKeeperAddress {
@@ -28,13 +28,13 @@ export interface ZooKeeperAddress {
 /** The ports that ZooKeeper's documentation uses for `clientPort` and `secureClientPort`. */
 const DEFAULT_PORTS = { plain: 2_181, tls: 2_281 }
 const DEFAULT_ROOT = '/holdfast'
-const ONE_PATH = 'write the path once, after the last server (zookeeper://a:2181,b:2181/locks)'
+const SINGLE_PATH_HINT = 'write the path once, after the last server (zookeeper://a:2181,b:2181/locks)'
 
 /** Reads `zookeeper://user:password@a:2181,b:2181/locks`, or `zookeepers://…` for TLS. @throws TypeError */
-export function zooKeeperAddress(parts: Parts): ZooKeeperAddress {
-  refuseMisplaced(parts)
+export function parseEnsembleAddress(parts: AddressParts): ZooKeeperAddress {
+  rejectMisplacedParameters(parts)
   if (parts.parameters.length > 0)
-    throw invalid(
+    throw invalidAddress(
       'of ZooKeeper takes no parameters: write zookeepers:// for TLS, and use the option zookeeper',
     )
   const tls = parts.scheme === 'zookeepers'
@@ -44,32 +44,41 @@ export function zooKeeperAddress(parts: Parts): ZooKeeperAddress {
   })
   const { user, password } = credentialsOf(parts)
   if (user === '' || (user !== undefined && password === undefined))
-    throw invalid('must have both user and password before the @')
+    throw invalidAddress('must have both user and password before the @')
   const root = rootOf(parts)
   const display = `${parts.scheme}://${servers.map(formatHost).join(',')}${root}`
-  return { store: 'zookeeper', display, warnings: suspicions(parts.path), servers, tls, user, password, root }
+  return {
+    store: 'zookeeper',
+    display,
+    warnings: rootWarnings(parts.path),
+    servers,
+    tls,
+    user,
+    password,
+    root,
+  }
 }
 
 /**
  * A mistyped root is refused and not repaired: processes of an earlier release may hold locks below it. Percent-encoding
  * still reaches such a root.
  */
-function rootOf({ path, pathWasTrimmed }: Parts): string {
+function rootOf({ path, pathWasTrimmed }: AddressParts): string {
   if (pathWasTrimmed || /\s\/$/.test(path))
-    throw invalid(
+    throw invalidAddress(
       'has a root that ends in white space or a line break: remove it, or write %20 to keep a space',
     )
   if (/,\s*[^,/]+:\d+/.test(path))
-    throw invalid(`has ",host:port" in its root: ${ONE_PATH}, or write %2C to keep the comma`)
-  const root = decode(path).replace(/\/$/, '')
+    throw invalidAddress(`has ",host:port" in its root: ${SINGLE_PATH_HINT}, or write %2C to keep the comma`)
+  const root = percentDecode(path).replace(/\/$/, '')
   if (root === '') return DEFAULT_ROOT
   const names = root.split('/').slice(1)
   if (names.some((name) => ['', '.', '..'].includes(name)))
-    throw invalid('must end with a path like /locks or /team/locks, without empty parts and dots')
+    throw invalidAddress('must end with a path like /locks or /team/locks, without empty parts and dots')
   return root
 }
 
-function suspicions(path: string): AddressWarning[] {
-  if (/,|:\d+\//.test(path)) return [{ message: `The root seems to contain a server: ${ONE_PATH}` }]
+function rootWarnings(path: string): AddressWarning[] {
+  if (/,|:\d+\//.test(path)) return [{ message: `The root seems to contain a server: ${SINGLE_PATH_HINT}` }]
   return /["';]$/.test(path) ? [{ message: 'The final quote or semicolon is part of the root' }] : []
 }

@@ -1,5 +1,5 @@
-import { createPort, subscriberFrom } from './clients/detect.js'
-import type { ClientPort, SubscriberEvents, SubscriberPort } from './clients/adapter.js'
+import { createAdapter, subscriberFrom } from './clients/detect.js'
+import type { ClientAdapter, SubscriberEvents, SubscriberPort } from './clients/adapter.js'
 import { RedisEngine } from './engine.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'
 import type { Backend } from '../../engine/backend.js'
@@ -18,12 +18,12 @@ export function createRedisBackend(
   settings: ResolvedHoldfastOptions,
   userSupplied = true,
 ): Backend {
-  const adapter = createPort(client, settings.clock)
+  const adapter = createAdapter(client, settings.clock)
   if (adapter.readiness === 'subscriber')
     throw new TypeError(
       'The client is in subscriber mode: pass a client that can run commands (Holdfast opens its own subscriber connection)',
     )
-  if (!userSupplied) adapter.adopt()
+  if (!userSupplied) adapter.markOwned()
   const engine = new RedisEngine(adapter, {
     clock: settings.clock,
     subscriber: subscriberFactory(client, adapter, settings),
@@ -37,11 +37,11 @@ export function createRedisBackend(
 
 function subscriberFactory(
   client: unknown,
-  adapter: ClientPort,
+  adapter: ClientAdapter,
   { subscriber }: ResolvedHoldfastOptions,
 ): ((events: SubscriberEvents, sharded: boolean) => SubscriberPort) | undefined {
   if (subscriber === 'off') return undefined
-  if (subscriber === 'auto') return (events, sharded) => adapter.subscriber(events, sharded)
+  if (subscriber === 'auto') return (events, sharded) => adapter.createSubscriber(events, sharded)
   if (subscriber === client)
     throw new TypeError(
       'subscriber must be a client of its own, not the main client: a connection in subscriber mode cannot run commands',

@@ -13,7 +13,7 @@ import {
 import type { Examination, ExaminationOrder } from '../../engine/facts.js'
 import { needsReplicas } from '../../engine/grants.js'
 import type { Handlers, Operation, ReplyOf } from '../../engine/operations.js'
-import { PortError, type ClientPort } from './clients/adapter.js'
+import { AdapterError, type ClientAdapter } from './clients/adapter.js'
 import type { RawReply, SubscriberEvents, SubscriberPort } from './clients/adapter.js'
 import { ReplicatedGrants } from './replicated-grants.js'
 import { collectFacts } from './doctor/collect-facts.js'
@@ -105,7 +105,7 @@ export class RedisEngine implements Engine {
   readonly name: string
   readonly keyPrefix: string
   readonly linked = true
-  readonly #adapter: ClientPort
+  readonly #adapter: ClientAdapter
   readonly #login: FirstLoginGuard
   readonly #router: ScriptRouter
   readonly #runner: ScriptRunner
@@ -121,8 +121,8 @@ export class RedisEngine implements Engine {
   readonly #options: RedisEngineOptions
   #canCountSubscribers = true
 
-  constructor(adapter: ClientPort, options: RedisEngineOptions) {
-    this.name = `redis (${adapter.client})`
+  constructor(adapter: ClientAdapter, options: RedisEngineOptions) {
+    this.name = `redis (${adapter.library})`
     this.keyPrefix = adapter.keyPrefix
     this.#adapter = adapter
     this.#login = new FirstLoginGuard(adapter)
@@ -182,7 +182,7 @@ export class RedisEngine implements Engine {
   }
 
   get whereabouts(): { readonly address: string; readonly trouble: Error | undefined } {
-    return { address: this.#adapter.entry, trouble: this.#adapter.obstacle }
+    return { address: this.#adapter.seedAddress, trouble: this.#adapter.lastError }
   }
 
   reopen(): void {
@@ -190,7 +190,7 @@ export class RedisEngine implements Engine {
   }
 
   onLinkChange(listener: () => void): () => void {
-    return this.#adapter.onLinkChange(listener)
+    return this.#adapter.onReconnect(listener)
   }
 
   subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
@@ -211,12 +211,12 @@ export class RedisEngine implements Engine {
       return parseSubscriberCount(
         await withReplyTimeout(
           this.#commandTimeoutMs,
-          this.#adapter.ask(['PUBSUB', 'NUMSUB', channelOf(topic)]),
+          this.#adapter.query(['PUBSUB', 'NUMSUB', channelOf(topic)]),
         ),
       )
     } catch (error) {
       // The count is optional, so errors are ignored. After a refusal the command is not sent again.
-      if (error instanceof PortError && error.kind === 'refused') this.#canCountSubscribers = false
+      if (error instanceof AdapterError && error.kind === 'refused') this.#canCountSubscribers = false
       return undefined
     }
   }
@@ -302,7 +302,7 @@ export class RedisEngine implements Engine {
       setAbandonListener(delivery, undefined)
     }
     if (delivery.abandoned) throw givenUp()
-    const { readiness, client } = this.#adapter
+    const { readiness, library: client } = this.#adapter
     if (readiness === 'closed')
       throw new EngineError(`The ${client} client is closed, or its connect() was never called`, {
         kind: 'closed',

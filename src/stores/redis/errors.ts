@@ -2,7 +2,7 @@ import { EngineError } from '../../engine/engine.js'
 import type { ForeignReply } from '../../engine/operations.js'
 import { isError } from '../../util/errors.js'
 import { withTimeout } from '../../util/timeouts.js'
-import { PortError, type ScriptCall } from './clients/adapter.js'
+import { AdapterError, type ScriptCall } from './clients/adapter.js'
 import { clusterNameProblem } from './names.js'
 
 const WRONG_TYPE_REPLY: ForeignReply = { outcome: 'foreign' }
@@ -26,7 +26,7 @@ export function isCrossSlot(error: unknown): boolean {
  * @throws EngineError
  */
 export function translateError(error: unknown): ForeignReply {
-  if (!(error instanceof PortError))
+  if (!(error instanceof AdapterError))
     throw new EngineError('The Redis client threw an unexpected error', {
       kind: 'refused',
       outcome: 'unknown',
@@ -59,13 +59,13 @@ export async function withReplyTimeout<T>(timeoutMs: number, reply: Promise<T>):
   try {
     return await withTimeout(timeoutMs, reply, false)
   } catch (error) {
-    if (error instanceof PortError) throw error
-    throw new PortError('No answer in time', { kind: 'connection', outcome: 'not-applied', cause: error })
+    if (error instanceof AdapterError) throw error
+    throw new AdapterError('No answer in time', { kind: 'connection', outcome: 'not-applied', cause: error })
   }
 }
 
 /** Returns the error's message, adding the offending name or command if the server did not mention it. */
-function messageWithDetail({ message, call, cause }: PortError): string {
+function messageWithDetail({ message, call, cause }: AdapterError): string {
   if (call === undefined) return message
   if (isCrossSlot(message)) return withDetail(message, describeUnsafeName(call))
   return COMMAND_REFUSED_IN_SCRIPT.test(message)

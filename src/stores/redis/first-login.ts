@@ -1,6 +1,6 @@
 import { abandon, EngineError, type Delivery } from '../../engine/engine.js'
 import { isLoginRefusal } from './clients/errors.js'
-import type { ClientPort } from './clients/adapter.js'
+import type { ClientAdapter } from './clients/adapter.js'
 
 /**
  * Fails operations immediately if the server rejects the password of a client that has never been ready,
@@ -8,12 +8,12 @@ import type { ClientPort } from './clients/adapter.js'
  * rotated.
  */
 export class FirstLoginGuard {
-  readonly #adapter: ClientPort
+  readonly #adapter: ClientAdapter
   readonly #watched = new Set<Delivery>()
   /** Whether any operation has succeeded. */
   #accepted = false
 
-  constructor(adapter: ClientPort) {
+  constructor(adapter: ClientAdapter) {
     this.#adapter = adapter
   }
 

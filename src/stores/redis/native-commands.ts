@@ -1,6 +1,6 @@
 import { newDelivery, noteNoEffect, type Delivery } from '../../engine/delivery.js'
-import { isForbidden, isUnknown } from './clients/errors.js'
-import { PortError, type ClientPort, type RawReply } from './clients/adapter.js'
+import { isPermissionError, isUnknownCommand } from './clients/errors.js'
+import { AdapterError, type ClientAdapter, type RawReply } from './clients/adapter.js'
 import { translateError } from './errors.js'
 
 type CommandArgs = readonly string[]
@@ -28,13 +28,13 @@ export interface NativeResult {
  * completes, and on servers without these commands.
  */
 export class NativeCommands {
-  readonly #adapter: ClientPort
+  readonly #adapter: ClientAdapter
   /** The server's compare-and-delete command, or undefined until the probe completes. */
   #deleteCommand: (typeof DELETE_COMMANDS)[number] | 'none' | undefined
   #supportsSetIfEqual = true
   #probing = false
 
-  constructor(adapter: ClientPort) {
+  constructor(adapter: ClientAdapter) {
     this.#adapter = adapter
   }
 
@@ -86,11 +86,11 @@ export class NativeCommands {
   async #probe(): Promise<void> {
     this.#probing = true
     try {
-      const reply = await this.#adapter.ask(['COMMAND', 'INFO', ...DELETE_COMMANDS.map(({ name }) => name)])
+      const reply = await this.#adapter.query(['COMMAND', 'INFO', ...DELETE_COMMANDS.map(({ name }) => name)])
       this.#deleteCommand = DELETE_COMMANDS.find((_, index) => isCommandListed(reply, index)) ?? 'none'
     } catch (error) {
       // After a connection error, the next call probes again.
-      if (!(error instanceof PortError) || error.kind === 'refused') this.#deleteCommand = 'none'
+      if (!(error instanceof AdapterError) || error.kind === 'refused') this.#deleteCommand = 'none'
     } finally {
       this.#probing = false
     }
@@ -107,7 +107,7 @@ export class NativeCommands {
     try {
       if (isApplied(await reply)) return { published: await published }
     } catch (error) {
-      if (!(error instanceof PortError) || error.outcome === 'unknown') translateError(error)
+      if (!(error instanceof AdapterError) || error.outcome === 'unknown') translateError(error)
       // Stop using the command only if it can never work. An error such as WRONGTYPE concerns just this key.
       else if (error.kind === 'refused' && isPermanentRefusal(error.message)) onUnsupported()
     }
@@ -129,7 +129,11 @@ interface NativeRequest {
  * it.
  */
 function isPermanentRefusal(message: string): boolean {
-  return isUnknown(message) || isForbidden(message) || /syntax error|wrong number of arguments/i.test(message)
+  return (
+    isUnknownCommand(message) ||
+    isPermissionError(message) ||
+    /syntax error|wrong number of arguments/i.test(message)
+  )
 }
 
 const returnTrue = (): boolean => true

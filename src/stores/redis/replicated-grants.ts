@@ -1,13 +1,13 @@
 import { isError } from '../../util/errors.js'
 import { EngineError, givenUp, type Delivery } from '../../engine/engine.js'
 import type { ForeignReply } from '../../engine/operations.js'
-import type { ClientPort, Demand, ScriptCall, WaitedReply } from './clients/adapter.js'
+import type { ClientAdapter, AckRequirement, ScriptCall, ReplicatedReply } from './clients/adapter.js'
 import { translateError } from './errors.js'
 import type { ReplicaTracker } from './replication.js'
 import type { ScriptDefinition } from './script.js'
 
 interface ReplicatedGrantsDependencies {
-  readonly adapter: ClientPort
+  readonly adapter: ClientAdapter
   readonly replication: ReplicaTracker
   /** Converts an adapter error into a wrong-type reply, or throws an `EngineError`. */
   readonly translateError: (error: unknown) => ForeignReply
@@ -70,7 +70,7 @@ export class ReplicatedGrants {
   }
 
   async #runAndWait<A, R>(
-    requirement: Demand | undefined,
+    requirement: AckRequirement | undefined,
     request: {
       readonly definition: ScriptDefinition<A, R>
       readonly call: ScriptCall
@@ -98,7 +98,7 @@ export class ReplicatedGrants {
    * Refreshes the replica count until the requirement is known, since a new count can be invalidated before
    * it is used.
    */
-  async #resolveRequirement(key: string, delivery: Delivery): Promise<Demand | undefined> {
+  async #resolveRequirement(key: string, delivery: Delivery): Promise<AckRequirement | undefined> {
     const { replication } = this.#dependencies
     for (;;) {
       await replication.refresh(key).catch(translateError)
@@ -130,20 +130,20 @@ export class ReplicatedGrants {
 
   #rejectShortfall(
     { keys: [key = ''] }: ScriptCall,
-    { acks: wanted }: Demand,
-    { acks, trouble }: WaitedReply,
+    { acks: wanted }: AckRequirement,
+    { acks, waitError }: ReplicatedReply,
   ): void {
     const { replication } = this.#dependencies
-    const refused = trouble?.kind === 'refused'
+    const refused = waitError?.kind === 'refused'
     if (refused && !replication.config.explicit) return
     replication.invalidate(key)
-    const reason = trouble === undefined ? '' : ` (${trouble.message})`
+    const reason = waitError === undefined ? '' : ` (${waitError.message})`
     throw new EngineError(
       `${String(acks)} of ${String(wanted)} replicas confirmed the write in time${reason}`,
       {
         kind: refused ? 'refused' : 'unavailable',
         outcome: 'unknown',
-        cause: trouble,
+        cause: waitError,
         shortfall: { acks, wanted },
       },
     )

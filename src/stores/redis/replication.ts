@@ -1,7 +1,7 @@
 import type { Clock } from '../../util/clock.js'
 import { listedReplicas } from '../../engine/replicas.js'
-import { PortError, type ClientPort, type Demand } from './clients/adapter.js'
-import { fieldsIn } from './clients/replies.js'
+import { AdapterError, type ClientAdapter, type AckRequirement } from './clients/adapter.js'
+import { parseInfoFields } from './clients/replies.js'
 import { withReplyTimeout } from './errors.js'
 
 /** How many replicas must acknowledge a grant before the caller receives it. */
@@ -34,7 +34,7 @@ const REPLICA_MESSAGE =
 /** Tracks how many replicas each primary has, and derives how many must acknowledge a grant. */
 export class ReplicaTracker {
   readonly config: ReplicationConfig
-  readonly #adapter: ClientPort
+  readonly #adapter: ClientAdapter
   readonly #clock: Clock
   readonly #commandTimeoutMs: number
   readonly #counts = new Map<string, ReplicaCount>()
@@ -47,7 +47,7 @@ export class ReplicaTracker {
 
   /** `commandTimeoutMs` is how long to wait for a reply, in addition to the WAIT timeout. */
   constructor(
-    adapter: ClientPort,
+    adapter: ClientAdapter,
     {
       config,
       clock,
@@ -79,14 +79,14 @@ export class ReplicaTracker {
    * Returns the acknowledgements that a grant on this key requires, or undefined if it requires none. Returns
    * `'unknown'` if {@link refresh} must be called first.
    */
-  requirementFor(key: string): Demand | undefined | 'unknown' {
+  requirementFor(key: string): AckRequirement | undefined | 'unknown' {
     const demand = this.#requirementByCount(key)
     // A grant without acknowledgements needs no role check: it uses the client's connection, where a replica
     // rejects it.
     return this.#mayBeReplica && demand !== undefined ? 'unknown' : demand
   }
 
-  #requirementByCount(key: string): Demand | undefined | 'unknown' {
+  #requirementByCount(key: string): AckRequirement | undefined | 'unknown' {
     const { acks } = this.config
     if (typeof acks === 'number') return this.#toRequirement(acks)
     const count = this.#counts.get(this.#adapter.primaryOf(key))
@@ -139,7 +139,7 @@ export class ReplicaTracker {
   isOnReplica(): Promise<boolean> {
     return this.refresh('').then(
       () => false,
-      (error: unknown) => error instanceof PortError && error.message === REPLICA_MESSAGE,
+      (error: unknown) => error instanceof AdapterError && error.message === REPLICA_MESSAGE,
     )
   }
 
@@ -147,8 +147,8 @@ export class ReplicaTracker {
     let replicas = 0
     let ttlMs = COUNT_TTL_MS
     try {
-      const info = fieldsIn(
-        await withReplyTimeout(this.#commandTimeoutMs, this.#adapter.ask(['INFO', 'replication'], key)),
+      const info = parseInfoFields(
+        await withReplyTimeout(this.#commandTimeoutMs, this.#adapter.query(['INFO', 'replication'], key)),
       )
       // A demoted server's replica count does not apply to the new primary, which may even have the same
       // address.
@@ -156,22 +156,22 @@ export class ReplicaTracker {
         this.invalidate(key)
         this.suspectReplica()
         this.#adapter.onReadonly()
-        throw new PortError(REPLICA_MESSAGE, { kind: 'unavailable', outcome: 'not-applied' })
+        throw new AdapterError(REPLICA_MESSAGE, { kind: 'unavailable', outcome: 'not-applied' })
       }
       replicas = listedReplicas(info).online
     } catch (error) {
       // Managed services may forbid INFO. Assume no replicas then, unless the user's config needs the count.
       const needsCount = this.config.explicit && typeof this.config.acks !== 'number'
-      if (!(error instanceof PortError) || error.kind !== 'refused' || needsCount) throw error
+      if (!(error instanceof AdapterError) || error.kind !== 'refused' || needsCount) throw error
       ttlMs = REFUSED_COUNT_TTL_MS
     }
     this.#mayBeReplica = false
     this.#counts.set(primary, { replicas, freshUntilMs: this.#clock.now() + ttlMs })
   }
 
-  #toRequirement(acks: number): Demand | undefined {
+  #toRequirement(acks: number): AckRequirement | undefined {
     const { timeoutMs } = this.config
-    return acks === 0 ? undefined : { acks, timeoutMs, limitMs: timeoutMs + this.#commandTimeoutMs }
+    return acks === 0 ? undefined : { acks, timeoutMs, responseTimeoutMs: timeoutMs + this.#commandTimeoutMs }
   }
 }
 

@@ -1,5 +1,5 @@
 import { withReplyTimeout, translateError } from './errors.js'
-import type { ClientPort, RawReply } from './clients/adapter.js'
+import type { ClientAdapter, RawReply } from './clients/adapter.js'
 
 /** The COUNT of each SCAN call. Scanning this many keys blocks the server for about a millisecond. */
 const SCAN_COUNT = '1000'
@@ -9,17 +9,17 @@ const SCAN_COUNT = '1000'
  * twice, and a key that is created or deleted during the scan may be missed. Rejects only with `EngineError`.
  */
 export async function* scanKeys(
-  adapter: ClientPort,
+  adapter: ClientAdapter,
   pattern: string,
   timeoutMs: number,
 ): AsyncGenerator<readonly string[], void, undefined> {
   // Some clients discover the cluster's nodes only when the first command is sent.
-  if (adapter.cluster) await awaitReply(adapter.ask(['PING']), timeoutMs)
+  if (adapter.cluster) await awaitReply(adapter.query(['PING']), timeoutMs)
   for (const address of adapter.primaries()) {
     let cursor = '0'
     do {
       const command = ['SCAN', cursor, 'MATCH', pattern, 'COUNT', SCAN_COUNT]
-      const page = parsePage(await awaitReply(adapter.askAt(address, command), timeoutMs))
+      const page = parsePage(await awaitReply(adapter.queryAt(address, command), timeoutMs))
       cursor = page.cursor
       yield page.keys
     } while (cursor !== '0')

@@ -1,6 +1,6 @@
 import { countSendings, noteNoEffect, noteOnce, noteSendTimes, type Delivery } from '../../engine/delivery.js'
-import { PortError, type ClientPort } from './clients/adapter.js'
-import type { RawReply, Run, ScriptCall } from './clients/adapter.js'
+import { AdapterError, type ClientAdapter } from './clients/adapter.js'
+import type { RawReply, ScriptRun, ScriptCall } from './clients/adapter.js'
 import type { BatchScript } from './script.js'
 import type { Topology } from './topology.js'
 
@@ -13,7 +13,7 @@ const CONNECTION_WIDE_ERRORS: ReadonlySet<string> = new Set(['connection', 'unav
  * made.
  */
 export class ScriptBatcher {
-  readonly #adapter: ClientPort
+  readonly #adapter: ClientAdapter
   readonly #topology: Topology
   readonly #onRefused: (error: unknown) => void
   /** The batch being filled. It is sent when it is full, another script is called, or the tick ends. */
@@ -23,7 +23,7 @@ export class ScriptBatcher {
   #callsLastTick = 0
 
   /** `onRefused` is called if the server rejects a batch, whose calls are then sent individually. */
-  constructor(adapter: ClientPort, topology: Topology, onRefused: (error: unknown) => void) {
+  constructor(adapter: ClientAdapter, topology: Topology, onRefused: (error: unknown) => void) {
     this.#topology = topology
     this.#adapter = adapter
     this.#onRefused = onRefused
@@ -33,7 +33,7 @@ export class ScriptBatcher {
    * Adds a call to the current batch. `script` is the batch variant of the call's script, if it has one.
    * Returns undefined if the call was not queued, in which case the caller must send it immediately.
    */
-  enqueue<R>(call: ScriptCall, run: Run<R>, script: BatchScript | undefined): Promise<R> | undefined {
+  enqueue<R>(call: ScriptCall, run: ScriptRun<R>, script: BatchScript | undefined): Promise<R> | undefined {
     if (script === undefined || !this.#topology.mayBeSingleServer) {
       this.#flush()
       return undefined
@@ -102,7 +102,7 @@ export class ScriptBatcher {
       },
       failed: (error) => {
         const affectsAllCalls =
-          !(error instanceof PortError) ||
+          !(error instanceof AdapterError) ||
           isQueuedInTransaction(error) ||
           CONNECTION_WIDE_ERRORS.has(error.kind)
         if (!affectsAllCalls) this.#onRefused(error)
@@ -129,18 +129,18 @@ type AnyBatchedCall = Pick<
 
 interface PendingCall<R> {
   readonly call: ScriptCall
-  readonly run: Run<R>
+  readonly run: ScriptRun<R>
   readonly resolve: (reply: R | Promise<R>) => void
   readonly reject: (error: unknown) => void
 }
 
 /** A call in a batch, with the promise that its caller is awaiting. */
 class BatchedCall<R> {
-  readonly #adapter: ClientPort
+  readonly #adapter: ClientAdapter
   readonly #pending: PendingCall<R>
   readonly #isFirstSend: boolean
 
-  constructor(adapter: ClientPort, pending: PendingCall<R>) {
+  constructor(adapter: ClientAdapter, pending: PendingCall<R>) {
     this.#adapter = adapter
     this.#pending = pending
     this.#isFirstSend = pending.run.delivery.sends === 0
@@ -181,7 +181,7 @@ class BatchedCall<R> {
     this.#settle(({ failed }) => failed(error))
   }
 
-  #settle(outcome: (run: Run<R>) => R): void {
+  #settle(outcome: (run: ScriptRun<R>) => R): void {
     const { resolve, reject, run } = this.#pending
     try {
       resolve(outcome(run))
@@ -219,12 +219,12 @@ class BatchDelivery implements Delivery {
  * Whether the batch was queued in an open MULTI on the user's client. Resending its calls would queue them
  * twice.
  */
-function isQueuedInTransaction({ kind, outcome, cause }: PortError): boolean {
+function isQueuedInTransaction({ kind, outcome, cause }: AdapterError): boolean {
   return kind === 'refused' && outcome === 'unknown' && cause === undefined
 }
 
-function connectionLostError(outcome: 'not-applied' | 'unknown' = 'not-applied'): PortError {
-  return new PortError('The connection was lost before the command could be sent', {
+function connectionLostError(outcome: 'not-applied' | 'unknown' = 'not-applied'): AdapterError {
+  return new AdapterError('The connection was lost before the command could be sent', {
     kind: 'connection',
     outcome,
   })

@@ -3,8 +3,14 @@ import type { Delivery } from '../../engine/engine.js'
 import type { ForeignReply } from '../../engine/operations.js'
 import { ScriptBatcher } from './script-batcher.js'
 import { replyCode } from './clients/errors.js'
-import { PortError, type ClientPort, type RawReply, type Run, type ScriptCall } from './clients/adapter.js'
-import { settingIn } from './clients/replies.js'
+import {
+  AdapterError,
+  type ClientAdapter,
+  type RawReply,
+  type ScriptRun,
+  type ScriptCall,
+} from './clients/adapter.js'
+import { parseConfigValue } from './clients/replies.js'
 import { withReplyTimeout, translateError, isCrossSlot } from './errors.js'
 import type { ScriptRunner } from './handlers/script-runner.js'
 import { NativeCommands } from './native-commands.js'
@@ -35,7 +41,7 @@ export interface DedicatedSender {
  * capabilities.
  */
 export class ScriptRouter {
-  readonly adapter: ClientPort
+  readonly adapter: ClientAdapter
   readonly clock: Clock
   readonly nativeCommands: NativeCommands
   readonly batcher: ScriptBatcher
@@ -45,7 +51,7 @@ export class ScriptRouter {
   readonly #onReadonly: () => void
   #probing: Promise<void> | undefined
 
-  constructor(adapter: ClientPort, { clock, topology, sharded, onReadonly }: ScriptRouterOptions) {
+  constructor(adapter: ClientAdapter, { clock, topology, sharded, onReadonly }: ScriptRouterOptions) {
     this.adapter = adapter
     this.clock = clock
     this.nativeCommands = new NativeCommands(adapter)
@@ -61,7 +67,7 @@ export class ScriptRouter {
     call: ScriptCall,
     delivery: Delivery,
   ): Promise<R | ForeignReply> => {
-    const run: Run<R | ForeignReply> = { delivery, decode, failed: this.translateError }
+    const run: ScriptRun<R | ForeignReply> = { delivery, decode, failed: this.translateError }
     return this.batcher.enqueue(call, run, batch) ?? this.adapter.run(call, run)
   }
 
@@ -83,10 +89,10 @@ export class ScriptRouter {
 
   async #probeShardedPubSub(timeoutMs: number): Promise<void> {
     try {
-      await withReplyTimeout(timeoutMs, this.adapter.ask(SHARDED_PUBSUB_PROBE))
+      await withReplyTimeout(timeoutMs, this.adapter.query(SHARDED_PUBSUB_PROBE))
       this.sharded = true
     } catch (error) {
-      if (!(error instanceof PortError) || error.kind !== 'refused') translateError(error)
+      if (!(error instanceof AdapterError) || error.kind !== 'refused') translateError(error)
       this.sharded = false
     }
   }
@@ -125,9 +131,9 @@ export class ScriptSender implements ScriptRunner {
 
   async readConfig(name: string): Promise<string | undefined> {
     try {
-      return settingIn(await this.#router.adapter.ask(['CONFIG', 'GET', name]))
+      return parseConfigValue(await this.#router.adapter.query(['CONFIG', 'GET', name]))
     } catch (error) {
-      if (!(error instanceof PortError) || error.kind !== 'refused') translateError(error)
+      if (!(error instanceof AdapterError) || error.kind !== 'refused') translateError(error)
       return undefined
     }
   }
@@ -166,7 +172,7 @@ export class ScriptSender implements ScriptRunner {
       return this.#dedicated.run(definition, call, delivery)
     // `ScriptRouter.run` is inlined here to save a function call on the hot path.
     const { adapter, batcher, translateError } = this.#router
-    const run: Run<R | ForeignReply> = { delivery, decode, failed: translateError }
+    const run: ScriptRun<R | ForeignReply> = { delivery, decode, failed: translateError }
     return batcher.enqueue(call, run, batch) ?? adapter.run(call, run)
   }
 }

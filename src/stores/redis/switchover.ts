@@ -33,7 +33,7 @@ export class SwitchoverFallback {
   readonly #replication: ReplicaTracker | undefined
 
   constructor(router: ScriptRouter, { clientRunner, replication, commandTimeoutMs }: SwitchoverOptions) {
-    const noReplicas = { acks: 0, timeoutMs: 1, limitMs: commandTimeoutMs }
+    const noReplicas = { acks: 0, timeoutMs: 1, responseTimeoutMs: commandTimeoutMs }
     this.#clientRunner = clientRunner
     this.#replication = replication
     this.#dedicatedRunner = new ScriptSender(router, {

@@ -1,7 +1,7 @@
 import { EngineError } from '../../engine/engine.js'
-import { isForbidden } from './clients/errors.js'
-import { PortError, type ClientPort } from './clients/adapter.js'
-import { fieldsIn } from './clients/replies.js'
+import { isPermissionError } from './clients/errors.js'
+import { AdapterError, type ClientAdapter } from './clients/adapter.js'
+import { parseInfoFields } from './clients/replies.js'
 import { HangUpError } from './clients/shared/probes.js'
 import { slotOf } from './clients/slot.js'
 import { withReplyTimeout, translateError } from './errors.js'
@@ -32,7 +32,7 @@ type EndpointKind = 'standalone' | 'cluster' | 'proxy' | 'hidden'
  * server.
  */
 export class Topology {
-  readonly #adapter: ClientPort
+  readonly #adapter: ClientAdapter
   readonly #batching: Batching
   readonly #commandTimeoutMs: number
   #enforcesSlots: boolean
@@ -43,7 +43,7 @@ export class Topology {
   #probing: Promise<void> | undefined
   #started = false
 
-  constructor(adapter: ClientPort, batching: Batching, commandTimeoutMs: number) {
+  constructor(adapter: ClientAdapter, batching: Batching, commandTimeoutMs: number) {
     this.#adapter = adapter
     this.#batching = batching
     this.#commandTimeoutMs = commandTimeoutMs
@@ -121,7 +121,7 @@ export class Topology {
   }
 
   #generation(): number {
-    return this.#adapter.generation ?? this.#adapter.epoch
+    return this.#adapter.serverGeneration ?? this.#adapter.connectionGeneration
   }
 
   async #readEndpoint(): Promise<void> {
@@ -136,15 +136,17 @@ export class Topology {
    */
   async #hasSeveralShards(): Promise<boolean> {
     const info = await this.#queryFields(['CLUSTER', 'INFO'])
-    return info instanceof PortError ? !isForbidden(info.message) : Number(info.get('cluster_size')) > 1
+    return info instanceof AdapterError
+      ? !isPermissionError(info.message)
+      : Number(info.get('cluster_size')) > 1
   }
 
   /** Returns the fields of the reply, or the server's refusal. */
-  async #queryFields(command: readonly string[]): Promise<ReadonlyMap<string, string> | PortError> {
+  async #queryFields(command: readonly string[]): Promise<ReadonlyMap<string, string> | AdapterError> {
     try {
-      return fieldsIn(await withReplyTimeout(this.#commandTimeoutMs, this.#adapter.ask(command)))
+      return parseInfoFields(await withReplyTimeout(this.#commandTimeoutMs, this.#adapter.query(command)))
     } catch (error) {
-      if (!(error instanceof PortError)) throw error
+      if (!(error instanceof AdapterError)) throw error
       if (error.kind !== 'refused') translateError(error)
       return error
     }
@@ -155,8 +157,8 @@ const PARTIAL_SCAN_MESSAGE =
   'Keys cannot be listed through this address: it is a proxy or one node of a cluster, and SCAN would miss the other servers. ' +
   "Use a cluster client, or set batching: 'on' if all keys are on one server"
 
-function endpointOf(info: ReadonlyMap<string, string> | PortError): EndpointKind {
-  if (info instanceof PortError) return info instanceof HangUpError ? 'proxy' : 'hidden'
+function endpointOf(info: ReadonlyMap<string, string> | AdapterError): EndpointKind {
+  if (info instanceof AdapterError) return info instanceof HangUpError ? 'proxy' : 'hidden'
   // Valkey calls the field `server_mode`.
   const mode = info.get('redis_mode') ?? info.get('server_mode')
   return mode === 'standalone' || mode === 'cluster' ? mode : 'hidden'

@@ -1,7 +1,7 @@
 /**
  * The client port: the narrow waist between the Redis engine and the client library a user brings.
  *
- * An adapter (one file per client library) implements {@link ClientPort}; nothing above this folder
+ * An adapter (one file per client library) implements {@link ClientAdapter}; nothing above this folder
  * knows which library is in use. A new method needs a reason.
  */
 import type { Delivery } from '../../../engine/delivery.js'
@@ -39,10 +39,10 @@ export interface ScriptCall {
 export type RawReply = null | number | string | readonly RawReply[]
 
 /**
- * Turns a reply or a {@link PortError} into the engine's result. The port calls these functions itself, because each
+ * Turns a reply or a {@link AdapterError} into the engine's result. The port calls these functions itself, because each
  * further promise between client and caller would be a large part of a call's cost.
  */
-export interface Run<R> {
+export interface ScriptRun<R> {
   readonly delivery: Delivery
   /** Turns a reply in the port's form into the result. It may throw. */
   readonly decode: (reply: RawReply) => R
@@ -51,7 +51,7 @@ export interface Run<R> {
 }
 
 /** Makes a run that passes the port's reply or error on unchanged. */
-export function plainRun(delivery: Delivery): Run<RawReply> {
+export function passThroughRun(delivery: Delivery): ScriptRun<RawReply> {
   return {
     delivery,
     decode: (reply) => reply,
@@ -62,34 +62,34 @@ export function plainRun(delivery: Delivery): Run<RawReply> {
 }
 
 /** The client's knowledge of which primary serves which slot. */
-export interface Primaries {
+export interface PrimaryLocator {
   /** The address of the primary that has a key's or a channel's slot; empty: not known, or there is only one. */
   addressOf(key: string): string
   /** An address turned out to be wrong, or does not answer. */
   refresh(): void
-  /** Resolves when addresses can be told; rejects with {@link PortError}. Omitted: they can be at any time. */
-  known?(): Promise<void>
+  /** Resolves when addresses can be told; rejects with {@link AdapterError}. Omitted: they can be at any time. */
+  load?(): Promise<void>
 }
 
 /** How many replicas a write is waited for, and how long. */
-export interface Demand {
+export interface AckRequirement {
   readonly acks: number
   /** The time-out that is passed to WAIT. */
   readonly timeoutMs: number
   /** After this time without any answer the connection counts as broken. */
-  readonly limitMs: number
+  readonly responseTimeoutMs: number
 }
 
 /** A script's reply, and how many replicas had confirmed it when WAIT was over. */
-export interface WaitedReply {
+export interface ReplicatedReply {
   readonly reply: RawReply
   readonly acks: number
   /** Why nothing is known of replicas. */
-  readonly trouble?: PortError
+  readonly waitError?: AdapterError
 }
 
 /** Why a call failed, in the terms that the engine acts on. */
-export type PortErrorKind =
+export type AdapterErrorKind =
   /** The key holds another type (WRONGTYPE). */
   | 'wrong-type'
   /** The server cannot serve this now (LOADING, BUSY, READONLY, MASTERDOWN, OOM, MISCONF, CLUSTERDOWN, TRYAGAIN, NOAUTH …): worth another try. */
@@ -104,8 +104,8 @@ export type PortErrorKind =
   | 'abandoned'
 
 /** What is known about a failed call. */
-export interface PortTrouble {
-  readonly kind: PortErrorKind
+export interface AdapterErrorDetails {
+  readonly kind: AdapterErrorKind
   readonly outcome: 'not-applied' | 'unknown'
   readonly cause?: unknown
   /** The script that the server refused. */
@@ -113,14 +113,14 @@ export interface PortTrouble {
 }
 
 /** A failed call: the kind, whether the server may have executed it, and the client's own error as `cause`. */
-export class PortError extends Error {
-  override readonly name: string = 'PortError'
-  readonly kind: PortErrorKind
+export class AdapterError extends Error {
+  override readonly name: string = 'AdapterError'
+  readonly kind: AdapterErrorKind
   /** `not-applied`: the server surely did not execute it. `unknown`: it may have, or may still. */
   readonly outcome: 'not-applied' | 'unknown'
   readonly #call: ScriptCall | undefined
 
-  constructor(message: string, { kind, outcome, cause, call }: PortTrouble) {
+  constructor(message: string, { kind, outcome, cause, call }: AdapterErrorDetails) {
     super(message, cause === undefined ? undefined : { cause })
     this.kind = kind
     this.outcome = outcome
@@ -137,14 +137,14 @@ export class PortError extends Error {
  * Whether a command can be sent right now.
  *
  * - `ready`: yes.
- * - `waiting`: connecting or reconnecting; {@link ClientPort.onceReady} tells when that is over.
+ * - `waiting`: connecting or reconnecting; {@link ClientAdapter.onceReady} tells when that is over.
  * - `closed`: the user closed the client (or never opened it, where the library leaves that to the user).
  * - `subscriber`: the user's connection is in subscriber mode and takes no commands.
  */
 export type Readiness = 'ready' | 'waiting' | 'closed' | 'subscriber'
 
 /** A connection of our own to one server, used until it breaks; it never reconnects. */
-export interface ServerLink {
+export interface ServerConnection {
   /** Settles when the connection is open, or could not be opened. */
   readonly ready: Promise<unknown>
   /** Sends a command, behind those that were sent before. */
@@ -156,9 +156,9 @@ export interface ServerLink {
 }
 
 /** A Redis client, reduced to what locks need. */
-export interface ClientPort {
+export interface ClientAdapter {
   /** For messages: `ioredis`, `node-redis`, `valkey-glide`. */
-  readonly client: string
+  readonly library: string
   readonly cluster: boolean
   /**
    * The key prefix of the user's client, to be put before *base names* by the engine. The port itself
@@ -170,20 +170,20 @@ export interface ClientPort {
   /** The current state, without I/O. Cheap: asked before every command. */
   readonly readiness: Readiness
   /** Changes when the client reconnects. It is constant for clients that do not report reconnects. */
-  readonly epoch: number
+  readonly connectionGeneration: number
   /**
    * Changes whenever the client may have reconnected, for clients whose `epoch` is constant. Facts about the server
    * hold for one generation. Undefined: `epoch` serves.
    */
-  readonly generation?: number | undefined
+  readonly serverGeneration?: number | undefined
   /** What went wrong last between the client and its servers, if that is not long ago. */
-  readonly obstacle?: Error | undefined
+  readonly lastError?: Error | undefined
   /** Where the client connects to first, for messages. Empty: it does not tell. */
-  readonly entry: string
+  readonly seedAddress: string
   /** Calls back once, when the state has left `waiting`. Returns a function that withdraws the listener. */
   onceReady(listener: () => void): () => void
   /** Calls back whenever the client says that it has another link; one that does not tell, as of a cluster's nodes, never does. Returns how to stop. */
-  onLinkChange(listener: () => void): () => void
+  onReconnect(listener: () => void): () => void
   /**
    * Calls back when a server refuses the password of a client that has never been ready, and at once if that
    * is why it is `waiting`. Returns how to stop.
@@ -193,49 +193,49 @@ export interface ClientPort {
   onClosed?(listener: () => void): () => void
   /**
    * Sends EVALSHA, and EVAL on the same node upon NOSCRIPT. Only to be called when `readiness` is
-   * `ready`, so that nothing is left in a client's offline queue. Settles as `run` says, which is given a {@link PortError}
+   * `ready`, so that nothing is left in a client's offline queue. Settles as `run` says, which is given a {@link AdapterError}
    * for whatever fails. It has no time-out of its own: the engine stops waiting and abandons the delivery.
    */
-  run<R>(call: ScriptCall, run: Run<R>): Promise<R>
+  run<R>(call: ScriptCall, run: ScriptRun<R>): Promise<R>
   /**
    * Sends one command that is no script to the primary of its key: all of one turn over one connection, in their order.
-   * Rejects with {@link PortError} only, otherwise like {@link ClientPort.run}. It need not follow a key that moves: then it
+   * Rejects with {@link AdapterError} only, otherwise like {@link ClientAdapter.run}. It need not follow a key that moves: then it
    * rejects with `not-applied`.
    */
-  command(words: readonly string[], key: string, delivery: Delivery): Promise<RawReply>
+  command(args: readonly string[], key: string, delivery: Delivery): Promise<RawReply>
   /**
    * Sends the script over a connection of our own to the primary of its first key, and WAIT behind it. Scripts that come
-   * while WAIT holds the connection share the next one. Otherwise like {@link ClientPort.command}.
+   * while WAIT holds the connection share the next one. Otherwise like {@link ClientAdapter.command}.
    */
-  runAndWait(call: ScriptCall, delivery: Delivery, demand: Demand): Promise<WaitedReply>
+  runAndWait(call: ScriptCall, delivery: Delivery, requirement: AckRequirement): Promise<ReplicatedReply>
   /** Names the primary of a key. Keys on the same primary get the same name. */
   primaryOf(key: string): string
   /**
    * Asks a primary what no script may ask, e.g. CONFIG GET: the one that has `key`, or any. Only to be called when
-   * `readiness` is `ready`. Rejects with {@link PortError} only; `refused` is usual where servers are rented, and is
+   * `readiness` is `ready`. Rejects with {@link AdapterError} only; `refused` is usual where servers are rented, and is
    * also the answer if the command closes the connection.
    */
-  ask(command: readonly string[], key?: string): Promise<RawReply>
+  query(command: readonly string[], key?: string): Promise<RawReply>
   /** The addresses of the primaries that the client knows, without I/O: of a cluster several. Never empty; an address may be unknown, and so empty. */
   primaries(): readonly string[]
-  /** Like {@link ClientPort.ask}, of one of {@link ClientPort.primaries} and no other: `connection` where there is no link to it. */
-  askAt(address: string, command: readonly string[]): Promise<RawReply>
+  /** Like {@link ClientAdapter.query}, of one of {@link ClientAdapter.primaries} and no other: `connection` where there is no link to it. */
+  queryAt(address: string, command: readonly string[]): Promise<RawReply>
   /** Starts opening a connection with the settings of the user's client to any server, such as a replica, by its address. */
-  linkTo(address: string): ServerLink
+  openConnection(address: string): ServerConnection
   /** Settings of the user's client that hurt work under locks, for a report. */
-  settings(): readonly ClientSetting[]
+  harmfulSettings(): readonly ClientSetting[]
   /**
    * Opens a subscriber connection with the user's client settings (lazily connected, its idle socket does not keep the process
    * alive). `sharded`: for channels of kind `shard` and no others, one connection for each node of a cluster.
    */
-  subscriber(events: SubscriberEvents, sharded: boolean): SubscriberPort
+  createSubscriber(events: SubscriberEvents, sharded: boolean): SubscriberPort
   /**
    * Reopens the connection for scripts, unless it is the user's. It is called when that connection seems to have died
    * silently.
    */
   reopen?(): void
-  /** Declares that `Holdfast.connect()` created the client, so that {@link ClientPort.onReadonly} may always reconnect it. */
-  adopt(): void
+  /** Declares that `Holdfast.connect()` created the client, so that {@link ClientAdapter.onReadonly} may always reconnect it. */
+  markOwned(): void
   /** Reports that the server is a replica. Where it may, the port reconnects, since the address may lead to the new primary. */
   onReadonly(): void
   /** Closes the connections that the port itself opened. Never the user's client. Never rejects. */

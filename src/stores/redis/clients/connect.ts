@@ -10,40 +10,45 @@ import {
 } from '../../../util/client-library.js'
 import { pause, systemClock } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
-import { advised } from './shared/advice.js'
-import { isRefusal, UnknownToLibrary, type Handshake, type Troubles } from './shared/connect-errors.js'
+import { withAdvice } from './shared/advice.js'
+import {
+  isRefusal,
+  UnsupportedAddressError,
+  type Handshake,
+  type ConnectErrors,
+} from './shared/connect-errors.js'
 import { openGlide } from './glide/connect.js'
 import { openIoredis } from './ioredis/connect.js'
 import { openNodeRedis } from './node-redis/connect.js'
 import { withTimeout } from '../../../util/timeouts.js'
-import { whyNot } from './diagnose.js'
+import { diagnoseConnection } from './diagnose.js'
 
 /** A client that we made ourselves, and how to close it. */
-export interface OwnClient {
+export interface OwnedClient {
   readonly client: object
   /** Never rejects. */
   close(): Promise<void>
 }
 
 /** A client on its way: it is there when it has answered a PING. */
-export interface Opening {
+export interface PendingClient {
   readonly client: Promise<object>
   /** Undefined: the library's own end says it all. */
-  readonly troubles?: Troubles | undefined
+  readonly errors?: ConnectErrors | undefined
   /** Whether it is there or not. Never rejects. */
   close(): Promise<void>
 }
 
-const FIRST_PAUSE_MS = 50
-const LONGEST_PAUSE_MS = 1_000
+const INITIAL_BACKOFF_MS = 50
+const MAX_BACKOFF_MS = 1_000
 
 /** Finds a package; undefined: it is not installed. */
-export type Find = (name: string) => Promise<unknown>
+export type PackageLoader = (name: string) => Promise<unknown>
 
 /** In the order of preference. New ones go last, so that an upgrade does not change which client is used. */
 const LIBRARIES: readonly {
   readonly name: keyof typeof PACKAGES
-  readonly open: (library: never, to: RedisAddress, handshake: Handshake) => Opening
+  readonly open: (library: never, address: RedisAddress, handshake: Handshake) => PendingClient
 }[] = [
   { name: 'ioredis', open: openIoredis },
   { name: 'redis', open: openNodeRedis },
@@ -121,23 +126,27 @@ const PACKAGES = {
  * be, until `limitMs` are over, unless the server refuses who comes.
  * @throws TypeError for an address that is none, and if no library is installed
  */
-export async function connectTo(url: string, limitMs: number, find: Find = installed): Promise<OwnClient> {
+export async function connectTo(
+  url: string,
+  timeoutMs: number,
+  loadPackage: PackageLoader = loadInstalledPackage,
+): Promise<OwnedClient> {
   const address = parseAddressOf(url, 'redis')
   checkCertificates(address.tls)
-  let unable: UnknownToLibrary | undefined
+  let unsupported: UnsupportedAddressError | undefined
   for (const { name, open } of LIBRARIES) {
-    const library = await find(name).catch((error: unknown) => {
+    const library = await loadPackage(name).catch((error: unknown) => {
       throw loadFailure(name, error)
     })
     if (library === undefined) continue
     try {
-      return await whenReady((handshake) => open(library as never, address, handshake), limitMs)
+      return await connectWithRetry((handshake) => open(library as never, address, handshake), timeoutMs)
     } catch (error) {
-      if (!(error instanceof UnknownToLibrary)) throw await explained(error, address)
-      unable ??= error
+      if (!(error instanceof UnsupportedAddressError)) throw await withDiagnosis(error, address)
+      unsupported ??= error
     }
   }
-  if (unable !== undefined) throw unable
+  if (unsupported !== undefined) throw unsupported
   const names = LIBRARIES.map(({ name }) => `'${name}'`).join(', ')
   throw new TypeError(
     `Holdfast.connect() needs one of the packages ${names}, and finds none: install one of them. ` +
@@ -146,63 +155,68 @@ export async function connectTo(url: string, limitMs: number, find: Find = insta
 }
 
 /** What a library says about a connection that it does not get, and why that is. */
-async function explained(error: unknown, address: RedisAddress): Promise<Error> {
-  const why =
-    (await whyNot(address).catch(() => undefined)) ?? advised(isError(error) ? error.message : String(error))
+async function withDiagnosis(error: unknown, address: RedisAddress): Promise<Error> {
+  const reason =
+    (await diagnoseConnection(address).catch(() => undefined)) ??
+    withAdvice(isError(error) ? error.message : String(error))
   const code: unknown = isError(error) ? Reflect.get(error, 'code') : undefined
-  return Object.assign(new Error(why, { cause: error }), code === undefined ? {} : { code })
+  return Object.assign(new Error(reason, { cause: error }), code === undefined ? {} : { code })
 }
 
-type Open = (handshake: Handshake) => Opening
+type OpenClient = (handshake: Handshake) => PendingClient
 
 /** A failed attempt to connect. */
-interface Failure {
+interface FailedAttempt {
   /** The client's last `error` event, which says more than `error`. */
   readonly reported: unknown
   readonly error: unknown
   readonly blamesHandshake: boolean
 }
 
-async function whenReady(open: Open, limitMs: number): Promise<OwnClient> {
-  const endMs = systemClock.now() + limitMs
+async function connectWithRetry(open: OpenClient, timeoutMs: number): Promise<OwnedClient> {
+  const deadlineMs = systemClock.now() + timeoutMs
   let reason: unknown
-  for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, LONGEST_PAUSE_MS)) {
-    const result = await negotiate(open, endMs)
+  for (let backoffMs = INITIAL_BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
+    const result = await negotiate(open, deadlineMs)
     if ('client' in result) return result
     // If time runs out during an attempt, the previous attempt has the better reason.
     reason = result.reported ?? reason ?? result.error
-    if (reason instanceof UnknownToLibrary || isRefusal(reason) || systemClock.now() + pauseMs >= endMs)
+    if (
+      reason instanceof UnsupportedAddressError ||
+      isRefusal(reason) ||
+      systemClock.now() + backoffMs >= deadlineMs
+    )
       throw reason
-    await pause(systemClock, pauseMs, true)
+    await pause(systemClock, backoffMs, true)
   }
 }
 
 /** Connects with the full handshake, or with the minimal one if only that works. */
-async function negotiate(open: Open, endMs: number): Promise<OwnClient | Failure> {
-  const first = await attempt(open('full'), endMs)
+async function negotiate(open: OpenClient, deadlineMs: number): Promise<OwnedClient | FailedAttempt> {
+  const first = await attempt(open('full'), deadlineMs)
   if ('client' in first || !first.blamesHandshake) return first
-  const minimal = await attempt(open('minimal'), endMs)
+  const minimal = await attempt(open('minimal'), deadlineMs)
   if (!('client' in minimal)) return minimal
   // A load balancer also hangs up until its server has started, so the first failure may have been a coincidence.
-  const second = await attempt(open('full'), endMs)
+  const second = await attempt(open('full'), deadlineMs)
   if (!('client' in second)) return minimal
   await minimal.close()
   return second
 }
 
-async function attempt(opening: Opening, endMs: number): Promise<OwnClient | Failure> {
-  const { client, troubles } = opening
+async function attempt(pending: PendingClient, deadlineMs: number): Promise<OwnedClient | FailedAttempt> {
+  const { client, errors } = pending
   try {
-    const remainingMs = Math.max(Math.ceil(endMs - systemClock.now()), 1)
-    const answering = troubles === undefined ? client : Promise.race([client, troubles.refused])
-    return { client: await withTimeout(remainingMs, answering, true), close: () => opening.close() }
+    const remainingMs = Math.max(Math.ceil(deadlineMs - systemClock.now()), 1)
+    const connected = errors === undefined ? client : Promise.race([client, errors.refused])
+    return { client: await withTimeout(remainingMs, connected, true), close: () => pending.close() }
   } catch (error) {
-    const reported = troubles?.last()
-    await opening.close()
-    return { reported, error, blamesHandshake: troubles?.blamesHandshake(reported ?? error) === true }
+    const reported = errors?.last()
+    await pending.close()
+    return { reported, error, blamesHandshake: errors?.blamesHandshake(reported ?? error) === true }
   }
 }
 
-async function installed(name: string): Promise<unknown> {
+async function loadInstalledPackage(name: string): Promise<unknown> {
   return PACKAGES[name as keyof typeof PACKAGES]().catch((error: unknown) => importOutsideJest(name, error))
 }

@@ -1,14 +1,14 @@
 import { systemClock, type Clock } from '../../../util/clock.js'
 import { isGlide } from './glide/client.js'
-import { GlidePort } from './glide/adapter.js'
+import { GlideAdapter } from './glide/adapter.js'
 import { isIoredis } from './ioredis/client.js'
 import { ioredisSubscriberFrom } from './ioredis/subscriber.js'
-import { IoredisPort } from './ioredis/adapter.js'
+import { IoredisAdapter } from './ioredis/adapter.js'
 import { isNodeRedis, isNodeRedis4, isSingle, type AnyNodeRedis } from './node-redis/client.js'
-import { describeSeveralDatabases, hasSeveralDatabases } from './node-redis/multi-db.js'
+import { describeMultiDbClient, isMultiDbClient } from './node-redis/multi-db.js'
 import { nodeRedisSubscriberFrom } from './node-redis/subscriber.js'
-import { NodeRedisPort } from './node-redis/adapter.js'
-import type { ClientPort, SubscriberEvents, SubscriberPort } from './adapter.js'
+import { NodeRedisAdapter } from './node-redis/adapter.js'
+import type { ClientAdapter, SubscriberEvents, SubscriberPort } from './adapter.js'
 
 const EXPECTED =
   'a client of ioredis 5 or 6, of node-redis (the package redis) 5 or 6, of valkey-glide 2, iovalkey or @redis/client, or a pool of pg, postgres or mysql2'
@@ -26,19 +26,19 @@ const MOCK_HINT =
  * @param clock - what deliveries are stamped with
  * @throws TypeError for anything that is not a client that is known
  */
-export function createPort(client: unknown, clock: Clock = systemClock): ClientPort {
+export function createAdapter(client: unknown, clock: Clock = systemClock): ClientAdapter {
   const now = clock.now.bind(clock)
   if (isObject(client)) {
-    if (isIoredis(client)) return new IoredisPort(client, now)
-    if (isOneOfNodeRedis(client)) return new NodeRedisPort(client, now)
-    if (isGlide(client)) return new GlidePort(client, now)
+    if (isIoredis(client)) return new IoredisAdapter(client, now)
+    if (isSupportedNodeRedis(client)) return new NodeRedisAdapter(client, now)
+    if (isGlide(client)) return new GlideAdapter(client, now)
   }
   throw new TypeError(`Expected ${EXPECTED}, got ${describe(client)}`)
 }
 
-/** Whether this is a client that {@link createPort} knows. */
+/** Whether this is a client that {@link createAdapter} knows. */
 export function isRedisClient(client: unknown): boolean {
-  return isObject(client) && (isIoredis(client) || isOneOfNodeRedis(client) || isGlide(client))
+  return isObject(client) && (isIoredis(client) || isSupportedNodeRedis(client) || isGlide(client))
 }
 
 /**
@@ -50,14 +50,14 @@ export function isRedisClient(client: unknown): boolean {
 export function subscriberFrom(client: unknown, events: SubscriberEvents): SubscriberPort {
   if (isObject(client)) {
     if (isIoredis(client)) return ioredisSubscriberFrom(client, events)
-    if (isOneOfNodeRedis(client) && isSingle(client)) return nodeRedisSubscriberFrom(client, events)
+    if (isSupportedNodeRedis(client) && isSingle(client)) return nodeRedisSubscriberFrom(client, events)
   }
   if (isObject(client) && isGlide(client)) throw new TypeError(GLIDE_HINT)
   throw new TypeError(`Expected ${EXPECTED_SUBSCRIBER} as subscriber, got ${describe(client)}`)
 }
 
-function isOneOfNodeRedis(client: object): client is AnyNodeRedis {
-  return isNodeRedis(client) && !hasSeveralDatabases(client)
+function isSupportedNodeRedis(client: object): client is AnyNodeRedis {
+  return isNodeRedis(client) && !isMultiDbClient(client)
 }
 
 function isObject(value: unknown): value is object {
@@ -69,10 +69,10 @@ function describe(value: unknown): string {
   if (typeof value === 'string') return 'a string: to connect by address, use Holdfast.connect'
   if (typeof value === 'function') return 'a function or class: give an instance'
   if (!isObject(value)) return value === null ? 'null' : `a value of type ${typeof value}`
-  const several = describeSeveralDatabases(value)
-  if (several !== undefined) return several
+  const multiDb = describeMultiDbClient(value)
+  if (multiDb !== undefined) return multiDb
   if (isNodeRedis4(value)) return 'a client of node-redis 4: install version 5 or 6 of the package redis'
-  const made: unknown = Reflect.get(value, 'constructor')
-  if (typeof made !== 'function' || made === Object) return 'a plain object'
-  return `an object of class ${made.name}${/mock|fake/i.test(made.name) ? MOCK_HINT : ''}`
+  const constructor: unknown = Reflect.get(value, 'constructor')
+  if (typeof constructor !== 'function' || constructor === Object) return 'a plain object'
+  return `an object of class ${constructor.name}${/mock|fake/i.test(constructor.name) ? MOCK_HINT : ''}`
 }

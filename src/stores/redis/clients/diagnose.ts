@@ -1,84 +1,84 @@
 import type { Credentials, RedisAddress } from '../../address/redis.js'
 import type { Host } from '../../address/syntax.js'
 import { tlsOptions } from '../../address/tls-options.js'
-import { obstacleFrom } from './errors.js'
-import { OwnLink } from './shared/resp-connection.js'
-import { ReplyError, type Reply } from './shared/resp.js'
-import { advised } from './shared/advice.js'
+import { connectionErrorOf } from './errors.js'
+import { RespConnection } from './shared/resp-connection.js'
+import { ReplyError, type RespReply } from './shared/resp.js'
+import { withAdvice } from './shared/advice.js'
 import { withTimeout } from '../../../util/timeouts.js'
 
 /** For one server: whoever waits for this has waited for long. */
-const ASK_WITHIN_MS = 1_000
+const PROBE_TIMEOUT_MS = 1_000
 const SILENT = 'connected, but silent'
 
 /** Sends a command behind the greeting. */
-type Ask = (args: readonly string[]) => Promise<Reply>
+type SendCommand = (args: readonly string[]) => Promise<RespReply>
 
 /**
  * Why there is no connection to an address: each of its hosts is asked once more, by a plain connection. The libraries often say
  * only that theirs is closed, or nothing at all, and each in words of its own. Undefined: they all answer as they should.
  * Rejects only if a certificate file cannot be read.
  */
-export async function whyNot(address: RedisAddress): Promise<string | undefined> {
+export async function diagnoseConnection(address: RedisAddress): Promise<string | undefined> {
   // The password must not go to a server that the client never contacted.
   if (address.kind === 'server' && address.redirected) return undefined
-  const reasons = await Promise.all(address.hosts.map((host) => reasonAt(host, address)))
-  const told = [...new Set(reasons.filter((reason) => reason !== undefined))]
-  return told.length === 0 ? undefined : advised(told.join(', '))
+  const reasons = await Promise.all(address.hosts.map((host) => diagnoseHost(host, address)))
+  const distinct = [...new Set(reasons.filter((reason) => reason !== undefined))]
+  return distinct.length === 0 ? undefined : withAdvice(distinct.join(', '))
 }
 
-async function reasonAt(host: Host, address: RedisAddress): Promise<string | undefined> {
+async function diagnoseHost(host: Host, address: RedisAddress): Promise<string | undefined> {
   switch (address.kind) {
     case 'server':
     case 'socket':
-      return trouble(host, address, (ask) => ask(['PING']))
+      return probeServer(host, address, (send) => send(['PING']))
     case 'cluster':
-      return trouble(host, address, async (ask) => {
-        const [state] = /cluster_state:(?!ok)\w+/.exec(String(await ask(['CLUSTER', 'INFO']))) ?? []
+      return probeServer(host, address, async (send) => {
+        const [state] = /cluster_state:(?!ok)\w+/.exec(String(await send(['CLUSTER', 'INFO']))) ?? []
         if (state !== undefined) throw new ReplyError(state)
       })
     case 'sentinel': {
       let primary: Host | undefined
-      const atSentinel = await trouble(host, { ...address, ...address.sentinel }, async (ask) => {
-        primary = await primaryKnownTo(ask, address.name)
+      const sentinelFailure = await probeServer(host, { ...address, ...address.sentinel }, async (send) => {
+        primary = await queryPrimary(send, address.name)
       })
-      if (primary === undefined) return atSentinel
-      const atPrimary = await trouble(primary, address, (ask) => ask(['PING']))
-      return atPrimary === undefined ? undefined : `primary: ${atPrimary}`
+      if (primary === undefined) return sentinelFailure
+      const primaryFailure = await probeServer(primary, address, (send) => send(['PING']))
+      return primaryFailure === undefined ? undefined : `primary: ${primaryFailure}`
     }
   }
 }
 
-async function primaryKnownTo(ask: Ask, name: string): Promise<Host> {
-  const reply = await ask(['SENTINEL', 'GET-MASTER-ADDR-BY-NAME', name])
+async function queryPrimary(send: SendCommand, name: string): Promise<Host> {
+  const reply = await send(['SENTINEL', 'GET-MASTER-ADDR-BY-NAME', name])
   if (!Array.isArray(reply)) throw new ReplyError(`ERR No such master with that name: '${name}'`)
-  const [host, port] = reply as readonly Reply[]
+  const [host, port] = reply as readonly RespReply[]
   return { host: String(host), port: Number(port) }
 }
 
 /** What keeps a server from answering; undefined: nothing. */
-async function trouble(
+async function probeServer(
   { host, port }: Host,
   { tls, username, password }: Credentials & Pick<RedisAddress, 'tls'>,
-  question: (ask: Ask) => Promise<unknown>,
+  check: (send: SendCommand) => Promise<unknown>,
 ): Promise<string | undefined> {
   const target = { host, port, tls: tlsOptions(tls) }
-  const link = new OwnLink(target, { onDrop: () => undefined })
-  const asking = async (): Promise<void> => {
-    await link.connected
-    if (password) await link.command(['AUTH', ...(username ? [username] : []), password])
-    await question((args) => link.command(args))
+  const connection = new RespConnection(target, { onDrop: () => undefined })
+  const probe = async (): Promise<void> => {
+    await connection.connected
+    if (password) await connection.command(['AUTH', ...(username ? [username] : []), password])
+    await check((args) => connection.command(args))
   }
   try {
-    await withTimeout(ASK_WITHIN_MS, asking(), true)
+    await withTimeout(PROBE_TIMEOUT_MS, probe(), true)
     return undefined
   } catch (error) {
-    const at = `${host}:${String(port)}`
+    const address = `${host}:${String(port)}`
     // What an open connection does not do is to fail.
-    const isSilent = link.isOpen && !(error instanceof ReplyError)
-    const reason = isSilent ? SILENT : obstacleFrom(error).message
-    return reason.includes(at) ? reason : `${at}: ${reason}`
+    const isSilent = connection.isOpen && !(error instanceof ReplyError)
+    const reason = isSilent ? SILENT : connectionErrorOf(error).message
+    return reason.includes(address) ? reason : `${address}: ${reason}`
   } finally {
-    link.close()
+    connection.close()
   }
 }

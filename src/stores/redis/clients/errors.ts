@@ -1,14 +1,14 @@
 import { isError } from '../../../util/errors.js'
-import { glideText } from './glide/errors.js'
-import { advised } from './shared/advice.js'
-import { PortError, type PortErrorKind } from './adapter.js'
+import { glideErrorMessage } from './glide/errors.js'
+import { withAdvice } from './shared/advice.js'
+import { AdapterError, type AdapterErrorKind } from './adapter.js'
 
 /** What is known about the way of a failed call. */
 export interface FailedCall {
   /** The client's or server's error. */
   readonly error: unknown
   /** The server got the call at most once, over a link that did not break before the answer. */
-  readonly unbroken: boolean
+  readonly sameConnection: boolean
   /** The client knows the slots of a cluster. */
   readonly cluster: boolean
 }
@@ -22,32 +22,32 @@ const QUEUED_HINT =
 const NOT_CONNECTED = /^Failed to create initial connections|^Standalone connect failed/
 
 /** The code at the head of an error reply; clients' own messages begin differently. */
-const CODE = /^-?([A-Z]+) /
+const REPLY_CODE = /^-?([A-Z]+) /
 /** Servers before 7 wrap the error of a command in a script. */
 const WRAPPED_CODE = /@user_script: ?\d+: -?([A-Z]+) /
 const IN_SCRIPT = /user_script|Error running script|failure in script| script: [0-9a-f]{40}/
 /** Where in which script it was, by a number that nobody else knows; before 7 in front, then behind. */
-const PLACE =
+const SCRIPT_LOCATION =
   /^ERR Error running script \(.*?\): @user_script: ?\d+: -?(?=[A-Z]+ )| script: [0-9a-f]{40}, on @user_script:\d+\.?$/
 /** Before the last answer that ioredis got, when it has asked a cluster often enough. */
-const IN_VAIN = /^Too many Cluster redirections\. Last error: (?:\w*Error: )?/
+const TOO_MANY_REDIRECTIONS = /^Too many Cluster redirections\. Last error: (?:\w*Error: )?/
 /** A key that a script derives from others has gone to another node, or will: it works again when the whole slot is there. */
-const HALF_MOVED = /access a non local key|undeclared keys were accessed during rehashing/
+const SLOT_MIGRATING = /access a non local key|undeclared keys were accessed during rehashing/
 /** What proxies and rented services say to commands that they do not pass on. */
 const UNSUPPORTED = /unsupported|not supported|not allowed|disabled/i
 const TOO_MANY_CLIENTS = /^ERR max number of clients/
 const SUBSCRIBER_ONLY = /only \(P\|S\)SUBSCRIBE|only \(P\)SUBSCRIBE/
 
-const WORTH_ANOTHER_TRY: ReadonlySet<string> = new Set([
+const RETRYABLE_CODES: ReadonlySet<string> = new Set([
   ...['LOADING', 'BUSY', 'READONLY', 'MASTERDOWN', 'OOM', 'MISCONF', 'NOREPLICAS'],
   ...['CLUSTERDOWN', 'TRYAGAIN', 'NOAUTH', 'WRONGPASS'],
 ])
 
 /** They hold for every write of a script alike, the first one included: when they come, nothing was written. */
-const BEFORE_ANY_WRITE: ReadonlySet<string> = new Set(['READONLY', 'OOM', 'MISCONF', 'NOREPLICAS'])
+const REJECTED_BEFORE_WRITE: ReadonlySet<string> = new Set(['READONLY', 'OOM', 'MISCONF', 'NOREPLICAS'])
 
 /** What clients say, in these words, when they refuse a command without having written it. */
-const NEVER_SENT: ReadonlyMap<string, PortErrorKind> = new Map([
+const NEVER_SENT: ReadonlyMap<string, AdapterErrorKind> = new Map([
   // ioredis
   ["Stream isn't writeable and enableOfflineQueue options is false", 'connection'],
   ['Command cannot be queued during a connection handoff because enableOfflineQueue is false', 'connection'],
@@ -69,18 +69,18 @@ const NEVER_SENT: ReadonlyMap<string, PortErrorKind> = new Map([
 /** The code of an error reply of the server (`NOSCRIPT`, `ERR` …); undefined for a client's own error. */
 export function replyCode(error: unknown): string | undefined {
   const message = messageOf(error)
-  const code = CODE.exec(message)?.[1]
+  const code = REPLY_CODE.exec(message)?.[1]
   return code === 'ERR' ? (WRAPPED_CODE.exec(message)?.[1] ?? code) : code
 }
 
 /** Whether ioredis has asked a cluster as often as it may, whatever the last answer was. */
-export function isInVain(error: unknown): boolean {
-  return isError(error) && IN_VAIN.test(error.message)
+export function isTooManyRedirections(error: unknown): boolean {
+  return isError(error) && TOO_MANY_REDIRECTIONS.test(error.message)
 }
 
 /** Sorts the failure of a call. */
-export function toPortError(call: FailedCall): PortError {
-  if (call.error instanceof PortError) return call.error
+export function toAdapterError(call: FailedCall): AdapterError {
+  if (call.error instanceof AdapterError) return call.error
   const code = replyCode(call.error)
   return code === undefined ? clientFailure(call.error) : serverFailure(code, call)
 }
@@ -89,17 +89,22 @@ export function toPortError(call: FailedCall): PortError {
  * Sorts why WAIT has no number to give. Refused for good is only who may not ask, and who asks a server or a proxy without
  * that command. All else, such as the answers of a primary that was demoted meanwhile, says nothing of what replicas have.
  */
-export function toWaitError(call: FailedCall): PortError {
-  const error = toPortError(call)
+export function toWaitError(call: FailedCall): AdapterError {
+  const error = toAdapterError(call)
   const { message, kind, outcome, cause } = error
-  if (kind !== 'refused' || isForbidden(message) || isUnknown(message) || UNSUPPORTED.test(message))
+  if (
+    kind !== 'refused' ||
+    isPermissionError(message) ||
+    isUnknownCommand(message) ||
+    UNSUPPORTED.test(message)
+  )
     return error
-  return new PortError(message, { kind: 'unavailable', outcome, cause })
+  return new AdapterError(message, { kind: 'unavailable', outcome, cause })
 }
 
 /** Whether an answer is about rights, and not about something else that went wrong. */
-export function isForbidden(why: string): boolean {
-  return /NOPERM|no permissions/i.test(why)
+export function isPermissionError(message: string): boolean {
+  return /NOPERM|no permissions/i.test(message)
 }
 
 /** Whether the server refused the password, or demanded one. Clients may wrap the reply in their own text. */
@@ -108,63 +113,63 @@ export function isLoginRefusal({ message }: Error): boolean {
 }
 
 /** Whether an answer is that there is no such command. */
-export function isUnknown(why: string): boolean {
-  return /unknown (sub)?command/i.test(why)
+export function isUnknownCommand(message: string): boolean {
+  return /unknown (sub)?command/i.test(message)
 }
 
 /** The error for a reply of `QUEUED`. */
-export function queuedInTransaction(): PortError {
-  return new PortError(QUEUED_HINT, { kind: 'refused', outcome: 'unknown' })
+export function queuedInTransaction(): AdapterError {
+  return new AdapterError(QUEUED_HINT, { kind: 'refused', outcome: 'unknown' })
 }
 
 /** The error for a call that was given up before it was sent. */
-export function abandonedCall(unbroken: boolean, cause?: unknown): PortError {
-  const outcome = unbroken ? 'not-applied' : 'unknown'
-  return new PortError('The call was given up before it was sent', { kind: 'abandoned', outcome, cause })
+export function abandonedCall(sameConnection: boolean, cause?: unknown): AdapterError {
+  const outcome = sameConnection ? 'not-applied' : 'unknown'
+  return new AdapterError('The call was given up before it was sent', { kind: 'abandoned', outcome, cause })
 }
 
 /** The error for a node that the client has no link to: nothing was sent. */
-export function noLink(address: string): PortError {
-  return new PortError(`There is no link to ${address}`, { kind: 'connection', outcome: 'not-applied' })
+export function noConnection(address: string): AdapterError {
+  return new AdapterError(`There is no link to ${address}`, { kind: 'connection', outcome: 'not-applied' })
 }
 
 /** The error for a subscriber that is closed. */
-export function subscriberClosed(): PortError {
-  return new PortError('The subscriber is closed', { kind: 'closed', outcome: 'not-applied' })
+export function subscriberClosed(): AdapterError {
+  return new AdapterError('The subscriber is closed', { kind: 'closed', outcome: 'not-applied' })
 }
 
-function clientFailure(error: unknown): PortError {
-  const said = messageOf(error)
-  const message = NOT_CONNECTED.test(said) ? advised(said.trim()) : said
+function clientFailure(error: unknown): AdapterError {
+  const original = messageOf(error)
+  const message = NOT_CONNECTED.test(original) ? withAdvice(original.trim()) : original
   const kind = NEVER_SENT.get(message)
-  if (kind !== undefined) return new PortError(message, { kind, outcome: 'not-applied', cause: error })
-  return new PortError(message === '' ? 'The client gave the command up' : message, {
+  if (kind !== undefined) return new AdapterError(message, { kind, outcome: 'not-applied', cause: error })
+  return new AdapterError(message === '' ? 'The client gave the command up' : message, {
     kind: 'connection',
     outcome: 'unknown',
     cause: error,
   })
 }
 
-function serverFailure(code: string, { error, unbroken, cluster }: FailedCall): PortError {
+function serverFailure(code: string, { error, sameConnection, cluster }: FailedCall): AdapterError {
   const message = messageOf(error)
-  const applied = IN_SCRIPT.test(message) && !BEFORE_ANY_WRITE.has(code)
-  const outcome = unbroken && !applied ? 'not-applied' : 'unknown'
-  return new PortError(withHint(code, message.replace(PLACE, ''), cluster), {
+  const mayHaveWritten = IN_SCRIPT.test(message) && !REJECTED_BEFORE_WRITE.has(code)
+  const outcome = sameConnection && !mayHaveWritten ? 'not-applied' : 'unknown'
+  return new AdapterError(withHint(code, message.replace(SCRIPT_LOCATION, ''), cluster), {
     kind: kindOf(code, message, cluster),
     outcome,
     cause: error,
   })
 }
 
-function kindOf(code: string, message: string, cluster: boolean): PortErrorKind {
+function kindOf(code: string, message: string, cluster: boolean): AdapterErrorKind {
   if (code === 'WRONGTYPE') return 'wrong-type'
-  if (WORTH_ANOTHER_TRY.has(code) || TOO_MANY_CLIENTS.test(message)) return 'unavailable'
-  return cluster && (isRedirection(code) || HALF_MOVED.test(message)) ? 'unavailable' : 'refused'
+  if (RETRYABLE_CODES.has(code) || TOO_MANY_CLIENTS.test(message)) return 'unavailable'
+  return cluster && (isRedirection(code) || SLOT_MIGRATING.test(message)) ? 'unavailable' : 'refused'
 }
 
 function withHint(code: string, message: string, cluster: boolean): string {
   if (SUBSCRIBER_ONLY.test(message)) return `${message} (${SUBSCRIBER_HINT})`
-  if (code === 'NOAUTH' || code === 'WRONGPASS') return advised(message)
+  if (code === 'NOAUTH' || code === 'WRONGPASS') return withAdvice(message)
   return !cluster && isRedirection(code) ? `${message} (${CLUSTER_HINT})` : message
 }
 
@@ -173,25 +178,25 @@ function isRedirection(code: string): boolean {
 }
 
 function messageOf(error: unknown): string {
-  const message = isError(error) ? (glideText(error) ?? error.message) : String(error)
-  return message.replace(IN_VAIN, '')
+  const message = isError(error) ? (glideErrorMessage(error) ?? error.message) : String(error)
+  return message.replace(TOO_MANY_REDIRECTIONS, '')
 }
 
 /** What one node of several said, where a client has that beside its own words: ioredis of a cluster, node-redis in an event. */
-export function ofOneNode(error: unknown): unknown {
+export function nodeErrorOf(error: unknown): unknown {
   if (typeof error !== 'object' || error === null) return undefined
   return Reflect.get(error, isError(error) ? 'lastNodeError' : 'error')
 }
 
 /** Before the last answer of any of them; how soon ioredis tries again is nobody's reason. */
-const OF_SENTINELS = /^All sentinels are unreachable.* Last error: |^obseve client error: (?:Error: )?/
+const SENTINEL_PREFIX = /^All sentinels are unreachable.* Last error: |^obseve client error: (?:Error: )?/
 
 /** Why there is no connection, as the client said it; of several addresses that were tried in vain there is a code only. */
-export function obstacleFrom(error: unknown): Error {
-  if (typeof error === 'string' || (isError(error) && OF_SENTINELS.test(error.message)))
-    return new Error(messageOf(error).replace(OF_SENTINELS, ''), { cause: error })
-  const ofNode = ofOneNode(error)
-  if (isError(ofNode) && ofNode.message !== '') return ofNode
+export function connectionErrorOf(error: unknown): Error {
+  if (typeof error === 'string' || (isError(error) && SENTINEL_PREFIX.test(error.message)))
+    return new Error(messageOf(error).replace(SENTINEL_PREFIX, ''), { cause: error })
+  const nodeError = nodeErrorOf(error)
+  if (isError(nodeError) && nodeError.message !== '') return nodeError
   if (isError(error) && error.message !== '') return error
   const code: unknown = typeof error === 'object' && error !== null ? Reflect.get(error, 'code') : undefined
   return new Error(typeof code === 'string' ? code : 'the client does not say why', { cause: error })

@@ -2,21 +2,21 @@ import type { RawReply } from './adapter.js'
 
 /**
  * Brings a reply of any client into the port's form. Integers must be numbers or bigints here; where a
- * client hands them over as strings, {@link normaliseTyped} is needed.
+ * client hands them over as strings, {@link normaliseStringNumbers} is needed.
  */
 export function normalise(reply: unknown): RawReply {
-  if (isPlain(reply)) return reply
+  if (isPrimitive(reply)) return reply
   if (Array.isArray(reply)) return normaliseList(reply)
-  return fromOther(reply)
+  return normaliseNonPrimitive(reply)
 }
 
 /**
  * Like {@link normalise} for clients that give integers as strings (`stringNumbers`): they were asked for
  * Buffers, so that what is a string must be an integer.
  */
-export function normaliseTyped(reply: unknown): RawReply {
+export function normaliseStringNumbers(reply: unknown): RawReply {
   if (typeof reply === 'string') return Number(reply)
-  if (Array.isArray(reply)) return reply.map(normaliseTyped)
+  if (Array.isArray(reply)) return reply.map(normaliseStringNumbers)
   return normalise(reply)
 }
 
@@ -32,26 +32,26 @@ function isRecord(item: unknown): item is { readonly key: unknown; readonly valu
 }
 
 /** The value in a reply to CONFIG GET; undefined: no setting of that name. */
-export function settingIn(reply: RawReply): string | undefined {
+export function parseConfigValue(reply: RawReply): string | undefined {
   const value = Array.isArray(reply) ? (reply as readonly RawReply[])[1] : undefined
   return typeof value === 'string' ? value : undefined
 }
 
 /** The lines of `name:value` in a reply to INFO and its kin. */
-export function fieldsIn(reply: RawReply): ReadonlyMap<string, string> {
+export function parseInfoFields(reply: RawReply): ReadonlyMap<string, string> {
   const fields = String(reply).matchAll(/^([^#:\r\n]+):([^\r\n]*)/gm)
   return new Map([...fields].map(([, name = '', text = '']) => [name, text]))
 }
 
-function isPlain(reply: unknown): reply is null | number | string {
+function isPrimitive(reply: unknown): reply is null | number | string {
   return typeof reply === 'number' || typeof reply === 'string' || reply === null
 }
 
 function normaliseList(list: readonly unknown[]): readonly RawReply[] {
-  return list.every(isPlain) ? list : list.map(normalise)
+  return list.every(isPrimitive) ? list : list.map(normalise)
 }
 
-function fromOther(reply: unknown): RawReply {
+function normaliseNonPrimitive(reply: unknown): RawReply {
   if (reply === undefined) return null
   if (typeof reply === 'bigint') return Number(reply)
   if (typeof reply === 'boolean') return reply ? 1 : 0

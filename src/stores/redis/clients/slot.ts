@@ -1,5 +1,5 @@
 /** CRC-16/XMODEM, the checksum of the Redis Cluster specification. */
-const TABLE = Uint16Array.from({ length: 256 }, (_, byte) => {
+const CRC_TABLE = Uint16Array.from({ length: 256 }, (_, byte) => {
   let crc = byte << 8
   for (let bit = 0; bit < 8; bit++) crc = (crc & 0x8000) === 0 ? crc << 1 : (crc << 1) ^ 0x1021
   return crc & 0xffff
@@ -11,6 +11,7 @@ export function slotOf(key: string): number {
   const close = open === -1 ? -1 : key.indexOf('}', open + 1)
   const tag = close > open + 1 ? key.slice(open + 1, close) : key
   let crc = 0
-  for (const byte of Buffer.from(tag)) crc = ((crc << 8) & 0xffff) ^ (TABLE[((crc >> 8) ^ byte) & 0xff] ?? 0)
+  for (const byte of Buffer.from(tag))
+    crc = ((crc << 8) & 0xffff) ^ (CRC_TABLE[((crc >> 8) ^ byte) & 0xff] ?? 0)
   return crc % 16_384
 }

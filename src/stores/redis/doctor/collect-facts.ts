@@ -2,7 +2,7 @@
 import type { Clock } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
 import type { Asked, Examination, ExaminationOrder, SilentServer } from '../../../engine/facts.js'
-import { PortError, type ChannelKind, type ClientPort } from '../clients/adapter.js'
+import { AdapterError, type ChannelKind, type ClientAdapter } from '../clients/adapter.js'
 import type { SubscriberEvents, SubscriberPort } from '../clients/adapter.js'
 import { withTimeout } from '../../../util/timeouts.js'
 import { withReplyTimeout } from '../errors.js'
@@ -13,7 +13,7 @@ import { countProxiedShards } from './proxy.js'
 
 /** The parts of the engine that {@link collectFacts} uses. */
 export interface CollectFactsDependencies {
-  readonly adapter: ClientPort
+  readonly adapter: ClientAdapter
   readonly clock: Clock
   readonly shardedPubSub: 'auto' | 'on' | 'off'
   readonly subscriber: ((events: SubscriberEvents, sharded: boolean) => SubscriberPort) | undefined
@@ -34,9 +34,9 @@ export async function collectFacts(
 ): Promise<Examination> {
   const { adapter, shardedPubSub } = engine
   const clientFacts = {
-    client: adapter.client,
+    client: adapter.library,
     cluster: adapter.cluster,
-    settings: adapter.settings(),
+    settings: adapter.harmfulSettings(),
     shardedPubSub,
   }
   const down =
@@ -59,7 +59,7 @@ export async function collectFacts(
   return { ...clientFacts, subscriber, proxiedShards, primaries }
 }
 
-async function waitUntilReady(adapter: ClientPort, limitMs: number): Promise<string | undefined> {
+async function waitUntilReady(adapter: ClientAdapter, limitMs: number): Promise<string | undefined> {
   if (adapter.readiness === 'waiting') {
     let removeListener = ignore
     const ready = new Promise<void>((resolve) => {
@@ -80,7 +80,7 @@ async function waitUntilReady(adapter: ClientPort, limitMs: number): Promise<str
   }
 }
 
-function lastErrorSuffix({ obstacle }: ClientPort): string {
+function lastErrorSuffix({ lastError: obstacle }: ClientAdapter): string {
   return obstacle === undefined ? '' : `: ${obstacle.message}`
 }
 
@@ -88,12 +88,12 @@ function lastErrorSuffix({ obstacle }: ClientPort): string {
  * Sends a PING, because some clients discover the cluster's nodes only then. Returns the error if none is
  * reachable.
  */
-async function discoverPrimaries(adapter: ClientPort, limitMs: number): Promise<string | undefined> {
+async function discoverPrimaries(adapter: ClientAdapter, limitMs: number): Promise<string | undefined> {
   if (!adapter.cluster || adapter.primaries().some((address) => address !== '')) return undefined
   try {
-    await withReplyTimeout(limitMs, adapter.ask(['PING']))
+    await withReplyTimeout(limitMs, adapter.query(['PING']))
   } catch (error) {
-    if (error instanceof PortError && error.kind !== 'refused') return error.message
+    if (error instanceof AdapterError && error.kind !== 'refused') return error.message
   }
   return undefined
 }
@@ -111,7 +111,7 @@ async function usesShardedPubSub(
     await Promise.any(
       adapter
         .primaries()
-        .map((address) => withReplyTimeout(limitMs, adapter.askAt(address, SHARDED_PUBSUB_PROBE))),
+        .map((address) => withReplyTimeout(limitMs, adapter.queryAt(address, SHARDED_PUBSUB_PROBE))),
     )
     return true
   } catch {
@@ -120,7 +120,7 @@ async function usesShardedPubSub(
 }
 
 /** Maps each primary's address to a probe name that hashes to one of its slots. */
-function findProbeNames(adapter: ClientPort, { nameOf }: ExaminationOrder): ReadonlyMap<string, string> {
+function findProbeNames(adapter: ClientAdapter, { nameOf }: ExaminationOrder): ReadonlyMap<string, string> {
   const primaries = new Set(adapter.primaries())
   const names = new Map<string, string>()
   const [only = ''] = primaries

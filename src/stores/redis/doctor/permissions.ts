@@ -3,7 +3,7 @@
  * data.
  */
 import type { Asked, Lacking, ObjectKind } from '../../../engine/facts.js'
-import { isForbidden, isUnknown } from '../clients/errors.js'
+import { isPermissionError, isUnknownCommand } from '../clients/errors.js'
 import { doctorProbe } from '../scripts.js'
 import type { ServerQuery } from './query.js'
 import { requiredCommands, ACL_REQUIREMENTS, USER_NAMES_PLACEHOLDER } from './requirements.js'
@@ -32,7 +32,7 @@ export async function probeScripting(query: ServerQuery): Promise<Asked<true>> {
   const { script } = doctorProbe
   for (const command of [['EVAL', script.source, '0'] as const, ['EVALSHA', script.sha, '0'] as const]) {
     const reply = await query(...command)
-    if ('why' in reply && (isForbidden(reply.why) || isUnknown(reply.why))) return reply
+    if ('why' in reply && (isPermissionError(reply.why) || isUnknownCommand(reply.why))) return reply
   }
   return { value: true }
 }

@@ -8,9 +8,9 @@ import type {
   PrimaryFacts,
   SilentServer,
 } from '../../../engine/facts.js'
-import { isUnknown } from '../clients/errors.js'
-import { PortError, type ClientPort, type RawReply } from '../clients/adapter.js'
-import { fieldsIn, settingIn } from '../clients/replies.js'
+import { isUnknownCommand } from '../clients/errors.js'
+import { AdapterError, type ClientAdapter, type RawReply } from '../clients/adapter.js'
+import { parseInfoFields, parseConfigValue } from '../clients/replies.js'
 import { withReplyTimeout } from '../errors.js'
 import { SHARDED_PUBSUB_PROBE } from '../topology.js'
 import { createQuery, messageOf, readClock, type ServerQuery } from './query.js'
@@ -38,16 +38,17 @@ const SCRIPTING_COMMANDS = ['eval', 'evalsha'] as const
 
 /** Probes one primary, skipping all further queries if it does not answer the first. Never rejects. */
 export async function collectPrimaryFacts(
-  adapter: ClientPort,
+  adapter: ClientAdapter,
   options: PrimaryProbeOptions,
 ): Promise<PrimaryFacts | SilentServer> {
   const { address, clock, limitMs } = options
-  const query = createQuery((command) => withReplyTimeout(limitMs, adapter.askAt(address, command)))
+  const query = createQuery((command) => withReplyTimeout(limitMs, adapter.queryAt(address, command)))
   try {
-    await withReplyTimeout(limitMs, adapter.askAt(address, ['TIME']))
+    await withReplyTimeout(limitMs, adapter.queryAt(address, ['TIME']))
   } catch (error) {
     // A refusal still shows that the server is reachable.
-    if (!(error instanceof PortError) || error.kind !== 'refused') return { address, down: messageOf(error) }
+    if (!(error instanceof AdapterError) || error.kind !== 'refused')
+      return { address, down: messageOf(error) }
   }
   const reading = await readClock(query, clock)
   const facts = await queryFacts(query, options, reading)
@@ -138,13 +139,13 @@ function objectsRequiring(command: string, objects: readonly ObjectKind[]): read
 
 function toFields(reply: Asked<RawReply>): Asked<Fields> {
   if ('why' in reply) return reply
-  const value = fieldsIn(reply.value)
+  const value = parseInfoFields(reply.value)
   return value.size === 0 ? { why: 'the reply contains no fields' } : { value }
 }
 
 function toSetting(reply: Asked<RawReply>): Asked<string> {
   if ('why' in reply) return reply
-  const value = settingIn(reply.value)
+  const value = parseConfigValue(reply.value)
   return value === undefined ? { why: 'the server has no such setting' } : { value }
 }
 
@@ -157,5 +158,5 @@ function toSuccess(reply: Asked<RawReply>): Asked<true> {
  */
 function toShardedSupport(reply: Asked<RawReply>): Asked<boolean> {
   if ('value' in reply) return { value: true }
-  return isUnknown(reply.why) ? { value: false } : reply
+  return isUnknownCommand(reply.why) ? { value: false } : reply
 }

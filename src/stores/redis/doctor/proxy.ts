@@ -1,7 +1,7 @@
 /** Detects a sharding proxy by its behaviour, since its INFO may be that of a backend. */
 import { newDelivery } from '../../../engine/delivery.js'
 import type { ExaminationOrder } from '../../../engine/facts.js'
-import { plainRun, type ClientPort } from '../clients/adapter.js'
+import { passThroughRun, type ClientAdapter } from '../clients/adapter.js'
 import { withReplyTimeout } from '../errors.js'
 import { serverIdentify } from '../scripts.js'
 
@@ -13,14 +13,15 @@ const SAMPLE_SIZE = 16
  * undefined if the address is one server, enforces hash slots, or does not allow INFO in scripts.
  */
 export async function countProxiedShards(
-  adapter: ClientPort,
+  adapter: ClientAdapter,
   { nameOf, limitMs }: ExaminationOrder,
 ): Promise<number | undefined> {
   if (adapter.cluster) return undefined
   const serverOf = async (keys: readonly string[]): Promise<string> => {
     const call = { script: serverIdentify.script, keys, args: [] }
-    return serverIdentify.decode(await withReplyTimeout(limitMs, adapter.run(call, plainRun(newDelivery()))))
-      .runId
+    return serverIdentify.decode(
+      await withReplyTimeout(limitMs, adapter.run(call, passThroughRun(newDelivery()))),
+    ).runId
   }
   const names = Array.from({ length: SAMPLE_SIZE }, (_, index) => nameOf(index))
   try {

@@ -4,8 +4,8 @@
 import type { Clock } from '../../../util/clock.js'
 import type { Fields, ReplicaFacts } from '../../../engine/facts.js'
 import { replicaAddresses } from '../../../engine/replicas.js'
-import type { ClientPort } from '../clients/adapter.js'
-import { fieldsIn } from '../clients/replies.js'
+import type { ClientAdapter } from '../clients/adapter.js'
+import { parseInfoFields } from '../clients/replies.js'
 import { withReplyTimeout } from '../errors.js'
 import { createQuery, messageOf, readClock, type ServerQuery } from './query.js'
 
@@ -20,7 +20,7 @@ const MAX_REPLICAS = 8
 
 /** Probes the replicas that a primary's INFO lists, each over a separate connection. Never rejects. */
 export function collectReplicaFacts(
-  adapter: ClientPort,
+  adapter: ClientAdapter,
   info: Fields,
   options: ReplicaProbeOptions,
 ): Promise<readonly ReplicaFacts[]> {
@@ -29,11 +29,11 @@ export function collectReplicaFacts(
 }
 
 async function probeReplica(
-  adapter: ClientPort,
+  adapter: ClientAdapter,
   address: string,
   { clock, limitMs }: ReplicaProbeOptions,
 ): Promise<ReplicaFacts> {
-  const connection = adapter.linkTo(address)
+  const connection = adapter.openConnection(address)
   const query = createQuery(async (command) =>
     connection.decode(await withReplyTimeout(limitMs, connection.command(command))),
   )
@@ -52,7 +52,7 @@ async function probeReplica(
 async function readPriority(query: ServerQuery): Promise<ReplicaFacts['priority']> {
   const reply = await query('INFO', 'replication')
   if ('why' in reply) return reply
-  const priority = fieldsIn(reply.value).get('slave_priority')
+  const priority = parseInfoFields(reply.value).get('slave_priority')
   return priority === undefined
     ? { why: 'the reply to INFO has no slave_priority field' }
     : { value: Number(priority) }

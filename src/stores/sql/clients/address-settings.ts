@@ -1,6 +1,6 @@
 // An address as the settings of each driver. Where `ssl` is a getter, each connection reads the certificate files.
 import type { MysqlAddress, PostgresAddress } from '../../address/sql.js'
-import { asInLibpq, tlsOptions } from '../../address/tls-options.js'
+import { withLibpqSemantics, tlsOptions } from '../../address/tls-options.js'
 import type { Tls } from '../../address/tls.js'
 import type { Unknown } from './shape.js'
 
@@ -19,7 +19,7 @@ export function pgSettings(address: PostgresAddress): Unknown {
 }
 
 function pgTls({ tls, libpqCompatible, verifiedByPg }: PostgresAddress): Tls | undefined {
-  if (libpqCompatible && !verifiedByPg) return asInLibpq(tls)
+  if (libpqCompatible && !verifiedByPg) return withLibpqSemantics(tls)
   return tls && (verifiedByPg || tls.mode === 'verify-ca') ? { ...tls, mode: 'verify-full' } : tls
 }
 
@@ -27,7 +27,7 @@ function pgTls({ tls, libpqCompatible, verifiedByPg }: PostgresAddress): Tls | u
 export function postgresSettings({ tls, channelBinding, sslNegotiation }: PostgresAddress): Unknown {
   const mayFallBack = tls?.mode === 'prefer' || tls?.mode === 'allow'
   return {
-    ssl: mayFallBack ? tls.mode : (tlsOptions(asInLibpq(tls)) ?? false),
+    ssl: mayFallBack ? tls.mode : (tlsOptions(withLibpqSemantics(tls)) ?? false),
     channel_binding: channelBinding,
     sslnegotiation: sslNegotiation,
   }

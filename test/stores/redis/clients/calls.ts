@@ -1,10 +1,10 @@
 /** Scripts and deliveries for the adapter tests. */
 import { createHash } from 'node:crypto'
 import {
-  type ClientPort,
+  type ClientAdapter,
   type Delivery,
-  plainRun,
-  type PortError,
+  passThroughRun,
+  type AdapterError,
   type RawReply,
   type Script,
 } from '../../../../src/stores/redis/clients/adapter.js'
@@ -26,19 +26,19 @@ export const ECHO = script('return {KEYS, ARGV}')
 
 /** Runs a script once and forgets how it travelled. */
 export function run(
-  port: ClientPort,
+  port: ClientAdapter,
   { source }: Script,
   keys: readonly string[] = ['key'],
   args: readonly string[] = [],
 ) {
-  return port.run({ script: script(source), keys, args }, plainRun(delivery()))
+  return port.run({ script: script(source), keys, args }, passThroughRun(delivery()))
 }
 
 /** The error that a run ends with. */
-export async function failure(result: Promise<RawReply>): Promise<PortError> {
+export async function failure(result: Promise<RawReply>): Promise<AdapterError> {
   const settled = await result.then(
     (reply) => new Error(`resolved with ${JSON.stringify(reply)}`),
-    (error: unknown) => error as PortError,
+    (error: unknown) => error as AdapterError,
   )
   if (!('kind' in settled)) throw settled
   return settled

@@ -8,7 +8,7 @@ import {
   createMultiDbSentinel,
 } from 'redis'
 import { describe, expect, it } from 'vitest'
-import { createPort, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
+import { createAdapter, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
 import { GlideClient, GlideClusterClient } from '../../../support/glide.js'
 import { hiding } from '../../../support/hidden.js'
 
@@ -40,8 +40,8 @@ describe('recognising a client', () => {
     ['node-redis', createCluster({ rootNodes: [] })],
     ['node-redis', createSentinel({ name: 'main', sentinelRootNodes: [{ host: 'a', port: 1 }] })],
   ])('takes a client of %s', (name, client) => {
-    const port = createPort(client)
-    expect(port.client).toBe(name)
+    const port = createAdapter(client)
+    expect(port.library).toBe(name)
     expect(port.readiness).toBe(name === 'ioredis' ? 'waiting' : 'closed')
     expect(port.cluster).toBe(client instanceof Redis.Cluster || 'masters' in client)
   })
@@ -50,28 +50,28 @@ describe('recognising a client', () => {
     const options = { addresses: [{ host: '127.0.0.1', port: 1 }], databaseId: 3, lazyConnect: true }
     const one = await GlideClient.createClient(options)
     const cluster = await GlideClusterClient.createClient(options)
-    const common = { client: 'valkey-glide', readiness: 'ready', database: 3, keyPrefix: '' }
-    expect(createPort(one)).toMatchObject({ ...common, cluster: false })
-    expect(createPort(cluster)).toMatchObject({ ...common, cluster: true })
+    const common = { library: 'valkey-glide', readiness: 'ready', database: 3, keyPrefix: '' }
+    expect(createAdapter(one)).toMatchObject({ ...common, cluster: false })
+    expect(createAdapter(cluster)).toMatchObject({ ...common, cluster: true })
     for (const client of [one, cluster]) client.close()
-    expect(createPort(one).readiness).toBe('closed')
-    expect(createPort(cluster).readiness).toBe('closed')
+    expect(createAdapter(one).readiness).toBe('closed')
+    expect(createAdapter(cluster).readiness).toBe('closed')
   })
 
   it('takes a view of a client of node-redis with other options', () => {
-    expect(createPort(createClient().withTypeMapping({})).client).toBe('node-redis')
+    expect(createAdapter(createClient().withTypeMapping({})).library).toBe('node-redis')
   })
 
   it('knows the key prefix that node-redis 6 puts before its own commands only', () => {
-    expect(createPort(createClient({ keyPrefix: 'p:' })).keyPrefix).toBe('p:')
-    expect(createPort(createClientPool({ keyPrefix: 'p:' })).keyPrefix).toBe('p:')
-    expect(createPort(createCluster({ rootNodes: [], keyPrefix: 'p:' })).keyPrefix).toBe('p:')
+    expect(createAdapter(createClient({ keyPrefix: 'p:' })).keyPrefix).toBe('p:')
+    expect(createAdapter(createClientPool({ keyPrefix: 'p:' })).keyPrefix).toBe('p:')
+    expect(createAdapter(createCluster({ rootNodes: [], keyPrefix: 'p:' })).keyPrefix).toBe('p:')
   })
 
   it('knows the key prefix of a cluster of ioredis, wherever it is set', () => {
-    expect(createPort(new Redis.Cluster([{ port: 1 }], { ...lazy, keyPrefix: 'p:' })).keyPrefix).toBe('p:')
+    expect(createAdapter(new Redis.Cluster([{ port: 1 }], { ...lazy, keyPrefix: 'p:' })).keyPrefix).toBe('p:')
     const redisOptions = { keyPrefix: 'p:' }
-    expect(createPort(new Redis.Cluster([{ port: 1 }], { ...lazy, redisOptions })).keyPrefix).toBe('p:')
+    expect(createAdapter(new Redis.Cluster([{ port: 1 }], { ...lazy, redisOptions })).keyPrefix).toBe('p:')
   })
 
   it.each([
@@ -88,9 +88,9 @@ describe('recognising a client', () => {
     [new Redis(lazy).pipeline(), /got an object of class/],
     [createClient().multi(), /got an object of class/],
   ])('refuses %s', (value, message) => {
-    expect(() => createPort(value)).toThrow(TypeError)
-    expect(() => createPort(value)).toThrow(message)
-    expect(() => createPort(value)).toThrow(/Expected a client of ioredis 5 or 6, of node-redis/)
+    expect(() => createAdapter(value)).toThrow(TypeError)
+    expect(() => createAdapter(value)).toThrow(message)
+    expect(() => createAdapter(value)).toThrow(/Expected a client of ioredis 5 or 6, of node-redis/)
     expect(() => subscriberFrom(value, NO_EVENTS)).toThrow(TypeError)
   })
 
@@ -100,8 +100,8 @@ describe('recognising a client', () => {
     const hidden = [several, several.withTypeMapping({})].map((client) => hiding(client, ['_mgr']))
     // The library returns a pair with a controller.
     for (const client of [several, several.withTypeMapping({}), made, ...hidden]) {
-      expect(() => createPort(client)).toThrow(TypeError)
-      expect(() => createPort(client)).toThrow(message)
+      expect(() => createAdapter(client)).toThrow(TypeError)
+      expect(() => createAdapter(client)).toThrow(message)
       expect(() => subscriberFrom(client, NO_EVENTS)).toThrow(message)
     }
   })
@@ -112,7 +112,7 @@ describe('recognising a client', () => {
       isOpen: false,
       ...{ connect: NOTHING, sendCommand: NOTHING, quit: NOTHING, disconnect: NOTHING },
     })
-    expect(() => createPort(old)).toThrow(
+    expect(() => createAdapter(old)).toThrow(
       /got a client of node-redis 4: install version 5 or 6 of the package redis/,
     )
     expect(() => subscriberFrom(old, NO_EVENTS)).toThrow(/node-redis 4/)
@@ -120,7 +120,7 @@ describe('recognising a client', () => {
 
   it('refuses a mock of a client, and names what there is for tests', () => {
     class RedisMock extends EventEmitter {}
-    expect(() => createPort(new RedisMock())).toThrow(/class RedisMock, .*Holdfast\.connect\('memory:'\)/)
+    expect(() => createAdapter(new RedisMock())).toThrow(/class RedisMock, .*Holdfast\.connect\('memory:'\)/)
   })
 
   it('refuses a cluster of node-redis as subscriber', () => {

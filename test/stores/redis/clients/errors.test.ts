@@ -7,15 +7,19 @@ import {
   TimeoutError,
 } from '@valkey/valkey-glide'
 import { describe, expect, it } from 'vitest'
-import { replyCode, toPortError, toWaitError } from '../../../../src/stores/redis/clients/errors.js'
-import { normalise, normaliseRecords, normaliseTyped } from '../../../../src/stores/redis/clients/replies.js'
+import { replyCode, toAdapterError, toWaitError } from '../../../../src/stores/redis/clients/errors.js'
+import {
+  normalise,
+  normaliseRecords,
+  normaliseStringNumbers,
+} from '../../../../src/stores/redis/clients/replies.js'
 
 const IN_REDIS_6 =
   'ERR Error running script (call to f_6b1bf486c81ceb7edf3c093f4c48582e38c0e791): @user_script:1: '
 
 describe('sorting an error', () => {
   const sort = (message: string, unbroken = true, cluster = false) =>
-    toPortError({ error: new Error(message), unbroken, cluster })
+    toAdapterError({ error: new Error(message), sameConnection: unbroken, cluster })
 
   it.each([
     [
@@ -107,7 +111,7 @@ describe('sorting an error', () => {
 })
 
 describe('an error in place of the number of replicas', () => {
-  const sort = (error: Error) => toWaitError({ error, unbroken: false, cluster: false })
+  const sort = (error: Error) => toWaitError({ error, sameConnection: false, cluster: false })
   const NAMED = 'An error was signalled by the server: - '
 
   it.each([
@@ -142,7 +146,7 @@ describe('an error in place of the number of replicas', () => {
 })
 
 describe('an error of valkey-glide', () => {
-  const sort = (error: Error) => toPortError({ error, unbroken: true, cluster: false })
+  const sort = (error: Error) => toAdapterError({ error, sameConnection: true, cluster: false })
   const NAMED = 'An error was signalled by the server: - '
 
   it.each([
@@ -209,7 +213,7 @@ describe('one form of replies', () => {
   })
 
   it('tells integers from texts where both come without a number', () => {
-    expect(normaliseTyped(['1', Buffer.from('1'), null, ['-2', Buffer.from('')]])).toEqual([
+    expect(normaliseStringNumbers(['1', Buffer.from('1'), null, ['-2', Buffer.from('')]])).toEqual([
       1,
       '1',
       null,

@@ -1,7 +1,7 @@
 /** What valkey-glide does not show of a cluster, and is found out beside it. */
 import { afterAll, beforeAll, beforeEach, afterEach, describe, expect, it } from 'vitest'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
-import type { ClientPort, SubscriberEvents } from '../../../../src/stores/redis/clients/adapter.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
+import type { ClientAdapter, SubscriberEvents } from '../../../../src/stores/redis/clients/adapter.js'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { eventually } from '../../../support/eventually.js'
@@ -9,12 +9,12 @@ import { GlideClusterClient } from '../../../support/glide.js'
 import { failure, INCR, delivery, run, script } from './calls.js'
 
 const LONG_MS = 60_000
-const DEMAND = { acks: 1, timeoutMs: 5_000, limitMs: 8_000 }
+const DEMAND = { acks: 1, timeoutMs: 5_000, responseTimeoutMs: 8_000 }
 
 describe('a cluster over valkey-glide 2', () => {
   let cluster: TestCluster
   let client: GlideClusterClient
-  let port: ClientPort
+  let port: ClientAdapter
 
   beforeAll(async () => {
     cluster = await startCluster({ calm: true })
@@ -24,7 +24,7 @@ describe('a cluster over valkey-glide 2', () => {
       addresses: [{ host: '127.0.0.1', port: cluster.port }],
       requestTimeout: 2_000,
     })
-    port = createPort(client)
+    port = createAdapter(client)
   })
   afterEach(async () => {
     await port.close()
@@ -38,7 +38,7 @@ describe('a cluster over valkey-glide 2', () => {
 
   it('knows the place of each key once it was asked anything', async () => {
     expect(port.primaries()).toEqual([''])
-    await port.ask(['PING'])
+    await port.query(['PING'])
     for (const key of ['a', 'b', 'c', '{tag}:d']) expect(port.primaryOf(key)).toBe(await addressOf(key))
     expect(new Set(port.primaries())).toEqual(new Set(await Promise.all(['a', 'b', 'c'].map(addressOf))))
   })
@@ -47,10 +47,10 @@ describe('a cluster over valkey-glide 2', () => {
     for (const key of ['a', 'b', 'c']) {
       const address = await addressOf(key)
       const itsPort = String(address.split(':')[1])
-      expect(await port.ask(['CONFIG', 'GET', 'port'], key)).toEqual(['port', itsPort])
-      expect(await port.askAt(address, ['CONFIG', 'GET', 'port'])).toEqual(['port', itsPort])
+      expect(await port.query(['CONFIG', 'GET', 'port'], key)).toEqual(['port', itsPort])
+      expect(await port.queryAt(address, ['CONFIG', 'GET', 'port'])).toEqual(['port', itsPort])
     }
-    expect(await failure(port.askAt('127.0.0.1:1', ['PING']))).toMatchObject({ kind: 'connection' })
+    expect(await failure(port.queryAt('127.0.0.1:1', ['PING']))).toMatchObject({ kind: 'connection' })
   })
 
   it('runs scripts, and scripts that a replica confirms, where their keys are', async () => {
@@ -71,7 +71,7 @@ describe('a cluster over valkey-glide 2', () => {
       advancedConfiguration: { connectionTimeout: 200 },
     })
     const call = { script: INCR, keys: ['a'], args: [] }
-    const waited = createPort(lost).runAndWait(call, delivery(), DEMAND)
+    const waited = createAdapter(lost).runAndWait(call, delivery(), DEMAND)
     await expect(waited).rejects.toMatchObject({ kind: 'connection', outcome: 'not-applied' })
     lost.close()
   })
@@ -99,10 +99,10 @@ describe('a cluster over valkey-glide 2', () => {
       onDown: (_cause, channels) => lines.push(`down ${String(channels)}`),
       onResync: (channels) => lines.push(`resync ${String(channels)}`),
     }
-    const subscriber = port.subscriber(events, true)
+    const subscriber = port.createSubscriber(events, true)
     const channel = 'news:{leaves}'
     await subscriber.subscribe(channel)
-    const publish = (): Promise<unknown> => port.askAt(port.primaryOf(channel), ['SPUBLISH', channel, '1'])
+    const publish = (): Promise<unknown> => port.queryAt(port.primaryOf(channel), ['SPUBLISH', channel, '1'])
     await publish()
     await eventually(() => lines.length === 1, 'a message')
     const migration = await cluster.migrate(slotOf(channel))

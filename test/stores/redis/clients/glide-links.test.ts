@@ -1,7 +1,7 @@
 /** Where the connections go that are made with the settings of a client of valkey-glide, and as whom. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import type { GlideConfig } from '../../../../src/stores/redis/clients/glide/client.js'
 import type { SubscriberPort } from '../../../../src/stores/redis/clients/adapter.js'
 import { countOf, startReplicated, type Replicated } from '../replication/stage.js'
@@ -33,7 +33,7 @@ afterAll(async () => {
 /** A subscriber with these settings, whatever the client itself is connected to. */
 function subscriberWith(config: GlideConfig): SubscriberPort {
   const view = Object.create(client.raw as object, { config: { value: config } }) as object
-  const subscriber = createPort(view).subscriber(NO_EVENTS, false)
+  const subscriber = createAdapter(view).createSubscriber(NO_EVENTS, false)
   clean.push(() => subscriber.close())
   return subscriber
 }
@@ -99,8 +99,8 @@ describe('a connection with the settings of a client of valkey-glide', () => {
       reader.close()
     })
     expect(await reader.customCommand(['INFO', 'replication'])).toMatch(/role:slave/)
-    const port = createPort(reader)
-    expect(await port.ask(['CONFIG', 'GET', 'port'])).toEqual(['port', String(primary.port)])
+    const port = createAdapter(reader)
+    expect(await port.query(['CONFIG', 'GET', 'port'])).toEqual(['port', String(primary.port)])
     const holdfast = new Holdfast(reader)
     const before = await countOf(primary, 'wait')
     expect(await holdfast.lock('a').using(() => 'done')).toBe('done')

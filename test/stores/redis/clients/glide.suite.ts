@@ -1,7 +1,7 @@
 /** What is peculiar to valkey-glide: nothing is told of links, and connections of our own are no clients of the library. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createPort, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
-import { type ClientPort, plainRun } from '../../../../src/stores/redis/clients/adapter.js'
+import { createAdapter, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
+import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
 import { eventually } from '../../../support/eventually.js'
 import { GlideClient } from '../../../support/glide.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
@@ -16,7 +16,7 @@ export function describeGlide(variant: Variant): void {
     let server: RedisServer
     let proxy: Proxy
     let client: OpenClient
-    let port: ClientPort
+    let port: ClientAdapter
 
     beforeAll(async () => {
       server = await startRedis()
@@ -25,7 +25,7 @@ export function describeGlide(variant: Variant): void {
       await server.send('FLUSHALL')
       proxy = await startProxy({ port: server.port })
       client = await open(variant, proxy.port)
-      port = createPort(client.raw)
+      port = createAdapter(client.raw)
     })
     afterEach(async () => {
       await port.close()
@@ -101,7 +101,7 @@ export function describeGlide(variant: Variant): void {
     it('sends nothing to a client that is closed', async () => {
       client.destroy()
       const sent = delivery()
-      const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(sent)))
+      const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(sent)))
       expect(error).toMatchObject({ kind: 'closed', outcome: 'not-applied' })
     })
 
@@ -111,7 +111,7 @@ export function describeGlide(variant: Variant): void {
         inflightRequestsLimit: 1,
         requestTimeout: 5_000,
       })
-      const narrowPort = createPort(narrow)
+      const narrowPort = createAdapter(narrow)
       await run(narrowPort, INCR)
       const gate = proxy.holdReplies('EVALSHA')
       const first = run(narrowPort, INCR).catch((error: unknown) => error)
@@ -171,7 +171,7 @@ export function describeGlide(variant: Variant): void {
     ])('opens no connection with the settings of a client that %s', async (_name, config, message) => {
       const raw = client.raw as GlideClient
       const view = Object.create(raw, { config: { value: config } }) as GlideClient
-      const subscriber = createPort(view).subscriber(NO_EVENTS, false)
+      const subscriber = createAdapter(view).createSubscriber(NO_EVENTS, false)
       await expect(subscriber.subscribe('a')).rejects.toMatchObject({ kind: 'refused' })
       await expect(subscriber.subscribe('a')).rejects.toThrow(message)
       await subscriber.close()

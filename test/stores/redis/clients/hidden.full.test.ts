@@ -1,7 +1,7 @@
 /** All that a lock promises, over clients that hide what we use beside their public methods. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
-import { plainRun } from '../../../../src/stores/redis/clients/adapter.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
+import { passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
 import { Holdfast } from '../../../../src/index.js'
 import { CLIENTS, type ClientKind } from '../../../contract/clients.js'
 import { redisWorld } from '../../../contract/redis-world.js'
@@ -43,13 +43,13 @@ describe('behind Sentinels, over node-redis that hides its private parts', () =>
     const ports = watched.sentinels.map((sentinel) => watched.portOf(sentinel))
     const client = await CLIENTS[name].open({ kind: 'sentinel', ports, name: PRIMARY_NAME })
     const raw = hiding(client.raw, PRIVATE['node-redis'])
-    const port = createPort(raw)
+    const port = createAdapter(raw)
     const primary = await watched.primary()
     const call = { script: INCR, keys: [name], args: [] }
     await run(port, INCR, [name])
     watched.proxyOf(primary).dropReply('EVALSHA')
     const doubtful = delivery()
-    await expect(port.run(call, plainRun(doubtful))).rejects.toMatchObject({ outcome: 'unknown' })
+    await expect(port.run(call, passThroughRun(doubtful))).rejects.toMatchObject({ outcome: 'unknown' })
     expect(doubtful.once).toBe(false)
     await eventually(() => port.readiness === 'ready', 'the link is up again')
     expect(await run(port, INCR, [name])).toBe(3)

@@ -1,7 +1,7 @@
 /** A later release of a client may hide what we use beside its public methods: the answers stay right. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
-import { plainRun } from '../../../../src/stores/redis/clients/adapter.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
+import { passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
 import { Holdfast } from '../../../../src/index.js'
 import { eventually } from '../../../support/eventually.js'
 import { hiding, PRIVATE } from '../../../support/hidden.js'
@@ -23,19 +23,19 @@ describe.each(COUNTING)('$name that hides its private parts', (variant: Variant)
   it('knows of each call whether it was sent once', async () => {
     const proxy = await startProxy({ port: server.port })
     const client = await open(variant, proxy.port)
-    const port = createPort(hiding(client.raw as object, PRIVATE[variant.library]))
+    const port = createAdapter(hiding(client.raw as object, PRIVATE[variant.library]))
     const call = { script: INCR, keys: [variant.name], args: [] }
     await run(port, INCR, [variant.name])
     const calm = delivery()
-    await port.run(call, plainRun(calm))
+    await port.run(call, passThroughRun(calm))
     expect(calm).toMatchObject({ once: true, sends: 1 })
     proxy.dropReply('EVALSHA')
     const doubtful = delivery()
-    await port.run(call, plainRun(doubtful)).catch(() => undefined)
+    await port.run(call, passThroughRun(doubtful)).catch(() => undefined)
     expect(doubtful.once).toBe(false)
     await eventually(() => port.readiness === 'ready', 'the link is up again')
     const again = delivery()
-    await port.run(call, plainRun(again))
+    await port.run(call, passThroughRun(again))
     expect(again.once).toBe(true)
     await port.close()
     client.destroy()

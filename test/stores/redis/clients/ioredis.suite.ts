@@ -1,10 +1,10 @@
 /** What only ioredis has: a key prefix on every command, monitor mode, settings that keep or lose commands. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import type { Redis } from 'ioredis'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import type { IoredisClient } from '../../../../src/stores/redis/clients/ioredis/client.js'
-import { lightCommands } from '../../../../src/stores/redis/clients/ioredis/light-command.js'
-import { type ClientPort, plainRun } from '../../../../src/stores/redis/clients/adapter.js'
+import { lightCommandClass } from '../../../../src/stores/redis/clients/ioredis/light-command.js'
+import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
@@ -17,7 +17,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
     let server: RedisServer
     let proxy: Proxy
     const clients: Redis[] = []
-    const ports: ClientPort[] = []
+    const ports: ClientAdapter[] = []
 
     beforeAll(async () => {
       server = await startRedis()
@@ -35,16 +35,16 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       await server.stop()
     })
 
-    function make(options: object): { client: Redis; port: ClientPort } {
+    function make(options: object): { client: Redis; port: ClientAdapter } {
       const client = new Client({ port: proxy.port, host: '127.0.0.1', ...options })
       client.on('error', () => undefined)
-      const port = createPort(client)
+      const port = createAdapter(client)
       clients.push(client)
       ports.push(port)
       return { client, port }
     }
 
-    async function ready(port: ClientPort): Promise<void> {
+    async function ready(port: ClientAdapter): Promise<void> {
       while (port.readiness === 'waiting') await new Promise<void>((resolve) => port.onceReady(resolve))
       expect(port.readiness).toBe('ready')
     }
@@ -88,7 +88,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       await run(port, INCR)
       proxy.dropReply('EVALSHA')
       const cut = delivery()
-      const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(cut)))
+      const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(cut)))
       expect(error).toMatchObject({ kind: 'connection', outcome: 'unknown' })
       expect(cut.once).toBe(false)
       proxy.refuse()
@@ -137,7 +137,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       await ready(port)
       const gate = proxy.holdReplies('EVALSHA')
       const late = delivery()
-      const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(late)))
+      const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(late)))
       expect(error).toMatchObject({ kind: 'connection', outcome: 'unknown', message: 'Command timed out' })
       expect(late.once).toBe(false)
       gate.release()
@@ -157,7 +157,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       await ready(port)
       const monitor = await client.monitor()
       clients.push(monitor)
-      expect(createPort(monitor).readiness).toBe('subscriber')
+      expect(createAdapter(monitor).readiness).toBe('subscriber')
     })
 
     it('leaves a demoted server, once, when its address may lead elsewhere by now (fault tool P9)', async () => {
@@ -205,7 +205,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
     })
 
     it('is given light commands, unless the client wants more of them', () => {
-      const commandsOf = (client: object) => lightCommands(client as IoredisClient)
+      const commandsOf = (client: object) => lightCommandClass(client as IoredisClient)
       const { client } = make({ lazyConnect: true })
       expect(commandsOf(client)).toBeDefined()
       expect(commandsOf(make({ lazyConnect: true }).client)).toBe(commandsOf(client))
@@ -275,7 +275,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       }
       const client = new Traced({ port: proxy.port, host: '127.0.0.1' })
       clients.push(client)
-      const port = createPort(client)
+      const port = createAdapter(client)
       ports.push(port)
       await ready(port)
       await run(port, INCR)
@@ -311,7 +311,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       await run(port, INCR)
       const deliveries = Array.from({ length: 64 }, delivery)
       const replies = await Promise.all(
-        deliveries.map((p) => port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(p))),
+        deliveries.map((p) => port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(p))),
       )
       expect(replies).toEqual(deliveries.map((_, i) => i + 2))
       expect(deliveries.every(({ once }) => once)).toBe(true)

@@ -1,7 +1,7 @@
 /** How an adapter receives messages; the same for every client library. */
 import { execFile } from 'node:child_process'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createPort, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
+import { createAdapter, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
 import type { SubscriberEvents, SubscriberPort } from '../../../../src/stores/redis/clients/adapter.js'
 import { eventually } from '../../../support/eventually.js'
 import { freePort } from '../../../support/ports.js'
@@ -66,8 +66,8 @@ export function describeMessages(variant: Variant): void {
       for (const step of clean.splice(0)) await step()
       client = await open(variant, proxy.port, settings)
       diary = new Diary()
-      const port = createPort(client.raw)
-      subscriber = port.subscriber(diary, false)
+      const port = createAdapter(client.raw)
+      subscriber = port.createSubscriber(diary, false)
       const [own, opened] = [subscriber, client]
       clean.push(
         () => own.close(),
@@ -93,7 +93,7 @@ export function describeMessages(variant: Variant): void {
       await subscriber.subscribe('b')
       expect(proxy.accepted).toBe(2)
       expect(await channels()).toEqual(['a', 'b'])
-      expect(createPort(client.raw).readiness).toBe('ready')
+      expect(createAdapter(client.raw).readiness).toBe('ready')
     })
 
     const SETTINGS: readonly Settings[] = [{}, { resp: 2 }, { resp: 3 }, { oddReplies: true }]
@@ -142,26 +142,26 @@ export function describeMessages(variant: Variant): void {
 
     it.each(SETTINGS)('asks what no script may ask, with %o', async (settings) => {
       await start(settings)
-      const port = createPort(client.raw)
+      const port = createAdapter(client.raw)
       const setting = 'notify-keyspace-events'
       await server.send('CONFIG', 'SET', setting, 'Kg')
-      expect(await port.ask(['CONFIG', 'GET', setting])).toEqual([setting, 'gK'])
+      expect(await port.query(['CONFIG', 'GET', setting])).toEqual([setting, 'gK'])
       await server.send('CONFIG', 'SET', 'notify-keyspace-events', '')
-      expect(await port.ask(['CONFIG', 'GET', setting], 'any-key')).toEqual([setting, ''])
-      expect(await port.ask(['CONFIG', 'GET', 'no-such-setting'])).toEqual([])
+      expect(await port.query(['CONFIG', 'GET', setting], 'any-key')).toEqual([setting, ''])
+      expect(await port.query(['CONFIG', 'GET', 'no-such-setting'])).toEqual([])
     })
 
     it('is refused what it may not ask, and fails over a link that is down', async () => {
       await server.send('ACL', 'SETUSER', 'plain', 'on', '>pw', '~*', '&*', '+@all', '-config')
       await start({ username: 'plain', password: 'pw' })
-      const port = createPort(client.raw)
-      await expect(port.ask(['CONFIG', 'GET', 'maxmemory'])).rejects.toMatchObject({
-        name: 'PortError',
+      const port = createAdapter(client.raw)
+      await expect(port.query(['CONFIG', 'GET', 'maxmemory'])).rejects.toMatchObject({
+        name: 'AdapterError',
         kind: 'refused',
       })
       const gate = proxy.holdRequests('CONFIG')
-      const failing = expect(port.ask(['CONFIG', 'GET', 'maxmemory'])).rejects.toMatchObject({
-        name: 'PortError',
+      const failing = expect(port.query(['CONFIG', 'GET', 'maxmemory'])).rejects.toMatchObject({
+        name: 'AdapterError',
       })
       await gate.caught()
       client.destroy()
@@ -169,9 +169,9 @@ export function describeMessages(variant: Variant): void {
     })
 
     it('knows the number of the database', async () => {
-      expect(createPort(client.raw).database).toBe(0)
+      expect(createAdapter(client.raw).database).toBe(0)
       await start({ database: 3 })
-      expect(createPort(client.raw).database).toBe(3)
+      expect(createAdapter(client.raw).database).toBe(3)
     })
 
     it('gives channels back', async () => {
@@ -346,10 +346,10 @@ export function describeMessages(variant: Variant): void {
     it('rejects while the server is away, and has the channel once it is back', async () => {
       proxy.refuse()
       const error = await subscriber.subscribe('a').catch((e: unknown) => e)
-      expect(error).toMatchObject({ name: 'PortError', kind: 'connection' })
+      expect(error).toMatchObject({ name: 'AdapterError', kind: 'connection' })
       expect(String(error)).toMatch(/ECONNREFUSED/)
-      await expect(subscriber.subscribe('b')).rejects.toMatchObject({ name: 'PortError' })
-      await expect(subscriber.subscribe('c')).rejects.toMatchObject({ name: 'PortError' })
+      await expect(subscriber.subscribe('b')).rejects.toMatchObject({ name: 'AdapterError' })
+      await expect(subscriber.subscribe('c')).rejects.toMatchObject({ name: 'AdapterError' })
       await subscriber.unsubscribe('c')
       await proxy.accept()
       await diary.until('resync')
@@ -519,7 +519,7 @@ export function describeMessages(variant: Variant): void {
 
         it('says so when it is closed', async () => {
           theirs.destroy()
-          await expect(subscriber.subscribe('a')).rejects.toMatchObject({ name: 'PortError' })
+          await expect(subscriber.subscribe('a')).rejects.toMatchObject({ name: 'AdapterError' })
         })
       })
     }
@@ -527,18 +527,18 @@ export function describeMessages(variant: Variant): void {
     it('neither keeps a process alive nor brings it down', async () => {
       const unused = await freePort()
       const program = `
-        import { createPort } from ${JSON.stringify(new URL('../../../../src/stores/redis/clients/detect.ts', import.meta.url).href)}
+        import { createAdapter } from ${JSON.stringify(new URL('../../../../src/stores/redis/clients/detect.ts', import.meta.url).href)}
         import { open, ${exportOf(variant)} as variant } from ${JSON.stringify(new URL('./variants.ts', import.meta.url).href)}
         const client = await open(variant, ${String(proxy.port)})
         let resyncs = 0
-        const subscriber = createPort(client.raw).subscriber({ onMessage() {}, onDown() {}, onResync() { resyncs += 1 } })
+        const subscriber = createAdapter(client.raw).createSubscriber({ onMessage() {}, onDown() {}, onResync() { resyncs += 1 } })
         await subscriber.subscribe('child')
         await client.command('CLIENT', 'KILL', 'TYPE', 'pubsub')
         while (resyncs === 0) await new Promise((resolve) => setTimeout(resolve, 5))
         // Another one finds nobody, and goes on trying.
         let refusals = 0
         const nobody = await variant.idle(${String(unused)})
-        await createPort(nobody.raw).subscriber({ onMessage() {}, onDown() { refusals += 1 }, onResync() {} })
+        await createAdapter(nobody.raw).createSubscriber({ onMessage() {}, onDown() { refusals += 1 }, onResync() {} })
           .subscribe('child').catch(() => { refusals += 1 })
         await new Promise((resolve) => setTimeout(resolve, 300))
         if (refusals !== 2) console.log('refusals', refusals)

@@ -6,7 +6,7 @@ import { Redis } from 'ioredis'
 import { createClient as createClient6, createClientPool } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createPort, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
+import { createAdapter, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
 import type { SubscriberEvents } from '../../../../src/stores/redis/clients/adapter.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
@@ -17,7 +17,7 @@ const HOST = '127.0.0.1'
 const ASKS_FOR_NOTICES = /^CLIENT MAINT_NOTIFICATIONS ON/i
 /** For messages, and for WAIT. */
 const OF_OURS = 2
-const NO_REPLICAS = { acks: 0, timeoutMs: 10, limitMs: 10_000 }
+const NO_REPLICAS = { acks: 0, timeoutMs: 10, responseTimeoutMs: 10_000 }
 
 interface Opened {
   readonly raw: object
@@ -100,9 +100,9 @@ describe('a server that moves', () => {
 
   it.each(CLIENTS)('tells no connection of our own, and is heard again, with %s', async (_, open) => {
     const client = await open(before.port)
-    const port = createPort(client.raw)
+    const port = createAdapter(client.raw)
     const diary = new Diary()
-    const subscriber = port.subscriber(diary, false)
+    const subscriber = port.createSubscriber(diary, false)
     try {
       await new Promise<void>((resolve) => port.onceReady(resolve))
       const usersOwn = before.count(ASKS_FOR_NOTICES)

@@ -2,7 +2,7 @@
 import { createClient as createClient6 } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 
 const VERSIONS = [
@@ -36,7 +36,7 @@ describe.each(VERSIONS)('node-redis %s that has subscribed', (_, createClient) =
         () => true,
         () => false,
       )
-      expect(createPort(client).readiness).toBe(takesCommands ? 'ready' : 'subscriber')
+      expect(createAdapter(client).readiness).toBe(takesCommands ? 'ready' : 'subscriber')
     } finally {
       client.destroy()
     }

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { CLIENTS } from '../../../contract/clients.js'
 import type { Entry } from '../../../contract/topologies.js'
@@ -9,7 +9,7 @@ import type { Proxy } from '../../../support/proxy.js'
 import { PRIMARY_NAME, startWatched, type Watched } from '../../../support/sentinel.js'
 import type { RedisServer } from '../../../support/server.js'
 import { failure, INCR, delivery, run } from './calls.js'
-import { plainRun } from '../../../../src/stores/redis/clients/adapter.js'
+import { passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
 
 const LIBRARIES = ['ioredis 5', 'ioredis 6', 'node-redis 5', 'node-redis 6', 'valkey-glide 2'] as const
 const LONG = 60_000
@@ -26,16 +26,16 @@ async function answerLost(
   { entry, server, proxy }: Place,
 ): Promise<number> {
   const client = await CLIENTS[library].open(entry)
-  const port = createPort(client.raw)
+  const port = createAdapter(client.raw)
   const key = `counter:{a}:${library}`
   try {
     const calm = delivery()
     await run(port, INCR, [key])
-    await port.run({ script: INCR, keys: [key], args: [] }, plainRun(calm))
+    await port.run({ script: INCR, keys: [key], args: [] }, passThroughRun(calm))
     expect(calm).toMatchObject({ once: true, sends: 1 })
     proxy.dropReply('EVALSHA')
     const doubtful = delivery()
-    const result = port.run({ script: INCR, keys: [key], args: [] }, plainRun(doubtful))
+    const result = port.run({ script: INCR, keys: [key], args: [] }, passThroughRun(doubtful))
     const error = await failure(result).catch(() => undefined)
     if (error !== undefined) expect(error).toMatchObject({ kind: 'connection', outcome: 'unknown' })
     expect(doubtful.once).toBe(false)

@@ -1,7 +1,7 @@
 /** What an adapter says about the state of the link; the same for every client library. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
-import type { ClientPort } from '../../../../src/stores/redis/clients/adapter.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
+import type { ClientAdapter } from '../../../../src/stores/redis/clients/adapter.js'
 import { eventually } from '../../../support/eventually.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
@@ -22,7 +22,7 @@ export function describeReadiness(variant: Variant): void {
     let server: RedisServer
     let proxy: Proxy
     let client: OpenClient
-    let port: ClientPort
+    let port: ClientAdapter
 
     beforeAll(async () => {
       server = await startRedis()
@@ -30,7 +30,7 @@ export function describeReadiness(variant: Variant): void {
     beforeEach(async () => {
       proxy = await startProxy({ port: server.port })
       client = await open(variant, proxy.port)
-      port = createPort(client.raw)
+      port = createAdapter(client.raw)
     })
     afterEach(() => {
       client.destroy()
@@ -44,13 +44,13 @@ export function describeReadiness(variant: Variant): void {
     const listeners = (): number => EVENTS.reduce((sum, event) => sum + client.listeners(event), 0)
 
     it('names the library', () => {
-      expect(port).toMatchObject({ client: variant.library, cluster: false, keyPrefix: '' })
+      expect(port).toMatchObject({ library: variant.library, cluster: false, keyPrefix: '' })
     })
 
     it('sends nothing to make a port or to tell the state, and listens to nothing', () => {
       const before = proxy.requests.length
       const listening = listeners()
-      expect(createPort(client.raw).readiness).toBe('ready')
+      expect(createAdapter(client.raw).readiness).toBe('ready')
       expect(proxy.requests.length).toBe(before)
       expect(proxy.accepted).toBe(1)
       expect(listeners()).toBe(listening)
@@ -105,7 +105,7 @@ export function describeReadiness(variant: Variant): void {
     if (variant.tellsLinks) {
       it('is closed when the client gives reconnecting up', async () => {
         const stubborn = await open(variant, proxy.port, { noReconnect: true })
-        const stubbornPort = createPort(stubborn.raw)
+        const stubbornPort = createAdapter(stubborn.raw)
         proxy.cutAll()
         await eventually(() => stubbornPort.readiness === 'closed', 'closed')
         stubborn.destroy()
@@ -151,7 +151,7 @@ export function describeReadiness(variant: Variant): void {
 
       it('says when the connection is in subscriber mode (fault 54)', async () => {
         const messages = await open(variant, proxy.port, { resp: 2 })
-        const messagesPort = createPort(messages.raw)
+        const messagesPort = createAdapter(messages.raw)
         await messages.subscribe('channel')
         expect(messagesPort.readiness).toBe('subscriber')
         expect(await failure(run(messagesPort, INCR))).toMatchObject({
@@ -171,7 +171,7 @@ export function describeReadiness(variant: Variant): void {
 
     it('says of a client that was never connected what it is', async () => {
       const fresh = await variant.idle(proxy.port)
-      const freshPort = createPort(fresh.raw)
+      const freshPort = createAdapter(fresh.raw)
       expect(proxy.accepted).toBe(1)
       expect(freshPort.readiness).toBe(UNUSED[variant.library].before)
       await new Promise<void>((resolve) => freshPort.onceReady(resolve))

@@ -2,8 +2,8 @@
 import { mkdirSync, rmdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
-import { type ClientPort, plainRun } from '../../../../src/stores/redis/clients/adapter.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
+import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
 import { eventually } from '../../../support/eventually.js'
 import { Link } from '../../../support/link.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
@@ -18,7 +18,7 @@ export function describeRefusals(variant: Variant): void {
   describe(`${variant.name} sorts refusals`, () => {
     let server: RedisServer
     let client: OpenClient
-    let port: ClientPort
+    let port: ClientAdapter
 
     beforeAll(async () => {
       server = await startRedis()
@@ -26,7 +26,7 @@ export function describeRefusals(variant: Variant): void {
     beforeEach(async () => {
       await server.send('FLUSHALL')
       client = await open(variant, server.port)
-      port = createPort(client.raw)
+      port = createAdapter(client.raw)
     })
     afterEach(() => {
       client.destroy()
@@ -53,8 +53,8 @@ export function describeRefusals(variant: Variant): void {
     it('WRONGTYPE: another kind of value, and the call was certainly sent once', async () => {
       await server.send('SET', 'key', 'text')
       const sent = delivery()
-      const error = await failure(port.run({ script: HGET, keys: ['key'], args: [] }, plainRun(sent)))
-      expect(error).toMatchObject({ name: 'PortError', kind: 'wrong-type' })
+      const error = await failure(port.run({ script: HGET, keys: ['key'], args: [] }, passThroughRun(sent)))
+      expect(error).toMatchObject({ name: 'AdapterError', kind: 'wrong-type' })
       expect(error.message).toMatch(/^WRONGTYPE/)
       expect(error.cause).toBeInstanceOf(Error)
       expect(sent.once).toBe(true)
@@ -162,7 +162,7 @@ export function describeRefusals(variant: Variant): void {
     it('NOPERM for scripts: refused', async () => {
       await server.send('ACL', 'SETUSER', 'reader', 'on', '>secret', '~*', '&*', '+@all', '-@scripting')
       const limited = await open(variant, server.port, { username: 'reader', password: 'secret' })
-      expect(await failure(run(createPort(limited.raw), INCR))).toMatchObject(REFUSED)
+      expect(await failure(run(createAdapter(limited.raw), INCR))).toMatchObject(REFUSED)
       limited.destroy()
     })
 
@@ -170,7 +170,7 @@ export function describeRefusals(variant: Variant): void {
       await server.send('ACL', 'SETUSER', 'writer', 'on', '>secret', '~*', '&*', '+@all', '-publish')
       const limited = await open(variant, server.port, { username: 'writer', password: 'secret' })
       const both = script("redis.call('set', KEYS[1], 'x') return redis.call('publish', 'c', 'm')")
-      const error = await failure(run(createPort(limited.raw), both))
+      const error = await failure(run(createAdapter(limited.raw), both))
       expect(error).toMatchObject({ kind: 'refused', outcome: 'unknown' })
       expect(await server.send('GET', 'key')).toBe('x')
       limited.destroy()

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { systemClock } from '../../../../src/util/clock.js'
 import type { ChannelKind } from '../../../../src/engine/subscriptions/subscriber-adapter.js'
 import { Subscriptions } from '../../../../src/engine/subscriptions/subscriptions.js'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { eventually } from '../../../support/eventually.js'
 import { startRedis } from '../../../support/server.js'
 import { IOREDIS_6, NODE_REDIS_6, open, VALKEY_GLIDE_2 } from './variants.js'
@@ -15,8 +15,8 @@ test.each([IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2])(
     const allow = (...rules: readonly string[]) => server.send('ACL', 'SETUSER', 'app', ...rules)
     await allow('on', '>secret', '~*', '&*', '+@all')
     const client = await open(variant, server.port, { username: 'app', password: 'secret' })
-    const port = createPort(client.raw)
-    const subscriptions = new Subscriptions((events) => port.subscriber(events, false), systemClock)
+    const port = createAdapter(client.raw)
+    const subscriptions = new Subscriptions((events) => port.createSubscriber(events, false), systemClock)
     onTestFinished(async () => {
       await subscriptions.close()
       await port.close()

@@ -1,7 +1,7 @@
 /** How an adapter runs scripts; the same for every client library. */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
-import { type ClientPort, plainRun } from '../../../../src/stores/redis/clients/adapter.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
+import { type ClientAdapter, passThroughRun } from '../../../../src/stores/redis/clients/adapter.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { commandCounts, ECHO, failure, INCR, delivery, run, script } from './calls.js'
@@ -12,7 +12,7 @@ export function describeScripts(variant: Variant): void {
     let server: RedisServer
     let proxy: Proxy
     let client: OpenClient
-    let port: ClientPort
+    let port: ClientAdapter
     const others: OpenClient[] = []
 
     beforeAll(async () => {
@@ -23,7 +23,7 @@ export function describeScripts(variant: Variant): void {
       await server.send('SCRIPT', 'FLUSH')
       proxy = await startProxy({ port: server.port })
       client = await open(variant, proxy.port)
-      port = createPort(client.raw)
+      port = createAdapter(client.raw)
     })
     afterEach(async () => {
       await port.close()
@@ -36,10 +36,10 @@ export function describeScripts(variant: Variant): void {
     })
 
     /** A port over a client with other settings, through the same proxy. */
-    async function portWith(settings: Settings): Promise<ClientPort> {
+    async function portWith(settings: Settings): Promise<ClientAdapter> {
       const other = await open(variant, proxy.port, settings)
       others.push(other)
-      return createPort(other.raw)
+      return createAdapter(other.raw)
     }
 
     it('sends EVALSHA, and EVAL only while the server does not know the script', async () => {
@@ -58,9 +58,9 @@ export function describeScripts(variant: Variant): void {
     it('writes down how a call travelled', async () => {
       const before = performance.now()
       const first = delivery()
-      await port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(first))
+      await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(first))
       const second = delivery()
-      await port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(second))
+      await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(second))
       expect(first).toMatchObject({ sends: 2, once: true })
       expect(second).toMatchObject({ sends: 1, once: true })
       expect(second.firstSentAtMs).toBe(second.lastSentAtMs)
@@ -70,8 +70,8 @@ export function describeScripts(variant: Variant): void {
 
     it('cannot say "once" of a delivery that was used before', async () => {
       const used = delivery()
-      await port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(used))
-      await port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(used))
+      await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(used))
+      await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(used))
       expect(used).toMatchObject({ sends: 3, once: false })
     })
 
@@ -80,7 +80,10 @@ export function describeScripts(variant: Variant): void {
       const clock = new ManualClock()
       clock.block(12_345)
       const stamped = delivery()
-      await createPort(client.raw, clock).run({ script: INCR, keys: ['key'], args: [] }, plainRun(stamped))
+      await createAdapter(client.raw, clock).run(
+        { script: INCR, keys: ['key'], args: [] },
+        passThroughRun(stamped),
+      )
       expect(stamped).toMatchObject({ firstSentAtMs: 12_345, lastSentAtMs: 12_345 })
     })
 
@@ -148,7 +151,9 @@ export function describeScripts(variant: Variant): void {
       await run(port, INCR)
       const gate = proxy.holdReplies('EVALSHA')
       const deliveries = Array.from({ length: 64 }, delivery)
-      const calls = deliveries.map((p) => port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(p)))
+      const calls = deliveries.map((p) =>
+        port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(p)),
+      )
       expect(deliveries.every(({ sends }) => sends === 1)).toBe(true)
       await gate.caught()
       await gate.caught()
@@ -162,7 +167,7 @@ export function describeScripts(variant: Variant): void {
     it('sends nothing for a call that was given up before', async () => {
       const before = proxy.requests.length
       const given = { ...delivery(), abandoned: true }
-      const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(given)))
+      const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(given)))
       expect(error).toMatchObject({ kind: 'abandoned', outcome: 'not-applied' })
       expect(given.sends).toBe(0)
       expect(proxy.requests.length).toBe(before)
@@ -171,7 +176,7 @@ export function describeScripts(variant: Variant): void {
     it('does not send the text of a script behind NOSCRIPT once the call was given up', async () => {
       const gate = proxy.holdReplies('EVALSHA')
       const given = delivery()
-      const result = failure(port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(given)))
+      const result = failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(given)))
       await gate.caught()
       given.abandoned = true
       gate.release()
@@ -184,14 +189,14 @@ export function describeScripts(variant: Variant): void {
     it('sends the text at once after a NOSCRIPT that came when the call was given up', async () => {
       const gate = proxy.holdReplies('EVALSHA')
       const given = delivery()
-      const result = failure(port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(given)))
+      const result = failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(given)))
       await gate.caught()
       given.abandoned = true
       gate.release()
       await result
       // As slow as before: no second NOSCRIPT is waited for.
       const next = delivery()
-      expect(await port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(next))).toBe(1)
+      expect(await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(next))).toBe(1)
       expect(next).toMatchObject({ sends: 1, once: true })
       expect([proxy.count('EVALSHA'), proxy.count('EVAL')]).toEqual([1, 1])
       // It is known from there on.
@@ -209,7 +214,7 @@ export function describeScripts(variant: Variant): void {
           return false
         },
       })
-      const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(sent)))
+      const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(sent)))
       expect(error).toMatchObject({ kind: 'connection', outcome: 'not-applied' })
       expect(sent.sends).toBe(1)
       expect(proxy.count('EVAL')).toBe(0)
@@ -219,7 +224,7 @@ export function describeScripts(variant: Variant): void {
       await run(port, INCR)
       proxy.dropReply('EVALSHA')
       const cut = delivery()
-      const result = port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(cut))
+      const result = port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(cut))
       if (variant.resends) {
         expect(await result).toBe(3)
       } else {
@@ -229,7 +234,7 @@ export function describeScripts(variant: Variant): void {
       expect(cut).toMatchObject({ sends: 1, once: false })
       await untilEpoch(client, 2)
       const next = delivery()
-      await port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(next))
+      await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(next))
       expect(next.once).toBe(true)
     })
 
@@ -237,7 +242,7 @@ export function describeScripts(variant: Variant): void {
       await run(port, INCR)
       proxy.cutAll()
       const late = delivery()
-      const result = port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(late))
+      const result = port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(late))
       const count = await result.catch(() => undefined)
       // Without a look at the link: what never sends twice can vouch for whatever is answered.
       expect(late.once).toBe(!variant.tellsLinks && count === 2)
@@ -246,7 +251,7 @@ export function describeScripts(variant: Variant): void {
     it('calls a call of unknown outcome when the client closes under it', async () => {
       await run(port, INCR)
       const gate = proxy.holdReplies('EVALSHA')
-      const result = failure(port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(delivery())))
+      const result = failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(delivery())))
       await gate.caught()
       client.destroy()
       expect(await result).toMatchObject({ kind: 'connection', outcome: 'unknown' })
@@ -259,7 +264,7 @@ export function describeScripts(variant: Variant): void {
         proxy.refuse()
         proxy.dropReply('EVALSHA')
         const cut = delivery()
-        const result = port.run({ script: INCR, keys: ['key'], args: [] }, plainRun(cut))
+        const result = port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(cut))
         await expect.poll(() => server.send('GET', 'key')).toBe('2')
         await server.send('SCRIPT', 'FLUSH')
         await proxy.accept()

@@ -2,7 +2,7 @@
 import { createClient } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import { expect, test } from 'vitest'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { startRedis } from '../../../support/server.js'
 import { failure, INCR, run } from './calls.js'
 
@@ -16,7 +16,7 @@ test.each([
   const client = create(server.url)
   client.on('error', () => undefined)
   await client.connect()
-  const port = createPort(client)
+  const port = createAdapter(client)
   try {
     await run(port, INCR, ['known'])
     for (let times = 0; times < 2; times++) {

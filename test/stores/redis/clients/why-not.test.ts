@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { createServer, type AddressInfo } from 'node:net'
 import { expect, test } from 'vitest'
 import { parseAddressOf } from '../../../../src/stores/address/address.js'
-import { whyNot } from '../../../../src/stores/redis/clients/diagnose.js'
+import { diagnoseConnection } from '../../../../src/stores/redis/clients/diagnose.js'
 
 test('the diagnosis does not contact a host that a parameter may have replaced', async () => {
   let connections = 0
@@ -13,9 +13,11 @@ test('the diagnosis does not contact a host that a parameter may have replaced',
   await once(server, 'listening')
   const url = `redis://:secret@127.0.0.1:${String((server.address() as AddressInfo).port)}`
   try {
-    expect(await whyNot(parseAddressOf(`${url}?path=/nonexistent/redis.sock`, 'redis'))).toBeUndefined()
+    expect(
+      await diagnoseConnection(parseAddressOf(`${url}?path=/nonexistent/redis.sock`, 'redis')),
+    ).toBeUndefined()
     expect(connections).toBe(0)
-    expect(await whyNot(parseAddressOf(url, 'redis'))).toContain('127.0.0.1')
+    expect(await diagnoseConnection(parseAddressOf(url, 'redis'))).toContain('127.0.0.1')
     expect(connections).toBeGreaterThan(0)
   } finally {
     server.close()

@@ -2,7 +2,7 @@
 import { createClient } from 'redis'
 import { createClient as createClient5 } from 'redis5'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { startRedis, type RedisServer } from '../../../support/server.js'
 import { INCR, run } from './calls.js'
 
@@ -64,7 +64,7 @@ describe.each([
 
   it('may get another sendCommand at any time', async () => {
     const client = await open()
-    const port = createPort(client)
+    const port = createAdapter(client)
     expect(await run(port, INCR, ['spied'])).toBe(1)
     const seen: string[] = []
     const send = client.sendCommand.bind(client)
@@ -81,7 +81,7 @@ describe.each([
   it('may stand behind an object that has only what is needed', async () => {
     const client = await open()
     const seen: Command[] = []
-    const port = createPort(wrapper(client, seen))
+    const port = createAdapter(wrapper(client, seen))
     expect(await run(port, INCR, ['wrapped'])).toBe(1)
     expect(seen.length).toBeGreaterThan(0)
     await port.close()
@@ -90,7 +90,7 @@ describe.each([
 
   it('may be exchanged behind a forwarder', async () => {
     let client = await open()
-    const port = createPort(forwarder(() => client))
+    const port = createAdapter(forwarder(() => client))
     expect(await run(port, INCR, ['forwarded'])).toBe(1)
     client.destroy()
     client = await open()

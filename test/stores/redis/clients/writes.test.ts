@@ -1,7 +1,7 @@
 /** Commands of one turn go out together, by way of the client's stream, which may be another one at the end of it. */
 import { expect, it } from 'vitest'
 import type { IoredisClient } from '../../../../src/stores/redis/clients/ioredis/client.js'
-import { Writes } from '../../../../src/stores/redis/clients/ioredis/write-batcher.js'
+import { WriteBatcher } from '../../../../src/stores/redis/clients/ioredis/write-batcher.js'
 
 function countingStream() {
   const stream = { corked: 0, cork: () => void (stream.corked += 1), uncork: () => void (stream.corked -= 1) }
@@ -11,10 +11,10 @@ function countingStream() {
 it('lets go the stream that it held back, whatever stream the client has by then', async () => {
   const [first, second] = [countingStream(), countingStream()]
   const client = { stream: first }
-  const writes = new Writes()
+  const writes = new WriteBatcher()
   const send = (): void => {
-    writes.begin(client as unknown as IoredisClient)
-    writes.sent(100)
+    writes.beforeSend(client as unknown as IoredisClient)
+    writes.afterSend(100)
   }
   for (let i = 0; i < 2; i++) send()
   expect(first.corked).toBe(1)

@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { systemClock } from '../../../../src/util/clock.js'
 import { newDelivery } from '../../../../src/engine/engine.js'
 import type { Operation, ReplyOf } from '../../../../src/engine/operations.js'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { RedisEngine } from '../../../../src/stores/redis/engine.js'
 import { isRetryable } from '../../../../src/lease/commands/failures.js'
@@ -98,7 +98,7 @@ export function movingSlot(clients: readonly string[]): void {
     return holdfast
   }
   const engineOver = async (client: string): Promise<RedisEngine> => {
-    const port = createPort((await connect(client)).raw)
+    const port = createAdapter((await connect(client)).raw)
     return new RedisEngine(port, { clock: systemClock, subscriber: undefined })
   }
   const migrate = async (tag: string): Promise<Migration> => {

@@ -4,7 +4,7 @@ import { Redis } from 'ioredis'
 import { createSentinel } from 'redis'
 import { member as clusterMember, CLUSTER_CLIENTS } from '../cluster/clients.js'
 import { IOREDIS_6, NODE_REDIS_6, VALKEY_GLIDE_2 } from '../clients/variants.js'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import { slotOf } from '../../../../src/stores/redis/clients/slot.js'
 import { startCluster, type TestCluster } from '../../../support/cluster.js'
 import { startMasters } from '../../../support/masters.js'
@@ -215,15 +215,15 @@ describe('a cluster', () => {
 
   test.each(names)('answers questions by key and by address, each node for itself, with %s', async (name) => {
     const client = await CLUSTER_CLIENTS[name]?.(cluster.port)
-    const port = createPort(client?.raw)
+    const port = createAdapter(client?.raw)
     await eventually(() => port.readiness === 'ready', 'a client that is ready')
     for (const key of ['a', 'b', 'c', 'd', 'e']) {
       const primary = await cluster.primaryOf(slotOf(key))
       const id = await primary.send('CLUSTER', 'MYID')
-      for (let i = 0; i < 5; i += 1) expect(await port.ask(['CLUSTER', 'MYID'], key)).toBe(id)
-      expect(await port.askAt(`127.0.0.1:${String(primary.port)}`, ['CLUSTER', 'MYID'])).toBe(id)
+      for (let i = 0; i < 5; i += 1) expect(await port.query(['CLUSTER', 'MYID'], key)).toBe(id)
+      expect(await port.queryAt(`127.0.0.1:${String(primary.port)}`, ['CLUSTER', 'MYID'])).toBe(id)
     }
-    await expect(port.askAt('127.0.0.1:1', ['PING'])).rejects.toMatchObject({ kind: 'connection' })
+    await expect(port.queryAt('127.0.0.1:1', ['PING'])).rejects.toMatchObject({ kind: 'connection' })
     client?.destroy()
   })
 

@@ -2,8 +2,8 @@ import { Redis } from 'ioredis'
 import { expect, test } from 'vitest'
 import { ManualClock } from '../../../../src/index.js'
 import { newDelivery } from '../../../../src/engine/engine.js'
-import { createPort } from '../../../../src/stores/redis/clients/detect.js'
-import { PortError, type ClientPort } from '../../../../src/stores/redis/clients/adapter.js'
+import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
+import { AdapterError, type ClientAdapter } from '../../../../src/stores/redis/clients/adapter.js'
 import { RedisEngine } from '../../../../src/stores/redis/engine.js'
 import { startRedis } from '../../../support/server.js'
 
@@ -13,19 +13,19 @@ test('a grant counts only where its replicas were counted: another server may ha
   await using old = await startRedis()
   await using next = await startRedis()
   const clients = [old, next].map(({ port }) => new Redis(port, '127.0.0.1'))
-  const [before, after] = clients.map((client) => createPort(client))
+  const [before, after] = clients.map((client) => createAdapter(client))
   let leaves = false
-  let current = before as ClientPort
+  let current = before as ClientAdapter
   // The link that breaks behind the grant, and leads to the other server when it is back.
-  const ask: ClientPort['ask'] = (...question) => {
-    if (!leaves) return current.ask(...question)
+  const ask: ClientAdapter['query'] = (...question) => {
+    if (!leaves) return current.query(...question)
     leaves = false
-    current = after as ClientPort
-    return Promise.reject(new PortError('gone', { kind: 'connection', outcome: 'not-applied' }))
+    current = after as ClientAdapter
+    return Promise.reject(new AdapterError('gone', { kind: 'connection', outcome: 'not-applied' }))
   }
-  const port = new Proxy({} as ClientPort, {
+  const port = new Proxy({} as ClientAdapter, {
     get: (_, name) => {
-      if (name === 'ask') return ask
+      if (name === 'query') return ask
       const value: unknown = Reflect.get(current, name)
       return typeof value === 'function' ? (value.bind(current) as unknown) : value
     },

@@ -1,48 +1,54 @@
 import { systemClock, type Timer } from '../../../../util/clock.js'
-import { AskedSlots } from '../shared/slot-map.js'
-import { toPortError } from '../errors.js'
-import { BYTES, copyOf, isGlideCluster, type GlideClient, type GlideRoute } from './client.js'
-import { isLinkTrouble } from './errors.js'
-import { GlideWaitLink } from './wait-connection.js'
+import { SlotMap } from '../shared/slot-map.js'
+import { toAdapterError } from '../errors.js'
+import {
+  BYTES_DECODER,
+  duplicateClient,
+  isGlideCluster,
+  type GlideClient,
+  type GlideRoute,
+} from './client.js'
+import { isConnectionError } from './errors.js'
+import { GlideWaitConnection } from './wait-connection.js'
 import {
   addressesOf,
-  GlideLink,
-  parseAddress,
-  usable,
-  wayToPrimary,
-  type Found,
+  GlideConnection,
+  parseHostPort,
+  requireUsableConfig,
+  primaryCandidates,
+  type GlideTarget,
 } from './dedicated-connection.js'
-import { GlideSubscriberLink } from './subscriber.js'
-import { WaitConnections } from '../shared/wait-pool.js'
-import { LastTrouble } from '../shared/last-error.js'
-import { PortError } from '../adapter.js'
+import { GlideSubscriberConnection } from './subscriber.js'
+import { WaitPool } from '../shared/wait-pool.js'
+import { LastErrorTracker } from '../shared/last-error.js'
+import { AdapterError } from '../adapter.js'
 import type {
-  ClientPort,
+  ClientAdapter,
   ClientSetting,
-  Demand,
+  AckRequirement,
   Delivery,
-  Primaries,
+  PrimaryLocator,
   RawReply,
   Readiness,
-  Run,
+  ScriptRun,
   ScriptCall,
 } from '../adapter.js'
-import type { ServerLink, SubscriberEvents, SubscriberPort, WaitedReply } from '../adapter.js'
-import { probesOf, type Probes } from '../shared/probes.js'
-import { Reconnects } from '../shared/reconnect-limiter.js'
-import { ReadyWatch } from '../shared/ready-watcher.js'
+import type { ServerConnection, SubscriberEvents, SubscriberPort, ReplicatedReply } from '../adapter.js'
+import { proberOf, type CommandProber } from '../shared/probes.js'
+import { ReconnectLimiter } from '../shared/reconnect-limiter.js'
+import { ReadyWatcher } from '../shared/ready-watcher.js'
 import { normalise, normaliseRecords } from '../replies.js'
-import { runCommand, runScript, type CommandLink } from '../shared/run-script.js'
+import { runCommand, runScript, type CommandConnection } from '../shared/run-script.js'
 import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
-import { redisSubscriber, unlessHangingUp } from '../shared/subscriber.js'
+import { redisSubscriber, withHangUpDetection } from '../shared/subscriber.js'
 import type { OpenLink } from '../../../../engine/subscriptions/subscriber.js'
 
-const PROBE_AGAIN_MS = 100
+const PROBE_INTERVAL_MS = 100
 /** How long a question may take until a connection of our own asks why. */
-const PATIENCE_MS = 300
+const DIAGNOSE_AFTER_MS = 300
 /** The library reconnects silently, so facts about its server expire after this time. */
-const GENERATION_MS = 5_000
-const ANY_NODE = { decoder: BYTES } as const
+const SERVER_GENERATION_TTL_MS = 5_000
+const ANY_NODE = { decoder: BYTES_DECODER } as const
 /** A script reaches the primary, whereas a replica may answer a PING. */
 const PROBE = ['EVAL', 'return 1', '0']
 
@@ -50,123 +56,126 @@ const PROBE = ['EVAL', 'return 1', '0']
  * The port over a client of valkey-glide 2. The library tells nothing of its connections, so that those of our own, for
  * messages and for WAIT, are plain ones with its settings.
  */
-export class GlidePort implements ClientPort, CommandLink {
-  readonly client = 'valkey-glide'
+export class GlideAdapter implements ClientAdapter, CommandConnection {
+  readonly library = 'valkey-glide'
   readonly cluster: boolean
   readonly keyPrefix = ''
   readonly now: () => number
   /** The library never sends again what may have been executed. */
-  readonly epoch = 0
+  readonly connectionGeneration = 0
   /** Replaced only if `Holdfast.connect()` created it. */
-  #user: GlideClient
-  readonly #reconnects: Reconnects
-  readonly #probes: Probes
+  #client: GlideClient
+  readonly #reconnectLimiter: ReconnectLimiter
+  readonly #prober: CommandProber
   #closed = false
-  readonly #slots: AskedSlots | undefined
-  readonly #watch: ReadyWatch
+  readonly #slots: SlotMap | undefined
+  readonly #readyWatcher: ReadyWatcher
   /** Opened with the first script that has to be waited for. */
-  #waitConnections: WaitConnections | undefined
+  #waitPool: WaitPool | undefined
   /** The commands that are under way: of each key the last one. */
-  readonly #lastFor = new Map<string, Promise<unknown>>()
-  readonly #trouble = new LastTrouble()
+  readonly #lastCommandByKey = new Map<string, Promise<unknown>>()
+  readonly #errorTracker = new LastErrorTracker()
   /** A command has failed because of the link, and none has been answered since. */
-  #inDoubt = false
-  #generation = 0
-  #generationEndMs = -Infinity
+  #seemsDisconnected = false
+  #serverGeneration = 0
+  #serverGenerationEndMs = -Infinity
 
   constructor(client: GlideClient, now: () => number) {
-    this.#user = client
+    this.#client = client
     this.now = now
     this.cluster = isGlideCluster(client)
     const host = client.config?.addresses[0]?.host ?? ''
     this.#slots = this.cluster
-      ? new AskedSlots({ ask: () => this.#send(['CLUSTER', 'SLOTS']), host })
+      ? new SlotMap({ querySlots: () => this.#send(['CLUSTER', 'SLOTS']), fallbackHost: host })
       : undefined
-    this.#reconnects = new Reconnects(now)
-    this.#probes = probesOf(client, { minimalHandshake: false, openLink: () => this.#openWaitLink('') })
-    this.#watch = new ReadyWatch(
+    this.#reconnectLimiter = new ReconnectLimiter(now)
+    this.#prober = proberOf(client, {
+      minimalHandshake: false,
+      openConnection: () => this.#openWaitConnection(''),
+    })
+    this.#readyWatcher = new ReadyWatcher(
       () => this.readiness !== 'waiting',
-      (changed) => this.#probe(changed),
+      (changed) => this.#probeUntilConnected(changed),
     )
   }
 
   /** In a cluster one primary that is away says nothing of the others. */
   get readiness(): Readiness {
-    if (this.#user.isClosed === true) return 'closed'
-    return this.#inDoubt && !this.cluster ? 'waiting' : 'ready'
+    if (this.#client.isClosed === true) return 'closed'
+    return this.#seemsDisconnected && !this.cluster ? 'waiting' : 'ready'
   }
 
   get database(): number {
-    return this.#user.config?.databaseId ?? 0
+    return this.#client.config?.databaseId ?? 0
   }
 
-  get generation(): number {
+  get serverGeneration(): number {
     const nowMs = this.now()
-    if (nowMs >= this.#generationEndMs) {
-      this.#generation += 1
-      this.#generationEndMs = nowMs + GENERATION_MS
+    if (nowMs >= this.#serverGenerationEndMs) {
+      this.#serverGeneration += 1
+      this.#serverGenerationEndMs = nowMs + SERVER_GENERATION_TTL_MS
     }
-    return this.#generation
+    return this.#serverGeneration
   }
 
-  get obstacle(): Error | undefined {
-    return this.#trouble.error
+  get lastError(): Error | undefined {
+    return this.#errorTracker.error
   }
 
-  get entry(): string {
-    return addressesOf(this.#user.config ?? { addresses: [] })
+  get seedAddress(): string {
+    return addressesOf(this.#client.config ?? { addresses: [] })
       .map(([host, port]) => `${host}:${String(port)}`)
       .join(', ')
   }
 
   onceReady(listener: () => void): () => void {
-    return this.#watch.add(listener)
+    return this.#readyWatcher.add(listener)
   }
 
   /** The library does not tell. */
-  onLinkChange(): () => void {
+  onReconnect(): () => void {
     return () => undefined
   }
 
   onLoginRefused(listener: (error: Error) => void): () => void {
-    return this.#trouble.onLoginRefused(listener, this.readiness === 'waiting')
+    return this.#errorTracker.onLoginRefused(listener, this.readiness === 'waiting')
   }
 
-  run<R>(call: ScriptCall, run: Run<R>): Promise<R> {
+  run<R>(call: ScriptCall, run: ScriptRun<R>): Promise<R> {
     return runScript(this, call, run)
   }
 
   /** The library keeps no order, not even in one turn: what comes for a key waits for what went before it. */
-  command(words: readonly string[], key: string, delivery: Delivery): Promise<RawReply> {
-    const send = (): Promise<RawReply> => runCommand(this, { words, key }, delivery)
-    const sending = this.#lastFor.get(key)?.then(send, send) ?? send()
-    this.#lastFor.set(key, sending)
-    const over = (): void => {
-      if (this.#lastFor.get(key) === sending) this.#lastFor.delete(key)
+  command(args: readonly string[], key: string, delivery: Delivery): Promise<RawReply> {
+    const send = (): Promise<RawReply> => runCommand(this, { args, key }, delivery)
+    const sending = this.#lastCommandByKey.get(key)?.then(send, send) ?? send()
+    this.#lastCommandByKey.set(key, sending)
+    const forget = (): void => {
+      if (this.#lastCommandByKey.get(key) === sending) this.#lastCommandByKey.delete(key)
     }
-    sending.then(over, over)
+    sending.then(forget, forget)
     return sending
   }
 
-  runAndWait(call: ScriptCall, delivery: Delivery, demand: Demand): Promise<WaitedReply> {
-    this.#waitConnections ??= new WaitConnections({
-      ...this.#primaries(),
-      open: (address) => this.#openWaitLink(address),
+  runAndWait(call: ScriptCall, delivery: Delivery, requirement: AckRequirement): Promise<ReplicatedReply> {
+    this.#waitPool ??= new WaitPool({
+      ...this.#primaryLocator(),
+      open: (address) => this.#openWaitConnection(address),
     })
-    return this.#waitConnections.run(call, delivery, demand)
+    return this.#waitPool.run(call, delivery, requirement)
   }
 
   primaryOf(key: string): string {
     return this.#slots?.addressOf(key) ?? ''
   }
 
-  async ask(command: readonly string[], key?: string): Promise<RawReply> {
-    const route = toKey(key ?? String(Math.random()))
+  async query(command: readonly string[], key?: string): Promise<RawReply> {
+    const route = routeByKey(key ?? String(Math.random()))
     try {
-      return await this.#ask(command, route)
+      return await this.#query(command, route)
     } catch (error) {
       // The library learns of a new primary from MOVED, which only a command with a key is answered.
-      if (key !== undefined && this.cluster && error instanceof PortError && error.kind === 'connection')
+      if (key !== undefined && this.cluster && error instanceof AdapterError && error.kind === 'connection')
         this.#call(route, ['EXISTS', key]).catch(() => undefined)
       throw error
     }
@@ -177,192 +186,208 @@ export class GlidePort implements ClientPort, CommandLink {
     return addresses.length === 0 ? [''] : addresses
   }
 
-  askAt(address: string, command: readonly string[]): Promise<RawReply> {
-    return address === '' ? this.ask(command) : this.#ask(command, toAddress(address))
+  queryAt(address: string, command: readonly string[]): Promise<RawReply> {
+    return address === '' ? this.query(command) : this.#query(command, routeByAddress(address))
   }
 
-  linkTo(address: string): ServerLink {
-    return this.#openWaitLink(address)
+  openConnection(address: string): ServerConnection {
+    return this.#openWaitConnection(address)
   }
 
   /** No setting does harm: the client bounds every command, queues none for later, and always reconnects. */
-  settings(): readonly ClientSetting[] {
+  harmfulSettings(): readonly ClientSetting[] {
     return []
   }
 
   evalsha({ script, keys, args }: ScriptCall): Promise<unknown> {
-    return this.#call(toKey(keys[0] ?? ''), ['EVALSHA', script.sha, String(keys.length), ...keys, ...args])
+    return this.#call(routeByKey(keys[0] ?? ''), [
+      'EVALSHA',
+      script.sha,
+      String(keys.length),
+      ...keys,
+      ...args,
+    ])
   }
 
   evaluate({ script, keys, args }: ScriptCall): Promise<unknown> {
-    return this.#call(toKey(keys[0] ?? ''), ['EVAL', script.source, String(keys.length), ...keys, ...args])
+    return this.#call(routeByKey(keys[0] ?? ''), [
+      'EVAL',
+      script.source,
+      String(keys.length),
+      ...keys,
+      ...args,
+    ])
   }
 
-  direct(words: readonly string[], key: string): Promise<unknown> {
-    return this.#call(toKey(key), words)
+  sendCommand(args: readonly string[], key: string): Promise<unknown> {
+    return this.#call(routeByKey(key), args)
   }
 
   decode(reply: unknown): RawReply {
-    this.#inDoubt = false
+    this.#seemsDisconnected = false
     return normaliseRecords(reply)
   }
 
-  adopt(): void {
-    this.#reconnects.adopt()
+  markOwned(): void {
+    this.#reconnectLimiter.markOwned()
   }
 
   /** The library cannot reconnect on request, so our own client is replaced. The application's is left alone. */
   onReadonly(): void {
-    if (this.cluster || !this.#reconnects.owned || !this.#reconnects.tryBegin()) return
-    copyOf(this.#user).then(
+    if (this.cluster || !this.#reconnectLimiter.owned || !this.#reconnectLimiter.tryBegin()) return
+    duplicateClient(this.#client).then(
       (client) => {
         if (this.#closed) client.close()
         else this.#replace(client)
       },
       (error: unknown) => {
-        this.#trouble.note(error)
+        this.#errorTracker.record(error)
       },
     )
   }
 
-  subscriber(events: SubscriberEvents, sharded: boolean): SubscriberPort {
+  createSubscriber(events: SubscriberEvents, sharded: boolean): SubscriberPort {
     if (!sharded) return this.#openSubscriber(events)
-    const open = (address: string, heard: SubscriberEvents): SubscriberPort =>
-      this.#openSubscriber(heard, address)
-    return new ShardedSubscriber({ ...this.#primaries(), open }, events)
+    const open = (address: string, nodeEvents: SubscriberEvents): SubscriberPort =>
+      this.#openSubscriber(nodeEvents, address)
+    return new ShardedSubscriber({ ...this.#primaryLocator(), open }, events)
   }
 
   /** Subscribers are closed by themselves. */
   close(): Promise<void> {
     this.#closed = true
-    this.#waitConnections?.close()
-    if (this.#reconnects.owned) this.#user.close()
+    this.#waitPool?.close()
+    if (this.#reconnectLimiter.owned) this.#client.close()
     return Promise.resolve()
   }
 
   #replace(client: GlideClient): void {
-    const previous = this.#user
-    this.#user = client
-    this.#generationEndMs = -Infinity
+    const previous = this.#client
+    this.#client = client
+    this.#serverGenerationEndMs = -Infinity
     previous.close()
   }
 
-  #primaries(): Primaries {
+  #primaryLocator(): PrimaryLocator {
     return {
       addressOf: (key) => this.primaryOf(key),
       refresh: () => this.#slots?.refresh(),
-      known: async () => this.#slots?.known(),
+      load: async () => this.#slots?.load(),
     }
   }
 
   #call(route: GlideRoute | undefined, args: readonly string[]): Promise<unknown> {
-    const options = this.cluster && route !== undefined ? { decoder: BYTES, route } : ANY_NODE
-    return this.#user.customCommand(args, options).catch(this.#failed)
+    const options = this.cluster && route !== undefined ? { decoder: BYTES_DECODER, route } : ANY_NODE
+    return this.#client.customCommand(args, options).catch(this.#onCommandError)
   }
 
   async #send(args: readonly string[], route?: GlideRoute): Promise<RawReply> {
     return this.decode(await this.#call(route, args))
   }
 
-  #ask(command: readonly string[], route: GlideRoute): Promise<RawReply> {
-    const send = (): Promise<RawReply> => this.#answer(command, route)
-    return this.cluster ? send() : this.#probes.ask(command, this.epoch, send)
+  #query(command: readonly string[], route: GlideRoute): Promise<RawReply> {
+    const send = (): Promise<RawReply> => this.#sendQuery(command, route)
+    return this.cluster ? send() : this.#prober.query(command, this.connectionGeneration, send)
   }
 
-  async #answer(command: readonly string[], route: GlideRoute): Promise<RawReply> {
-    const patience = systemClock.setTimer(() => void this.#askWhy(), PATIENCE_MS, false)
+  async #sendQuery(command: readonly string[], route: GlideRoute): Promise<RawReply> {
+    const diagnoseTimer = systemClock.setTimer(() => void this.#diagnose(), DIAGNOSE_AFTER_MS, false)
     try {
-      await this.#slots?.known()
-      return await (this.#asksReplicas() ? this.#askOverOwnLink(command) : this.#send(command, route))
+      await this.#slots?.load()
+      return await (this.#readsFromReplicas()
+        ? this.#queryOverDedicatedConnection(command)
+        : this.#send(command, route))
     } catch (error) {
-      throw toPortError({ error, unbroken: false, cluster: this.cluster })
+      throw toAdapterError({ error, sameConnection: false, cluster: this.cluster })
     } finally {
-      patience.cancel()
+      diagnoseTimer.cancel()
     }
   }
 
   /** The library may keep a command for seconds before it says that there is no connection. */
-  async #askWhy(): Promise<void> {
-    const link = this.#openLink('')
+  async #diagnose(): Promise<void> {
+    const connection = this.#openDedicatedConnection('')
     try {
-      await link.ready
+      await connection.ready
     } catch (error) {
-      this.#trouble.note(error)
+      this.#errorTracker.record(error)
     } finally {
-      link.close()
+      connection.close()
     }
   }
 
   /** A client for one server then has no way to ask its primary. */
-  #asksReplicas(): boolean {
-    return !this.cluster && (this.#user.config?.readFrom ?? 'primary') !== 'primary'
+  #readsFromReplicas(): boolean {
+    return !this.cluster && (this.#client.config?.readFrom ?? 'primary') !== 'primary'
   }
 
-  async #askOverOwnLink(command: readonly string[]): Promise<RawReply> {
-    const link = this.#openLink('')
+  async #queryOverDedicatedConnection(command: readonly string[]): Promise<RawReply> {
+    const connection = this.#openDedicatedConnection('')
     try {
-      await link.ready
-      return normalise(await link.command(command))
+      await connection.ready
+      return normalise(await connection.command(command))
     } finally {
-      link.close()
+      connection.close()
     }
   }
 
   #addressIfOnlyOne(): readonly string[] {
-    const addresses = addressesOf(this.#user.config ?? { addresses: [] })
+    const addresses = addressesOf(this.#client.config ?? { addresses: [] })
     return addresses.length === 1 ? addresses.map(([host, port]) => `${host}:${String(port)}`) : []
   }
 
-  readonly #failed = (error: unknown): never => {
-    if (isLinkTrouble(error)) {
-      this.#inDoubt = true
-      this.#generationEndMs = -Infinity
-      this.#trouble.note(error)
+  readonly #onCommandError = (error: unknown): never => {
+    if (isConnectionError(error)) {
+      this.#seemsDisconnected = true
+      this.#serverGenerationEndMs = -Infinity
+      this.#errorTracker.record(error)
     }
     throw error
   }
 
-  #openWaitLink(address: string): GlideWaitLink {
-    return new GlideWaitLink(this.#openLink(address), this.cluster, this.now)
+  #openWaitConnection(address: string): GlideWaitConnection {
+    return new GlideWaitConnection(this.#openDedicatedConnection(address), this.cluster, this.now)
   }
 
-  #openLink(address: string): GlideLink {
-    return new GlideLink(() => this.#find(address), { onDrop: () => undefined })
+  #openDedicatedConnection(address: string): GlideConnection {
+    return new GlideConnection(() => this.#resolveTarget(address), { onDrop: () => undefined })
   }
 
   #openSubscriber(events: SubscriberEvents, address = ''): SubscriberPort {
-    const open: OpenLink = (handlers) => new GlideSubscriberLink(() => this.#find(address), handlers)
-    return redisSubscriber(this.cluster ? open : unlessHangingUp(this.#user, open), events)
+    const open: OpenLink = (handlers) =>
+      new GlideSubscriberConnection(() => this.#resolveTarget(address), handlers)
+    return redisSubscriber(this.cluster ? open : withHangUpDetection(this.#client, open), events)
   }
 
   /** Where to open a connection: to a node of a cluster or any of its nodes, or to the primary. */
-  async #find(address: string): Promise<Found> {
-    const config = usable(this.#user.config)
-    if (this.#user.isClosed === true) throw new Error('The client is closed')
-    if (address !== '') return { config, way: { addresses: [parseAddress(address)], asks: 'nothing' } }
-    if (this.#slots === undefined) return { config, way: wayToPrimary(config) }
-    await this.#slots.known().catch(() => undefined)
-    const addresses = [...shuffled(this.#slots.addresses.map(parseAddress)), ...addressesOf(config)]
-    return { config, way: { addresses, asks: 'nothing' } }
+  async #resolveTarget(address: string): Promise<GlideTarget> {
+    const config = requireUsableConfig(this.#client.config)
+    if (this.#client.isClosed === true) throw new Error('The client is closed')
+    if (address !== '')
+      return { config, candidates: { addresses: [parseHostPort(address)], discovery: 'none' } }
+    if (this.#slots === undefined) return { config, candidates: primaryCandidates(config) }
+    await this.#slots.load().catch(() => undefined)
+    const addresses = [...shuffled(this.#slots.addresses.map(parseHostPort)), ...addressesOf(config)]
+    return { config, candidates: { addresses, discovery: 'none' } }
   }
 
   /** Asks until there is an answer: without events nothing else tells when the link is back. */
-  #probe(changed: () => void): () => void {
+  #probeUntilConnected(changed: () => void): () => void {
     let timer: Timer | undefined
     let stopped = false
-    const look = async (): Promise<void> => {
+    const probe = async (): Promise<void> => {
       try {
         await this.#call(undefined, PROBE)
       } catch (error) {
-        if (isLinkTrouble(error)) {
-          if (!stopped) timer = systemClock.setTimer(() => void look(), PROBE_AGAIN_MS, false)
+        if (isConnectionError(error)) {
+          if (!stopped) timer = systemClock.setTimer(() => void probe(), PROBE_INTERVAL_MS, false)
           return
         }
       }
-      this.#inDoubt = false
+      this.#seemsDisconnected = false
       changed()
     }
-    if (this.readiness === 'waiting') void look()
+    if (this.readiness === 'waiting') void probe()
     return () => {
       stopped = true
       timer?.cancel()
@@ -370,12 +395,12 @@ export class GlidePort implements ClientPort, CommandLink {
   }
 }
 
-function toKey(key: string): GlideRoute {
+function routeByKey(key: string): GlideRoute {
   return { type: 'primarySlotKey', key }
 }
 
-function toAddress(address: string): GlideRoute {
-  const [host, port] = parseAddress(address)
+function routeByAddress(address: string): GlideRoute {
+  const [host, port] = parseHostPort(address)
   return { type: 'routeByAddress', host, port }
 }
 

@@ -11,7 +11,7 @@ export interface GlideConfig {
   /** How it finds the primary among its addresses: 0 or nothing, it asks; 1, the first; 2, it asks for more addresses too. */
   readonly nodeDiscoveryMode?: number | undefined
   readonly readFrom?: string | undefined
-  readonly advancedConfiguration?: GlideAdvanced | undefined
+  readonly advancedConfiguration?: GlideAdvancedConfig | undefined
 }
 
 /** Who it says it is. */
@@ -23,7 +23,7 @@ export interface GlideCredentials {
 }
 
 /** What is used of its advanced settings. */
-export interface GlideAdvanced {
+export interface GlideAdvancedConfig {
   readonly connectionTimeout?: number | undefined
   readonly tlsAdvancedConfiguration?:
     | { readonly insecure?: boolean | undefined; readonly rootCertificates?: string | Buffer | undefined }
@@ -36,7 +36,7 @@ export type GlideRoute =
   | { readonly type: 'routeByAddress'; readonly host: string; readonly port: number }
 
 /** How a command is sent: with the form of its reply, and in a cluster its way. */
-export interface GlideOptions {
+export interface GlideCommandOptions {
   readonly decoder: number
   readonly route?: GlideRoute | undefined
 }
@@ -46,7 +46,7 @@ export interface GlideClient {
   /** Internal to the library, as is its `config`. */
   readonly isClosed?: boolean | undefined
   readonly config?: GlideConfig | undefined
-  customCommand(args: readonly string[], options: GlideOptions): Promise<unknown>
+  customCommand(args: readonly string[], options: GlideCommandOptions): Promise<unknown>
   close(): void
 }
 
@@ -56,12 +56,12 @@ interface GlideClass {
 }
 
 /** Connects a new client with the same settings. */
-export async function copyOf(client: GlideClient): Promise<GlideClient> {
+export async function duplicateClient(client: GlideClient): Promise<GlideClient> {
   return (client.constructor as unknown as GlideClass).createClient(client.config)
 }
 
 /** Texts as Buffers. As strings, a single one that is no UTF-8 would cost the whole reply. */
-export const BYTES = 0
+export const BYTES_DECODER = 0
 
 /** Whether something looks like a client of valkey-glide, for one server or for a cluster. */
 export function isGlide(client: object): client is GlideClient {

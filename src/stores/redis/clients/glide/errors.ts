@@ -1,7 +1,7 @@
 import { isError } from '../../../../util/errors.js'
 
 /** Names of valkey-glide for what servers answer, and the servers' own words. */
-const CODES: ReadonlyMap<string, string> = new Map([
+const REPLY_CODES: ReadonlyMap<string, string> = new Map([
   ['ResponseError', 'ERR'],
   ['NoScriptError', 'NOSCRIPT'],
   ['BusyLoadingError', 'LOADING'],
@@ -16,25 +16,30 @@ const CODES: ReadonlyMap<string, string> = new Map([
   ['PermissionDenied', 'NOPERM'],
   ['ExecAbortError', 'EXECABORT'],
 ])
-const NAMED = /^An error was signalled by the server: - (\w+): /
-const CODED = /^([A-Z][A-Z0-9]*): /
+const NAMED_REPLY = /^An error was signalled by the server: - (\w+): /
+const CODED_REPLY = /^([A-Z][A-Z0-9]*): /
 /** What it puts behind words of its own. */
-const KIND = /- [A-Z]\w+$/
-const FROM_SERVERS: ReadonlySet<string> = new Set(['RequestError', 'ExecAbortError'])
-const OF_THE_LINK: ReadonlySet<string> = new Set(['TimeoutError', 'ConnectionError', 'CircuitBreakerError'])
+const KIND_SUFFIX = /- [A-Z]\w+$/
+const SERVER_ERROR_NAMES: ReadonlySet<string> = new Set(['RequestError', 'ExecAbortError'])
+const CONNECTION_ERROR_NAMES: ReadonlySet<string> = new Set([
+  'TimeoutError',
+  'ConnectionError',
+  'CircuitBreakerError',
+])
 
 /** What an error of valkey-glide says: an error reply in the server's own words; undefined for errors of others. */
-export function glideText({ name, message }: Error): string | undefined {
-  if (!FROM_SERVERS.has(name)) return name === 'CircuitBreakerError' ? message.replace(KIND, '') : undefined
-  const [start, kind] = NAMED.exec(message) ?? []
+export function glideErrorMessage({ name, message }: Error): string | undefined {
+  if (!SERVER_ERROR_NAMES.has(name))
+    return name === 'CircuitBreakerError' ? message.replace(KIND_SUFFIX, '') : undefined
+  const [start, kind] = NAMED_REPLY.exec(message) ?? []
   if (start !== undefined && kind !== undefined)
-    return `${CODES.get(kind) ?? 'ERR'} ${message.slice(start.length)}`
-  return CODED.test(message) ? message.replace(CODED, '$1 ') : message.replace(KIND, '')
+    return `${REPLY_CODES.get(kind) ?? 'ERR'} ${message.slice(start.length)}`
+  return CODED_REPLY.test(message) ? message.replace(CODED_REPLY, '$1 ') : message.replace(KIND_SUFFIX, '')
 }
 
 /** Whether a command of valkey-glide failed because of the link: it broke, no answer came in time, or the library expects that. */
-export function isLinkTrouble(error: unknown): boolean {
-  return isError(error) && OF_THE_LINK.has(error.name)
+export function isConnectionError(error: unknown): boolean {
+  return isError(error) && CONNECTION_ERROR_NAMES.has(error.name)
 }
 
 /** Whether valkey-glide got no answer in its own time, or only ones after which it asked again by itself. */

@@ -1,25 +1,25 @@
-import type { GlideLink } from './dedicated-connection.js'
-import type { WaitLink } from '../shared/wait-pool.js'
+import type { GlideConnection } from './dedicated-connection.js'
+import type { WaitConnection } from '../shared/wait-pool.js'
 import type { RawReply, Readiness, ScriptCall } from '../adapter.js'
 import { normalise } from '../replies.js'
 
 /** A connection of our own for scripts that WAIT follows. */
-export class GlideWaitLink implements WaitLink {
+export class GlideWaitConnection implements WaitConnection {
   readonly cluster: boolean
-  readonly epoch = 0
+  readonly connectionGeneration = 0
   readonly now: () => number
   readonly ready: Promise<unknown>
-  readonly #link: GlideLink
+  readonly #connection: GlideConnection
 
-  constructor(link: GlideLink, cluster: boolean, now: () => number) {
+  constructor(connection: GlideConnection, cluster: boolean, now: () => number) {
     this.cluster = cluster
     this.now = now
-    this.#link = link
-    this.ready = link.ready
+    this.#connection = connection
+    this.ready = connection.ready
   }
 
   get readiness(): Readiness {
-    return this.#link.isOpen ? 'ready' : 'closed'
+    return this.#connection.isOpen ? 'ready' : 'closed'
   }
 
   evalsha({ script, keys, args }: ScriptCall): Promise<unknown> {
@@ -31,7 +31,7 @@ export class GlideWaitLink implements WaitLink {
   }
 
   command(args: readonly string[]): Promise<unknown> {
-    return this.#link.command(args)
+    return this.#connection.command(args)
   }
 
   decode(reply: unknown): RawReply {
@@ -44,6 +44,6 @@ export class GlideWaitLink implements WaitLink {
   }
 
   close(): void {
-    this.#link.close()
+    this.#connection.close()
   }
 }

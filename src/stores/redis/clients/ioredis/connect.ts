@@ -2,11 +2,11 @@ import { checkServerIdentity, type PeerCertificate } from 'node:tls'
 import type { RedisAddress } from '../../../address/redis.js'
 import type { Host } from '../../../address/syntax.js'
 import { serverNameOf, tlsOptions, type NodeTlsOptions } from '../../../address/tls-options.js'
-import { troublesOf, UnknownToLibrary, type Handshake } from '../shared/connect-errors.js'
+import { watchConnectErrors, UnsupportedAddressError, type Handshake } from '../shared/connect-errors.js'
 import { hostAndPort } from '../replies.js'
-import type { Opening } from '../connect.js'
+import type { PendingClient } from '../connect.js'
 
-interface Client {
+interface ConnectableIoredis {
   connect(): Promise<unknown>
   ping(): Promise<unknown>
   select(database: number): Promise<unknown>
@@ -16,11 +16,11 @@ interface Client {
 
 /** What is used of the package ioredis. */
 export interface IoredisModule {
-  readonly Redis: new (...args: readonly unknown[]) => Client
-  readonly Cluster: new (...args: readonly unknown[]) => Client
+  readonly Redis: new (...args: readonly unknown[]) => ConnectableIoredis
+  readonly Cluster: new (...args: readonly unknown[]) => ConnectableIoredis
 }
 
-const ONE_DATABASE =
+const NO_CLUSTER_DATABASES =
   'ioredis uses database 0 only in a cluster: install redis or @valkey/valkey-glide to connect to another one'
 
 /** A client of ioredis for an address. @throws TypeError for a cluster's database other than 0, which that library does not know */
@@ -28,17 +28,17 @@ export function openIoredis(
   library: IoredisModule,
   address: RedisAddress,
   handshake: Handshake = 'full',
-): Opening {
-  const client = clientFor(library, address, handshake)
-  const troubles = troublesOf(client, address)
+): PendingClient {
+  const client = createClient(library, address, handshake)
+  const errors = watchConnectErrors(client, address)
   const close = (): Promise<void> => {
     client.disconnect()
     return Promise.resolve()
   }
-  return { client: answering(client, address), troubles, close }
+  return { client: connectAndPing(client, address), errors, close }
 }
 
-async function answering(client: Client, address: RedisAddress): Promise<object> {
+async function connectAndPing(client: ConnectableIoredis, address: RedisAddress): Promise<object> {
   // After a failed ready check a cluster client reconnects and emits 'ready', but its connect() never settles.
   const ready = new Promise((resolve) => client.on('ready', resolve))
   await Promise.race([client.connect(), ready])
@@ -52,45 +52,54 @@ async function answering(client: Client, address: RedisAddress): Promise<object>
  * Nobody else can give a link up that died without a word. It is one on which something was asked and nothing answered for so
  * long: longer than any command of ours may take, but for a WAIT, which has connections of its own.
  */
-const LIVELY = { socketTimeout: 10_000 } as const
+const SOCKET_TIMEOUT_OPTION = { socketTimeout: 10_000 } as const
 const HANDSHAKES = {
   full: {},
   minimal: { protocol: 2, enableReadyCheck: false, disableClientInfo: true },
 } as const
 
-function clientFor({ Redis, Cluster }: IoredisModule, address: RedisAddress, handshake: Handshake): Client {
+function createClient(
+  { Redis, Cluster }: IoredisModule,
+  address: RedisAddress,
+  handshake: Handshake,
+): ConnectableIoredis {
   const { hosts, username, password, database: db, family, tlsProfile: profile } = address
   const options = tlsOptions(address.tls)
   const tls = options && { ...options, ...(profile !== undefined && { profile }) }
-  const link = { ...LIVELY, ...HANDSHAKES[handshake], tls, ...(family !== undefined && { family }) }
+  const common = {
+    ...SOCKET_TIMEOUT_OPTION,
+    ...HANDSHAKES[handshake],
+    tls,
+    ...(family !== undefined && { family }),
+  }
   switch (address.kind) {
     case 'server':
-      return new Redis(address.url, { ...link, username, password, lazyConnect: true })
+      return new Redis(address.url, { ...common, username, password, lazyConnect: true })
     case 'socket':
-      return new Redis({ ...link, path: address.path, db, username, password, lazyConnect: true })
+      return new Redis({ ...common, path: address.path, db, username, password, lazyConnect: true })
     case 'sentinel': {
       const { name, sentinel } = address
       const sentinels = { sentinels: hosts, sentinelUsername: sentinel.username, sentinelTLS: tls }
       const passwords = { password, sentinelPassword: sentinel.password }
       const security = { enableTLSForSentinelMode: tls !== undefined }
       return new Redis({
-        ...{ ...sentinels, ...passwords, ...security, ...link },
+        ...{ ...sentinels, ...passwords, ...security, ...common },
         ...{ name, db, username, lazyConnect: true },
       })
     }
     case 'cluster': {
-      if (address.database > 0) throw new UnknownToLibrary(ONE_DATABASE)
-      const redisOptions = { ...link, username, password }
+      if (address.database > 0) throw new UnsupportedAddressError(NO_CLUSTER_DATABASES)
+      const redisOptions = { ...common, username, password }
       if (tls === undefined) return new Cluster(hosts, { lazyConnect: true, redisOptions })
-      const { dnsLookup, ...identity } = seedIdentity()
-      const checked = { ...identity, ...tls }
+      const { dnsLookup, ...verification } = seedVerification()
+      const nodeTls = { ...verification, ...tls }
       return new Cluster(
-        hosts.map((host) => named(host, checked)),
+        hosts.map((host) => withServerName(host, nodeTls)),
         {
           lazyConnect: true,
-          redisOptions: { ...redisOptions, tls: checked },
+          redisOptions: { ...redisOptions, tls: nodeTls },
           dnsLookup,
-          natMap: (node: string) => named(hostAndPort(node), checked),
+          natMap: (node: string) => withServerName(hostAndPort(node), nodeTls),
         },
       )
     }
@@ -98,11 +107,11 @@ function clientFor({ Redis, Cluster }: IoredisModule, address: RedisAddress, han
 }
 
 /** A node with its own SNI name. The options of a node override `redisOptions`. */
-function named(node: Host, tls: NodeTlsOptions): object {
+function withServerName(node: Host, tls: NodeTlsOptions): object {
   return { ...node, tls: { servername: serverNameOf(node.host), ...tls } }
 }
 
-interface SeedIdentity {
+interface SeedVerification {
   readonly dnsLookup: (name: string, done: (error: Error | null, ip: string) => void) => void
   readonly checkServerIdentity: typeof checkServerIdentity
 }
@@ -111,7 +120,7 @@ interface SeedIdentity {
  * A cluster client replaces the names of its seeds with IP addresses, which few certificates list. This accepts a
  * certificate for either the IP address or a name that was resolved to it.
  */
-function seedIdentity(): SeedIdentity {
+function seedVerification(): SeedVerification {
   const resolved = new Map<string, string>()
   return {
     dnsLookup: (name, done) => {

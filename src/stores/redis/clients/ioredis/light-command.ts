@@ -6,7 +6,7 @@ export interface Command {
 }
 
 /** What is used of the client's own commands. */
-interface OwnCommand extends Command {
+interface IoredisCommand extends Command {
   toWritable(stream: unknown): unknown
   transformReply(reply: unknown): unknown
 }
@@ -15,66 +15,71 @@ interface OwnCommand extends Command {
 export type CommandClass = new (name: string, args: readonly string[], raw: boolean) => Command
 
 /** What a command must have by itself. */
-const NEEDED = ['name', 'args', 'promise', 'resolve', 'reject']
+const REQUIRED_FIELDS = ['name', 'args', 'promise', 'resolve', 'reject']
 /** All that commands of ioredis 5 and 6 have. One that has more may depend on it, and is left as it is. */
-const FIELDS: ReadonlySet<string> = new Set([
+const KNOWN_FIELDS: ReadonlySet<string> = new Set([
   ...['name', 'args', 'callback', 'promise', 'resolve', 'reject', 'errorStack', 'transformed'],
   ...['inTransaction', 'isTraced', 'isResolved', 'isSettled', 'replyEncoding', 'protocol', 'replyMapping'],
 ])
 /** What goes before a word of each length. Most words are short, and numbers take long to become text. */
-const HEADS: readonly string[] = Array.from({ length: 128 }, (_, length) => head(length))
-const classes = new WeakMap<object, CommandClass>()
+const BULK_HEADERS: readonly string[] = Array.from({ length: 128 }, (_, length) => bulkHeader(length))
+const classesByPrototype = new WeakMap<object, CommandClass>()
 
 /**
  * Commands for ioredis that cost half as much to make as those of its methods, which look through their arguments
  * again and again. They inherit from the client's own ones, and go out as these do. Undefined: the client's methods have to do.
  */
-export function lightCommands(client: IoredisClient): CommandClass | undefined {
+export function lightCommandClass(client: IoredisClient): CommandClass | undefined {
   // Errors are to show where the command was sent.
   if (client.isCluster === true || client.options.showFriendlyErrorStack === true) return undefined
-  const own = commandOf(client, 'evalsha', ['', 0])
-  if (own === undefined || !isKnown(own)) return undefined
-  const prototype = Object.getPrototypeOf(own) as OwnCommand
-  let made = classes.get(prototype)
-  if (made === undefined) {
-    made = lighter(prototype)
-    classes.set(prototype, made)
+  const original = buildCommand(client, 'evalsha', ['', 0])
+  if (original === undefined || !hasKnownShape(original)) return undefined
+  const prototype = Object.getPrototypeOf(original) as IoredisCommand
+  let LightClass = classesByPrototype.get(prototype)
+  if (LightClass === undefined) {
+    LightClass = defineLightCommand(prototype)
+    classesByPrototype.set(prototype, LightClass)
   }
-  return writesAlike(own, new made('evalsha', ['', '0'], false) as OwnCommand) ? made : undefined
+  return serialisesIdentically(original, new LightClass('evalsha', ['', '0'], false) as IoredisCommand)
+    ? LightClass
+    : undefined
 }
 
-function isKnown(own: OwnCommand): boolean {
-  return Object.keys(own).every((field) => FIELDS.has(field)) && NEEDED.every((field) => field in own)
+function hasKnownShape(command: IoredisCommand): boolean {
+  return (
+    Object.keys(command).every((field) => KNOWN_FIELDS.has(field)) &&
+    REQUIRED_FIELDS.every((field) => field in command)
+  )
 }
 
 /** A try without a server: both are the same command, and must come to the same bytes. */
-function writesAlike(own: OwnCommand, light: OwnCommand): boolean {
-  return String(own.toWritable(undefined)) === String(light.toWritable(undefined))
+function serialisesIdentically(original: IoredisCommand, light: IoredisCommand): boolean {
+  return String(original.toWritable(undefined)) === String(light.toWritable(undefined))
 }
 
 /** Builds a command as the client would, without sending it. Undefined: this version of the client does not allow that. */
-export function commandOf(
+export function buildCommand(
   client: IoredisClient,
   name: string,
   args: readonly unknown[],
-): OwnCommand | undefined {
-  const catching = { options: {}, sendCommand: (made: unknown) => made }
+): IoredisCommand | undefined {
+  const interceptor = { options: {}, sendCommand: (built: unknown) => built }
   try {
-    const command = client.createBuiltinCommand(name).string.call(catching, ...args)
+    const command = client.createBuiltinCommand(name).string.call(interceptor, ...args)
     return isCommand(command) ? command : undefined
   } catch {
     return undefined
   }
 }
 
-function isCommand(value: unknown): value is OwnCommand {
-  const { promise, toWritable, transformReply } = (value ?? {}) as Partial<OwnCommand>
+function isCommand(value: unknown): value is IoredisCommand {
+  const { promise, toWritable, transformReply } = (value ?? {}) as Partial<IoredisCommand>
   return (
     promise instanceof Promise && typeof toWritable === 'function' && typeof transformReply === 'function'
   )
 }
 
-function lighter(own: OwnCommand): CommandClass {
+function defineLightCommand(prototype: IoredisCommand): CommandClass {
   class LightCommand {
     readonly name: string
     readonly args: readonly string[]
@@ -100,7 +105,7 @@ function lighter(own: OwnCommand): CommandClass {
           clearTimeout(this._commandTimeoutTimer)
           this.isResolved = true
           try {
-            resolve(typeof reply === 'number' ? reply : own.transformReply.call(this, reply))
+            resolve(typeof reply === 'number' ? reply : prototype.transformReply.call(this, reply))
           } catch (error) {
             reject(error as Error)
           }
@@ -114,23 +119,23 @@ function lighter(own: OwnCommand): CommandClass {
 
     toWritable(stream: unknown): unknown {
       const { name, args } = this
-      let text = `*${String(args.length + 1)}${headOf(name)}${name}`
-      for (const word of args) text += headOf(word) + word
+      let text = `*${String(args.length + 1)}${bulkHeaderOf(name)}${name}`
+      for (const arg of args) text += bulkHeaderOf(arg) + arg
       text += '\r\n'
       // Lengths are those in bytes.
-      return Buffer.byteLength(text) === text.length ? text : own.toWritable.call(this, stream)
+      return Buffer.byteLength(text) === text.length ? text : prototype.toWritable.call(this, stream)
     }
   }
   // Whatever a later version of the client asks a command for is there.
-  Object.setPrototypeOf(LightCommand.prototype, own)
+  Object.setPrototypeOf(LightCommand.prototype, prototype)
   return LightCommand
 }
 
-function headOf({ length }: string): string {
-  return HEADS[length] ?? head(length)
+function bulkHeaderOf({ length }: string): string {
+  return BULK_HEADERS[length] ?? bulkHeader(length)
 }
 
 /** With the end of the word before. */
-function head(length: number): string {
+function bulkHeader(length: number): string {
   return `\r\n$${String(length)}\r\n`
 }

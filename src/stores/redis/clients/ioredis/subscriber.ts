@@ -1,9 +1,9 @@
 import type { IoredisClient } from './client.js'
-import { duplicateTo, ONE_LINK, openOwn } from './dedicated-connection.js'
+import { duplicateTo, NO_RECONNECT_OPTIONS, connectDedicated } from './dedicated-connection.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from '../adapter.js'
 import { untilState } from '../shared/ready-watcher.js'
 import type { LinkHandlers, OpenLink, SubscriberLink } from '../../../../engine/subscriptions/subscriber.js'
-import { redisSubscriber, unlessHangingUp } from '../shared/subscriber.js'
+import { redisSubscriber, withHangUpDetection } from '../shared/subscriber.js'
 
 /** A subscriber over connections of our own (in a cluster to any node, or to one), with the settings of the user's client. */
 export function ioredisSubscriber(
@@ -12,18 +12,23 @@ export function ioredisSubscriber(
   address?: string,
 ): SubscriberPort {
   const open = (): IoredisClient =>
-    address === undefined ? sourceOf(client).duplicate(ONE_LINK) : duplicateTo(client, address, ONE_LINK)
-  const openLink: OpenLink = (handlers) => new OwnLink(open(), handlers)
-  return redisSubscriber(client.isCluster === true ? openLink : unlessHangingUp(client, openLink), events)
+    address === undefined
+      ? clientToDuplicate(client).duplicate(NO_RECONNECT_OPTIONS)
+      : duplicateTo(client, address, NO_RECONNECT_OPTIONS)
+  const openConnection: OpenLink = (handlers) => new IoredisDedicatedSubscriber(open(), handlers)
+  return redisSubscriber(
+    client.isCluster === true ? openConnection : withHangUpDetection(client, openConnection),
+    events,
+  )
 }
 
 /** A subscriber over a client that the user keeps for messages. It is not closed. */
 export function ioredisSubscriberFrom(client: IoredisClient, events: SubscriberEvents): SubscriberPort {
-  return redisSubscriber((handlers) => new UsersLink(client, handlers), events)
+  return redisSubscriber((handlers) => new IoredisUserSubscriber(client, handlers), events)
 }
 
 /** In a cluster every node delivers all messages, so that any will do; a fresh one is drawn for each link. */
-function sourceOf(client: IoredisClient): IoredisClient {
+function clientToDuplicate(client: IoredisClient): IoredisClient {
   const nodes = client.nodes?.()
   if (nodes === undefined) return client
   const node = nodes[Math.floor(Math.random() * nodes.length)]
@@ -31,7 +36,7 @@ function sourceOf(client: IoredisClient): IoredisClient {
   return node
 }
 
-class OwnLink implements SubscriberLink {
+class IoredisDedicatedSubscriber implements SubscriberLink {
   readonly ready: Promise<unknown>
   readonly #client: IoredisClient
   #lastError: unknown
@@ -70,7 +75,7 @@ class OwnLink implements SubscriberLink {
   }
 
   async #open(handlers: LinkHandlers): Promise<void> {
-    await openOwn(this.#client)
+    await connectDedicated(this.#client)
     this.#client.on('end', () => {
       handlers.onDrop(this.#lastError ?? new Error('The subscriber link was closed'))
     })
@@ -78,7 +83,7 @@ class OwnLink implements SubscriberLink {
 }
 
 /** The user's own subscriber, which reconnects by itself: a link lasts from one connection loss to the next. */
-class UsersLink implements SubscriberLink {
+class IoredisUserSubscriber implements SubscriberLink {
   readonly ready: Promise<unknown>
   readonly #client: IoredisClient
   readonly #handlers: LinkHandlers

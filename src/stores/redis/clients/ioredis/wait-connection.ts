@@ -1,26 +1,30 @@
-import type { RawReply, Readiness, ScriptCall, ServerLink } from '../adapter.js'
+import type { RawReply, Readiness, ScriptCall, ServerConnection } from '../adapter.js'
 import { hostAndPort, normalise } from '../replies.js'
-import type { WaitLink, WaitLinkSource } from '../shared/wait-pool.js'
+import type { WaitConnection, WaitConnectionSource } from '../shared/wait-pool.js'
 import type { IoredisClient } from './client.js'
-import { duplicateTo, ONE_LINK, openOwn } from './dedicated-connection.js'
-import { ioredisPrimaries } from './topology.js'
+import { duplicateTo, NO_RECONNECT_OPTIONS, connectDedicated } from './dedicated-connection.js'
+import { ioredisPrimaryLocator } from './topology.js'
 
 /** Makes connections with the settings of the user's client. */
-export function ioredisWaitLinks(client: IoredisClient, now: () => number): WaitLinkSource {
+export function ioredisWaitSource(client: IoredisClient, now: () => number): WaitConnectionSource {
   return {
-    ...ioredisPrimaries(client),
-    open: (address) => new IoredisWaitLink(client, () => openTo(client, address), now),
+    ...ioredisPrimaryLocator(client),
+    open: (address) => new IoredisWaitConnection(client, () => duplicateForPrimary(client, address), now),
   }
 }
 
 /** A connection of our own to any server. */
-export function ioredisLink(client: IoredisClient, address: string, now: () => number): ServerLink {
-  return new IoredisWaitLink(client, () => openAt(client, address), now)
+export function openIoredisConnection(
+  client: IoredisClient,
+  address: string,
+  now: () => number,
+): ServerConnection {
+  return new IoredisWaitConnection(client, () => duplicateForServer(client, address), now)
 }
 
-class IoredisWaitLink implements WaitLink {
+class IoredisWaitConnection implements WaitConnection {
   readonly cluster: boolean
-  readonly epoch = 0
+  readonly connectionGeneration = 0
   readonly now: () => number
   readonly ready: Promise<unknown>
   readonly #client: IoredisClient
@@ -29,7 +33,7 @@ class IoredisWaitLink implements WaitLink {
     this.cluster = isCluster === true
     this.now = now
     this.#client = open()
-    this.ready = openOwn(this.#client)
+    this.ready = connectDedicated(this.#client)
   }
 
   get readiness(): Readiness {
@@ -62,14 +66,14 @@ class IoredisWaitLink implements WaitLink {
   }
 }
 
-const LINK = { ...ONE_LINK, stringNumbers: false }
+const WAIT_OPTIONS = { ...NO_RECONNECT_OPTIONS, stringNumbers: false }
 
-function openAt(client: IoredisClient, address: string): IoredisClient {
-  if (client.nodes !== undefined) return duplicateTo(client, address, LINK)
-  return client.duplicate({ ...LINK, ...hostAndPort(address), path: null, sentinels: null })
+function duplicateForServer(client: IoredisClient, address: string): IoredisClient {
+  if (client.nodes !== undefined) return duplicateTo(client, address, WAIT_OPTIONS)
+  return client.duplicate({ ...WAIT_OPTIONS, ...hostAndPort(address), path: null, sentinels: null })
 }
 
-function openTo(client: IoredisClient, address: string): IoredisClient {
+function duplicateForPrimary(client: IoredisClient, address: string): IoredisClient {
   const db = client.nodes === undefined ? { db: client.condition?.select ?? client.options.db ?? 0 } : {}
-  return duplicateTo(client, address, { ...LINK, ...db })
+  return duplicateTo(client, address, { ...WAIT_OPTIONS, ...db })
 }

@@ -1,7 +1,7 @@
 import type { IoredisClient } from './client.js'
 
 /** With 64 callers at once, 8, 16 and 32 gave 0.92, 1.03 and 1.07 of the floor's rate, and all in one write 0.70. */
-const WORDS_PER_WRITE = 128
+const ARGS_PER_WRITE = 128
 
 /** A stream that keeps what is written until it is told to go on. */
 interface Corkable {
@@ -14,26 +14,26 @@ interface Corkable {
  * than all the rest. The first one goes at once and the others in pieces, so that the server is at work
  * while the next piece is made.
  */
-export class Writes {
+export class WriteBatcher {
   /** Commands of this turn. */
-  #gathered = 0
+  #commandsThisTick = 0
   /** Their words since the last write. */
-  #words = 0
+  #unflushedArgs = 0
   /** The client may have another stream by the time that this one is to go on. */
   #corked: Corkable | undefined
 
   /** A command is about to be sent. */
-  begin(client: IoredisClient): void {
-    const before = this.#gathered++
-    if (before === 0) process.nextTick(this.#end)
+  beforeSend(client: IoredisClient): void {
+    const before = this.#commandsThisTick++
+    if (before === 0) process.nextTick(this.#flush)
     else if (before === 1) this.#cork(client.stream)
   }
 
   /** A command of so many words was sent. */
-  sent(words: number): void {
-    this.#words += words
-    if (this.#corked === undefined || this.#words < WORDS_PER_WRITE) return
-    this.#words = 0
+  afterSend(argCount: number): void {
+    this.#unflushedArgs += argCount
+    if (this.#corked === undefined || this.#unflushedArgs < ARGS_PER_WRITE) return
+    this.#unflushedArgs = 0
     this.#corked.uncork()
     this.#corked.cork()
   }
@@ -44,11 +44,11 @@ export class Writes {
     this.#corked = stream
   }
 
-  readonly #end = (): void => {
+  readonly #flush = (): void => {
     this.#corked?.uncork()
     this.#corked = undefined
-    this.#gathered = 0
-    this.#words = 0
+    this.#commandsThisTick = 0
+    this.#unflushedArgs = 0
   }
 }
 

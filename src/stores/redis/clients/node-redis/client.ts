@@ -19,7 +19,7 @@ export interface SendOptions {
   readonly abortSignal?: AbortSignal
 }
 
-interface Shared {
+interface NodeRedisBase {
   readonly isOpen: boolean
   /** Clusters of version 5 and pools have none. */
   readonly isReady?: boolean | undefined
@@ -32,7 +32,7 @@ interface Shared {
 }
 
 /** What is used of a client of node-redis 5 or 6. */
-export interface NodeRedisClient extends Shared {
+export interface NodeRedisClient extends NodeRedisBase {
   readonly isPubSubActive: boolean
   readonly socketEpoch?: number | undefined
   /** Internal to the library, which names its clients so to whoever traces them. */
@@ -56,7 +56,7 @@ export interface NodeRedisClient extends Shared {
 export type MessageListener = (payload: string, channel: string) => void
 
 /** What is used of a cluster client. */
-export interface NodeRedisCluster extends Shared {
+export interface NodeRedisCluster extends NodeRedisBase {
   readonly masters: readonly NodeRedisNode[]
   readonly slots: readonly ({ readonly master: NodeRedisNode } | undefined)[]
   /** Internal to the library. */
@@ -88,7 +88,7 @@ export interface NodeRedisNode {
 }
 
 /** What is used of a Sentinel client. */
-export interface NodeRedisSentinel extends Shared {
+export interface NodeRedisSentinel extends NodeRedisBase {
   /** Hands over the client of the primary. Internal to the library. */
   _execute?<T>(readOnly: boolean, task: (client: NodeRedisClient) => Promise<T>): Promise<T>
   getMasterNode(): unknown
@@ -105,7 +105,7 @@ export interface NodeRedisSentinel extends Shared {
 export type SentinelLease = Pick<NodeRedisSentinel, 'sendCommand'>
 
 /** What is used of a pool. */
-export interface NodeRedisPool extends Shared {
+export interface NodeRedisPool extends NodeRedisBase {
   execute<T>(task: (client: NodeRedisClient) => T): Promise<Awaited<T>>
   sendCommand(args: readonly string[], options: SendOptions): Promise<unknown>
 }
@@ -115,15 +115,15 @@ export type AnyNodeRedis = NodeRedisClient | NodeRedisCluster | NodeRedisSentine
 
 /** Whether something looks like a client, cluster, Sentinel client or pool of node-redis. */
 export function isNodeRedis(client: object): client is AnyNodeRedis {
-  return hasShape(client) && hasMethods(client, ['destroy'])
+  return hasNodeRedisShape(client) && hasMethods(client, ['destroy'])
 }
 
 /** Whether it is a client or cluster of node-redis 4. It answers in other forms, and has no `destroy` yet. */
 export function isNodeRedis4(client: object): boolean {
-  return hasShape(client) && hasMethods(client, ['disconnect']) && !hasMethods(client, ['destroy'])
+  return hasNodeRedisShape(client) && hasMethods(client, ['disconnect']) && !hasMethods(client, ['destroy'])
 }
 
-function hasShape(client: object): boolean {
+function hasNodeRedisShape(client: object): boolean {
   return (
     'isOpen' in client &&
     typeof client.isOpen === 'boolean' &&

@@ -2,11 +2,11 @@ import type { Credentials, RedisAddress } from '../../../address/redis.js'
 import type { Host } from '../../../address/syntax.js'
 import { serverNameOf, tlsOptions } from '../../../address/tls-options.js'
 import { hostAndPort } from '../replies.js'
-import { troublesOf, type Handshake } from '../shared/connect-errors.js'
-import type { Opening } from '../connect.js'
+import { watchConnectErrors, type Handshake } from '../shared/connect-errors.js'
+import type { PendingClient } from '../connect.js'
 import { defaultsToResp3 } from './client.js'
 
-interface Client {
+interface ConnectableNodeRedis {
   connect(): Promise<unknown>
   on(event: 'error', listener: (error: unknown) => void): unknown
   destroy(): unknown
@@ -14,11 +14,11 @@ interface Client {
 
 /** What is used of the package redis. */
 export interface NodeRedisModule {
-  createClient(options: object): Client & { ping(): Promise<unknown> }
-  createSentinel(options: object): Client & {
+  createClient(options: object): ConnectableNodeRedis & { ping(): Promise<unknown> }
+  createSentinel(options: object): ConnectableNodeRedis & {
     sendCommand(readOnly: boolean, args: readonly string[]): Promise<unknown>
   }
-  createCluster(options: object): Client & {
+  createCluster(options: object): ConnectableNodeRedis & {
     sendCommand(firstKey: undefined, readOnly: boolean, args: readonly string[]): Promise<unknown>
   }
 }
@@ -28,42 +28,50 @@ export function openNodeRedis(
   library: NodeRedisModule,
   address: RedisAddress,
   handshake: Handshake = 'full',
-): Opening {
-  const { client, ping } = clientFor(library, address, handshake === 'full' ? {} : minimalHandshake(library))
-  const troubles = troublesOf(client, address)
-  const answering = async (): Promise<object> => {
+): PendingClient {
+  const { client, ping } = createClient(
+    library,
+    address,
+    handshake === 'full' ? {} : minimalHandshake(library),
+  )
+  const errors = watchConnectErrors(client, address)
+  const connectAndPing = async (): Promise<object> => {
     await client.connect()
     await ping()
     return client
   }
-  return { client: answering(), troubles, close: () => destroyed(client) }
+  return { client: connectAndPing(), errors, close: () => destroyQuietly(client) }
 }
 
 /** Version 5 sends HELLO if `RESP` is set at all, and version 6 unless it is 2. */
 function minimalHandshake(library: NodeRedisModule): object {
   const unconnected = library.createClient({})
-  void destroyed(unconnected)
+  void destroyQuietly(unconnected)
   return { disableClientInfo: true, ...(defaultsToResp3(unconnected) && { RESP: 2 }) }
 }
 
-interface Made {
-  readonly client: Client
+interface CreatedClient {
+  readonly client: ConnectableNodeRedis
   readonly ping: () => Promise<unknown>
 }
 
-function clientFor(library: NodeRedisModule, address: RedisAddress, handshake: object): Made {
+function createClient(library: NodeRedisModule, address: RedisAddress, handshake: object): CreatedClient {
   const { hosts, database, family } = address
   const tls = tlsOptions(address.tls)
   const socket = { ...(tls && { ...tls, tls: true }), ...(family !== undefined && { family }) }
   // node-redis writes into the object that it is given.
-  const options = (who: Credentials): object => ({ ...handshake, ...given(who), socket: { ...socket } })
+  const options = (credentials: Credentials): object => ({
+    ...handshake,
+    ...definedCredentials(credentials),
+    socket: { ...socket },
+  })
   switch (address.kind) {
     case 'server':
     case 'socket': {
       const client = library.createClient(
         address.kind === 'server'
           ? { ...handshake, ...serverOptions(address, socket) }
-          : { ...handshake, ...given(address), database, socket: { path: address.path } },
+          : { ...handshake, ...definedCredentials(address), database, socket: { path: address.path } },
       )
       return { client, ping: () => client.ping() }
     }
@@ -101,17 +109,17 @@ function serverOptions(address: Extract<RedisAddress, { kind: 'server' }>, socke
   const { url, hosts, database } = address
   const ipv6 = hosts.find(({ host }) => host.includes(':'))
   const target = ipv6 === undefined ? { url, socket } : { database, socket: { ...socket, ...ipv6 } }
-  return { ...given(address), ...target }
+  return { ...definedCredentials(address), ...target }
 }
 
-function given({ username, password }: Credentials): Credentials {
+function definedCredentials({ username, password }: Credentials): Credentials {
   return {
     ...(username !== undefined && { username }),
     ...(password !== undefined && { password }),
   }
 }
 
-function destroyed(client: Client): Promise<void> {
+function destroyQuietly(client: ConnectableNodeRedis): Promise<void> {
   try {
     client.destroy()
   } catch {

@@ -5,17 +5,22 @@ import { isCluster, isNodeRedis, isPool, isSentinel, type AnyNodeRedis } from '.
  * Whether a client of node-redis has several databases and chooses by itself which one it sends to. A lock that is held in
  * one of them is free in the next, and the client's own events come too late to prevent two holders.
  */
-export function hasSeveralDatabases(client: object): boolean {
+export function isMultiDbClient(client: object): boolean {
   const manager: unknown = Reflect.get(client, '_mgr')
   if (typeof manager === 'object' && manager !== null && 'activeDatabase' in manager) return true
   // Internal to the library. Where it is not there, the client is asked, if it may be one.
-  return isMadeOfForwarders(client) && hasController(client)
+  return hasMultiDbShape(client) && hasController(client)
 }
 
 /** Whether it has the methods that reach all databases by its class, and those that reach one of them on itself. */
-function isMadeOfForwarders(client: object): boolean {
-  const kind: unknown = Object.getPrototypeOf(client)
-  return typeof kind === 'object' && kind !== null && 'connect' in kind && !('sendCommand' in kind)
+function hasMultiDbShape(client: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(client)
+  return (
+    typeof prototype === 'object' &&
+    prototype !== null &&
+    'connect' in prototype &&
+    !('sendCommand' in prototype)
+  )
 }
 
 /** What such a client documents of its `duplicate()`: it makes the pair that `createMultiDbClient` does. */
@@ -35,16 +40,16 @@ function hasController(client: object): boolean {
  * What a client with several databases is, and what to give instead; also of the pair with its controller, as the library
  * returns it. Undefined for anything else.
  */
-export function describeSeveralDatabases(value: object): string | undefined {
+export function describeMultiDbClient(value: object): string | undefined {
   const client: unknown = 'controller' in value ? Reflect.get(value, 'client') : value
-  if (typeof client !== 'object' || client === null || !isNodeRedis(client) || !hasSeveralDatabases(client))
+  if (typeof client !== 'object' || client === null || !isNodeRedis(client) || !isMultiDbClient(client))
     return undefined
-  const form = formOf(client)
-  return `a client of createMultiDb${form}, which may switch to a database where the locks that you hold are free: give one of create${form}`
+  const suffix = factorySuffix(client)
+  return `a client of createMultiDb${suffix}, which may switch to a database where the locks that you hold are free: give one of create${suffix}`
 }
 
 /** Names the form of a client after the function that creates it. */
-function formOf(client: AnyNodeRedis): string {
+function factorySuffix(client: AnyNodeRedis): string {
   if (isCluster(client)) return 'Cluster'
   if (isSentinel(client)) return 'Sentinel'
   return isPool(client) ? 'ClientPool' : 'Client'

@@ -9,7 +9,7 @@ const NO_MAPPING = { typeMapping: undefined } as const
  * dropped, though it may have been executed.
  */
 export function sendOnce(sentinel: NodeRedisSentinel, args: readonly string[]): Promise<unknown> {
-  if (sentinel._execute === undefined) return sendBySignal(sentinel, args)
+  if (sentinel._execute === undefined) return sendOnceWithSignal(sentinel, args)
   let failure: Error | undefined
   return sentinel._execute(false, async (primary) => {
     if (failure !== undefined) throw failure
@@ -24,16 +24,16 @@ export function sendOnce(sentinel: NodeRedisSentinel, args: readonly string[]): 
 }
 
 /** Sends a command at most once where the client does not hand its connection over: here a replica's answer counts as an unknown outcome, too. */
-async function sendBySignal(
+async function sendOnceWithSignal(
   sentinel: Pick<NodeRedisSentinel, 'sendCommand'>,
   args: readonly string[],
 ): Promise<unknown> {
-  const attempt = new OneAttempt()
+  const attempt = new SingleAttempt()
   try {
     return await sentinel.sendCommand(false, args, attempt.options)
   } catch (error) {
     // The library's own words would say that nothing was sent.
-    throw attempt.repeated ? new Error('The link to the primary was lost before the answer') : error
+    throw attempt.retryPrevented ? new Error('The link to the primary was lost before the answer') : error
   }
 }
 
@@ -41,23 +41,23 @@ async function sendBySignal(
  * Options that let a command out once, where the client would try again by itself: before each attempt it asks the signal
  * whether the command is still wanted, and it listens to the signal of one that it has taken.
  */
-export class OneAttempt {
+export class SingleAttempt {
   readonly options: SendOptions
   /** The client would have sent it again. */
-  repeated = false
-  #taken = false
+  retryPrevented = false
+  #queued = false
 
   constructor() {
-    const isTaken = (): boolean => {
-      this.repeated ||= this.#taken
-      return this.#taken
+    const isQueued = (): boolean => {
+      this.retryPrevented ||= this.#queued
+      return this.#queued
     }
-    const take = (): void => {
-      this.#taken = true
+    const markQueued = (): void => {
+      this.#queued = true
     }
     const abortSignal = Object.defineProperties(new AbortController().signal, {
-      aborted: { get: isTaken },
-      addEventListener: { value: take },
+      aborted: { get: isQueued },
+      addEventListener: { value: markQueued },
       removeEventListener: { value: () => undefined },
     })
     this.options = { ...NO_MAPPING, abortSignal }

@@ -1,30 +1,30 @@
-import type { WaitLink } from '../shared/wait-pool.js'
+import type { WaitConnection } from '../shared/wait-pool.js'
 import type { NodeRedisSentinel, SentinelLease } from './client.js'
-import { OneAttempt } from './send-once.js'
+import { SingleAttempt } from './send-once.js'
 import type { RawReply, Readiness, ScriptCall } from '../adapter.js'
 import { normalise } from '../replies.js'
 
-const NO_COPY =
+const CANNOT_DUPLICATE =
   'this Sentinel client of node-redis cannot be copied: set `replication: { acks: 0 }`, or give a client of version 6'
 
 /**
  * A connection for WAIT of a Sentinel client that hands over no connection to copy: a second client like it, of which one
  * connection is kept. That client keeps the process alive until it is closed.
  */
-export class SentinelWaitLink implements WaitLink {
+export class SentinelWaitConnection implements WaitConnection {
   readonly cluster = false
-  readonly epoch = 0
+  readonly connectionGeneration = 0
   readonly now: () => number
   readonly ready: Promise<unknown>
   readonly #client: NodeRedisSentinel
   #lease: SentinelLease | undefined
   /** What the server calls the connection. */
-  #id: unknown
+  #clientId: unknown
   #closed = false
 
   constructor(source: NodeRedisSentinel, now: () => number) {
     const client = source.duplicate?.({ masterPoolSize: 1, replicaPoolSize: 0 })
-    if (client === undefined) throw new Error(NO_COPY)
+    if (client === undefined) throw new Error(CANNOT_DUPLICATE)
     this.now = now
     this.#client = client
     this.#client.on('error', () => undefined)
@@ -32,7 +32,7 @@ export class SentinelWaitLink implements WaitLink {
   }
 
   get readiness(): Readiness {
-    return this.#closed || this.#id === undefined || this.#client.isReady !== true ? 'closed' : 'ready'
+    return this.#closed || this.#clientId === undefined || this.#client.isReady !== true ? 'closed' : 'ready'
   }
 
   evalsha({ script, keys, args }: ScriptCall): Promise<unknown> {
@@ -46,7 +46,7 @@ export class SentinelWaitLink implements WaitLink {
   /** The client may open another connection at any time, on which WAIT counts replicas that have confirmed nothing. */
   async command(args: readonly string[]): Promise<unknown> {
     const [reply, id] = await Promise.all([this.#send(args), this.#send(['CLIENT', 'ID'])])
-    if (id !== this.#id) throw new Error('The client has changed its connection')
+    if (id !== this.#clientId) throw new Error('The client has changed its connection')
     return reply
   }
 
@@ -68,11 +68,11 @@ export class SentinelWaitLink implements WaitLink {
   async #open(): Promise<void> {
     await this.#client.connect()
     this.#lease = await this.#client.acquire()
-    this.#id = await this.#send(['CLIENT', 'ID'])
+    this.#clientId = await this.#send(['CLIENT', 'ID'])
   }
 
   #send(args: readonly string[]): Promise<unknown> {
     if (this.#lease === undefined) throw new Error('The client is offline')
-    return this.#lease.sendCommand(false, args, new OneAttempt().options)
+    return this.#lease.sendCommand(false, args, new SingleAttempt().options)
   }
 }

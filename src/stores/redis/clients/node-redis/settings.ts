@@ -2,20 +2,20 @@ import { isCluster, isPool, isSentinel, type AnyNodeRedis } from './client.js'
 import type { ClientSetting } from '../adapter.js'
 
 /** The settings that matter to work under locks; those of a cluster's nodes stand apart. */
-interface Settings {
+interface NodeRedisSettings {
   readonly disableOfflineQueue?: unknown
   readonly commandOptions?: { readonly timeout?: unknown } | undefined
   readonly socket?: { readonly reconnectStrategy?: unknown; readonly socketTimeout?: unknown } | undefined
-  readonly defaults?: Settings | undefined
+  readonly defaults?: NodeRedisSettings | undefined
 }
 
 /** Settings of a client or cluster of node-redis that hurt work under locks; a pool or a Sentinel client does not tell any. */
-export function nodeRedisSettings(client: AnyNodeRedis, keyPrefix: string): readonly ClientSetting[] {
+export function harmfulNodeRedisSettings(client: AnyNodeRedis, keyPrefix: string): readonly ClientSetting[] {
   const found: ClientSetting[] = []
   const prefixed = { hurt: 'key-prefix', setting: `keyPrefix: ${keyPrefix}` } as const
   if (keyPrefix !== '') found.push({ ...prefixed, better: "Holdfast's own keyPrefix" })
   const settings = settingsOf(client)
-  if (settings === undefined) return [...found, UNTOLD]
+  if (settings === undefined) return [...found, UNKNOWN_SETTINGS]
   const { disableOfflineQueue, commandOptions, socket } = settings
   if (disableOfflineQueue !== true) found.push(OFFLINE_QUEUE)
   if (commandOptions?.timeout === undefined && socket?.socketTimeout === undefined) found.push(NO_TIMEOUT)
@@ -39,15 +39,15 @@ const NO_RECONNECT: ClientSetting = {
   better: 'the usual socket.reconnectStrategy',
 }
 
-const UNTOLD: ClientSetting = {
+const UNKNOWN_SETTINGS: ClientSetting = {
   hurt: 'untold',
   setting: 'settings that it does not tell, as a pool or a Sentinel client',
   better:
     'disableOfflineQueue: true and commandOptions: { timeout: 5000 }, and leave socket.reconnectStrategy as it is',
 }
 
-function settingsOf(client: AnyNodeRedis): Settings | undefined {
+function settingsOf(client: AnyNodeRedis): NodeRedisSettings | undefined {
   if (isPool(client) || isSentinel(client)) return undefined
-  const options: Settings = client.options ?? {}
+  const options: NodeRedisSettings = client.options ?? {}
   return isCluster(client) ? (options.defaults ?? {}) : options
 }

@@ -1,13 +1,13 @@
 import * as diagnostics from 'node:diagnostics_channel'
 import { errorMonitor } from 'node:events'
 import { isCluster, type AnyNodeRedis, type MessageListener, type NodeRedisClient } from './client.js'
-import { duplicateOf } from './dedicated-connection.js'
+import { duplicateClient } from './dedicated-connection.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from '../adapter.js'
 import { untilState } from '../shared/ready-watcher.js'
 import type { LinkHandlers, OpenLink, SubscriberLink } from '../../../../engine/subscriptions/subscriber.js'
-import { redisSubscriber, unlessHangingUp } from '../shared/subscriber.js'
+import { redisSubscriber, withHangUpDetection } from '../shared/subscriber.js'
 
-const AS_IT_IS = { typeMapping: undefined } as const
+const NO_MAPPING = { typeMapping: undefined } as const
 
 /** A subscriber over connections of our own (in a cluster to any node, or to one), with the settings of the user's client. */
 export function nodeRedisSubscriber(
@@ -15,41 +15,43 @@ export function nodeRedisSubscriber(
   events: SubscriberEvents,
   address?: string,
 ): SubscriberPort {
-  const open: OpenLink = (handlers) => new OwnLink(client, handlers, address)
-  return redisSubscriber(isCluster(client) ? open : unlessHangingUp(client, open), events)
+  const open: OpenLink = (handlers) => new NodeRedisDedicatedSubscriber(client, handlers, address)
+  return redisSubscriber(isCluster(client) ? open : withHangUpDetection(client, open), events)
 }
 
 /** A subscriber over a client that the user keeps for messages. It is not closed. */
 export function nodeRedisSubscriberFrom(client: NodeRedisClient, events: SubscriberEvents): SubscriberPort {
-  const relay = new Relay()
-  return redisSubscriber((handlers) => new UsersLink(client, relay, handlers), events)
+  const relay = new MessageRelay()
+  return redisSubscriber((handlers) => new NodeRedisUserSubscriber(client, relay, handlers), events)
 }
 
-class OwnLink implements SubscriberLink {
+class NodeRedisDedicatedSubscriber implements SubscriberLink {
   readonly ready: Promise<unknown>
   readonly #handlers: LinkHandlers
-  readonly #listeners: Listeners
+  readonly #listeners: MessageListeners
   #client: NodeRedisClient | undefined
   #lastError: unknown
   #closed = false
 
   constructor(source: AnyNodeRedis, handlers: LinkHandlers, address: string | undefined) {
     this.#handlers = handlers
-    this.#listeners = new Listeners(() => handlers)
+    this.#listeners = new MessageListeners(() => handlers)
     this.ready = this.#open(source, address)
   }
 
   async subscribe(channel: string, kind: ChannelKind): Promise<void> {
-    if (this.#client !== undefined) await subscribe(this.#client, this.#listeners.of(channel, kind))
+    if (this.#client !== undefined)
+      await subscribe(this.#client, this.#listeners.registrationFor(channel, kind))
   }
 
   async unsubscribe(channel: string, kind: ChannelKind): Promise<void> {
     // With the listener: without it, a subscription that is asked for meanwhile would be lost.
-    if (this.#client?.isReady === true) await unsubscribe(this.#client, this.#listeners.of(channel, kind))
+    if (this.#client?.isReady === true)
+      await unsubscribe(this.#client, this.#listeners.registrationFor(channel, kind))
   }
 
   async ping(): Promise<void> {
-    await this.#client?.sendCommand(['PING'], AS_IT_IS)
+    await this.#client?.sendCommand(['PING'], NO_MAPPING)
   }
 
   close(): void {
@@ -63,7 +65,7 @@ class OwnLink implements SubscriberLink {
   }
 
   async #open(source: AnyNodeRedis, address: string | undefined): Promise<void> {
-    const client = await duplicateOf(source, address)
+    const client = await duplicateClient(source, address)
     if (this.#closed) throw new Error('The subscriber link was closed')
     this.#client = client
     client.on('error', (error: unknown) => {
@@ -78,32 +80,32 @@ class OwnLink implements SubscriberLink {
 }
 
 /** A channel or pattern with the listener that the client knows for it. */
-interface Listening {
+interface ListenerRegistration {
   readonly name: string
   readonly kind: ChannelKind
   readonly listener: MessageListener
 }
 
 /** One listener for all channels and one for each pattern, since the client does not tell patterns. */
-class Listeners {
+class MessageListeners {
   readonly #target: () => LinkHandlers | undefined
-  readonly #ofPattern = new Map<string, MessageListener>()
+  readonly #byPattern = new Map<string, MessageListener>()
 
   constructor(target: () => LinkHandlers | undefined) {
     this.#target = target
   }
 
-  of(name: string, kind: ChannelKind): Listening {
+  registrationFor(name: string, kind: ChannelKind): ListenerRegistration {
     return { name, kind, listener: kind === 'pattern' ? this.#forPattern(name) : this.#onMessage }
   }
 
   #forPattern(pattern: string): MessageListener {
     const listener =
-      this.#ofPattern.get(pattern) ??
+      this.#byPattern.get(pattern) ??
       ((payload: string, channel: string): void => {
         this.#target()?.onMessage(channel, payload, pattern)
       })
-    this.#ofPattern.set(pattern, listener)
+    this.#byPattern.set(pattern, listener)
     return listener
   }
 
@@ -113,22 +115,22 @@ class Listeners {
 }
 
 /** The listeners that the user's client knows. They are the same for all links, as the client keeps its listeners. */
-class Relay {
+class MessageRelay {
   target: LinkHandlers | undefined
-  readonly listeners: Listeners = new Listeners(() => this.target)
-  readonly listening = new Map<string, Listening>()
+  readonly listeners: MessageListeners = new MessageListeners(() => this.target)
+  readonly registrations = new Map<string, ListenerRegistration>()
 }
 
 /** The user's own subscriber, which reconnects by itself: a link lasts from one connection loss to the next. */
-class UsersLink implements SubscriberLink {
+class NodeRedisUserSubscriber implements SubscriberLink {
   readonly ready: Promise<unknown>
   readonly #client: NodeRedisClient
-  readonly #relay: Relay
+  readonly #relay: MessageRelay
   readonly #handlers: LinkHandlers
   #stopWatching: () => void = () => undefined
   #closed = false
 
-  constructor(client: NodeRedisClient, relay: Relay, handlers: LinkHandlers) {
+  constructor(client: NodeRedisClient, relay: MessageRelay, handlers: LinkHandlers) {
     this.#client = client
     this.#relay = relay
     this.#handlers = handlers
@@ -136,27 +138,27 @@ class UsersLink implements SubscriberLink {
   }
 
   subscribe(channel: string, kind: ChannelKind): Promise<unknown> {
-    const listening = this.#relay.listeners.of(channel, kind)
-    this.#relay.listening.set(`${kind}:${channel}`, listening)
-    return subscribe(this.#client, listening)
+    const registration = this.#relay.listeners.registrationFor(channel, kind)
+    this.#relay.registrations.set(`${kind}:${channel}`, registration)
+    return subscribe(this.#client, registration)
   }
 
   unsubscribe(channel: string, kind: ChannelKind): Promise<unknown> {
-    this.#relay.listening.delete(`${kind}:${channel}`)
-    return unsubscribe(this.#client, this.#relay.listeners.of(channel, kind))
+    this.#relay.registrations.delete(`${kind}:${channel}`)
+    return unsubscribe(this.#client, this.#relay.listeners.registrationFor(channel, kind))
   }
 
   ping(): Promise<unknown> {
-    return this.#client.sendCommand(['PING'], AS_IT_IS)
+    return this.#client.sendCommand(['PING'], NO_MAPPING)
   }
 
   close(): void {
     this.#closed = true
     this.#relay.target = undefined
-    for (const event of DROP_EVENTS) this.#client.off(event, this.#onTrouble)
+    for (const event of DROP_EVENTS) this.#client.off(event, this.#onPossibleDrop)
     this.#stopWatching()
     if (this.#client.isReady !== true) return
-    for (const { name, kind } of this.#relay.listening.values())
+    for (const { name, kind } of this.#relay.registrations.values())
       this.unsubscribe(name, kind).catch(() => undefined)
   }
 
@@ -164,19 +166,22 @@ class UsersLink implements SubscriberLink {
     await whenSettled(this.#client)
     if (this.#closed || this.#client.isReady !== true) throw new Error('The subscriber client is closed')
     this.#relay.target = this.#handlers
-    for (const event of DROP_EVENTS) this.#client.on(event, this.#onTrouble)
-    this.#stopWatching = onMove(this.#client, () => {
+    for (const event of DROP_EVENTS) this.#client.on(event, this.#onPossibleDrop)
+    this.#stopWatching = onHandoff(this.#client, () => {
       this.#handlers.onDrop(new Error('The subscriber client has changed its connection'))
     })
   }
 
-  readonly #onTrouble = (cause: unknown): void => {
+  readonly #onPossibleDrop = (cause: unknown): void => {
     if (this.#client.isReady === true) return
     this.#handlers.onDrop(cause ?? new Error('The link of the subscriber client is down'))
   }
 }
 
-function subscribe(client: NodeRedisClient, { name, kind, listener }: Listening): Promise<unknown> {
+function subscribe(
+  client: NodeRedisClient,
+  { name, kind, listener }: ListenerRegistration,
+): Promise<unknown> {
   switch (kind) {
     case 'channel':
       return client.subscribe(name, listener)
@@ -187,7 +192,10 @@ function subscribe(client: NodeRedisClient, { name, kind, listener }: Listening)
   }
 }
 
-function unsubscribe(client: NodeRedisClient, { name, kind, listener }: Listening): Promise<unknown> {
+function unsubscribe(
+  client: NodeRedisClient,
+  { name, kind, listener }: ListenerRegistration,
+): Promise<unknown> {
   switch (kind) {
     case 'channel':
       return client.unsubscribe(name, listener)
@@ -206,21 +214,21 @@ function whenSettled(client: NodeRedisClient): Promise<void> {
   return untilState(client, events, () => !client.isOpen || client.isReady === true)
 }
 
-const MOVED = 'node-redis:connection:handoff'
+const HANDOFF_CHANNEL = 'node-redis:connection:handoff'
 
 /**
  * Calls back when a client of node-redis has gone over to another connection, since its server moves: it subscribes nothing there,
  * and emits no event. Told by version 6, and by 5 from 5.12 on. Returns how to stop.
  */
-function onMove(client: NodeRedisClient, listener: () => void): () => void {
-  const { _clientId: own } = client
-  const heard = (message: unknown): void => {
+function onHandoff(client: NodeRedisClient, listener: () => void): () => void {
+  const { _clientId: ownId } = client
+  const onPublished = (message: unknown): void => {
     const { clientId } = message as { readonly clientId?: unknown }
     // A client that does not tell its name may be meant: subscribing once more does no harm.
-    if (own === undefined || clientId === own) listener()
+    if (ownId === undefined || clientId === ownId) listener()
   }
-  diagnostics.subscribe(MOVED, heard)
+  diagnostics.subscribe(HANDOFF_CHANNEL, onPublished)
   return () => {
-    diagnostics.unsubscribe(MOVED, heard)
+    diagnostics.unsubscribe(HANDOFF_CHANNEL, onPublished)
   }
 }

@@ -1,20 +1,20 @@
 import { systemClock } from '../../../../util/clock.js'
 import { withoutSecrets } from '../../../../util/errors.js'
-import type { Primaries } from '../adapter.js'
-import { noLink } from '../errors.js'
+import type { PrimaryLocator } from '../adapter.js'
+import { noConnection } from '../errors.js'
 import { slotOf } from '../slot.js'
 import { isCluster, isPool, isSentinel } from './client.js'
 import type { AnyNodeRedis, NodeRedisCluster, NodeRedisNode } from './client.js'
-import { OneAttempt } from './send-once.js'
+import { SingleAttempt } from './send-once.js'
 
-const AT_MOST_EVERY_MS = 500
-const MANY_KEYS = 1_000
+const MIN_REFRESH_INTERVAL_MS = 500
+const MAX_CANDIDATE_KEYS = 1_000
 
-const lastAt = new WeakMap<NodeRedisCluster, number>()
+const lastRefreshAtMs = new WeakMap<NodeRedisCluster, number>()
 const ignore = (): void => undefined
 
 /** Where keys and channels are, as the client knows. */
-export function nodeRedisPrimaries(client: AnyNodeRedis): Primaries {
+export function nodeRedisPrimaryLocator(client: AnyNodeRedis): PrimaryLocator {
   return {
     addressOf: (key) => addressOf(client, key),
     refresh: () => {
@@ -31,23 +31,23 @@ export function addressOf(client: AnyNodeRedis, key: string): string {
 /** The addresses of a cluster's primaries; anywhere else where the client is connected to. Empty: it does not tell. */
 export function primariesOf(client: AnyNodeRedis): readonly string[] {
   if (isPool(client)) return ['']
-  if (isSentinel(client)) return [addressIn(client.getMasterNode())]
-  if (!isCluster(client)) return [addressIn(client.options?.socket ?? {})]
+  if (isSentinel(client)) return [formatNode(client.getMasterNode())]
+  if (!isCluster(client)) return [formatNode(client.options?.socket ?? {})]
   const primaries = client.masters.map(({ address }) => address)
   return primaries.length === 0 ? [''] : primaries
 }
 
 /** Where a client connects to first, for messages. Empty: it does not tell. */
-export function entryOf(client: AnyNodeRedis): string {
+export function seedAddressOf(client: AnyNodeRedis): string {
   if (!isCluster(client) && !isPool(client) && !isSentinel(client))
-    return addressIn(client.options?.socket ?? {})
+    return formatNode(client.options?.socket ?? {})
   if (isCluster(client))
     return (client._options?.rootNodes ?? [])
-      .map(({ url, socket = {} }) => (url === undefined ? addressIn(socket) : withoutSecrets(url)))
+      .map(({ url, socket = {} }) => (url === undefined ? formatNode(socket) : withoutSecrets(url)))
       .join(', ')
   // Only what the library calls them by tells that: `host:port/database-…`.
-  const [entry = ''] = /^[^/]+:\d+/.exec(client.identity?.id ?? '') ?? []
-  return isSentinel(client) && entry !== '' ? `Sentinels ${entry}` : entry
+  const [address = ''] = /^[^/]+:\d+/.exec(client.identity?.id ?? '') ?? []
+  return isSentinel(client) && address !== '' ? `Sentinels ${address}` : address
 }
 
 /**
@@ -60,16 +60,16 @@ export async function sendTo(
   args: readonly string[],
 ): Promise<unknown> {
   const node = cluster.nodeByAddress.get(address)
-  if (node === undefined || node.client?.isReady === false) throw noLink(address)
+  if (node === undefined || node.client?.isReady === false) throw noConnection(address)
   return (await cluster.nodeClient(node)).sendCommand(args, { typeMapping: undefined })
 }
 
-function addressIn(node: unknown): string {
+function formatNode(node: unknown): string {
   if (typeof node !== 'object' || node === null) return ''
   const { host, port, path } = node as Readonly<Record<string, unknown>>
   if (typeof path === 'string') return path
-  const at = typeof port === 'number' || typeof port === 'string' ? port : 6_379
-  return `${typeof host === 'string' ? host : 'localhost'}:${String(at)}`
+  const portOrDefault = typeof port === 'number' || typeof port === 'string' ? port : 6_379
+  return `${typeof host === 'string' ? host : 'localhost'}:${String(portOrDefault)}`
 }
 
 /**
@@ -78,26 +78,27 @@ function addressIn(node: unknown): string {
  */
 export function refreshTopology(cluster: NodeRedisCluster): void {
   const nowMs = systemClock.now()
-  if (nowMs - (lastAt.get(cluster) ?? -Infinity) < AT_MOST_EVERY_MS) return
-  lastAt.set(cluster, nowMs)
+  if (nowMs - (lastRefreshAtMs.get(cluster) ?? -Infinity) < MIN_REFRESH_INTERVAL_MS) return
+  lastRefreshAtMs.set(cluster, nowMs)
   const alive = cluster.masters.find(({ client }) => client?.isReady === true)
   if (alive?.client === undefined || !cluster.isOpen) return
-  const asked = cluster._slots?.rediscover?.(alive.client) ?? provokeMoved(cluster, alive)
-  asked.catch(ignore)
+  const refreshing = cluster._slots?.rediscover?.(alive.client) ?? provokeMoved(cluster, alive)
+  refreshing.catch(ignore)
 }
 
 /** A node that is asked for a key of another one answers MOVED, and then the client asks by itself. */
 async function provokeMoved(cluster: NodeRedisCluster, alive: NodeRedisNode): Promise<void> {
-  const own = keyWhere(cluster, (master) => master === alive)
-  const foreign = keyWhere(cluster, (master) => master !== alive)
-  if (own === undefined || foreign === undefined) return
-  await cluster.sendCommand(own, false, ['PTTL', foreign], new OneAttempt().options)
+  const keyOnNode = findKey(cluster, (master) => master === alive)
+  const keyElsewhere = findKey(cluster, (master) => master !== alive)
+  if (keyOnNode === undefined || keyElsewhere === undefined) return
+  await cluster.sendCommand(keyOnNode, false, ['PTTL', keyElsewhere], new SingleAttempt().options)
 }
 
-function keyWhere(
+function findKey(
   { slots }: NodeRedisCluster,
-  fits: (master: NodeRedisNode | undefined) => boolean,
+  matches: (master: NodeRedisNode | undefined) => boolean,
 ): string | undefined {
-  for (let key = 0; key < MANY_KEYS; key++) if (fits(slots[slotOf(String(key))]?.master)) return String(key)
+  for (let key = 0; key < MAX_CANDIDATE_KEYS; key++)
+    if (matches(slots[slotOf(String(key))]?.master)) return String(key)
   return undefined
 }

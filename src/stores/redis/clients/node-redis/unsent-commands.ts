@@ -2,7 +2,7 @@ import { isProxy } from 'node:util/types'
 import type { NodeRedisClient, SendOptions } from './client.js'
 
 /** The options that each command takes along, and the same client with them as its own; undefined: it cannot have any. */
-interface Sending {
+interface SendContext {
   readonly options: SendOptions
   readonly prepared: Pick<NodeRedisClient, 'sendCommand'> | undefined
 }
@@ -14,22 +14,22 @@ interface Sending {
  * others look through all of them for each new one, and calls the last one first: version 5 writes nothing any more
  * after it has taken several commands out of its queue from the front.
  */
-class Unsent {
+class UnsentCommands {
   readonly #client: NodeRedisClient
-  #sending: Sending
+  #context: SendContext
   #controller = new AbortController()
   readonly #withdrawals = new Set<() => void>()
 
   constructor(client: NodeRedisClient) {
     this.#client = client
-    this.#sending = this.#renew()
+    this.#context = this.#createContext()
     client.on('reconnecting', () => {
-      const before = this.#controller
+      const previous = this.#controller
       const withdrawals = [...this.#withdrawals].reverse()
       this.#withdrawals.clear()
-      this.#sending = this.#renew()
+      this.#context = this.#createContext()
       for (const withdraw of withdrawals) withdraw()
-      before.abort()
+      previous.abort()
     })
   }
 
@@ -38,12 +38,12 @@ class Unsent {
    * where it has the same ones. But what a program has put around its client is to see our commands, too.
    */
   send(args: readonly string[]): Promise<unknown> {
-    const { options, prepared } = this.#sending
+    const { options, prepared } = this.#context
     const client = this.#client
     return (prepared?.sendCommand === client.sendCommand ? prepared : client).sendCommand(args, options)
   }
 
-  #renew(): Sending {
+  #createContext(): SendContext {
     this.#controller = new AbortController()
     const abortSignal = Object.assign(this.#controller.signal, {
       addEventListener: (_type: string, withdraw: () => void) => {
@@ -59,14 +59,14 @@ class Unsent {
   }
 }
 
-const unsents = new WeakMap<NodeRedisClient, Unsent>()
+const instancesByClient = new WeakMap<NodeRedisClient, UnsentCommands>()
 
 /** One for each client, however many ports there are over it: its listener stays. */
-export function unsentOf(client: NodeRedisClient): Unsent {
-  let unsent = unsents.get(client)
+export function unsentCommandsOf(client: NodeRedisClient): UnsentCommands {
+  let unsent = instancesByClient.get(client)
   if (unsent === undefined) {
-    unsent = new Unsent(client)
-    unsents.set(client, unsent)
+    unsent = new UnsentCommands(client)
+    instancesByClient.set(client, unsent)
   }
   return unsent
 }

@@ -1,30 +1,34 @@
-import type { RawReply, Readiness, ScriptCall, ServerLink } from '../adapter.js'
+import type { RawReply, Readiness, ScriptCall, ServerConnection } from '../adapter.js'
 import { normalise } from '../replies.js'
-import type { WaitLink, WaitLinkSource } from '../shared/wait-pool.js'
+import type { WaitConnection, WaitConnectionSource } from '../shared/wait-pool.js'
 import { isCluster, isSentinel, type AnyNodeRedis, type NodeRedisClient } from './client.js'
-import { duplicateOf } from './dedicated-connection.js'
-import { SentinelWaitLink } from './sentinel-wait-connection.js'
-import { nodeRedisPrimaries } from './topology.js'
+import { duplicateClient } from './dedicated-connection.js'
+import { SentinelWaitConnection } from './sentinel-wait-connection.js'
+import { nodeRedisPrimaryLocator } from './topology.js'
 
-const AS_IT_IS = { typeMapping: undefined, timeout: 0 } as const
+const NO_MAPPING_OR_TIMEOUT = { typeMapping: undefined, timeout: 0 } as const
 
 /** Makes connections with the settings of the user's client. */
-export function nodeRedisWaitLinks(client: AnyNodeRedis, now: () => number): WaitLinkSource {
-  const open = (address: string): WaitLink =>
+export function nodeRedisWaitSource(client: AnyNodeRedis, now: () => number): WaitConnectionSource {
+  const open = (address: string): WaitConnection =>
     isSentinel(client) && client._execute === undefined
-      ? new SentinelWaitLink(client, now)
-      : new NodeRedisWaitLink(client, address, now)
-  return { ...nodeRedisPrimaries(client), open }
+      ? new SentinelWaitConnection(client, now)
+      : new NodeRedisWaitConnection(client, address, now)
+  return { ...nodeRedisPrimaryLocator(client), open }
 }
 
 /** A connection of our own to any server. */
-export function nodeRedisLink(client: AnyNodeRedis, address: string, now: () => number): ServerLink {
-  return new NodeRedisWaitLink(client, address, now)
+export function openNodeRedisConnection(
+  client: AnyNodeRedis,
+  address: string,
+  now: () => number,
+): ServerConnection {
+  return new NodeRedisWaitConnection(client, address, now)
 }
 
-class NodeRedisWaitLink implements WaitLink {
+class NodeRedisWaitConnection implements WaitConnection {
   readonly cluster: boolean
-  readonly epoch = 0
+  readonly connectionGeneration = 0
   readonly now: () => number
   readonly ready: Promise<unknown>
   #client: NodeRedisClient | undefined
@@ -50,7 +54,7 @@ class NodeRedisWaitLink implements WaitLink {
 
   command(args: readonly string[]): Promise<unknown> {
     if (this.#client === undefined) throw new Error('The client is offline')
-    return this.#client.sendCommand(args, AS_IT_IS)
+    return this.#client.sendCommand(args, NO_MAPPING_OR_TIMEOUT)
   }
 
   decode(reply: unknown): RawReply {
@@ -72,7 +76,7 @@ class NodeRedisWaitLink implements WaitLink {
   }
 
   async #open(source: AnyNodeRedis, address: string): Promise<void> {
-    const client = await duplicateOf(source, address)
+    const client = await duplicateClient(source, address)
     if (this.#closed) throw new Error('The connection was closed')
     this.#client = client
     client.on('error', () => undefined)

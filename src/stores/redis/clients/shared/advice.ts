@@ -30,7 +30,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
 ]
 
 /** Appends advice to the reason for a connection failure, if there is any. */
-export function advised(reason: string): string {
+export function withAdvice(reason: string): string {
   const [, advice] = ADVICE.find(([pattern]) => pattern.test(reason)) ?? []
   return advice === undefined || reason.includes(advice) ? reason : `${reason} (${advice})`
 }

@@ -1,45 +1,49 @@
 /** The part of a client that is needed here. */
-interface Emitter {
+interface ClientEmitter {
   on(event: string, listener: () => void): unknown
   off(event: string, listener: () => void): unknown
 }
 
 /** The listeners for one client, and how to stop listening to it. */
-interface Audience {
-  readonly told: Set<{ readonly changed: () => void }>
-  readonly leave: () => void
+interface ListenerGroup {
+  readonly listeners: Set<{ readonly listener: () => void }>
+  readonly detach: () => void
 }
 
 /** By client, and by the events that they want to hear of. */
-const audiences = new WeakMap<Emitter, Map<readonly string[], Audience>>()
+const groupsByClient = new WeakMap<ClientEmitter, Map<readonly string[], ListenerGroup>>()
 
 /**
  * Calls back whenever a client says by one of these events that its links have changed. However many want to know, the
  * client gets one listener for each event; `events` is the same list each time. Returns how to stop.
  */
-export function onLinkChange(client: Emitter, events: readonly string[], changed: () => void): () => void {
-  const ofClient = audiences.get(client) ?? new Map<readonly string[], Audience>()
-  audiences.set(client, ofClient)
-  const audience = ofClient.get(events) ?? attend(client, events)
-  ofClient.set(events, audience)
-  const { told, leave } = audience
-  const entry = { changed }
-  told.add(entry)
+export function onClientEvents(
+  client: ClientEmitter,
+  events: readonly string[],
+  listener: () => void,
+): () => void {
+  const groups = groupsByClient.get(client) ?? new Map<readonly string[], ListenerGroup>()
+  groupsByClient.set(client, groups)
+  const group = groups.get(events) ?? attachGroup(client, events)
+  groups.set(events, group)
+  const { listeners, detach } = group
+  const entry = { listener }
+  listeners.add(entry)
   return () => {
-    if (!told.delete(entry) || told.size > 0) return
-    ofClient.delete(events)
-    leave()
+    if (!listeners.delete(entry) || listeners.size > 0) return
+    groups.delete(events)
+    detach()
   }
 }
 
-function attend(client: Emitter, events: readonly string[]): Audience {
-  const told: Audience['told'] = new Set()
-  const tell = (): void => {
-    for (const { changed } of told) changed()
+function attachGroup(client: ClientEmitter, events: readonly string[]): ListenerGroup {
+  const listeners: ListenerGroup['listeners'] = new Set()
+  const notify = (): void => {
+    for (const { listener } of listeners) listener()
   }
-  for (const event of events) client.on(event, tell)
-  const leave = (): void => {
-    for (const event of events) client.off(event, tell)
+  for (const event of events) client.on(event, notify)
+  const detach = (): void => {
+    for (const event of events) client.off(event, notify)
   }
-  return { told, leave }
+  return { listeners, detach }
 }

@@ -1,9 +1,9 @@
 import type { RedisAddress } from '../../../address/redis.js'
 import { isError } from '../../../../util/errors.js'
-import { ofOneNode, toPortError } from '../errors.js'
+import { nodeErrorOf, toAdapterError } from '../errors.js'
 
 /** A library does not know what an address asks for; another one may. */
-export class UnknownToLibrary extends TypeError {}
+export class UnsupportedAddressError extends TypeError {}
 
 /**
  * `full`: the library's default, with HELLO, CLIENT SETINFO or INFO. `minimal`: only AUTH and SELECT, over RESP2.
@@ -12,7 +12,7 @@ export class UnknownToLibrary extends TypeError {}
 export type Handshake = 'full' | 'minimal'
 
 /** What goes wrong while a client connects. */
-export interface Troubles {
+export interface ConnectErrors {
   /** Gives the last error, which says more than the library's final error or our time-out. */
   readonly last: () => unknown
   /** Rejects when a server refuses the login or the handshake, which the client may retry forever. Never resolves. */
@@ -22,7 +22,7 @@ export interface Troubles {
 }
 
 /** Matches a server's refusal, also inside a library's own message. The last alternative is valkey-glide's wording. */
-const UNWELCOME = /\b(WRONGPASS|NOAUTH|NOPERM|No such master|refused to switch database)\b/
+const REFUSAL = /\b(WRONGPASS|NOAUTH|NOPERM|No such master|refused to switch database)\b/
 
 const NO_HANDSHAKE_COMMAND = /\bNOPROTO\b|(unknown|unsupported) command\W+(hello|info)\b/i
 const HUNG_UP = /Connection is closed|Socket closed unexpectedly|ECONNRESET|EPIPE/
@@ -30,15 +30,16 @@ const HUNG_UP = /Connection is closed|Socket closed unexpectedly|ECONNRESET|EPIP
 /** Whether a server has refused what is asked of it, or whoever asks: trying again is of no use. */
 export function isRefusal(error: unknown): boolean {
   return (
-    UNWELCOME.test(String(error)) || toPortError({ error, unbroken: true, cluster: true }).kind === 'refused'
+    REFUSAL.test(String(error)) ||
+    toAdapterError({ error, sameConnection: true, cluster: true }).kind === 'refused'
   )
 }
 
 /** Listens to a client of ours from now on. Later trouble shows in the calls, and must not end the process. */
-export function troublesOf(
+export function watchConnectErrors(
   client: { on(event: 'error', listener: (error: unknown) => void): unknown },
   { kind }: RedisAddress,
-): Troubles {
+): ConnectErrors {
   // twemproxy hangs up on commands that it lacks. Among several servers, a hang-up is the fault of just one.
   const mayBeProxy = kind === 'server' || kind === 'socket'
   const blamesHandshake = (error: unknown): boolean =>
@@ -56,6 +57,6 @@ export function troublesOf(
 
 /** Gives the last node's error where an ioredis cluster could use none of its nodes. */
 function causeOf(error: unknown): unknown {
-  const ofNode = ofOneNode(error)
-  return isError(ofNode) ? ofNode : error
+  const nodeError = nodeErrorOf(error)
+  return isError(nodeError) ? nodeError : error
 }

@@ -1,37 +1,37 @@
 import { errorMonitor } from 'node:events'
 import { systemClock } from '../../../../util/clock.js'
-import { isLoginRefusal, obstacleFrom } from '../errors.js'
-import { advised } from './advice.js'
+import { isLoginRefusal, connectionErrorOf } from '../errors.js'
+import { withAdvice } from './advice.js'
 
 /** The part of a client that is needed here. */
-interface Emitter {
+interface ErrorEmitter {
   on(event: string | symbol, listener: (error: unknown) => void): unknown
 }
 
 /** Clients try to connect every few seconds: what is older may be over. */
-const TOLD_FOR_MS = 15_000
+const MAX_AGE_MS = 15_000
 /** What follows upon the reason, and does not tell it. */
-const HOLLOW = /Connection is closed\.$|^None of the sentinels are available$/
+const UNINFORMATIVE = /Connection is closed\.$|^None of the sentinels are available$/
 
 /** What went wrong last between a client and its servers. */
-export class LastTrouble {
+export class LastErrorTracker {
   #error: Error | undefined
-  #atMs = -Infinity
+  #recordedAtMs = -Infinity
   #wasReady = false
   readonly #loginListeners = new Set<(error: Error) => void>()
 
   /** With what to do about it, and the client's own error as the cause. Undefined: nothing, or long ago. */
   get error(): Error | undefined {
-    return systemClock.now() - this.#atMs < TOLD_FOR_MS ? this.#error : undefined
+    return systemClock.now() - this.#recordedAtMs < MAX_AGE_MS ? this.#error : undefined
   }
 
-  note(error: unknown): void {
-    const obstacle = obstacleFrom(error)
-    if (HOLLOW.test(obstacle.message) && this.error !== undefined) return
-    const message = advised(obstacle.message)
-    const cause = obstacle.cause ?? obstacle
-    this.#error = message === obstacle.message ? obstacle : new Error(message, { cause })
-    this.#atMs = systemClock.now()
+  record(error: unknown): void {
+    const connectionError = connectionErrorOf(error)
+    if (UNINFORMATIVE.test(connectionError.message) && this.error !== undefined) return
+    const message = withAdvice(connectionError.message)
+    const cause = connectionError.cause ?? connectionError
+    this.#error = message === connectionError.message ? connectionError : new Error(message, { cause })
+    this.#recordedAtMs = systemClock.now()
     for (const listener of this.#loginListeners) this.#reportLogin(listener)
   }
 
@@ -53,23 +53,23 @@ export class LastTrouble {
   }
 }
 
-const troubles = new WeakMap<Emitter, LastTrouble>()
+const trackers = new WeakMap<ErrorEmitter, LastErrorTracker>()
 
 /**
  * The last trouble of a client, by its errors and by the events that tell of those of its nodes. However many ask, it
  * gets one listener each, which stays; the monitor is not taken for an error handler, on which the client's behaviour depends.
  */
-export function lastTroubleOf(client: Emitter, ofNodes: readonly string[]): LastTrouble {
-  let trouble = troubles.get(client)
-  if (trouble === undefined) {
-    const noted = new LastTrouble()
-    const note = (error: unknown): void => {
-      noted.note(error)
+export function errorTrackerOf(client: ErrorEmitter, nodeErrorEvents: readonly string[]): LastErrorTracker {
+  let tracker = trackers.get(client)
+  if (tracker === undefined) {
+    const created = new LastErrorTracker()
+    const record = (error: unknown): void => {
+      created.record(error)
     }
-    for (const event of [errorMonitor, ...ofNodes]) client.on(event, note)
-    client.on('ready', () => noted.markReady())
-    troubles.set(client, noted)
-    trouble = noted
+    for (const event of [errorMonitor, ...nodeErrorEvents]) client.on(event, record)
+    client.on('ready', () => created.markReady())
+    trackers.set(client, created)
+    tracker = created
   }
-  return trouble
+  return tracker
 }

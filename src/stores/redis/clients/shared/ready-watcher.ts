@@ -1,21 +1,21 @@
 import { defer } from '../../../../util/defer.js'
 
 /** Starts listening to a client for changes of its state; returns how to stop. */
-export type Attach = (changed: () => void) => () => void
+export type AttachListener = (changed: () => void) => () => void
 
 /**
  * Calls back those who wait for a client to leave the state `waiting`. However many wait, the client
  * gets one listener per event, and none while nobody waits.
  */
-export class ReadyWatch {
-  readonly #isOver: () => boolean
-  readonly #attach: Attach
+export class ReadyWatcher {
+  readonly #isSettled: () => boolean
+  readonly #attach: AttachListener
   readonly #waiting = new Set<{ readonly listener: () => void }>()
   #detach: (() => void) | undefined
 
   /** `isOver` says whether the state has left `waiting`. */
-  constructor(isOver: () => boolean, attach: Attach) {
-    this.#isOver = isOver
+  constructor(isSettled: () => boolean, attach: AttachListener) {
+    this.#isSettled = isSettled
     this.#attach = attach
   }
 
@@ -34,7 +34,7 @@ export class ReadyWatch {
 
   /** Looks at the state now. */
   readonly check = (): void => {
-    if (!this.#isOver()) return
+    if (!this.#isSettled()) return
     const all = [...this.#waiting]
     this.#waiting.clear()
     this.#stopIfIdle()
@@ -52,13 +52,13 @@ export class ReadyWatch {
 export function untilState<E>(
   client: Record<'on' | 'off', (event: E, listener: () => void) => unknown>,
   events: readonly E[],
-  isOver: () => boolean,
+  isSettled: () => boolean,
 ): Promise<void> {
-  const watch = new ReadyWatch(isOver, (changed) => {
+  const watcher = new ReadyWatcher(isSettled, (changed) => {
     for (const event of events) client.on(event, changed)
     return () => {
       for (const event of events) client.off(event, changed)
     }
   })
-  return new Promise((resolve) => watch.add(resolve))
+  return new Promise((resolve) => watcher.add(resolve))
 }

@@ -1,8 +1,8 @@
 /** Reconnecting also interrupts the application's commands, so its client is reconnected less often than ours. */
-const INTERVAL_MS = { lent: 10_000, owned: 1_000 } as const
+const INTERVAL_MS = { userSupplied: 10_000, owned: 1_000 } as const
 
 /** Limits how often a client is reconnected because its server has become a replica. */
-export class Reconnects {
+export class ReconnectLimiter {
   readonly #now: () => number
   #owned = false
   #lastAtMs = -Infinity
@@ -17,14 +17,14 @@ export class Reconnects {
   }
 
   /** Records that `Holdfast.connect()` created the client. */
-  adopt(): void {
+  markOwned(): void {
     this.#owned = true
   }
 
   /** Returns whether a reconnect is allowed now, and if so counts it. */
   tryBegin(): boolean {
     const nowMs = this.#now()
-    if (nowMs - this.#lastAtMs < INTERVAL_MS[this.#owned ? 'owned' : 'lent']) return false
+    if (nowMs - this.#lastAtMs < INTERVAL_MS[this.#owned ? 'owned' : 'userSupplied']) return false
     this.#lastAtMs = nowMs
     return true
   }

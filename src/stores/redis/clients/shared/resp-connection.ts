@@ -1,17 +1,17 @@
 import { connect as connectPlain, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import { encode, ReplyError, ReplyReader, type Reply } from './resp.js'
+import { encodeCommand, ReplyError, ReplyReader, type RespReply } from './resp.js'
 
 /** Where a connection goes. */
-export interface Target {
+export interface RespEndpoint {
   readonly host: string
   readonly port: number
   /** Undefined: no TLS. */
-  readonly tls?: TlsSettings | undefined
+  readonly tls?: RespTlsOptions | undefined
 }
 
 /** What is asked of a server's certificate. */
-export interface TlsSettings {
+export interface RespTlsOptions {
   /** The trusted certificate authorities; undefined for Node's own. */
   readonly ca?: string | Buffer | string[] | undefined
   /** True by default. */
@@ -19,48 +19,48 @@ export interface TlsSettings {
 }
 
 /** The events of a connection. */
-export interface OwnLinkEvents {
+export interface RespConnectionEvents {
   /** A reply that nobody has asked for. */
-  onPush?(reply: Reply): void
+  onPush?(reply: RespReply): void
   /** The connection is gone, once it was there. */
   onDrop(cause: unknown): void
 }
 
 /** Whether a reply answers a command. */
-export type Answers = (args: readonly string[], reply: Reply) => boolean
+export type ReplyMatcher = (args: readonly string[], reply: RespReply) => boolean
 
-interface Asked {
+interface PendingCommand {
   readonly args: readonly string[]
-  resolve(reply: Reply): void
+  resolve(reply: RespReply): void
   reject(error: unknown): void
 }
 
-const ANY: Answers = () => true
+const MATCH_ANY: ReplyMatcher = () => true
 const KEEP_ALIVE_MS = 10_000
 
 /**
  * A plain connection to one server, over RESP2, used until it breaks: for clients that do not let a connection of their
  * library be watched. It does not keep the process alive.
  */
-export class OwnLink {
+export class RespConnection {
   /** Settles when it is connected, or could not be. */
   readonly connected: Promise<void>
-  readonly #events: OwnLinkEvents
-  readonly #answers: Answers
+  readonly #events: RespConnectionEvents
+  readonly #isReplyTo: ReplyMatcher
   readonly #socket: Socket
   readonly #reader = new ReplyReader()
-  readonly #asked: Asked[] = []
-  #fail: (cause: unknown) => void = () => undefined
-  #state: 'opening' | 'open' | 'gone' = 'opening'
+  readonly #pending: PendingCommand[] = []
+  #rejectConnected: (cause: unknown) => void = () => undefined
+  #state: 'opening' | 'open' | 'closed' = 'opening'
   #isCorked = false
 
   /** `answers`: what is no push; by default nothing is. */
-  constructor(target: Target, events: OwnLinkEvents, answers: Answers = ANY) {
+  constructor(target: RespEndpoint, events: RespConnectionEvents, isReplyTo: ReplyMatcher = MATCH_ANY) {
     this.#events = events
-    this.#answers = answers
+    this.#isReplyTo = isReplyTo
     this.#socket = socketTo(target)
     this.connected = new Promise((resolve, reject) => {
-      this.#fail = reject
+      this.#rejectConnected = reject
       this.#socket.once(target.tls === undefined ? 'connect' : 'secureConnect', () => {
         if (this.#state === 'opening') this.#state = 'open'
         resolve()
@@ -68,7 +68,7 @@ export class OwnLink {
     })
     this.connected.catch(() => undefined)
     this.#socket.on('data', (chunk) => {
-      this.#take(chunk)
+      this.#onData(chunk)
     })
     this.#socket.on('error', (error) => {
       this.#end(error)
@@ -84,11 +84,11 @@ export class OwnLink {
   }
 
   /** Sends a command behind those before it. Rejects with {@link ReplyError} for an error reply. */
-  command(args: readonly string[]): Promise<Reply> {
-    if (this.#state === 'gone') return Promise.reject(new Error('The client is offline'))
+  command(args: readonly string[]): Promise<RespReply> {
+    if (this.#state === 'closed') return Promise.reject(new Error('The client is offline'))
     return new Promise((resolve, reject) => {
-      this.#asked.push({ args, resolve, reject })
-      this.#write(encode(args))
+      this.#pending.push({ args, resolve, reject })
+      this.#write(encodeCommand(args))
     })
   }
 
@@ -111,7 +111,7 @@ export class OwnLink {
     this.#socket.write(bytes)
   }
 
-  #take(chunk: Buffer): void {
+  #onData(chunk: Buffer): void {
     try {
       for (const reply of this.#reader.read(chunk)) this.#settle(reply)
     } catch (error) {
@@ -119,29 +119,29 @@ export class OwnLink {
     }
   }
 
-  #settle(reply: Reply): void {
-    const [first] = this.#asked
-    if (first === undefined || !(reply instanceof ReplyError || this.#answers(first.args, reply))) {
+  #settle(reply: RespReply): void {
+    const [first] = this.#pending
+    if (first === undefined || !(reply instanceof ReplyError || this.#isReplyTo(first.args, reply))) {
       this.#events.onPush?.(reply)
       return
     }
-    this.#asked.shift()
+    this.#pending.shift()
     if (reply instanceof ReplyError) first.reject(reply)
     else first.resolve(reply)
   }
 
   #end(cause: unknown): void {
-    const was = this.#state
-    if (was === 'gone') return
-    this.#state = 'gone'
+    const previousState = this.#state
+    if (previousState === 'closed') return
+    this.#state = 'closed'
     this.#socket.destroy()
-    this.#fail(cause)
-    for (const asked of this.#asked.splice(0)) asked.reject(cause)
-    if (was === 'open') this.#events.onDrop(cause)
+    this.#rejectConnected(cause)
+    for (const command of this.#pending.splice(0)) command.reject(cause)
+    if (previousState === 'open') this.#events.onDrop(cause)
   }
 }
 
-function socketTo({ host, port, tls }: Target): Socket {
+function socketTo({ host, port, tls }: RespEndpoint): Socket {
   const options = { host, port, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
   const socket = tls === undefined ? connectPlain(options) : connectTls({ ...options, ...tls })
   socket.unref()

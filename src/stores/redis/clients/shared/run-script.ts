@@ -1,14 +1,14 @@
 import { noteOnce, noteSending, type Delivery } from '../../../../engine/delivery.js'
-import { abandonedCall, queuedInTransaction, replyCode, toPortError } from '../errors.js'
-import { PortError, type RawReply, type Readiness, type Run, type ScriptCall } from '../adapter.js'
+import { abandonedCall, queuedInTransaction, replyCode, toAdapterError } from '../errors.js'
+import { AdapterError, type RawReply, type Readiness, type ScriptRun, type ScriptCall } from '../adapter.js'
 import { slotOf } from '../slot.js'
 
 /** A connection that scripts are sent over, as an adapter shows it. */
-export interface ScriptLink {
+export interface ScriptConnection {
   readonly cluster: boolean
   readonly readiness: Readiness
   /** Differs after the link was re-established. `NaN`, which differs from itself, where that cannot be told. */
-  readonly epoch: number
+  readonly connectionGeneration: number
   /** Monotonic milliseconds. */
   readonly now: () => number
   evalsha(call: ScriptCall): Promise<unknown>
@@ -21,52 +21,56 @@ export interface ScriptLink {
 }
 
 /** A link that also sends plain commands. */
-export interface CommandLink extends ScriptLink {
+export interface CommandConnection extends ScriptConnection {
   /** To the node of its key. */
-  direct(words: readonly string[], key: string): Promise<unknown>
+  sendCommand(args: readonly string[], key: string): Promise<unknown>
 }
 
 /**
  * Sends EVALSHA, and EVAL upon NOSCRIPT; EVAL at once where NOSCRIPT came too late for the call before. The first command
  * goes out in the same tick.
  */
-export function runScript<R>(link: ScriptLink, call: ScriptCall, run: Run<R>): Promise<R> {
+export function runScript<R>(connection: ScriptConnection, call: ScriptCall, run: ScriptRun<R>): Promise<R> {
   const { delivery } = run
-  const unsent = delivery.sends === 0
-  const epoch = link.epoch
+  const isFirstSend = delivery.sends === 0
+  const generation = connection.connectionGeneration
   noteOnce(delivery, false)
-  if (delivery.abandoned) return failing(run, abandonedCall(unsent))
+  if (delivery.abandoned) return failRun(run, abandonedCall(isFirstSend))
   const failed = (error: unknown): R | Promise<R> => {
     const code = replyCode(error)
     // A reply, and be it an error, over the link that the call went out on: it was sent no second time.
-    const unbroken = code !== undefined && link.epoch === epoch
-    noteOnce(delivery, unsent && unbroken)
-    if (code !== 'NOSCRIPT') return run.failed(ofScript(call, failure(link, error, unbroken)))
-    return runText({ link, call, delivery, epoch, noScript: error }).then(run.decode, run.failed)
+    const sameConnection = code !== undefined && connection.connectionGeneration === generation
+    noteOnce(delivery, isFirstSend && sameConnection)
+    if (code !== 'NOSCRIPT')
+      return run.failed(withScript(call, handleFailure(connection, error, sameConnection)))
+    return retryWithSource({ connection, call, delivery, generation, noScript: error }).then(
+      run.decode,
+      run.failed,
+    )
   }
   try {
-    const byText = needsText(link, call)
-    noteSending(delivery, link.now())
-    return (byText ? link.evaluate(call) : link.evalsha(call)).then((reply) => {
-      if (byText) noteKnown(link, call)
-      noteOnce(delivery, unsent && link.epoch === epoch)
-      return read(link, reply, run)
+    const sendsSource = needsSource(connection, call)
+    noteSending(delivery, connection.now())
+    return (sendsSource ? connection.evaluate(call) : connection.evalsha(call)).then((reply) => {
+      if (sendsSource) markCached(connection, call)
+      noteOnce(delivery, isFirstSend && connection.connectionGeneration === generation)
+      return handleReply(connection, reply, run)
     }, failed)
   } catch (error) {
     return Promise.reject(error as Error).catch(failed)
   }
 }
 
-function failing<R>({ failed }: Run<R>, error: PortError): Promise<R> {
+function failRun<R>({ failed }: ScriptRun<R>, error: AdapterError): Promise<R> {
   return new Promise((resolve) => {
     resolve(failed(error))
   })
 }
 
-function read<R>(link: ScriptLink, reply: unknown, { decode, failed }: Run<R>): R {
+function handleReply<R>(connection: ScriptConnection, reply: unknown, { decode, failed }: ScriptRun<R>): R {
   let raw: RawReply
   try {
-    raw = decoded(link, reply)
+    raw = decodeReply(connection, reply)
   } catch (error) {
     return failed(error)
   }
@@ -75,75 +79,82 @@ function read<R>(link: ScriptLink, reply: unknown, { decode, failed }: Run<R>): 
 
 /** Sends a command that is no script, in the same tick. */
 export async function runCommand(
-  link: CommandLink,
-  { words, key }: { readonly words: readonly string[]; readonly key: string },
+  connection: CommandConnection,
+  { args, key }: { readonly args: readonly string[]; readonly key: string },
   delivery: Delivery,
 ): Promise<RawReply> {
-  const unsent = delivery.sends === 0
-  const { epoch } = link
+  const isFirstSend = delivery.sends === 0
+  const { connectionGeneration: generation } = connection
   noteOnce(delivery, false)
-  if (delivery.abandoned) throw abandonedCall(unsent)
+  if (delivery.abandoned) throw abandonedCall(isFirstSend)
   try {
-    noteSending(delivery, link.now())
-    const reply = await link.direct(words, key)
-    noteOnce(delivery, unsent && link.epoch === epoch)
-    return decoded(link, reply)
+    noteSending(delivery, connection.now())
+    const reply = await connection.sendCommand(args, key)
+    noteOnce(delivery, isFirstSend && connection.connectionGeneration === generation)
+    return decodeReply(connection, reply)
   } catch (error) {
-    const unbroken = replyCode(error) !== undefined && link.epoch === epoch
-    noteOnce(delivery, unsent && unbroken)
-    throw failure(link, error, unbroken)
+    const sameConnection = replyCode(error) !== undefined && connection.connectionGeneration === generation
+    noteOnce(delivery, isFirstSend && sameConnection)
+    throw handleFailure(connection, error, sameConnection)
   }
 }
 
-interface FirstTry {
-  readonly link: ScriptLink
+interface NoScriptRetry {
+  readonly connection: ScriptConnection
   readonly call: ScriptCall
   readonly delivery: Delivery
-  readonly epoch: number
+  readonly generation: number
   readonly noScript: unknown
 }
 
 /** NOSCRIPT proves that nothing was executed yet, unless the call was sent again behind our back. */
-async function runText({ link, call, delivery, epoch, noScript }: FirstTry): Promise<RawReply> {
+async function retryWithSource({
+  connection,
+  call,
+  delivery,
+  generation,
+  noScript,
+}: NoScriptRetry): Promise<RawReply> {
   const { once } = delivery
-  const unbroken = link.epoch === epoch
-  if (delivery.abandoned || link.readiness !== 'ready') {
-    noteUnknown(link, call)
-    throw delivery.abandoned ? abandonedCall(unbroken, noScript) : notReady(unbroken, noScript)
+  const sameConnection = connection.connectionGeneration === generation
+  if (delivery.abandoned || connection.readiness !== 'ready') {
+    markUncached(connection, call)
+    throw delivery.abandoned ? abandonedCall(sameConnection, noScript) : notReady(sameConnection, noScript)
   }
   noteOnce(delivery, false)
   try {
-    noteSending(delivery, link.now())
-    const reply = await link.evaluate(call)
-    noteOnce(delivery, once && link.epoch === epoch)
-    return decoded(link, reply)
+    noteSending(delivery, connection.now())
+    const reply = await connection.evaluate(call)
+    noteOnce(delivery, once && connection.connectionGeneration === generation)
+    return decodeReply(connection, reply)
   } catch (error) {
-    const still = replyCode(error) !== undefined && link.epoch === epoch
-    noteOnce(delivery, once && still)
-    throw ofScript(call, failure(link, error, still))
+    const stillSameConnection =
+      replyCode(error) !== undefined && connection.connectionGeneration === generation
+    noteOnce(delivery, once && stillSameConnection)
+    throw withScript(call, handleFailure(connection, error, stillSameConnection))
   }
 }
 
-function decoded(link: ScriptLink, reply: unknown): RawReply {
-  const raw = link.decode(reply)
+function decodeReply(connection: ScriptConnection, reply: unknown): RawReply {
+  const raw = connection.decode(reply)
   if (raw === 'QUEUED') throw queuedInTransaction()
   return raw
 }
 
-function failure(link: ScriptLink, error: unknown, unbroken: boolean): PortError {
-  if (replyCode(error) === 'READONLY') link.onReadonly()
-  return toPortError({ error, unbroken, cluster: link.cluster })
+function handleFailure(connection: ScriptConnection, error: unknown, sameConnection: boolean): AdapterError {
+  if (replyCode(error) === 'READONLY') connection.onReadonly()
+  return toAdapterError({ error, sameConnection, cluster: connection.cluster })
 }
 
 /** Attaches the script to a refusal, so that the engine can name the command or the key at fault. */
-function ofScript(call: ScriptCall, error: PortError): PortError {
+function withScript(call: ScriptCall, error: AdapterError): AdapterError {
   const { message, kind, outcome, cause } = error
-  return kind === 'refused' ? new PortError(message, { kind, outcome, cause, call }) : error
+  return kind === 'refused' ? new AdapterError(message, { kind, outcome, cause, call }) : error
 }
 
-function notReady(unbroken: boolean, cause: unknown): PortError {
-  const outcome = unbroken ? 'not-applied' : 'unknown'
-  return new PortError('The link went down before the script could be sent in full', {
+function notReady(sameConnection: boolean, cause: unknown): AdapterError {
+  const outcome = sameConnection ? 'not-applied' : 'unknown'
+  return new AdapterError('The link went down before the script could be sent in full', {
     kind: 'connection',
     outcome,
     cause,
@@ -154,25 +165,25 @@ function notReady(unbroken: boolean, cause: unknown): PortError {
  * The scripts whose text a server still has to be given: it said that it does not know them when their call was given up
  * already. A server that is slower than its callers are patient would never learn them otherwise.
  */
-const unknown = new WeakMap<ScriptLink, Set<string>>()
+const uncachedScripts = new WeakMap<ScriptConnection, Set<string>>()
 
 /** Whether the text of a script has to go out with this call. */
-function needsText(link: ScriptLink, call: ScriptCall): boolean {
-  return unknown.get(link)?.has(scriptAt(link, call)) === true
+function needsSource(connection: ScriptConnection, call: ScriptCall): boolean {
+  return uncachedScripts.get(connection)?.has(scriptCacheKey(connection, call)) === true
 }
 
 /** The server does not know the script of this call, and is not sent its text now. */
-function noteUnknown(link: ScriptLink, call: ScriptCall): void {
-  const scripts = unknown.get(link) ?? new Set()
-  unknown.set(link, scripts.add(scriptAt(link, call)))
+function markUncached(connection: ScriptConnection, call: ScriptCall): void {
+  const scripts = uncachedScripts.get(connection) ?? new Set()
+  uncachedScripts.set(connection, scripts.add(scriptCacheKey(connection, call)))
 }
 
 /** The server was given the text. */
-function noteKnown(link: ScriptLink, call: ScriptCall): void {
-  unknown.get(link)?.delete(scriptAt(link, call))
+function markCached(connection: ScriptConnection, call: ScriptCall): void {
+  uncachedScripts.get(connection)?.delete(scriptCacheKey(connection, call))
 }
 
 /** Each node of a cluster has scripts of its own. */
-function scriptAt({ cluster }: ScriptLink, { script, keys }: ScriptCall): string {
+function scriptCacheKey({ cluster }: ScriptConnection, { script, keys }: ScriptCall): string {
   return cluster ? `${script.sha} ${String(slotOf(keys[0] ?? ''))}` : script.sha
 }

@@ -1,37 +1,37 @@
 import { systemClock } from '../../../../util/clock.js'
-import { toPortError } from '../errors.js'
-import { PortError, type Primaries, type RawReply } from '../adapter.js'
+import { toAdapterError } from '../errors.js'
+import { AdapterError, type PrimaryLocator, type RawReply } from '../adapter.js'
 import { slotOf } from '../slot.js'
 
-const AT_MOST_EVERY_MS = 500
+const MIN_REFRESH_INTERVAL_MS = 500
 /** A slot may move without anybody here being told. */
-const LOOK_AFTER_MS = 4_000
+const MAX_AGE_MS = 4_000
 
-interface Range {
+interface SlotRange {
   readonly from: number
   readonly to: number
   readonly address: string
 }
 
 /** How slots are asked for. */
-export interface SlotQuestion {
+export interface SlotSource {
   /** Sends CLUSTER SLOTS. */
-  ask(): Promise<RawReply>
+  querySlots(): Promise<RawReply>
   /** The host of a server that does not know its own name. */
-  readonly host: string
+  readonly fallbackHost: string
   /** Turns an address as servers tell it into the one that the client reaches it by. */
-  readonly reachedBy?: ((address: string) => string) | undefined
+  readonly mapAddress?: ((address: string) => string) | undefined
 }
 
 /** Which primary of a cluster has which slots, asked for by ourselves, where a client knows but does not tell. */
-export class AskedSlots implements Primaries {
-  readonly #question: SlotQuestion
-  #ranges: readonly Range[] | undefined
-  #asking: Promise<void> | undefined
-  #askedAtMs = -Infinity
+export class SlotMap implements PrimaryLocator {
+  readonly #source: SlotSource
+  #ranges: readonly SlotRange[] | undefined
+  #pendingFetch: Promise<void> | undefined
+  #requestedAtMs = -Infinity
 
-  constructor(question: SlotQuestion) {
-    this.#question = question
+  constructor(source: SlotSource) {
+    this.#source = source
   }
 
   /** The primaries that are known. */
@@ -39,49 +39,49 @@ export class AskedSlots implements Primaries {
     return [...new Set(this.#ranges?.map(({ address }) => address))]
   }
 
-  /** Rejects with {@link PortError} when nobody tells. */
-  async known(): Promise<void> {
+  /** Rejects with {@link AdapterError} when nobody tells. */
+  async load(): Promise<void> {
     if (this.#ranges !== undefined) return
     try {
-      await this.#look()
+      await this.#fetchShared()
     } catch (error) {
-      const { message, kind } = toPortError({ error, unbroken: false, cluster: true })
-      throw new PortError(message, { kind, outcome: 'not-applied', cause: error })
+      const { message, kind } = toAdapterError({ error, sameConnection: false, cluster: true })
+      throw new AdapterError(message, { kind, outcome: 'not-applied', cause: error })
     }
   }
 
   addressOf(key: string): string {
-    if (systemClock.now() - this.#askedAtMs > LOOK_AFTER_MS) this.refresh()
+    if (systemClock.now() - this.#requestedAtMs > MAX_AGE_MS) this.refresh()
     const slot = slotOf(key)
     return this.#ranges?.find(({ from, to }) => from <= slot && slot <= to)?.address ?? ''
   }
 
   refresh(): void {
-    if (systemClock.now() - this.#askedAtMs < AT_MOST_EVERY_MS) return
-    this.#look().catch(() => undefined)
+    if (systemClock.now() - this.#requestedAtMs < MIN_REFRESH_INTERVAL_MS) return
+    this.#fetchShared().catch(() => undefined)
   }
 
-  #look(): Promise<void> {
-    this.#askedAtMs = systemClock.now()
-    this.#asking ??= this.#learn().finally(() => {
-      this.#asking = undefined
+  #fetchShared(): Promise<void> {
+    this.#requestedAtMs = systemClock.now()
+    this.#pendingFetch ??= this.#fetch().finally(() => {
+      this.#pendingFetch = undefined
     })
-    return this.#asking
+    return this.#pendingFetch
   }
 
-  async #learn(): Promise<void> {
-    const ranges = rangesIn(await this.#question.ask(), this.#question)
+  async #fetch(): Promise<void> {
+    const ranges = parseSlotRanges(await this.#source.querySlots(), this.#source)
     if (ranges.length > 0) this.#ranges = ranges
   }
 }
 
-function rangesIn(reply: RawReply, { host, reachedBy }: SlotQuestion): Range[] {
+function parseSlotRanges(reply: RawReply, { fallbackHost, mapAddress }: SlotSource): SlotRange[] {
   return listOf(reply).map((entry) => {
     const [from, to, primary] = listOf(entry)
     const [name, port] = listOf(primary)
-    const known = typeof name === 'string' && name !== '' && name !== '?'
-    const address = `${known ? name : host}:${String(port)}`
-    return { from: Number(from), to: Number(to), address: reachedBy?.(address) ?? address }
+    const hasName = typeof name === 'string' && name !== '' && name !== '?'
+    const address = `${hasName ? name : fallbackHost}:${String(port)}`
+    return { from: Number(from), to: Number(to), address: mapAddress?.(address) ?? address }
   })
 }
 

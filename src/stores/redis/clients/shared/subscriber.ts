@@ -6,13 +6,13 @@ import {
   type SubscriberLink,
 } from '../../../../engine/subscriptions/subscriber.js'
 import type { SubscriberEvents } from '../../../../engine/subscriptions/subscriber-adapter.js'
-import { replyCode, subscriberClosed, toPortError } from '../errors.js'
+import { replyCode, subscriberClosed, toAdapterError } from '../errors.js'
 import type { ChannelKind } from '../adapter.js'
 import { HangUpError } from './probes.js'
 
 const ERRORS: LinkErrors = {
   refused: (error) => replyCode(error) !== undefined,
-  told: (error) => toPortError({ error, unbroken: false, cluster: false }),
+  told: (error) => toAdapterError({ error, sameConnection: false, cluster: false }),
   closed: subscriberClosed,
 }
 
@@ -25,72 +25,72 @@ export function redisSubscriber(open: OpenLink, events: SubscriberEvents): Subsc
 const MAX_HANG_UPS = 3
 
 /** By client, how many connections in a row were closed upon their first SUBSCRIBE. */
-const hangUps = new WeakMap<object, number>()
+const hangUpCounts = new WeakMap<object, number>()
 
 /**
  * Stops opening subscriber connections for a client whose server answers SUBSCRIBE by closing the connection, as
  * twemproxy does. Waiters then poll. Not for clusters, where one failing node says nothing about the others.
  */
-export function unlessHangingUp(client: object, open: OpenLink): OpenLink {
+export function withHangUpDetection(client: object, open: OpenLink): OpenLink {
   return (handlers) => {
-    if ((hangUps.get(client) ?? 0) >= MAX_HANG_UPS) throw new HangUpError('SUBSCRIBE')
-    return new WatchedLink(client, open, handlers)
+    if ((hangUpCounts.get(client) ?? 0) >= MAX_HANG_UPS) throw new HangUpError('SUBSCRIBE')
+    return new HangUpDetector(client, open, handlers)
   }
 }
 
-class WatchedLink implements SubscriberLink {
+class HangUpDetector implements SubscriberLink {
   readonly ready: Promise<unknown>
   readonly #client: object
-  readonly #link: SubscriberLink
+  readonly #connection: SubscriberLink
   /** The state of this connection's first SUBSCRIBE. */
-  #first: 'unsent' | 'sent' | 'settled' = 'unsent'
+  #firstSubscribe: 'unsent' | 'sent' | 'settled' = 'unsent'
 
   constructor(client: object, open: OpenLink, handlers: LinkHandlers) {
     this.#client = client
-    this.#link = open({
+    this.#connection = open({
       onMessage: handlers.onMessage.bind(handlers),
       onDrop: (cause) => {
-        if (this.#first === 'sent') hangUps.set(client, (hangUps.get(client) ?? 0) + 1)
-        this.#first = 'settled'
+        if (this.#firstSubscribe === 'sent') hangUpCounts.set(client, (hangUpCounts.get(client) ?? 0) + 1)
+        this.#firstSubscribe = 'settled'
         handlers.onDrop(cause)
       },
     })
     // A load balancer without a server also accepts connections and closes them, but does not answer PING.
-    const { ready } = this.#link
-    this.ready = hangUps.has(client) ? ready.then(() => this.ping().catch(unlessReply)) : ready
+    const { ready } = this.#connection
+    this.ready = hangUpCounts.has(client) ? ready.then(() => this.ping().catch(ignoreErrorReply)) : ready
   }
 
   async subscribe(channel: string, kind: ChannelKind): Promise<void> {
-    if (this.#first === 'unsent' && kind === 'channel') this.#first = 'sent'
+    if (this.#firstSubscribe === 'unsent' && kind === 'channel') this.#firstSubscribe = 'sent'
     try {
-      await this.#link.subscribe(channel, kind)
-      this.#answered()
+      await this.#connection.subscribe(channel, kind)
+      this.#recordReply()
     } catch (error) {
-      if (replyCode(error) !== undefined) this.#answered()
+      if (replyCode(error) !== undefined) this.#recordReply()
       throw error
     }
   }
 
   unsubscribe(channel: string, kind: ChannelKind): Promise<unknown> {
-    return this.#link.unsubscribe(channel, kind)
+    return this.#connection.unsubscribe(channel, kind)
   }
 
   ping(): Promise<unknown> {
-    return this.#link.ping()
+    return this.#connection.ping()
   }
 
   close(): void {
     // Some clients report this as a drop.
-    this.#first = 'settled'
-    this.#link.close()
+    this.#firstSubscribe = 'settled'
+    this.#connection.close()
   }
 
-  #answered(): void {
-    this.#first = 'settled'
-    hangUps.delete(this.#client)
+  #recordReply(): void {
+    this.#firstSubscribe = 'settled'
+    hangUpCounts.delete(this.#client)
   }
 }
 
-function unlessReply(error: unknown): void {
+function ignoreErrorReply(error: unknown): void {
   if (replyCode(error) === undefined) throw error
 }

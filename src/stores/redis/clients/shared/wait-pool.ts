@@ -1,28 +1,28 @@
 import { isError } from '../../../../util/errors.js'
 import { noteOnce, type Delivery } from '../../../../engine/delivery.js'
 import { toWaitError } from '../errors.js'
-import { PortError, type Demand, type Primaries, type RawReply } from '../adapter.js'
-import type { ScriptCall, ServerLink, WaitedReply } from '../adapter.js'
-import { runScript, type ScriptLink } from './run-script.js'
+import { AdapterError, type AckRequirement, type PrimaryLocator, type RawReply } from '../adapter.js'
+import type { ScriptCall, ServerConnection, ReplicatedReply } from '../adapter.js'
+import { runScript, type ScriptConnection } from './run-script.js'
 import { withTimeout } from '../../../../util/timeouts.js'
 
 /** A connection of our own to one primary, which runs scripts. */
-export type WaitLink = ScriptLink & ServerLink
+export type WaitConnection = ScriptConnection & ServerConnection
 
 /** What the connections for WAIT need of an adapter. */
-export interface WaitLinkSource extends Primaries {
+export interface WaitConnectionSource extends PrimaryLocator {
   /** Starts opening a connection to a primary. */
-  open(address: string): WaitLink
+  open(address: string): WaitConnection
 }
 
-interface Item {
+interface WaitRequest {
   readonly call: ScriptCall
   readonly delivery: Delivery
-  readonly demand: Demand
+  readonly requirement: AckRequirement
 }
 
-interface Waiting extends Item {
-  resolve(reply: WaitedReply): void
+interface QueuedRequest extends WaitRequest {
+  resolve(reply: ReplicatedReply): void
   reject(error: unknown): void
 }
 
@@ -30,168 +30,174 @@ interface Waiting extends Item {
 const MOVED = /^-?MOVED \d+ (\S+:\d+)/
 
 /**
- * Runs scripts over connections on which WAIT follows them. WAIT holds its link, so that these are never the user's,
+ * Runs scripts over connections on which WAIT follows them. WAIT holds its connection, so that these are never the user's,
  * and whatever comes meanwhile shares the next one: a replica that is away costs a time-out for all, not for each.
  */
-export class WaitConnections {
-  readonly #source: WaitLinkSource
-  readonly #waitConnections = new Map<string, WaitConnection>()
+export class WaitPool {
+  readonly #source: WaitConnectionSource
+  readonly #batchers = new Map<string, WaitBatcher>()
   #closed = false
 
-  constructor(source: WaitLinkSource) {
+  constructor(source: WaitConnectionSource) {
     this.#source = source
   }
 
-  /** Runs a script, then WAIT on the same connection. Rejects with {@link PortError} only. */
-  async run(call: ScriptCall, delivery: Delivery, demand: Demand): Promise<WaitedReply> {
-    const item = { call, delivery, demand }
-    if (this.#source.known !== undefined) await this.#source.known()
+  /** Runs a script, then WAIT on the same connection. Rejects with {@link AdapterError} only. */
+  async run(call: ScriptCall, delivery: Delivery, requirement: AckRequirement): Promise<ReplicatedReply> {
+    const request = { call, delivery, requirement }
+    if (this.#source.load !== undefined) await this.#source.load()
     try {
-      return await this.#to(this.#source.addressOf(call.keys[0] ?? ''), item)
+      return await this.#runAt(this.#source.addressOf(call.keys[0] ?? ''), request)
     } catch (error) {
-      if (error instanceof PortError && error.kind === 'connection') this.#source.refresh()
+      if (error instanceof AdapterError && error.kind === 'connection') this.#source.refresh()
       // A client for one server could neither renew nor free what it took on another one.
-      const isBound = error instanceof PortError && error.kind === 'refused'
-      const address = isBound ? undefined : MOVED.exec(causeText(error))?.[1]
-      if (address === undefined || delivery.abandoned) throw asPortError(error)
+      const isRefused = error instanceof AdapterError && error.kind === 'refused'
+      const address = isRefused ? undefined : MOVED.exec(causeMessage(error))?.[1]
+      if (address === undefined || delivery.abandoned) throw asAdapterError(error)
       this.#source.refresh()
       // The answer proves that nothing was executed.
-      return await this.#to(address, item)
+      return await this.#runAt(address, request)
     }
   }
 
   /** Closes all connections. */
   close(): void {
     this.#closed = true
-    for (const connection of this.#waitConnections.values()) connection.close()
-    this.#waitConnections.clear()
+    for (const batcher of this.#batchers.values()) batcher.close()
+    this.#batchers.clear()
   }
 
-  #to(address: string, item: Item): Promise<WaitedReply> {
-    if (this.#closed) throw new PortError('The connections are closed', CLOSED)
-    let connection = this.#waitConnections.get(address)
-    if (connection === undefined) {
-      connection = new WaitConnection(() => this.#source.open(address))
-      this.#waitConnections.set(address, connection)
+  #runAt(address: string, request: WaitRequest): Promise<ReplicatedReply> {
+    if (this.#closed) throw new AdapterError('The connections are closed', CLOSED)
+    let batcher = this.#batchers.get(address)
+    if (batcher === undefined) {
+      batcher = new WaitBatcher(() => this.#source.open(address))
+      this.#batchers.set(address, batcher)
     }
-    return connection.run(item)
+    return batcher.run(request)
   }
 }
 
 const CLOSED = { kind: 'closed', outcome: 'not-applied' } as const
 
 /** The connection to one primary, and who waits for it. */
-class WaitConnection {
-  readonly #open: () => WaitLink
-  #link: WaitLink | undefined
-  readonly #queue: Waiting[] = []
-  #working = false
+class WaitBatcher {
+  readonly #open: () => WaitConnection
+  #connection: WaitConnection | undefined
+  readonly #queue: QueuedRequest[] = []
+  #draining = false
 
-  constructor(open: () => WaitLink) {
+  constructor(open: () => WaitConnection) {
     this.#open = open
   }
 
-  run(item: Item): Promise<WaitedReply> {
+  run(request: WaitRequest): Promise<ReplicatedReply> {
     return new Promise((resolve, reject) => {
-      this.#queue.push({ ...item, resolve, reject })
-      if (!this.#working) void this.#work()
+      this.#queue.push({ ...request, resolve, reject })
+      if (!this.#draining) void this.#drain()
     })
   }
 
   close(): void {
-    this.#link?.close()
-    this.#link = undefined
+    this.#connection?.close()
+    this.#connection = undefined
   }
 
-  async #work(): Promise<void> {
-    this.#working = true
+  async #drain(): Promise<void> {
+    this.#draining = true
     while (this.#queue.length > 0) {
       // This wait also lets the other scripts of the same turn join the batch.
-      const link = await this.#ready(limitOf(this.#queue))
+      const connection = await this.#connect(maxResponseTimeoutMs(this.#queue))
       const batch = this.#queue.splice(0)
-      if (link instanceof PortError) for (const item of batch) item.reject(link)
-      else await this.#send(link, batch)
+      if (connection instanceof AdapterError) for (const request of batch) request.reject(connection)
+      else await this.#send(connection, batch)
     }
-    this.#working = false
+    this.#draining = false
   }
 
   /** The open connection, or why there is none. */
-  async #ready(limitMs: number): Promise<WaitLink | PortError> {
+  async #connect(responseTimeoutMs: number): Promise<WaitConnection | AdapterError> {
     try {
-      if (this.#link !== undefined && this.#link.readiness !== 'ready') this.close()
-      const link = (this.#link ??= this.#open())
-      if (link.readiness !== 'ready') await withTimeout(limitMs, link.ready, false)
-      return link
+      if (this.#connection !== undefined && this.#connection.readiness !== 'ready') this.close()
+      const connection = (this.#connection ??= this.#open())
+      if (connection.readiness !== 'ready') await withTimeout(responseTimeoutMs, connection.ready, false)
+      return connection
     } catch (error) {
       this.close()
       const message = `No connection for WAIT: ${isError(error) ? error.message : String(error)}`
-      return new PortError(message, { kind: 'connection', outcome: 'not-applied', cause: error })
+      return new AdapterError(message, { kind: 'connection', outcome: 'not-applied', cause: error })
     }
   }
 
   /** Scripts and WAIT leave in one turn; WAIT once more if a script had to be sent by its text, and so after it. */
-  async #send(link: WaitLink, batch: readonly Waiting[]): Promise<void> {
+  async #send(connection: WaitConnection, batch: readonly QueuedRequest[]): Promise<void> {
     // A half-open link never answers.
-    const limitMs = limitOf(batch)
+    const responseTimeoutMs = maxResponseTimeoutMs(batch)
     const sendsBefore = batch.map(({ delivery }) => delivery.sends)
-    const running = Promise.all(batch.map((item) => settled(link, item)))
-    const waiting = askWait(link, batch)
+    const running = Promise.all(batch.map((request) => runToResult(connection, request)))
+    const waiting = sendWait(connection, batch)
     try {
-      const results = await withTimeout(limitMs, running, false)
-      const late = batch.some(({ delivery }, index) => delivery.sends > (sendsBefore[index] ?? 0) + 1)
-      const first = await withTimeout(limitMs, waiting, false)
-      const waited = late ? await withTimeout(limitMs, askWait(link, batch), false) : first
+      const results = await withTimeout(responseTimeoutMs, running, false)
+      const sentAfterWait = batch.some(
+        ({ delivery }, index) => delivery.sends > (sendsBefore[index] ?? 0) + 1,
+      )
+      const first = await withTimeout(responseTimeoutMs, waiting, false)
+      const outcome = sentAfterWait
+        ? await withTimeout(responseTimeoutMs, sendWait(connection, batch), false)
+        : first
       // Behind Sentinels this may be an old primary, whose replicas follow another one: the next connection looks it up.
-      const isShort = batch.some(({ demand }) => demand.acks > waited.acks)
-      if (!link.cluster && isShort && waited.trouble?.kind !== 'refused') this.close()
-      for (const [index, item] of batch.entries()) settle(item, results[index], waited)
+      const lacksAcks = batch.some(({ requirement }) => requirement.acks > outcome.acks)
+      if (!connection.cluster && lacksAcks && outcome.waitError?.kind !== 'refused') this.close()
+      for (const [index, request] of batch.entries()) settle(request, results[index], outcome)
     } catch (error) {
       this.close()
-      for (const item of batch) {
-        noteOnce(item.delivery, false)
-        item.reject(new PortError(String(error), { kind: 'connection', outcome: 'unknown', cause: error }))
+      for (const request of batch) {
+        noteOnce(request.delivery, false)
+        request.reject(
+          new AdapterError(String(error), { kind: 'connection', outcome: 'unknown', cause: error }),
+        )
       }
     }
   }
 }
 
-type Result = { readonly reply: RawReply } | { readonly error: unknown }
-type Waited = Pick<WaitedReply, 'acks' | 'trouble'>
+type ScriptResult = { readonly reply: RawReply } | { readonly error: unknown }
+type WaitOutcome = Pick<ReplicatedReply, 'acks' | 'waitError'>
 
-function settled(link: WaitLink, { call, delivery }: Item): Promise<Result> {
-  return runScript<Result>(link, call, {
+function runToResult(connection: WaitConnection, { call, delivery }: WaitRequest): Promise<ScriptResult> {
+  return runScript<ScriptResult>(connection, call, {
     delivery,
     decode: (reply) => ({ reply }),
     failed: (error) => ({ error }),
   })
 }
 
-function settle(item: Waiting, result: Result | undefined, waited: Waited): void {
-  if (result !== undefined && 'reply' in result) item.resolve({ reply: result.reply, ...waited })
-  else item.reject(result?.error)
+function settle(request: QueuedRequest, result: ScriptResult | undefined, outcome: WaitOutcome): void {
+  if (result !== undefined && 'reply' in result) request.resolve({ reply: result.reply, ...outcome })
+  else request.reject(result?.error)
 }
 
-async function askWait(link: WaitLink, batch: readonly Item[]): Promise<Waited> {
-  const acks = Math.max(...batch.map(({ demand }) => demand.acks))
-  const timeoutMs = Math.max(...batch.map(({ demand }) => demand.timeoutMs))
+async function sendWait(connection: WaitConnection, batch: readonly WaitRequest[]): Promise<WaitOutcome> {
+  const acks = Math.max(...batch.map(({ requirement }) => requirement.acks))
+  const timeoutMs = Math.max(...batch.map(({ requirement }) => requirement.timeoutMs))
   try {
-    const reply = link.decode(await link.command(['WAIT', String(acks), String(timeoutMs)]))
+    const reply = connection.decode(await connection.command(['WAIT', String(acks), String(timeoutMs)]))
     return { acks: typeof reply === 'number' ? reply : 0 }
   } catch (error) {
-    return { acks: 0, trouble: toWaitError({ error, unbroken: false, cluster: link.cluster }) }
+    return { acks: 0, waitError: toWaitError({ error, sameConnection: false, cluster: connection.cluster }) }
   }
 }
 
-function limitOf(batch: readonly Item[]): number {
-  return Math.max(...batch.map(({ demand }) => demand.limitMs))
+function maxResponseTimeoutMs(batch: readonly WaitRequest[]): number {
+  return Math.max(...batch.map(({ requirement }) => requirement.responseTimeoutMs))
 }
 
-function causeText(error: unknown): string {
-  const cause = error instanceof PortError ? (error.cause ?? error) : error
+function causeMessage(error: unknown): string {
+  const cause = error instanceof AdapterError ? (error.cause ?? error) : error
   return isError(cause) ? cause.message : String(cause)
 }
 
-function asPortError(error: unknown): PortError {
-  if (error instanceof PortError) return error
-  return new PortError(String(error), { kind: 'connection', outcome: 'unknown', cause: error })
+function asAdapterError(error: unknown): AdapterError {
+  if (error instanceof AdapterError) return error
+  return new AdapterError(String(error), { kind: 'connection', outcome: 'unknown', cause: error })
 }
