@@ -1,7 +1,7 @@
 /** The coordinator's own way to ZooKeeper: past all proxies, in a session of its own. */
 import type { QueueNode } from '../src/stores/zookeeper/sequential/adapter.js'
 import { decodeCounter } from '../src/stores/zookeeper/sequential/counter-data.js'
-import { sharesOf } from '../src/engine/model/sequence-queue.js'
+import { holdersAndWaiters } from '../src/engine/model/sequence-queue.js'
 import type { Session } from '../src/stores/zookeeper/clients/session.js'
 import { ignoreCodes } from '../src/stores/zookeeper/znodes/errors.js'
 import { ZnodeSession } from '../src/stores/zookeeper/znodes/session.js'
@@ -126,10 +126,10 @@ export class PlacesControl implements Overseer {
   }: Thing): Promise<{ readonly holding: readonly QueueNode[]; readonly waiting: readonly QueueNode[] }> {
     const { line } = await this.#open()
     if (kind === 'permits') {
-      const all = [...(await line.permits.list(name))].sort((a, b) => (a.number - b.number) | 0)
+      const all = [...(await line.permits.list(name))].sort((a, b) => (a.sequence - b.sequence) | 0)
       return { holding: all.slice(0, permits), waiting: all.slice(permits) }
     }
-    return sharesOf((await line.listQueue(name, true)).nodes)
+    return holdersAndWaiters((await line.listQueue(name, true)).nodes)
   }
 
   /** As the checks know them. Those whose places have ended meanwhile are left out. */

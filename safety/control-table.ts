@@ -1,7 +1,7 @@
 /** The coordinator's own way to a database: past all proxies, with a connection of its own. */
 import { systemClock } from '../src/util/clock.js'
 import { newDelivery } from '../src/engine/engine.js'
-import { at, freed, ttlOf, type KeyState } from '../src/engine/model/state.js'
+import { withoutExpired, withoutValue, ttlOf, type KeyState } from '../src/engine/model/state.js'
 import type { SqlDriver } from '../src/stores/sql/connections/port.js'
 import { decode, encode } from '../src/stores/sql/rows/codec.js'
 import { Connections } from '../src/stores/sql/connections/connections.js'
@@ -137,7 +137,8 @@ export class TableControl implements Overseer {
   async #find(name: string): Promise<Found> {
     const id = rowOf(name)
     const { nowMs, rows } = await this.#run(this.#dialect.look([id, reservationOf(id)]))
-    const stateOf = (row: RowId): KeyState => at(decode(rows.get(row) ?? { untilMs: 0, text: '' }), nowMs)
+    const stateOf = (row: RowId): KeyState =>
+      withoutExpired(decode(rows.get(row) ?? { untilMs: 0, text: '' }), nowMs)
     const { reservation } = stateOf(reservationOf(id))
     return { nowMs, version: rows.get(id)?.version, state: stateOf(id), reservation }
   }
@@ -168,7 +169,7 @@ function holdersIn({ value, permits, holds }: KeyState, nowMs: number): Holder[]
 
 function robbed(state: KeyState): KeyState {
   const { value, permits } = state
-  if (value?.kind !== 'count') return freed(state)
+  if (value?.kind !== 'count') return withoutValue(state)
   return { ...state, value: { ...value, count: value.count + (permits?.size ?? 0) }, permits: new Map() }
 }
 

@@ -140,7 +140,7 @@ export class Holdfast implements AsyncDisposable {
     this.#settings = resolveHoldfastOptions(options)
     this.#backing =
       client instanceof PreparedBackend
-        ? client.make(this.#settings)
+        ? client.create(this.#settings)
         : backendForClient(client, this.#settings)
     this.#runtime = new Runtime(this.#backing.engine, this.#settings)
     // Bound, so that it can be passed as a callback: `process.once('SIGTERM', holdfast.close)`.

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import type { Engine } from '../engine/engine.js'
-import type { AnyExamination, EnsembleExamination } from '../engine/facts.js'
+import type { StoreFacts, ZooKeeperFacts } from '../engine/facts.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
 import type { ResolvedDoctorOptions } from './doctor-options.js'
 import { findingsOf, titleOf, type Finding } from './finding.js'
@@ -34,8 +34,8 @@ export async function examineAll(
   const orders = all.map((one) => ({ one, nameOf: namer(one, options.name) }))
   const examined = await Promise.all(
     orders.map(async ({ one, nameOf }) => {
-      const order = { objects: options.objects, nameOf, limitMs: one.settings.commandTimeout }
-      return [one.engine, await one.engine.examine?.(order)] as const
+      const order = { objects: options.objects, probeName: nameOf, timeoutMs: one.settings.commandTimeout }
+      return [one.engine, await one.engine.collectFacts?.(order)] as const
     }),
   )
   const byEngine = new Map(examined)
@@ -47,7 +47,7 @@ export async function examineAll(
 }
 
 /** Builds the report for an ensemble that was examined without a `Holdfast`. */
-export function reportOnEnsemble(examination: EnsembleExamination): DoctorReport {
+export function reportOnEnsemble(examination: ZooKeeperFacts): DoctorReport {
   return reportOf([...new Set(addressesOf(examination))], judgeEnsemble(examination.ensemble))
 }
 
@@ -61,19 +61,19 @@ export function reportUnreachable({ message }: Error): DoctorReport {
   return reportOf([], [finding])
 }
 
-function addressesOf(examination: AnyExamination | undefined): readonly string[] {
+function addressesOf(examination: StoreFacts | undefined): readonly string[] {
   if (examination === undefined) return []
   return serversOf(examination).map(({ address }) => titleOf(address))
 }
 
-function serversOf(examination: AnyExamination): readonly { readonly address: string }[] {
+function serversOf(examination: StoreFacts): readonly { readonly address: string }[] {
   if ('ensemble' in examination) return examination.ensemble.servers
   return 'database' in examination ? [examination.database] : examination.primaries
 }
 
 function judge(
   { settings, lent }: Patient,
-  examination: AnyExamination | undefined,
+  examination: StoreFacts | undefined,
   options: ResolvedDoctorOptions,
 ): readonly Finding[] {
   if (examination === undefined) return [IN_MEMORY]

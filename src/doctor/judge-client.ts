@@ -1,7 +1,7 @@
-import type { ClientHurt, ClientSetting } from '../engine/facts.js'
+import type { ClientProblem, HarmfulClientSetting } from '../engine/facts.js'
 import { findingsOf, type Finding, type FindingSeverity } from './finding.js'
 
-const MEANINGS: Readonly<Record<ClientHurt, readonly [FindingSeverity, consequence: string]>> = {
+const MEANINGS: Readonly<Record<ClientProblem, readonly [FindingSeverity, consequence: string]>> = {
   'offline-queue': [
     'note',
     'Holdfast bypasses this queue. But your own commands wait in it while the server is unreachable, and are executed later, perhaps after the lease under which you sent them is lost.',
@@ -33,9 +33,9 @@ const MEANINGS: Readonly<Record<ClientHurt, readonly [FindingSeverity, consequen
 }
 
 /** Judges the settings of the client. */
-export function judgeClient(client: string, settings: readonly ClientSetting[]): readonly Finding[] {
+export function judgeClient(client: string, settings: readonly HarmfulClientSetting[]): readonly Finding[] {
   const find = findingsOf('client')
-  return settings.map(({ hurt, setting, better }) => {
+  return settings.map(({ problem: hurt, setting, recommended: better }) => {
     const [severity, consequence] = MEANINGS[hurt]
     const what = `The client (${client}) has ${setting}.`
     return find(severity, `client-${hurt}`, { what, consequence, remedy: `set ${better}.` })

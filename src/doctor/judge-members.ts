@@ -1,17 +1,17 @@
 /** Checks the number and independence of a red lock's members. */
-import type { Fields, PrimaryFacts, SilentServer } from '../engine/facts.js'
+import type { InfoFields, PrimaryFacts, UnavailableServer } from '../engine/facts.js'
 import { findingsOf, type Finding } from './finding.js'
 
 /** The facts needed to compare members. */
 export interface Member {
   readonly cluster: boolean
-  readonly primaries: readonly (Pick<PrimaryFacts, 'address' | 'info'> | SilentServer)[]
+  readonly primaries: readonly (Pick<PrimaryFacts, 'address' | 'info'> | UnavailableServer)[]
 }
 
 interface Identity {
   readonly member: number
   readonly address: string
-  readonly info: Fields | undefined
+  readonly info: InfoFields | undefined
 }
 
 /** Compares the identities that the members' servers report. In-memory members are undefined. */
@@ -40,7 +40,7 @@ function identityOf(member: number, primary: Member['primaries'][number]): Ident
   return { member, address: primary.address, info }
 }
 
-function infoOf({ info }: Pick<PrimaryFacts, 'info'>): Fields | undefined {
+function infoOf({ info }: Pick<PrimaryFacts, 'info'>): InfoFields | undefined {
   return 'value' in info ? info.value : undefined
 }
 

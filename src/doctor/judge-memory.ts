@@ -1,11 +1,11 @@
 /** Eviction and a full memory. */
-import type { Fields } from '../engine/facts.js'
+import type { InfoFields } from '../engine/facts.js'
 import type { Find, Finding } from './finding.js'
 
 const NEARLY_FULL = 0.9
 
 /** Judges `maxmemory` and its policy. */
-export function judgeMemory(info: Fields, find: Find): readonly Finding[] {
+export function judgeMemory(info: InfoFields, find: Find): readonly Finding[] {
   const policy = info.get('maxmemory_policy') ?? 'noeviction'
   const limit = Number(info.get('maxmemory') ?? 0)
   if (policy !== 'noeviction') return [limit > 0 ? eviction(find, policy, limit) : latent(find, policy)]

@@ -1,9 +1,9 @@
 /** Checks that release messages reach waiters. */
-import type { Examination, PrimaryFacts } from '../engine/facts.js'
+import type { RedisFacts, PrimaryFacts } from '../engine/facts.js'
 import { findingsOf, type Find, type Finding } from './finding.js'
 
 /** Judges the subscriber connection. */
-export function judgeSubscriber({ subscriber }: Examination, off: boolean): readonly Finding[] {
+export function judgeSubscriber({ subscriber }: RedisFacts, off: boolean): readonly Finding[] {
   const find = findingsOf('client')
   if (off)
     return [
@@ -26,7 +26,7 @@ export function judgeSubscriber({ subscriber }: Examination, off: boolean): read
 
 /** Checks that Holdfast publishes as Redisson does: sharded, if the cluster supports it. */
 export function judgeSharding(
-  { cluster, shardedPubSub }: Pick<Examination, 'cluster' | 'shardedPubSub'>,
+  { cluster, shardedPubSub }: Pick<RedisFacts, 'cluster' | 'shardedPubSub'>,
   { sharded }: PrimaryFacts,
   find: Find,
 ): readonly Finding[] {

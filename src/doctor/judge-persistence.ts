@@ -1,12 +1,12 @@
 /** Checks what a restart would lose. */
-import type { Asked, Fields } from '../engine/facts.js'
+import type { ProbeResult, InfoFields } from '../engine/facts.js'
 import type { Find, Finding } from './finding.js'
 
 /** A server's persistence state and settings. */
 export interface PersistenceFacts {
-  readonly info: Fields
-  readonly save: Asked<string> | undefined
-  readonly appendfsync: Asked<string> | undefined
+  readonly info: InfoFields
+  readonly save: ProbeResult<string> | undefined
+  readonly appendfsync: ProbeResult<string> | undefined
 }
 
 /** Checks which data survives a server restart. */
@@ -57,7 +57,7 @@ function growingLog(find: Find): Finding {
 
 const SEE_LOG = "see the server's log: usually the disk is full, or the folder is not writable."
 
-function judgeLog(appendfsync: Asked<string> | undefined, find: Find): readonly Finding[] {
+function judgeLog(appendfsync: ProbeResult<string> | undefined, find: Find): readonly Finding[] {
   if (appendfsync === undefined || 'why' in appendfsync || appendfsync.value === 'always') return []
   if (appendfsync.value === 'no')
     return [
@@ -82,7 +82,7 @@ function judgeLog(appendfsync: Asked<string> | undefined, find: Find): readonly 
 const KEEP_LOG =
   'CONFIG SET appendonly yes, and CONFIG REWRITE. For the members of a red lock also appendfsync always, which costs a disk write per operation.'
 
-function judgeSnapshots(save: Asked<string> | undefined, find: Find): readonly Finding[] {
+function judgeSnapshots(save: ProbeResult<string> | undefined, find: Find): readonly Finding[] {
   // An unreadable setting is already reported as `not-told`.
   if (save === undefined || 'why' in save) return []
   if (save.value === '')

@@ -1,4 +1,4 @@
-import type { Asked, Examination, ObjectKind, PrimaryFacts, SilentServer } from '../engine/facts.js'
+import type { ProbeResult, RedisFacts, ObjectKind, PrimaryFacts, UnavailableServer } from '../engine/facts.js'
 import type { ResolvedReplication } from '../options/replication-options.js'
 import { findingsOf, titleOf, type Find, type Finding } from './finding.js'
 import { judgeClock } from './judge-clock.js'
@@ -20,15 +20,15 @@ export interface Standard {
 
 /** Judges one server. */
 export function judgePrimary(
-  examination: Pick<Examination, 'cluster' | 'shardedPubSub' | 'proxiedShards'>,
-  primary: PrimaryFacts | SilentServer,
+  examination: Pick<RedisFacts, 'cluster' | 'shardedPubSub' | 'proxiedShards'>,
+  primary: PrimaryFacts | UnavailableServer,
   standard: Standard,
 ): readonly Finding[] {
   const find = findingsOf(titleOf(primary.address))
   if ('down' in primary) return [unreachable(primary.down, examination.cluster, find)]
   const { info, settings } = primary
   const fields = 'value' in info ? info.value : new Map<string, string>()
-  const setting = (name: string): Asked<string> | undefined => settings.get(name)
+  const setting = (name: string): ProbeResult<string> | undefined => settings.get(name)
   return [
     ...judgeProxy(examination.proxiedShards, find),
     ...judgeRights(primary, standard.named, find),
@@ -110,7 +110,7 @@ const SLOTS = 16_384
 
 /** Reports the queries that the server did not answer. */
 function judgeAnswers(
-  { info, settings, clock, missing, lacking, scripts }: PrimaryFacts,
+  { info, settings, clock, missingCommands: missing, missingPermissions: lacking, scripts }: PrimaryFacts,
   find: Find,
 ): readonly Finding[] {
   const questions = [
@@ -134,6 +134,6 @@ function judgeAnswers(
   ]
 }
 
-function firstRefused(settings: PrimaryFacts['settings']): Asked<string> | undefined {
+function firstRefused(settings: PrimaryFacts['settings']): ProbeResult<string> | undefined {
   return [...settings.values()].find((answer) => 'why' in answer)
 }

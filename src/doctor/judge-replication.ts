@@ -1,14 +1,14 @@
 /** Replicas, and how many of them a grant waits for. */
-import type { Asked, Fields } from '../engine/facts.js'
+import type { ProbeResult, InfoFields } from '../engine/facts.js'
 import { listedReplicas, type ListedReplicas } from '../engine/replicas.js'
 import type { ResolvedReplication } from '../options/replication-options.js'
 import type { Find, Finding } from './finding.js'
 
 /** A server's replication state and settings. */
 export interface ReplicationFacts {
-  readonly info: Fields
-  readonly minReplicas: Asked<string> | undefined
-  readonly wait: Asked<true>
+  readonly info: InfoFields
+  readonly minReplicas: ProbeResult<string> | undefined
+  readonly wait: ProbeResult<true>
   readonly setting: ResolvedReplication
 }
 
@@ -18,7 +18,7 @@ export function judgeReplication(facts: ReplicationFacts, find: Find): readonly 
   if (!info.has('role')) return []
   if (info.get('role') !== 'master') return [notPrimary(find, info)]
   const listed = listedReplicas(info)
-  const replicas = listed.online + listed.behind.length
+  const replicas = listed.online + listed.syncing.length
   const acks = typeof setting.acks === 'number' ? setting.acks : 0
   if (replicas === 0 && acks === 0) return [...judgeMinimum(facts, replicas, find), noReplica(find)]
   return [
@@ -29,7 +29,7 @@ export function judgeReplication(facts: ReplicationFacts, find: Find): readonly 
   ]
 }
 
-function notPrimary(find: Find, info: Fields): Finding {
+function notPrimary(find: Find, info: InfoFields): Finding {
   const primary = `${info.get('master_host') ?? '?'}:${info.get('master_port') ?? '?'}`
   return find('error', 'not-primary', {
     what: `This is a replica (of ${primary}).`,
@@ -77,7 +77,7 @@ function minimumOff(find: Find): Finding {
   })
 }
 
-function judgeState({ behind }: ListedReplicas, find: Find): readonly Finding[] {
+function judgeState({ syncing: behind }: ListedReplicas, find: Find): readonly Finding[] {
   if (behind.length === 0) return []
   return [
     find('warning', 'replica-behind', {
@@ -90,7 +90,7 @@ function judgeState({ behind }: ListedReplicas, find: Find): readonly Finding[] 
 
 function judgeAcks(
   { acks }: ResolvedReplication,
-  { online: replicas, behind }: ListedReplicas,
+  { online: replicas, syncing: behind }: ListedReplicas,
   find: Find,
 ): readonly Finding[] {
   if (acks === 0)

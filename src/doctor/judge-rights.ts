@@ -1,10 +1,10 @@
 /** Checks for missing permissions and commands. */
-import type { Lacking, PrimaryFacts } from '../engine/facts.js'
+import type { MissingPermissions, PrimaryFacts } from '../engine/facts.js'
 import type { Find, Finding } from './finding.js'
 
 /** Checks ACL permissions. `named`: the caller listed the objects, so they are known to be in use. */
 export function judgeRights(primary: PrimaryFacts, named: boolean, find: Find): readonly Finding[] {
-  const { scripts, database, lacking, user = 'The user' } = primary
+  const { scripts, database, missingPermissions: lacking, user = 'The user' } = primary
   if ('why' in scripts) return [noScripts(scripts.why, find)]
   const elsewhere = 'why' in database ? [wrongDatabase(database.why, find)] : []
   if ('why' in lacking) return elsewhere
@@ -35,7 +35,7 @@ function noScripts(why: string, find: Find): Finding {
 const OTHER_NAMES = '; or give the option name, if your ACL covers names other than the one tested'
 
 function objectShut(
-  { object, commands, keys }: Lacking,
+  { object, commands, keys }: MissingPermissions,
   { user, named }: { readonly user: string; readonly named: boolean },
   find: Find,
 ): Finding {
@@ -58,7 +58,7 @@ function failing(object: string): string {
   return `without these permissions a ${object} fails (UnavailableError with NOPERM), perhaps only at its release or renewal.`
 }
 
-function channelShut({ object, channels }: Lacking, user: string, find: Find): Finding {
+function channelShut({ object, channels }: MissingPermissions, user: string, find: Find): Finding {
   return find('warning', 'acl-channel', {
     what: `${user} may not publish, for ${object}: ${channels.join(', ')}.`,
     consequence: `nobody is notified when a ${object} is released: waiters poll, and can be seconds late.`,
@@ -71,7 +71,7 @@ function list(what: string, items: readonly string[]): string {
 }
 
 /** Judges the commands that the server does not have. */
-export function judgeCommands({ missing }: PrimaryFacts, find: Find): readonly Finding[] {
+export function judgeCommands({ missingCommands: missing }: PrimaryFacts, find: Find): readonly Finding[] {
   if ('why' in missing || missing.value.size === 0) return []
   const objects = [...new Set([...missing.value.values()].flat())]
   return [

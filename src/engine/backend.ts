@@ -11,10 +11,10 @@ export interface Backend {
 
 /** Carries an engine through the public constructor. */
 export class PreparedBackend {
-  readonly make: (settings: ResolvedHoldfastOptions) => Backend
+  readonly create: (settings: ResolvedHoldfastOptions) => Backend
 
   constructor(make: (settings: ResolvedHoldfastOptions) => Backend) {
-    this.make = make
+    this.create = make
   }
 }
 

@@ -20,7 +20,7 @@ export interface Delivery {
    * True only if the server certainly got the operation at most once. With Redis that means: it was sent once, over a link that was
    * not re-established before the reply. False also stands for "cannot tell".
    */
-  once: boolean
+  atMostOnce: boolean
 }
 
 /** Makes the delivery of an operation that has not been sent yet. */
@@ -31,7 +31,7 @@ export function newDelivery(): Delivery {
     sends: 0,
     firstSentAtMs: 0,
     lastSentAtMs: 0,
-    once: false,
+    atMostOnce: false,
   }
 }
 
@@ -47,41 +47,41 @@ export function setAbandonListener(delivery: Delivery, listener: (() => void) | 
 }
 
 /** Notes that the operation is being sent now, and returns `nowMs`. */
-export function noteSending(delivery: Delivery, nowMs: number): number {
+export function recordSend(delivery: Delivery, nowMs: number): number {
   if (delivery.sends === 0) delivery.firstSentAtMs = nowMs
   delivery.lastSentAtMs = nowMs
   delivery.sends += 1
   return nowMs
 }
 
-/** Notes the times of an operation that does not travel as one command of its own. {@link countSendings} counts it. */
-export function noteSendTimes(delivery: Delivery, firstMs: number, lastMs: number): void {
+/** Notes the times of an operation that does not travel as one command of its own. {@link addSends} counts it. */
+export function recordSendTimes(delivery: Delivery, firstMs: number, lastMs: number): void {
   delivery.firstSentAtMs = firstMs
   delivery.lastSentAtMs = lastMs
 }
 
-/** Counts sendings whose times {@link noteSendTimes} notes. */
-export function countSendings(delivery: Delivery, count: number): void {
+/** Counts sendings whose times {@link recordSendTimes} notes. */
+export function addSends(delivery: Delivery, count: number): void {
   delivery.sends += count
 }
 
 /** Lets the holder's deadline count from the write that proves the result. */
-export function noteProof(delivery: Delivery, provenAtMs: number): void {
+export function recordConfirmingSend(delivery: Delivery, provenAtMs: number): void {
   delivery.firstSentAtMs = provenAtMs
 }
 
 /** Notes whether it is certain, as of now, that the server got the operation at most once. */
-export function noteOnce(delivery: Delivery, once: boolean): void {
-  delivery.once = once
+export function recordAtMostOnce(delivery: Delivery, once: boolean): void {
+  delivery.atMostOnce = once
 }
 
 /** Notes that the operation has its reply. It then counts as sent, even if the engine had nothing to write. */
-export function noteAnswered(delivery: Delivery, once: boolean): void {
-  delivery.once = once
+export function recordReply(delivery: Delivery, once: boolean): void {
+  delivery.atMostOnce = once
   delivery.sends = Math.max(delivery.sends, 1)
 }
 
 /** Notes that the last sending changed nothing. If it certainly was the only one, the next sending counts as the first. */
-export function noteNoEffect(delivery: Delivery): void {
-  if (delivery.once) delivery.sends = 0
+export function recordNoEffect(delivery: Delivery): void {
+  if (delivery.atMostOnce) delivery.sends = 0
 }

@@ -1,6 +1,6 @@
 import type { Delivery } from './delivery.js'
-import type { AnyExamination, ExaminationOrder } from './facts.js'
-import type { Operation, Renew, ReplyOf } from './operations.js'
+import type { StoreFacts, FactsRequest } from './facts.js'
+import type { Operation, RenewRequest, ReplyOf } from './operations.js'
 import type { ObjectType } from '../diagnostics.js'
 import { errorToJson } from '../util/error-json.js'
 import type { SqlQuery } from '../util/sql-query.js'
@@ -19,17 +19,17 @@ export type EngineErrorKind =
   | 'abandoned'
 
 /** What is known about an operation without a reply. */
-export interface EngineTrouble {
+export interface EngineErrorDetails {
   readonly kind: EngineErrorKind
   /** Whether the operation may have been executed, or may be later. */
   readonly outcome: 'not-applied' | 'unknown'
   readonly cause?: unknown
   /** Set if the operation was granted but too few replicas confirmed it. */
-  readonly shortfall?: Shortfall | undefined
+  readonly shortfall?: ReplicaShortfall | undefined
 }
 
 /** How many replicas confirmed a grant, and how many were required. */
-export interface Shortfall {
+export interface ReplicaShortfall {
   readonly acks: number
   readonly wanted: number
 }
@@ -41,9 +41,9 @@ export class EngineError extends Error {
   /** Whether the operation may have been executed, or may be later. */
   readonly outcome: 'not-applied' | 'unknown'
   /** Set if the operation was granted but too few replicas confirmed it. The grant has to be undone. */
-  readonly shortfall: Shortfall | undefined
+  readonly shortfall: ReplicaShortfall | undefined
 
-  constructor(message: string, { kind, outcome, cause, shortfall }: EngineTrouble) {
+  constructor(message: string, { kind, outcome, cause, shortfall }: EngineErrorDetails) {
     super(message, cause === undefined ? undefined : { cause })
     this.kind = kind
     this.outcome = outcome
@@ -69,7 +69,7 @@ export interface Topic {
  * `one`: one waiter; `all`: everybody; `resync`: messages may have been missed;
  * `down`: no messages until the next `resync`.
  */
-export type Hint = 'one' | 'all' | 'resync' | 'down'
+export type WakeHint = 'one' | 'all' | 'resync' | 'down'
 
 /** A listener's share of a subscription. */
 export interface Subscription {
@@ -84,21 +84,21 @@ export interface Subscription {
 }
 
 /** Keys whose writes are of interest: one, or all that fit a pattern in Redis' glob syntax. */
-export interface DataTopic {
+export interface KeyTopic {
   readonly kind: 'key' | 'pattern'
   /** The full key. */
   readonly name: string
 }
 
 /** Something was done to a key: a hint to look at it, that may be lost, doubled or late. */
-export interface News {
+export interface KeyEvent {
   readonly key: string
   /** The server's word for it: `set`, `del`, `expired` … */
   readonly event: string
 }
 
 /** Receives news of writes. `resync` means that some may have been missed; after `down` none come until the next `resync`. */
-export type DataListener = (news: News | 'resync' | 'down') => void
+export type KeyEventListener = (news: KeyEvent | 'resync' | 'down') => void
 
 /** The table that holds the locks on PostgreSQL, MySQL or MariaDB. */
 export interface LockTable {
@@ -115,9 +115,9 @@ export interface Engine {
   /** The prefix that is put before every base name. */
   readonly keyPrefix: string
   /** Replies and messages arrive over connections, so they are seen only when the event loop reads them. */
-  readonly linked?: true
+  readonly remote?: true
   /** Its idle connections let the process exit, so running callbacks and leader terms have to keep it alive. */
-  readonly unreferenced?: true
+  readonly unrefsConnections?: true
   /**
    * How long a grant or renewal can be trusted, whatever lease time was requested. Holders renew before this time is
    * over. If it is undefined, the whole lease time can be trusted.
@@ -134,7 +134,7 @@ export interface Engine {
   /** Calls back when the client reports that it was closed. Returns a function that removes the listener. */
   onClosed?(listener: () => void): () => void
   /** The servers' address as a user would write it, and the last error in reaching them. Both are for messages. */
-  readonly whereabouts?: { readonly address: string; readonly trouble: Error | undefined }
+  readonly endpoint?: { readonly address: string; readonly lastError: Error | undefined }
   /** Reopens the engine's own connections, never the user's. It is called when commands repeatedly go unanswered. */
   reopen?(): void
   /** Makes an engine that closes idle connections keep one open whenever `isNeeded` returns true. */
@@ -149,7 +149,7 @@ export interface Engine {
    * Calls back when the client reports a reconnection, after which holds may have changed. Returns a function that
    * removes the listener.
    */
-  onLinkChange?(listener: () => void): () => void
+  onReconnect?(listener: () => void): () => void
   /** Calls back when all holds are lost at once, as when their session ends. Returns a function that removes the listener. */
   onSessionLost?(listener: () => void): () => void
   /**
@@ -157,13 +157,13 @@ export interface Engine {
    * transaction ends. Engines that no transaction of the user's can reach omit the method. Rejects with the query's
    * error, or with a TypeError outside a transaction.
    */
-  confirm?(renewal: Renew<string>, query: SqlQuery): Promise<boolean>
+  confirm?(renewal: RenewRequest<string>, query: SqlQuery): Promise<boolean>
   /** Listens for wake-ups. */
-  subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription
+  subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription
   /** How many connections listen for these wake-ups; undefined: that cannot be told. Never rejects. */
-  audience?(topic: Topic): Promise<number | undefined>
+  subscriberCount?(topic: Topic): Promise<number | undefined>
   /** Listens for writes of data, by whomever. */
-  listenTo(topic: DataTopic, listener: DataListener): Subscription
+  subscribeToKeys(topic: KeyTopic, listener: KeyEventListener): Subscription
   /** Holds with equal batch keys may share one renewal. If the key is not empty, a failed renewal is retried hold by hold. */
   batchKey(name: string): string
   /**
@@ -171,9 +171,9 @@ export interface Engine {
    * order. A name may come twice, and one that is created or removed meanwhile may or may not come. Rejects with {@link
    * EngineError} only.
    */
-  names(pattern: string): AsyncIterable<readonly string[]>
-  /** Lists the clients that have described their process (`presence.tell`), with the guarantees of {@link Engine.names}. */
-  clients(): AsyncIterable<readonly string[]>
+  scanNames(pattern: string): AsyncIterable<readonly string[]>
+  /** Lists the clients that have described their process (`presence.tell`), with the guarantees of {@link Engine.scanNames}. */
+  scanClients(): AsyncIterable<readonly string[]>
   /** Refuses a name that cannot be safe on this engine, by throwing; without I/O. */
   checkName(name: string, family?: Topic['family']): void
   /** Throws if the engine lacks this type of object, with a message that says what to use instead. It does no I/O. */
@@ -183,13 +183,13 @@ export interface Engine {
   /** Locates the lock table without creating it. Engines without a table omit it. Rejects with {@link EngineError}. */
   lockTable?(): Promise<LockTable>
   /** Collects facts about the servers for the doctor. Engines without servers omit it. No answer of a server makes it reject. */
-  examine?(order: ExaminationOrder): Promise<AnyExamination>
+  collectFacts?(order: FactsRequest): Promise<StoreFacts>
   /** Closes what the engine itself opened. Never rejects. */
   close(): Promise<void>
 }
 
 /** The error of an operation that was abandoned before it could be sent. */
-export function givenUp(): EngineError {
+export function abandonedError(): EngineError {
   return new EngineError('The call was given up before it was sent', {
     kind: 'abandoned',
     outcome: 'not-applied',

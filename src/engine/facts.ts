@@ -40,19 +40,19 @@ const KINDS: Readonly<Record<ObjectKind, true>> = {
 export const OBJECT_KINDS = Object.keys(KINDS) as readonly ObjectKind[]
 
 /** An answer, or why there is none. */
-export type Asked<T> = { readonly value: T } | { readonly why: string }
+export type ProbeResult<T> = { readonly value: T } | { readonly why: string }
 
 /** What is to be found out. */
-export interface ExaminationOrder {
+export interface FactsRequest {
   readonly objects: readonly ObjectKind[]
   /** The n-th full name under which rights are tried. No two are alike, and nobody uses them. */
-  readonly nameOf: (n: number) => string
+  readonly probeName: (n: number) => string
   /** How long each question may take. */
-  readonly limitMs: number
+  readonly timeoutMs: number
 }
 
 /** What a setting of the client does to work under locks. */
-export type ClientHurt =
+export type ClientProblem =
   | 'offline-queue'
   | 'no-timeout'
   | 'endless-retries'
@@ -62,16 +62,16 @@ export type ClientHurt =
   | 'untold'
 
 /** A setting of the client that hurts, in the words of its library. */
-export interface ClientSetting {
-  readonly hurt: ClientHurt
+export interface HarmfulClientSetting {
+  readonly problem: ClientProblem
   /** The current setting, e.g. `enableOfflineQueue: true`. */
   readonly setting: string
   /** The recommended setting. */
-  readonly better: string
+  readonly recommended: string
 }
 
 /** What a user lacks for one kind of object. */
-export interface Lacking {
+export interface MissingPermissions {
   readonly object: ObjectKind
   readonly commands: readonly string[]
   /** The keys, as patterns for an ACL rule without `~`. */
@@ -89,66 +89,66 @@ export interface ClockReading {
 }
 
 /** Lines of `name:value`. */
-export type Fields = ReadonlyMap<string, string>
+export type InfoFields = ReadonlyMap<string, string>
 
 /** A replica, asked by itself. */
 export interface ReplicaFacts {
   readonly address: string
-  readonly clock: Asked<ClockReading>
+  readonly clock: ProbeResult<ClockReading>
   /** `replica-priority`. Sentinels never choose one with 0. */
-  readonly priority: Asked<number>
+  readonly priority: ProbeResult<number>
 }
 
 /** A primary, or the only server. */
 export interface PrimaryFacts {
   readonly address: string
   /** INFO. */
-  readonly info: Asked<Fields>
+  readonly info: ProbeResult<InfoFields>
   /** What CONFIG GET says of a setting. */
-  readonly settings: ReadonlyMap<string, Asked<string>>
-  readonly clock: Asked<ClockReading>
+  readonly settings: ReadonlyMap<string, ProbeResult<string>>
+  readonly clock: ProbeResult<ClockReading>
   /** Which of the commands that are needed the server does not have, with the objects that need them. */
-  readonly missing: Asked<ReadonlyMap<string, readonly ObjectKind[]>>
+  readonly missingCommands: ProbeResult<ReadonlyMap<string, readonly ObjectKind[]>>
   /** Who the client is there, if that is told. */
   readonly user: string | undefined
   /** Whether scripts may be run. */
-  readonly scripts: Asked<true>
+  readonly scripts: ProbeResult<true>
   /** Whether the client may change to its database. */
-  readonly database: Asked<true>
+  readonly database: ProbeResult<true>
   /** Empty where nothing is lacking. */
-  readonly lacking: Asked<readonly Lacking[]>
+  readonly missingPermissions: ProbeResult<readonly MissingPermissions[]>
   /** The error with which the server refuses all writes, such as OOM. It is tried only if INFO is refused. */
   readonly writeRefusal?: string | undefined
-  readonly wait: Asked<true>
+  readonly wait: ProbeResult<true>
   /** Whether the servers can tell messages by slot: PUBSUB SHARDNUMSUB. */
-  readonly sharded: Asked<boolean>
+  readonly sharded: ProbeResult<boolean>
   /** CLUSTER INFO, in a cluster. */
-  readonly cluster: Asked<Fields>
+  readonly cluster: ProbeResult<InfoFields>
   readonly replicas: readonly ReplicaFacts[]
 }
 
 /** A server that does not answer, or does not serve. */
-export interface SilentServer {
+export interface UnavailableServer {
   readonly address: string
   readonly down: string
 }
 
 /** What was found out. */
-export interface Examination {
+export interface RedisFacts {
   /** The client's library. */
   readonly client: string
   readonly cluster: boolean
-  readonly settings: readonly ClientSetting[]
+  readonly settings: readonly HarmfulClientSetting[]
   readonly shardedPubSub: 'auto' | 'on' | 'off'
   /** Whether a subscriber could listen; undefined: there is none. */
-  readonly subscriber: Asked<true> | undefined
+  readonly subscriber: ProbeResult<true> | undefined
   /** How many servers answered behind a single address that does not enforce hash slots; undefined if not several. */
   readonly proxiedShards?: number | undefined
-  readonly primaries: readonly (PrimaryFacts | SilentServer)[]
+  readonly primaries: readonly (PrimaryFacts | UnavailableServer)[]
 }
 
 /** What a statement does with the table of locks. */
-export type TableRight = 'SELECT' | 'INSERT' | 'UPDATE' | 'DELETE'
+export type TablePrivilege = 'SELECT' | 'INSERT' | 'UPDATE' | 'DELETE'
 
 /** How a database keeps the table of locks. */
 export interface TableStorage {
@@ -168,26 +168,26 @@ export interface TableFacts {
   /** With the schema, or on MySQL and MariaDB the database, that it is in. */
   readonly name: string
   /** Makes it. */
-  readonly statement: string
+  readonly createStatement: string
   /** `later`: the first lock makes it. */
-  readonly state: 'there' | 'later' | { readonly missing: string }
+  readonly state: 'exists' | 'creatable' | { readonly missing: string }
   /** What the user may not do there. */
-  readonly lacking: readonly TableRight[]
+  readonly missingPrivileges: readonly TablePrivilege[]
   /** What the database says against the statements of locks; '': nothing, or they were not tried. */
-  readonly unfit: string
+  readonly unusableReason: string
   /** How the table is stored; undefined if it does not exist. */
-  readonly storage: Asked<TableStorage> | undefined
+  readonly storage: ProbeResult<TableStorage> | undefined
   /** Tables of the same name in other schemas. Empty if the option `table` names a schema. */
-  readonly namesakes: readonly string[]
+  readonly sameNameTables: readonly string[]
   /** The pool's connection hooks, which Holdfast does not run. Empty if the option `table` names a schema. */
   readonly skippedHooks: readonly string[]
 }
 
 /** Other servers that take over what this one writes. */
-export interface FollowerFacts {
+export interface ReplicaCounts {
   readonly count: number
   /** How many of them may be waited for, as far as the user is told. */
-  readonly inStep: number
+  readonly synchronous: number
 }
 
 /** Who a server is. */
@@ -206,24 +206,24 @@ export interface DatabaseFacts {
   readonly product: string
   readonly database: string
   readonly user: string
-  readonly identity: Asked<ServerIdentity>
-  readonly clock: Asked<ClockReading>
+  readonly identity: ProbeResult<ServerIdentity>
+  readonly clock: ProbeResult<ClockReading>
   /** Settings and state by the server's names for them, in small letters. */
-  readonly settings: Asked<Fields>
+  readonly settings: ProbeResult<InfoFields>
   /** The server whose writes it takes over; '': it takes over none, or does not say whose. */
-  readonly follows: Asked<string>
-  readonly followers: Asked<FollowerFacts>
-  readonly table: Asked<TableFacts>
-  readonly oldestTransactionMs: Asked<number>
+  readonly replicaOf: ProbeResult<string>
+  readonly replicas: ProbeResult<ReplicaCounts>
+  readonly table: ProbeResult<TableFacts>
+  readonly oldestTransactionMs: ProbeResult<number>
   /** Whether a message to ourselves arrives; undefined: nobody listens, or the database has no messages. */
-  readonly heard: Asked<boolean> | undefined
+  readonly notificationReceived: ProbeResult<boolean> | undefined
   /** Somebody else than the client listens, over a pool of the user's. */
-  readonly ownSubscriber: boolean
+  readonly separateSubscriber: boolean
 }
 
 /** What was found out about a database. */
-export interface DatabaseExamination {
-  readonly database: DatabaseFacts | SilentServer
+export interface SqlFacts {
+  readonly database: DatabaseFacts | UnavailableServer
 }
 
 /** The root node of the locks: why its children cannot be listed, or those of them that need attention. */
@@ -233,9 +233,9 @@ export type EnsemblePath =
   | 'too-large'
   | {
       /** Nodes that are not locks. */
-      readonly foreign: readonly string[]
+      readonly unrelated: readonly string[]
       /** Nodes whose ACL excludes this user. */
-      readonly shut: readonly string[]
+      readonly denied: readonly string[]
     }
 
 /** Why the doctor's trial lock failed. */
@@ -249,12 +249,12 @@ export interface TrialFailure {
 /** What a session shows of a ZooKeeper. */
 export interface EnsembleSession {
   /** The option `lockWatchdogTimeout`. */
-  readonly wantedMs: number
+  readonly requestedTimeoutMs: number
   /** How long the servers let a session live without a word. */
-  readonly givenMs: number
+  readonly negotiatedTimeoutMs: number
   /** How many servers there are that vote. */
-  readonly members: Asked<number>
-  readonly path: Asked<EnsemblePath>
+  readonly members: ProbeResult<number>
+  readonly path: ProbeResult<EnsemblePath>
   /** Undefined if the trial lock worked. */
   readonly trial: TrialFailure | undefined
 }
@@ -273,11 +273,11 @@ export interface EnsembleServer {
 }
 
 /** What was found out about a ZooKeeper. */
-export interface EnsembleExamination {
+export interface ZooKeeperFacts {
   readonly ensemble: {
     /** The servers that the address names. */
-    readonly servers: readonly (EnsembleServer | SilentServer)[]
-    readonly session: Asked<EnsembleSession>
+    readonly servers: readonly (EnsembleServer | UnavailableServer)[]
+    readonly session: ProbeResult<EnsembleSession>
     readonly path: string
     /** The user that logs in; undefined without a login. */
     readonly user: string | undefined
@@ -285,4 +285,4 @@ export interface EnsembleExamination {
 }
 
 /** What was found out about the servers of an engine. */
-export type AnyExamination = Examination | DatabaseExamination | EnsembleExamination
+export type StoreFacts = RedisFacts | SqlFacts | ZooKeeperFacts

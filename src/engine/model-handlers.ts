@@ -11,30 +11,30 @@ import * as readWrite from './model/read-write.js'
 import { reserve } from './model/reservation.js'
 import * as semaphore from './model/semaphore.js'
 import * as spin from './model/spin.js'
-import type { KeyState, Step } from './model/state.js'
+import type { KeyState, Transition } from './model/state.js'
 import type {
   BadTokenReply,
   Handlers,
   InspectReply,
   Operation,
   PresenceOperation,
-  Renew,
+  RenewRequest,
   RenewReply,
   RenewResult,
   ServerOperation,
-  SurveyLook,
-  SurveyReply,
+  DescribeLock,
+  DescribeLockReply,
   WatchOperation,
 } from './operations.js'
 
 /** The storage that the models read their state from and write it to. */
-export interface States {
+export interface StateStore {
   /** `now` times the TTLs of keys. `wall` times the expiry of permits and the deadlines of fair queues. */
   readonly clock: { now(): number; wall(): number }
   /** Returns the state of a name, without its expired parts. */
   read(name: string): KeyState
   /** Runs a model function on the state of a name, stores the new state and publishes the wake-up, if any. */
-  apply<Reply>(topic: Topic, step: (state: KeyState, nowMs: number) => Step<Reply>): Reply
+  apply<Reply>(topic: Topic, step: (state: KeyState, nowMs: number) => Transition<Reply>): Reply
   /** Returns the number of subscribers to a topic. */
   audience(topic: Topic): number
 }
@@ -47,15 +47,15 @@ interface Named {
 }
 
 type Family = Topic['family']
-type Model<O, Time, Reply> = (state: KeyState, operation: O, time: Time) => Step<Reply>
-type Handler<O, Reply> = (operation: O, store: States) => Reply
+type Model<O, Time, Reply> = (state: KeyState, operation: O, time: Time) => Transition<Reply>
+type Handler<O, Reply> = (operation: O, store: StateStore) => Reply
 
 /** The maximum number of permits or waiters in the description of a lock. */
 const MAX_LISTED = 100
-const NOT_HELD: SurveyReply = { outcome: 'none' }
+const NOT_HELD: DescribeLockReply = { outcome: 'none' }
 
 /** The handler of each {@link ObjectOperation}. */
-export const objectHandlers: Handlers<ObjectOperation, [States], false> = {
+export const objectHandlers: Handlers<ObjectOperation, [StateStore], false> = {
   'lock.acquire': handler('lock', lock.acquire),
   'lock.leave': handler('lock', lock.leave),
   'lock.pass': handler('lock', lock.pass),
@@ -72,7 +72,9 @@ export const objectHandlers: Handlers<ObjectOperation, [States], false> = {
   'fair.skip': (operation, store) => {
     const topic: Topic = { family: 'lock', name: operation.name }
     const listens = (owner: string): boolean => store.audience({ ...topic, owner }) > 0
-    return store.apply(topic, (state) => fair.skip(state, operation, { ...fairClocks(store), listens }))
+    return store.apply(topic, (state) =>
+      fair.skip(state, operation, { ...fairClocks(store), isSubscribed: listens }),
+    )
   },
   'fair.release': fairHandler(fair.release),
   'fair.force': fairHandler(fair.force),
@@ -119,9 +121,9 @@ export const objectHandlers: Handlers<ObjectOperation, [States], false> = {
       operation,
       store,
     ),
-  'permits.give': permitsHandler(permits.give),
+  'permits.releaseByIds': permitsHandler(permits.releaseByIds),
   'permits.update': permitsHandler(permits.update),
-  'permits.rest': permitsHandler(permits.rest),
+  'permits.ttl': permitsHandler(permits.ttl),
   'permits.count': permitsHandler(permits.count),
   'permits.set': permitsHandler(permits.set),
   'permits.try-set': permitsHandler(permits.trySet),
@@ -135,7 +137,7 @@ export const objectHandlers: Handlers<ObjectOperation, [States], false> = {
 
   'reservation.set': (operation, store) => handler(operation.family, reserve)(operation, store),
 
-  'survey.look': describeLock,
+  'list.describe': describeLock,
 }
 
 /** Creates the handler for a model function that works on one name and needs only the store's time. */
@@ -148,7 +150,7 @@ function handler<O, Reply>(family: Family, model: Model<O, number, Reply>): Hand
 function renewHandler(
   family: Family,
   renew: Model<{ readonly owner: string; readonly ttlMs: number }, number, RenewResult>,
-): Handler<Renew<string>, RenewReply> {
+): Handler<RenewRequest<string>, RenewReply> {
   return ({ holds, ttlMs }, store) => ({
     results: holds.map(({ name, owner }) =>
       store.apply({ family, name }, (state, nowMs) => renew(state, { owner, ttlMs }, nowMs)),
@@ -164,12 +166,14 @@ function fairHandler<O extends Named, Reply>(model: Model<O, fair.FairClocks, Re
 }
 
 /** The store's wall clock serves as both the client's and the server's. */
-function fairClocks({ clock }: States): fair.FairClocks {
+function fairClocks({ clock }: StateStore): fair.FairClocks {
   const wallMs = Math.floor(clock.wall())
   return { nowMs: clock.now(), wallMs, serverMs: wallMs }
 }
 
-function permitsHandler<O extends Named, Reply>(model: Model<O, permits.Moment, Reply>): Handler<O, Reply> {
+function permitsHandler<O extends Named, Reply>(
+  model: Model<O, permits.PermitClocks, Reply>,
+): Handler<O, Reply> {
   return (operation, store) =>
     store.apply({ family: 'semaphore', name: operation.name }, (state, nowMs) =>
       model(state, operation, permitClocks(store, nowMs)),
@@ -177,7 +181,7 @@ function permitsHandler<O extends Named, Reply>(model: Model<O, permits.Moment, 
 }
 
 /** The store's wall clock serves as both the client's and the server's. */
-function permitClocks({ clock }: States, nowMs: number): permits.Moment {
+function permitClocks({ clock }: StateStore, nowMs: number): permits.PermitClocks {
   const wallMs = clock.wall()
   return { nowMs, clientMs: wallMs, serverMs: wallMs }
 }
@@ -203,7 +207,7 @@ function hasValidToken<Reply extends { readonly outcome: string }>(
 
 /** Creates a handler for several names. It is atomic because it reads and writes all of them synchronously. */
 function multiHandler<O extends { readonly names: readonly string[] }, Reply>(
-  model: (states: readonly KeyState[], operation: O, nowMs: number) => multi.MultiStep<Reply>,
+  model: (states: readonly KeyState[], operation: O, nowMs: number) => multi.MultiTransition<Reply>,
 ): Handler<O, Reply> {
   return (operation, store) => {
     const before = operation.names.map((name) => store.read(name))
@@ -217,7 +221,7 @@ function multiHandler<O extends { readonly names: readonly string[] }, Reply>(
 }
 
 /** Describes the lock under a name, whatever its type. */
-function describeLock({ name }: SurveyLook, store: States): SurveyReply {
+function describeLock({ name }: DescribeLock, store: StateStore): DescribeLockReply {
   const state = store.read(name)
   const nowMs = store.clock.now()
   const { value } = state
@@ -244,12 +248,12 @@ function describeAs(
   type: 'lock' | 'fair' | 'read' | 'write' | 'mutex',
   inspected: InspectReply,
   queue: readonly string[] = [],
-): SurveyReply {
+): DescribeLockReply {
   return inspected.outcome === 'held' ? { ...inspected, type, queue } : NOT_HELD
 }
 
 /** Lists the unexpired permits in order of expiry. The TTL is that of the first to expire. */
-function describePermits(state: KeyState, wallMs: number): SurveyReply {
+function describePermits(state: KeyState, wallMs: number): DescribeLockReply {
   const held = [...(state.permits ?? [])]
     .filter(([, expiryMs]) => expiryMs > wallMs)
     .sort(([, a], [, b]) => a - b)

@@ -17,7 +17,7 @@ import type { ReservationReplies, ReservationSet } from './operations/reservatio
 import type { SemaphoreOperation, SemaphoreReplies } from './operations/semaphore.js'
 import type { ServerOperation, ServerReplies } from './operations/server.js'
 import type { SpinOperation, SpinReplies } from './operations/spin.js'
-import type { SurveyOperation, SurveyReplies } from './operations/list-locks.js'
+import type { ListLocksOperation, ListLocksReplies } from './operations/list-locks.js'
 import type { WatchOperation, WatchReplies } from './operations/watch.js'
 
 export type * from './operations/common.js'
@@ -52,7 +52,7 @@ export type Operation =
   | FairOperation
   | FencedOperation
   | SpinOperation
-  | SurveyOperation
+  | ListLocksOperation
   | WatchOperation
 
 /** The reply of each operation. */
@@ -71,7 +71,7 @@ export interface Replies
     FairReplies,
     FencedReplies,
     SpinReplies,
-    SurveyReplies,
+    ListLocksReplies,
     WatchReplies {}
 
 /** The reply that belongs to an operation. */

@@ -1,5 +1,5 @@
 import type { ObjectType } from '../diagnostics.js'
-import type { SurveyedLock, SurveyReply } from '../engine/operations.js'
+import type { LockDescription, DescribeLockReply } from '../engine/operations.js'
 import { ClosedError, UnavailableError } from '../errors.js'
 import { globEscape, globLiteral, findGlobMistake } from '../util/glob.js'
 import type { Identity } from '../identity.js'
@@ -83,7 +83,7 @@ export async function* allLocks(
     return undefined
   })
   // A literal name needs no scan.
-  const names = literalName === undefined ? runtime.commands.engine.names(pattern) : singlePage(literalName)
+  const names = literalName === undefined ? runtime.commands.engine.scanNames(pattern) : singlePage(literalName)
   for await (const page of withPublicErrors(runtime, names, subject)) {
     const fresh = [...new Set(page)].filter((name) => !yielded.has(name))
     const replies = await Promise.all(
@@ -108,9 +108,9 @@ async function inspectLock(
   runtime: LockRuntime,
   name: string,
   throwIfForbidden: boolean,
-): Promise<SurveyReply> {
+): Promise<DescribeLockReply> {
   try {
-    return await runtime.commands.query({ op: 'survey.look', name }, name)
+    return await runtime.commands.query({ op: 'list.describe', name }, name)
   } catch (error) {
     // Skip names that the user has no permission for: they belong to someone else.
     if (!throwIfForbidden && isForbidden(error)) return { outcome: 'none' }
@@ -128,7 +128,7 @@ async function fetchAllPresenceRecords(
   subject: ErrorSubject,
 ): Promise<readonly PresenceRecord[]> {
   const records = new Map<string, PresenceRecord>()
-  for await (const clients of withPublicErrors(runtime, runtime.commands.engine.clients(), subject)) {
+  for await (const clients of withPublicErrors(runtime, runtime.commands.engine.scanClients(), subject)) {
     const page = await fetchPresenceRecords(
       runtime,
       clients.map((client) => `${client}:`),
@@ -166,7 +166,7 @@ async function* withPublicErrors<T>(
 interface InspectedLock {
   readonly name: string
   readonly title: string
-  readonly lock: SurveyedLock
+  readonly lock: LockDescription
   readonly records: readonly PresenceRecord[]
 }
 

@@ -75,7 +75,7 @@ export class Runtime implements LockRuntime {
       onRenewed: warnOfForgottenLeases,
     })
     engine.stayConnectedWhile?.(() => this.watchdog.holds().some(({ renewable }) => renewable))
-    this.processRef = new ProcessRef(engine.unreferenced === true)
+    this.processRef = new ProcessRef(engine.unrefsConnections === true)
     this.compensations = new Compensations(this.commands, clock)
     this.queues = new LockQueues(this)
     this.waitMonitor = new WaitMonitor(this, () => this.#calls.all())

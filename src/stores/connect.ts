@@ -11,7 +11,7 @@ import { UnavailableError } from '../errors.js'
 import { isError } from '../util/errors.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
 import { PreparedBackend, type Backend, type ConnectedBackend } from '../engine/backend.js'
-import { inMemory } from './memory/backend.js'
+import { memoryBackend } from './memory/backend.js'
 import { onDatabase } from './sql/backend.js'
 import { createRedisBackend } from './redis/backend.js'
 import { connectZooKeeper } from './zookeeper/backend.js'
@@ -58,7 +58,7 @@ async function openStore(
   switch (address.store) {
     case 'memory': {
       const clock = settings.explicitKeys.has('clock') ? settings.clock : undefined
-      return { backend: inMemory(address.name, clock), abandon: noop }
+      return { backend: memoryBackend(address.name, clock), abandon: noop }
     }
     case 'postgres':
     case 'mysql': {

@@ -1,9 +1,9 @@
-import type { Look } from '../engine/operations.js'
+import type { KeySnapshot } from '../engine/operations.js'
 import type { WatchEvent } from './change.js'
 
 /** A look, and when the key would end by what was seen. */
 export interface Seen {
-  readonly look: Look
+  readonly look: KeySnapshot
   /** The earliest and the latest monotonic time at which its time may be over; `Infinity` without an end. */
   readonly expiresFromMs: number
   readonly expiresByMs: number
@@ -22,11 +22,11 @@ export interface Difference {
   readonly event: WatchEvent
   readonly created: boolean
   /** What is there now; of what is gone, what was there. */
-  readonly look: Look
+  readonly look: KeySnapshot
 }
 
 /** No key. */
-export const ABSENT: Look = { type: undefined, mark: '', exact: true, ttlMs: -2 }
+export const ABSENT: KeySnapshot = { type: undefined, fingerprint: '', exact: true, ttlMs: -2 }
 /** Nothing was heard. */
 export const SILENCE: Heard = { gone: undefined, written: false }
 
@@ -55,7 +55,7 @@ export function hear(before: Heard, event: string): Heard {
  */
 export function differences(
   before: Seen,
-  { look, heard, byMs }: { readonly look: Look; readonly heard: Heard; readonly byMs: number },
+  { look, heard, byMs }: { readonly look: KeySnapshot; readonly heard: Heard; readonly byMs: number },
 ): readonly Difference[] {
   const was = before.look
   const there = look.type !== undefined
@@ -75,12 +75,12 @@ export function differences(
     : []
 }
 
-function isOther(was: Look, is: Look): boolean {
-  return was.type !== is.type || was.exact !== is.exact || was.mark !== is.mark
+function isOther(was: KeySnapshot, is: KeySnapshot): boolean {
+  return was.type !== is.type || was.exact !== is.exact || was.fingerprint !== is.fingerprint
 }
 
 /** A look that was asked for and answered at these times. */
-export function seen(look: Look, askedAtMs: number, answeredAtMs: number): Seen {
+export function seen(look: KeySnapshot, askedAtMs: number, answeredAtMs: number): Seen {
   if (look.ttlMs < 0) return { look, expiresFromMs: Infinity, expiresByMs: Infinity }
   return { look, expiresFromMs: askedAtMs + look.ttlMs, expiresByMs: answeredAtMs + look.ttlMs }
 }

@@ -1,10 +1,10 @@
 import type { Clock } from '../util/clock.js'
-import type { DataTopic, Engine, News, Subscription } from '../engine/engine.js'
+import type { KeyTopic, Engine, KeyEvent, Subscription } from '../engine/engine.js'
 import { waitAtMost } from '../util/timeouts.js'
 
 /** What an ear tells. */
 export interface EarEvents {
-  onNews(news: News): void
+  onNews(news: KeyEvent): void
   /** News may have been missed. */
   onGap(): void
   /** Nothing is told any more, until the next gap. */
@@ -18,7 +18,7 @@ export class Ear {
   readonly #events: EarEvents
   #listening: readonly Subscription[] = []
   /** The topics whose subscription is not live. A set, because `live` is read for every notification. */
-  #silent: ReadonlySet<DataTopic> = new Set()
+  #silent: ReadonlySet<KeyTopic> = new Set()
 
   constructor(engine: Engine, clock: Clock, events: EarEvents) {
     this.#engine = engine
@@ -32,7 +32,7 @@ export class Ear {
   }
 
   /** Listens anew. Resolves when it is known whether that worked, or after `limitMs`. */
-  async open(topics: readonly DataTopic[], limitMs: number): Promise<void> {
+  async open(topics: readonly KeyTopic[], limitMs: number): Promise<void> {
     const before = this.#listening
     const silent = new Set(topics)
     const opened = topics.map((topic) => ({ topic, subscription: this.#listen(topic, silent) }))
@@ -59,8 +59,8 @@ export class Ear {
     this.#listening = []
   }
 
-  #listen(topic: DataTopic, silent: Set<DataTopic>): Subscription {
-    return this.#engine.listenTo(topic, (news) => {
+  #listen(topic: KeyTopic, silent: Set<KeyTopic>): Subscription {
+    return this.#engine.subscribeToKeys(topic, (news) => {
       if (news === 'resync') {
         silent.delete(topic)
         this.#events.onGap()

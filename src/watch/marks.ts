@@ -1,5 +1,5 @@
 import { EngineError } from '../engine/engine.js'
-import type { Look } from '../engine/operations.js'
+import type { KeySnapshot } from '../engine/operations.js'
 import { WrongTypeError } from '../errors.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { seen, type Seen } from './compare.js'
@@ -43,12 +43,12 @@ export class Marks {
   /** What was handled. @throws EngineError, WrongTypeError */
   async read(): Promise<Baseline> {
     const { name, title } = this.#setting
-    const reply = await this.#runtime.commands.query({ op: 'watch.marks', name }, title)
+    const reply = await this.#runtime.commands.query({ op: 'watch.readCheckpoints', name }, title)
     if (reply.outcome === 'foreign') throw new WrongTypeError(title, reply.key, 'the notes of a watch')
     const keys = new Map<string, Seen>()
-    for (const [field, text] of reply.marks)
+    for (const [field, text] of reply.checkpoints)
       if (field.startsWith(this.#prefix)) keys.set(field.slice(this.#prefix.length), this.#decode(text))
-    return { keys, complete: reply.marks.has(this.#flag) && this.#setting.pattern !== undefined }
+    return { keys, complete: reply.checkpoints.has(this.#flag) && this.#setting.pattern !== undefined }
   }
 
   /** Notes what was seen first. @throws EngineError, WrongTypeError */
@@ -63,7 +63,7 @@ export class Marks {
   }
 
   /** Notes that a change was handled, as it was seen at `atMs` of the wall clock. @throws EngineError, WrongTypeError */
-  async handled(key: string, look: Look, atMs: number): Promise<void> {
+  async handled(key: string, look: KeySnapshot, atMs: number): Promise<void> {
     const gone = this.#setting.pattern === undefined ? ABSENT : ''
     await this.#write([this.#prefix + key, look.type === undefined ? gone : encode(look, atMs)])
   }
@@ -78,20 +78,23 @@ export class Marks {
     const ttlMs = Math.max(KEEP_MS, Math.min(3 * this.#setting.checkMs(), Number.MAX_SAFE_INTEGER))
     for (let at = 0; at === 0 || at < notes.length; at += 2 * NOTES_PER_COMMAND) {
       const part = notes.slice(at, at + 2 * NOTES_PER_COMMAND)
-      const reply = await this.#runtime.commands.query({ op: 'watch.mark', name, ttlMs, notes: part }, title)
+      const reply = await this.#runtime.commands.query(
+        { op: 'watch.writeCheckpoints', name, ttlMs, entries: part },
+        title,
+      )
       if (reply.outcome === 'foreign') throw new WrongTypeError(title, reply.key, 'the notes of a watch')
     }
   }
 
   #decode(text: string): Seen {
-    if (text === ABSENT) return seen({ type: undefined, mark: '', exact: true, ttlMs: -2 }, 0, 0)
+    if (text === ABSENT) return seen({ type: undefined, fingerprint: '', exact: true, ttlMs: -2 }, 0, 0)
     const [, exact, end, type, mark] = /^([01]) (\S+) (\S+) (.*)$/s.exec(text) ?? []
     if (mark === undefined)
       throw new EngineError(`A note of the watch of ${this.#setting.title} cannot be read: ${text}`, {
         kind: 'refused',
         outcome: 'not-applied',
       })
-    const look = { type, mark, exact: exact === '1', ttlMs: -1 }
+    const look = { type, fingerprint: mark, exact: exact === '1', ttlMs: -1 }
     if (end === ABSENT) return seen(look, 0, 0)
     const endMs = this.#runtime.clock.now() + Number(end) - this.#runtime.clock.wall()
     return { look, expiresFromMs: endMs, expiresByMs: endMs }
@@ -99,7 +102,7 @@ export class Marks {
 }
 
 /** With the end by the wall clock, the only one that processes share. */
-function encode({ type, mark, exact, ttlMs }: Look, atMs: number): string {
+function encode({ type, fingerprint: mark, exact, ttlMs }: KeySnapshot, atMs: number): string {
   if (type === undefined) return ABSENT
   const end = ttlMs < 0 ? ABSENT : String(Math.ceil(atMs + ttlMs))
   return `${exact ? '1' : '0'} ${end} ${type} ${mark}`

@@ -1,7 +1,7 @@
 import type { Timer } from '../util/clock.js'
 import { diagnose } from '../diagnostics.js'
-import { EngineError, newDelivery, type DataTopic, type News } from '../engine/engine.js'
-import type { Look, Operation, ReplyOf, WatchNoticesReply } from '../engine/operations.js'
+import { EngineError, newDelivery, type KeyTopic, type KeyEvent } from '../engine/engine.js'
+import type { KeySnapshot, Operation, ReplyOf, WatchNotificationsReply } from '../engine/operations.js'
 import { printable } from '../identity.js'
 import { Interrupt } from '../lease/commands/interrupt.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
@@ -74,7 +74,7 @@ export class Observer {
   readonly #due = new Schedule<Known>()
   #heard = new Map<string, Heard>()
   readonly #sampled = new Set<string>()
-  #notices: WatchNoticesReply['notices'] = 'none'
+  #notices: WatchNotificationsReply['coverage'] = 'none'
   /** The server tells, but something was found that it had not told. */
   #doubted = false
   #ready = false
@@ -140,7 +140,7 @@ export class Observer {
     this.#wake()
   }
 
-  #onNews({ key, event }: News): void {
+  #onNews({ key, event }: KeyEvent): void {
     if (this.#stop.fired) return
     this.#heard.set(key, hear(this.#heard.get(key) ?? SILENCE, event))
     this.#wake()
@@ -204,7 +204,8 @@ export class Observer {
   async #ask(): Promise<void> {
     const { notifications, title } = this.#task
     const first = this.#askedAtMs === -Infinity
-    const notices = notifications === 'off' ? 'none' : (await this.#send({ op: 'watch.notices' })).notices
+    const notices =
+      notifications === 'off' ? 'none' : (await this.#send({ op: 'watch.notifications' })).coverage
     this.#askedAtMs = this.#runtime.clock.now()
     this.#notices = notices
     this.#doubted = false
@@ -219,7 +220,7 @@ export class Observer {
     this.#task.onCheck()
   }
 
-  #topics(): readonly DataTopic[] {
+  #topics(): readonly KeyTopic[] {
     const { keys, pattern } = this.#task
     if (pattern !== undefined) return [{ kind: 'pattern', name: pattern }]
     return keys.map((name) => ({ kind: 'key', name }))
@@ -273,7 +274,7 @@ export class Observer {
     for (const batch of this.#batches(keys)) {
       for (let rest = batch; rest.length > 0;) {
         const askedAtMs = this.#runtime.clock.now()
-        const { looks } = await this.#send({ op: 'watch.look', keys: rest, exactBytes })
+        const { snapshots: looks } = await this.#send({ op: 'watch.snapshot', keys: rest, exactBytes })
         if (looks.length === 0) throw new Error('A look at keys was answered with none')
         const byMs = this.#runtime.clock.now()
         looks.forEach((look, i) => {
@@ -337,7 +338,7 @@ export class Observer {
     this.#noteSample(key, now.look)
   }
 
-  #noteSample(key: string, { exact, type }: Look): void {
+  #noteSample(key: string, { exact, type }: KeySnapshot): void {
     if (exact || type === 'stream' || this.#sampled.has(key)) return
     this.#sampled.add(key)
     const { title, exactBytes } = this.#task

@@ -5,8 +5,8 @@ import { newDelivery, type Delivery } from '../../src/engine/engine.js'
 import { ZooKeeperEngine } from '../../src/stores/zookeeper/engine.js'
 import type { SessionAdapter } from '../../src/stores/zookeeper/sequential/adapter.js'
 import { decodeCounter, type CounterKind } from '../../src/stores/zookeeper/sequential/counter-data.js'
-import { sharesOf, type PlaceKind } from '../../src/engine/model/sequence-queue.js'
-import { at } from '../../src/engine/model/state.js'
+import { holdersAndWaiters, type QueueEntryKind } from '../../src/engine/model/sequence-queue.js'
+import { withoutExpired } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
 import type { Session } from '../../src/stores/zookeeper/clients/session.js'
 import { encodeName } from '../../src/stores/zookeeper/znodes/layout.js'
@@ -76,7 +76,7 @@ class View {
       if (names.includes(THEIRS.list)) return { value: ['theirs'], ttlMs: FOREVER_MS }
       return { value: { 'item:42': '3' }, ttlMs: FOREVER_MS }
     }
-    const { holding } = sharesOf(line.nodes)
+    const { holding } = holdersAndWaiters(line.nodes)
     const [first] = holding
     if (first === undefined) return undefined
     const owners = await Promise.all(holding.map((place) => this.#line.readOwner(place)))
@@ -119,7 +119,7 @@ class View {
 
   async #readNumber(name: string, kind: CounterKind): Promise<Stored | undefined> {
     const stored = decodeCounter(await this.#line.counters.read(name, kind))
-    const { value, expiresAtMs } = at(stored, Date.now())
+    const { value, expiresAtMs } = withoutExpired(stored, Date.now())
     if (value?.kind !== 'count') return undefined
     return {
       value: String(value.count),
@@ -133,7 +133,7 @@ class View {
   }
 }
 
-function placeKindOf(kind: Kind): PlaceKind {
+function placeKindOf(kind: Kind): QueueEntryKind {
   // Readers are robbed by a writer.
   return kind === 'read' || kind === 'write' ? 'write' : 'lock'
 }
@@ -177,9 +177,9 @@ class Engines {
   async survey(
     name: string,
     owner: string,
-  ): Promise<{ ttlMs: number; counts: Partial<Record<PlaceKind, number>> } | undefined> {
+  ): Promise<{ ttlMs: number; counts: Partial<Record<QueueEntryKind, number>> } | undefined> {
     const engine = this.#byClient.get(clientOf(owner))
-    const counts: Partial<Record<PlaceKind, number>> = {}
+    const counts: Partial<Record<QueueEntryKind, number>> = {}
     let ttlMs = -1
     for (const kind of engine?.connected === true ? KINDS : []) {
       const operation = { op: `${kind}.inspect`, name } as const

@@ -1,6 +1,6 @@
 /** Random histories of numbers without owners: semaphores and latches, with requests that come again. */
 import fc from 'fast-check'
-import type { Round } from '../../src/engine/model/state.js'
+import type { LatchRound } from '../../src/engine/model/state.js'
 import type { Operation } from '../../src/engine/operations.js'
 import { GRAIN_MS, NAMES, type Act, type Foreign } from './history.js'
 import { LOCKS, written, type Entry, type View } from './sides.js'
@@ -187,7 +187,7 @@ export const COUNTS: View = {
   },
 }
 
-function writtenRound({ id, undone, endMs }: Round, nowMs: number): Entry {
+function writtenRound({ id, undone, endMs }: LatchRound, nowMs: number): Entry {
   const value = { ...(id === undefined ? {} : { id }), ...(undone === 0 ? {} : { undone: String(undone) }) }
   return { type: 'hash', value, ttlMs: endMs - nowMs }
 }

@@ -1,6 +1,6 @@
 /** One history on two sides: the engine on a real database, and the model. */
-import { newDelivery, type Hint } from '../../src/engine/engine.js'
-import { at, FREE, type KeyState } from '../../src/engine/model/state.js'
+import { newDelivery, type WakeHint } from '../../src/engine/engine.js'
+import { withoutExpired, FREE, type KeyState } from '../../src/engine/model/state.js'
 import type { SqlDriver } from '../../src/stores/sql/connections/port.js'
 import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
 import { decode, encode } from '../../src/stores/sql/rows/codec.js'
@@ -176,7 +176,11 @@ export class DatabaseSides implements AsyncDisposable {
   async #read(name: string): Promise<{ state: KeyState; nowMs: number; version: number | undefined }> {
     const { nowMs, rows } = await this.#table.rows([rowOf(name)])
     const row = rows.get(rowOf(name))
-    return { state: row === undefined ? FREE : at(decode(row), nowMs), nowMs, version: row?.version }
+    return {
+      state: row === undefined ? FREE : withoutExpired(decode(row), nowMs),
+      nowMs,
+      version: row?.version,
+    }
   }
 
   async #keys({ names, entries }: View, prefix: string, slackMs: number): Promise<Keys> {
@@ -212,7 +216,7 @@ interface Listening {
 function listenTo(engine: SqlEngine, { view, prefix, messages }: Listening): () => void {
   const subscriptions = view.names.flatMap((name) =>
     view.topics(name).map(([topic, message]) =>
-      engine.subscribe({ ...topic, name: prefix + name }, (hint: Hint) => {
+      engine.subscribe({ ...topic, name: prefix + name }, (hint: WakeHint) => {
         if (hint !== 'down') messages.push(...[message(hint)].flat())
       }),
     ),

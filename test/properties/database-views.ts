@@ -1,5 +1,5 @@
 /** How a database's histories look at objects whose keys name times of the clock: those are written as what is left of them. */
-import { ENDLESS_MS } from '../../src/engine/model/permits.js'
+import { NEVER_EXPIRES_MS } from '../../src/engine/model/permits.js'
 import type { KeyState } from '../../src/engine/model/state.js'
 import { COUNTS } from './count-history.js'
 import { FAIR_NAME, FAIR_OWNERS } from './fair-history.js'
@@ -56,6 +56,6 @@ function beside(type: string, value: unknown): [string, Entry] {
 /** In whole grains: real time takes a little of each, and a client reads its clock before the database does. */
 function left(times: ReadonlyMap<string, number>, nowMs: number): Record<string, number> {
   const grains = (endMs: number) =>
-    endMs >= ENDLESS_MS ? Infinity : Math.round((endMs - nowMs) / GRAIN_MS) + 0
+    endMs >= NEVER_EXPIRES_MS ? Infinity : Math.round((endMs - nowMs) / GRAIN_MS) + 0
   return Object.fromEntries([...times].map(([id, endMs]) => [id, grains(endMs)]))
 }

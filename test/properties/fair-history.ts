@@ -33,7 +33,7 @@ const grains = (min: number, max: number) => fc.integer({ min, max }).map((count
 const leaseMs = grains(1, 4)
 const orZero = fc.oneof({ weight: 2, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: leaseMs })
 /** Not on a grain: what real time takes of a TTL must not decide who is told. */
-const lookMs = fc.constantFrom(5_000, 15_000)
+const pollMs = fc.constantFrom(5_000, 15_000)
 
 /** Real time may move it a little in both directions. */
 const offGrain = grains(100, 112).map((ms) => ms - 2_000)
@@ -44,11 +44,19 @@ function waitOf(who: string): number {
 }
 
 const acquire = fc
-  .record({ op: op('fair.acquire'), name, owner, leaseMs, join: fc.boolean(), placed: fc.boolean(), lookMs })
+  .record({
+    op: op('fair.acquire'),
+    name,
+    owner,
+    leaseMs,
+    join: fc.boolean(),
+    wasQueued: fc.boolean(),
+    pollMs,
+  })
   .map((act) => ({ ...act, waitMs: waitOf(act.owner) }))
 
 const abandon = fc
-  .record({ op: op('fair.abandon'), name, owner, entombMs: orZero, lookMs })
+  .record({ op: op('fair.abandon'), name, owner, tombstoneMs: orZero, pollMs })
   .map((act) => ({ ...act, waitMs: waitOf(act.owner) }))
 
 const own: fc.WeightedArbitrary<OwnAct>[] = [
@@ -57,7 +65,7 @@ const own: fc.WeightedArbitrary<OwnAct>[] = [
   { weight: 4, arbitrary: abandon },
   {
     weight: 5,
-    arbitrary: fc.record({ op: op('fair.release'), name, owner, keepMs: orZero, entombMs: orZero }),
+    arbitrary: fc.record({ op: op('fair.release'), name, owner, keepMs: orZero, tombstoneMs: orZero }),
   },
   {
     weight: 1,

@@ -135,8 +135,8 @@ describe('the model', () => {
           leaseMs,
           waitMs,
           join: true,
-          placed: false,
-          lookMs: 10_000,
+          wasQueued: false,
+          pollMs: 10_000,
         }
         return { op: 'fair.acquire', ...terms } as const
       })
@@ -144,7 +144,7 @@ describe('the model', () => {
       for (const [i, { owner }] of comers.slice(0, -4).entries()) {
         await model.act({ op: 'time', ms: turns[i]?.ms ?? 0 })
         for (const other of comers.slice(i + 2, i + 4)) await model.act(other)
-        await model.act({ op: 'fair.release', name: FAIR_NAME, owner, keepMs: 0, entombMs: 0 })
+        await model.act({ op: 'fair.release', name: FAIR_NAME, owner, keepMs: 0, tombstoneMs: 0 })
         const line = comers.slice(i + 1, i + 4)
         expect(model.queue.owners).toEqual(line.map((waiter) => waiter.owner))
         for (const next of comers.slice(i + 1, i + 2))

@@ -1,6 +1,6 @@
 /** Random histories: what several owners, other programs and the clock do to two objects. */
 import fc from 'fast-check'
-import type { HeldName, Operation } from '../../src/engine/operations.js'
+import type { HoldId, Operation } from '../../src/engine/operations.js'
 
 /** Leases and steps of time are multiples of this, so that the time a test takes does not blur what is due. */
 export const GRAIN_MS = 10_000
@@ -49,7 +49,7 @@ function ownerOf(owners: readonly string[]): fc.Arbitrary<string> {
   return fc.oneof(...owners.map((owner, i) => ({ weight: owners.length - i, arbitrary: fc.constant(owner) })))
 }
 
-function holds(owner: fc.Arbitrary<string>): fc.Arbitrary<HeldName[]> {
+function holds(owner: fc.Arbitrary<string>): fc.Arbitrary<HoldId[]> {
   return fc.array(fc.record({ name, owner }), { minLength: 1, maxLength: 3 })
 }
 
@@ -76,7 +76,7 @@ function lockActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[
         name,
         owner,
         keepMs: ttlMsOrZero,
-        entombMs: ttlMsOrZero,
+        tombstoneMs: ttlMsOrZero,
       }),
     },
     { weight: 2, arbitrary: fc.record({ op: op('lock.renew'), ttlMs, holds: holds(owner) }) },
@@ -121,10 +121,10 @@ function fencedActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation
 function spinActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>[] {
   const op = <const O extends string>(word: O) => fc.constant(word)
   const keepMs = ttlMsOrZero
-  const entombMs = ttlMsOrZero
+  const tombstoneMs = ttlMsOrZero
   return [
     ...lockActs(owner),
-    { weight: 4, arbitrary: fc.record({ op: op('spin.release'), name, owner, keepMs, entombMs }) },
+    { weight: 4, arbitrary: fc.record({ op: op('spin.release'), name, owner, keepMs, tombstoneMs }) },
     { weight: 2, arbitrary: fc.record({ op: op('spin.force'), name, owners: seen(owner, 3) }) },
   ]
 }
@@ -134,7 +134,7 @@ function multiActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>
   const op = <const O extends string>(word: O) => fc.constant(word)
   return [
     { weight: 8, arbitrary: fc.record({ op: op('multi.acquire'), names, owner, leaseMs: ttlMs }) },
-    { weight: 5, arbitrary: fc.record({ op: op('multi.release'), names, owner, entombMs: ttlMsOrZero }) },
+    { weight: 5, arbitrary: fc.record({ op: op('multi.release'), names, owner, tombstoneMs: ttlMsOrZero }) },
   ]
 }
 
@@ -149,7 +149,7 @@ function mutexActs(owner: fc.Arbitrary<string>): fc.WeightedArbitrary<Operation>
         name,
         owner,
         keepMs: ttlMsOrZero,
-        entombMs: ttlMsOrZero,
+        tombstoneMs: ttlMsOrZero,
       }),
     },
     { weight: 2, arbitrary: fc.record({ op: op('mutex.renew'), ttlMs, holds: holds(owner) }) },

@@ -3,7 +3,7 @@ import { systemClock } from '../../src/util/clock.js'
 import { newDelivery } from '../../src/engine/engine.js'
 import { reserve } from '../../src/engine/model/reservation.js'
 import * as model from '../../src/engine/model/permits.js'
-import { FREE, type KeyState, type Step } from '../../src/engine/model/state.js'
+import { FREE, type KeyState, type Transition } from '../../src/engine/model/state.js'
 import type { PermitsOperation } from '../../src/engine/operations.js'
 import type { ClientAdapter } from '../../src/stores/redis/clients/adapter.js'
 import { RedisEngine } from '../../src/stores/redis/engine.js'
@@ -17,7 +17,7 @@ const CHANNEL = `redisson_sc:{${NAME}}`
 /** How far a time may be behind, besides the time that the test itself took. */
 const SLACK_MS = 1_000
 const AHEAD_MS = 500
-const ENDLESS = model.ENDLESS_MS
+const ENDLESS = model.NEVER_EXPIRES_MS
 
 /** Both sides as they are compared: times are what is left of them, in milliseconds; -1: no TTL. */
 interface Seen {
@@ -153,14 +153,14 @@ function keysOf(looked: LookedAt, slackMs: number): Seen['keys'] {
   return Object.fromEntries(keys)
 }
 
-type Stepping = (state: KeyState, operation: never, moment: model.Moment) => Step<unknown>
+type Stepping = (state: KeyState, operation: never, moment: model.PermitClocks) => Transition<unknown>
 
 const STEPS: Readonly<Record<Exclude<PermitsOperation['op'], 'permits.renew'>, Stepping>> = {
   'permits.acquire': model.acquire,
   'permits.release': model.release,
-  'permits.give': model.give,
+  'permits.releaseByIds': model.releaseByIds,
   'permits.update': model.update,
-  'permits.rest': model.rest,
+  'permits.ttl': model.ttl,
   'permits.count': model.count,
   'permits.set': model.set,
   'permits.try-set': model.trySet,
@@ -215,12 +215,12 @@ export class PermitModel {
     }
   }
 
-  #apply({ state, reply, wake }: Step<unknown>): { reply: unknown; messages: readonly string[] } {
+  #apply({ state, reply, wake }: Transition<unknown>): { reply: unknown; messages: readonly string[] } {
     this.state = state
     return { reply, messages: typeof wake === 'object' ? [`${CHANNEL} ${String(wake.payload)}`] : [] }
   }
 
-  get #moment(): model.Moment {
+  get #moment(): model.PermitClocks {
     return { nowMs: this.#nowMs, clientMs: this.#nowMs + this.#skewMs, serverMs: this.#nowMs }
   }
 

@@ -40,7 +40,7 @@ function op<const O extends string>(word: O): fc.Arbitrary<O> {
 }
 
 function side(word: 'read' | 'write'): fc.WeightedArbitrary<Operation>[] {
-  const ending = { name, owner, keepMs: ttlMsOrZero, entombMs: ttlMsOrZero }
+  const ending = { name, owner, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }
   return [
     { weight: 2, arbitrary: fc.record({ op: op(`${word}.leave`), name, owner, count: lower }) },
     { weight: 4, arbitrary: fc.record({ op: op(`${word}.release`), ...ending }) },
@@ -53,7 +53,7 @@ function side(word: 'read' | 'write'): fc.WeightedArbitrary<Operation>[] {
 /** What a plain lock of the same name does, by mistake. Its owners are others, since each lease has its own. */
 function plain(): fc.WeightedArbitrary<Operation>[] {
   const one = fc.constantFrom(`${CLIENT}:4`, `${CLIENT}:5`)
-  const ending = { name, owner: one, keepMs: ttlMsOrZero, entombMs: ttlMsOrZero }
+  const ending = { name, owner: one, keepMs: ttlMsOrZero, tombstoneMs: ttlMsOrZero }
   const them = fc.array(fc.record({ name, owner: one }), { minLength: 1, maxLength: 2 })
   const owners = fc.array(one, { minLength: 1, maxLength: 2 })
   return [

@@ -1,7 +1,7 @@
 /** One history on two sides: the Lua scripts in a real server, and the model. */
 import type { Redis } from 'ioredis'
 import { ManualClock, systemClock } from '../../src/util/clock.js'
-import { newDelivery, type Hint, type Topic } from '../../src/engine/engine.js'
+import { newDelivery, type WakeHint, type Topic } from '../../src/engine/engine.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { MemoryStore } from '../../src/stores/memory/store.js'
 import type { KeyState, Reservation } from '../../src/engine/model/state.js'
@@ -29,7 +29,7 @@ export interface View {
   /** What the model tells on a topic, and the channel and payload that this is on the wire. */
   readonly topics: (
     name: string,
-  ) => readonly (readonly [Topic, (hint: Hint, payload?: string) => string | readonly string[]])[]
+  ) => readonly (readonly [Topic, (hint: WakeHint, payload?: string) => string | readonly string[]])[]
   /** The keys of a state. */
   readonly entries: (name: string, state: KeyState, nowMs: number) => (readonly [string, Entry])[]
   /** A reply, where more of it than `ttlMs` is time. */

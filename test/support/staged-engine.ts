@@ -23,7 +23,7 @@ export class StagedEngine extends MemoryEngine {
   /** Those who want to know of links that are back. */
   readonly linkListeners: Set<() => void> = new Set<() => void>()
 
-  onLinkChange(listener: () => void): () => void {
+  onReconnect(listener: () => void): () => void {
     this.linkListeners.add(listener)
     return () => {
       this.linkListeners.delete(listener)

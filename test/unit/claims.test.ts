@@ -27,7 +27,7 @@ function held(
   claimant: Parameters<LocalEntries['getOrCreate']>[0] = LOCK,
 ) {
   const claim = claims.getOrCreate(claimant, of)
-  const place = { id: claim.id, path: '/x/1', number: 1, kind: claimant.kind } as QueueNode
+  const place = { id: claim.id, path: '/x/1', sequence: 1, kind: claimant.kind } as QueueNode
   claim.markWaiting(place)
   claims.hold(claim, 10_000)
   return { claim, place }

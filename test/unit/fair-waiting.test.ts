@@ -217,7 +217,7 @@ test('whoever gives up leaves in the background, once for all its attempts', asy
   expect(waiter).toMatchObject({ settled: true, value: null })
   const abandons = engine.asked.filter(({ op }) => op === 'fair.abandon')
   // The same wait as in its attempts; nothing of it can be on its way, so no tombstone.
-  expect(abandons).toMatchObject([{ waitMs: 20_000, entombMs: 0 }])
+  expect(abandons).toMatchObject([{ waitMs: 20_000, tombstoneMs: 0 }])
   expect(store.read('x')).not.toHaveProperty('fair')
   expect(runtime.stats()).toMatchObject({ waiting: 0, contests: 0, compensating: 0 })
 })

@@ -1,7 +1,7 @@
 /** Connections that nobody uses are closed, and who uses them regularly keeps them. */
 import { expect, it } from 'vitest'
 import { ManualClock } from '../../src/util/clock.js'
-import { IdleTime } from '../../src/engine/subscriptions/idle-timer.js'
+import { IdleTimer } from '../../src/engine/subscriptions/idle-timer.js'
 
 /** Something that can be opened, and how often it was. */
 class Door {
@@ -9,7 +9,7 @@ class Door {
   inUse = false
   isOpen = false
   openings = 0
-  readonly #idle = new IdleTime(this.clock, {
+  readonly #idle = new IdleTimer(this.clock, {
     inUse: () => this.inUse,
     close: () => {
       this.isOpen = false

@@ -1,6 +1,6 @@
 /** Callers of one process that stand in line for a lock. */
 import { expect, it } from 'vitest'
-import type { Hint, Subscription, Topic } from '../../src/engine/engine.js'
+import type { WakeHint, Subscription, Topic } from '../../src/engine/engine.js'
 import { elsewhere, silence, stage, watched } from '../support/staged-engine.js'
 
 it('somebody looks as often as any of them wants, when no message comes', async () => {
@@ -8,7 +8,7 @@ it('somebody looks as often as any of them wants, when no message comes', async 
   const { clock, engine, lock } = scene
   const subscribe = engine.subscribe.bind(engine)
   let deaf = false
-  engine.subscribe = (topic: Topic, listener: (hint: Hint) => void): Subscription =>
+  engine.subscribe = (topic: Topic, listener: (hint: WakeHint) => void): Subscription =>
     subscribe(topic, (hint) => {
       if (!deaf) listener(hint)
     })

@@ -153,7 +153,7 @@ describe('trouble', () => {
     s.engine.direction = async (operation, run, delivery) => {
       if (operation.op !== 'latch.countDown' || lost++ > 2) return run()
       await run()
-      delivery.once = false
+      delivery.atMostOnce = false
       return unavailable('unknown')
     }
     const down = watched(s.latch().countDown())

@@ -35,7 +35,7 @@ function renewals({ clock, engine }: Stage, ...ways: readonly [Way, ...Way[]]): 
     delivery.sends = 0
     const reply = await run()
     await new Promise<void>((resolve) => clock.setTimer(resolve, way.afterMs))
-    if (way.unsure) delivery.once = false
+    if (way.unsure) delivery.atMostOnce = false
     return way.reply ?? reply
   }
 }

@@ -13,7 +13,7 @@ describe('replicas in INFO', () => {
     const line = 'ip=10.0.0.2,port=6379,state=online,offset=740,lag=0'
     expect(listed('connected_slaves:2', `slave0:${line}`, `slave1:${line},type=replica`)).toEqual({
       online: 2,
-      behind: [],
+      syncing: [],
     })
   })
 
@@ -22,7 +22,7 @@ describe('replicas in INFO', () => {
     (state) => {
       expect(listed('connected_slaves:1', `slave0:ip=a,port=1,state=${state},offset=0,lag=0`)).toEqual({
         online: 0,
-        behind: ['a:1'],
+        syncing: ['a:1'],
       })
     },
   )
@@ -33,7 +33,7 @@ describe('replicas in INFO', () => {
       'bg_transfer,offset=0,lag=0,type=main-channel',
     ]
     const lines = twice.map((rest, n) => `slave${String(n)}:ip=a,port=1,state=${rest}`)
-    expect(listed('connected_slaves:2', ...lines).behind).toEqual(['a:1'])
-    expect(listed('connected_slaves:1')).toEqual({ online: 0, behind: [] })
+    expect(listed('connected_slaves:2', ...lines).syncing).toEqual(['a:1'])
+    expect(listed('connected_slaves:1')).toEqual({ online: 0, syncing: [] })
   })
 })

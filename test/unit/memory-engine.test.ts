@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { ManualClock, type Clock, type Timer } from '../../src/util/clock.js'
-import { newDelivery, type Hint } from '../../src/engine/engine.js'
+import { newDelivery, type WakeHint } from '../../src/engine/engine.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { MemoryStore, sharedStore } from '../../src/stores/memory/store.js'
 import type { Operation } from '../../src/engine/operations.js'
@@ -21,8 +21,8 @@ const make = () => {
 }
 const acquire = (name: string, owner = A, leaseMs = 5_000) =>
   ({ op: 'lock.acquire', name, owner, count: 1, leaseMs }) as const
-const release = (name: string, owner = A, entombMs = 0) =>
-  ({ op: 'lock.release', name, owner, keepMs: 0, entombMs }) as const
+const release = (name: string, owner = A, tombstoneMs = 0) =>
+  ({ op: 'lock.release', name, owner, keepMs: 0, tombstoneMs }) as const
 
 describe('the store', () => {
   test('forgets a name when nothing is left under it', async () => {
@@ -116,7 +116,7 @@ describe('operations', () => {
     expect(await run({ op: 'mutex.acquire', name: 'a', owner: B, leaseMs: 1 })).toEqual({
       outcome: 'foreign',
     })
-    expect(await run({ op: 'mutex.release', name: 'a', owner: A, keepMs: 0, entombMs: 0 })).toEqual({
+    expect(await run({ op: 'mutex.release', name: 'a', owner: A, keepMs: 0, tombstoneMs: 0 })).toEqual({
       outcome: 'foreign',
     })
     expect(await run({ op: 'mutex.renew', ttlMs: 1, holds: [{ name: 'a', owner: A }] })).toEqual({
@@ -130,10 +130,10 @@ describe('operations', () => {
     const delivery = newDelivery()
     clock.block(7)
     await engine.execute(acquire('a'), delivery)
-    expect(delivery).toMatchObject({ sends: 1, firstSentAtMs: 7, lastSentAtMs: 7, once: true })
+    expect(delivery).toMatchObject({ sends: 1, firstSentAtMs: 7, lastSentAtMs: 7, atMostOnce: true })
     clock.block(5)
     await engine.execute(acquire('a'), delivery)
-    expect(delivery).toMatchObject({ sends: 2, firstSentAtMs: 7, lastSentAtMs: 12, once: false })
+    expect(delivery).toMatchObject({ sends: 2, firstSentAtMs: 7, lastSentAtMs: 12, atMostOnce: false })
   })
 })
 
@@ -142,7 +142,7 @@ describe('messages', () => {
     const { engine, run } = make()
     const heard: string[] = []
     const listen = (family: 'lock' | 'mutex', name: string) =>
-      engine.subscribe({ family, name }, (hint: Hint) => heard.push(`${family} ${name} ${hint}`))
+      engine.subscribe({ family, name }, (hint: WakeHint) => heard.push(`${family} ${name} ${hint}`))
     const subscriptions = [
       listen('lock', 'a'),
       listen('lock', 'a'),
@@ -159,7 +159,7 @@ describe('messages', () => {
 
   test('do not reach those who have left, and an end may be told twice', async () => {
     const { engine, run } = make()
-    const heard: Hint[] = []
+    const heard: WakeHint[] = []
     const subscription = engine.subscribe({ family: 'lock', name: 'a' }, (hint) => heard.push(hint))
     const other = engine.subscribe({ family: 'lock', name: 'a' }, () => undefined)
     subscription.close()
@@ -174,7 +174,7 @@ describe('messages', () => {
 
   test('come with a release, a minimum hold and a forced release, not with an expiry or in vain', async () => {
     const { engine, clock, run } = make()
-    const heard: Hint[] = []
+    const heard: WakeHint[] = []
     engine.subscribe({ family: 'lock', name: 'a' }, (hint) => heard.push(hint))
     await run(acquire('a'))
     await run({ ...release('a'), keepMs: 100 })

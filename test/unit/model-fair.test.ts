@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import * as fair from '../../src/engine/model/fair.js'
-import { FREE, type KeyState, type Step } from '../../src/engine/model/state.js'
-import type { FairAbandon, FairAcquire, Release } from '../../src/engine/operations.js'
+import { FREE, type KeyState, type Transition } from '../../src/engine/model/state.js'
+import type { FairAbandon, FairAcquire, ReleaseRequest } from '../../src/engine/operations.js'
 
 const [A, B, C] = ['client:1', 'client:2', 'client:3'] as const
 const name = 'orders'
@@ -14,20 +14,20 @@ class History {
   readonly wakes: unknown[] = []
 
   acquire(owner: string, atMs: number, terms: Partial<FairAcquire> = {}): unknown {
-    const usual = { leaseMs: 30_000, waitMs: 300_000, join: true, placed: false, lookMs: 10_000 }
+    const usual = { leaseMs: 30_000, waitMs: 300_000, join: true, wasQueued: false, pollMs: 10_000 }
     const operation = { op: 'fair.acquire', name, owner, ...usual, ...terms } as const
     return this.#step(fair.acquire(this.state, operation, clocks(atMs)))
   }
 
   abandon(owner: string, atMs: number, terms: Partial<FairAbandon> = {}): unknown {
-    const usual = { waitMs: 300_000, entombMs: 60_000, lookMs: 10_000 }
+    const usual = { waitMs: 300_000, tombstoneMs: 60_000, pollMs: 10_000 }
     return this.#step(
       fair.abandon(this.state, { op: 'fair.abandon', name, owner, ...usual, ...terms }, clocks(atMs)),
     )
   }
 
-  release(owner: string, atMs: number, terms: Partial<Release<'fair.release'>> = {}): unknown {
-    const usual = { keepMs: 0, entombMs: 0 }
+  release(owner: string, atMs: number, terms: Partial<ReleaseRequest<'fair.release'>> = {}): unknown {
+    const usual = { keepMs: 0, tombstoneMs: 0 }
     return this.#step(
       fair.release(this.state, { op: 'fair.release', name, owner, ...usual, ...terms }, clocks(atMs)),
     )
@@ -38,7 +38,7 @@ class History {
     return owners.map((owner) => [owner, deadlines.get(owner)] as const)
   }
 
-  #step<R>({ state, reply, wake }: Step<R>): R {
+  #step<R>({ state, reply, wake }: Transition<R>): R {
     this.state = state
     this.wakes.push(wake)
     return reply
@@ -130,8 +130,8 @@ describe('the living and the dead', () => {
         leaseMs: 100,
         waitMs: 100,
         join: false,
-        placed: false,
-        lookMs: 0,
+        wasQueued: false,
+        pollMs: 0,
       } as const
       return fair.acquire(history.state, terms, {
         nowMs: 200,
@@ -156,7 +156,7 @@ describe('the living and the dead', () => {
   test('an empty queue is no state', () => {
     const history = new History()
     for (const owner of [A, B]) history.acquire(owner, 0)
-    history.abandon(B, 0, { entombMs: 0 })
+    history.abandon(B, 0, { tombstoneMs: 0 })
     history.release(A, 0)
     expect(history.state).toEqual(FREE)
   })

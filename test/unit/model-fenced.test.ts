@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import * as fenced from '../../src/engine/model/fenced.js'
 import * as lock from '../../src/engine/model/lock.js'
 import * as spin from '../../src/engine/model/spin.js'
-import { at, FREE, isEmpty, type KeyState } from '../../src/engine/model/state.js'
+import { withoutExpired, FREE, isEmpty, type KeyState } from '../../src/engine/model/state.js'
 import type { FencedAcquire } from '../../src/engine/operations.js'
 
 const A = 'client:1'
@@ -40,8 +40,8 @@ describe('the fenced lock', () => {
 
   test('keeps the token over expiry, release and force', () => {
     const ends = [
-      at(held(A, 7), 5_000),
-      lock.release(held(A, 7), { op: '', name, owner: A, keepMs: 0, entombMs: 0 }, 0).state,
+      withoutExpired(held(A, 7), 5_000),
+      lock.release(held(A, 7), { op: '', name, owner: A, keepMs: 0, tombstoneMs: 0 }, 0).state,
       lock.force(held(A, 7), { op: '', name, owners: [A] }, 0).state,
     ]
     for (const state of ends) {
@@ -70,7 +70,7 @@ describe('the fenced lock', () => {
 
 describe('the spin lock', () => {
   test('ends as a lock does, and tells nobody', () => {
-    const end = { op: '', name, owner: A, keepMs: 0, entombMs: 0 }
+    const end = { op: '', name, owner: A, keepMs: 0, tombstoneMs: 0 }
     expect(spin.release(held(A), end, 0)).toEqual({ ...lock.release(held(A), end, 0), wake: false })
     const force = { op: '', name, owners: [A] }
     expect(spin.force(held(A), force, 0)).toEqual({ ...lock.force(held(A), force, 0), wake: false })

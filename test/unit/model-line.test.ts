@@ -1,29 +1,29 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
-  firstOf,
+  firstEntry,
   isBefore,
-  sharesOf,
-  standingOf,
-  type Place,
-  type PlaceKind,
-  type Standing,
+  holdersAndWaiters,
+  entryStatus,
+  type QueueEntry,
+  type QueueEntryKind,
+  type EntryStatus,
 } from '../../src/engine/model/sequence-queue.js'
 
 const LOWEST = -(2 ** 31)
 const HIGHEST = 2 ** 31 - 1
 
-function line(...kinds: readonly PlaceKind[]): Place[] {
-  return kinds.map((kind, i) => ({ id: String(i), kind, number: i }))
+function line(...kinds: readonly QueueEntryKind[]): QueueEntry[] {
+  return kinds.map((kind, i) => ({ id: String(i), kind, sequence: i }))
 }
 
 /** Whom the place waits for; undefined: nobody. */
-function behind(standing: Standing<Place>): string | undefined {
+function behind(standing: EntryStatus<QueueEntry>): string | undefined {
   return typeof standing === 'object' ? standing.behind.id : undefined
 }
 
 describe('a place in a line', () => {
-  test.for<[string, readonly PlaceKind[], readonly (string | undefined)[]]>([
+  test.for<[string, readonly QueueEntryKind[], readonly (string | undefined)[]]>([
     ['of a lock waits for the one before it', ['lock', 'lock', 'lock'], [undefined, '0', '1']],
     [
       'of a reader waits for the nearest writer',
@@ -37,48 +37,48 @@ describe('a place in a line', () => {
     ],
   ])('%s', ([, kinds, expected]) => {
     const places = line(...kinds)
-    expect(places.map(({ id }) => behind(standingOf(places, id)))).toEqual(expected)
+    expect(places.map(({ id }) => behind(entryStatus(places, id)))).toEqual(expected)
   })
 
   test('that is not there is gone', () => {
-    expect(standingOf(line('lock'), 'x')).toBe('gone')
+    expect(entryStatus(line('lock'), 'x')).toBe('gone')
   })
 
   test('keeps its order where the numbers begin at the lowest again', () => {
     const numbers = [HIGHEST - 1, HIGHEST, LOWEST, LOWEST + 1]
-    const places = numbers.map((number, i): Place => ({ id: String(i), kind: 'lock', number }))
-    expect(places.map(({ id }) => behind(standingOf(places, id)))).toEqual([undefined, '0', '1', '2'])
+    const places = numbers.map((number, i): QueueEntry => ({ id: String(i), kind: 'lock', sequence: number }))
+    expect(places.map(({ id }) => behind(entryStatus(places, id)))).toEqual([undefined, '0', '1', '2'])
     expect(isBefore(HIGHEST, LOWEST)).toBe(true)
-    expect(sharesOf([...places].reverse()).holding).toEqual([places[0]])
-    expect(firstOf([...places].reverse())).toBe(places[0])
+    expect(holdersAndWaiters([...places].reverse()).holding).toEqual([places[0]])
+    expect(firstEntry([...places].reverse())).toBe(places[0])
   })
 
   test('of a writer that goes on as a reader has its number, and lets no other writer in', () => {
-    const places: Place[] = [
-      { id: 'writer', kind: 'write', number: 4 },
-      { id: 'reader', kind: 'read', number: 4 },
-      { id: 'next', kind: 'write', number: 5 },
+    const places: QueueEntry[] = [
+      { id: 'writer', kind: 'write', sequence: 4 },
+      { id: 'reader', kind: 'read', sequence: 4 },
+      { id: 'next', kind: 'write', sequence: 5 },
     ]
-    expect(standingOf(places, 'reader')).toBe('first')
-    expect(firstOf([...places].reverse())).toBe(places[0])
-    expect(behind(standingOf(places.slice(1), 'next'))).toBe('reader')
-    expect(sharesOf([...places].reverse()).holding).toEqual(places.slice(0, 2))
+    expect(entryStatus(places, 'reader')).toBe('first')
+    expect(firstEntry([...places].reverse())).toBe(places[0])
+    expect(behind(entryStatus(places.slice(1), 'next'))).toBe('reader')
+    expect(holdersAndWaiters([...places].reverse()).holding).toEqual(places.slice(0, 2))
   })
 })
 
 /** Processes that come, work and leave, of which each looks only when it comes and when the place that it watches has ended. */
 class Crowd {
-  readonly places: Place[] = []
+  readonly places: QueueEntry[] = []
   readonly #watching = new Map<string, string>()
-  readonly inside = new Set<Place>()
+  readonly inside = new Set<QueueEntry>()
   #number: number
 
   constructor(firstNumber: number) {
     this.#number = firstNumber
   }
 
-  come(kind: PlaceKind): void {
-    const place = { id: String(this.#number), kind, number: this.#number }
+  come(kind: QueueEntryKind): void {
+    const place = { id: String(this.#number), kind, sequence: this.#number }
     this.#number = (this.#number + 1) | 0
     this.places.push(place)
     this.#look(place)
@@ -95,8 +95,8 @@ class Crowd {
     return woken.filter(({ kind }) => kind !== 'read').length
   }
 
-  #look(place: Place): void {
-    const standing = standingOf(this.places, place.id)
+  #look(place: QueueEntry): void {
+    const standing = entryStatus(this.places, place.id)
     if (typeof standing === 'object') this.#watching.set(place.id, standing.behind.id)
     else {
       this.#watching.delete(place.id)
@@ -105,7 +105,7 @@ class Crowd {
   }
 }
 
-const kinds = fc.constantFrom<PlaceKind>('lock', 'read', 'write')
+const kinds = fc.constantFrom<QueueEntryKind>('lock', 'read', 'write')
 const steps = fc.array(fc.oneof(kinds, fc.nat(20)), { maxLength: 60 })
 
 test('whoever comes and goes: nobody is in the way inside, somebody always is, and an end wakes one that waits alone', () => {
@@ -118,7 +118,7 @@ test('whoever comes and goes: nobody is in the way inside, somebody always is, a
         const inside = [...crowd.inside]
         expect(inside.length === 1 || inside.every(({ kind }) => kind === 'read')).toBe(true)
         expect(inside.length > 0).toBe(crowd.places.length > 0)
-        expect(new Set(sharesOf(crowd.places).holding)).toEqual(crowd.inside)
+        expect(new Set(holdersAndWaiters(crowd.places).holding)).toEqual(crowd.inside)
       }
     }),
     { numRuns: 300 },

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import * as lock from '../../src/engine/model/lock.js'
 import { FREE, type KeyState } from '../../src/engine/model/state.js'
-import type { LockAcquire, Release } from '../../src/engine/operations.js'
+import type { LockAcquire, ReleaseRequest } from '../../src/engine/operations.js'
 
 const A = 'client:1'
 const B = 'client:2'
@@ -23,8 +23,8 @@ const buried = (state: KeyState, owner: string, endMs: number): KeyState => ({
 })
 const acquire = (state: KeyState, terms: Partial<LockAcquire> = {}, nowMs = 0) =>
   lock.acquire(state, { op: 'lock.acquire', name, owner: A, count: 1, leaseMs: 5_000, ...terms }, nowMs)
-const release = (state: KeyState, terms: Partial<Release<'lock.release'>> = {}, nowMs = 0) =>
-  lock.release(state, { op: 'lock.release', name, owner: A, keepMs: 0, entombMs: 0, ...terms }, nowMs)
+const release = (state: KeyState, terms: Partial<ReleaseRequest<'lock.release'>> = {}, nowMs = 0) =>
+  lock.release(state, { op: 'lock.release', name, owner: A, keepMs: 0, tombstoneMs: 0, ...terms }, nowMs)
 const leave = (state: KeyState, count: number, nowMs = 0) =>
   lock.leave(state, { op: 'lock.leave', name, owner: A, count }, nowMs)
 
@@ -118,9 +118,11 @@ describe('release', () => {
   })
 
   test('leaves a tombstone also for an owner that was not there', () => {
-    expect(release(FREE, { entombMs: 60_000 }, 5).state).toEqual(buried(FREE, A, 60_005))
-    expect(release(held({ [B]: 1 }), { entombMs: 60_000 }).state.tombstones).toEqual(new Map([[A, 60_000]]))
-    expect(release(data(false), { entombMs: 60_000 }).state).toEqual(data(false))
+    expect(release(FREE, { tombstoneMs: 60_000 }, 5).state).toEqual(buried(FREE, A, 60_005))
+    expect(release(held({ [B]: 1 }), { tombstoneMs: 60_000 }).state.tombstones).toEqual(
+      new Map([[A, 60_000]]),
+    )
+    expect(release(data(false), { tombstoneMs: 60_000 }).state).toEqual(data(false))
   })
 
   test('leaves the field of another program in the hash', () => {
@@ -179,7 +181,7 @@ test('no step changes the state that it was given', () => {
   const copy = structuredClone(before)
   acquire(before, { count: 3 })
   leave(before, 1)
-  release(before, { entombMs: 5 })
+  release(before, { tombstoneMs: 5 })
   release(before, { keepMs: 5 })
   lock.renew(before, { owner: A, ttlMs: 99_999 }, 0)
   lock.force(before, { op: 'lock.force', name, owners: [A] }, 0)

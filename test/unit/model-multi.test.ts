@@ -17,8 +17,8 @@ const list: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
 
 const acquire = (states: readonly KeyState[], nowMs = 0) =>
   multi.acquire(states, { op: 'multi.acquire', names, owner: A, leaseMs: 5_000 }, nowMs)
-const release = (states: readonly KeyState[], entombMs = 0) =>
-  multi.release(states, { op: 'multi.release', names, owner: A, entombMs }, 0)
+const release = (states: readonly KeyState[], tombstoneMs = 0) =>
+  multi.release(states, { op: 'multi.release', names, owner: A, tombstoneMs }, 0)
 
 describe('acquire', () => {
   test('takes all that are free, or expire at this millisecond', () => {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import * as mutex from '../../src/engine/model/mutex.js'
 import { FREE, type KeyState } from '../../src/engine/model/state.js'
-import type { MutexAcquire, Release } from '../../src/engine/operations.js'
+import type { MutexAcquire, ReleaseRequest } from '../../src/engine/operations.js'
 
 const A = 'client:1'
 const B = 'the token of another library'
@@ -15,8 +15,8 @@ const held = (owner: string, expiresAtMs = 10_000): KeyState => ({
 const data: KeyState = { value: { kind: 'foreign', hash: true }, expiresAtMs: 500, tombstones: new Map() }
 const acquire = (state: KeyState, terms: Partial<MutexAcquire> = {}, nowMs = 0) =>
   mutex.acquire(state, { op: 'mutex.acquire', name, owner: A, leaseMs: 5_000, ...terms }, nowMs)
-const release = (state: KeyState, terms: Partial<Release<'mutex.release'>> = {}, nowMs = 0) =>
-  mutex.release(state, { op: 'mutex.release', name, owner: A, keepMs: 0, entombMs: 0, ...terms }, nowMs)
+const release = (state: KeyState, terms: Partial<ReleaseRequest<'mutex.release'>> = {}, nowMs = 0) =>
+  mutex.release(state, { op: 'mutex.release', name, owner: A, keepMs: 0, tombstoneMs: 0, ...terms }, nowMs)
 
 describe('acquire', () => {
   test('takes a free mutex, or one at the millisecond in which it expires', () => {
@@ -63,8 +63,8 @@ describe('release', () => {
 
   test('leaves a tombstone whoever holds', () => {
     for (const state of [FREE, held(A), held(B)])
-      expect(release(state, { entombMs: 60_000 }, 5).state.tombstones).toEqual(new Map([[A, 60_005]]))
-    expect(release(data, { entombMs: 60_000 }).state).toBe(data)
+      expect(release(state, { tombstoneMs: 60_000 }, 5).state.tombstones).toEqual(new Map([[A, 60_005]]))
+    expect(release(data, { tombstoneMs: 60_000 }).state).toBe(data)
   })
 })
 

@@ -5,7 +5,7 @@ import { ManualClock } from '../../src/util/clock.js'
 import { newDelivery } from '../../src/engine/engine.js'
 import { MemoryEngine } from '../../src/stores/memory/engine.js'
 import { MemoryStore } from '../../src/stores/memory/store.js'
-import { Notes } from '../../src/engine/model/request-records.js'
+import { RequestRecords } from '../../src/engine/model/request-records.js'
 import type { Operation } from '../../src/engine/operations.js'
 
 const HALF_MS = 30_000
@@ -20,8 +20,12 @@ describe('are like a map that is copied with each change', () => {
   test('in any history, old ones included', () => {
     fc.assert(
       fc.property(fc.array(change, { maxLength: 60, size: 'max' }), (changes) => {
-        const made: (readonly [Notes, Readonly<Record<string, string>>])[] = []
-        let [notes, map, nowMs] = [new Notes(), new Map<string, { note: string; endMs: number }>(), 0]
+        const made: (readonly [RequestRecords, Readonly<Record<string, string>>])[] = []
+        let [notes, map, nowMs] = [
+          new RequestRecords(),
+          new Map<string, { note: string; endMs: number }>(),
+          0,
+        ]
         for (const [i, { request, ms, pass }] of changes.entries()) {
           nowMs += pass
           map = new Map([...map].filter(([, { endMs }]) => endMs > nowMs))
@@ -39,7 +43,7 @@ describe('are like a map that is copied with each change', () => {
   })
 
   test('empty when the last one is due', () => {
-    let notes = new Notes()
+    let notes = new RequestRecords()
     for (let i = 0; i < 100; i++) notes = notes.at(i).with(String(i), { note: 'x', endMs: i + 10 })
     expect([notes.at(108).empty, notes.at(109).empty]).toEqual([false, true])
   })

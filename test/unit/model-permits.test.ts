@@ -7,7 +7,7 @@ const name = 'downloads'
 const [A, B, C] = ['a', 'b', 'c'].map((letter) => letter.repeat(32)) as [string, string, string]
 
 /** Client and server agree. */
-const at = (ms: number): model.Moment => ({ nowMs: ms, clientMs: ms, serverMs: ms })
+const at = (ms: number): model.PermitClocks => ({ nowMs: ms, clientMs: ms, serverMs: ms })
 const holding = (available: number, out: Readonly<Record<string, number>> = {}): KeyState => ({
   ...FREE,
   value: { kind: 'count', count: available },
@@ -19,10 +19,10 @@ const acquire = (state: KeyState, terms: Partial<PermitsAcquire> = {}, moment = 
     { op: 'permits.acquire', name, owner: A, total: undefined, leaseMs: 5_000, ...terms },
     moment,
   )
-const release = (state: KeyState, owner = A, entombMs = 0, moment = at(0)) =>
-  model.release(state, { op: 'permits.release', name, owner, keepMs: 0, entombMs }, moment)
+const release = (state: KeyState, owner = A, tombstoneMs = 0, moment = at(0)) =>
+  model.release(state, { op: 'permits.release', name, owner, keepMs: 0, tombstoneMs }, moment)
 const give = (state: KeyState, ids: readonly string[], all = true, moment = at(0)) =>
-  model.give(state, { op: 'permits.give', name, ids, all }, moment)
+  model.releaseByIds(state, { op: 'permits.releaseByIds', name, ids, all }, moment)
 
 describe('acquire', () => {
   test('takes what is there, all or none', () => {
@@ -47,7 +47,7 @@ describe('acquire', () => {
       total: 2,
       ttlMs: 1_500,
     })
-    expect(acquire(holding(0, { [B]: model.ENDLESS_MS })).reply).toMatchObject({
+    expect(acquire(holding(0, { [B]: model.NEVER_EXPIRES_MS })).reply).toMatchObject({
       outcome: 'busy',
       ttlMs: Infinity,
     })
@@ -83,8 +83,8 @@ describe('acquire', () => {
   })
 
   test('an expiry counts from the clock that is ahead and comes by the one that is behind', () => {
-    const slow: model.Moment = { nowMs: 0, clientMs: 0, serverMs: 60_000 }
-    const fast: model.Moment = { nowMs: 0, clientMs: 60_000, serverMs: 0 }
+    const slow: model.PermitClocks = { nowMs: 0, clientMs: 0, serverMs: 60_000 }
+    const fast: model.PermitClocks = { nowMs: 0, clientMs: 60_000, serverMs: 0 }
     for (const wrong of [slow, fast]) {
       expect(acquire(holding(1), {}, wrong).state).toEqual(holding(0, { [A]: 65_000 }))
       expect(acquire(holding(0, { [B]: 30_000 }), {}, wrong).reply).toMatchObject({
@@ -159,7 +159,7 @@ describe('looking after permits', () => {
       reply: { outcome: 'updated' },
       wake: false,
     })
-    const rest = (id: string, ms: number) => model.rest(state, { op: 'permits.rest', name, id }, at(ms)).reply
+    const rest = (id: string, ms: number) => model.ttl(state, { op: 'permits.ttl', name, id }, at(ms)).reply
     expect(rest(A, 1_000)).toEqual({ outcome: 'held', ttlMs: 4_000 })
     expect(rest(A, 5_000)).toEqual({ outcome: 'gone' })
     expect(rest(B, 0)).toEqual({ outcome: 'gone' })

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import * as model from '../../src/engine/model/read-write.js'
 import { FREE, type KeyState } from '../../src/engine/model/state.js'
-import type { ReadAcquire, Release, WriteAcquire } from '../../src/engine/operations.js'
+import type { ReadAcquire, ReleaseRequest, WriteAcquire } from '../../src/engine/operations.js'
 
 const A = 'client:1'
 const B = 'client:2'
@@ -20,10 +20,14 @@ const write = (state: KeyState, terms: Partial<WriteAcquire> = {}, nowMs = 0) =>
     { op: 'write.acquire', name, owner: A, count: 1, leaseMs: 5_000, ...terms },
     nowMs,
   )
-const endRead = (state: KeyState, terms: Partial<Release<'read.release'>> = {}, nowMs = 0) =>
-  model.readRelease(state, { op: 'read.release', name, owner: A, keepMs: 0, entombMs: 0, ...terms }, nowMs)
-const endWrite = (state: KeyState, terms: Partial<Release<'write.release'>> = {}, nowMs = 0) =>
-  model.writeRelease(state, { op: 'write.release', name, owner: A, keepMs: 0, entombMs: 0, ...terms }, nowMs)
+const endRead = (state: KeyState, terms: Partial<ReleaseRequest<'read.release'>> = {}, nowMs = 0) =>
+  model.readRelease(state, { op: 'read.release', name, owner: A, keepMs: 0, tombstoneMs: 0, ...terms }, nowMs)
+const endWrite = (state: KeyState, terms: Partial<ReleaseRequest<'write.release'>> = {}, nowMs = 0) =>
+  model.writeRelease(
+    state,
+    { op: 'write.release', name, owner: A, keepMs: 0, tombstoneMs: 0, ...terms },
+    nowMs,
+  )
 const fields = ({ value }: KeyState) =>
   value?.kind === 'read-write' ? { mode: value.mode, ...Object.fromEntries(value.counts) } : undefined
 
@@ -110,7 +114,7 @@ describe('a writer', () => {
   })
 
   test('that is dead is so as a writer, not as a reader', () => {
-    const buried = endWrite(written, { entombMs: 60_000 }).state
+    const buried = endWrite(written, { tombstoneMs: 60_000 }).state
     expect(write(buried).reply).toEqual({ outcome: 'dead' })
     expect(read(buried).reply).toEqual({ outcome: 'granted' })
   })

@@ -29,7 +29,7 @@ test('a grant does not overtake the releases of its turn while the replicas are 
   const take = (name: string) =>
     engine.execute({ op: 'lock.acquire', name, owner: 'o:1', count: 1, leaseMs: 9_000 }, newDelivery())
   const free = (name: string) =>
-    engine.execute({ op: 'lock.release', name, owner: 'o:1', keepMs: 0, entombMs: 0 }, newDelivery())
+    engine.execute({ op: 'lock.release', name, owner: 'o:1', keepMs: 0, tombstoneMs: 0 }, newDelivery())
   await take('a')
   // A crowd, after which calls of one turn wait for each other.
   await Promise.all([free('a'), free('b'), free('c')])

@@ -12,7 +12,7 @@ describe('an engine that gives less time than it is asked for', () => {
     engine.direction = async (operation, run) => {
       const reply = await run()
       const limited = operation.op === 'lock.acquire' || operation.op === 'lock.renew'
-      return limited ? { ...(reply as object), givenMs: 6_000 } : reply
+      return limited ? { ...(reply as object), grantedTtlMs: 6_000 } : reply
     }
     const lease = await lock().acquire()
     expect(lease.remaining).toBeLessThan(6_000)
@@ -26,7 +26,7 @@ describe('an engine that gives less time than it is asked for', () => {
   const limit = (engine: StagedEngine, op: Operation['op']): void => {
     engine.direction = async (operation, run) => {
       const reply = (await run()) as object
-      return operation.op === op ? { ...reply, givenMs: 6_000 } : reply
+      return operation.op === op ? { ...reply, grantedTtlMs: 6_000 } : reply
     }
   }
 
@@ -98,14 +98,14 @@ describe('an engine that has a queue for every lock', () => {
     const diagnoses = hear('holdfast:diagnosis', 'x')
     engine.direction = async (operation, run, delivery) => {
       if (operation.op !== 'lock.acquire') return run()
-      delivery.once = true
+      delivery.atMostOnce = true
       return queued(operation.owner)
     }
     const waiter = watched(lock().tryAcquire({ waitTime: 1_000 }))
     await clock.advance(1_100)
     expect(waiter.value).toBeNull()
     const owner = engine.asked.map((asked) => (asked.op === 'lock.acquire' ? asked.owner : undefined))[0]
-    expect(engine.asked.at(-1)).toMatchObject({ op: 'lock.release', owner, entombMs: 0 })
+    expect(engine.asked.at(-1)).toMatchObject({ op: 'lock.release', owner, tombstoneMs: 0 })
     expect(diagnoses.map(({ kind }) => kind)).toEqual([])
   })
 })

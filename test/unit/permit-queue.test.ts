@@ -249,7 +249,7 @@ describe('trouble', () => {
     s.engine.direction = async (operation, run, delivery) => {
       if (operation.op !== 'semaphore.acquire' || lost++ > 0) return run()
       await run()
-      delivery.once = false
+      delivery.atMostOnce = false
       return unavailable('unknown')
     }
     const call = watched(s.semaphore(3).acquire(2))
@@ -284,7 +284,7 @@ describe('trouble', () => {
       const reply = await run()
       if (operation.op !== 'semaphore.acquire') return reply
       // As over a link that cannot tell how often it has sent.
-      delivery.once = false
+      delivery.atMostOnce = false
       late.push(run)
       return reply
     }

@@ -12,9 +12,9 @@ it('a process tells of its hundred oldest locks, and how many more there are', a
     await clock.advance(7)
   }
   await clock.advance(3_000)
-  const told = engine.asked.flatMap((operation) => (operation.op === 'presence.tell' ? [operation] : []))
+  const told = engine.asked.flatMap((operation) => (operation.op === 'presence.write' ? [operation] : []))
   const [last] = told.slice(-1)
-  const card = parsePresence(last?.client ?? '', last?.card ?? '')
+  const card = parsePresence(last?.client ?? '', last?.record ?? '')
   expect(card?.holding.map(({ name }) => name)).toEqual(names.slice(0, 100))
   expect(card?.more).toBe(30)
 })

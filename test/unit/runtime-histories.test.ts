@@ -225,7 +225,7 @@ class WildEngine extends MemoryEngine {
     if (fate < 0.5) void this.#later(8_000).then(run)
     if (fate < 0.7) await this.#later(400)
     const reply = await run()
-    delivery.once = fate >= 0.5 && delivery.sends === 1
+    delivery.atMostOnce = fate >= 0.5 && delivery.sends === 1
     if (fate < 0.7) await this.#later(400)
     return reply
   }

@@ -77,7 +77,12 @@ it('a release that is answered by another owner after the deadline tells of expi
   engine.direction = async ({ op }, run, delivery) => {
     if (op !== 'lock.release') return run()
     // It was sent in time, and held up on its way.
-    Object.assign(delivery, { sends: 1, once: true, firstSentAtMs: clock.now(), lastSentAtMs: clock.now() })
+    Object.assign(delivery, {
+      sends: 1,
+      atMostOnce: true,
+      firstSentAtMs: clock.now(),
+      lastSentAtMs: clock.now(),
+    })
     clock.block(1_500)
     return Promise.resolve({ outcome: 'taken' })
   }

@@ -268,7 +268,7 @@ describe('permits of leases of this process, by their ids', () => {
     const renewed = held(scene, 'permits.renew')
     await scene.clock.advance(10_000)
     expect(asked(scene, 'permits.renew')).toHaveLength(1)
-    const open = held(scene, 'permits.give')
+    const open = held(scene, 'permits.releaseByIds')
     const release = watched(mine.releaseAll(lease.ids))
     expect(lease.held).toBe(false)
     // This one was sent before.
@@ -298,7 +298,7 @@ describe('permits of leases of this process, by their ids', () => {
     expect([watchedOne.held, leased.held]).toEqual([true, true])
     expect(leased.remaining).toBeGreaterThan(580_000)
     scene.engine.direction = (operation, run, delivery) =>
-      operation.op === 'permits.give' ? silence(operation, run, delivery) : run()
+      operation.op === 'permits.releaseByIds' ? silence(operation, run, delivery) : run()
     const release = watched(mine.releaseAll(ids))
     await scene.clock.advance(1_000)
     expect(release.error).toBeInstanceOf(UnavailableError)
@@ -408,7 +408,7 @@ describe('what nobody waits for any more', () => {
     expect(scene.runtime.stats().compensating).toBe(0)
     const [first] = asked(scene, 'permits.acquire')
     expect(asked(scene, 'permits.release').at(-1)).toMatchObject({
-      entombMs: 60_000,
+      tombstoneMs: 60_000,
       owner: owners([first as Operation])[0],
     })
   })

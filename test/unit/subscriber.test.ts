@@ -1,12 +1,12 @@
 /** Channels over links that come and go. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { Subscriber, type LinkHandlers } from '../../src/engine/subscriptions/subscriber.js'
+import { Subscriber, type SubscriberConnectionHandlers } from '../../src/engine/subscriptions/subscriber.js'
 
 it('tells of an outage also where nobody wanted anything while the one before ended', async () => {
   const news: string[] = []
   let [up, drop] = [true, (): void => undefined]
-  const open = (handlers: LinkHandlers) => {
+  const open = (handlers: SubscriberConnectionHandlers) => {
     drop = () => {
       handlers.onDrop(new Error('cut'))
     }
@@ -28,7 +28,7 @@ it('tells of an outage also where nobody wanted anything while the one before en
       onDown: () => news.push('down'),
       onResync: () => news.push('resync'),
     },
-    { refused: () => false, told: () => new Error('refused'), closed: () => new Error('closed') },
+    { isRefusal: () => false, wrap: () => new Error('refused'), closed: () => new Error('closed') },
   )
   await subscriber.subscribe('a')
   up = false

@@ -1,13 +1,18 @@
 import { describe, expect, test } from 'vitest'
-import type { Look } from '../../src/engine/operations.js'
+import type { KeySnapshot } from '../../src/engine/operations.js'
 import { ABSENT, differences, hear, seen, SILENCE, type Heard } from '../../src/watch/compare.js'
 
-const look = (mark: string, ttlMs = -1, exact = true): Look => ({ type: 'string', mark, exact, ttlMs })
+const look = (mark: string, ttlMs = -1, exact = true): KeySnapshot => ({
+  type: 'string',
+  fingerprint: mark,
+  exact,
+  ttlMs,
+})
 const heard = (...events: string[]): Heard => events.reduce(hear, SILENCE)
 /** What happened between a look at 1 000 and one at 2 000, in words. */
-const between = (was: Look, is: Look, ...events: string[]): string[] =>
+const between = (was: KeySnapshot, is: KeySnapshot, ...events: string[]): string[] =>
   differences(seen(was, 1_000, 1_010), { look: is, heard: heard(...events), byMs: 2_000 }).map(
-    ({ event, created, look: { mark } }) => `${created ? 'create' : event} ${mark}`,
+    ({ event, created, look: { fingerprint: mark } }) => `${created ? 'create' : event} ${mark}`,
   )
 
 describe('by the looks alone', () => {

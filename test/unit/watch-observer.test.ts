@@ -26,11 +26,11 @@ async function scene(keys: WatchKeys, options: WatchOptions = {}) {
   const remove = (key: string) => {
     store.write(key, FREE)
   }
-  const looks = () => engine.asked.filter(({ op }) => op === 'watch.look')
+  const looks = () => engine.asked.filter(({ op }) => op === 'watch.snapshot')
   return { watch, lines, put, remove, engine, clock, looks, runtime }
 }
 
-const isLook = ({ op }: Operation): boolean => op === 'watch.look'
+const isLook = ({ op }: Operation): boolean => op === 'watch.snapshot'
 
 describe('an observer', () => {
   test('looks again at what was written while a look was under way', async () => {
@@ -58,7 +58,9 @@ describe('an observer', () => {
     const { lines, put, engine, clock } = await scene(keys, { notifications: 'off' })
     engine.direction = async (operation, run) => {
       const reply = await run()
-      return isLook(operation) ? { looks: (reply as { looks: unknown[] }).looks.slice(0, 2) } : reply
+      return isLook(operation)
+        ? { snapshots: (reply as { snapshots: unknown[] }).snapshots.slice(0, 2) }
+        : reply
     }
     for (const key of keys) put(key, 'one')
     await clock.advance(1_000)
@@ -108,7 +110,9 @@ describe('an observer', () => {
   test('polls until the next check when it finds what it was not told', async () => {
     const { watch, lines, engine, clock, looks } = await scene('a', { interval: 100 })
     engine.direction = async (operation, run) =>
-      isLook(operation) ? { looks: [{ type: 'string', mark: 'unheard', exact: true, ttlMs: -1 }] } : run()
+      isLook(operation)
+        ? { snapshots: [{ type: 'string', fingerprint: 'unheard', exact: true, ttlMs: -1 }] }
+        : run()
     await clock.advance(1_000)
     expect(lines).toEqual(['create a'])
     expect(watch.mode).toBe('polling')

@@ -20,7 +20,10 @@ function digits(number: number): string {
 test('the lock nodes of Curator, go-zookeeper and kazoo are parsed with their number', () => {
   fc.assert(
     fc.property(prefixes, fc.integer(), (prefix, number) => {
-      expect(parseQueueNode(`/job/${prefix}${digits(number)}`)).toMatchObject({ kind: 'lock', number })
+      expect(parseQueueNode(`/job/${prefix}${digits(number)}`)).toMatchObject({
+        kind: 'lock',
+        sequence: number,
+      })
     }),
   )
 })
@@ -37,7 +40,8 @@ test('the last sequence number and the negative ones give no order', () => {
 })
 
 test('a permit with the last sequence number counts an older one with a negative number', () => {
-  const permit = (number: number) => ({ id: String(number), kind: 'permit', number, path: '' }) as const
+  const permit = (number: number) =>
+    ({ id: String(number), kind: 'permit', sequence: number, path: '' }) as const
   const [older, mine] = [permit(-(2 ** 31)), permit(2 ** 31 - 1)]
   expect(fitsInTotal([older, mine], [mine], 1)).toBe(false)
   expect(fitsInTotal([older, mine], [mine], 2)).toBe(true)

@@ -27,7 +27,7 @@ const DIRECT = 'pass a pool that connects directly to the database as the subscr
 
 /** Checks that a test notification arrived. */
 export function judgeMessage(
-  { dialect, heard, ownSubscriber }: DatabaseFacts,
+  { dialect, notificationReceived: heard, separateSubscriber: ownSubscriber }: DatabaseFacts,
   off: boolean,
 ): readonly Finding[] {
   const find = findingsOf('client')

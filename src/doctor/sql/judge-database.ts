@@ -1,5 +1,5 @@
 /** Judges a database that keeps the locks. */
-import type { Asked, DatabaseFacts, SilentServer } from '../../engine/facts.js'
+import type { ProbeResult, DatabaseFacts, UnavailableServer } from '../../engine/facts.js'
 import { findingsOf, titleOf, type Find, type Finding } from '../finding.js'
 import { judgeDatabaseClock, judgeMessage } from './judge-client.js'
 import { judgeMysql } from './judge-mysql.js'
@@ -15,7 +15,7 @@ export interface DatabaseStandard {
 
 /** Judges one database. */
 export function judgeDatabase(
-  facts: DatabaseFacts | SilentServer,
+  facts: DatabaseFacts | UnavailableServer,
   { clockToleranceMs, subscriberOff }: DatabaseStandard,
 ): readonly Finding[] {
   const find = findingsOf(titleOf(facts.address))
@@ -45,9 +45,9 @@ function silent(why: string, find: Find): Finding {
 
 /** Reports the queries that the database did not answer. */
 function judgeRefusals(facts: DatabaseFacts, find: Find): readonly Finding[] {
-  const { settings, follows, followers, oldestTransactionMs, table, clock } = facts
+  const { settings, replicaOf: follows, replicas: followers, oldestTransactionMs, table, clock } = facts
   const storage = 'value' in table ? table.value.storage : table
-  const questions: readonly (readonly [string, Asked<unknown> | undefined])[] = [
+  const questions: readonly (readonly [string, ProbeResult<unknown> | undefined])[] = [
     ['its settings', settings],
     ['whether it is a replica', follows],
     ['its replicas', followers],

@@ -1,9 +1,9 @@
 /** A database as a member of a red lock. */
-import type { AnyExamination, DatabaseFacts } from '../../engine/facts.js'
+import type { StoreFacts, DatabaseFacts } from '../../engine/facts.js'
 import type { Member } from '../judge-members.js'
 
 /** Maps a member's identity to the field names of Redis' INFO. */
-export function asMember(examination: AnyExamination | undefined): Member | undefined {
+export function asMember(examination: StoreFacts | undefined): Member | undefined {
   // Red locks do not support ZooKeeper, which has its own quorum.
   if (examination === undefined || 'ensemble' in examination) return undefined
   if (!('database' in examination)) return examination
@@ -15,7 +15,7 @@ export function asMember(examination: AnyExamination | undefined): Member | unde
   return { cluster: false, primaries: [{ address: hostOf(database.address), info: { value: info } }] }
 }
 
-function sourceOf({ follows }: DatabaseFacts): readonly (readonly [string, string])[] {
+function sourceOf({ replicaOf: follows }: DatabaseFacts): readonly (readonly [string, string])[] {
   const [, host = '', port = ''] = ('value' in follows && /^([^,]*):(\d+)$/.exec(follows.value)) || []
   return host === ''
     ? []

@@ -1,5 +1,5 @@
 /** Checks crash and failover safety on MySQL and MariaDB. */
-import type { DatabaseFacts, Fields } from '../../engine/facts.js'
+import type { DatabaseFacts, InfoFields } from '../../engine/facts.js'
 import type { Find, Finding } from '../finding.js'
 import { asyncReplication, noReplica } from './judge-replicas.js'
 
@@ -13,7 +13,10 @@ const SEMI_SYNC = [
 const LONG_TIMEOUT_MS = 3_600_000
 
 /** Judges the server. */
-export function judgeMysql({ settings, follows, followers }: DatabaseFacts, find: Find): readonly Finding[] {
+export function judgeMysql(
+  { settings, replicaOf: follows, replicas: followers }: DatabaseFacts,
+  find: Find,
+): readonly Finding[] {
   if ('why' in settings) return []
   const has = settings.value
   const source = 'value' in follows ? follows.value : ''
@@ -52,7 +55,7 @@ function writableReplica(source: string, find: Find): Finding {
 }
 
 /** Detects Galera or Group Replication, and whether several nodes accept writes; undefined if neither. */
-function groupIn(settings: Fields): { readonly what: string; readonly several: boolean } | undefined {
+function groupIn(settings: InfoFields): { readonly what: string; readonly several: boolean } | undefined {
   const nodes = Number(settings.get('wsrep_cluster_size') ?? 0)
   if (settings.get('wsrep_on') === 'ON' && nodes > 1)
     return { what: `It is a node of a Galera cluster of ${String(nodes)}`, several: true }
@@ -71,7 +74,7 @@ function severalPrimaries(what: string, find: Find): Finding {
 }
 
 /** Checks commit durability. In a group it is only a note, since other nodes have each commit. */
-function judgeCommits(settings: Fields, inGroup: boolean, find: Find): readonly Finding[] {
+function judgeCommits(settings: InfoFields, inGroup: boolean, find: Find): readonly Finding[] {
   const binlogged = settings.get('log_bin') === 'ON'
   const wanted = ['innodb_flush_log_at_trx_commit', ...(binlogged ? ['sync_binlog'] : [])]
   const late = wanted.filter((name) => (settings.get(name) ?? '1') !== '1')
@@ -85,7 +88,7 @@ function judgeCommits(settings: Fields, inGroup: boolean, find: Find): readonly 
   )
 }
 
-function judgeFollowers(settings: Fields, count: number, find: Find): readonly Finding[] {
+function judgeFollowers(settings: InfoFields, count: number, find: Find): readonly Finding[] {
   if (count === 0) return [noReplica(find)]
   const active = SEMI_SYNC.find(({ prefix }) => settings.get(`${prefix}_status`) === 'ON')
   if (active !== undefined) return judgeFallback(settings, active, find)
@@ -96,7 +99,7 @@ function judgeFollowers(settings: Fields, count: number, find: Find): readonly F
 
 /** Semi-synchronous replication turns asynchronous when no replica answers, and commits then succeed without a warning. */
 function judgeFallback(
-  settings: Fields,
+  settings: InfoFields,
   { prefix, waits }: (typeof SEMI_SYNC)[number],
   find: Find,
 ): readonly Finding[] {

@@ -1,10 +1,13 @@
 /** Checks crash and failover safety on PostgreSQL. */
-import type { DatabaseFacts, Fields } from '../../engine/facts.js'
+import type { DatabaseFacts, InfoFields } from '../../engine/facts.js'
 import type { Find, Finding } from '../finding.js'
 import { asyncReplication, noReplica } from './judge-replicas.js'
 
 /** Judges the server. */
-export function judgePostgres({ settings, followers }: DatabaseFacts, find: Find): readonly Finding[] {
+export function judgePostgres(
+  { settings, replicas: followers }: DatabaseFacts,
+  find: Find,
+): readonly Finding[] {
   if ('why' in settings) return []
   const has = settings.value
   if (has.get('pg_is_in_recovery') === 'true')
@@ -23,7 +26,7 @@ export function judgePostgres({ settings, followers }: DatabaseFacts, find: Find
   ]
 }
 
-function judgeWrites(settings: Fields, find: Find): readonly Finding[] {
+function judgeWrites(settings: InfoFields, find: Find): readonly Finding[] {
   if (settings.get('default_transaction_read_only') !== 'on') return []
   return [
     find('error', 'read-only', {
@@ -36,7 +39,7 @@ function judgeWrites(settings: Fields, find: Find): readonly Finding[] {
 }
 
 /** `synchronous_commit` is not judged, because Holdfast turns it on for its own statements. */
-function judgeCommits(settings: Fields, find: Find): readonly Finding[] {
+function judgeCommits(settings: InfoFields, find: Find): readonly Finding[] {
   if (settings.get('fsync') !== 'off') return []
   return [
     find('warning', 'commit-not-durable', {
@@ -49,8 +52,8 @@ function judgeCommits(settings: Fields, find: Find): readonly Finding[] {
 }
 
 function judgeStandbys(
-  settings: Fields,
-  { count, inStep }: { readonly count: number; readonly inStep: number },
+  settings: InfoFields,
+  { count, synchronous }: { readonly count: number; readonly synchronous: number },
   find: Find,
 ): readonly Finding[] {
   const names = settings.get('synchronous_standby_names') ?? ''
@@ -60,10 +63,10 @@ function judgeStandbys(
     return [asyncReplication({ count, what, remedy: 'set synchronous_standby_names' }, find)]
   }
   const wanted = wantedStandbys(names)
-  if (inStep >= wanted) return []
+  if (synchronous >= wanted) return []
   return [
     find('error', 'replication-unmet', {
-      what: `synchronous_standby_names is ${names} and asks for ${String(wanted)}, and ${String(inStep)} of the connected replicas can confirm commits.`,
+      what: `synchronous_standby_names is ${names} and asks for ${String(wanted)}, and ${String(synchronous)} of the connected replicas can confirm commits.`,
       consequence: 'each commit waits for a replica that is not there: no lock can be acquired.',
       remedy: 'bring the replicas back, or take them out of synchronous_standby_names and reload.',
     }),

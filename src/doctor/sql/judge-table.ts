@@ -18,10 +18,10 @@ export function judgeTable(facts: DatabaseFacts, readOnly: boolean, find: Find):
   return [
     whereabouts(facts, table, find),
     ...(typeof state === 'object' && !readOnly ? [missing(table, state.missing, find)] : []),
-    ...(table.namesakes.length > 0 ? [ambiguous(table, find)] : []),
+    ...(table.sameNameTables.length > 0 ? [ambiguous(table, find)] : []),
     ...(table.skippedHooks.length > 0 ? [hooksSkipped(table, find)] : []),
-    ...(table.lacking.length > 0 ? [shut(table, facts.user, find)] : []),
-    ...(table.unfit === '' ? [] : [unfit(table, find)]),
+    ...(table.missingPrivileges.length > 0 ? [shut(table, facts.user, find)] : []),
+    ...(table.unusableReason === '' ? [] : [unfit(table, find)]),
     ...(storage !== undefined && 'value' in storage ? judgeStorage(table.name, storage.value, find) : []),
   ]
 }
@@ -32,7 +32,7 @@ function whereabouts(
   find: Find,
 ): Finding {
   const size = storage !== undefined && 'value' in storage ? ` of ${sizeOf(storage.value.bytes)}` : ''
-  const later = state === 'later' ? ', which the first lock will create' : ''
+  const later = state === 'creatable' ? ', which the first lock will create' : ''
   const where = database === '' ? 'no database' : `database ${database}`
   return find('note', 'database-table', {
     what: `${product}, ${where}, user ${user}: the locks are in the table ${name}${size}${later}.`,
@@ -41,7 +41,7 @@ function whereabouts(
   })
 }
 
-function ambiguous({ name, namesakes }: TableFacts, find: Find): Finding {
+function ambiguous({ name, sameNameTables: namesakes }: TableFacts, find: Find): Finding {
   const more = namesakes.length - MAX_LISTED
   const listed = namesakes.slice(0, MAX_LISTED).join(', ') + (more > 0 ? ` and ${String(more)} more` : '')
   return find('warning', 'table-ambiguous', {
@@ -60,7 +60,7 @@ function hooksSkipped({ name, skippedHooks }: TableFacts, find: Find): Finding {
   })
 }
 
-function missing({ name, statement }: TableFacts, why: string, find: Find): Finding {
+function missing({ name, createStatement: statement }: TableFacts, why: string, find: Find): Finding {
   return find('error', 'table-missing', {
     what: `There is no table ${name}, and it will not be created: ${why.replace(/\.$/, '')}.`,
     consequence: 'no lock can be acquired.',
@@ -68,7 +68,7 @@ function missing({ name, statement }: TableFacts, why: string, find: Find): Find
   })
 }
 
-function shut({ name, lacking }: TableFacts, user: string, find: Find): Finding {
+function shut({ name, missingPrivileges: lacking }: TableFacts, user: string, find: Find): Finding {
   const rights = lacking.join(', ')
   const onlyTidying = rights === 'DELETE'
   return find(onlyTidying ? 'warning' : 'error', 'table-rights', {
@@ -80,7 +80,7 @@ function shut({ name, lacking }: TableFacts, user: string, find: Find): Finding 
   })
 }
 
-function unfit({ name, unfit: why, statement }: TableFacts, find: Find): Finding {
+function unfit({ name, unusableReason: why, createStatement: statement }: TableFacts, find: Find): Finding {
   return find('error', 'table-unfit', {
     what: `${name} is not usable as a lock table: ${why.replace(/\.$/, '')}.`,
     consequence: 'no lock can be acquired.',

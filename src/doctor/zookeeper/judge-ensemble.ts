@@ -1,15 +1,15 @@
 /** Judges a ZooKeeper that keeps the locks. */
 import type {
-  EnsembleExamination,
+  ZooKeeperFacts,
   EnsembleServer,
   EnsembleSession,
-  SilentServer,
+  UnavailableServer,
 } from '../../engine/facts.js'
 import { findingsOf, type Find, type Finding } from '../finding.js'
 import { judgePath, judgeTrial } from './judge-path.js'
 import { judgeSession } from './judge-session.js'
 
-type Ensemble = EnsembleExamination['ensemble']
+type Ensemble = ZooKeeperFacts['ensemble']
 
 /** Checks the ensemble's servers, the session timeout and the lock path. */
 export function judgeEnsemble(ensemble: Ensemble): readonly Finding[] {
@@ -34,7 +34,7 @@ export function judgeEnsemble(ensemble: Ensemble): readonly Finding[] {
 }
 
 /** Checks one server. `others`: another server may serve, since a session was established. */
-function judgeServer(server: EnsembleServer | SilentServer, others: boolean): readonly Finding[] {
+function judgeServer(server: EnsembleServer | UnavailableServer, others: boolean): readonly Finding[] {
   const find = findingsOf(server.address)
   const severity = others ? 'warning' : 'error'
   const consequence = others
@@ -88,7 +88,11 @@ function hidden(find: Find): Finding {
   })
 }
 
-function whereabouts({ servers, path, user }: Ensemble, { givenMs }: EnsembleSession, find: Find): Finding {
+function whereabouts(
+  { servers, path, user }: Ensemble,
+  { negotiatedTimeoutMs: givenMs }: EnsembleSession,
+  find: Find,
+): Finding {
   const version = servers.flatMap((server) => ('version' in server ? (server.version ?? []) : [])).at(0)
   const product = version === undefined ? 'ZooKeeper' : `ZooKeeper ${version}`
   const who = user === undefined ? 'no login' : `user ${user}`

@@ -1,12 +1,12 @@
 /** Checks the existence, permissions and children of the locks' parent node. */
-import type { Asked, EnsemblePath, TrialFailure } from '../../engine/facts.js'
+import type { ProbeResult, EnsemblePath, TrialFailure } from '../../engine/facts.js'
 import type { Find, Finding } from '../finding.js'
 
 const MOST_NAMES = 5
 const LONGEST_NAME = 60
 
 /** Judges the root node and its children. */
-export function judgePath(path: string, found: Asked<EnsemblePath>, find: Find): readonly Finding[] {
+export function judgePath(path: string, found: ProbeResult<EnsemblePath>, find: Find): readonly Finding[] {
   if ('why' in found)
     return [
       find('note', 'not-told', {
@@ -18,7 +18,7 @@ export function judgePath(path: string, found: Asked<EnsemblePath>, find: Find):
   if (found.value === 'missing') return [missing(path, find)]
   if (found.value === 'unreadable') return [lacks(path, 'READ', find)]
   if (found.value === 'too-large') return [tooLarge(path, find)]
-  const { foreign, shut } = found.value
+  const { unrelated: foreign, denied: shut } = found.value
   return [
     ...(shut.length > 0 ? [closed(path, shut, find)] : []),
     ...(foreign.length > 0 ? [strange(path, foreign, find)] : []),

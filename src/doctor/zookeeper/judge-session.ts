@@ -10,7 +10,7 @@ const FEWEST_TICKS = 2
 
 /** Checks the session timeout. `tickMs` is undefined if the servers do not report it. */
 export function judgeSession(
-  { wantedMs, givenMs }: EnsembleSession,
+  { requestedTimeoutMs: wantedMs, negotiatedTimeoutMs: givenMs }: EnsembleSession,
   tickMs: number | undefined,
   find: Find,
 ): readonly Finding[] {

@@ -1,15 +1,15 @@
 /** What the semaphore and the latch have in common: a number without owners, and notes of requests beside it. */
-import type { CountReply, DeadReply, ForeignReply } from '../operations.js'
-import { Notes } from './request-records.js'
-import { at, unchanged, type KeyState, type Step } from './state.js'
+import type { CountReply, AlreadyEndedReply, WrongTypeReply } from '../operations.js'
+import { RequestRecords } from './request-records.js'
+import { withoutExpired, withoutWake, type KeyState, type Transition } from './state.js'
 
 /** Other data is under the name. */
-export const FOREIGN: ForeignReply = { outcome: 'foreign' }
+export const WRONG_TYPE: WrongTypeReply = { outcome: 'foreign' }
 /** The request was ended before. */
-export const DEAD: DeadReply = { outcome: 'dead' }
+export const ALREADY_ENDED: AlreadyEndedReply = { outcome: 'dead' }
 
 /** A request, as the operations name it. */
-export interface Requested {
+export interface RecordedRequest {
   readonly request: string
   readonly requestMs: number
 }
@@ -20,34 +20,37 @@ export function countOf(state: KeyState): number | undefined {
 }
 
 /** Whether other data is under the name. */
-export function foreign(state: KeyState): boolean {
+export function isWrongType(state: KeyState): boolean {
   return state.value !== undefined && state.value.kind !== 'count'
 }
 
 /** Whether the data under the name is no string. A string that is no number counts as a number that is gone. */
-export function isNoString(state: KeyState): boolean {
-  return foreign(state) && state.value?.kind !== 'mutex'
+export function isNonString(state: KeyState): boolean {
+  return isWrongType(state) && state.value?.kind !== 'mutex'
 }
 
 /** The state with this number; its TTL stays, and a new key has none. */
-export function counting(state: KeyState, count: number): KeyState {
+export function withCounter(state: KeyState, count: number): KeyState {
   const expiresAtMs = state.value === undefined ? Infinity : state.expiresAtMs
   return { ...state, value: { kind: 'count', count }, expiresAtMs }
 }
 
 /** The note of a request. */
-export function noteOf(state: KeyState, { request }: { readonly request: string }): string | undefined {
+export function recordedResult(
+  state: KeyState,
+  { request }: { readonly request: string },
+): string | undefined {
   return state.requests?.get(request)
 }
 
 /** The state with a note of a request. */
-export function noted(
+export function withRecord(
   state: KeyState,
-  operation: Requested,
+  operation: RecordedRequest,
   entry: { note: string; nowMs: number },
 ): KeyState {
   const note = { note: entry.note, endMs: entry.nowMs + operation.requestMs }
-  return { ...state, requests: (state.requests ?? new Notes()).with(operation.request, note) }
+  return { ...state, requests: (state.requests ?? new RequestRecords()).with(operation.request, note) }
 }
 
 /** What a note says that was added; undefined: it is a word. */
@@ -61,9 +64,9 @@ export function fits(count: number): boolean {
 }
 
 /** Reads the number. */
-export function inspect(before: KeyState, nowMs: number): Step<CountReply> {
-  const state = at(before, nowMs)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+export function inspect(before: KeyState, nowMs: number): Transition<CountReply> {
+  const state = withoutExpired(before, nowMs)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state)
-  return unchanged(state, count === undefined ? { outcome: 'missing' } : { outcome: 'counted', count })
+  return withoutWake(state, count === undefined ? { outcome: 'missing' } : { outcome: 'counted', count })
 }

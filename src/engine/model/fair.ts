@@ -16,13 +16,21 @@ import type {
   FairAcquireReply,
   FairSkip,
   FairSkipReply,
-  Force,
+  ForceRequest,
   ForceReply,
-  Release,
+  ReleaseRequest,
   ReleaseReply,
 } from '../operations.js'
 import * as lock from './lock.js'
-import { entombed, ttlOf, unchanged, at, type FairQueue, type KeyState, type Step } from './state.js'
+import {
+  withTombstone,
+  ttlOf,
+  withoutWake,
+  withoutExpired,
+  type FairQueue,
+  type KeyState,
+  type Transition,
+} from './state.js'
 
 /** What the clocks say: the store's for TTLs, the client's wall clock for deadlines, and the server's wall clock. */
 export interface FairClocks {
@@ -41,9 +49,9 @@ export function acquire(
   before: KeyState,
   operation: FairAcquire,
   clocks: FairClocks,
-): Step<FairAcquireReply> {
-  const { owner, leaseMs, join, lookMs } = operation
-  const state = at(before, clocks.nowMs)
+): Transition<FairAcquireReply> {
+  const { owner, leaseMs, join, pollMs: lookMs } = operation
+  const state = withoutExpired(before, clocks.nowMs)
   // Whatever does not depend on the queue is as with the re-entrant lock.
   const taken = lock.acquire(state, { ...operation, op: 'lock.acquire', count: 1 }, clocks.nowMs)
   const { outcome } = taken.reply
@@ -51,7 +59,7 @@ export function acquire(
   if (mine || (outcome !== 'granted' && outcome !== 'busy')) return taken
   const { queue, changed } = purged(mended(queueOf(state)), clocks, owner)
   const [head] = queue.owners
-  const lost = operation.placed && head === undefined
+  const lost = operation.wasQueued && head === undefined
   if (outcome === 'granted' && (head === undefined || head === owner)) {
     const left = without(queue, operation, clocks.wallMs + leaseMs)
     return {
@@ -85,15 +93,19 @@ export function acquire(
 /** Ends an owner, and tells the head of the queue; also when the lock had expired, of which nobody was told. */
 export function release(
   before: KeyState,
-  operation: Release<string>,
+  operation: ReleaseRequest<string>,
   clocks: FairClocks,
-): Step<ReleaseReply> {
+): Transition<ReleaseReply> {
   const step = lock.release(before, operation, clocks.nowMs)
   return step.wake === false && step.reply.outcome !== 'gone' ? step : headTold(step, clocks)
 }
 
 /** Takes the lock from the owners that were seen, and tells the head of the queue. */
-export function force(before: KeyState, operation: Force<string>, clocks: FairClocks): Step<ForceReply> {
+export function force(
+  before: KeyState,
+  operation: ForceRequest<string>,
+  clocks: FairClocks,
+): Transition<ForceReply> {
   const step = lock.force(before, operation, clocks.nowMs)
   return step.wake !== false ? headTold(step, clocks) : step
 }
@@ -103,17 +115,17 @@ export function abandon(
   before: KeyState,
   operation: FairAbandon,
   clocks: FairClocks,
-): Step<FairAbandonReply> {
-  const { owner, lookMs } = operation
-  const state = entombed(at(before, clocks.nowMs), operation, clocks.nowMs)
+): Transition<FairAbandonReply> {
+  const { owner, pollMs: lookMs } = operation
+  const state = withTombstone(withoutExpired(before, clocks.nowMs), operation, clocks.nowMs)
   const freed = lock.countsOf(state).has(owner)
   const queue = mended(queueOf(state))
   const led = queue.owners[0] === owner
-  const unheld = freed ? lock.without(state, [owner]) : state
+  const unheld = freed ? lock.withoutOwners(state, [owner]) : state
   const ttlMs = unheld.value === undefined ? FREE_TTL : ttlOf(unheld, clocks.nowMs)
   const rest = withQueue(unheld, without(queue, operation, clocks.wallMs + Math.max(0, ttlMs)))
-  if (!freed && !stands(queue, owner)) return unchanged(rest, { outcome: 'none' })
-  if (!led && !freed) return unchanged(rest, { outcome: 'left' })
+  if (!freed && !stands(queue, owner)) return withoutWake(rest, { outcome: 'none' })
+  if (!led && !freed) return withoutWake(rest, { outcome: 'left' })
   const living = purged(queueOf(rest), clocks).queue
   const wake = promoted(living, ttlMs, { clocks, lookMs }) || (freed && living.owners.length === 0)
   return { state: withQueue(rest, living), reply: { outcome: 'left' }, wake }
@@ -123,13 +135,13 @@ export function abandon(
 export function skip(
   before: KeyState,
   { owner }: FairSkip,
-  clocks: FairClocks & { readonly listens: (owner: string) => boolean },
-): Step<FairSkipReply> {
-  const state = at(before, clocks.nowMs)
+  clocks: FairClocks & { readonly isSubscribed: (owner: string) => boolean },
+): Transition<FairSkipReply> {
+  const state = withoutExpired(before, clocks.nowMs)
   const { owners, deadlines } = queueOf(state)
-  if (state.value !== undefined || owners[0] !== owner) return unchanged(state, { outcome: 'kept' })
+  if (state.value !== undefined || owners[0] !== owner) return withoutWake(state, { outcome: 'kept' })
   const [client = ''] = owner.split(':', 1)
-  const found = owners.findIndex((other) => other.split(':', 1)[0] !== client || clocks.listens(other))
+  const found = owners.findIndex((other) => other.split(':', 1)[0] !== client || clocks.isSubscribed(other))
   const dead = found === -1 ? owners.length : found
   if (dead === 0) return { state, reply: { outcome: 'kept' }, wake: { hint: 'one', owner } }
   const rest = new Map(deadlines)
@@ -142,7 +154,7 @@ export function skip(
  * Tells the head of the queue, and without one everybody: plain locks have the same key, and what took the lock may have
  * taken the queue along, whose waiters come back then.
  */
-function headTold<R>(step: Step<R>, clocks: FairClocks): Step<R> {
+function headTold<R>(step: Transition<R>, clocks: FairClocks): Transition<R> {
   const { queue } = purged(queueOf(step.state), clocks)
   const [head] = queue.owners
   const wake = head === undefined ? true : ({ hint: 'one', owner: head } as const)
@@ -154,7 +166,7 @@ function promoted(
   queue: FairQueue,
   ttlMs: number,
   { clocks, lookMs }: { readonly clocks: FairClocks; readonly lookMs: number },
-): Step<unknown>['wake'] {
+): Transition<unknown>['wake'] {
   const [head] = queue.owners
   if (head === undefined) return false
   const due = (ttlMs !== -1 && ttlMs <= lookMs) || leftOf(queue, head, clocks) <= lookMs

@@ -8,11 +8,11 @@ import type {
   FencedRaise,
   FencedToken,
   FencedTokenReply,
-  Pass,
+  PassRequest,
   PassReply,
 } from '../operations.js'
 import * as lock from './lock.js'
-import { at, unchanged, type KeyState, type Step } from './state.js'
+import { withoutExpired, withoutWake, type KeyState, type Transition } from './state.js'
 
 /** The model knows no names of keys. */
 type Nameless<Reply> = Exclude<Reply, BadTokenReply> | Omit<BadTokenReply, 'key'>
@@ -32,7 +32,7 @@ export function acquire(
   before: KeyState,
   operation: FencedAcquire,
   nowMs: number,
-): Step<Nameless<FencedAcquireReply>> {
+): Transition<Nameless<FencedAcquireReply>> {
   return numbered<Refused<AcquireReply>>(
     before,
     lock.acquire(before, { ...operation, op: 'lock.acquire' }, nowMs),
@@ -43,21 +43,22 @@ export function acquire(
 /** Hands the lock on with a new token. */
 export function pass(
   before: KeyState,
-  operation: Pass<string>,
+  operation: PassRequest<string>,
   nowMs: number,
-): Step<Nameless<FencedPassReply>> {
+): Transition<Nameless<FencedPassReply>> {
   return numbered<Refused<PassReply>>(before, lock.pass(before, operation, nowMs), nowMs)
 }
 
 /** The step of a plain lock, with a token if it is a grant. */
 function numbered<Refusal extends { readonly outcome: string }>(
   before: KeyState,
-  { state, reply, wake }: Step<Refusal | Granted>,
+  { state, reply, wake }: Transition<Refusal | Granted>,
   nowMs: number,
-): Step<Refusal | (Granted & { readonly token: number }) | Omit<BadTokenReply, 'key'>> {
+): Transition<Refusal | (Granted & { readonly token: number }) | Omit<BadTokenReply, 'key'>> {
   if (!isGranted(reply)) return { state, reply, wake }
   const last = state.token ?? 0
-  if (last === 'foreign' || last >= HIGHEST) return unchanged(at(before, nowMs), { outcome: 'badToken' })
+  if (last === 'foreign' || last >= HIGHEST)
+    return withoutWake(withoutExpired(before, nowMs), { outcome: 'badToken' })
   const token = last + 1
   return { state: { ...state, token }, reply: { outcome: 'granted', token }, wake }
 }
@@ -71,18 +72,18 @@ function isGranted(reply: { readonly outcome: string }): reply is Granted {
 }
 
 /** Raises the highest token to that of a store. */
-export function raise(before: KeyState, { floor }: FencedRaise, nowMs: number): Step<Known> {
-  const state = at(before, nowMs)
+export function raise(before: KeyState, { floor }: FencedRaise, nowMs: number): Transition<Known> {
+  const state = withoutExpired(before, nowMs)
   const last = state.token ?? 0
-  if (last === 'foreign') return unchanged(state, { outcome: 'badToken' })
+  if (last === 'foreign') return withoutWake(state, { outcome: 'badToken' })
   const token = Math.max(last, floor)
-  return unchanged(token > last ? { ...state, token } : state, { outcome: 'known', token })
+  return withoutWake(token > last ? { ...state, token } : state, { outcome: 'known', token })
 }
 
 /** Reads the highest token. */
-export function token(before: KeyState, _operation: FencedToken, nowMs: number): Step<Known> {
-  const state = at(before, nowMs)
+export function token(before: KeyState, _operation: FencedToken, nowMs: number): Transition<Known> {
+  const state = withoutExpired(before, nowMs)
   const last = state.token ?? 0
-  if (last === 'foreign') return unchanged(state, { outcome: 'badToken' })
-  return unchanged(state, { outcome: 'known', token: last })
+  if (last === 'foreign') return withoutWake(state, { outcome: 'badToken' })
+  return withoutWake(state, { outcome: 'known', token: last })
 }

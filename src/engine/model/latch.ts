@@ -19,35 +19,43 @@ import type {
 import * as counts from './count.js'
 import {
   countOf,
-  counting,
-  DEAD,
+  withCounter,
+  ALREADY_ENDED,
   fits,
-  FOREIGN,
-  foreign,
-  isNoString,
-  noted,
-  noteOf,
-  type Requested,
+  WRONG_TYPE,
+  isWrongType,
+  isNonString,
+  withRecord,
+  recordedResult,
+  type RecordedRequest,
 } from './count.js'
-import { at, freed, unchanged, type KeyState, type Round, type Step, type Wake } from './state.js'
+import {
+  withoutExpired,
+  withoutValue,
+  withoutWake,
+  type KeyState,
+  type LatchRound,
+  type Transition,
+  type WakeMessage,
+} from './state.js'
 
-const OPENED: Wake = { hint: 'one', payload: '0' }
-const SHUT: Wake = { hint: 'all', payload: '1' }
+const OPENED: WakeMessage = { hint: 'one', payload: '0' }
+const SHUT: WakeMessage = { hint: 'all', payload: '1' }
 
 /** Sets the count where there is none. */
-export function set(before: KeyState, operation: LatchSet, nowMs: number): Step<SetReply> {
-  const state = at(before, nowMs)
-  const note = noteOf(state, operation)
-  if (note === 'set' || note === 'kept') return unchanged(state, { outcome: note })
-  if (note !== undefined) return unchanged(state, DEAD)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+export function set(before: KeyState, operation: LatchSet, nowMs: number): Transition<SetReply> {
+  const state = withoutExpired(before, nowMs)
+  const note = recordedResult(state, operation)
+  if (note === 'set' || note === 'kept') return withoutWake(state, { outcome: note })
+  if (note !== undefined) return withoutWake(state, ALREADY_ENDED)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   if ((countOf(state) ?? 0) > 0)
-    return unchanged(noted(state, operation, { note: 'kept', nowMs }), { outcome: 'kept' })
-  const open = noted(freed(state), operation, { note: 'set', nowMs })
+    return withoutWake(withRecord(state, operation, { note: 'kept', nowMs }), { outcome: 'kept' })
+  const open = withRecord(withoutValue(state), operation, { note: 'set', nowMs })
   // At zero it is open, which needs no key: one would keep the next round from being set.
-  if (operation.count === 0) return unchanged(open, { outcome: 'set' })
+  if (operation.count === 0) return withoutWake(open, { outcome: 'set' })
   const { count, ttlMs } = operation
-  const made = turned(counting(open, count), operation, nowMs)
+  const made = turned(withCounter(open, count), operation, nowMs)
   const expiresAtMs = ttlMs === 0 ? Infinity : nowMs + ttlMs
   return { state: { ...made, expiresAtMs }, reply: { outcome: 'set' }, wake: SHUT }
 }
@@ -57,64 +65,72 @@ export function countDown(
   before: KeyState,
   operation: LatchCountDown,
   nowMs: number,
-): Step<LatchCountDownReply> {
-  const state = at(before, nowMs)
-  const note = noteOf(state, operation)
-  if (note === 'ended') return unchanged(state, DEAD)
-  if (note !== undefined) return unchanged(state, { outcome: 'counted', left: counted(note)?.left ?? 0 })
-  if (foreign(state)) return unchanged(state, FOREIGN)
+): Transition<LatchCountDownReply> {
+  const state = withoutExpired(before, nowMs)
+  const note = recordedResult(state, operation)
+  if (note === 'ended') return withoutWake(state, ALREADY_ENDED)
+  if (note !== undefined) return withoutWake(state, { outcome: 'counted', left: counted(note)?.left ?? 0 })
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state) ?? 0
   if (count > 1) {
     const left = count - 1
     const id = state.round?.id
-    const lowered = noted(counting(state, left), operation, {
+    const lowered = withRecord(withCounter(state, left), operation, {
       note: id === undefined ? String(left) : `${String(left)} ${id}`,
       nowMs,
     })
-    return unchanged(lowered, { outcome: 'counted', left })
+    return withoutWake(lowered, { outcome: 'counted', left })
   }
-  const freely = noted(freed(state), operation, { note: 'open', nowMs })
+  const freely = withRecord(withoutValue(state), operation, { note: 'open', nowMs })
   const opened = count === 1 ? turned(freely, operation, nowMs) : freely
   return { state: opened, reply: { outcome: 'counted', left: 0 }, wake: count === 1 ? OPENED : false }
 }
 
 /** Takes a count-down back, unless it opened the latch, or the latch has opened since and was set anew. */
-export function cancel(before: KeyState, operation: LatchCancel, nowMs: number): Step<LatchCancelReply> {
-  const state = at(before, nowMs)
-  const ended = noted(state, operation, { note: 'ended', nowMs })
-  const did = counted(noteOf(state, operation))
-  if (did === undefined) return unchanged(ended, { outcome: 'marked' })
-  if (isNoString(state)) return unchanged(state, FOREIGN)
+export function cancel(
+  before: KeyState,
+  operation: LatchCancel,
+  nowMs: number,
+): Transition<LatchCancelReply> {
+  const state = withoutExpired(before, nowMs)
+  const ended = withRecord(state, operation, { note: 'ended', nowMs })
+  const did = counted(recordedResult(state, operation))
+  if (did === undefined) return withoutWake(ended, { outcome: 'marked' })
+  if (isNonString(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state) ?? 0
   const { id, undone } = state.round ?? { id: undefined, undone: 0 }
   const another = id !== undefined && id !== did.id
   // In one round a count goes up by what is undone only: one that is higher belongs to a round that a peer has begun.
   const peers = count > did.left + undone || !fits(count + 1)
-  if (count < 1 || another || peers) return unchanged(ended, { outcome: 'marked' })
-  const round: Round = { id, undone: undone + 1, endMs: nowMs + operation.requestMs }
-  return unchanged({ ...counting(ended, count + 1), round }, { outcome: 'undone' })
+  if (count < 1 || another || peers) return withoutWake(ended, { outcome: 'marked' })
+  const round: LatchRound = { id, undone: undone + 1, endMs: nowMs + operation.requestMs }
+  return withoutWake({ ...withCounter(ended, count + 1), round }, { outcome: 'undone' })
 }
 
 /** Removes the count. */
-export function remove(before: KeyState, operation: LatchDelete, nowMs: number): Step<LatchDeleteReply> {
-  const state = at(before, nowMs)
-  const note = noteOf(state, operation)
-  if (note === 'deleted' || note === 'missing') return unchanged(state, { outcome: note })
-  if (note !== undefined) return unchanged(state, DEAD)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+export function remove(
+  before: KeyState,
+  operation: LatchDelete,
+  nowMs: number,
+): Transition<LatchDeleteReply> {
+  const state = withoutExpired(before, nowMs)
+  const note = recordedResult(state, operation)
+  if (note === 'deleted' || note === 'missing') return withoutWake(state, { outcome: note })
+  if (note !== undefined) return withoutWake(state, ALREADY_ENDED)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   if (countOf(state) === undefined)
-    return unchanged(noted(state, operation, { note: 'missing', nowMs }), { outcome: 'missing' })
-  const deleted = noted(freed(state), operation, { note: 'deleted', nowMs })
+    return withoutWake(withRecord(state, operation, { note: 'missing', nowMs }), { outcome: 'missing' })
+  const deleted = withRecord(withoutValue(state), operation, { note: 'deleted', nowMs })
   return { state: turned(deleted, operation, nowMs), reply: { outcome: 'deleted' }, wake: OPENED }
 }
 
 /** Reads the count. */
-export function inspect(before: KeyState, _operation: object, nowMs: number): Step<CountReply> {
+export function inspect(before: KeyState, _operation: object, nowMs: number): Transition<CountReply> {
   return counts.inspect(before, nowMs)
 }
 
 /** The state in another round than before. */
-function turned(state: KeyState, { request, requestMs }: Requested, nowMs: number): KeyState {
+function turned(state: KeyState, { request, requestMs }: RecordedRequest, nowMs: number): KeyState {
   const id = request.slice(request.lastIndexOf(':') + 1)
   return { ...state, round: { id, undone: 0, endMs: nowMs + requestMs } }
 }

@@ -10,98 +10,106 @@
  */
 import type {
   AcquireReply,
-  Force,
+  ForceRequest,
   ForceReply,
-  ForeignReply,
-  Inspect,
+  WrongTypeReply,
+  InspectRequest,
   InspectReply,
-  Leave,
+  LeaveRequest,
   LeaveReply,
   LockAcquire,
-  Pass,
+  PassRequest,
   PassReply,
-  Release,
+  ReleaseRequest,
   ReleaseReply,
   RenewResult,
 } from '../operations.js'
 import { FREE_LOCK, isHeldBack, RESERVED } from './reservation.js'
 import {
-  at,
-  entombed,
-  freed,
-  isNoHash,
-  raised,
-  restOf,
+  withoutExpired,
+  withTombstone,
+  withoutValue,
+  isNonHash,
+  withMinTtl,
+  minHoldOwnerOf,
   ttlOf,
-  unchanged,
+  withoutWake,
   type KeyState,
   type LockValue,
-  type Step,
+  type Transition,
 } from './state.js'
 
-const FOREIGN: ForeignReply = { outcome: 'foreign' }
+const FOREIGN: WrongTypeReply = { outcome: 'foreign' }
 
 /** Takes the lock, enters it once more, or repeats an attempt. */
-export function acquire(before: KeyState, operation: LockAcquire, nowMs: number): Step<AcquireReply> {
-  const state = at(before, nowMs)
+export function acquire(before: KeyState, operation: LockAcquire, nowMs: number): Transition<AcquireReply> {
+  const state = withoutExpired(before, nowMs)
   const { owner, count, leaseMs } = operation
-  if (isNoHash(state)) return unchanged(state, FOREIGN)
+  if (isNonHash(state)) return withoutWake(state, FOREIGN)
   const counts = countsOf(state)
   const held = counts.get(owner)
   if (held !== undefined) {
     const next = held < count ? withCount(state, owner, count) : state
-    return { state: raised(next, leaseMs, nowMs), reply: { outcome: 'granted' }, wake: false }
+    return { state: withMinTtl(next, leaseMs, nowMs), reply: { outcome: 'granted' }, wake: false }
   }
-  if (count > 1) return unchanged(state, { outcome: 'lost' })
-  if (state.tombstones.has(owner)) return unchanged(state, { outcome: 'dead' })
-  if (foreign(state)) return unchanged(state, FOREIGN)
+  if (count > 1) return withoutWake(state, { outcome: 'lost' })
+  if (state.tombstones.has(owner)) return withoutWake(state, { outcome: 'dead' })
+  if (foreign(state)) return withoutWake(state, FOREIGN)
   const [holder] = counts.keys()
-  if (holder !== undefined) return unchanged(state, { outcome: 'busy', ttlMs: ttlOf(state, nowMs), holder })
-  if (isHeldBack(state, operation, FREE_LOCK)) return unchanged(state, RESERVED)
+  if (holder !== undefined) return withoutWake(state, { outcome: 'busy', ttlMs: ttlOf(state, nowMs), holder })
+  if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
   const taken = { ...withCount(state, owner, 1), expiresAtMs: nowMs + leaseMs }
   return { state: taken, reply: { outcome: 'granted' }, wake: false }
 }
 
 /** Hands the lock from an owner that ends to another one, or repeats that. */
-export function pass(before: KeyState, operation: Pass<string>, nowMs: number): Step<PassReply> {
-  const state = at(before, nowMs)
+export function pass(before: KeyState, operation: PassRequest<string>, nowMs: number): Transition<PassReply> {
+  const state = withoutExpired(before, nowMs)
   const { owner, nextOwner, leaseMs } = operation
-  if (isNoHash(state)) return unchanged(state, FOREIGN)
+  if (isNonHash(state)) return withoutWake(state, FOREIGN)
   const counts = countsOf(state)
-  if (counts.has(nextOwner)) return unchanged(raised(state, leaseMs, nowMs), { outcome: 'granted' })
-  if (state.tombstones.has(nextOwner)) return unchanged(state, { outcome: 'dead' })
-  if (!counts.has(owner)) return unchanged(state, absent(state))
-  if (isHeldBack(state, operation, FREE_LOCK)) return unchanged(state, RESERVED)
-  const passed = { ...withCount(without(state, [owner]), nextOwner, 1), expiresAtMs: nowMs + leaseMs }
-  return unchanged(passed, { outcome: 'granted' })
+  if (counts.has(nextOwner)) return withoutWake(withMinTtl(state, leaseMs, nowMs), { outcome: 'granted' })
+  if (state.tombstones.has(nextOwner)) return withoutWake(state, { outcome: 'dead' })
+  if (!counts.has(owner)) return withoutWake(state, absent(state))
+  if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
+  const passed = { ...withCount(withoutOwners(state, [owner]), nextOwner, 1), expiresAtMs: nowMs + leaseMs }
+  return withoutWake(passed, { outcome: 'granted' })
 }
 
 /** Lowers the hold count; the TTL stays. */
-export function leave(before: KeyState, operation: Leave<string>, nowMs: number): Step<LeaveReply> {
-  const state = at(before, nowMs)
-  if (isNoHash(state)) return unchanged(state, FOREIGN)
+export function leave(
+  before: KeyState,
+  operation: LeaveRequest<string>,
+  nowMs: number,
+): Transition<LeaveReply> {
+  const state = withoutExpired(before, nowMs)
+  if (isNonHash(state)) return withoutWake(state, FOREIGN)
   const held = countsOf(state).get(operation.owner)
-  if (held === undefined) return unchanged(state, absent(state))
+  if (held === undefined) return withoutWake(state, absent(state))
   const next = held > operation.count ? withCount(state, operation.owner, operation.count) : state
-  return unchanged(next, { outcome: 'kept' })
+  return withoutWake(next, { outcome: 'kept' })
 }
 
 /** Ends an owner, whatever its count. */
-export function release(before: KeyState, operation: Release<string>, nowMs: number): Step<ReleaseReply> {
-  const state = at(before, nowMs)
-  if (isNoHash(state)) return unchanged(state, FOREIGN)
+export function release(
+  before: KeyState,
+  operation: ReleaseRequest<string>,
+  nowMs: number,
+): Transition<ReleaseReply> {
+  const state = withoutExpired(before, nowMs)
+  if (isNonHash(state)) return withoutWake(state, FOREIGN)
   const { owner, keepMs } = operation
-  const buried = entombed(state, operation, nowMs)
+  const buried = withTombstone(state, operation, nowMs)
   const counts = countsOf(state)
-  const rest = restOf(owner)
+  const rest = minHoldOwnerOf(owner)
   const held = counts.has(owner)
-  if (!held && !counts.has(rest)) return unchanged(buried, absent(state))
-  if (keepMs > 0 && !held) return unchanged(buried, { outcome: 'released' })
+  if (!held && !counts.has(rest)) return withoutWake(buried, absent(state))
+  if (keepMs > 0 && !held) return withoutWake(buried, { outcome: 'released' })
   if (keepMs > 0) {
-    const kept = { ...withCount(without(buried, [owner]), rest, 1), expiresAtMs: nowMs + keepMs }
+    const kept = { ...withCount(withoutOwners(buried, [owner]), rest, 1), expiresAtMs: nowMs + keepMs }
     return { state: kept, reply: { outcome: 'released' }, wake: true }
   }
-  return { state: without(buried, [owner, rest]), reply: { outcome: 'released' }, wake: true }
+  return { state: withoutOwners(buried, [owner, rest]), reply: { outcome: 'released' }, wake: true }
 }
 
 /** Raises the TTL of one hold. */
@@ -109,29 +117,37 @@ export function renew(
   before: KeyState,
   hold: { readonly owner: string; readonly ttlMs: number },
   nowMs: number,
-): Step<RenewResult> {
-  const state = at(before, nowMs)
-  if (countsOf(state).has(hold.owner)) return unchanged(raised(state, hold.ttlMs, nowMs), 'renewed')
-  return unchanged(state, state.value === undefined ? 'gone' : 'taken')
+): Transition<RenewResult> {
+  const state = withoutExpired(before, nowMs)
+  if (countsOf(state).has(hold.owner)) return withoutWake(withMinTtl(state, hold.ttlMs, nowMs), 'renewed')
+  return withoutWake(state, state.value === undefined ? 'gone' : 'taken')
 }
 
 /** Reads the holders. */
-export function inspect(before: KeyState, _operation: Inspect<string>, nowMs: number): Step<InspectReply> {
-  const state = at(before, nowMs)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+export function inspect(
+  before: KeyState,
+  _operation: InspectRequest<string>,
+  nowMs: number,
+): Transition<InspectReply> {
+  const state = withoutExpired(before, nowMs)
+  if (foreign(state)) return withoutWake(state, FOREIGN)
   const holders = countsOf(state)
-  if (holders.size === 0) return unchanged(state, { outcome: 'free' })
-  return unchanged(state, { outcome: 'held', ttlMs: ttlOf(state, nowMs), holders })
+  if (holders.size === 0) return withoutWake(state, { outcome: 'free' })
+  return withoutWake(state, { outcome: 'held', ttlMs: ttlOf(state, nowMs), holders })
 }
 
 /** Takes the lock from the owners that were seen. */
-export function force(before: KeyState, operation: Force<string>, nowMs: number): Step<ForceReply> {
-  const state = at(before, nowMs)
-  if (isNoHash(state)) return unchanged(state, FOREIGN)
+export function force(
+  before: KeyState,
+  operation: ForceRequest<string>,
+  nowMs: number,
+): Transition<ForceReply> {
+  const state = withoutExpired(before, nowMs)
+  if (isNonHash(state)) return withoutWake(state, FOREIGN)
   const counts = countsOf(state)
   const seen = operation.owners.filter((owner) => counts.has(owner))
-  if (seen.length === 0) return unchanged(state, { outcome: 'none' })
-  return { state: without(state, seen), reply: { outcome: 'freed' }, wake: true }
+  if (seen.length === 0) return withoutWake(state, { outcome: 'none' })
+  return { state: withoutOwners(state, seen), reply: { outcome: 'freed' }, wake: true }
 }
 
 function foreign(state: KeyState): boolean {
@@ -154,8 +170,8 @@ function withCount(state: KeyState, owner: string, count: number): KeyState {
 }
 
 /** The state without these owners. */
-export function without(state: KeyState, owners: readonly string[]): KeyState {
+export function withoutOwners(state: KeyState, owners: readonly string[]): KeyState {
   const counts = new Map(countsOf(state))
   for (const owner of owners) counts.delete(owner)
-  return counts.size === 0 ? freed(state) : { ...state, value: { kind: 'lock', counts } }
+  return counts.size === 0 ? withoutValue(state) : { ...state, value: { kind: 'lock', counts } }
 }

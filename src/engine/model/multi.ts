@@ -4,13 +4,13 @@
  */
 import type { MultiAcquire, MultiAcquireReply, MultiRelease, MultiReleaseReply } from '../operations.js'
 import * as lock from './lock.js'
-import type { KeyState, Step } from './state.js'
+import type { KeyState, Transition } from './state.js'
 
 /** The outcome of one operation on several keys, in the order of the names. */
-export interface MultiStep<Reply> {
+export interface MultiTransition<Reply> {
   readonly states: readonly KeyState[]
   readonly reply: Reply
-  readonly wakes: readonly Step<unknown>['wake'][]
+  readonly wakes: readonly Transition<unknown>['wake'][]
 }
 
 /** Takes all of the locks, or none; repeats an attempt. */
@@ -18,7 +18,7 @@ export function acquire(
   before: readonly KeyState[],
   { owner, leaseMs, waitedMs }: MultiAcquire,
   nowMs: number,
-): MultiStep<MultiAcquireReply> {
+): MultiTransition<MultiAcquireReply> {
   const steps = before.map((state) =>
     lock.acquire(state, { op: 'lock.acquire', name: '', owner, count: 1, leaseMs, waitedMs }, nowMs),
   )
@@ -51,11 +51,11 @@ function refusal(
 /** Ends one owner of all of the locks. */
 export function release(
   before: readonly KeyState[],
-  { owner, entombMs }: MultiRelease,
+  { owner, tombstoneMs }: MultiRelease,
   nowMs: number,
-): MultiStep<MultiReleaseReply> {
+): MultiTransition<MultiReleaseReply> {
   const steps = before.map((state) =>
-    lock.release(state, { op: 'lock.release', name: '', owner, keepMs: 0, entombMs }, nowMs),
+    lock.release(state, { op: 'lock.release', name: '', owner, keepMs: 0, tombstoneMs }, nowMs),
   )
   return {
     states: steps.map(({ state }) => state),

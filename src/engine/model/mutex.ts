@@ -1,53 +1,67 @@
 /** The plain lock (`SET NX PX` and compare-and-delete) as a pure state machine. */
 import type {
   AcquireReply,
-  Force,
+  ForceRequest,
   ForceReply,
-  ForeignReply,
-  Inspect,
+  WrongTypeReply,
+  InspectRequest,
   InspectReply,
   MutexAcquire,
-  Release,
+  ReleaseRequest,
   ReleaseReply,
   RenewResult,
 } from '../operations.js'
 import { FREE_LOCK, isHeldBack, RESERVED } from './reservation.js'
-import { at, entombed, freed, raised, restOf, ttlOf, unchanged, type KeyState, type Step } from './state.js'
+import {
+  withoutExpired,
+  withTombstone,
+  withoutValue,
+  withMinTtl,
+  minHoldOwnerOf,
+  ttlOf,
+  withoutWake,
+  type KeyState,
+  type Transition,
+} from './state.js'
 
-const FOREIGN: ForeignReply = { outcome: 'foreign' }
+const FOREIGN: WrongTypeReply = { outcome: 'foreign' }
 
 /** Takes the mutex, or repeats an attempt. */
-export function acquire(before: KeyState, operation: MutexAcquire, nowMs: number): Step<AcquireReply> {
-  const state = at(before, nowMs)
+export function acquire(before: KeyState, operation: MutexAcquire, nowMs: number): Transition<AcquireReply> {
+  const state = withoutExpired(before, nowMs)
   const { owner, leaseMs } = operation
-  if (foreign(state)) return unchanged(state, FOREIGN)
+  if (foreign(state)) return withoutWake(state, FOREIGN)
   const holder = ownerOf(state)
-  if (holder === owner) return unchanged(raised(state, leaseMs, nowMs), { outcome: 'granted' })
-  if (state.tombstones.has(owner)) return unchanged(state, { outcome: 'dead' })
-  if (holder !== undefined) return unchanged(state, { outcome: 'busy', ttlMs: ttlOf(state, nowMs), holder })
-  if (isHeldBack(state, operation, FREE_LOCK)) return unchanged(state, RESERVED)
-  return unchanged(
+  if (holder === owner) return withoutWake(withMinTtl(state, leaseMs, nowMs), { outcome: 'granted' })
+  if (state.tombstones.has(owner)) return withoutWake(state, { outcome: 'dead' })
+  if (holder !== undefined) return withoutWake(state, { outcome: 'busy', ttlMs: ttlOf(state, nowMs), holder })
+  if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
+  return withoutWake(
     { ...state, value: { kind: 'mutex', owner }, expiresAtMs: nowMs + leaseMs },
     { outcome: 'granted' },
   )
 }
 
 /** Compare and delete. */
-export function release(before: KeyState, operation: Release<string>, nowMs: number): Step<ReleaseReply> {
-  const state = at(before, nowMs)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+export function release(
+  before: KeyState,
+  operation: ReleaseRequest<string>,
+  nowMs: number,
+): Transition<ReleaseReply> {
+  const state = withoutExpired(before, nowMs)
+  if (foreign(state)) return withoutWake(state, FOREIGN)
   const { owner, keepMs } = operation
-  const buried = entombed(state, operation, nowMs)
+  const buried = withTombstone(state, operation, nowMs)
   const holder = ownerOf(state)
-  const rest = restOf(owner)
+  const rest = minHoldOwnerOf(owner)
   if (holder !== owner && holder !== rest)
-    return unchanged(buried, { outcome: holder === undefined ? 'gone' : 'taken' })
-  if (keepMs > 0 && holder === rest) return unchanged(buried, { outcome: 'released' })
+    return withoutWake(buried, { outcome: holder === undefined ? 'gone' : 'taken' })
+  if (keepMs > 0 && holder === rest) return withoutWake(buried, { outcome: 'released' })
   if (keepMs > 0) {
     const kept = { ...buried, value: { kind: 'mutex', owner: rest }, expiresAtMs: nowMs + keepMs } as const
     return { state: kept, reply: { outcome: 'released' }, wake: true }
   }
-  return { state: freed(buried), reply: { outcome: 'released' }, wake: true }
+  return { state: withoutValue(buried), reply: { outcome: 'released' }, wake: true }
 }
 
 /** Raises the TTL of one hold. */
@@ -55,28 +69,37 @@ export function renew(
   before: KeyState,
   hold: { readonly owner: string; readonly ttlMs: number },
   nowMs: number,
-): Step<RenewResult> {
-  const state = at(before, nowMs)
-  if (ownerOf(state) === hold.owner) return unchanged(raised(state, hold.ttlMs, nowMs), 'renewed')
-  return unchanged(state, state.value === undefined ? 'gone' : 'taken')
+): Transition<RenewResult> {
+  const state = withoutExpired(before, nowMs)
+  if (ownerOf(state) === hold.owner) return withoutWake(withMinTtl(state, hold.ttlMs, nowMs), 'renewed')
+  return withoutWake(state, state.value === undefined ? 'gone' : 'taken')
 }
 
 /** Reads the holder. */
-export function inspect(before: KeyState, _operation: Inspect<string>, nowMs: number): Step<InspectReply> {
-  const state = at(before, nowMs)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+export function inspect(
+  before: KeyState,
+  _operation: InspectRequest<string>,
+  nowMs: number,
+): Transition<InspectReply> {
+  const state = withoutExpired(before, nowMs)
+  if (foreign(state)) return withoutWake(state, FOREIGN)
   const holder = ownerOf(state)
-  if (holder === undefined) return unchanged(state, { outcome: 'free' })
-  return unchanged(state, { outcome: 'held', ttlMs: ttlOf(state, nowMs), holders: new Map([[holder, 1]]) })
+  if (holder === undefined) return withoutWake(state, { outcome: 'free' })
+  return withoutWake(state, { outcome: 'held', ttlMs: ttlOf(state, nowMs), holders: new Map([[holder, 1]]) })
 }
 
 /** Takes the mutex from the owner that was seen. */
-export function force(before: KeyState, operation: Force<string>, nowMs: number): Step<ForceReply> {
-  const state = at(before, nowMs)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+export function force(
+  before: KeyState,
+  operation: ForceRequest<string>,
+  nowMs: number,
+): Transition<ForceReply> {
+  const state = withoutExpired(before, nowMs)
+  if (foreign(state)) return withoutWake(state, FOREIGN)
   const holder = ownerOf(state)
-  if (holder === undefined || !operation.owners.includes(holder)) return unchanged(state, { outcome: 'none' })
-  return { state: freed(state), reply: { outcome: 'freed' }, wake: true }
+  if (holder === undefined || !operation.owners.includes(holder))
+    return withoutWake(state, { outcome: 'none' })
+  return { state: withoutValue(state), reply: { outcome: 'freed' }, wake: true }
 }
 
 function foreign(state: KeyState): boolean {

@@ -13,24 +13,31 @@ import type {
   PermitsAddReply,
   PermitsCount,
   PermitsCountReply,
-  PermitsGive,
-  PermitsGiveReply,
-  PermitsRest,
-  PermitsRestReply,
+  PermitsReleaseByIds,
+  PermitsReleaseByIdsReply,
+  PermitsTtl,
+  PermitsTtlReply,
   PermitsSet,
   PermitsSetReply,
   PermitsUpdate,
   PermitsUpdateReply,
-  Release,
+  ReleaseRequest,
   ReleaseReply,
   RenewResult,
 } from '../operations.js'
-import { countOf, fits, FOREIGN, noted, noteOf, type Requested } from './count.js'
+import { countOf, fits, WRONG_TYPE, withRecord, recordedResult, type RecordedRequest } from './count.js'
 import { isHeldBack, RESERVED } from './reservation.js'
-import { at, entombed, unchanged, type KeyState, type Step, type Wake } from './state.js'
+import {
+  withoutExpired,
+  withTombstone,
+  withoutWake,
+  type KeyState,
+  type Transition,
+  type WakeMessage,
+} from './state.js'
 
 /** The time of an operation, by three clocks. */
-export interface Moment {
+export interface PermitClocks {
   /** The clock of keys and their TTLs. */
   readonly nowMs: number
   /** The client's wall clock, in epoch milliseconds. */
@@ -40,7 +47,7 @@ export interface Moment {
 }
 
 /** The expiry of a permit that never expires: Redisson's "no lease". */
-export const ENDLESS_MS = 922_337_203_685_477
+export const NEVER_EXPIRES_MS = 922_337_203_685_477
 /** How long the note of a change is kept, by which a late copy knows that it was applied. */
 const MARK_MS = 60_000
 /** The largest number that is counted exactly. */
@@ -54,21 +61,21 @@ const NO_PERMITS: ReadonlyMap<string, number> = new Map()
 export function acquire(
   before: KeyState,
   operation: PermitsAcquire,
-  moment: Moment,
-): Step<PermitsAcquireReply> {
-  const state = at(before, moment.nowMs)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+  moment: PermitClocks,
+): Transition<PermitsAcquireReply> {
+  const state = withoutExpired(before, moment.nowMs)
+  if (foreign(state)) return withoutWake(state, WRONG_TYPE)
   const ids = idsOf(operation.owner)
   const held = ids.filter((id) => permitsOf(state).has(id))
   const taken = raised(state, ids, expiryOf(operation.leaseMs, moment))
   if (held.length === ids.length) {
     const next = withPermits(state, new Map([...permitsOf(state), ...taken]))
-    return unchanged(next, { outcome: 'granted', left: available(state), total: totalOf(state), ttlMs: 0 })
+    return withoutWake(next, { outcome: 'granted', left: available(state), total: totalOf(state), ttlMs: 0 })
   }
-  if (state.tombstones.has(tombOf(ids))) return unchanged(state, { outcome: 'dead' })
+  if (state.tombstones.has(tombOf(ids))) return withoutWake(state, { outcome: 'dead' })
   const { total } = operation
   if (countOf(state) === undefined && total === undefined)
-    return unchanged(state, { outcome: 'uninitialised' })
+    return withoutWake(state, { outcome: 'uninitialised' })
   const counted = initialised(state, total ?? 0)
   const most = Math.max(ids.length, Math.min(ids.length - available(counted), CHUNK))
   const gone = new Set([...held, ...expired(counted, moment).slice(0, most)])
@@ -84,7 +91,7 @@ export function acquire(
 function grantedOrBusy(
   state: KeyState,
   wanted: ReadonlyMap<string, number>,
-  moment: Moment,
+  moment: PermitClocks,
 ): { readonly state: KeyState; readonly reply: PermitsAcquireReply } {
   const left = available(state) - wanted.size
   if (left < 0) {
@@ -99,27 +106,31 @@ function grantedOrBusy(
 /** Ends an owner: takes those of its permits back that are still out. */
 export function release(
   before: KeyState,
-  operation: Release<'permits.release'>,
-  moment: Moment,
-): Step<ReleaseReply> {
-  const state = at(before, moment.nowMs)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+  operation: ReleaseRequest<'permits.release'>,
+  moment: PermitClocks,
+): Transition<ReleaseReply> {
+  const state = withoutExpired(before, moment.nowMs)
+  if (foreign(state)) return withoutWake(state, WRONG_TYPE)
   const ids = idsOf(operation.owner)
-  const { entombMs } = operation
+  const { tombstoneMs } = operation
   const out = ids.filter((id) => permitsOf(state).has(id))
-  const after = takenBack(entombed(state, { owner: tombOf(ids), entombMs }, moment.nowMs), out)
+  const after = takenBack(withTombstone(state, { owner: tombOf(ids), tombstoneMs }, moment.nowMs), out)
   const told = ids.length === 1 ? (countOf(after) ?? 1) : out.length
   const wake = out.length > 0 && saying(told)
   return { state: after, reply: { outcome: out.length === ids.length ? 'released' : 'gone' }, wake }
 }
 
 /** Gives permits back by their ids. */
-export function give(before: KeyState, operation: PermitsGive, moment: Moment): Step<PermitsGiveReply> {
-  const state = at(before, moment.nowMs)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+export function releaseByIds(
+  before: KeyState,
+  operation: PermitsReleaseByIds,
+  moment: PermitClocks,
+): Transition<PermitsReleaseByIdsReply> {
+  const state = withoutExpired(before, moment.nowMs)
+  if (foreign(state)) return withoutWake(state, WRONG_TYPE)
   const { ids, all } = operation
   const out = ids.filter((id) => isOut(state, id, moment))
-  if (out.length === 0 || (all && out.length < ids.length)) return unchanged(state, { outcome: 'none' })
+  if (out.length === 0 || (all && out.length < ids.length)) return withoutWake(state, { outcome: 'none' })
   const after = takenBack(state, out)
   const told = ids.length === 1 ? (countOf(after) ?? 1) : out.length
   return { state: after, reply: { outcome: 'released', number: out.length }, wake: saying(told) }
@@ -129,43 +140,51 @@ export function give(before: KeyState, operation: PermitsGive, moment: Moment): 
 export function renew(
   before: KeyState,
   hold: { readonly owner: string; readonly ttlMs: number },
-  moment: Moment,
-): Step<RenewResult> {
-  const state = at(before, moment.nowMs)
+  moment: PermitClocks,
+): Transition<RenewResult> {
+  const state = withoutExpired(before, moment.nowMs)
   const ids = idsOf(hold.owner)
-  if (!ids.every((id) => isOut(state, id, moment))) return unchanged(state, 'gone')
+  if (!ids.every((id) => isOut(state, id, moment))) return withoutWake(state, 'gone')
   const later = raised(state, ids, expiryOf(hold.ttlMs, moment))
-  return unchanged(withPermits(state, new Map([...permitsOf(state), ...later])), 'renewed')
+  return withoutWake(withPermits(state, new Map([...permitsOf(state), ...later])), 'renewed')
 }
 
 /** Sets the expiry of one permit. */
-export function update(before: KeyState, operation: PermitsUpdate, moment: Moment): Step<PermitsUpdateReply> {
-  const state = at(before, moment.nowMs)
+export function update(
+  before: KeyState,
+  operation: PermitsUpdate,
+  moment: PermitClocks,
+): Transition<PermitsUpdateReply> {
+  const state = withoutExpired(before, moment.nowMs)
   const { id, leaseMs } = operation
-  if (noteOf(state, operation) !== undefined) return unchanged(state, { outcome: 'updated' })
-  if (!isOut(state, id, moment)) return unchanged(state, { outcome: 'gone' })
+  if (recordedResult(state, operation) !== undefined) return withoutWake(state, { outcome: 'updated' })
+  if (!isOut(state, id, moment)) return withoutWake(state, { outcome: 'gone' })
   const permits = new Map(permitsOf(state)).set(id, expiryOf(leaseMs, moment))
-  return unchanged(marked(withPermits(state, permits), operation, { note: 'set', moment }), {
+  return withoutWake(marked(withPermits(state, permits), operation, { note: 'set', moment }), {
     outcome: 'updated',
   })
 }
 
 /** Reads how long a permit is still out. */
-export function rest(before: KeyState, { id }: PermitsRest, moment: Moment): Step<PermitsRestReply> {
-  const state = at(before, moment.nowMs)
+export function ttl(before: KeyState, { id }: PermitsTtl, moment: PermitClocks): Transition<PermitsTtlReply> {
+  const state = withoutExpired(before, moment.nowMs)
   const untilMs = permitsOf(state).get(id)
-  if (untilMs === undefined || untilMs <= behind(moment)) return unchanged(state, { outcome: 'gone' })
-  const ttlMs = untilMs < ENDLESS_MS ? untilMs - behind(moment) : Infinity
-  return unchanged(state, { outcome: 'held', ttlMs })
+  if (untilMs === undefined || untilMs <= behind(moment)) return withoutWake(state, { outcome: 'gone' })
+  const ttlMs = untilMs < NEVER_EXPIRES_MS ? untilMs - behind(moment) : Infinity
+  return withoutWake(state, { outcome: 'held', ttlMs })
 }
 
 /** Counts the permits and takes back what has expired. */
-export function count(before: KeyState, _operation: PermitsCount, moment: Moment): Step<PermitsCountReply> {
-  const state = at(before, moment.nowMs)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+export function count(
+  before: KeyState,
+  _operation: PermitsCount,
+  moment: PermitClocks,
+): Transition<PermitsCountReply> {
+  const state = withoutExpired(before, moment.nowMs)
+  if (foreign(state)) return withoutWake(state, WRONG_TYPE)
   const over = expired(state, moment)
   const acquired = permitsOf(state).size - over.length
-  if (countOf(state) === undefined) return unchanged(state, { outcome: 'uninitialised', acquired })
+  if (countOf(state) === undefined) return withoutWake(state, { outcome: 'uninitialised', acquired })
   const after = takenBack(state, over.slice(0, CHUNK))
   const free = Math.min(available(state) + over.length, MOST)
   const reply = { outcome: 'counted', available: free, acquired } as const
@@ -176,15 +195,15 @@ export function count(before: KeyState, _operation: PermitsCount, moment: Moment
 export function set(
   before: KeyState,
   operation: PermitsSet<'permits.set'>,
-  moment: Moment,
-): Step<PermitsSetReply> {
-  const state = at(before, moment.nowMs)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+  moment: PermitClocks,
+): Transition<PermitsSetReply> {
+  const state = withoutExpired(before, moment.nowMs)
+  if (foreign(state)) return withoutWake(state, WRONG_TYPE)
   const { permits } = operation
-  if (noteOf(state, operation) !== undefined) return unchanged(state, { outcome: 'set' })
+  if (recordedResult(state, operation) !== undefined) return withoutWake(state, { outcome: 'set' })
   const next = marked(state, operation, { note: 'set', moment })
   const wanted = permits - permitsOf(state).size
-  if (countOf(state) === wanted) return unchanged(next, { outcome: 'set' })
+  if (countOf(state) === wanted) return withoutWake(next, { outcome: 'set' })
   return { state: withCount(next, wanted), reply: { outcome: 'set' }, wake: saying(permits) }
 }
 
@@ -192,30 +211,34 @@ export function set(
 export function trySet(
   before: KeyState,
   operation: PermitsSet<'permits.try-set'>,
-  moment: Moment,
-): Step<PermitsSetReply> {
-  const state = at(before, moment.nowMs)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+  moment: PermitClocks,
+): Transition<PermitsSetReply> {
+  const state = withoutExpired(before, moment.nowMs)
+  if (foreign(state)) return withoutWake(state, WRONG_TYPE)
   const { permits } = operation
-  const note = noteOf(state, operation)
-  if (note !== undefined) return unchanged(state, { outcome: note === 'exists' ? note : 'set' })
+  const note = recordedResult(state, operation)
+  if (note !== undefined) return withoutWake(state, { outcome: note === 'exists' ? note : 'set' })
   if (countOf(state) !== undefined)
-    return unchanged(marked(state, operation, { note: 'exists', moment }), { outcome: 'exists' })
+    return withoutWake(marked(state, operation, { note: 'exists', moment }), { outcome: 'exists' })
   const next = marked(initialised(state, permits), operation, { note: 'set', moment })
   return { state: next, reply: { outcome: 'set' }, wake: saying(permits) }
 }
 
 /** Changes by how many permits there are in all. */
-export function add(before: KeyState, operation: PermitsAdd, moment: Moment): Step<PermitsAddReply> {
-  const state = at(before, moment.nowMs)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+export function add(
+  before: KeyState,
+  operation: PermitsAdd,
+  moment: PermitClocks,
+): Transition<PermitsAddReply> {
+  const state = withoutExpired(before, moment.nowMs)
+  if (foreign(state)) return withoutWake(state, WRONG_TYPE)
   const { permits, total } = operation
-  const note = noteOf(state, operation)
-  if (note !== undefined) return unchanged(state, { outcome: note === 'overflow' ? note : 'set' })
+  const note = recordedResult(state, operation)
+  if (note !== undefined) return withoutWake(state, { outcome: note === 'overflow' ? note : 'set' })
   const sum = available(initialised(state, total ?? 0)) + permits
   // What is out comes back to it.
   if (!fits(sum) || sum + permitsOf(state).size > MOST)
-    return unchanged(marked(state, operation, { note: 'overflow', moment }), { outcome: 'overflow' })
+    return withoutWake(marked(state, operation, { note: 'overflow', moment }), { outcome: 'overflow' })
   const next = marked(withCount(state, sum), operation, { note: 'set', moment })
   return { state: next, reply: { outcome: 'set' }, wake: permits > 0 && saying(permits) }
 }
@@ -231,13 +254,13 @@ function tombOf(ids: readonly string[]): string {
 }
 
 /** What has expired is judged by the clock that is behind, so that no wrong clock takes a permit from its holder. */
-function behind({ clientMs, serverMs }: Moment): number {
+function behind({ clientMs, serverMs }: PermitClocks): number {
   return Math.min(clientMs, serverMs)
 }
 
 /** An expiry counts from the clock that is ahead, for the same reason. */
-function expiryOf(leaseMs: number, { clientMs, serverMs }: Moment): number {
-  return Math.min(Math.max(clientMs, serverMs) + leaseMs, ENDLESS_MS)
+function expiryOf(leaseMs: number, { clientMs, serverMs }: PermitClocks): number {
+  return Math.min(Math.max(clientMs, serverMs) + leaseMs, NEVER_EXPIRES_MS)
 }
 
 function permitsOf(state: KeyState): ReadonlyMap<string, number> {
@@ -257,22 +280,22 @@ function foreign({ value }: KeyState): boolean {
   return value !== undefined && !(value.kind === 'count' && fits(value.count))
 }
 
-function isOut(state: KeyState, id: string, moment: Moment): boolean {
+function isOut(state: KeyState, id: string, moment: PermitClocks): boolean {
   return (permitsOf(state).get(id) ?? -Infinity) > behind(moment)
 }
 
 /** Those that have expired, the first to expire first. */
-function expired(state: KeyState, moment: Moment): readonly string[] {
+function expired(state: KeyState, moment: PermitClocks): readonly string[] {
   const over = [...permitsOf(state)].filter(([, untilMs]) => untilMs <= behind(moment))
   over.sort(([one, oneMs], [other, otherMs]) => oneMs - otherMs || (one < other ? -1 : 1))
   return over.map(([id]) => id)
 }
 
 /** How long the next permit is still out; `Infinity`: none expires. */
-function nextMs(state: KeyState, moment: Moment): number {
+function nextMs(state: KeyState, moment: PermitClocks): number {
   let firstMs = Infinity
   for (const untilMs of permitsOf(state).values()) firstMs = Math.min(firstMs, untilMs)
-  return firstMs < ENDLESS_MS ? Math.max(firstMs - behind(moment), 0) : Infinity
+  return firstMs < NEVER_EXPIRES_MS ? Math.max(firstMs - behind(moment), 0) : Infinity
 }
 
 /** These permits with an expiry: until then at least, and never sooner than before. */
@@ -306,13 +329,13 @@ function withPermits(state: KeyState, permits: ReadonlyMap<string, number>): Key
 
 function marked(
   state: KeyState,
-  { request }: Pick<Requested, 'request'>,
-  { note, moment }: { readonly note: string; readonly moment: Moment },
+  { request }: Pick<RecordedRequest, 'request'>,
+  { note, moment }: { readonly note: string; readonly moment: PermitClocks },
 ): KeyState {
-  return noted(state, { request, requestMs: MARK_MS }, { note, nowMs: moment.nowMs })
+  return withRecord(state, { request, requestMs: MARK_MS }, { note, nowMs: moment.nowMs })
 }
 
 /** One waiter goes on; the message names the permits, but never a negative number. */
-function saying(permits: number): Wake {
+function saying(permits: number): WakeMessage {
   return { hint: 'one', payload: String(Math.max(permits, 0)) }
 }

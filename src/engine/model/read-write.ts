@@ -12,35 +12,35 @@
  */
 import type {
   AcquireReply,
-  Force,
+  ForceRequest,
   ForceReply,
-  ForeignReply,
-  Inspect,
+  WrongTypeReply,
+  InspectRequest,
   InspectReply,
-  Leave,
+  LeaveRequest,
   LeaveReply,
   ReadAcquire,
-  Release,
+  ReleaseRequest,
   ReleaseReply,
   RenewResult,
   WriteAcquire,
 } from '../operations.js'
 import { FREE_LOCK, isHeldBack, RESERVED } from './reservation.js'
 import {
-  at,
-  entombed,
-  freed,
-  isNoHash,
-  raised,
-  restOf,
+  withoutExpired,
+  withTombstone,
+  withoutValue,
+  isNonHash,
+  withMinTtl,
+  minHoldOwnerOf,
   ttlOf,
-  unchanged,
+  withoutWake,
   type KeyState,
   type ReadWriteValue,
-  type Step,
+  type Transition,
 } from './state.js'
 
-const FOREIGN: ForeignReply = { outcome: 'foreign' }
+const FOREIGN: WrongTypeReply = { outcome: 'foreign' }
 const ALL = { hint: 'all' } as const
 /** Waiters look by themselves after this time, and learn of a later end in time. */
 const SOON_MS = 5_000
@@ -71,52 +71,64 @@ function writes(field: string): boolean {
 }
 
 /** Takes the lock for reading: alone, beside readers, or inside the writer's own hold; enters once more, or repeats. */
-export function readAcquire(before: KeyState, operation: ReadAcquire, nowMs: number): Step<AcquireReply> {
-  const state = at(before, nowMs)
-  if (isNoHash(state)) return unchanged(state, FOREIGN)
+export function readAcquire(
+  before: KeyState,
+  operation: ReadAcquire,
+  nowMs: number,
+): Transition<AcquireReply> {
+  const state = withoutExpired(before, nowMs)
+  if (isNonHash(state)) return withoutWake(state, FOREIGN)
   const { owner, writer, count } = operation
   const value = valueOf(state)
   const held = value !== undefined && heldBy(state, owner) > 0
-  if (!held && count > 1) return unchanged(state, { outcome: 'lost' })
-  if (!held && state.tombstones.has(owner)) return unchanged(state, { outcome: 'dead' })
-  if (foreign(state)) return unchanged(state, FOREIGN)
+  if (!held && count > 1) return withoutWake(state, { outcome: 'lost' })
+  if (!held && state.tombstones.has(owner)) return withoutWake(state, { outcome: 'dead' })
+  if (foreign(state)) return withoutWake(state, FOREIGN)
   const open = value?.mode !== 'write' || value.counts.has(writerOf(writer))
-  if (!held && !open) return unchanged(state, busy(state, value, nowMs))
+  if (!held && !open) return withoutWake(state, busy(state, value, nowMs))
   // A reader leaves room for other readers. A read inside a write is a re-entry.
   const isNew = !held && value?.mode !== 'write'
   if (isNew && isHeldBack(state, operation, { spare: 1, idle: value === undefined }))
-    return unchanged(state, RESERVED)
+    return withoutWake(state, RESERVED)
   return { state: withHold(state, operation, nowMs), reply: { outcome: 'granted' }, wake: false }
 }
 
 /** Leaves one read hold of several; the hash's TTL stays. */
-export function readLeave(before: KeyState, operation: Leave<string>, nowMs: number): Step<LeaveReply> {
-  const state = at(before, nowMs)
-  if (isNoHash(state)) return unchanged(state, FOREIGN)
+export function readLeave(
+  before: KeyState,
+  operation: LeaveRequest<string>,
+  nowMs: number,
+): Transition<LeaveReply> {
+  const state = withoutExpired(before, nowMs)
+  if (isNonHash(state)) return withoutWake(state, FOREIGN)
   const { owner, count } = operation
   const held = heldBy(state, owner)
-  if (held === 0) return unchanged(state, absent(state))
-  if (held <= count) return unchanged(state, { outcome: 'kept' })
+  if (held === 0) return withoutWake(state, absent(state))
+  if (held <= count) return withoutWake(state, { outcome: 'kept' })
   const holds = new Map(state.holds)
   for (let i = held; i > count; i -= 1) holds.delete(holdKey(owner, i))
-  return unchanged(withCount({ ...state, holds }, owner, count), { outcome: 'kept' })
+  return withoutWake(withCount({ ...state, holds }, owner, count), { outcome: 'kept' })
 }
 
 /** Ends a reader, or leaves what remains of its minimum hold. */
-export function readRelease(before: KeyState, operation: Release<string>, nowMs: number): Step<ReleaseReply> {
-  const state = at(before, nowMs)
-  if (isNoHash(state)) return unchanged(state, FOREIGN)
-  const buried = entombed(state, operation, nowMs)
+export function readRelease(
+  before: KeyState,
+  operation: ReleaseRequest<string>,
+  nowMs: number,
+): Transition<ReleaseReply> {
+  const state = withoutExpired(before, nowMs)
+  if (isNonHash(state)) return withoutWake(state, FOREIGN)
+  const buried = withTombstone(state, operation, nowMs)
   const { owner, keepMs } = operation
   const counts = countsOf(state)
   if (keepMs > 0 && !counts.has(owner))
-    return unchanged(buried, counts.has(restOf(owner)) ? { outcome: 'released' } : absent(state))
-  const leaving = counts.has(owner) ? owner : restOf(owner)
-  if (!counts.has(leaving)) return unchanged(buried, absent(state))
+    return withoutWake(buried, counts.has(minHoldOwnerOf(owner)) ? { outcome: 'released' } : absent(state))
+  const leaving = counts.has(owner) ? owner : minHoldOwnerOf(owner)
+  if (!counts.has(leaving)) return withoutWake(buried, absent(state))
   const found = heldBy(state, leaving) > 0
   const kept = found && keepMs > 0
   const gone = withoutReader(buried, leaving)
-  const rest = kept ? withRest(gone, restOf(owner), { keepMs, nowMs }) : gone
+  const rest = kept ? withRest(gone, minHoldOwnerOf(owner), { keepMs, nowMs }) : gone
   const left = valueOf(state)?.mode === 'read' ? settled(rest) : rest
   const reply = found ? ({ outcome: 'released' } as const) : absent(left)
   return { state: left, reply, wake: kept || isEnding(state, left, nowMs) }
@@ -127,71 +139,86 @@ export function readRenew(
   before: KeyState,
   hold: { readonly owner: string; readonly ttlMs: number },
   nowMs: number,
-): Step<RenewResult> {
-  const state = at(before, nowMs)
+): Transition<RenewResult> {
+  const state = withoutExpired(before, nowMs)
   const held = heldBy(state, hold.owner)
-  if (held === 0) return unchanged(state, absent(state).outcome)
+  if (held === 0) return withoutWake(state, absent(state).outcome)
   const holds = new Map(state.holds)
   for (let i = 1; i <= held; i += 1) {
     const key = holdKey(hold.owner, i)
     const endMs = holds.get(key)
     if (endMs !== undefined) holds.set(key, later(endMs, nowMs + hold.ttlMs))
   }
-  return unchanged(raised({ ...state, holds }, hold.ttlMs, nowMs), 'renewed')
+  return withoutWake(withMinTtl({ ...state, holds }, hold.ttlMs, nowMs), 'renewed')
 }
 
 /** Reads who holds the lock for reading; who has run out has the count 0. */
 export function readInspect(
   before: KeyState,
-  _operation: Inspect<string>,
+  _operation: InspectRequest<string>,
   nowMs: number,
-): Step<InspectReply> {
-  const state = at(before, nowMs)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+): Transition<InspectReply> {
+  const state = withoutExpired(before, nowMs)
+  if (foreign(state)) return withoutWake(state, FOREIGN)
   const readers = [...countsOf(state).keys()].filter((field) => isReader(state, field))
-  return unchanged(state, held(state, new Map(readers.map((owner) => [owner, heldBy(state, owner)])), nowMs))
+  return withoutWake(
+    state,
+    held(state, new Map(readers.map((owner) => [owner, heldBy(state, owner)])), nowMs),
+  )
 }
 
 /** Takes the lock from the readers that were seen, while it is read. */
-export function readForce(before: KeyState, operation: Force<string>, nowMs: number): Step<ForceReply> {
-  const state = at(before, nowMs)
-  if (isNoHash(state)) return unchanged(state, FOREIGN)
+export function readForce(
+  before: KeyState,
+  operation: ForceRequest<string>,
+  nowMs: number,
+): Transition<ForceReply> {
+  const state = withoutExpired(before, nowMs)
+  if (isNonHash(state)) return withoutWake(state, FOREIGN)
   const seen = operation.owners.filter((owner) => countsOf(state).has(owner))
-  if (valueOf(state)?.mode !== 'read' || seen.length === 0) return unchanged(state, { outcome: 'none' })
+  if (valueOf(state)?.mode !== 'read' || seen.length === 0) return withoutWake(state, { outcome: 'none' })
   const left = settled(seen.reduce(withoutReader, state))
   return { state: left, reply: { outcome: 'freed' }, wake: isEnding(state, left, nowMs) }
 }
 
 /** Takes the lock for writing, enters it once more, or repeats an attempt. */
-export function writeAcquire(before: KeyState, operation: WriteAcquire, nowMs: number): Step<AcquireReply> {
-  const state = at(before, nowMs)
-  if (isNoHash(state)) return unchanged(state, FOREIGN)
+export function writeAcquire(
+  before: KeyState,
+  operation: WriteAcquire,
+  nowMs: number,
+): Transition<AcquireReply> {
+  const state = withoutExpired(before, nowMs)
+  if (isNonHash(state)) return withoutWake(state, FOREIGN)
   const { owner, count, leaseMs } = operation
   const writer = writerOf(owner)
   const value = valueOf(state)
   const held = value?.counts.get(writer)
   if (held !== undefined) {
     const next = held < count ? withCount(state, writer, count) : state
-    return { state: raised(next, leaseMs, nowMs), reply: { outcome: 'granted' }, wake: false }
+    return { state: withMinTtl(next, leaseMs, nowMs), reply: { outcome: 'granted' }, wake: false }
   }
-  if (count > 1) return unchanged(state, { outcome: 'lost' })
-  if (state.tombstones.has(writer)) return unchanged(state, { outcome: 'dead' })
-  if (foreign(state)) return unchanged(state, FOREIGN)
-  if (value !== undefined) return unchanged(state, busy(state, value, nowMs))
-  if (isHeldBack(state, operation, FREE_LOCK)) return unchanged(state, RESERVED)
+  if (count > 1) return withoutWake(state, { outcome: 'lost' })
+  if (state.tombstones.has(writer)) return withoutWake(state, { outcome: 'dead' })
+  if (foreign(state)) return withoutWake(state, FOREIGN)
+  if (value !== undefined) return withoutWake(state, busy(state, value, nowMs))
+  if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
   const taken = { ...state, value: writing(writer), expiresAtMs: nowMs + leaseMs }
   return { state: taken, reply: { outcome: 'granted' }, wake: false }
 }
 
 /** Lowers the writer's count; the TTL stays. */
-export function writeLeave(before: KeyState, operation: Leave<string>, nowMs: number): Step<LeaveReply> {
-  const state = at(before, nowMs)
-  if (isNoHash(state)) return unchanged(state, FOREIGN)
+export function writeLeave(
+  before: KeyState,
+  operation: LeaveRequest<string>,
+  nowMs: number,
+): Transition<LeaveReply> {
+  const state = withoutExpired(before, nowMs)
+  if (isNonHash(state)) return withoutWake(state, FOREIGN)
   const writer = writerOf(operation.owner)
   const held = countsOf(state).get(writer)
-  if (held === undefined) return unchanged(state, absent(state))
+  if (held === undefined) return withoutWake(state, absent(state))
   const next = held > operation.count ? withCount(state, writer, operation.count) : state
-  return unchanged(next, { outcome: 'kept' })
+  return withoutWake(next, { outcome: 'kept' })
 }
 
 /**
@@ -200,20 +227,20 @@ export function writeLeave(before: KeyState, operation: Leave<string>, nowMs: nu
  */
 export function writeRelease(
   before: KeyState,
-  operation: Release<string>,
+  operation: ReleaseRequest<string>,
   nowMs: number,
-): Step<ReleaseReply> {
-  const state = at(before, nowMs)
-  if (isNoHash(state)) return unchanged(state, FOREIGN)
-  const { owner, keepMs, entombMs } = operation
+): Transition<ReleaseReply> {
+  const state = withoutExpired(before, nowMs)
+  if (isNonHash(state)) return withoutWake(state, FOREIGN)
+  const { owner, keepMs, tombstoneMs } = operation
   const writer = writerOf(owner)
   const rest = writeRestOf(owner)
-  const buried = entombed(state, { owner: writer, entombMs }, nowMs)
+  const buried = withTombstone(state, { owner: writer, tombstoneMs }, nowMs)
   const counts = countsOf(state)
-  if (!counts.has(writer) && !counts.has(rest)) return unchanged(buried, absent(state))
+  if (!counts.has(writer) && !counts.has(rest)) return withoutWake(buried, absent(state))
   const gone = counts.has(writer) ? without(buried, writer) : withoutReader(buried, rest)
   if (keepMs === 0) return { state: ended(gone), reply: { outcome: 'released' }, wake: ALL }
-  if (!counts.has(writer)) return unchanged(buried, { outcome: 'released' })
+  if (!counts.has(writer)) return withoutWake(buried, { outcome: 'released' })
   // Beside reads the rest is a read, too: it keeps writers out, and nobody when it is over.
   const kept =
     counts.size === 1
@@ -227,35 +254,39 @@ export function writeRenew(
   before: KeyState,
   hold: { readonly owner: string; readonly ttlMs: number },
   nowMs: number,
-): Step<RenewResult> {
-  const state = at(before, nowMs)
-  if (!countsOf(state).has(writerOf(hold.owner))) return unchanged(state, absent(state).outcome)
-  return unchanged(raised(state, hold.ttlMs, nowMs), 'renewed')
+): Transition<RenewResult> {
+  const state = withoutExpired(before, nowMs)
+  if (!countsOf(state).has(writerOf(hold.owner))) return withoutWake(state, absent(state).outcome)
+  return withoutWake(withMinTtl(state, hold.ttlMs, nowMs), 'renewed')
 }
 
 /** Reads who holds the lock for writing. */
 export function writeInspect(
   before: KeyState,
-  _operation: Inspect<string>,
+  _operation: InspectRequest<string>,
   nowMs: number,
-): Step<InspectReply> {
-  const state = at(before, nowMs)
-  if (foreign(state)) return unchanged(state, FOREIGN)
+): Transition<InspectReply> {
+  const state = withoutExpired(before, nowMs)
+  if (foreign(state)) return withoutWake(state, FOREIGN)
   const writing = valueOf(state)?.mode === 'write'
   const writers = [...countsOf(state)].filter(([field]) => writing && writes(field))
-  return unchanged(
+  return withoutWake(
     state,
     held(state, new Map(writers.map(([field, count]) => [ownerOf(field), count])), nowMs),
   )
 }
 
 /** Takes the lock from the writer that was seen, while it is written; reads inside the write go on. */
-export function writeForce(before: KeyState, operation: Force<string>, nowMs: number): Step<ForceReply> {
-  const state = at(before, nowMs)
-  if (isNoHash(state)) return unchanged(state, FOREIGN)
+export function writeForce(
+  before: KeyState,
+  operation: ForceRequest<string>,
+  nowMs: number,
+): Transition<ForceReply> {
+  const state = withoutExpired(before, nowMs)
+  if (isNonHash(state)) return withoutWake(state, FOREIGN)
   const fields = operation.owners.map((owner) => (writes(owner) ? owner : writerOf(owner)))
   const seen = fields.filter((field) => countsOf(state).has(field))
-  if (valueOf(state)?.mode !== 'write' || seen.length === 0) return unchanged(state, { outcome: 'none' })
+  if (valueOf(state)?.mode !== 'write' || seen.length === 0) return withoutWake(state, { outcome: 'none' })
   return { state: ended(seen.reduce(without, state)), reply: { outcome: 'freed' }, wake: ALL }
 }
 
@@ -327,7 +358,7 @@ function withHold(state: KeyState, operation: ReadAcquire, nowMs: number): KeySt
     holds.set(key, later(holds.get(key) ?? 0, endMs))
   const value = valueOf(state) ?? { kind: 'read-write', mode: 'read', counts: NO_COUNTS }
   const next = before < count ? withCount({ ...state, value, holds }, owner, count) : { ...state, holds }
-  return state.value === undefined ? { ...next, expiresAtMs: endMs } : raised(next, leaseMs, nowMs)
+  return state.value === undefined ? { ...next, expiresAtMs: endMs } : withMinTtl(next, leaseMs, nowMs)
 }
 
 function withRest(
@@ -336,7 +367,7 @@ function withRest(
   { keepMs, nowMs }: { readonly keepMs: number; readonly nowMs: number },
 ): KeyState {
   const holds = new Map(state.holds).set(holdKey(rest, 1), nowMs + keepMs)
-  return raised(withCount({ ...state, holds }, rest, 1), keepMs, nowMs)
+  return withMinTtl(withCount({ ...state, holds }, rest, 1), keepMs, nowMs)
 }
 
 function withCount(state: KeyState, field: string, count: number): KeyState {
@@ -364,7 +395,7 @@ function withoutReader(state: KeyState, owner: string): KeyState {
 function settled(state: KeyState): KeyState {
   let endMs = -Infinity
   for (const [owner, count] of countsOf(state)) endMs = Math.max(endMs, endOf(state, owner, count))
-  if (endMs === -Infinity) return freed(state)
+  if (endMs === -Infinity) return withoutValue(state)
   return endMs < state.expiresAtMs ? { ...state, expiresAtMs: endMs } : state
 }
 
@@ -383,6 +414,6 @@ function endOf({ holds }: KeyState, owner: string, count: number): number {
 /** After the writer has gone: reads inside the write go on as readers. */
 function ended(state: KeyState): KeyState {
   const value = valueOf(state)
-  if (value === undefined || value.counts.size === 0) return freed(state)
+  if (value === undefined || value.counts.size === 0) return withoutValue(state)
   return settled({ ...state, value: { ...value, mode: 'read' } })
 }

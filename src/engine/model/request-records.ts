@@ -1,5 +1,5 @@
 /** What became of a request, and until when that is known. */
-export interface RequestNote {
+export interface RequestRecord {
   /** What it added to the number, in decimal; or a word. */
   readonly note: string
   readonly endMs: number
@@ -7,7 +7,7 @@ export interface RequestNote {
 
 /** Some of the notes, and the end of the one that stays longest. */
 interface Part {
-  readonly notes: ReadonlyMap<string, RequestNote>
+  readonly notes: ReadonlyMap<string, RequestRecord>
   readonly endMs: number
 }
 
@@ -16,7 +16,7 @@ interface Part {
  * of notes: they lie in parts, the oldest and largest first, and a new note is put together with those parts only
  * that are no larger than what it has grown to (the logarithmic method of Bentley and Saxe).
  */
-export class Notes implements Iterable<readonly [request: string, note: RequestNote]> {
+export class RequestRecords implements Iterable<readonly [request: string, note: RequestRecord]> {
   readonly #parts: readonly Part[]
   /** What ends by then is not there any more. */
   readonly #nowMs: number
@@ -41,7 +41,7 @@ export class Notes implements Iterable<readonly [request: string, note: RequestN
   }
 
   /** These and one more, in the place of what the request had before. */
-  with(request: string, note: RequestNote): Notes {
+  with(request: string, note: RequestRecord): RequestRecords {
     const parts = [...this.#parts]
     let last: Part = { notes: new Map([[request, note]]), endMs: note.endMs }
     for (let before = parts.at(-1); before !== undefined; before = parts.at(-1)) {
@@ -50,18 +50,18 @@ export class Notes implements Iterable<readonly [request: string, note: RequestN
       // What is due may go where no older part has a note of the same request, which it hides.
       last = together([before, last], parts.length === 0 ? this.#nowMs : -Infinity)
     }
-    return new Notes([...parts, last], this.#nowMs)
+    return new RequestRecords([...parts, last], this.#nowMs)
   }
 
   /** These without what is due. */
-  at(nowMs: number): Notes {
+  at(nowMs: number): RequestRecords {
     if (nowMs <= this.#nowMs) return this
     // A newer part may hide notes of an older one, and goes after it.
     const kept = this.#parts.findIndex(({ endMs }) => endMs > nowMs)
-    return new Notes(kept < 0 ? [] : this.#parts.slice(kept), nowMs)
+    return new RequestRecords(kept < 0 ? [] : this.#parts.slice(kept), nowMs)
   }
 
-  *[Symbol.iterator](): Iterator<readonly [string, RequestNote]> {
+  *[Symbol.iterator](): Iterator<readonly [string, RequestRecord]> {
     const seen = new Set<string>()
     for (const { notes } of [...this.#parts].reverse())
       for (const [request, note] of notes) {
@@ -73,7 +73,7 @@ export class Notes implements Iterable<readonly [request: string, note: RequestN
 
 /** Two parts in one, the older first, without what is due. */
 function together([older, newer]: readonly [Part, Part], nowMs: number): Part {
-  const notes = new Map<string, RequestNote>()
+  const notes = new Map<string, RequestRecord>()
   for (const [request, note] of older.notes)
     if (note.endMs > nowMs && !newer.notes.has(request)) notes.set(request, note)
   for (const [request, note] of newer.notes) if (note.endMs > nowMs) notes.set(request, note)

@@ -9,7 +9,14 @@
  * It is advisory: it can only turn a grant into a refusal, so mutual exclusion never depends on it.
  */
 import type { ReservationReplies, ReservationSet, Reservable, ReservedReply } from '../operations.js'
-import { at, unchanged, type KeyState, type Reservation, type Step, type Wake } from './state.js'
+import {
+  withoutExpired,
+  withoutWake,
+  type KeyState,
+  type Reservation,
+  type Transition,
+  type WakeMessage,
+} from './state.js'
 
 /** The reply to a request that is held back. */
 export const RESERVED: ReservedReply = { outcome: 'reserved' }
@@ -19,7 +26,7 @@ const MARGIN_MS = 300
 /** From this wait on, a reservation may be refreshed only once a second, and needs a wider margin. */
 const LONG_WAIT_MS = 6_000
 const LONG_MARGIN_MS = 1_300
-const WAKE: Wake = { hint: 'one', payload: '0' }
+const WAKE: WakeMessage = { hint: 'one', payload: '0' }
 
 /** What a grant would leave for the waiter that has the reservation. */
 export interface Availability {
@@ -63,16 +70,16 @@ export function reserve(
   before: KeyState,
   { id, waitedMs, permits, ttlMs }: ReservationSet,
   nowMs: number,
-): Step<ReservationReplies['reservation.set']> {
-  const state = at(before, nowMs)
+): Transition<ReservationReplies['reservation.set']> {
+  const state = withoutExpired(before, nowMs)
   const current = state.reservation
   const ours = current?.id === id
   if (ttlMs === 0) {
-    if (!ours) return unchanged(state, { outcome: 'ended' })
+    if (!ours) return withoutWake(state, { outcome: 'ended' })
     return { state: { ...state, reservation: undefined }, reply: { outcome: 'ended' }, wake: WAKE }
   }
   if (current !== undefined && !ours && !replaces({ waitedMs, permits }, current))
-    return unchanged(state, { outcome: 'theirs' })
+    return withoutWake(state, { outcome: 'theirs' })
   const weaker = current !== undefined && (waitedMs < current.waitedMs || permits < current.permits)
   return {
     state: { ...state, reservation: { id, waitedMs, permits, endMs: nowMs + ttlMs } },

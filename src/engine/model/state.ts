@@ -1,8 +1,8 @@
-import type { Notes } from './request-records.js'
+import type { RequestRecords } from './request-records.js'
 
 /** What is stored under one name: the state that the pure models work on. */
 export interface KeyState {
-  readonly value: LockValue | MutexValue | CountValue | ForeignValue | ReadWriteValue | undefined
+  readonly value: LockValue | MutexValue | CountValue | UnrelatedValue | ReadWriteValue | undefined
   /** When the key expires; `Infinity` for a key without TTL. Meaningless without a value. */
   readonly expiresAtMs: number
   /** Ended owners whose late acquires are refused, with the end of each tombstone. */
@@ -14,9 +14,9 @@ export interface KeyState {
   /** The queue of a fair lock: two keys of its own, without a TTL. */
   readonly fair?: FairQueue
   /** What became of requests to a number that knows no owners: a key each, with a TTL. */
-  readonly requests?: Notes
+  readonly requests?: RequestRecords
   /** Which round of a latch it is: a key of its own, with a TTL. */
-  readonly round?: Round | undefined
+  readonly round?: LatchRound | undefined
   /** Permits that are out, id → expiry in epoch milliseconds: a key of its own beside their number. */
   readonly permits?: ReadonlyMap<string, number>
   /** The claim of an overtaken waiter: a key of its own, with a TTL. */
@@ -34,7 +34,7 @@ export interface Reservation {
 }
 
 /** Which round of a latch it is, as far as that is known, and until when. */
-export interface Round {
+export interface LatchRound {
   /** Of the request that began it, or ended the one before. */
   readonly id: string | undefined
   /** How many count-downs were taken back in it. */
@@ -78,13 +78,13 @@ export interface ReadWriteValue {
 }
 
 /** Somebody's data. In a hash owners can be looked for all the same; any other type stops every operation at once. */
-export interface ForeignValue {
+export interface UnrelatedValue {
   readonly kind: 'foreign'
   readonly hash: boolean
 }
 
 /** A message to waiters: whom it wakes, and the waiter's owner where each has a channel of its own. */
-export interface Wake {
+export interface WakeMessage {
   readonly hint: 'one' | 'all'
   /** What the message says, where that is not the hint alone. */
   readonly payload?: string
@@ -92,10 +92,10 @@ export interface Wake {
 }
 
 /** The outcome of one operation: the next state, the reply, and the message to waiters; `true`: wake one. */
-export interface Step<Reply> {
+export interface Transition<Reply> {
   readonly state: KeyState
   readonly reply: Reply
-  readonly wake: boolean | Wake
+  readonly wake: boolean | WakeMessage
 }
 
 /** Nothing stored. */
@@ -112,7 +112,7 @@ export function isEmpty(state: KeyState): boolean {
 }
 
 /** The state with everything that is due removed: a key lives while `now < expiresAtMs`. */
-export function at(stored: KeyState, nowMs: number): KeyState {
+export function withoutExpired(stored: KeyState, nowMs: number): KeyState {
   const state = withLiveReservation(stored, nowMs)
   const expired = state.value !== undefined && state.expiresAtMs <= nowMs
   const tombstones = state.tombstones
@@ -148,7 +148,7 @@ function anyDue(ends: ReadonlyMap<string, number>, nowMs: number): boolean {
 }
 
 /** Whether other data than a hash is under the name, in which no owner can be looked for. */
-export function isNoHash({ value }: KeyState): boolean {
+export function isNonHash({ value }: KeyState): boolean {
   switch (value?.kind) {
     case undefined:
     case 'lock':
@@ -162,25 +162,25 @@ export function isNoHash({ value }: KeyState): boolean {
 }
 
 /** A step that changes nothing. */
-export function unchanged<Reply>(state: KeyState, reply: Reply): Step<Reply> {
+export function withoutWake<Reply>(state: KeyState, reply: Reply): Transition<Reply> {
   return { state, reply, wake: false }
 }
 
 /** The state with a TTL of at least `ttlMs`: never shortened. */
-export function raised(state: KeyState, ttlMs: number, nowMs: number): KeyState {
+export function withMinTtl(state: KeyState, ttlMs: number, nowMs: number): KeyState {
   const wantedMs = nowMs + ttlMs
   const endless = state.expiresAtMs === Infinity
   return endless || state.expiresAtMs < wantedMs ? { ...state, expiresAtMs: wantedMs } : state
 }
 
-/** The state with a tombstone for an owner; `entombMs` 0 leaves it as it is. */
-export function entombed(
+/** The state with a tombstone for an owner; `tombstoneMs` 0 leaves it as it is. */
+export function withTombstone(
   state: KeyState,
-  { owner, entombMs }: { readonly owner: string; readonly entombMs: number },
+  { owner, tombstoneMs }: { readonly owner: string; readonly tombstoneMs: number },
   nowMs: number,
 ): KeyState {
-  if (entombMs === 0) return state
-  return { ...state, tombstones: new Map(state.tombstones).set(owner, nowMs + entombMs) }
+  if (tombstoneMs === 0) return state
+  return { ...state, tombstones: new Map(state.tombstones).set(owner, nowMs + tombstoneMs) }
 }
 
 /** The remaining TTL as Redis tells it: -1 for a key without one. */
@@ -189,11 +189,11 @@ export function ttlOf(state: KeyState, nowMs: number): number {
 }
 
 /** The state without a value. */
-export function freed(state: KeyState): KeyState {
+export function withoutValue(state: KeyState): KeyState {
   return { ...state, value: undefined, expiresAtMs: Infinity }
 }
 
 /** What stands for an ended owner while the rest of its minimum hold lasts. No renewal names it. */
-export function restOf(owner: string): string {
+export function minHoldOwnerOf(owner: string): string {
   return `${owner}:0`
 }

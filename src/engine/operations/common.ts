@@ -1,14 +1,14 @@
 /** The operations and replies that several families share. */
 
 /** Ends an owner, whatever its count. */
-export interface Release<Op extends string> {
+export interface ReleaseRequest<Op extends string> {
   readonly op: Op
   readonly name: string
   readonly owner: string
   /** Instead of freeing at once, let the key expire after this time; 0: free at once. */
   readonly keepMs: number
   /** Leave a tombstone for this time, so that late copies of the owner's acquire are refused; 0: none. */
-  readonly entombMs: number
+  readonly tombstoneMs: number
 }
 
 /** A request that a reservation can hold back. */
@@ -23,7 +23,7 @@ export interface ReservedReply {
 }
 
 /** Hands an object from an owner that ends to another one, for a time of its own. */
-export interface Pass<Op extends string> extends Reservable {
+export interface PassRequest<Op extends string> extends Reservable {
   readonly op: Op
   readonly name: string
   /** The owner that holds the object now. */
@@ -34,33 +34,33 @@ export interface Pass<Op extends string> extends Reservable {
 }
 
 /** One owner of one object. */
-export interface HeldName {
+export interface HoldId {
   readonly name: string
   readonly owner: string
 }
 
 /** Raises the TTL of many holds to at least `ttlMs`. */
-export interface Renew<Op extends string> {
+export interface RenewRequest<Op extends string> {
   readonly op: Op
   readonly ttlMs: number
-  readonly holds: readonly HeldName[]
+  readonly holds: readonly HoldId[]
 }
 
 /** Reads the holders. */
-export interface Inspect<Op extends string> {
+export interface InspectRequest<Op extends string> {
   readonly op: Op
   readonly name: string
 }
 
 /** Takes the lock away from the owners that were seen, and from nobody else. */
-export interface Force<Op extends string> {
+export interface ForceRequest<Op extends string> {
   readonly op: Op
   readonly name: string
   readonly owners: readonly string[]
 }
 
 /** Another kind of value, or somebody's data, is under the name; nothing was changed. */
-export interface ForeignReply {
+export interface WrongTypeReply {
   readonly outcome: 'foreign'
   /** What the name holds, in the terms of a store that has no keys. */
   readonly found?: string | undefined
@@ -88,7 +88,7 @@ export interface QueuedReply {
 export interface GrantedReply {
   readonly outcome: 'granted'
   /** The TTL that the engine gave, if it differs from the one requested. */
-  readonly givenMs?: number
+  readonly grantedTtlMs?: number
 }
 
 /** What an acquire answers. */
@@ -102,7 +102,7 @@ export type AcquireReply =
   | { readonly outcome: 'lost' }
   /** A tombstone lies there: this owner was ended before. */
   | { readonly outcome: 'dead' }
-  | ForeignReply
+  | WrongTypeReply
 
 /** What handing on answers. */
 export type PassReply =
@@ -115,11 +115,11 @@ export type PassReply =
   /** The next owner was ended before. */
   | { readonly outcome: 'dead' }
   | ReservedReply
-  | ForeignReply
+  | WrongTypeReply
 
 /** What leaving one of several holds answers. */
 export type LeaveReply =
-  { readonly outcome: 'kept' } | { readonly outcome: 'gone' } | { readonly outcome: 'taken' } | ForeignReply
+  { readonly outcome: 'kept' } | { readonly outcome: 'gone' } | { readonly outcome: 'taken' } | WrongTypeReply
 
 /** What ending an owner answers. */
 export type ReleaseReply =
@@ -130,7 +130,7 @@ export type ReleaseReply =
   | { readonly outcome: 'gone' }
   /** The owner was not there, but somebody else is. */
   | { readonly outcome: 'taken' }
-  | ForeignReply
+  | WrongTypeReply
 
 /** What became of one hold in a renewal. */
 export type RenewResult = 'renewed' | 'gone' | 'taken'
@@ -140,18 +140,18 @@ export interface RenewReply {
   /** `deferred`: the hold would have delayed the others and was not renewed. Only for one of several holds. */
   readonly results: readonly (RenewResult | 'deferred')[]
   /** The TTL that the engine gave, if it differs from the one requested. */
-  readonly givenMs?: number
+  readonly grantedTtlMs?: number
 }
 
 /** What a look at the holders answers. */
 export type InspectReply =
   | { readonly outcome: 'free' }
   | { readonly outcome: 'held'; readonly ttlMs: number; readonly holders: ReadonlyMap<string, number> }
-  | ForeignReply
+  | WrongTypeReply
 
 /** What a forced release answers. */
 export type ForceReply =
   | { readonly outcome: 'freed' }
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'none' }
-  | ForeignReply
+  | WrongTypeReply

@@ -2,7 +2,7 @@
  * The fair lock: the re-entrant lock with a queue of its waiters beside it. Entering once more, leaving, renewing and
  * looking are the lock's. Its deadlines are wall-clock time, which the engine adds.
  */
-import type { AcquireReply, Force, ForceReply, Release, ReleaseReply } from './common.js'
+import type { AcquireReply, ForceRequest, ForceReply, ReleaseRequest, ReleaseReply } from './common.js'
 
 /** Takes a fair lock for a new owner, or puts it into the queue, or repeats either. */
 export interface FairAcquire {
@@ -15,9 +15,9 @@ export interface FairAcquire {
   /** Stand in the queue if the lock cannot be had at once. */
   readonly join: boolean
   /** The owner has had a place. If nobody is in the queue any more, it was lost, and all who stood there are told. */
-  readonly placed: boolean
+  readonly wasQueued: boolean
   /** Waiters look by themselves after this time at the latest: a new head that should look earlier is told. */
-  readonly lookMs: number
+  readonly pollMs: number
 }
 
 /** Ends an owner that was handed to nobody, with what it may have: its place in the queue, or the lock itself. */
@@ -27,8 +27,8 @@ export interface FairAbandon {
   readonly owner: string
   /** How long its acquires wanted its place to be kept. */
   readonly waitMs: number
-  readonly entombMs: number
-  readonly lookMs: number
+  readonly tombstoneMs: number
+  readonly pollMs: number
 }
 
 /**
@@ -59,7 +59,7 @@ export type FairSkipReply =
 
 /** The operations of the fair lock that are not the lock's. */
 export type FairOperation =
-  FairAcquire | FairAbandon | FairSkip | Release<'fair.release'> | Force<'fair.force'>
+  FairAcquire | FairAbandon | FairSkip | ReleaseRequest<'fair.release'> | ForceRequest<'fair.force'>
 
 /** The reply to each {@link FairOperation}. */
 export interface FairReplies {

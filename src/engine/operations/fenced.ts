@@ -1,5 +1,5 @@
 /** The fenced lock: the re-entrant lock, with a token that grows with every grant. Everything but the acquire is the lock's. */
-import type { AcquireReply, GrantedReply, Pass, PassReply, Reservable } from './common.js'
+import type { AcquireReply, GrantedReply, PassRequest, PassReply, Reservable } from './common.js'
 
 /** Takes a fenced lock: `count` 1 for a new owner, k + 1 for one that holds it k times. */
 export interface FencedAcquire extends Reservable {
@@ -46,7 +46,7 @@ export type FencedPassReply = Exclude<PassReply, GrantedReply> | FencedGrantedRe
 export type FencedTokenReply = { readonly outcome: 'known'; readonly token: number } | BadTokenReply
 
 /** The operations of the fenced lock that are not the lock's. */
-export type FencedOperation = FencedAcquire | Pass<'fenced.pass'> | FencedToken | FencedRaise
+export type FencedOperation = FencedAcquire | PassRequest<'fenced.pass'> | FencedToken | FencedRaise
 
 /** The reply to each {@link FencedOperation}. */
 export interface FencedReplies {

@@ -1,22 +1,22 @@
 /** The count-down latch, a bare number like the semaphore's; missing and zero are the same: open. */
-import type { ForeignReply } from './common.js'
-import type { CountReply, DeadReply, Requested, SetReply } from './semaphore.js'
+import type { WrongTypeReply } from './common.js'
+import type { CountReply, AlreadyEndedReply, IdempotentOperation, SetReply } from './semaphore.js'
 
 /** Sets the count of a latch that is open. */
-export interface LatchSet extends Requested<'latch.set'> {
+export interface LatchSet extends IdempotentOperation<'latch.set'> {
   readonly count: number
   /** The TTL of the latch; 0 for none. */
   readonly ttlMs: number
 }
 
 /** Lowers the count by one; at zero the latch is gone, and open. */
-export type LatchCountDown = Requested<'latch.countDown'>
+export type LatchCountDown = IdempotentOperation<'latch.countDown'>
 
 /** Takes a count-down back, unless it opened the latch or the round is over, and refuses its late copies. */
-export type LatchCancel = Requested<'latch.cancel'>
+export type LatchCancel = IdempotentOperation<'latch.cancel'>
 
 /** Removes the latch, which opens it. */
-export type LatchDelete = Requested<'latch.delete'>
+export type LatchDelete = IdempotentOperation<'latch.delete'>
 
 /** Reads the count. */
 export interface LatchInspect {
@@ -32,19 +32,20 @@ export type LatchCountDownReply =
   | { readonly outcome: 'counted'; readonly left: number }
   /** Zero was reached, but the message to the waiters was refused; they find out by polling. */
   | { readonly outcome: 'unannounced' }
-  | DeadReply
-  | ForeignReply
+  | AlreadyEndedReply
+  | WrongTypeReply
 
 /** What taking a count-down back answers. */
-export type LatchCancelReply = { readonly outcome: 'undone' } | { readonly outcome: 'marked' } | ForeignReply
+export type LatchCancelReply =
+  { readonly outcome: 'undone' } | { readonly outcome: 'marked' } | WrongTypeReply
 
 /** What removing answers. */
 export type LatchDeleteReply =
   | { readonly outcome: 'deleted' }
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'missing' }
-  | DeadReply
-  | ForeignReply
+  | AlreadyEndedReply
+  | WrongTypeReply
 
 /** The reply to each {@link LatchOperation}. */
 export interface LatchReplies {

@@ -1,13 +1,13 @@
 /** What somebody sees who looks at a store from outside. */
 
 /** Looks whether there is a lock under a name, and who has it. */
-export interface SurveyLook {
-  readonly op: 'survey.look'
+export interface DescribeLock {
+  readonly op: 'list.describe'
   readonly name: string
 }
 
 /** A lock that is held. */
-export interface SurveyedLock {
+export interface LockDescription {
   readonly outcome: 'held'
   /** The type as far as the data show it. Fenced and spin locks appear as `lock`, and so does a fair lock without waiters. */
   readonly type: 'lock' | 'fair' | 'read' | 'write' | 'mutex' | 'permits'
@@ -20,12 +20,12 @@ export interface SurveyedLock {
 }
 
 /** What `survey.look` answers; `none`: no lock is held there. */
-export type SurveyReply = SurveyedLock | { readonly outcome: 'none' }
+export type DescribeLockReply = LockDescription | { readonly outcome: 'none' }
 
 /** The operations of looking. */
-export type SurveyOperation = SurveyLook
+export type ListLocksOperation = DescribeLock
 
-/** The reply to each {@link SurveyOperation}. */
-export interface SurveyReplies {
-  'survey.look': SurveyReply
+/** The reply to each {@link ListLocksOperation}. */
+export interface ListLocksReplies {
+  'list.describe': DescribeLockReply
 }

@@ -1,16 +1,16 @@
 /** The re-entrant lock. */
 import type {
   AcquireReply,
-  Force,
+  ForceRequest,
   ForceReply,
-  Inspect,
+  InspectRequest,
   InspectReply,
   LeaveReply,
-  Pass,
+  PassRequest,
   PassReply,
-  Release,
+  ReleaseRequest,
   ReleaseReply,
-  Renew,
+  RenewRequest,
   RenewReply,
   Reservable,
 } from './common.js'
@@ -25,7 +25,7 @@ export interface LockAcquire extends Reservable {
 }
 
 /** Lowers an owner's hold count to `count` (at least 1). */
-export interface Leave<Op extends string> {
+export interface LeaveRequest<Op extends string> {
   readonly op: Op
   readonly name: string
   readonly owner: string
@@ -35,12 +35,12 @@ export interface Leave<Op extends string> {
 /** The operations of the re-entrant lock. */
 export type LockOperation =
   | LockAcquire
-  | Leave<'lock.leave'>
-  | Pass<'lock.pass'>
-  | Release<'lock.release'>
-  | Renew<'lock.renew'>
-  | Inspect<'lock.inspect'>
-  | Force<'lock.force'>
+  | LeaveRequest<'lock.leave'>
+  | PassRequest<'lock.pass'>
+  | ReleaseRequest<'lock.release'>
+  | RenewRequest<'lock.renew'>
+  | InspectRequest<'lock.inspect'>
+  | ForceRequest<'lock.force'>
 
 /** The reply to each {@link LockOperation}. */
 export interface LockReplies {

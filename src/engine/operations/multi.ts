@@ -1,5 +1,5 @@
 /** Several re-entrant locks at once, where all of their keys share a slot. */
-import type { ForeignReply, GrantedReply, ReleaseReply, Reservable, ReservedReply } from './common.js'
+import type { WrongTypeReply, GrantedReply, ReleaseReply, Reservable, ReservedReply } from './common.js'
 
 /** Takes all of the locks for a new owner, or none. */
 export interface MultiAcquire extends Reservable {
@@ -15,7 +15,7 @@ export interface MultiRelease {
   readonly names: readonly string[]
   readonly owner: string
   /** Leave a tombstone for this time beside each lock; 0: none. */
-  readonly entombMs: number
+  readonly tombstoneMs: number
 }
 
 /** The operations on several re-entrant locks. */
@@ -31,7 +31,7 @@ export type MultiAcquireReply =
   /** A longer waiter has reserved the lock at this place. */
   | (ReservedReply & { readonly index: number })
   /** Another kind of value, or somebody's data, is under the name at this place. */
-  | (ForeignReply & { readonly index: number })
+  | (WrongTypeReply & { readonly index: number })
 
 /** What ending one owner of several locks answers, in the order of the names. */
 export interface MultiReleaseReply {

@@ -1,13 +1,13 @@
 /** The plain lock. */
 import type {
   AcquireReply,
-  Force,
+  ForceRequest,
   ForceReply,
-  Inspect,
+  InspectRequest,
   InspectReply,
-  Release,
+  ReleaseRequest,
   ReleaseReply,
-  Renew,
+  RenewRequest,
   RenewReply,
   Reservable,
 } from './common.js'
@@ -23,10 +23,10 @@ export interface MutexAcquire extends Reservable {
 /** The operations of the plain lock. */
 export type MutexOperation =
   | MutexAcquire
-  | Release<'mutex.release'>
-  | Renew<'mutex.renew'>
-  | Inspect<'mutex.inspect'>
-  | Force<'mutex.force'>
+  | ReleaseRequest<'mutex.release'>
+  | RenewRequest<'mutex.renew'>
+  | InspectRequest<'mutex.inspect'>
+  | ForceRequest<'mutex.force'>
 
 /** The reply to each {@link MutexOperation}. */
 export interface MutexReplies {

@@ -4,11 +4,11 @@
  * clock and the server's, and what has expired is judged by the earlier of the two.
  */
 import type {
-  ForeignReply,
+  WrongTypeReply,
   GrantedReply,
-  Release,
+  ReleaseRequest,
   ReleaseReply,
-  Renew,
+  RenewRequest,
   RenewReply,
   Reservable,
   ReservedReply,
@@ -25,8 +25,8 @@ export interface PermitsAcquire extends Reservable {
 }
 
 /** Gives permits back by their ids, whoever took them. */
-export interface PermitsGive {
-  readonly op: 'permits.give'
+export interface PermitsReleaseByIds {
+  readonly op: 'permits.releaseByIds'
   readonly name: string
   readonly ids: readonly string[]
   /** True: nothing happens unless all are out. False: those that are out are given back. */
@@ -43,8 +43,8 @@ export interface PermitsUpdate {
 }
 
 /** Asks how long a permit is still out. */
-export interface PermitsRest {
-  readonly op: 'permits.rest'
+export interface PermitsTtl {
+  readonly op: 'permits.ttl'
   readonly name: string
   readonly id: string
 }
@@ -94,27 +94,28 @@ export type PermitsAcquireReply =
   | { readonly outcome: 'dead' }
   /** Nobody has said how many permits there are. */
   | { readonly outcome: 'uninitialised' }
-  | ForeignReply
+  | WrongTypeReply
 
 /** What giving back by ids answers. */
-export type PermitsGiveReply =
+export type PermitsReleaseByIdsReply =
   | { readonly outcome: 'released'; readonly number: number }
   | { readonly outcome: 'unannounced'; readonly number: number }
   | { readonly outcome: 'none' }
-  | ForeignReply
+  | WrongTypeReply
 
 /** What a change of a permit's expiry answers. */
-export type PermitsUpdateReply = { readonly outcome: 'updated' } | { readonly outcome: 'gone' } | ForeignReply
+export type PermitsUpdateReply =
+  { readonly outcome: 'updated' } | { readonly outcome: 'gone' } | WrongTypeReply
 
 /** How long a permit is still out; `Infinity`: it never expires. */
-export type PermitsRestReply =
-  { readonly outcome: 'held'; readonly ttlMs: number } | { readonly outcome: 'gone' } | ForeignReply
+export type PermitsTtlReply =
+  { readonly outcome: 'held'; readonly ttlMs: number } | { readonly outcome: 'gone' } | WrongTypeReply
 
 /** What counting answers. Expired permits count as available, even if nobody has taken them back yet. */
 export type PermitsCountReply =
   | { readonly outcome: 'counted'; readonly available: number; readonly acquired: number }
   | { readonly outcome: 'uninitialised'; readonly acquired: number }
-  | ForeignReply
+  | WrongTypeReply
 
 /** What setting the number of permits answers. */
 export type PermitsSetReply =
@@ -122,7 +123,7 @@ export type PermitsSetReply =
   | { readonly outcome: 'unannounced' }
   /** There is a number already. */
   | { readonly outcome: 'exists' }
-  | ForeignReply
+  | WrongTypeReply
 
 /** What changing the number answers. */
 export type PermitsAddReply =
@@ -133,11 +134,11 @@ export type PermitsAddReply =
 /** The operations of the semaphore with leases. */
 export type PermitsOperation =
   | PermitsAcquire
-  | Release<'permits.release'>
-  | Renew<'permits.renew'>
-  | PermitsGive
+  | ReleaseRequest<'permits.release'>
+  | RenewRequest<'permits.renew'>
+  | PermitsReleaseByIds
   | PermitsUpdate
-  | PermitsRest
+  | PermitsTtl
   | PermitsCount
   | PermitsSet<'permits.set'>
   | PermitsSet<'permits.try-set'>
@@ -148,9 +149,9 @@ export interface PermitsReplies {
   'permits.acquire': PermitsAcquireReply
   'permits.release': ReleaseReply
   'permits.renew': RenewReply
-  'permits.give': PermitsGiveReply
+  'permits.releaseByIds': PermitsReleaseByIdsReply
   'permits.update': PermitsUpdateReply
-  'permits.rest': PermitsRestReply
+  'permits.ttl': PermitsTtlReply
   'permits.count': PermitsCountReply
   'permits.set': PermitsSetReply
   'permits.try-set': PermitsSetReply

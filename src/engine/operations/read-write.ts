@@ -1,18 +1,18 @@
 /** The read/write lock: one object with two sides, each of which is asked for by itself. */
 import type {
   AcquireReply,
-  Force,
+  ForceRequest,
   ForceReply,
-  Inspect,
+  InspectRequest,
   InspectReply,
   LeaveReply,
-  Release,
+  ReleaseRequest,
   ReleaseReply,
-  Renew,
+  RenewRequest,
   RenewReply,
   Reservable,
 } from './common.js'
-import type { Leave } from './lock.js'
+import type { LeaveRequest } from './lock.js'
 
 /** Takes the lock for reading: `count` 1 for a new owner, k + 1 for one that holds it k times. */
 export interface ReadAcquire extends Reservable {
@@ -22,7 +22,7 @@ export interface ReadAcquire extends Reservable {
   /** The owner that may hold the lock for writing and lets this reader in beside itself; empty: none. */
   readonly writer: string
   /** The caller reads already, so that it must not wait for a writer that waits for it. Left out where nobody keeps an order. */
-  readonly reads?: true
+  readonly alreadyReading?: true
   readonly count: number
   readonly leaseMs: number
 }
@@ -39,17 +39,17 @@ export interface WriteAcquire extends Reservable {
 /** The operations of the read/write lock. Owners are those of the leases, without what marks a writer in Redis. */
 export type ReadWriteOperation =
   | ReadAcquire
-  | Leave<'read.leave'>
-  | Release<'read.release'>
-  | Renew<'read.renew'>
-  | Inspect<'read.inspect'>
-  | Force<'read.force'>
+  | LeaveRequest<'read.leave'>
+  | ReleaseRequest<'read.release'>
+  | RenewRequest<'read.renew'>
+  | InspectRequest<'read.inspect'>
+  | ForceRequest<'read.force'>
   | WriteAcquire
-  | Leave<'write.leave'>
-  | Release<'write.release'>
-  | Renew<'write.renew'>
-  | Inspect<'write.inspect'>
-  | Force<'write.force'>
+  | LeaveRequest<'write.leave'>
+  | ReleaseRequest<'write.release'>
+  | RenewRequest<'write.renew'>
+  | InspectRequest<'write.inspect'>
+  | ForceRequest<'write.force'>
 
 /** The reply to each {@link ReadWriteOperation}. */
 export interface ReadWriteReplies {

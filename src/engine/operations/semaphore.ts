@@ -2,10 +2,10 @@
  * The semaphore, a bare number of free permits. It knows no owners, so every operation that changes it names a
  * request, and what became of the request is noted beside the number: a repeated copy answers the same.
  */
-import type { ForeignReply, Reservable, ReservedReply } from './common.js'
+import type { WrongTypeReply, Reservable, ReservedReply } from './common.js'
 
 /** What the operations that change a number have in common. */
-export interface Requested<Op extends string> {
+export interface IdempotentOperation<Op extends string> {
   readonly op: Op
   readonly name: string
   /** The id of the request, which is never used for another one. */
@@ -15,40 +15,40 @@ export interface Requested<Op extends string> {
 }
 
 /** Takes permits. */
-export interface SemaphoreAcquire extends Requested<'semaphore.acquire'>, Reservable {
+export interface SemaphoreAcquire extends IdempotentOperation<'semaphore.acquire'>, Reservable {
   readonly permits: number
   /** The value that a missing number starts with; -1 leaves it missing. */
   readonly initial: number
 }
 
 /** Ends an acquire or another change: gives back what it took, once, and refuses its late copies. */
-export interface SemaphoreEnd extends Requested<'semaphore.end'> {
+export interface SemaphoreEnd extends IdempotentOperation<'semaphore.end'> {
   /** How many permits it surely took; 0: as many as its note says, none if there is no note. */
   readonly permits: number
 }
 
 /** Adds permits, or takes some off whether they are there or not. */
-export interface SemaphoreAdd extends Requested<'semaphore.add'> {
+export interface SemaphoreAdd extends IdempotentOperation<'semaphore.add'> {
   readonly permits: number
   /** The value that a missing number starts with; -1 leaves it missing. */
   readonly initial: number
 }
 
 /** Takes all permits that are free. */
-export interface SemaphoreDrain extends Requested<'semaphore.drain'> {
+export interface SemaphoreDrain extends IdempotentOperation<'semaphore.drain'> {
   /** The value that a missing number starts with; 0 leaves it missing. */
   readonly initial: number
 }
 
 /** Sets the number where it is missing. */
-export interface SemaphoreSet extends Requested<'semaphore.set'> {
+export interface SemaphoreSet extends IdempotentOperation<'semaphore.set'> {
   readonly permits: number
   /** The TTL of the number; 0 for none. */
   readonly ttlMs: number
 }
 
 /** Removes the number. */
-export type SemaphoreDelete = Requested<'semaphore.delete'>
+export type SemaphoreDelete = IdempotentOperation<'semaphore.delete'>
 
 /** Reads the number. */
 export interface SemaphoreInspect {
@@ -67,7 +67,7 @@ export type SemaphoreOperation =
   | SemaphoreInspect
 
 /** This request was ended before. */
-export interface DeadReply {
+export interface AlreadyEndedReply {
   readonly outcome: 'dead'
 }
 
@@ -78,8 +78,8 @@ export type SemaphoreAcquireReply =
   | ReservedReply
   /** The number is missing, and the caller knows no initial one. */
   | { readonly outcome: 'uninitialised' }
-  | DeadReply
-  | ForeignReply
+  | AlreadyEndedReply
+  | WrongTypeReply
 
 /** What ending a request answers. */
 export type SemaphoreEndReply =
@@ -90,7 +90,7 @@ export type SemaphoreEndReply =
   | { readonly outcome: 'gone' }
   /** The request had taken nothing, and its late copies will be refused. */
   | { readonly outcome: 'marked' }
-  | ForeignReply
+  | WrongTypeReply
 
 /** What adding answers. */
 export type SemaphoreAddReply =
@@ -99,12 +99,12 @@ export type SemaphoreAddReply =
   | { readonly outcome: 'missing' }
   /** The number would leave the whole numbers that a double holds exactly. */
   | { readonly outcome: 'overflow' }
-  | DeadReply
-  | ForeignReply
+  | AlreadyEndedReply
+  | WrongTypeReply
 
 /** What draining answers. */
 export type SemaphoreDrainReply =
-  { readonly outcome: 'drained'; readonly permits: number } | DeadReply | ForeignReply
+  { readonly outcome: 'drained'; readonly permits: number } | AlreadyEndedReply | WrongTypeReply
 
 /** What setting answers. */
 export type SetReply =
@@ -112,8 +112,8 @@ export type SetReply =
   | { readonly outcome: 'unannounced' }
   /** The number existed already and was not changed. */
   | { readonly outcome: 'kept' }
-  | DeadReply
-  | ForeignReply
+  | AlreadyEndedReply
+  | WrongTypeReply
 
 /** What removing the number answers. */
 export type SemaphoreDeleteReply =
@@ -121,12 +121,12 @@ export type SemaphoreDeleteReply =
   | { readonly outcome: 'unannounced' }
   /** The number did not exist. */
   | { readonly outcome: 'missing' }
-  | DeadReply
-  | ForeignReply
+  | AlreadyEndedReply
+  | WrongTypeReply
 
 /** What a look at a number answers. */
 export type CountReply =
-  { readonly outcome: 'counted'; readonly count: number } | { readonly outcome: 'missing' } | ForeignReply
+  { readonly outcome: 'counted'; readonly count: number } | { readonly outcome: 'missing' } | WrongTypeReply
 
 /** The reply to each {@link SemaphoreOperation}. */
 export interface SemaphoreReplies {

@@ -1,8 +1,8 @@
 /** The spin lock: the re-entrant lock, whose end nobody is told of. All other operations are the lock's. */
-import type { Force, ForceReply, Release, ReleaseReply } from './common.js'
+import type { ForceRequest, ForceReply, ReleaseRequest, ReleaseReply } from './common.js'
 
 /** The operations of the spin lock that are not the lock's. */
-export type SpinOperation = Release<'spin.release'> | Force<'spin.force'>
+export type SpinOperation = ReleaseRequest<'spin.release'> | ForceRequest<'spin.force'>
 
 /** The reply to each {@link SpinOperation}. */
 export interface SpinReplies {

@@ -1,21 +1,21 @@
 /** Watching data: keys of any type, whoever writes them. */
 
 /** Asks whether the engine tells of writes. */
-export interface WatchNotices {
-  readonly op: 'watch.notices'
+export interface WatchNotifications {
+  readonly op: 'watch.notifications'
 }
 
 /**
  * Which writes the engine notifies of: `all` writes and expiries, `some` kinds, or `none`. It is `unknown` if the
  * server does not say.
  */
-export interface WatchNoticesReply {
-  readonly notices: 'all' | 'some' | 'unknown' | 'none'
+export interface WatchNotificationsReply {
+  readonly coverage: 'all' | 'some' | 'unknown' | 'none'
 }
 
 /** Looks at keys. */
-export interface WatchLook {
-  readonly op: 'watch.look'
+export interface WatchSnapshot {
+  readonly op: 'watch.snapshot'
   /** The keys must all have the same `Engine.batchKey`. */
   readonly keys: readonly string[]
   /** Values up to this size are read whole. */
@@ -23,11 +23,11 @@ export interface WatchLook {
 }
 
 /** A key at one moment. */
-export interface Look {
+export interface KeySnapshot {
   /** The type; undefined: there is no such key. */
   readonly type: string | undefined
   /** A fingerprint, which is equal for equal values. */
-  readonly mark: string
+  readonly fingerprint: string
   /** Whether the mark covers the whole value, and not only a sample. */
   readonly exact: boolean
   /** The rest of the key's life; -1: without end. */
@@ -35,8 +35,8 @@ export interface Look {
 }
 
 /** One look for each key in turn; fewer, but at least one, where the values were large: ask again for the rest. */
-export interface WatchLookReply {
-  readonly looks: readonly Look[]
+export interface WatchSnapshotReply {
+  readonly snapshots: readonly KeySnapshot[]
 }
 
 /** Takes a step through all keys. */
@@ -55,46 +55,47 @@ export interface WatchScanReply {
 }
 
 /** Reads what was handled. */
-export interface WatchMarks {
-  readonly op: 'watch.marks'
+export interface WatchReadCheckpoints {
+  readonly op: 'watch.readCheckpoints'
   readonly name: string
 }
 
 /** What was handled: a text for each field. */
-export interface WatchMarksReply {
+export interface WatchReadCheckpointsReply {
   readonly outcome: 'read'
-  readonly marks: ReadonlyMap<string, string>
+  readonly checkpoints: ReadonlyMap<string, string>
 }
 
 /** Notes what was handled. */
-export interface WatchMark {
-  readonly op: 'watch.mark'
+export interface WatchWriteCheckpoints {
+  readonly op: 'watch.writeCheckpoints'
   readonly name: string
   /** How long the notes live from now on, at least. */
   readonly ttlMs: number
   /** Field and text in turn; an empty text removes the field. */
-  readonly notes: readonly string[]
+  readonly entries: readonly string[]
 }
 
 /** What `watch.mark` answers. */
-export interface WatchMarkReply {
+export interface WatchWriteCheckpointsReply {
   readonly outcome: 'marked'
 }
 
 /** There is something else under the key of the notes. */
-export interface WatchForeignReply {
+export interface WatchWrongTypeReply {
   readonly outcome: 'foreign'
   readonly key: string
 }
 
 /** The operations of watching. */
-export type WatchOperation = WatchNotices | WatchLook | WatchScan | WatchMarks | WatchMark
+export type WatchOperation =
+  WatchNotifications | WatchSnapshot | WatchScan | WatchReadCheckpoints | WatchWriteCheckpoints
 
 /** The reply to each {@link WatchOperation}. */
 export interface WatchReplies {
-  'watch.notices': WatchNoticesReply
-  'watch.look': WatchLookReply
+  'watch.notifications': WatchNotificationsReply
+  'watch.snapshot': WatchSnapshotReply
   'watch.scan': WatchScanReply
-  'watch.marks': WatchMarksReply | WatchForeignReply
-  'watch.mark': WatchMarkReply | WatchForeignReply
+  'watch.readCheckpoints': WatchReadCheckpointsReply | WatchWrongTypeReply
+  'watch.writeCheckpoints': WatchWriteCheckpointsReply | WatchWrongTypeReply
 }

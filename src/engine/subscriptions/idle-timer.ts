@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../util/clock.js'
 
 /** What is opened and closed again. */
-export interface Opened {
+export interface IdleResource {
   /** Whether somebody needs it now. */
   inUse(): boolean
   close(): void
@@ -14,15 +14,15 @@ const LONGEST_MS = 60_000
  * Closes what nobody has used for a while. What is opened again soon after that is kept four times as long the next time, so
  * that regular users need not wait for it.
  */
-export class IdleTime {
+export class IdleTimer {
   readonly #clock: Clock
-  readonly #what: Opened
+  readonly #what: IdleResource
   #allowedMs = FIRST_MS
   #usedAtMs = 0
   #closedAtMs = -Infinity
   #timer: Timer | undefined
 
-  constructor(clock: Clock, what: Opened) {
+  constructor(clock: Clock, what: IdleResource) {
     this.#clock = clock
     this.#what = what
   }

@@ -14,7 +14,7 @@ export interface SubscriberEvents {
 export type ChannelKind = 'channel' | 'pattern' | 'shard'
 
 /** A connection of our own that only subscribes. */
-export interface SubscriberPort {
+export interface SubscriberAdapter {
   /**
    * Resolves when the server has confirmed; rejects when it refused (ACL) or the link failed. After a
    * failed link the channel stays wanted until {@link unsubscribe}: the next `onResync` includes it.

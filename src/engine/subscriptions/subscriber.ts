@@ -1,17 +1,17 @@
 import { systemClock, type Timer } from '../../util/clock.js'
 import { isError } from '../../util/errors.js'
 import { backoffMs, withTimeout } from '../../util/timeouts.js'
-import type { ChannelKind, SubscriberEvents, SubscriberPort } from './subscriber-adapter.js'
+import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from './subscriber-adapter.js'
 
 /** What a link tells its subscriber. */
-export interface LinkHandlers {
+export interface SubscriberConnectionHandlers {
   onMessage(channel: string, payload: string, pattern?: string): void
   /** The link is gone, once it was ready. It is not used any more. */
   onDrop(cause: unknown): void
 }
 
 /** One connection for messages, used until it breaks; it neither reconnects nor re-subscribes by itself. */
-export interface SubscriberLink {
+export interface SubscriberConnection {
   /** Settles when the connection is open, or could not be opened. */
   readonly ready: Promise<unknown>
   subscribe(channel: string, kind: ChannelKind): Promise<unknown>
@@ -23,17 +23,17 @@ export interface SubscriberLink {
 }
 
 /** What the errors of its links mean. */
-export interface LinkErrors {
+export interface SubscriberErrors {
   /** The server has answered, and will not have this channel. */
-  refused(error: unknown): boolean
+  isRefusal(error: unknown): boolean
   /** What `subscribe` rejects with. */
-  told(error: unknown): Error
+  wrap(error: unknown): Error
   /** What `subscribe` rejects with after the end. */
   closed(): Error
 }
 
 /** Starts opening a link. */
-export type OpenLink = (handlers: LinkHandlers) => SubscriberLink
+export type OpenSubscriberConnection = (handlers: SubscriberConnectionHandlers) => SubscriberConnection
 
 interface Wanted {
   readonly channel: string
@@ -62,15 +62,15 @@ const SILENT = 'The server does not answer the subscriber'
  *
  * A channel that the server refuses while restoring stays down alone, and is asked for again after each pause.
  */
-export class Subscriber implements SubscriberPort {
-  readonly #openLink: OpenLink
+export class Subscriber implements SubscriberAdapter {
+  readonly #openLink: OpenSubscriberConnection
   readonly #events: SubscriberEvents
-  readonly #errors: LinkErrors
+  readonly #errors: SubscriberErrors
   readonly #wanted = new Map<string, Wanted>()
-  #link: SubscriberLink | undefined
+  #link: SubscriberConnection | undefined
   /** The link, or the last one: a user's client that is away keeps its channels. */
-  #latest: SubscriberLink | undefined
-  #opening: Promise<SubscriberLink> | undefined
+  #latest: SubscriberConnection | undefined
+  #opening: Promise<SubscriberConnection> | undefined
   #down: { readonly cause: unknown } | undefined
   /** The channels that are known to be back while others are still refused. */
   readonly #back = new Set<Wanted>()
@@ -80,7 +80,7 @@ export class Subscriber implements SubscriberPort {
   #check: Promise<boolean> | undefined
   #closed = false
 
-  constructor(openLink: OpenLink, events: SubscriberEvents, errors: LinkErrors) {
+  constructor(openLink: OpenSubscriberConnection, events: SubscriberEvents, errors: SubscriberErrors) {
     this.#openLink = openLink
     this.#events = events
     this.#errors = errors
@@ -97,7 +97,7 @@ export class Subscriber implements SubscriberPort {
       await this.#patiently(link, () => link.subscribe(channel, kind))
     } catch (error) {
       // Refused: forget it. After a failed link it stays wanted, and `onResync` tells when it is back.
-      if (this.#errors.refused(error)) this.#wanted.delete(id)
+      if (this.#errors.isRefusal(error)) this.#wanted.delete(id)
       else this.#goDown(error)
       return this.#reject(error)
     }
@@ -134,7 +134,7 @@ export class Subscriber implements SubscriberPort {
   }
 
   /** The link, opened if need be; but not while a pause after a failure runs. */
-  #current(): Promise<SubscriberLink> {
+  #current(): Promise<SubscriberConnection> {
     if (this.#opening !== undefined) return this.#opening
     if (this.#link !== undefined) return Promise.resolve(this.#link)
     if (this.#pause !== undefined) return Promise.reject(toError(this.#down?.cause))
@@ -147,7 +147,7 @@ export class Subscriber implements SubscriberPort {
     return opening
   }
 
-  async #open(): Promise<SubscriberLink> {
+  async #open(): Promise<SubscriberConnection> {
     try {
       const link = this.#openLink({
         onMessage: (channel, payload, pattern) => {
@@ -222,9 +222,9 @@ export class Subscriber implements SubscriberPort {
     this.#events.onResync()
   }
 
-  #subscribeAll(link: SubscriberLink): Promise<readonly (Wanted | 'refused')[]> {
+  #subscribeAll(link: SubscriberConnection): Promise<readonly (Wanted | 'refused')[]> {
     const refused = (error: unknown): 'refused' => {
-      if (!this.#errors.refused(error)) throw error
+      if (!this.#errors.isRefusal(error)) throw error
       return 'refused'
     }
     return Promise.all(
@@ -242,7 +242,7 @@ export class Subscriber implements SubscriberPort {
     if (news.length > 0) this.#events.onResync(news.map(({ channel }) => channel))
   }
 
-  async #answers(link: SubscriberLink): Promise<boolean> {
+  async #answers(link: SubscriberConnection): Promise<boolean> {
     // A refusal is an answer, too, and a link that breaks tells that by itself.
     const answer = link.ping().catch(() => undefined)
     try {
@@ -255,7 +255,7 @@ export class Subscriber implements SubscriberPort {
   }
 
   /** Gives the link up if it does not answer. */
-  async #patiently<T>(link: SubscriberLink, ask: () => Promise<T>): Promise<T> {
+  async #patiently<T>(link: SubscriberConnection, ask: () => Promise<T>): Promise<T> {
     const giveUp = (): void => {
       if (this.#link === link) this.#fail(new Error(SILENT))
     }
@@ -274,7 +274,7 @@ export class Subscriber implements SubscriberPort {
   }
 
   readonly #reject = (error: unknown): never => {
-    throw this.#errors.told(error)
+    throw this.#errors.wrap(error)
   }
 
   #isUp(): void {

@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../util/clock.js'
-import type { Hint, Subscription } from '../engine.js'
-import { IdleTime } from './idle-timer.js'
-import type { ChannelKind, SubscriberEvents, SubscriberPort } from './subscriber-adapter.js'
+import type { WakeHint, Subscription } from '../engine.js'
+import { IdleTimer } from './idle-timer.js'
+import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from './subscriber-adapter.js'
 
 /** How long a channel stays subscribed after its last listener left, so that lively locks do not re-subscribe each time. */
 const LINGER_MS = 500
@@ -9,12 +9,15 @@ const LINGER_MS = 500
 const RETRY_MS = 1_000
 
 /** Gets every hint; and with those that are messages, the message. */
-export type Listener = (hint: Hint, message?: { readonly channel: string; readonly payload: string }) => void
+export type ChannelListener = (
+  hint: WakeHint,
+  message?: { readonly channel: string; readonly payload: string },
+) => void
 
 interface Channel {
   readonly name: string
   readonly kind: ChannelKind
-  readonly listeners: Set<Listener>
+  readonly listeners: Set<ChannelListener>
   live: Promise<boolean>
   failedAtMs: number | undefined
   linger: Timer | undefined
@@ -25,20 +28,20 @@ interface Channel {
  * listener. A channel that cannot be subscribed never fails its listeners; they poll.
  */
 export class Subscriptions {
-  readonly #open: (events: SubscriberEvents) => SubscriberPort
+  readonly #open: (events: SubscriberEvents) => SubscriberAdapter
   readonly #clock: Clock
   readonly #channels = new Map<string, Channel>()
   /** Open while there are channels, and a little longer: each connection counts at the server. */
-  #port: SubscriberPort | undefined
-  readonly #idle: IdleTime
+  #port: SubscriberAdapter | undefined
+  readonly #idle: IdleTimer
   /** How many want to know whether the link is alive. */
   #tests = 0
   #closed = false
 
-  constructor(open: (events: SubscriberEvents) => SubscriberPort, clock: Clock) {
+  constructor(open: (events: SubscriberEvents) => SubscriberAdapter, clock: Clock) {
     this.#open = open
     this.#clock = clock
-    this.#idle = new IdleTime(clock, {
+    this.#idle = new IdleTimer(clock, {
       // A link that is closed while it is tested would never be found out.
       inUse: () => this.#channels.size > 0 || this.#tests > 0,
       close: () => {
@@ -54,7 +57,7 @@ export class Subscriptions {
   }
 
   /** Adds a listener to a channel. */
-  add(name: string, listener: Listener, kind: ChannelKind = 'channel'): Subscription {
+  add(name: string, listener: ChannelListener, kind: ChannelKind = 'channel'): Subscription {
     // Whoever comes too late must not open the link again.
     if (this.#closed) return { live: Promise.resolve(false), close: () => undefined }
     const channel = this.#channels.get(idOf(name, kind)) ?? this.#create(name, kind)
@@ -72,7 +75,7 @@ export class Subscriptions {
   }
 
   /** Adds a listener to a channel of its own, and to one that it shares with others, of which it gets messages alone. */
-  addBoth(own: string, shared: string, listener: Listener): Subscription {
+  addWithShared(own: string, shared: string, listener: ChannelListener): Subscription {
     const mine = this.add(own, listener)
     // One of them tells enough of the link.
     const all = this.add(shared, (hint, message) => {
@@ -124,7 +127,7 @@ export class Subscriptions {
       )
   }
 
-  #remove(channel: Channel, listener: Listener): void {
+  #remove(channel: Channel, listener: ChannelListener): void {
     channel.listeners.delete(listener)
     if (channel.listeners.size > 0 || this.#closed) return
     channel.linger = this.#clock.setTimer(
@@ -147,7 +150,7 @@ export class Subscriptions {
     }
   }
 
-  #connect(): SubscriberPort {
+  #connect(): SubscriberAdapter {
     if (this.#port === undefined) {
       this.#port = this.#openPort()
       this.#idle.opened()
@@ -155,7 +158,7 @@ export class Subscriptions {
     return this.#port
   }
 
-  #openPort(): SubscriberPort {
+  #openPort(): SubscriberAdapter {
     return this.#open({
       onMessage: (name, payload, pattern) => {
         const id = pattern === undefined ? idOf(name, 'channel') : idOf(pattern, 'pattern')
@@ -200,7 +203,7 @@ export class Subscriptions {
     })
   }
 
-  #tell(channel: Channel | undefined, ...news: Parameters<Listener>): void {
+  #tell(channel: Channel | undefined, ...news: Parameters<ChannelListener>): void {
     if (channel === undefined) return
     for (const listener of [...channel.listeners]) listener(...news)
   }

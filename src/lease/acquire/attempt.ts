@@ -76,7 +76,7 @@ function acquireOperation(
   const type = typeOf(target)
   const line =
     type.engineQueue === true
-      ? { waitMs: queueEntryTtlMs(runtime, call), join: options.waitTimeMs > 0, placed: call.queued }
+      ? { waitMs: queueEntryTtlMs(runtime, call), join: options.waitTimeMs > 0, wasQueued: call.queued }
       : undefined
   const alreadyReading = reader !== undefined && holdsRead(call.callerPath, target)
   return type.acquire(target, owner, {
@@ -137,12 +137,12 @@ function interpretReply(
         call.recordPermitCount({ free: left, total, nextExpiryMs: left > 0 ? undefined : nextExpiryMs })
       }
       // Unless every attempt was sent once and answered, a copy may still be in flight.
-      const sentOnce = delivery.once && !call.outcomeUnknown
+      const sentOnce = delivery.atMostOnce && !call.outcomeUnknown
       const lease = createLease(runtime, call, {
         sentAtMs: delivery.firstSentAtMs,
         wallOffsetMs,
         ttlMs,
-        grantedTtlMs: reply.givenMs,
+        grantedTtlMs: reply.grantedTtlMs,
         sentOnce,
         token: tokenOf(reply),
         transferable: isTransferable(runtime, call, attemptReply.isHandOff),
@@ -152,7 +152,7 @@ function interpretReply(
     }
     case 'busy':
       // A duplicate of the command may still be in flight on an old connection.
-      if (!delivery.once) call.markUnsure()
+      if (!delivery.atMostOnce) call.markUnsure()
       if ('holder' in reply) return new Busy(reply.holder === '' ? undefined : reply)
       call.recordPermitCount({ free: reply.available, total: reply.total, nextExpiryMs: reply.ttlMs })
       // Undo now: only the head of the queue retries, so permits taken by a duplicate would go unnoticed.
@@ -161,7 +161,7 @@ function interpretReply(
     case 'reserved':
       return busyReserved(runtime, call, attemptReply)
     case 'queued':
-      if (!delivery.once) call.markUnsure()
+      if (!delivery.atMostOnce) call.markUnsure()
       call.markQueued()
       if (typeOf(call.target).engineQueue === true) skipHeadIfIdle(runtime, call, reply)
       return busyInEngineQueue(reply, call, queueEntryTtlMs(runtime, call))
@@ -191,7 +191,7 @@ function isTransferable({ settings, queues }: LockRuntime, call: LockCall, isHan
 }
 
 function busyReserved(runtime: LockRuntime, call: LockCall, { delivery, ttlMs }: AttemptReply): Busy {
-  if (!delivery.once) call.markUnsure()
+  if (!delivery.atMostOnce) call.markUnsure()
   if (typeOf(call.target).shared === undefined) return BUSY_RESERVED
   call.recordPermitCount({ free: 0, total: call.permitCount?.total, nextExpiryMs: RESERVED_RETRY_MS })
   if (call.outcomeUnknown) undoAndReplaceOwner(runtime, call, ttlMs)
@@ -289,11 +289,11 @@ export function undoAttempts(
 ): void {
   const { target, owner } = call
   const waitMs = queueEntryTtlMs(runtime, call)
-  const entombMs = sure ? 0 : TOMBSTONE_MS
+  const tombstoneMs = sure ? 0 : TOMBSTONE_MS
   const type = typeOf(target)
   // On engines that queue waiters for every lock, a release also removes the queue entry.
-  const leaveQueue = call.queued ? type.release(target, owner, { keepMs: 0, entombMs }) : undefined
-  const operation = type.abandon?.(target, owner, { waitMs, entombMs }) ?? leaveQueue
+  const leaveQueue = call.queued ? type.release(target, owner, { keepMs: 0, tombstoneMs }) : undefined
+  const operation = type.abandon?.(target, owner, { waitMs, tombstoneMs }) ?? leaveQueue
   if (operation === undefined) {
     runtime.compensations.acquire(target, owner, leaseMs)
     return

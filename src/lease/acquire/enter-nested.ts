@@ -146,7 +146,7 @@ async function incrementHoldCount(runtime: LockRuntime, call: LockCall, hold: Ho
     if (reply.outcome === 'granted') {
       hold.recordCount(count)
       hold.recordToken(tokenOf(reply))
-      hold.acknowledge({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, grantedTtlMs: reply.givenMs })
+      hold.acknowledge({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, grantedTtlMs: reply.grantedTtlMs })
       return
     }
     if (reply.outcome === 'badToken') throw invalidTokenError(target, reply.key)

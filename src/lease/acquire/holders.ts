@@ -1,4 +1,4 @@
-import type { ForeignReply } from '../../engine/operations.js'
+import type { WrongTypeReply } from '../../engine/operations.js'
 import { ClosedError, WrongTypeError } from '../../errors.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import { typeOf, type Target } from '../targets/target.js'
@@ -74,7 +74,7 @@ export function invalidTokenError(target: Target, key: string): WrongTypeError {
 }
 
 /** Creates the error for a lock name that holds data of another type. */
-export function wrongLockTypeError(target: Target, { found }: ForeignReply): WrongTypeError {
+export function wrongLockTypeError(target: Target, { found }: WrongTypeReply): WrongTypeError {
   return new WrongTypeError(
     target.displayName,
     target.name,

@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events'
 import { abortReason } from '../../util/errors.js'
 import type { Clock } from '../../util/clock.js'
 import type { ObjectType } from '../../diagnostics.js'
-import { EngineError, type Shortfall } from '../../engine/engine.js'
+import { EngineError, type ReplicaShortfall } from '../../engine/engine.js'
 import type { CallSite } from './call-sites.js'
 import type { ListNode } from './linked-list.js'
 import type { Commands } from './commands.js'
@@ -64,7 +64,7 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   #selfWaitChecked = false
   #waitEventTaken = false
   /** Too few replicas had confirmed the last answered attempt. */
-  #shortfall: Shortfall | undefined = undefined
+  #shortfall: ReplicaShortfall | undefined = undefined
   /** The latest error with a `cause` since the engine last answered. */
   #lastFailure: EngineError | undefined = undefined
   #endListeners: (() => void)[] | undefined = undefined

@@ -2,11 +2,11 @@ import { pause, type Clock, type Timer } from '../../util/clock.js'
 import {
   abandon,
   EngineError,
-  givenUp,
+  abandonedError,
   newDelivery,
   type Delivery,
   type Engine,
-  type Hint,
+  type WakeHint,
   type Subscription,
   type Topic,
 } from '../../engine/engine.js'
@@ -35,7 +35,7 @@ export interface LateReplyOptions<R> extends CommandOptions {
 }
 
 /** Sends operations, each with a deadline of our own: the client's settings are not relied on. */
-export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
+export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
   readonly engine: Engine
   readonly clock: Clock
   readonly timeoutMs: number
@@ -75,13 +75,13 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
   }
 
   /** Subscribes to releases, and takes turns with other subscribed `Holdfast` instances of this process. */
-  subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
+  subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     return registerSibling({ name: topic.name, instance: this }, this.engine.subscribe(topic, listener))
   }
 
   /** The number of connections subscribed to the topic; undefined if unknown. */
-  async audience(topic: Topic): Promise<number | undefined> {
-    return this.engine.audience?.(topic)
+  async subscriberCount(topic: Topic): Promise<number | undefined> {
+    return this.engine.subscriberCount?.(topic)
   }
 
   /**
@@ -121,7 +121,8 @@ export class Commands implements Pick<Engine, 'subscribe' | 'audience'> {
     return runFairly<ReplyOf<O>>({
       name,
       instance: this,
-      run: () => (delivery.abandoned ? Promise.reject(givenUp()) : this.engine.execute(operation, delivery)),
+      run: () =>
+        delivery.abandoned ? Promise.reject(abandonedError()) : this.engine.execute(operation, delivery),
       isGrant: (reply) => 'outcome' in reply && reply.outcome === 'granted',
     })
   }

@@ -32,9 +32,9 @@ export function noReplyError(): EngineError {
 const WITHOUT_REASON = /in time$|never called$/
 
 /** Adds the server address to an error, and the last known cause if the message gives none. */
-export function withEndpoint(error: Error, { whereabouts }: Engine): Error {
+export function withEndpoint(error: Error, { endpoint: whereabouts }: Engine): Error {
   if (!(error instanceof EngineError) || whereabouts === undefined || error.kind === 'abandoned') return error
-  const { address, trouble } = whereabouts
+  const { address, lastError: trouble } = whereabouts
   const reason = WITHOUT_REASON.test(error.message) ? trouble : undefined
   const why = reason === undefined ? '' : `: ${reason.message}`
   const where = address === '' || (error.message + why).includes(address) ? '' : ` (${address})`

@@ -1,5 +1,5 @@
 import { EngineError, newDelivery, type Delivery } from '../../engine/engine.js'
-import type { ForeignReply } from '../../engine/operations.js'
+import type { WrongTypeReply } from '../../engine/operations.js'
 import { ClosedError, WrongTypeError } from '../../errors.js'
 import type { CommandOptions } from './commands.js'
 import { retry } from './retry.js'
@@ -154,7 +154,7 @@ function callerError(target: RequestTarget, error: EngineError, outcomeUnknown: 
 /** The error for a name that holds data of another type. */
 export function wrongType(
   { noun: what, name, displayName, expected }: RequestTarget,
-  { found }: ForeignReply,
+  { found }: WrongTypeReply,
 ): WrongTypeError {
   if (found !== undefined) return new WrongTypeError(displayName, name, { found })
   return new WrongTypeError(displayName, name, expected ?? `a ${what.toLowerCase()} (a whole number)`)
@@ -164,7 +164,7 @@ function checkReply<R extends { readonly outcome: string }>(
   target: RequestTarget,
   reply: R,
 ): Exclude<R, { readonly outcome: 'foreign' | 'dead' }> {
-  if (reply.outcome === 'foreign') throw wrongType(target, reply as ForeignReply)
+  if (reply.outcome === 'foreign') throw wrongType(target, reply as WrongTypeReply)
   if (reply.outcome === 'dead')
     throw new EngineError('The request had already been cancelled', {
       kind: 'refused',

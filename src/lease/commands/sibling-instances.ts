@@ -24,7 +24,7 @@ const ORDERED_OPERATIONS: ReadonlySet<Operation['op']> = new Set<Operation['op']
 
 /** A sender of commands with its own client. */
 interface Instance {
-  readonly engine: Pick<Engine, 'linked' | 'whereabouts'>
+  readonly engine: Pick<Engine, 'remote' | 'endpoint'>
 }
 
 /**
@@ -46,7 +46,7 @@ const addresses = new WeakMap<Instance, string>()
 function keyOf({ name, instance: who }: Contender): string {
   let address = addresses.get(who)
   if (address === undefined) {
-    address = who.engine.whereabouts?.address ?? ''
+    address = who.engine.endpoint?.address ?? ''
     addresses.set(who, address)
   }
   return `${address} ${name}`
@@ -58,7 +58,7 @@ export function registerSibling(
   subscription: Subscription,
 ): Subscription {
   // The memory engine delivers a release message during the release itself.
-  if (who.engine.linked !== true) return subscription
+  if (who.engine.remote !== true) return subscription
   const key = keyOf({ name, instance: who })
   const queue = siblingQueues.get(key) ?? new Map<Instance, number>()
   siblingQueues.set(key, queue)
@@ -121,7 +121,7 @@ function namesOf(operation: Operation): readonly string[] {
 }
 
 function hasSiblings({ name, instance: who }: Contender): boolean {
-  const queue = who.engine.linked === true ? siblingQueues.get(keyOf({ name, instance: who })) : undefined
+  const queue = who.engine.remote === true ? siblingQueues.get(keyOf({ name, instance: who })) : undefined
   return queue !== undefined && (queue.size > 1 || !queue.has(who))
 }
 

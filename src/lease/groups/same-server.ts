@@ -29,7 +29,7 @@ async function isSameServer(one: LockLocation, other: LockLocation): Promise<boo
   if (identity !== undefined && otherIdentity !== undefined) return identity.runId === otherIdentity.runId
   // Fall back to the addresses, for example if the ACL user may not query the server's identity.
   const [address, otherAddress] = [one, other].map(
-    ({ runtime }) => runtime.commands.engine.whereabouts?.address ?? '',
+    ({ runtime }) => runtime.commands.engine.endpoint?.address ?? '',
   )
   return address !== '' && address === otherAddress
 }

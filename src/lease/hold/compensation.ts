@@ -42,7 +42,7 @@ export class Compensations {
       'compensating',
       `The acquire of ${displayOwner(target, owner)} has an unknown outcome and is undone`,
     )
-    const operation = typeOf(target).release(target, owner, { keepMs: 0, entombMs: TOMBSTONE_MS })
+    const operation = typeOf(target).release(target, owner, { keepMs: 0, tombstoneMs: TOMBSTONE_MS })
     this.#start(() => operation, leaseMs + TOMBSTONE_MS)
   }
 
@@ -100,7 +100,7 @@ export class Compensations {
     // Accept late replies. Otherwise a server slower than the command time-out would be asked over and over
     // for work it has already done.
     const onLateReply = (delivery: Delivery) => (): void => {
-      answered ||= delivery.once
+      answered ||= delivery.atMostOnce
     }
     const attempt = async (): Promise<void> => {
       if (answered || this.#closed) return
@@ -116,5 +116,5 @@ export class Compensations {
 
 /** Builds the release of a hold. Call it for each retry, because the remaining `minHold` keeps shrinking. */
 export function releaseOperation(hold: Hold, tombstoneMs: number): ReleaseOperation {
-  return typeOf(hold.target).release(hold.target, hold.owner, { keepMs: hold.keepMs, entombMs: tombstoneMs })
+  return typeOf(hold.target).release(hold.target, hold.owner, { keepMs: hold.keepMs, tombstoneMs })
 }

@@ -452,7 +452,7 @@ export class HeldLease implements Lease, HoldLease {
         watchdog.handleLateReply([hold], reply, { delivery, wallOffsetMs, ttlMs })
       }
       const options = { deadlineMs, keepAlive: true, onLate }
-      const { results, givenMs } = await commands.send(operation, delivery, options)
+      const { results, grantedTtlMs: givenMs } = await commands.send(operation, delivery, options)
       if (results[0] !== 'renewed') hold.markOwnerMissing()
       else hold.acknowledge({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, grantedTtlMs: givenMs })
       this.assertLive()

@@ -118,7 +118,7 @@ export function outcomeOfRelease(
   if (reply.outcome === 'released' || reply.outcome === 'unannounced') return 'released'
   const inTime = delivery.firstSentAtMs < hold.deadlineMs
   // The first of several copies may have been the one that removed our field.
-  if (!delivery.once) return inTime ? 'released' : 'unknown'
+  if (!delivery.atMostOnce) return inTime ? 'released' : 'unknown'
   // If the reply came after the deadline, the lease may have expired while the release was in flight.
   return nowMs < hold.deadlineMs ? 'stolen' : 'expired'
 }

@@ -125,11 +125,11 @@ export class Watchdog {
    */
   handleLateReply(
     holds: readonly Hold[],
-    { results, givenMs }: RenewReply,
+    { results, grantedTtlMs: givenMs }: RenewReply,
     { delivery, wallOffsetMs, ttlMs }: SentRenewal,
   ): void {
     const sentAtMs = delivery.firstSentAtMs
-    if (!delivery.once || sentAtMs <= this.#lastDisruptionAtMs) return
+    if (!delivery.atMostOnce || sentAtMs <= this.#lastDisruptionAtMs) return
     holds.forEach((hold, i) => {
       if (hold.isLatestReply(sentAtMs))
         this.#applyResult(hold, results[i], { sentAtMs, wallOffsetMs, ttlMs, grantedTtlMs: givenMs })
@@ -201,7 +201,7 @@ export class Watchdog {
 
   #subscribe(): () => void {
     const { engine } = this.#commands
-    const unsubscribers = [engine.onLinkChange?.(this.#renewAll), engine.onSessionLost?.(this.#loseAll)]
+    const unsubscribers = [engine.onReconnect?.(this.#renewAll), engine.onSessionLost?.(this.#loseAll)]
     return () => {
       for (const unsubscribe of unsubscribers) unsubscribe?.()
     }
@@ -316,7 +316,7 @@ export class Watchdog {
       const holds = batch.map(({ target, owner }) => ({ name: target.name, owner }))
       const operation = typeOf(first.target).renew(holds, ttlMs)
       const options = { deadlineMs, keepAlive: false, onLate }
-      const { results, givenMs } = await this.#commands.send(operation, delivery, options)
+      const { results, grantedTtlMs: givenMs } = await this.#commands.send(operation, delivery, options)
       const acknowledgement = { ...renewal, grantedTtlMs: givenMs, sentAtMs: delivery.firstSentAtMs }
       batch.forEach((hold, i) => {
         hold.renewal.inFlight = false

@@ -85,8 +85,8 @@ export class HolderInfoCache {
     const { clock, timeoutMs } = this.#commands
     const options = { deadlineMs: clock.now() + timeoutMs, keepAlive: false }
     try {
-      const reply = await this.#commands.send({ op: 'presence.ask', client }, newDelivery(), options)
-      const record = reply.outcome === 'known' ? parsePresence(client, reply.card) : undefined
+      const reply = await this.#commands.send({ op: 'presence.read', client }, newDelivery(), options)
+      const record = reply.outcome === 'known' ? parsePresence(client, reply.record) : undefined
       if (record === undefined) return undefined
       evictOldestIfFull(this.#records)
       this.#records.set(client, { card: record, heardMs: clock.now() })

@@ -64,7 +64,7 @@ export class Presence {
       this.#publishIfDue()
     }
     // Send after the call's first command, which this write could block while the server accepts no writes.
-    if (this.#options.commands.engine.linked === true) setImmediate(publish)
+    if (this.#options.commands.engine.remote === true) setImmediate(publish)
     else publish()
   }
 
@@ -80,7 +80,7 @@ export class Presence {
       commands.clock.now() - this.#publishedAtMs < ttlMs && commands.engine.connected !== false
     if (identity !== undefined && removable)
       await this.#send(
-        { op: 'presence.end', client: identity.client },
+        { op: 'presence.delete', client: identity.client },
         Math.min(commands.timeoutMs, REMOVAL_TIMEOUT_MS),
       )
   }
@@ -102,7 +102,7 @@ export class Presence {
     this.#lastPublished = content
     this.#publishedAtMs = nowMs
     const record = serializePresence({ identity, at: Math.round(commands.clock.wall()), ...facts })
-    void this.#send({ op: 'presence.tell', client: identity.client, card: record, ttlMs }, commands.timeoutMs)
+    void this.#send({ op: 'presence.write', client: identity.client, record, ttlMs }, commands.timeoutMs)
   }
 
   /** One entry per lock, so that many waiters for one lock do not crowd out the other locks. */

@@ -3,7 +3,7 @@ import { ALL_PERMITS } from '../../engine/operations/reservation.js'
 import type { LockTypeName, LockType } from './lock-type.js'
 
 /** The terms of an acquire that does not join the engine's queue. */
-const NO_QUEUE = { waitMs: 0, join: false, placed: false }
+const NO_QUEUE = { waitMs: 0, join: false, wasQueued: false }
 
 /**
  * A new head of the engine's queue is notified if something is due within this time. It is the longest poll
@@ -27,7 +27,13 @@ const hashLock: LockType = {
     waitedMs,
   }),
   leave: ({ name }, owner, count) => ({ op: 'lock.leave', name, owner, count }),
-  release: ({ name }, owner, { keepMs, entombMs }) => ({ op: 'lock.release', name, owner, keepMs, entombMs }),
+  release: ({ name }, owner, { keepMs, tombstoneMs }) => ({
+    op: 'lock.release',
+    name,
+    owner,
+    keepMs,
+    tombstoneMs,
+  }),
   renew: (holds, ttlMs) => ({ op: 'lock.renew', ttlMs, holds }),
   inspect: ({ name }) => ({ op: 'lock.inspect', name }),
   force: ({ name }, owners) => ({ op: 'lock.force', name, owners }),
@@ -55,15 +61,21 @@ const fair: LockType = {
     const { leaseMs, queue: line = NO_QUEUE } = parameters
     // A re-entering owner already holds the lock, so it skips the engine's queue.
     if (parameters.count > 1) return hashLock.acquire(target, owner, parameters)
-    return { op: 'fair.acquire', name: target.name, owner, leaseMs, ...line, lookMs: NOTIFY_WITHIN_MS }
+    return { op: 'fair.acquire', name: target.name, owner, leaseMs, ...line, pollMs: NOTIFY_WITHIN_MS }
   },
-  release: ({ name }, owner, { keepMs, entombMs }) => ({ op: 'fair.release', name, owner, keepMs, entombMs }),
+  release: ({ name }, owner, { keepMs, tombstoneMs }) => ({
+    op: 'fair.release',
+    name,
+    owner,
+    keepMs,
+    tombstoneMs,
+  }),
   abandon: ({ name }, owner, parameters) => ({
     op: 'fair.abandon',
     name,
     owner,
     ...parameters,
-    lookMs: NOTIFY_WITHIN_MS,
+    pollMs: NOTIFY_WITHIN_MS,
   }),
   force: ({ name }, owners) => ({ op: 'fair.force', name, owners }),
 }
@@ -98,7 +110,13 @@ const spin: LockType = {
   ...lock,
   eventType: 'spinLock',
   topic: () => undefined,
-  release: ({ name }, owner, { keepMs, entombMs }) => ({ op: 'spin.release', name, owner, keepMs, entombMs }),
+  release: ({ name }, owner, { keepMs, tombstoneMs }) => ({
+    op: 'spin.release',
+    name,
+    owner,
+    keepMs,
+    tombstoneMs,
+  }),
   force: ({ name }, owners) => ({ op: 'spin.force', name, owners }),
 }
 
@@ -117,12 +135,12 @@ const mutex: LockType = {
     waitedMs,
   }),
   leave: () => undefined,
-  release: ({ name }, owner, { keepMs, entombMs }) => ({
+  release: ({ name }, owner, { keepMs, tombstoneMs }) => ({
     op: 'mutex.release',
     name,
     owner,
     keepMs,
-    entombMs,
+    tombstoneMs,
   }),
   renew: (holds, ttlMs) => ({ op: 'mutex.renew', ttlMs, holds }),
   inspect: ({ name }) => ({ op: 'mutex.inspect', name }),
@@ -146,12 +164,12 @@ const permits: LockType = {
     waitedMs,
   }),
   leave: () => undefined,
-  release: ({ name }, owner, { keepMs, entombMs }) => ({
+  release: ({ name }, owner, { keepMs, tombstoneMs }) => ({
     op: 'permits.release',
     name,
     owner,
     keepMs,
-    entombMs,
+    tombstoneMs,
   }),
   renew: (holds, ttlMs) => ({ op: 'permits.renew', ttlMs, holds }),
   inspect: () => undefined,
@@ -174,10 +192,16 @@ const read: LockType = {
     count,
     leaseMs,
     waitedMs,
-    ...(reads ? { reads } : {}),
+    ...(reads ? { alreadyReading: reads } : {}),
   }),
   leave: ({ name }, owner, count) => ({ op: 'read.leave', name, owner, count }),
-  release: ({ name }, owner, { keepMs, entombMs }) => ({ op: 'read.release', name, owner, keepMs, entombMs }),
+  release: ({ name }, owner, { keepMs, tombstoneMs }) => ({
+    op: 'read.release',
+    name,
+    owner,
+    keepMs,
+    tombstoneMs,
+  }),
   renew: (holds, ttlMs) => ({ op: 'read.renew', ttlMs, holds }),
   inspect: ({ name }) => ({ op: 'read.inspect', name }),
   force: ({ name }, owners) => ({ op: 'read.force', name, owners }),
@@ -199,12 +223,12 @@ const write: LockType = {
     waitedMs,
   }),
   leave: ({ name }, owner, count) => ({ op: 'write.leave', name, owner, count }),
-  release: ({ name }, owner, { keepMs, entombMs }) => ({
+  release: ({ name }, owner, { keepMs, tombstoneMs }) => ({
     op: 'write.release',
     name,
     owner,
     keepMs,
-    entombMs,
+    tombstoneMs,
   }),
   renew: (holds, ttlMs) => ({ op: 'write.renew', ttlMs, holds }),
   inspect: ({ name }) => ({ op: 'write.inspect', name }),

@@ -4,7 +4,7 @@ import type {
   FairAbandon,
   FairOperation,
   FencedOperation,
-  HeldName,
+  HoldId,
   LockOperation,
   MutexOperation,
   PermitsOperation,
@@ -46,20 +46,20 @@ export interface QueueParameters {
   /** Whether to join the queue if the object is not available at once. */
   readonly join: boolean
   /** Whether an earlier attempt already gave the owner a place. */
-  readonly placed: boolean
+  readonly wasQueued: boolean
 }
 
 /** How to end an owner that may be in the engine's queue. */
 export interface AbandonParameters {
   /** The `waitMs` that the owner's attempts sent to reserve its place. */
   readonly waitMs: number
-  readonly entombMs: number
+  readonly tombstoneMs: number
 }
 
 /** How to end an owner. */
 export interface ReleaseParameters {
   readonly keepMs: number
-  readonly entombMs: number
+  readonly tombstoneMs: number
 }
 
 type AnyOperation =
@@ -138,7 +138,7 @@ export interface LockType {
   release(target: StoredObject, owner: string, parameters: ReleaseParameters): ReleaseOperation
   /** Ends an owner that got no lease and may still be in the engine's queue. If absent, `release` is used. */
   abandon?(target: StoredObject, owner: string, parameters: AbandonParameters): FairAbandon
-  renew(holds: readonly HeldName[], ttlMs: number): RenewOperation
+  renew(holds: readonly HoldId[], ttlMs: number): RenewOperation
   /** Reads the holders. Returns undefined if the type does not support that. */
   inspect(target: StoredObject): InspectOperation | undefined
   force(target: StoredObject, owners: readonly string[]): ForceOperation | undefined

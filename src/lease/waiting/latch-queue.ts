@@ -1,4 +1,4 @@
-import { EngineError, newDelivery, type Hint, type Topic } from '../../engine/engine.js'
+import { EngineError, newDelivery, type WakeHint, type Topic } from '../../engine/engine.js'
 import type { CountReply } from '../../engine/operations.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
 import { beginWait, publishWakeup } from '../commands/call-events.js'
@@ -189,7 +189,7 @@ export class LatchQueue {
     this.#dispatch()
   }
 
-  #onHint(hint: Hint): void {
+  #onHint(hint: WakeHint): void {
     this.#pollTimer.recordHint(hint)
     this.#dispatch()
   }

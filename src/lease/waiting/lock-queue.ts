@@ -1,5 +1,5 @@
 import { diagnose, type WakeupEvent } from '../../diagnostics.js'
-import type { Engine, Hint, Topic } from '../../engine/engine.js'
+import type { Engine, WakeHint, Topic } from '../../engine/engine.js'
 import { publishWakeup } from '../commands/call-events.js'
 import type { CallRuntime } from '../commands/call-runtime.js'
 import { sleep, Sleepers } from '../commands/sleep.js'
@@ -19,7 +19,7 @@ type WakeupCause = WakeupEvent['cause']
 /** The services and callbacks that a {@link LockQueue} needs. */
 export interface LockQueueDependencies {
   readonly runtime: CallRuntime
-  readonly pubSub: Pick<Engine, 'subscribe' | 'audience'>
+  readonly pubSub: Pick<Engine, 'subscribe' | 'subscriberCount'>
   /** The topic on which releases are published; undefined if they are not. */
   readonly topic: Topic | undefined
   /** Called when the last caller has left. */
@@ -394,7 +394,7 @@ export class LockQueue {
     this.#head = next
   }
 
-  #onHint(hint: Hint): void {
+  #onHint(hint: WakeHint): void {
     this.#missedRelease.reset()
     if (hint === 'down') {
       this.#schedule.recordSubscriptionDown()

@@ -1,4 +1,4 @@
-import type { Hint, Topic } from '../../engine/engine.js'
+import type { WakeHint, Topic } from '../../engine/engine.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
 import { defer } from '../../util/defer.js'
 import { publishWakeup } from '../commands/call-events.js'
@@ -359,7 +359,7 @@ export class PermitQueue {
     else this.#pollTimer.start(nowMs)
   }
 
-  #onHint(hint: Hint): void {
+  #onHint(hint: WakeHint): void {
     this.#subscribedPoller = undefined
     this.#releaseAnnounced ||= hint === 'one' || hint === 'all'
     this.#pollTimer.recordHint(hint)

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../util/clock.js'
 import type { WakeupEvent } from '../../diagnostics.js'
-import type { Hint } from '../../engine/engine.js'
+import type { WakeHint } from '../../engine/engine.js'
 import type { ResolvedWaitOptions } from '../../options/options.js'
 import type { Call } from '../commands/call.js'
 import { DEFAULT_MAX_POLL_MS, PollSchedule, type ScheduledPoll } from './poll-schedule.js'
@@ -56,7 +56,7 @@ export class PollTimer {
   }
 
   /** Makes a poll due after a message, or switches to fast polling when the subscription goes down. */
-  recordHint(hint: Hint): void {
+  recordHint(hint: WakeHint): void {
     if (hint === 'down') this.#schedule.recordSubscriptionDown()
     else this.#dueCause = hint === 'resync' ? 'resync' : 'message'
   }

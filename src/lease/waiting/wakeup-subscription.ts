@@ -1,16 +1,16 @@
 import { diagnose } from '../../diagnostics.js'
-import type { Engine, Hint, Subscription, Topic } from '../../engine/engine.js'
+import type { Engine, WakeHint, Subscription, Topic } from '../../engine/engine.js'
 
 /** The topic and callback of a {@link WakeupSubscription}. */
 export interface WakeupSubscriptionConfig {
-  readonly pubSub: Pick<Engine, 'subscribe' | 'audience'>
+  readonly pubSub: Pick<Engine, 'subscribe' | 'subscriberCount'>
   readonly displayName: string
   /** The topic to subscribe to; undefined if nothing is published. */
   readonly topic: Topic | undefined
   /** What the messages are about, for the diagnostic when subscribing fails. */
   readonly about: 'releases' | 'permits' | 'the count'
   /** Called for each message, and when the subscription goes down or becomes live. */
-  readonly onHint: (hint: Hint) => void
+  readonly onHint: (hint: WakeHint) => void
 }
 
 /**
@@ -79,7 +79,8 @@ export class WakeupSubscription {
 
   /** Counts the other connections that subscribe to the topic. Resolves to undefined if that is unknown. */
   async countOtherSubscribers(): Promise<number | undefined> {
-    const count = this.#topic === undefined ? undefined : await this.#config.pubSub.audience?.(this.#topic)
+    const count =
+      this.#topic === undefined ? undefined : await this.#config.pubSub.subscriberCount?.(this.#topic)
     return count === undefined ? undefined : Math.max(0, count - (this.#live ? 1 : 0))
   }
 
@@ -90,7 +91,7 @@ export class WakeupSubscription {
     this.#live = false
   }
 
-  readonly #onHint = (hint: Hint): void => {
+  readonly #onHint = (hint: WakeHint): void => {
     this.#live = hint !== 'down'
     this.#config.onHint(hint)
   }

@@ -4,7 +4,7 @@ import { MemoryStore, sharedStore } from './store.js'
 import { PreparedBackend } from '../../engine/backend.js'
 
 /** A store in this process: without a name a private one. */
-export function inMemory(name: string, clock: Clock | undefined): PreparedBackend {
+export function memoryBackend(name: string, clock: Clock | undefined): PreparedBackend {
   return new PreparedBackend(() => ({
     engine: new MemoryEngine(name === '' ? new MemoryStore(clock) : sharedStore(name, clock)),
     userSupplied: false,

@@ -1,7 +1,14 @@
 import { globMatcher } from '../../util/glob.js'
-import { noteOnce, noteSending, type Delivery } from '../../engine/delivery.js'
+import { recordAtMostOnce, recordSend, type Delivery } from '../../engine/delivery.js'
 import { objectHandlers } from '../../engine/model-handlers.js'
-import type { DataListener, DataTopic, Engine, Hint, Subscription, Topic } from '../../engine/engine.js'
+import type {
+  KeyEventListener,
+  KeyTopic,
+  Engine,
+  WakeHint,
+  Subscription,
+  Topic,
+} from '../../engine/engine.js'
 import type { Handlers, Operation, ReplyOf } from '../../engine/operations.js'
 import type { MemoryStore } from './store.js'
 import { clientsOn, presenceHandlers, serverHandlers, watchHandlers } from './handlers.js'
@@ -30,8 +37,8 @@ export class MemoryEngine implements Engine {
   }
 
   async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
-    noteSending(delivery, this.#store.clock.now())
-    noteOnce(delivery, delivery.sends === 1)
+    recordSend(delivery, this.#store.clock.now())
+    recordAtMostOnce(delivery, delivery.sends === 1)
     // The compiler cannot see that handler and reply belong to this operation; the table pairs them.
     const handler: unknown = BY_NAME[operation.op]
     const reply = (handler as Handler<O>)(operation, this.#store)
@@ -40,7 +47,7 @@ export class MemoryEngine implements Engine {
     })
   }
 
-  subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
+  subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     const { family, name, owner } = topic
     const close = this.#store.listen(topic, listener)
     const closeAll = owner === undefined ? undefined : this.#store.listen({ family, name }, listener)
@@ -53,11 +60,11 @@ export class MemoryEngine implements Engine {
     }
   }
 
-  audience(topic: Topic): Promise<number> {
+  subscriberCount(topic: Topic): Promise<number> {
     return Promise.resolve(this.#store.audience(topic))
   }
 
-  listenTo({ kind, name }: DataTopic, listener: DataListener): Subscription {
+  subscribeToKeys({ kind, name }: KeyTopic, listener: KeyEventListener): Subscription {
     const fits = kind === 'pattern' ? globMatcher(name) : (key: string): boolean => key === name
     const close = this.#store.overhear((news) => {
       if (fits(news.key)) listener(news)
@@ -65,11 +72,11 @@ export class MemoryEngine implements Engine {
     return { live: Promise.resolve(true), close }
   }
 
-  async *names(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
+  async *scanNames(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
     yield await Promise.resolve(this.#store.names().filter(globMatcher(pattern)))
   }
 
-  async *clients(): AsyncGenerator<readonly string[], void, undefined> {
+  async *scanClients(): AsyncGenerator<readonly string[], void, undefined> {
     yield await Promise.resolve(clientsOn(this.#store))
   }
 

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { ttlOf, type KeyState } from '../../engine/model/state.js'
 import type {
   Handlers,
-  Look,
+  KeySnapshot,
   PresenceOperation,
   ServerOperation,
   WatchOperation,
@@ -16,14 +16,14 @@ interface Metadata {
   /** Created on first use. */
   id: string | undefined
   /** Client id → presence record. */
-  readonly presence: Map<string, { readonly card: string; readonly expiresAtMs: number }>
+  readonly presence: Map<string, { readonly record: string; readonly expiresAtMs: number }>
   /** Watch name → field → checkpoint. Checkpoints need no TTL here, because the store ends with the process. */
   readonly checkpoints: Map<string, Map<string, string>>
 }
 
 const metadataByStore = new WeakMap<MemoryStore, Metadata>()
 
-const MISSING_KEY: Look = { type: undefined, mark: '', exact: true, ttlMs: -2 }
+const MISSING_KEY: KeySnapshot = { type: undefined, fingerprint: '', exact: true, ttlMs: -2 }
 
 /** Gives each store one id, so that two engines on the same store are recognised as not independent. */
 export const serverHandlers: Handlers<ServerOperation, [MemoryStore], false> = {
@@ -35,39 +35,39 @@ export const serverHandlers: Handlers<ServerOperation, [MemoryStore], false> = {
 
 /** Keeps the presence records of the `Holdfast` instances that share a store. */
 export const presenceHandlers: Handlers<PresenceOperation, [MemoryStore], false> = {
-  'presence.tell': ({ client, card, ttlMs }, store) => {
+  'presence.write': ({ client, record: card, ttlMs }, store) => {
     const { presence } = metadataOf(store)
     const nowMs = store.clock.now()
     for (const [other, { expiresAtMs }] of presence) if (expiresAtMs <= nowMs) presence.delete(other)
-    presence.set(client, { card, expiresAtMs: nowMs + ttlMs })
-    return { outcome: 'told' }
+    presence.set(client, { record: card, expiresAtMs: nowMs + ttlMs })
+    return { outcome: 'written' }
   },
-  'presence.ask': ({ client }, store) => {
+  'presence.read': ({ client }, store) => {
     const entry = metadataOf(store).presence.get(client)
     if (entry === undefined || entry.expiresAtMs <= store.clock.now()) return { outcome: 'unknown' }
-    return { outcome: 'known', card: entry.card }
+    return { outcome: 'known', record: entry.record }
   },
-  'presence.end': ({ client }, store) => {
+  'presence.delete': ({ client }, store) => {
     metadataOf(store).presence.delete(client)
-    return { outcome: 'forgotten' }
+    return { outcome: 'deleted' }
   },
 }
 
 /** Implements watching. The only keys to watch in a memory store are those of its locks and synchronizers. */
 export const watchHandlers: Handlers<WatchOperation, [MemoryStore], false> = {
-  'watch.notices': () => ({ notices: 'all' }),
-  'watch.look': ({ keys }, store) => ({
-    looks: keys.map((key) => snapshotOf(store.read(key), store.clock.now())),
+  'watch.notifications': () => ({ coverage: 'all' }),
+  'watch.snapshot': ({ keys }, store) => ({
+    snapshots: keys.map((key) => snapshotOf(store.read(key), store.clock.now())),
   }),
   'watch.scan': ({ pattern }, store) => ({
     cursor: '0',
     keys: store.names().filter(globMatcher(pattern)),
   }),
-  'watch.marks': ({ name }, store) => ({
+  'watch.readCheckpoints': ({ name }, store) => ({
     outcome: 'read',
-    marks: new Map(metadataOf(store).checkpoints.get(name)),
+    checkpoints: new Map(metadataOf(store).checkpoints.get(name)),
   }),
-  'watch.mark': ({ name, notes }, store) => {
+  'watch.writeCheckpoints': ({ name, entries: notes }, store) => {
     const { checkpoints } = metadataOf(store)
     const fields = checkpoints.get(name) ?? new Map<string, string>()
     for (let i = 0; i + 1 < notes.length; i += 2) {
@@ -94,12 +94,12 @@ function metadataOf(store: MemoryStore): Metadata {
   return metadata
 }
 
-function snapshotOf(state: KeyState, nowMs: number): Look {
+function snapshotOf(state: KeyState, nowMs: number): KeySnapshot {
   const { value } = state
   if (value === undefined) return MISSING_KEY
   return {
     type: redisTypeOf(value),
-    mark: JSON.stringify(value, mapsAsArrays),
+    fingerprint: JSON.stringify(value, mapsAsArrays),
     exact: true,
     ttlMs: ttlOf(state, nowMs),
   }

@@ -1,21 +1,28 @@
 import { systemClock, type Clock, type Timer } from '../../util/clock.js'
 import { defer } from '../../util/defer.js'
-import type { Hint, News, Topic } from '../../engine/engine.js'
-import type { States } from '../../engine/model-handlers.js'
-import { at, FREE, isEmpty, type KeyState, type Step, type Wake } from '../../engine/model/state.js'
+import type { WakeHint, KeyEvent, Topic } from '../../engine/engine.js'
+import type { StateStore } from '../../engine/model-handlers.js'
+import {
+  withoutExpired,
+  FREE,
+  isEmpty,
+  type KeyState,
+  type Transition,
+  type WakeMessage,
+} from '../../engine/model/state.js'
 
-const ONE: Wake = { hint: 'one' }
+const ONE: WakeMessage = { hint: 'one' }
 const SWEEP_MS = 10_000
 
 /** Hears of a message; its payload where that says more than the hint. */
-type Listener = (hint: Hint, payload?: string) => void
+type Listener = (hint: WakeHint, payload?: string) => void
 
 /** The keys of one memory engine, or of several that share a name in one process. */
-export class MemoryStore implements States {
+export class MemoryStore implements StateStore {
   readonly clock: Clock
   readonly #keys = new Map<string, KeyState>()
   readonly #listeners = new Map<string, Set<Listener>>()
-  readonly #witnesses = new Set<(news: News) => void>()
+  readonly #witnesses = new Set<(news: KeyEvent) => void>()
   #sweep: Timer | undefined
   /** How many engines work on it. */
   #users = 0
@@ -49,11 +56,11 @@ export class MemoryStore implements States {
 
   /** The state under a name, with what is due removed. */
   read(name: string): KeyState {
-    return at(this.#keys.get(name) ?? FREE, this.clock.now())
+    return withoutExpired(this.#keys.get(name) ?? FREE, this.clock.now())
   }
 
   /** Runs one step of a model on the state of a name. */
-  apply<Reply>(topic: Topic, step: (state: KeyState, nowMs: number) => Step<Reply>): Reply {
+  apply<Reply>(topic: Topic, step: (state: KeyState, nowMs: number) => Transition<Reply>): Reply {
     const { state, reply, wake } = step(this.#keys.get(topic.name) ?? FREE, this.clock.now())
     this.write(topic.name, state)
     if (wake !== false) this.#tell(topic, wake === true ? ONE : wake)
@@ -85,7 +92,7 @@ export class MemoryStore implements States {
   }
 
   /** Adds one who is told of everything that is done to any key, and returns the function that takes it away. */
-  overhear(witness: (news: News) => void): () => void {
+  overhear(witness: (news: KeyEvent) => void): () => void {
     this.#witnesses.add(witness)
     return () => this.#witnesses.delete(witness)
   }
@@ -107,7 +114,7 @@ export class MemoryStore implements States {
     }
   }
 
-  #tell({ family, name }: Topic, { hint, payload, owner }: Wake): void {
+  #tell({ family, name }: Topic, { hint, payload, owner }: WakeMessage): void {
     const topic = owner === undefined ? { family, name } : { family, name, owner }
     for (const listener of this.#listeners.get(topicKey(topic)) ?? []) {
       defer(() => {
@@ -121,7 +128,7 @@ export class MemoryStore implements States {
     this.#sweep = this.clock.setTimer(
       () => {
         this.#sweep = undefined
-        for (const [name, state] of this.#keys) this.write(name, at(state, this.clock.now()))
+        for (const [name, state] of this.#keys) this.write(name, withoutExpired(state, this.clock.now()))
         this.#sweepLater()
       },
       SWEEP_MS,

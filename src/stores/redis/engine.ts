@@ -2,15 +2,15 @@ import type { Clock } from '../../util/clock.js'
 import { setAbandonListener, type Delivery } from '../../engine/delivery.js'
 import {
   EngineError,
-  givenUp,
-  type DataListener,
-  type DataTopic,
+  abandonedError,
+  type KeyEventListener,
+  type KeyTopic,
   type Engine,
-  type Hint,
+  type WakeHint,
   type Subscription,
   type Topic,
 } from '../../engine/engine.js'
-import type { Examination, ExaminationOrder } from '../../engine/facts.js'
+import type { RedisFacts, FactsRequest } from '../../engine/facts.js'
 import { needsReplicas } from '../../engine/grants.js'
 import type { Handlers, Operation, ReplyOf } from '../../engine/operations.js'
 import { AdapterError, type ClientAdapter } from './clients/adapter.js'
@@ -39,7 +39,7 @@ import { scanKeys } from './scan.js'
 import { ScriptRouter, ScriptSender } from './script-sender.js'
 import { SwitchoverFallback } from './switchover.js'
 import { Topology, type Batching } from './topology.js'
-import { Subscriptions, type Listener } from '../../engine/subscriptions/subscriptions.js'
+import { Subscriptions, type ChannelListener } from '../../engine/subscriptions/subscriptions.js'
 
 type Handler<O extends Operation> = (
   operation: O,
@@ -82,7 +82,7 @@ const HANDLERS: Handlers<Operation, [ScriptRunner, Delivery], true> = {
   ...spinHandlers,
   ...listHandlers,
   ...watchHandlers,
-  'watch.look': splitSnapshot(watchHandlers['watch.look']),
+  'watch.snapshot': splitSnapshot(watchHandlers['watch.snapshot']),
   'lock.renew': splitRenewal(lockHandlers['lock.renew']),
   'mutex.renew': splitRenewal(mutexHandlers['mutex.renew']),
   'permits.renew': splitRenewal(permitsHandlers['permits.renew']),
@@ -104,7 +104,7 @@ const POLLING_SUBSCRIPTION: Subscription = { ...INACTIVE_SUBSCRIPTION, silent: t
 export class RedisEngine implements Engine {
   readonly name: string
   readonly keyPrefix: string
-  readonly linked = true
+  readonly remote = true
   readonly #adapter: ClientAdapter
   readonly #login: FirstLoginGuard
   readonly #router: ScriptRouter
@@ -181,19 +181,19 @@ export class RedisEngine implements Engine {
     return this.#adapter.onClosed?.(listener) ?? (() => undefined)
   }
 
-  get whereabouts(): { readonly address: string; readonly trouble: Error | undefined } {
-    return { address: this.#adapter.seedAddress, trouble: this.#adapter.lastError }
+  get endpoint(): { readonly address: string; readonly lastError: Error | undefined } {
+    return { address: this.#adapter.seedAddress, lastError: this.#adapter.lastError }
   }
 
   reopen(): void {
     this.#adapter.reopen?.()
   }
 
-  onLinkChange(listener: () => void): () => void {
+  onReconnect(listener: () => void): () => void {
     return this.#adapter.onReconnect(listener)
   }
 
-  subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
+  subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     if (this.#subscriptions === undefined) return POLLING_SUBSCRIPTION
     // Waiters subscribe only after their first attempt, which has already detected the pub/sub mode.
     if (this.#router.sharded === undefined) return INACTIVE_SUBSCRIPTION
@@ -201,10 +201,10 @@ export class RedisEngine implements Engine {
     const channel = channelOf(topic)
     return owner === undefined
       ? this.#subscriptions.add(channel, listener)
-      : this.#subscriptions.addBoth(channel, channelOf({ family, name }), listener)
+      : this.#subscriptions.addWithShared(channel, channelOf({ family, name }), listener)
   }
 
-  async audience(topic: Topic): Promise<number | undefined> {
+  async subscriberCount(topic: Topic): Promise<number | undefined> {
     // In a cluster, each node counts only its own subscribers.
     if (this.#adapter.cluster || !this.#canCountSubscribers) return undefined
     try {
@@ -221,11 +221,11 @@ export class RedisEngine implements Engine {
     }
   }
 
-  listenTo({ kind, name }: DataTopic, listener: DataListener): Subscription {
+  subscribeToKeys({ kind, name }: KeyTopic, listener: KeyEventListener): Subscription {
     // In a cluster, keyspace notifications reach only the subscribers of the node that has the key.
     if (this.#adapter.cluster) return INACTIVE_SUBSCRIPTION
     const prefix = keyspaceChannelPrefix(this.#adapter.database)
-    const onMessage: Listener = (hint, message) => {
+    const onMessage: ChannelListener = (hint, message) => {
       if (message !== undefined)
         listener({ key: message.channel.slice(prefix.length), event: message.payload })
       else if (hint === 'resync' || hint === 'down') listener(hint)
@@ -236,14 +236,14 @@ export class RedisEngine implements Engine {
     )
   }
 
-  async *names(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
+  async *scanNames(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
     await this.#router.topology.checkScan()
     yield* scanKeys(this.#adapter, pattern, this.#commandTimeoutMs)
   }
 
-  async *clients(): AsyncGenerator<readonly string[], void, undefined> {
+  async *scanClients(): AsyncGenerator<readonly string[], void, undefined> {
     const prefix = presenceKey('')
-    for await (const keys of this.names(`${prefix}*`)) yield keys.map((key) => key.slice(prefix.length))
+    for await (const keys of this.scanNames(`${prefix}*`)) yield keys.map((key) => key.slice(prefix.length))
   }
 
   batchKey(name: string): string {
@@ -262,7 +262,7 @@ export class RedisEngine implements Engine {
       )
   }
 
-  examine(order: ExaminationOrder): Promise<Examination> {
+  collectFacts(order: FactsRequest): Promise<RedisFacts> {
     const { clock, subscriber, shardedPubSub = 'auto' } = this.#options
     return collectFacts({ adapter: this.#adapter, clock, subscriber, shardedPubSub }, order)
   }
@@ -301,7 +301,7 @@ export class RedisEngine implements Engine {
       })
       setAbandonListener(delivery, undefined)
     }
-    if (delivery.abandoned) throw givenUp()
+    if (delivery.abandoned) throw abandonedError()
     const { readiness, library: client } = this.#adapter
     if (readiness === 'closed')
       throw new EngineError(`The ${client} client is closed, or its connect() was never called`, {

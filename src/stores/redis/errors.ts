@@ -1,11 +1,11 @@
 import { EngineError } from '../../engine/engine.js'
-import type { ForeignReply } from '../../engine/operations.js'
+import type { WrongTypeReply } from '../../engine/operations.js'
 import { isError } from '../../util/errors.js'
 import { withTimeout } from '../../util/timeouts.js'
 import { AdapterError, type ScriptCall } from './clients/adapter.js'
 import { clusterNameProblem } from './names.js'
 
-const WRONG_TYPE_REPLY: ForeignReply = { outcome: 'foreign' }
+const WRONG_TYPE_REPLY: WrongTypeReply = { outcome: 'foreign' }
 
 /** Matches the server's CROSSSLOT error and the equivalent messages of proxies. */
 const CROSS_SLOT = /CROSSSLOT|same slot/i
@@ -25,7 +25,7 @@ export function isCrossSlot(error: unknown): boolean {
  *
  * @throws EngineError
  */
-export function translateError(error: unknown): ForeignReply {
+export function translateError(error: unknown): WrongTypeReply {
   if (!(error instanceof AdapterError))
     throw new EngineError('The Redis client threw an unexpected error', {
       kind: 'refused',

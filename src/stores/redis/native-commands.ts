@@ -1,4 +1,4 @@
-import { newDelivery, noteNoEffect, type Delivery } from '../../engine/delivery.js'
+import { newDelivery, recordNoEffect, type Delivery } from '../../engine/delivery.js'
 import { isPermissionError, isUnknownCommand } from './clients/errors.js'
 import { AdapterError, type ClientAdapter, type RawReply } from './clients/adapter.js'
 import { translateError } from './errors.js'
@@ -111,7 +111,7 @@ export class NativeCommands {
       // Stop using the command only if it can never work. An error such as WRONGTYPE concerns just this key.
       else if (error.kind === 'refused' && isPermanentRefusal(error.message)) onUnsupported()
     }
-    noteNoEffect(delivery)
+    recordNoEffect(delivery)
     return undefined
   }
 }

@@ -1,6 +1,6 @@
 import { isError } from '../../util/errors.js'
-import { EngineError, givenUp, type Delivery } from '../../engine/engine.js'
-import type { ForeignReply } from '../../engine/operations.js'
+import { EngineError, abandonedError, type Delivery } from '../../engine/engine.js'
+import type { WrongTypeReply } from '../../engine/operations.js'
 import type { ClientAdapter, AckRequirement, ScriptCall, ReplicatedReply } from './clients/adapter.js'
 import { translateError } from './errors.js'
 import type { ReplicaTracker } from './replication.js'
@@ -10,7 +10,7 @@ interface ReplicatedGrantsDependencies {
   readonly adapter: ClientAdapter
   readonly replication: ReplicaTracker
   /** Converts an adapter error into a wrong-type reply, or throws an `EngineError`. */
-  readonly translateError: (error: unknown) => ForeignReply
+  readonly translateError: (error: unknown) => WrongTypeReply
   /** Called before each grant that uses Holdfast's dedicated connection. */
   readonly onDedicatedConnection: () => void
   /** Runs a script on the client's connection, possibly in a batch, without waiting for replicas. */
@@ -18,12 +18,12 @@ interface ReplicatedGrantsDependencies {
     definition: ScriptDefinition<A, R>,
     call: ScriptCall,
     delivery: Delivery,
-  ) => Promise<R | ForeignReply>
+  ) => Promise<R | WrongTypeReply>
 }
 
 /** The reply to an acquire, and the number of replica acknowledgements that it counts as having. */
 interface AcknowledgedReply<R> {
-  readonly reply: R | ForeignReply
+  readonly reply: R | WrongTypeReply
   readonly acks: number
 }
 
@@ -50,7 +50,7 @@ export class ReplicatedGrants {
     definition: ScriptDefinition<A, R>,
     call: ScriptCall,
     delivery: Delivery,
-  ): Promise<R | ForeignReply> {
+  ): Promise<R | WrongTypeReply> {
     const { replication } = this.#dependencies
     const [key = ''] = call.keys
     const cached = replication.requirementFor(key)
@@ -102,7 +102,7 @@ export class ReplicatedGrants {
     const { replication } = this.#dependencies
     for (;;) {
       await replication.refresh(key).catch(translateError)
-      if (delivery.abandoned) throw givenUp()
+      if (delivery.abandoned) throw abandonedError()
       const requirement = replication.requirementFor(key)
       if (requirement !== 'unknown') return requirement
     }

@@ -1,4 +1,10 @@
-import { countSendings, noteNoEffect, noteOnce, noteSendTimes, type Delivery } from '../../engine/delivery.js'
+import {
+  addSends,
+  recordNoEffect,
+  recordAtMostOnce,
+  recordSendTimes,
+  type Delivery,
+} from '../../engine/delivery.js'
 import { AdapterError, type ClientAdapter } from './clients/adapter.js'
 import type { RawReply, ScriptRun, ScriptCall } from './clients/adapter.js'
 import type { BatchScript } from './script.js'
@@ -96,7 +102,7 @@ export class ScriptBatcher {
         for (const [index, call] of calls.entries()) {
           const callReply = replies[index] ?? null
           // A null reply means that the call raised an error, possibly after some of its writes.
-          call.complete(callReply, callReply !== null && delivery.once)
+          call.complete(callReply, callReply !== null && delivery.atMostOnce)
         }
         return undefined
       },
@@ -107,8 +113,8 @@ export class ScriptBatcher {
           CONNECTION_WIDE_ERRORS.has(error.kind)
         if (!affectsAllCalls) this.#onRefused(error)
         for (const call of calls) {
-          if (affectsAllCalls) call.fail(error, delivery.once)
-          else call.complete(null, delivery.once)
+          if (affectsAllCalls) call.fail(error, delivery.atMostOnce)
+          else call.complete(null, delivery.atMostOnce)
         }
         return undefined
       },
@@ -156,9 +162,9 @@ class BatchedCall<R> {
 
   markSent({ sends, firstSentAtMs }: Delivery): void {
     const { delivery } = this
-    noteSendTimes(delivery, this.#isFirstSend ? firstSentAtMs : delivery.firstSentAtMs, firstSentAtMs)
-    countSendings(delivery, sends)
-    noteOnce(delivery, false)
+    recordSendTimes(delivery, this.#isFirstSend ? firstSentAtMs : delivery.firstSentAtMs, firstSentAtMs)
+    addSends(delivery, sends)
+    recordAtMostOnce(delivery, false)
   }
 
   /**
@@ -166,18 +172,18 @@ class BatchedCall<R> {
    * executed; it is then sent individually to obtain the actual error.
    */
   complete(reply: RawReply, once: boolean): void {
-    noteOnce(this.delivery, this.#isFirstSend && once)
+    recordAtMostOnce(this.delivery, this.#isFirstSend && once)
     if (reply === null) {
-      noteNoEffect(this.delivery)
+      recordNoEffect(this.delivery)
       if (this.#adapter.readiness === 'ready') this.sendIndividually()
-      else this.fail(connectionLostError(this.delivery.once ? 'not-applied' : 'unknown'), once)
+      else this.fail(connectionLostError(this.delivery.atMostOnce ? 'not-applied' : 'unknown'), once)
       return
     }
     this.#settle(({ decode }) => decode(reply))
   }
 
   fail(error: unknown, once: boolean): void {
-    noteOnce(this.delivery, this.#isFirstSend && once)
+    recordAtMostOnce(this.delivery, this.#isFirstSend && once)
     this.#settle(({ failed }) => failed(error))
   }
 
@@ -203,7 +209,7 @@ class BatchDelivery implements Delivery {
   sends = 0
   firstSentAtMs = 0
   lastSentAtMs = 0
-  once = false
+  atMostOnce = false
   readonly #calls: readonly AnyBatchedCall[]
 
   constructor(calls: readonly AnyBatchedCall[]) {

@@ -1,6 +1,6 @@
 import type { Clock } from '../../util/clock.js'
 import type { Delivery } from '../../engine/engine.js'
-import type { ForeignReply } from '../../engine/operations.js'
+import type { WrongTypeReply } from '../../engine/operations.js'
 import { ScriptBatcher } from './script-batcher.js'
 import { replyCode } from './clients/errors.js'
 import {
@@ -33,7 +33,7 @@ export interface DedicatedSender {
     definition: ScriptDefinition<A, R>,
     call: ScriptCall,
     delivery: Delivery,
-  ): Promise<R | ForeignReply>
+  ): Promise<R | WrongTypeReply>
 }
 
 /**
@@ -66,8 +66,8 @@ export class ScriptRouter {
     { decode, batch }: ScriptDefinition<A, R>,
     call: ScriptCall,
     delivery: Delivery,
-  ): Promise<R | ForeignReply> => {
-    const run: ScriptRun<R | ForeignReply> = { delivery, decode, failed: this.translateError }
+  ): Promise<R | WrongTypeReply> => {
+    const run: ScriptRun<R | WrongTypeReply> = { delivery, decode, failed: this.translateError }
     return this.batcher.enqueue(call, run, batch) ?? this.adapter.run(call, run)
   }
 
@@ -75,7 +75,7 @@ export class ScriptRouter {
    * Calls {@link translateError}, after recording what a CROSSSLOT or READONLY error reveals about the
    * server.
    */
-  readonly translateError = (error: unknown): ForeignReply => {
+  readonly translateError = (error: unknown): WrongTypeReply => {
     this.#observeError(error)
     return translateError(error)
   }
@@ -138,7 +138,7 @@ export class ScriptSender implements ScriptRunner {
     }
   }
 
-  async command(args: readonly string[], key: string, delivery: Delivery): Promise<RawReply | ForeignReply> {
+  async command(args: readonly string[], key: string, delivery: Delivery): Promise<RawReply | WrongTypeReply> {
     try {
       return await this.#router.adapter.command(args, key, delivery)
     } catch (error) {
@@ -163,7 +163,7 @@ export class ScriptSender implements ScriptRunner {
     }
   }
 
-  send<A, R>(definition: ScriptDefinition<A, R>, args: A, delivery: Delivery): Promise<R | ForeignReply> {
+  send<A, R>(definition: ScriptDefinition<A, R>, args: A, delivery: Delivery): Promise<R | WrongTypeReply> {
     const { script, encode, decode, batch } = definition
     const { keys, args: values } = encode(args)
     const call = { script, keys, args: values }
@@ -172,7 +172,7 @@ export class ScriptSender implements ScriptRunner {
       return this.#dedicated.run(definition, call, delivery)
     // `ScriptRouter.run` is inlined here to save a function call on the hot path.
     const { adapter, batcher, translateError } = this.#router
-    const run: ScriptRun<R | ForeignReply> = { delivery, decode, failed: translateError }
+    const run: ScriptRun<R | WrongTypeReply> = { delivery, decode, failed: translateError }
     return batcher.enqueue(call, run, batch) ?? adapter.run(call, run)
   }
 }

@@ -544,7 +544,7 @@ export interface FairAbandonArgs {
   readonly scratch: string
   readonly owner: string
   readonly waitMs: number
-  readonly entombMs: number
+  readonly tombstoneMs: number
   readonly nowMs: number
   readonly lookMs: number
   readonly channel: string
@@ -591,7 +591,7 @@ return 1`,
     args: [
       a.owner,
       String(a.waitMs),
-      String(a.entombMs),
+      String(a.tombstoneMs),
       String(a.nowMs),
       String(a.lookMs),
       a.channel,
@@ -787,7 +787,7 @@ export interface FairReleaseArgs {
   readonly channel: string
   readonly publish: string
   readonly keepMs: number
-  readonly entombMs: number
+  readonly tombstoneMs: number
   readonly nowMs: number
 }
 
@@ -826,7 +826,7 @@ return published and 1 or 2`,
   ),
   encode: (a) => ({
     keys: [a.lock, a.tombstone, a.queue, a.deadlines],
-    args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.entombMs), String(a.nowMs)],
+    args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.tombstoneMs), String(a.nowMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return constantReplies.released
@@ -1641,7 +1641,7 @@ return replies`,
 /** The arguments of {@link lockEntomb}. */
 export interface LockEntombArgs {
   readonly tombstone: string
-  readonly entombMs: number
+  readonly tombstoneMs: number
 }
 
 /** The reply of {@link lockEntomb}. */
@@ -1661,7 +1661,7 @@ return 1`,
   ),
   encode: (a) => ({
     keys: [a.tombstone],
-    args: [String(a.entombMs)],
+    args: [String(a.tombstoneMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return constantReplies.entombed
@@ -1873,7 +1873,7 @@ export interface LockReleaseArgs {
   readonly channel: string
   readonly publish: string
   readonly keepMs: number
-  readonly entombMs: number
+  readonly tombstoneMs: number
 }
 
 /** The reply of {@link lockRelease}. */
@@ -1928,7 +1928,7 @@ return replies`,
   },
   encode: (a) => ({
     keys: [a.lock, a.tombstone],
-    args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.entombMs)],
+    args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.tombstoneMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return constantReplies.released
@@ -2122,7 +2122,7 @@ return 1`,
 export interface MultiReleaseArgs {
   readonly keys: readonly string[]
   readonly owner: string
-  readonly entombMs: number
+  readonly tombstoneMs: number
   readonly publish: string
   readonly channels: readonly string[]
 }
@@ -2175,7 +2175,7 @@ return results`,
   ),
   encode: (a) => ({
     keys: [...a.keys],
-    args: [a.owner, String(a.entombMs), a.publish, ...a.channels],
+    args: [a.owner, String(a.tombstoneMs), a.publish, ...a.channels],
   }),
   decode: (reply) => ({ results: integersFrom('multi/release', reply, 0) }),
 }
@@ -2352,7 +2352,7 @@ export interface MutexReleaseArgs {
   readonly channel: string
   readonly publish: string
   readonly keepMs: number
-  readonly entombMs: number
+  readonly tombstoneMs: number
 }
 
 /** The reply of {@link mutexRelease}. */
@@ -2416,7 +2416,7 @@ return replies`,
   },
   encode: (a) => ({
     keys: [a.mutex, a.tombstone],
-    args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.entombMs)],
+    args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.tombstoneMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return constantReplies.released
@@ -2838,7 +2838,7 @@ export interface PermitsReleaseArgs {
   readonly tombstone: string
   readonly channel: string
   readonly publish: string
-  readonly entombMs: number
+  readonly tombstoneMs: number
   readonly ids: readonly string[]
 }
 
@@ -2881,7 +2881,7 @@ return published and 1 or 2`,
   ),
   encode: (a) => ({
     keys: [a.count, a.leases, a.tombstone],
-    args: [a.channel, a.publish, String(a.entombMs), ...a.ids],
+    args: [a.channel, a.publish, String(a.tombstoneMs), ...a.ids],
   }),
   decode: (reply) => {
     if (reply === 1) return constantReplies.released
@@ -3434,7 +3434,7 @@ export interface ReadReleaseArgs {
   readonly channel: string
   readonly publish: string
   readonly keepMs: number
-  readonly entombMs: number
+  readonly tombstoneMs: number
 }
 
 /** The reply of {@link readRelease}. */
@@ -3510,7 +3510,7 @@ return replies`,
   },
   encode: (a) => ({
     keys: [a.lock, a.tombstone],
-    args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.entombMs)],
+    args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.tombstoneMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return constantReplies.released
@@ -4131,7 +4131,7 @@ export interface SpinReleaseArgs {
   readonly tombstone: string
   readonly owner: string
   readonly keepMs: number
-  readonly entombMs: number
+  readonly tombstoneMs: number
 }
 
 /** The reply of {@link spinRelease}. */
@@ -4177,7 +4177,7 @@ return replies`,
   },
   encode: (a) => ({
     keys: [a.lock, a.tombstone],
-    args: [a.owner, String(a.keepMs), String(a.entombMs)],
+    args: [a.owner, String(a.keepMs), String(a.tombstoneMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return constantReplies.released
@@ -4720,7 +4720,7 @@ export interface WriteReleaseArgs {
   readonly channel: string
   readonly publish: string
   readonly keepMs: number
-  readonly entombMs: number
+  readonly tombstoneMs: number
 }
 
 /** The reply of {@link writeRelease}. */
@@ -4800,7 +4800,7 @@ return replies`,
   },
   encode: (a) => ({
     keys: [a.lock, a.tombstone],
-    args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.entombMs)],
+    args: [a.owner, a.channel, a.publish, String(a.keepMs), String(a.tombstoneMs)],
   }),
   decode: (reply) => {
     if (reply === 1) return constantReplies.released

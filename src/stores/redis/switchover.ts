@@ -1,4 +1,4 @@
-import { newDelivery, noteNoEffect, type Delivery } from '../../engine/delivery.js'
+import { newDelivery, recordNoEffect, type Delivery } from '../../engine/delivery.js'
 import { EngineError } from '../../engine/engine.js'
 import type { Operation } from '../../engine/operations.js'
 import { replyCode } from './clients/errors.js'
@@ -71,7 +71,7 @@ export class SwitchoverFallback {
   }
 
   #resend<R>(send: Send<R>, delivery: Delivery): Promise<R> {
-    noteNoEffect(delivery)
+    recordNoEffect(delivery)
     return send(this.#dedicatedRunner, delivery)
   }
 }

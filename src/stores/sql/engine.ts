@@ -1,17 +1,23 @@
 import type { Clock } from '../../util/clock.js'
 import { globMatcher } from '../../util/glob.js'
-import { noteAnswered, type Delivery } from '../../engine/delivery.js'
+import { recordReply, type Delivery } from '../../engine/delivery.js'
 import { objectHandlers, type ObjectOperation } from '../../engine/model-handlers.js'
 import {
   EngineError,
   type Engine,
-  type Hint,
+  type WakeHint,
   type LockTable,
   type Subscription,
   type Topic,
 } from '../../engine/engine.js'
-import type { DatabaseExamination, ExaminationOrder } from '../../engine/facts.js'
-import type { Operation, Renew, ReplyOf, SurveyOperation, SurveyReply } from '../../engine/operations.js'
+import type { SqlFacts, FactsRequest } from '../../engine/facts.js'
+import type {
+  Operation,
+  RenewRequest,
+  ReplyOf,
+  ListLocksOperation,
+  DescribeLockReply,
+} from '../../engine/operations.js'
 import type { SqlQuery } from '../../util/sql-query.js'
 import { FREE } from '../../engine/model/state.js'
 import { AnsweredRequests } from './rows/answered-requests.js'
@@ -52,8 +58,8 @@ const ZERO_ID = '0'.repeat(64)
 export class SqlEngine implements Engine {
   readonly name: string
   readonly keyPrefix = ''
-  readonly linked = true
-  readonly unreferenced = true
+  readonly remote = true
+  readonly unrefsConnections = true
   /** Bounds the statements of a transaction, and how many rows it keeps locked. */
   readonly maxNames = 100
   readonly #connections: Connections
@@ -108,8 +114,8 @@ export class SqlEngine implements Engine {
     return this.#closed
   }
 
-  get whereabouts(): { readonly address: string; readonly trouble: Error | undefined } {
-    return { address: this.#examined.driver.address, trouble: this.#connections.trouble }
+  get endpoint(): { readonly address: string; readonly lastError: Error | undefined } {
+    return { address: this.#examined.driver.address, lastError: this.#connections.trouble }
   }
 
   reopen(): void {
@@ -120,7 +126,7 @@ export class SqlEngine implements Engine {
     this.#connections.stayConnectedWhile(isNeeded)
   }
 
-  onLinkChange(listener: () => void): () => void {
+  onReconnect(listener: () => void): () => void {
     return this.#connections.onLinkChange(listener)
   }
 
@@ -131,15 +137,15 @@ export class SqlEngine implements Engine {
     const reply = await this.#execute(operation, delivery)
     if (!delivery.abandoned) answered?.()
     // Neither driver sends a statement twice, and one that failed has surely not been executed.
-    noteAnswered(delivery, first)
+    recordReply(delivery, first)
     return reply as ReplyOf<O>
   }
 
-  confirm(renewal: Renew<string>, query: SqlQuery): Promise<boolean> {
+  confirm(renewal: RenewRequest<string>, query: SqlQuery): Promise<boolean> {
     return confirm(renewal, query, { table: this.#table, dialect: this.#examined.driver.dialect })
   }
 
-  subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
+  subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     const subscription = this.#listeners.add(topic, listener)
     if (topic.owner === undefined) return subscription
     const stop = this.#life.giveFor(topic.owner)
@@ -150,11 +156,11 @@ export class SqlEngine implements Engine {
     return { ...subscription, close }
   }
 
-  listenTo(): Subscription {
+  subscribeToKeys(): Subscription {
     return { live: Promise.resolve(false), silent: true, close: () => undefined }
   }
 
-  async *names(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
+  async *scanNames(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
     const fits = globMatcher(pattern)
     for (let after = ZERO_ID; ;) {
       const page = await this.#table.page(after)
@@ -166,8 +172,8 @@ export class SqlEngine implements Engine {
     }
   }
 
-  async *clients(): AsyncGenerator<readonly string[], void, undefined> {
-    for await (const names of this.names(this.#processes.pattern))
+  async *scanClients(): AsyncGenerator<readonly string[], void, undefined> {
+    for await (const names of this.scanNames(this.#processes.pattern))
       yield names.map((name) => this.#processes.clientIn(name))
   }
 
@@ -188,7 +194,7 @@ export class SqlEngine implements Engine {
     return this.#table.describe()
   }
 
-  examine({ limitMs }: ExaminationOrder): Promise<DatabaseExamination> {
+  collectFacts({ timeoutMs: limitMs }: FactsRequest): Promise<SqlFacts> {
     return examine(this.#examined, limitMs)
   }
 
@@ -206,18 +212,18 @@ export class SqlEngine implements Engine {
 
   #execute(operation: Operation, delivery: Delivery): Promise<unknown> {
     switch (operation.op) {
-      case 'presence.tell':
-      case 'presence.ask':
-      case 'presence.end':
+      case 'presence.write':
+      case 'presence.read':
+      case 'presence.delete':
         return this.#processes.execute(operation, delivery)
-      case 'survey.look':
+      case 'list.describe':
         return this.#survey(operation)
       case 'server.identify':
         return this.#processes.identify(delivery)
-      case 'watch.look':
-      case 'watch.mark':
-      case 'watch.marks':
-      case 'watch.notices':
+      case 'watch.snapshot':
+      case 'watch.writeCheckpoints':
+      case 'watch.readCheckpoints':
+      case 'watch.notifications':
       case 'watch.scan':
         return Promise.reject(
           new EngineError('a database is not watched', { kind: 'refused', outcome: 'not-applied' }),
@@ -229,7 +235,7 @@ export class SqlEngine implements Engine {
   }
 
   /** It changes nothing, so it need not wait in the row's queue. */
-  async #survey(operation: SurveyOperation): Promise<SurveyReply> {
+  async #survey(operation: ListLocksOperation): Promise<DescribeLockReply> {
     const { name } = operation
     return objectHandlers[operation.op](operation, momentOf(name, await this.#table.row(rowOf(name))))
   }

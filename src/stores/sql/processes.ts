@@ -27,15 +27,15 @@ export class Processes {
 
   async execute(operation: PresenceOperation, delivery: Delivery): Promise<unknown> {
     const name = PREFIX + operation.client
-    if (operation.op === 'presence.ask') {
+    if (operation.op === 'presence.read') {
       const { nowMs, row } = await this.#table.row(rowOf(name))
       const isThere = row !== undefined && row.untilMs > nowMs
       return isThere ? { outcome: 'known', card: row.text } : { outcome: 'unknown' }
     }
-    const [text, ttlMs] = operation.op === 'presence.tell' ? [operation.card, operation.ttlMs] : ['', 0]
+    const [text, ttlMs] = operation.op === 'presence.write' ? [operation.record, operation.ttlMs] : ['', 0]
     const row = { id: rowOf(name), name: shownName(name), version: newVersion(), text }
     await this.#table.put(row, ttlMs, { delivery })
-    return { outcome: operation.op === 'presence.tell' ? 'told' : 'forgotten' }
+    return { outcome: operation.op === 'presence.write' ? 'written' : 'deleted' }
   }
 
   /** Equal ids mean that two addresses lead to the same data: they are drawn when somebody first asks. */

@@ -1,6 +1,6 @@
 import { parseAddress } from '../address/address.js'
 import { EngineError } from '../../engine/engine.js'
-import type { EnsembleExamination } from '../../engine/facts.js'
+import type { ZooKeeperFacts } from '../../engine/facts.js'
 import { ZooKeeperEngine } from './engine.js'
 import { parseZooKeeperAddress } from './clients/open-session.js'
 import { ZooKeeperStore } from './znodes/store.js'
@@ -41,7 +41,7 @@ export async function connectZooKeeper(
 export function collectZooKeeperFacts(
   url: string,
   options: ResolvedHoldfastOptions,
-): Promise<EnsembleExamination> | undefined {
+): Promise<ZooKeeperFacts> | undefined {
   if (parseAddress(url).store !== 'zookeeper') return undefined
   rejectInapplicableOptions(options, 'zookeeper')
   return createStore(url, options, options.commandTimeout).collectFacts(options.commandTimeout)

@@ -1,10 +1,16 @@
 import type { Clock } from '../../util/clock.js'
 import { globMatcher } from '../../util/glob.js'
 import type { ObjectType } from '../../diagnostics.js'
-import { abandon, newDelivery, noteAnswered, noteSending, type Delivery } from '../../engine/delivery.js'
-import { EngineError, type Engine, type Hint, type Subscription, type Topic } from '../../engine/engine.js'
-import type { AnyExamination, ExaminationOrder } from '../../engine/facts.js'
-import type { ForeignReply, Operation, PresenceOperation, ReplyOf } from '../../engine/operations.js'
+import { abandon, newDelivery, recordReply, recordSend, type Delivery } from '../../engine/delivery.js'
+import {
+  EngineError,
+  type Engine,
+  type WakeHint,
+  type Subscription,
+  type Topic,
+} from '../../engine/engine.js'
+import type { StoreFacts, FactsRequest } from '../../engine/facts.js'
+import type { WrongTypeReply, Operation, PresenceOperation, ReplyOf } from '../../engine/operations.js'
 import { LocalEntries, sessionEndedError } from './sequential/local-entries.js'
 import {
   fairHandlers,
@@ -54,14 +60,14 @@ const READ_ONLY_OPS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'latch.inspect',
   'fenced.token',
   'permits.count',
-  'permits.rest',
-  'survey.look',
+  'permits.ttl',
+  'list.describe',
 ])
 /** Callers inspect all names of a page concurrently, so pages are kept small. */
 const NAMES_PER_PAGE = 50
 
 /** `index` is set if the operation has several names. */
-type IndexedForeignReply = ForeignReply & { readonly index?: number }
+type IndexedForeignReply = WrongTypeReply & { readonly index?: number }
 
 function isForeignReply(reply: unknown): reply is IndexedForeignReply {
   return typeof reply === 'object' && reply !== null && 'outcome' in reply && reply.outcome === 'foreign'
@@ -79,7 +85,7 @@ export class ZooKeeperEngine implements Engine {
   readonly name: string
   readonly keyPrefix = ''
   readonly ordered = true
-  readonly unreferenced = true
+  readonly unrefsConnections = true
   readonly #store: StoreAdapter
   readonly #clock: Clock
   readonly #listTimeoutMs: number
@@ -148,8 +154,8 @@ export class ZooKeeperEngine implements Engine {
     return this.#sessions.closed
   }
 
-  get whereabouts(): { readonly address: string; readonly trouble: Error | undefined } {
-    return { address: this.#store.address, trouble: this.#sessions.current.lastError }
+  get endpoint(): { readonly address: string; readonly lastError: Error | undefined } {
+    return { address: this.#store.address, lastError: this.#sessions.current.lastError }
   }
 
   /** How long a committed write guarantees that the session is alive. */
@@ -157,7 +163,7 @@ export class ZooKeeperEngine implements Engine {
     return this.#sessions.current.validityMs
   }
 
-  onLinkChange(listener: () => void): () => void {
+  onReconnect(listener: () => void): () => void {
     this.#connectionListeners.add(listener)
     return () => this.#connectionListeners.delete(listener)
   }
@@ -171,14 +177,14 @@ export class ZooKeeperEngine implements Engine {
     const isFirstSend = delivery.sends === 0
     // Writes record their own send time. Record reads here, or a timeout would be reported as a missing
     // connection.
-    if (this.connected && READ_ONLY_OPS.has(operation.op)) noteSending(delivery, this.#clock.now())
+    if (this.connected && READ_ONLY_OPS.has(operation.op)) recordSend(delivery, this.#clock.now())
     const reply = await this.#execute(operation, delivery).catch((error: unknown) => {
       // A session that was closed to remove an undeletable node is replaced, so the caller can retry.
       const replaced = error instanceof EngineError && error.kind === 'closed' && !this.closed
       throw replaced ? sessionEndedError(error.outcome) : error
     })
     // The client never resends a request, so the first attempt reached the server at most once.
-    noteAnswered(delivery, isFirstSend)
+    recordReply(delivery, isFirstSend)
     return (isForeignReply(reply) ? await this.#withDescription(operation, reply) : reply) as ReplyOf<O>
   }
 
@@ -190,22 +196,22 @@ export class ZooKeeperEngine implements Engine {
     return { ...reply, found: await this.#sessions.current.describe(name).catch(() => undefined) }
   }
 
-  subscribe(topic: Topic, listener: (hint: Hint) => void): Subscription {
+  subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     return this.#wakeUps.add(topic, listener)
   }
 
-  listenTo(): Subscription {
+  subscribeToKeys(): Subscription {
     return { live: Promise.resolve(false), silent: true, close: () => undefined }
   }
 
-  async *names(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
+  async *scanNames(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
     const matches = globMatcher(pattern)
     const names = (await (await this.#connectedSession()).listNames()).filter(matches)
     for (let from = 0; from < names.length; from += NAMES_PER_PAGE)
       yield names.slice(from, from + NAMES_PER_PAGE)
   }
 
-  async *clients(): AsyncGenerator<readonly string[], void, undefined> {
+  async *scanClients(): AsyncGenerator<readonly string[], void, undefined> {
     yield await (await this.#connectedSession()).listClients()
   }
 
@@ -241,7 +247,7 @@ export class ZooKeeperEngine implements Engine {
     throw new TypeError(`watch() tells of writes to Redis or Valkey, and this is ${this.name}`)
   }
 
-  examine({ limitMs: timeoutMs }: ExaminationOrder): Promise<AnyExamination> {
+  collectFacts({ timeoutMs }: FactsRequest): Promise<StoreFacts> {
     return this.#store.collectFacts(timeoutMs)
   }
 
@@ -269,9 +275,9 @@ export class ZooKeeperEngine implements Engine {
 
   async #execute(operation: Operation, delivery: Delivery): Promise<unknown> {
     switch (operation.op) {
-      case 'presence.tell':
-      case 'presence.ask':
-      case 'presence.end':
+      case 'presence.write':
+      case 'presence.read':
+      case 'presence.delete':
         return this.#presence(operation, delivery)
       case 'server.identify': {
         const id = await (await this.#sessions.ready(delivery)).readDataId()
@@ -293,7 +299,7 @@ export class ZooKeeperEngine implements Engine {
       // Only semaphores use reservations. The waiters of a lock already have nodes in its queue.
       case 'reservation.set':
         return this.#reservations.set(operation, delivery)
-      case 'survey.look':
+      case 'list.describe':
         return this.#services.inspector.inspectAny(operation.name, delivery)
       default: {
         // The table pairs each operation with its reply type, which the compiler cannot infer here.
@@ -308,16 +314,16 @@ export class ZooKeeperEngine implements Engine {
   async #presence(operation: PresenceOperation, delivery: Delivery): Promise<ReplyOf<PresenceOperation>> {
     const session = await this.#sessions.ready(delivery)
     switch (operation.op) {
-      case 'presence.tell':
-        await session.publishPresence(operation.client, operation.card)
-        return { outcome: 'told' }
-      case 'presence.ask': {
+      case 'presence.write':
+        await session.publishPresence(operation.client, operation.record)
+        return { outcome: 'written' }
+      case 'presence.read': {
         const card = await session.readPresence(operation.client)
-        return card === undefined ? { outcome: 'unknown' } : { outcome: 'known', card }
+        return card === undefined ? { outcome: 'unknown' } : { outcome: 'known', record: card }
       }
-      case 'presence.end':
+      case 'presence.delete':
         await session.deletePresence(operation.client)
-        return { outcome: 'forgotten' }
+        return { outcome: 'deleted' }
     }
   }
 }

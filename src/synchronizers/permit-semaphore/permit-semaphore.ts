@@ -278,7 +278,7 @@ export class PermitSemaphoreImpl
   }
 
   async remainingTime(id: string): Promise<number> {
-    const reply = await this.#query({ op: 'permits.rest', name: this.#target.name, id: checkPermitId(id) })
+    const reply = await this.#query({ op: 'permits.ttl', name: this.#target.name, id: checkPermitId(id) })
     return reply.outcome === 'held' ? reply.ttlMs : 0
   }
 
@@ -366,7 +366,7 @@ export class PermitSemaphoreImpl
     try {
       const reply = await queryTarget(this.#runtime, this.#subject, (delivery, terms) => {
         deliveries.push(delivery)
-        const operation = { op: 'permits.give', name: this.#target.name, ids, all } as const
+        const operation = { op: 'permits.releaseByIds', name: this.#target.name, ids, all } as const
         return this.#runtime.commands.send(operation, delivery, terms)
       })
       const none = this.#reportIfUnpublished(reply).outcome === 'none'
@@ -413,7 +413,7 @@ export class PermitSemaphoreImpl
   }
 }
 
-type PermitQuery = Extract<Operation, { readonly op: 'permits.count' | 'permits.rest' }>
+type PermitQuery = Extract<Operation, { readonly op: 'permits.count' | 'permits.ttl' }>
 type PermitChange = Extract<
   Operation,
   { readonly op: 'permits.set' | 'permits.try-set' | 'permits.add' | 'permits.update' }
@@ -427,7 +427,7 @@ function asPermitLease(result: HeldLease | Busy): HeldPermitLease | TooFewPermit
 
 function sentOnce(deliveries: readonly Delivery[]): boolean {
   const sent = deliveries.filter(({ sends }) => sends > 0)
-  return sent.length === 1 && sent.every(({ once }) => once)
+  return sent.length === 1 && sent.every(({ atMostOnce: once }) => once)
 }
 
 function notHeldMessage(ids: readonly string[], name: string): string {

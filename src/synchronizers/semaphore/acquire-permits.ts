@@ -165,7 +165,7 @@ async function attempt(
   }
   // A delayed duplicate of this request could still take permits, and would go unnoticed because only the
   // head of the queue retries. So cancel the request.
-  if (!delivery.once || call.outcomeUnknown) replaceRequest(runtime, call)
+  if (!delivery.atMostOnce || call.outcomeUnknown) replaceRequest(runtime, call)
   switch (reply.outcome) {
     case 'busy':
       call.available = reply.available

@@ -16,7 +16,7 @@ const times = <T>(count: number, make: (index: number) => T): T[] =>
 const acquire = (name: string, owner = 'me') =>
   ({ op: 'lock.acquire', name, owner, count: 1, leaseMs: HOUR_MS }) as const
 const release = (name: string, owner = 'me') =>
-  ({ op: 'lock.release', name, owner, keepMs: 0, entombMs: 0 }) as const
+  ({ op: 'lock.release', name, owner, keepMs: 0, tombstoneMs: 0 }) as const
 const read = (name: string, owner: string) =>
   ({ op: 'read.acquire', name, owner, writer: '', count: 1, leaseMs: HOUR_MS }) as const
 const all = (engine: Engine, operations: readonly Operation[]) =>
@@ -272,7 +272,7 @@ export function batchesOn(brand: Brand): void {
       await decided.reached
       // A listing takes the only connection as soon as the readers' row has been read.
       const occupied = cable.holdReply(/./s)
-      const listing = engine.names('none')[Symbol.asyncIterator]().next()
+      const listing = engine.scanNames('none')[Symbol.asyncIterator]().next()
       decided.open()
       await occupied.reached
       await new Promise((resolve) => setImmediate(resolve))

@@ -92,7 +92,7 @@ describe('zookeeper.maxEphemeralBytes', () => {
     await engine.execute({ ...terms, op: 'lock.pass', nextOwner: 'a:2' }, newDelivery())
     await expect(acquire('b6')).rejects.toThrow(REFUSED)
     await engine.execute(
-      { op: 'lock.release', name: 'b5', owner: 'a:2', keepMs: 0, entombMs: 0 },
+      { op: 'lock.release', name: 'b5', owner: 'a:2', keepMs: 0, tombstoneMs: 0 },
       newDelivery(),
     )
     expect(await acquire('b6')).toEqual({ outcome: 'granted' })

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { Holdfast, type HoldfastOptions } from '../../../src/index.js'
 import { systemClock } from '../../../src/util/clock.js'
-import { newDelivery, type Hint } from '../../../src/engine/engine.js'
+import { newDelivery, type WakeHint } from '../../../src/engine/engine.js'
 import { ZooKeeperEngine } from '../../../src/stores/zookeeper/engine.js'
 import { parseZooKeeperAddress } from '../../../src/stores/zookeeper/clients/open-session.js'
 import type { Session } from '../../../src/stores/zookeeper/clients/session.js'
@@ -232,7 +232,7 @@ test('a change of permits is told once, however often a waiter has looked before
     listTimeoutMs: 3_000,
   })
   onTestFinished(() => engine.close())
-  const hints: Hint[] = []
+  const hints: WakeHint[] = []
   engine.subscribe({ family: 'semaphore', name }, (hint) => hints.push(hint))
   const operation = { op: 'permits.acquire', name, total: undefined, leaseMs: 30_000 } as const
   for (let looks = 1; looks <= 5; looks++) {

@@ -41,17 +41,17 @@ function factsOf({ settings = {}, table = {}, storage = {}, ...others }: Otherwi
     identity: { value: { server: 'a1', data: 'a' } },
     clock: { value: { offsetMs: 3, uncertaintyMs: 1 } },
     settings: { value: new Map(Object.entries({ ...usual, ...settings })) },
-    follows: { value: '' },
-    followers: { value: { count: 1, inStep: 1 } },
+    replicaOf: { value: '' },
+    replicas: { value: { count: 1, synchronous: 1 } },
     table: {
       value: {
         name: 'public.holdfast_locks',
-        statement: 'CREATE TABLE …',
-        state: 'there',
-        lacking: [],
-        namesakes: [],
+        createStatement: 'CREATE TABLE …',
+        state: 'exists',
+        missingPrivileges: [],
+        sameNameTables: [],
         skippedHooks: [],
-        unfit: '',
+        unusableReason: '',
         storage: {
           value: { kind, bytes: 16_384, rows: 3, requiredColumns: ['id'], rowSecurity: false, ...storage },
         },
@@ -59,8 +59,8 @@ function factsOf({ settings = {}, table = {}, storage = {}, ...others }: Otherwi
       },
     },
     oldestTransactionMs: { value: 0 },
-    heard: { value: true },
-    ownSubscriber: false,
+    notificationReceived: { value: true },
+    separateSubscriber: false,
     ...others,
   }
 }
@@ -136,13 +136,13 @@ const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])
   [
     'not-primary',
     'error',
-    { ...mysql, settings: { read_only: 'ON' }, follows: { value: 'other:3306' } },
+    { ...mysql, settings: { read_only: 'ON' }, replicaOf: { value: 'other:3306' } },
     /replica \(of other:3306\), and read_only is on/,
   ],
   [
     'not-told',
     'note',
-    { clock: { why: 'late' }, followers: { why: 'denied.' } },
+    { clock: { why: 'late' }, replicas: { why: 'denied.' } },
     /replicas \(denied\); its clock \(late\)/,
   ],
 ]
@@ -175,6 +175,6 @@ test('databases are compared as members of a red lock', () => {
   })) as [Otherwise, Otherwise, Otherwise]
   expect(codes(one, two, three)).toEqual([])
   expect(codes(one, two, one)).toEqual(['member-same-server'])
-  expect(codes(one, two, { ...three, follows: { value: 'one:3306' } })).toEqual(['member-same-data'])
+  expect(codes(one, two, { ...three, replicaOf: { value: 'one:3306' } })).toEqual(['member-same-data'])
   expect(codes(one, two, { ...three, address: 'mysql://two:3307/app' })).toEqual(['member-same-host'])
 })

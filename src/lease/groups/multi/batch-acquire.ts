@@ -74,7 +74,7 @@ export async function attemptBatch(
   }
   if (reply.outcome !== 'granted') {
     // A duplicate of the command may still be in flight on an old connection.
-    if (!delivery.once) undoAll()
+    if (!delivery.atMostOnce) undoAll()
     else if (reply.outcome === 'dead') replaceOwner(runtime, call)
     return toBusyResult(reply, members)
   }
@@ -82,8 +82,8 @@ export async function attemptBatch(
     sentAtMs: delivery.firstSentAtMs,
     wallOffsetMs,
     ttlMs: leaseMs,
-    grantedTtlMs: reply.givenMs,
-    sentOnce: delivery.once,
+    grantedTtlMs: reply.grantedTtlMs,
+    sentOnce: delivery.atMostOnce,
     token: 0,
   }
   const result = acceptAllOrNone(

@@ -77,10 +77,10 @@ function sendMultiRelease(
 ): Promise<readonly ReleaseOutcome[]> {
   const { commands, clock } = runtime
   const names = batch.map(({ hold }) => hold.target.name)
-  const entombMs = batch.some(({ hold }) => !hold.sentOnce || hold.countFrozen) ? TOMBSTONE_MS : 0
+  const tombstoneMs = batch.some(({ hold }) => !hold.sentOnce || hold.countFrozen) ? TOMBSTONE_MS : 0
   const delivery = newDelivery()
   const sendOptions = { deadlineMs: clock.now() + commands.timeoutMs, keepAlive: true }
-  return commands.send({ op: 'multi.release', names, owner, entombMs }, delivery, sendOptions).then(
+  return commands.send({ op: 'multi.release', names, owner, tombstoneMs }, delivery, sendOptions).then(
     ({ results }) => {
       const nowMs = clock.now()
       return batch.map(({ hold }, i) =>
@@ -92,7 +92,7 @@ function sendMultiRelease(
       Promise.all(
         batch.map(({ hold }) =>
           retryRelease(
-            { runtime, hold, tombstoneMs: entombMs, delivery: { ...delivery } },
+            { runtime, hold, tombstoneMs, delivery: { ...delivery } },
             sendOptions,
             error,
           ),

@@ -1,4 +1,4 @@
-import type { Engine, Hint, Subscription, Topic } from '../../../engine/engine.js'
+import type { Engine, WakeHint, Subscription, Topic } from '../../../engine/engine.js'
 import { registerSibling, type Contender } from '../../commands/sibling-instances.js'
 import type { QuorumLockConfig } from './quorum.js'
 import { typeOf } from '../../targets/target.js'
@@ -9,15 +9,15 @@ import { typeOf } from '../../targets/target.js'
  */
 export function quorumPubSub(lock: QuorumLockConfig, contender: Contender): Pick<Engine, 'subscribe'> {
   return {
-    subscribe: (_topic: Topic, listener: (hint: Hint) => void) =>
+    subscribe: (_topic: Topic, listener: (hint: WakeHint) => void) =>
       registerSibling(contender, subscribeOnAllMembers(lock, listener)),
   }
 }
 
-function subscribeOnAllMembers(lock: QuorumLockConfig, listener: (hint: Hint) => void): Subscription {
+function subscribeOnAllMembers(lock: QuorumLockConfig, listener: (hint: WakeHint) => void): Subscription {
   const notified = new Set<number>()
   const subscribed = new Set<number>()
-  const onHint = (index: number, hint: Hint): void => {
+  const onHint = (index: number, hint: WakeHint): void => {
     if (hint === 'down') {
       notified.delete(index)
       if (subscribed.delete(index) && subscribed.size === lock.quorum - 1) listener('down')

@@ -5,15 +5,15 @@
  * knows which library is in use. A new method needs a reason.
  */
 import type { Delivery } from '../../../engine/delivery.js'
-import type { ClientSetting } from '../../../engine/facts.js'
-import type { SubscriberEvents, SubscriberPort } from '../../../engine/subscriptions/subscriber-adapter.js'
+import type { HarmfulClientSetting } from '../../../engine/facts.js'
+import type { SubscriberEvents, SubscriberAdapter } from '../../../engine/subscriptions/subscriber-adapter.js'
 
 export type { Delivery } from '../../../engine/delivery.js'
-export type { ClientSetting } from '../../../engine/facts.js'
+export type { HarmfulClientSetting as ClientSetting } from '../../../engine/facts.js'
 export type {
   ChannelKind,
   SubscriberEvents,
-  SubscriberPort,
+  SubscriberAdapter as SubscriberPort,
 } from '../../../engine/subscriptions/subscriber-adapter.js'
 
 /** A Lua script as it is sent: by its digest, and by its text where the server does not know the digest. */
@@ -223,12 +223,12 @@ export interface ClientAdapter {
   /** Starts opening a connection with the settings of the user's client to any server, such as a replica, by its address. */
   openConnection(address: string): ServerConnection
   /** Settings of the user's client that hurt work under locks, for a report. */
-  harmfulSettings(): readonly ClientSetting[]
+  harmfulSettings(): readonly HarmfulClientSetting[]
   /**
    * Opens a subscriber connection with the user's client settings (lazily connected, its idle socket does not keep the process
    * alive). `sharded`: for channels of kind `shard` and no others, one connection for each node of a cluster.
    */
-  createSubscriber(events: SubscriberEvents, sharded: boolean): SubscriberPort
+  createSubscriber(events: SubscriberEvents, sharded: boolean): SubscriberAdapter
   /**
    * Reopens the connection for scripts, unless it is the user's. It is called when that connection seems to have died
    * silently.

@@ -1,7 +1,7 @@
 /** Collects the facts about a Redis client and its servers that the doctor evaluates. */
 import type { Clock } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
-import type { Asked, Examination, ExaminationOrder, SilentServer } from '../../../engine/facts.js'
+import type { ProbeResult, RedisFacts, FactsRequest, UnavailableServer } from '../../../engine/facts.js'
 import { AdapterError, type ChannelKind, type ClientAdapter } from '../clients/adapter.js'
 import type { SubscriberEvents, SubscriberPort } from '../clients/adapter.js'
 import { withTimeout } from '../../../util/timeouts.js'
@@ -30,8 +30,8 @@ const IGNORE_EVENTS: SubscriberEvents = { onMessage: ignore, onResync: ignore, o
  */
 export async function collectFacts(
   engine: CollectFactsDependencies,
-  request: ExaminationOrder,
-): Promise<Examination> {
+  request: FactsRequest,
+): Promise<RedisFacts> {
   const { adapter, shardedPubSub } = engine
   const clientFacts = {
     client: adapter.library,
@@ -40,14 +40,14 @@ export async function collectFacts(
     shardedPubSub,
   }
   const down =
-    (await waitUntilReady(adapter, request.limitMs)) ?? (await discoverPrimaries(adapter, request.limitMs))
+    (await waitUntilReady(adapter, request.timeoutMs)) ?? (await discoverPrimaries(adapter, request.timeoutMs))
   if (down !== undefined) {
-    const unreachable = adapter.primaries().map((address): SilentServer => ({ address, down }))
+    const unreachable = adapter.primaries().map((address): UnavailableServer => ({ address, down }))
     return { ...clientFacts, subscriber: undefined, primaries: unreachable }
   }
-  const sharded = await usesShardedPubSub(engine, request.limitMs)
+  const sharded = await usesShardedPubSub(engine, request.timeoutMs)
   const names = findProbeNames(adapter, request)
-  const { objects, limitMs } = request
+  const { objects, timeoutMs: limitMs } = request
   const probeOptions = { objects, limitMs, clock: engine.clock, database: adapter.database, sharded }
   const [subscriber, proxiedShards, ...primaries] = await Promise.all([
     probeSubscriber(engine, request, sharded),
@@ -120,7 +120,7 @@ async function usesShardedPubSub(
 }
 
 /** Maps each primary's address to a probe name that hashes to one of its slots. */
-function findProbeNames(adapter: ClientAdapter, { nameOf }: ExaminationOrder): ReadonlyMap<string, string> {
+function findProbeNames(adapter: ClientAdapter, { probeName: nameOf }: FactsRequest): ReadonlyMap<string, string> {
   const primaries = new Set(adapter.primaries())
   const names = new Map<string, string>()
   const [only = ''] = primaries
@@ -136,9 +136,9 @@ function findProbeNames(adapter: ClientAdapter, { nameOf }: ExaminationOrder): R
 /** Subscribes to a channel and unsubscribes again, to check that waiters can receive notifications. */
 async function probeSubscriber(
   { subscriber }: CollectFactsDependencies,
-  { objects, nameOf, limitMs }: ExaminationOrder,
+  { objects, probeName: nameOf, timeoutMs: limitMs }: FactsRequest,
   sharded: boolean,
-): Promise<Asked<true> | undefined> {
+): Promise<ProbeResult<true> | undefined> {
   const [channel] = objects.flatMap((object) => ACL_REQUIREMENTS[object].channels)
   if (subscriber === undefined || channel === undefined) return undefined
   const kind: ChannelKind = sharded ? 'shard' : 'channel'

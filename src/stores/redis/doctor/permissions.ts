@@ -2,7 +2,7 @@
  * Probes the user's ACL permissions on one server, with a script that runs commands without changing any
  * data.
  */
-import type { Asked, Lacking, ObjectKind } from '../../../engine/facts.js'
+import type { ProbeResult, MissingPermissions, ObjectKind } from '../../../engine/facts.js'
 import { isPermissionError, isUnknownCommand } from '../clients/errors.js'
 import { doctorProbe } from '../scripts.js'
 import type { ServerQuery } from './query.js'
@@ -19,7 +19,7 @@ export interface PermissionProbeOptions {
 /** The permissions and commands that the probes found to be missing. */
 export interface PermissionReport {
   /** One entry for each kind of object that lacks a permission. */
-  readonly lacking: readonly Lacking[]
+  readonly lacking: readonly MissingPermissions[]
   /** Commands that the server does not have. */
   readonly missing: readonly string[]
 }
@@ -28,7 +28,7 @@ export interface PermissionReport {
  * Checks that EVAL and EVALSHA exist and are allowed. Other errors are left for {@link probePermissions} to
  * report.
  */
-export async function probeScripting(query: ServerQuery): Promise<Asked<true>> {
+export async function probeScripting(query: ServerQuery): Promise<ProbeResult<true>> {
   const { script } = doctorProbe
   for (const command of [['EVAL', script.source, '0'] as const, ['EVALSHA', script.sha, '0'] as const]) {
     const reply = await query(...command)
@@ -52,7 +52,7 @@ export async function probeWrite(query: ServerQuery, name: string): Promise<stri
 export async function probePermissions(
   query: ServerQuery,
   options: PermissionProbeOptions,
-): Promise<Asked<PermissionReport>> {
+): Promise<ProbeResult<PermissionReport>> {
   const verdicts = await collectVerdicts(query, options)
   if ('why' in verdicts) return verdicts
   const lacking = options.objects.map((object) =>
@@ -64,7 +64,7 @@ export async function probePermissions(
   return { value: { lacking: lacking.filter(lacksAnything), missing } }
 }
 
-function lacksAnything({ commands, keys, channels }: Lacking): boolean {
+function lacksAnything({ commands, keys, channels }: MissingPermissions): boolean {
   return commands.length + keys.length + channels.length > 0
 }
 
@@ -82,7 +82,7 @@ const channelProbeId = (channel: string): string => `publish ${channel}`
 async function collectVerdicts(
   query: ServerQuery,
   options: PermissionProbeOptions,
-): Promise<Asked<Verdicts>> {
+): Promise<ProbeResult<Verdicts>> {
   const verdicts = await runProbes(query, buildProbes(options))
   if ('why' in verdicts) return verdicts
   const creators = requiredCommands(options.objects).filter(createsKey)
@@ -110,7 +110,7 @@ function buildProbes(options: PermissionProbeOptions): ReadonlyMap<string, reado
 async function runProbes(
   query: ServerQuery,
   probes: ReadonlyMap<string, readonly string[]>,
-): Promise<Asked<Verdicts>> {
+): Promise<ProbeResult<Verdicts>> {
   const args = [...probes.values()].flatMap((probe) => [String(probe.length), ...probe])
   const reply = await query('EVAL', doctorProbe.script.source, '0', ...args)
   if ('why' in reply) return reply
@@ -135,7 +135,7 @@ function channelsOf({ objects, name }: PermissionProbeOptions): ReadonlySet<stri
   )
 }
 
-function findMissingPermissions(object: ObjectKind, name: string, verdicts: Verdicts): Lacking {
+function findMissingPermissions(object: ObjectKind, name: string, verdicts: Verdicts): MissingPermissions {
   const { commands, keys, channels } = ACL_REQUIREMENTS[object]
   const isKeyDenied = (key: string): boolean =>
     KEY_PROBE_COMMANDS.some((command) => verdicts.get(keyProbeId(command, key)) === 'key')

@@ -1,12 +1,12 @@
 /** Collects the facts about one primary: its configuration, clock, commands, permissions and replicas. */
 import type { Clock } from '../../../util/clock.js'
 import type {
-  Asked,
+  ProbeResult,
   ClockReading,
-  Fields,
+  InfoFields,
   ObjectKind,
   PrimaryFacts,
-  SilentServer,
+  UnavailableServer,
 } from '../../../engine/facts.js'
 import { isUnknownCommand } from '../clients/errors.js'
 import { AdapterError, type ClientAdapter, type RawReply } from '../clients/adapter.js'
@@ -40,7 +40,7 @@ const SCRIPTING_COMMANDS = ['eval', 'evalsha'] as const
 export async function collectPrimaryFacts(
   adapter: ClientAdapter,
   options: PrimaryProbeOptions,
-): Promise<PrimaryFacts | SilentServer> {
+): Promise<PrimaryFacts | UnavailableServer> {
   const { address, clock, limitMs } = options
   const query = createQuery((command) => withReplyTimeout(limitMs, adapter.queryAt(address, command)))
   try {
@@ -61,7 +61,7 @@ type FactsWithoutReplicas = Omit<PrimaryFacts, 'replicas'>
 async function queryFacts(
   query: ServerQuery,
   options: PrimaryProbeOptions,
-  clock: Asked<ClockReading>,
+  clock: ProbeResult<ClockReading>,
 ): Promise<FactsWithoutReplicas> {
   const { address, objects, name, database } = options
   const [info, settings, unknownCommands, user, scripts, wait, selected, sharded, cluster] =
@@ -88,11 +88,11 @@ async function queryFacts(
     info,
     settings: new Map(settings),
     clock,
-    missing: mergeMissingCommands(objects, unknownCommands, permissions),
+    missingCommands: mergeMissingCommands(objects, unknownCommands, permissions),
     user: 'value' in user && typeof user.value === 'string' ? user.value : undefined,
     scripts,
     database: selected,
-    lacking: 'why' in permissions ? permissions : { value: permissions.value.lacking },
+    missingPermissions: 'why' in permissions ? permissions : { value: permissions.value.lacking },
     writeRefusal: 'why' in info && name !== undefined ? await probeWrite(query, name) : undefined,
     wait,
     sharded: toShardedSupport(sharded),
@@ -104,7 +104,7 @@ async function queryFacts(
 async function findUnknownCommands(
   query: ServerQuery,
   objects: readonly ObjectKind[],
-): Promise<Asked<readonly string[]>> {
+): Promise<ProbeResult<readonly string[]>> {
   const commands = [...SCRIPTING_COMMANDS, ...requiredCommands(objects), 'publish', 'subscribe']
   const reply = await query('COMMAND', 'INFO', ...commands)
   if ('why' in reply) return reply
@@ -119,9 +119,9 @@ async function findUnknownCommands(
  */
 function mergeMissingCommands(
   objects: readonly ObjectKind[],
-  unknownCommands: Asked<readonly string[]>,
-  permissions: Asked<PermissionReport>,
-): PrimaryFacts['missing'] {
+  unknownCommands: ProbeResult<readonly string[]>,
+  permissions: ProbeResult<PermissionReport>,
+): PrimaryFacts['missingCommands'] {
   if ('why' in unknownCommands && 'why' in permissions) return unknownCommands
   const probed = 'value' in permissions ? permissions.value.missing : []
   const all = new Set(['value' in unknownCommands ? unknownCommands.value : [], probed].flat())
@@ -137,26 +137,26 @@ function objectsRequiring(command: string, objects: readonly ObjectKind[]): read
   return requiring.length > 0 ? requiring : objects
 }
 
-function toFields(reply: Asked<RawReply>): Asked<Fields> {
+function toFields(reply: ProbeResult<RawReply>): ProbeResult<InfoFields> {
   if ('why' in reply) return reply
   const value = parseInfoFields(reply.value)
   return value.size === 0 ? { why: 'the reply contains no fields' } : { value }
 }
 
-function toSetting(reply: Asked<RawReply>): Asked<string> {
+function toSetting(reply: ProbeResult<RawReply>): ProbeResult<string> {
   if ('why' in reply) return reply
   const value = parseConfigValue(reply.value)
   return value === undefined ? { why: 'the server has no such setting' } : { value }
 }
 
-function toSuccess(reply: Asked<RawReply>): Asked<true> {
+function toSuccess(reply: ProbeResult<RawReply>): ProbeResult<true> {
   return 'why' in reply ? reply : { value: true }
 }
 
 /**
  * An unknown command means that sharded pub/sub is unsupported. Any other error leaves the answer unknown.
  */
-function toShardedSupport(reply: Asked<RawReply>): Asked<boolean> {
+function toShardedSupport(reply: ProbeResult<RawReply>): ProbeResult<boolean> {
   if ('value' in reply) return { value: true }
   return isUnknownCommand(reply.why) ? { value: false } : reply
 }

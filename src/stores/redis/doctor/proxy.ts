@@ -1,6 +1,6 @@
 /** Detects a sharding proxy by its behaviour, since its INFO may be that of a backend. */
 import { newDelivery } from '../../../engine/delivery.js'
-import type { ExaminationOrder } from '../../../engine/facts.js'
+import type { FactsRequest } from '../../../engine/facts.js'
 import { passThroughRun, type ClientAdapter } from '../clients/adapter.js'
 import { withReplyTimeout } from '../errors.js'
 import { serverIdentify } from '../scripts.js'
@@ -14,7 +14,7 @@ const SAMPLE_SIZE = 16
  */
 export async function countProxiedShards(
   adapter: ClientAdapter,
-  { nameOf, limitMs }: ExaminationOrder,
+  { probeName: nameOf, timeoutMs: limitMs }: FactsRequest,
 ): Promise<number | undefined> {
   if (adapter.cluster) return undefined
   const serverOf = async (keys: readonly string[]): Promise<string> => {

@@ -1,11 +1,11 @@
 /** Helpers for querying one server, which return errors as values so that the doctor can report them. */
 import type { Clock } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
-import type { Asked, ClockReading } from '../../../engine/facts.js'
+import type { ProbeResult, ClockReading } from '../../../engine/facts.js'
 import type { RawReply } from '../clients/adapter.js'
 
 /** Sends a command to one server and resolves to its reply or its error message. Never rejects. */
-export type ServerQuery = (...command: readonly string[]) => Promise<Asked<RawReply>>
+export type ServerQuery = (...command: readonly string[]) => Promise<ProbeResult<RawReply>>
 
 /** Wraps `send`, which may reject, in a {@link ServerQuery}. */
 export function createQuery(send: (command: readonly string[]) => Promise<RawReply>): ServerQuery {
@@ -27,7 +27,7 @@ export function messageOf(error: unknown): string {
  * Measures the offset of the server's clock from the local one, assuming that TIME ran halfway through the
  * round trip.
  */
-export async function readClock(query: ServerQuery, clock: Clock): Promise<Asked<ClockReading>> {
+export async function readClock(query: ServerQuery, clock: Clock): Promise<ProbeResult<ClockReading>> {
   const startMs = clock.now()
   const wallStartMs = clock.wall()
   const reply = await query('TIME')

@@ -2,7 +2,7 @@
  * Collects the facts about a primary's replicas. Their clocks matter, because any of them may be promoted.
  */
 import type { Clock } from '../../../util/clock.js'
-import type { Fields, ReplicaFacts } from '../../../engine/facts.js'
+import type { InfoFields, ReplicaFacts } from '../../../engine/facts.js'
 import { replicaAddresses } from '../../../engine/replicas.js'
 import type { ClientAdapter } from '../clients/adapter.js'
 import { parseInfoFields } from '../clients/replies.js'
@@ -21,7 +21,7 @@ const MAX_REPLICAS = 8
 /** Probes the replicas that a primary's INFO lists, each over a separate connection. Never rejects. */
 export function collectReplicaFacts(
   adapter: ClientAdapter,
-  info: Fields,
+  info: InfoFields,
   options: ReplicaProbeOptions,
 ): Promise<readonly ReplicaFacts[]> {
   const addresses = replicaAddresses(info).slice(0, MAX_REPLICAS)

@@ -16,7 +16,11 @@ import type { ScriptRunner } from './script-runner.js'
  * The handlers for fair lock operations. Each waiter subscribes to its own channel, `<lock channel>:<owner>`.
  */
 export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], true> = {
-  'fair.acquire': ({ name, owner, leaseMs, waitMs, join, placed, lookMs }, runner, delivery) => {
+  'fair.acquire': (
+    { name, owner, leaseMs, waitMs, join, wasQueued: placed, pollMs: lookMs },
+    runner,
+    delivery,
+  ) => {
     const options = {
       leaseMs,
       waitMs,
@@ -36,8 +40,8 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
     const inspect = (): Promise<InspectReply> => inspectLock(name, runner)
     return withBusyFallback(runner.send(scripts.fairAcquire, args, delivery), runner, { owner, inspect })
   },
-  'fair.abandon': ({ name, owner, waitMs, entombMs, lookMs }, runner, delivery) => {
-    const options = { waitMs, entombMs, lookMs, nowMs: runner.now() }
+  'fair.abandon': ({ name, owner, waitMs, tombstoneMs, pollMs: lookMs }, runner, delivery) => {
+    const options = { waitMs, tombstoneMs, lookMs, nowMs: runner.now() }
     const args = {
       ...keysOf(name),
       ...publishArgs(name, runner),
@@ -60,8 +64,8 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
       .send(scripts.fairSkip, args, delivery)
       .then((reply) => (reply.outcome === 'foreign' ? { outcome: 'kept' } : reply))
   },
-  'fair.release': ({ name, owner, keepMs, entombMs }, runner, delivery) => {
-    const tombstoneArgs = tombstoneArgsFor(name, owner, entombMs)
+  'fair.release': ({ name, owner, keepMs, tombstoneMs }, runner, delivery) => {
+    const tombstoneArgs = tombstoneArgsFor(name, owner, tombstoneMs)
     const args = {
       ...keysOf(name),
       ...publishArgs(name, runner),

@@ -3,7 +3,7 @@ import type {
   BadTokenReply,
   FencedOperation,
   FencedTokenReply,
-  ForeignReply,
+  WrongTypeReply,
   Handlers,
   InspectReply,
 } from '../../../engine/operations.js'
@@ -57,7 +57,7 @@ export const fencedHandlers: Handlers<FencedOperation, [ScriptRunner, Delivery],
     ),
 }
 
-function toTokenReply(name: string, reply: scripts.FencedTokenReply | ForeignReply): FencedTokenReply {
+function toTokenReply(name: string, reply: scripts.FencedTokenReply | WrongTypeReply): FencedTokenReply {
   return reply.outcome === 'known' ? { outcome: 'known', token: Number(reply.token) } : badToken(name)
 }
 

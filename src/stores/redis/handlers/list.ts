@@ -1,5 +1,10 @@
 import { newDelivery, type Delivery } from '../../../engine/engine.js'
-import type { Handlers, InspectReply, SurveyOperation, SurveyReply } from '../../../engine/operations.js'
+import type {
+  Handlers,
+  InspectReply,
+  ListLocksOperation,
+  DescribeLockReply,
+} from '../../../engine/operations.js'
 import { fairQueueKey, permitLeasesKey } from '../names.js'
 import * as scripts from '../scripts.js'
 import { lockHandlers } from './lock.js'
@@ -8,13 +13,13 @@ import { readWriteHandlers } from './read-write.js'
 import type { ScriptRunner } from './script-runner.js'
 
 const MAX_ENTRIES = 100
-const NONE: SurveyReply = { outcome: 'none' }
+const NONE: DescribeLockReply = { outcome: 'none' }
 
 /**
  * The handler that describes one key for a lock listing: it detects the kind of lock, then reads its holders.
  */
-export const listHandlers: Handlers<SurveyOperation, [ScriptRunner, Delivery], true> = {
-  'survey.look': async ({ name }, runner, delivery) => {
+export const listHandlers: Handlers<ListLocksOperation, [ScriptRunner, Delivery], true> = {
+  'list.describe': async ({ name }, runner, delivery) => {
     const { outcome: kind } = await runner.send(scripts.surveyKind, { name }, delivery)
     switch (kind) {
       case 'lock':
@@ -42,7 +47,7 @@ export const listHandlers: Handlers<SurveyOperation, [ScriptRunner, Delivery], t
   },
 }
 
-async function describeLock(name: string, runner: ScriptRunner): Promise<SurveyReply> {
+async function describeLock(name: string, runner: ScriptRunner): Promise<DescribeLockReply> {
   const inspecting = lockHandlers['lock.inspect']({ op: 'lock.inspect', name }, runner, newDelivery())
   // Ignore errors: a user who has no fair locks may lack the permission to read their queues.
   const readingQueue = runner
@@ -55,7 +60,7 @@ async function describeLock(name: string, runner: ScriptRunner): Promise<SurveyR
   return reply.outcome === 'none' || queue.length === 0 ? reply : { ...reply, type: 'fair', queue }
 }
 
-async function describePermits(name: string, runner: ScriptRunner): Promise<SurveyReply> {
+async function describePermits(name: string, runner: ScriptRunner): Promise<DescribeLockReply> {
   const nowMs = runner.now()
   const args = { leases: permitLeasesKey(name), nowMs, limit: MAX_ENTRIES }
   const reply = await runner.routedTo(name).send(scripts.surveyPermits, args, newDelivery())
@@ -70,6 +75,6 @@ async function describePermits(name: string, runner: ScriptRunner): Promise<Surv
   }
 }
 
-function toListReply(type: 'lock' | 'read' | 'write' | 'mutex', state: InspectReply): SurveyReply {
+function toListReply(type: 'lock' | 'read' | 'write' | 'mutex', state: InspectReply): DescribeLockReply {
   return state.outcome === 'held' ? { ...state, type, queue: [] } : NONE
 }

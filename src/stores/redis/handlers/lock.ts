@@ -1,6 +1,6 @@
 import { newDelivery, type Delivery } from '../../../engine/engine.js'
 import type {
-  ForeignReply,
+  WrongTypeReply,
   Handlers,
   InspectReply,
   LockOperation,
@@ -45,14 +45,14 @@ export const lockHandlers: Handlers<LockOperation, [ScriptRunner, Delivery], tru
     const args = { lock: name, tombstone, reservation, owner, nextOwner, leaseMs, waitedMs }
     return runner.send(scripts.lockPass, args, delivery)
   },
-  'lock.release': ({ name, owner, keepMs, entombMs }, runner, delivery) => {
+  'lock.release': ({ name, owner, keepMs, tombstoneMs }, runner, delivery) => {
     // Avoid object spread here: it takes as long as the rest of a release.
-    const release = ({ tombstone, entombMs }: TombstoneArgs): Promise<ReleaseReply> => {
+    const release = ({ tombstone, tombstoneMs }: TombstoneArgs): Promise<ReleaseReply> => {
       const [channel, publish] = [lockChannel(name), runner.publish]
-      const args = { lock: name, tombstone, owner, channel, publish, keepMs, entombMs }
+      const args = { lock: name, tombstone, owner, channel, publish, keepMs, tombstoneMs }
       return runner.send(scripts.lockRelease, args, delivery)
     }
-    return releaseWithFallback(tombstoneArgsFor(name, owner, entombMs), release, {
+    return releaseWithFallback(tombstoneArgsFor(name, owner, tombstoneMs), release, {
       objectKey: name,
       runner,
       delivery,
@@ -71,10 +71,10 @@ export const lockHandlers: Handlers<LockOperation, [ScriptRunner, Delivery], tru
 
 /** The handlers for the spin lock's releases, which publish nothing. */
 export const spinHandlers: Handlers<SpinOperation, [ScriptRunner, Delivery], true> = {
-  'spin.release': ({ name, owner, keepMs, entombMs }, runner, delivery) => {
+  'spin.release': ({ name, owner, keepMs, tombstoneMs }, runner, delivery) => {
     const release = (tombstoneArgs: TombstoneArgs): Promise<ReleaseReply> =>
       runner.send(scripts.spinRelease, { lock: name, owner, keepMs, ...tombstoneArgs }, delivery)
-    return releaseWithFallback(tombstoneArgsFor(name, owner, entombMs), release, {
+    return releaseWithFallback(tombstoneArgsFor(name, owner, tombstoneMs), release, {
       objectKey: name,
       runner,
       delivery,
@@ -105,7 +105,7 @@ export function inspectLock(
   return runner.send(scripts.lockInspect, { lock: name }, delivery).then(toInspectReply)
 }
 
-function toInspectReply(reply: scripts.LockInspectReply | ForeignReply): InspectReply {
+function toInspectReply(reply: scripts.LockInspectReply | WrongTypeReply): InspectReply {
   if (reply.outcome !== 'held') return reply
   const holders = new Map<string, number>()
   for (let i = 0; i + 1 < reply.holders.length; i += 2) {

@@ -23,15 +23,15 @@ export const multiHandlers: Handlers<MultiOperation, [ScriptRunner, Delivery], t
         reply.outcome === 'foreign' && !('index' in reply) ? throwUnexpectedWrongType() : reply,
       )
   },
-  'multi.release': ({ names, owner, entombMs }, runner, delivery) => {
+  'multi.release': ({ names, owner, tombstoneMs }, runner, delivery) => {
     const publishArgs = { publish: runner.publish, channels: names.map(lockChannel) }
     return runner
       .send(
         scripts.multiRelease,
         {
-          keys: entombMs === 0 ? [...names, ...names] : keysOf(names, owner),
+          keys: tombstoneMs === 0 ? [...names, ...names] : keysOf(names, owner),
           owner,
-          entombMs,
+          tombstoneMs,
           ...publishArgs,
         },
         delivery,

@@ -1,11 +1,11 @@
 import { newDelivery, type Delivery } from '../../../engine/engine.js'
 import type {
   ForceReply,
-  ForeignReply,
+  WrongTypeReply,
   Handlers,
   InspectReply,
   MutexOperation,
-  Release,
+  ReleaseRequest,
   ReleaseReply,
 } from '../../../engine/operations.js'
 import { mutexChannel, mutexTombstoneKey, reservationKey } from '../names.js'
@@ -14,7 +14,7 @@ import * as scripts from '../scripts.js'
 import { releaseWithFallback, withBusyFallback, type TombstoneArgs } from './slot-migration.js'
 import { IGNORE_RESERVATIONS, nameOf, ownerOf, toRenewReply, type ScriptRunner } from './script-runner.js'
 
-type MutexRelease = Release<'mutex.release'>
+type MutexRelease = ReleaseRequest<'mutex.release'>
 
 /**
  * The handlers for mutex operations. Releases use native commands instead of scripts where the server has
@@ -31,7 +31,7 @@ export const mutexHandlers: Handlers<MutexOperation, [ScriptRunner, Delivery], t
     })
   },
   'mutex.release': (operation, runner, delivery) => {
-    const native = operation.entombMs === 0 ? releaseNatively(operation, runner, delivery) : undefined
+    const native = operation.tombstoneMs === 0 ? releaseNatively(operation, runner, delivery) : undefined
     if (native === undefined) return releaseByScript(operation, runner, delivery)
     return native.then((result) =>
       result === undefined
@@ -62,16 +62,16 @@ export const mutexHandlers: Handlers<MutexOperation, [ScriptRunner, Delivery], t
 }
 
 function releaseByScript(
-  { name, owner, keepMs, entombMs }: MutexRelease,
+  { name, owner, keepMs, tombstoneMs }: MutexRelease,
   runner: ScriptRunner,
   delivery: Delivery,
-): Promise<ReleaseReply | ForeignReply> {
-  const release = ({ tombstone, entombMs }: TombstoneArgs): Promise<ReleaseReply | ForeignReply> => {
+): Promise<ReleaseReply | WrongTypeReply> {
+  const release = ({ tombstone, tombstoneMs }: TombstoneArgs): Promise<ReleaseReply | WrongTypeReply> => {
     const [channel, publish] = [mutexChannel(name), runner.publish]
-    const args = { mutex: name, tombstone, owner, channel, publish, keepMs, entombMs }
+    const args = { mutex: name, tombstone, owner, channel, publish, keepMs, tombstoneMs }
     return runner.send(scripts.mutexRelease, args, delivery)
   }
-  const tombstoneArgs = { tombstone: entombMs === 0 ? name : mutexTombstoneKey(name, owner), entombMs }
+  const tombstoneArgs = { tombstone: tombstoneMs === 0 ? name : mutexTombstoneKey(name, owner), tombstoneMs }
   return releaseWithFallback(tombstoneArgs, release, { objectKey: name, runner, delivery })
 }
 
@@ -96,7 +96,7 @@ function inspectMutex(name: string, runner: ScriptRunner, delivery = newDelivery
   return runner.send(scripts.mutexInspect, { mutex: name }, delivery).then(toInspectReply)
 }
 
-function toInspectReply(reply: scripts.MutexInspectReply | ForeignReply): InspectReply {
+function toInspectReply(reply: scripts.MutexInspectReply | WrongTypeReply): InspectReply {
   if (reply.outcome !== 'held') return reply
   return { outcome: 'held', ttlMs: reply.ttlMs, holders: new Map([[reply.holder, 1]]) }
 }

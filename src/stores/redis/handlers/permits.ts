@@ -1,11 +1,11 @@
 import type { Delivery } from '../../../engine/engine.js'
 import type {
-  ForeignReply,
+  WrongTypeReply,
   Handlers,
   PermitsAcquireReply,
   PermitsCountReply,
   PermitsOperation,
-  PermitsRestReply,
+  PermitsTtlReply,
   ReleaseReply,
 } from '../../../engine/operations.js'
 import { lockTombstoneKey, permitLeasesKey, requestKey, reservationKey, semaphoreChannel } from '../names.js'
@@ -30,11 +30,11 @@ export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery
     const options = { reservation, nowMs: runner.now(), leaseMs, total, waitedMs, ids: owner.split(',') }
     return runner.send(scripts.permitsAcquire, { ...args, ...options }, delivery).then(toAcquireReply)
   },
-  'permits.release': ({ name, owner, entombMs }, runner, delivery) => {
+  'permits.release': ({ name, owner, tombstoneMs }, runner, delivery) => {
     const args = { ...keysOf(name), ...publishArgs(name, runner), ids: owner.split(',') }
     const release = (tombstoneArgs: TombstoneArgs): Promise<ReleaseReply> =>
       runner.send(scripts.permitsRelease, { ...args, ...tombstoneArgs }, delivery)
-    const tombstoneArgs = { tombstone: entombMs === 0 ? name : tombstoneOf(name, owner), entombMs }
+    const tombstoneArgs = { tombstone: tombstoneMs === 0 ? name : tombstoneOf(name, owner), tombstoneMs }
     return releaseWithFallback(tombstoneArgs, release, { objectKey: name, runner, delivery })
   },
   'permits.renew': ({ holds, ttlMs }, runner, delivery) => {
@@ -45,7 +45,7 @@ export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery
       .send(scripts.permitsRenew, args, delivery)
       .then(toRenewReply)
   },
-  'permits.give': ({ name, ids, all }, runner, delivery) => {
+  'permits.releaseByIds': ({ name, ids, all }, runner, delivery) => {
     const args = { ...keysOf(name), ...publishArgs(name, runner), nowMs: runner.now(), all: all ? 1 : 0, ids }
     return runner.send(scripts.permitsGive, args, delivery)
   },
@@ -54,7 +54,7 @@ export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery
     const args = { ...keys, nowMs: runner.now(), leaseMs, recordTtlMs: RECORD_TTL_MS, id }
     return runner.routedTo(name).send(scripts.permitsUpdate, args, delivery)
   },
-  'permits.rest': ({ name, id }, runner, delivery) =>
+  'permits.ttl': ({ name, id }, runner, delivery) =>
     runner
       .routedTo(name)
       .send(scripts.permitsRest, { leases: permitLeasesKey(name), nowMs: runner.now(), id }, delivery)
@@ -94,7 +94,7 @@ function tombstoneOf(name: string, owner: string): string {
   return lockTombstoneKey(name, first)
 }
 
-function toAcquireReply(reply: scripts.PermitsAcquireReply | ForeignReply): PermitsAcquireReply {
+function toAcquireReply(reply: scripts.PermitsAcquireReply | WrongTypeReply): PermitsAcquireReply {
   switch (reply.outcome) {
     case 'granted':
       return {
@@ -112,11 +112,11 @@ function toAcquireReply(reply: scripts.PermitsAcquireReply | ForeignReply): Perm
   }
 }
 
-function toCountReply(reply: scripts.PermitsCountReply | ForeignReply): PermitsCountReply {
+function toCountReply(reply: scripts.PermitsCountReply | WrongTypeReply): PermitsCountReply {
   return reply.outcome === 'counted' ? { ...reply, available: Number(reply.available) } : reply
 }
 
-function toRemainingReply(reply: scripts.PermitsRestReply | ForeignReply): PermitsRestReply {
+function toRemainingReply(reply: scripts.PermitsRestReply | WrongTypeReply): PermitsTtlReply {
   return reply.outcome === 'held' ? { outcome: 'held', ttlMs: ttlOrInfinity(reply.ttlMs) } : reply
 }
 

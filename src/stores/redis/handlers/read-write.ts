@@ -1,9 +1,9 @@
 import { newDelivery, type Delivery } from '../../../engine/engine.js'
 import type {
   AcquireReply,
-  ForeignReply,
+  WrongTypeReply,
   Handlers,
-  HeldName,
+  HoldId,
   InspectReply,
   ReadWriteOperation,
   ReleaseReply,
@@ -41,11 +41,11 @@ export const readWriteHandlers: Handlers<ReadWriteOperation, [ScriptRunner, Deli
   },
   'read.leave': ({ name, owner, count }, runner, delivery) =>
     runner.send(scripts.readLeave, { lock: name, owner, count }, delivery),
-  'read.release': ({ name, owner, keepMs, entombMs }, runner, delivery) => {
+  'read.release': ({ name, owner, keepMs, tombstoneMs }, runner, delivery) => {
     const args = { lock: name, owner, ...publishArgs(name, runner), keepMs }
     const release = (tombstoneArgs: TombstoneArgs): Promise<ReleaseReply> =>
       runner.send(scripts.readRelease, { ...args, ...tombstoneArgs }, delivery)
-    return releaseWithFallback(tombstoneArgsFor(name, owner, entombMs), release, {
+    return releaseWithFallback(tombstoneArgsFor(name, owner, tombstoneMs), release, {
       objectKey: name,
       runner,
       delivery,
@@ -78,11 +78,11 @@ export const readWriteHandlers: Handlers<ReadWriteOperation, [ScriptRunner, Deli
   },
   'write.leave': ({ name, owner, count }, runner, delivery) =>
     runner.send(scripts.lockLeave, { lock: name, owner: writerField(owner), count }, delivery),
-  'write.release': ({ name, owner, keepMs, entombMs }, runner, delivery) => {
+  'write.release': ({ name, owner, keepMs, tombstoneMs }, runner, delivery) => {
     const args = { lock: name, owner, ...publishArgs(name, runner), keepMs }
     const release = (tombstoneArgs: TombstoneArgs): Promise<ReleaseReply> =>
       runner.send(scripts.writeRelease, { ...args, ...tombstoneArgs }, delivery)
-    return releaseWithFallback(tombstoneArgsFor(name, writerField(owner), entombMs), release, {
+    return releaseWithFallback(tombstoneArgsFor(name, writerField(owner), tombstoneMs), release, {
       objectKey: name,
       runner,
       delivery,
@@ -97,7 +97,7 @@ export const readWriteHandlers: Handlers<ReadWriteOperation, [ScriptRunner, Deli
     runner.send(scripts.writeForce, { lock: name, ...publishArgs(name, runner), owners }, delivery),
 }
 
-function toWriteAcquireReply(reply: scripts.WriteAcquireReply | ForeignReply): AcquireReply {
+function toWriteAcquireReply(reply: scripts.WriteAcquireReply | WrongTypeReply): AcquireReply {
   return reply.outcome === 'reading' ? { ...reply, outcome: 'busy', readers: true } : reply
 }
 
@@ -126,12 +126,12 @@ function writerField(owner: string): string {
   return `${owner}:write`
 }
 
-function writerFieldOfHold({ owner }: HeldName): string {
+function writerFieldOfHold({ owner }: HoldId): string {
   return writerField(owner)
 }
 
 function toInspectReply(
-  reply: scripts.ReadInspectReply | scripts.WriteInspectReply | ForeignReply,
+  reply: scripts.ReadInspectReply | scripts.WriteInspectReply | WrongTypeReply,
 ): InspectReply {
   if (reply.outcome !== 'held') return reply
   const holders = new Map<string, number>()

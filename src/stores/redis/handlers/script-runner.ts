@@ -1,5 +1,5 @@
 import { EngineError, type Delivery } from '../../../engine/engine.js'
-import type { ForeignReply, HeldName, RenewReply, RenewResult } from '../../../engine/operations.js'
+import type { WrongTypeReply, HoldId, RenewReply, RenewResult } from '../../../engine/operations.js'
 import type { RawReply } from '../clients/adapter.js'
 import type { NativeCommands } from '../native-commands.js'
 import type { ScriptDefinition } from '../script.js'
@@ -26,9 +26,9 @@ export interface ScriptRunner {
    */
   readConfig(name: string): Promise<string | undefined>
   /** Sends a plain command to the server that has `key`. Rejects only with `EngineError`. */
-  command(args: readonly string[], key: string, delivery: Delivery): Promise<RawReply | ForeignReply>
+  command(args: readonly string[], key: string, delivery: Delivery): Promise<RawReply | WrongTypeReply>
   /** Runs a script. A WRONGTYPE error becomes a {@link ForeignReply}. Rejects only with `EngineError`. */
-  send<A, R>(definition: ScriptDefinition<A, R>, args: A, delivery: Delivery): Promise<R | ForeignReply>
+  send<A, R>(definition: ScriptDefinition<A, R>, args: A, delivery: Delivery): Promise<R | WrongTypeReply>
   /**
    * Returns a sender that runs scripts on the server that has `name`, for scripts whose first key is derived
    * from it.
@@ -45,7 +45,7 @@ export const IGNORE_RESERVATIONS: number = Number.MAX_SAFE_INTEGER
 const RENEW_RESULTS: Readonly<Record<number, RenewResult>> = { 1: 'renewed', 0: 'gone' }
 
 /** Decodes the results of a renewal script: 1 is renewed, 0 is gone, and anything else is taken. */
-export function toRenewReply(reply: { readonly results: readonly number[] } | ForeignReply): RenewReply {
+export function toRenewReply(reply: { readonly results: readonly number[] } | WrongTypeReply): RenewReply {
   // The renewal scripts handle each key's type themselves, so a WRONGTYPE error is unexpected.
   if (!('results' in reply))
     throw new EngineError('The server unexpectedly returned WRONGTYPE for a renewal', {
@@ -56,11 +56,11 @@ export function toRenewReply(reply: { readonly results: readonly number[] } | Fo
 }
 
 /** Returns a hold's name, as a shared callback for `map`. */
-export function nameOf(hold: HeldName): string {
+export function nameOf(hold: HoldId): string {
   return hold.name
 }
 
 /** Returns a hold's owner, as a shared callback for `map`. */
-export function ownerOf(hold: HeldName): string {
+export function ownerOf(hold: HoldId): string {
   return hold.owner
 }

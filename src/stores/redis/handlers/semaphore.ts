@@ -1,7 +1,7 @@
 import type { Delivery } from '../../../engine/engine.js'
 import type {
   CountReply,
-  ForeignReply,
+  WrongTypeReply,
   Handlers,
   SemaphoreAcquireReply,
   SemaphoreOperation,
@@ -41,7 +41,7 @@ export const semaphoreHandlers: Handlers<SemaphoreOperation, [ScriptRunner, Deli
     runner.send(scripts.semaphoreInspect, { semaphore: name }, delivery).then(toCountReply),
 }
 
-function toAcquireReply(reply: scripts.SemaphoreAcquireReply | ForeignReply): SemaphoreAcquireReply {
+function toAcquireReply(reply: scripts.SemaphoreAcquireReply | WrongTypeReply): SemaphoreAcquireReply {
   switch (reply.outcome) {
     case 'granted':
       return { outcome: 'granted', left: Number(reply.left) }
@@ -53,7 +53,7 @@ function toAcquireReply(reply: scripts.SemaphoreAcquireReply | ForeignReply): Se
 }
 
 /** Converts the count in a semaphore or latch inspection from a string to a number. */
-export function toCountReply(reply: scripts.SemaphoreInspectReply | ForeignReply): CountReply {
+export function toCountReply(reply: scripts.SemaphoreInspectReply | WrongTypeReply): CountReply {
   return reply.outcome === 'counted' ? { outcome: 'counted', count: Number(reply.count) } : reply
 }
 

@@ -18,19 +18,19 @@ export const serverHandlers: Handlers<ServerOperation, [ScriptRunner, Delivery],
 
 /** The handlers for presence records. They use plain commands, since no script touches these keys. */
 export const presenceHandlers: Handlers<PresenceOperation, [ScriptRunner, Delivery], true> = {
-  'presence.tell': async ({ client, card, ttlMs }, runner, delivery) => {
+  'presence.write': async ({ client, record: card, ttlMs }, runner, delivery) => {
     const key = presenceKey(client)
     await runner.command(['SET', key, card, 'PX', String(ttlMs)], key, delivery)
-    return { outcome: 'told' }
+    return { outcome: 'written' }
   },
-  'presence.ask': async ({ client }, runner, delivery) => {
+  'presence.read': async ({ client }, runner, delivery) => {
     const key = presenceKey(client)
     const card = await runner.command(['GET', key], key, delivery)
-    return typeof card === 'string' ? { outcome: 'known', card } : { outcome: 'unknown' }
+    return typeof card === 'string' ? { outcome: 'known', record: card } : { outcome: 'unknown' }
   },
-  'presence.end': async ({ client }, runner, delivery) => {
+  'presence.delete': async ({ client }, runner, delivery) => {
     const key = presenceKey(client)
     await runner.command(['DEL', key], key, delivery)
-    return { outcome: 'forgotten' }
+    return { outcome: 'deleted' }
   },
 }

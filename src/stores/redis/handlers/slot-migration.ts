@@ -3,7 +3,7 @@
  * a node rejects any script that names both a key that it has and one that it lacks, such as a tombstone that
  * was never written (`getNodeByQuery` in Redis's cluster.c). A script with a single key is always accepted.
  */
-import { newDelivery, noteNoEffect, type Delivery } from '../../../engine/delivery.js'
+import { newDelivery, recordNoEffect, type Delivery } from '../../../engine/delivery.js'
 import { EngineError } from '../../../engine/engine.js'
 import type { AcquireReply, InspectReply } from '../../../engine/operations.js'
 import { replyCode } from '../clients/errors.js'
@@ -16,7 +16,7 @@ import type { ScriptRunner } from './script-runner.js'
 export interface TombstoneArgs {
   readonly tombstone: string
   /** The tombstone's TTL. If it is 0, no tombstone is written and `tombstone` is the object's own key. */
-  readonly entombMs: number
+  readonly tombstoneMs: number
 }
 
 /** The key of the object being released, and the runner and delivery of the release. */
@@ -27,8 +27,8 @@ export interface ReleaseContext {
 }
 
 /** Returns the tombstone arguments for an owner of a lock that is stored as a hash. */
-export function tombstoneArgsFor(name: string, owner: string, entombMs: number): TombstoneArgs {
-  return { tombstone: entombMs === 0 ? name : lockTombstoneKey(name, owner), entombMs }
+export function tombstoneArgsFor(name: string, owner: string, tombstoneMs: number): TombstoneArgs {
+  return { tombstone: tombstoneMs === 0 ? name : lockTombstoneKey(name, owner), tombstoneMs }
 }
 
 /** Releases an owner and writes its tombstone in one script, or in two if the slot is migrating. */
@@ -37,7 +37,7 @@ export function releaseWithFallback<R>(
   release: (tombstoneArgs: TombstoneArgs) => Promise<R>,
   context: ReleaseContext,
 ): Promise<R> {
-  return tombstoneArgs.entombMs === 0
+  return tombstoneArgs.tombstoneMs === 0
     ? release(tombstoneArgs)
     : release(tombstoneArgs).catch((error: unknown) =>
         releaseDuringMigration(error, { tombstoneArgs, release, context }),
@@ -64,10 +64,10 @@ export async function releaseDuringMigration<R>(
   const { objectKey, runner, delivery } = context
   if (!isSlotMigrationError(error, runner)) throw error
   // Write the tombstone first: a delayed acquire must never find the lock free and the tombstone missing.
-  if (tombstoneArgs.entombMs > 0) await runner.send(scripts.lockEntomb, tombstoneArgs, newDelivery())
+  if (tombstoneArgs.tombstoneMs > 0) await runner.send(scripts.lockEntomb, tombstoneArgs, newDelivery())
   if (delivery.abandoned) throw error
-  noteNoEffect(delivery)
-  return release({ tombstone: objectKey, entombMs: 0 })
+  recordNoEffect(delivery)
+  return release({ tombstone: objectKey, tombstoneMs: 0 })
 }
 
 /**

@@ -3,9 +3,9 @@
  * before the operation is sent. Each wrapper checks the group again, and splits it if its keys may be on
  * different servers.
  */
-import { newDelivery, noteNoEffect, noteOnce, type Delivery } from '../../../engine/delivery.js'
-import { EngineError, givenUp } from '../../../engine/engine.js'
-import type { Handlers, HeldName, MultiAcquireReply, RenewReply } from '../../../engine/operations.js'
+import { newDelivery, recordNoEffect, recordAtMostOnce, type Delivery } from '../../../engine/delivery.js'
+import { EngineError, abandonedError } from '../../../engine/engine.js'
+import type { Handlers, HoldId, MultiAcquireReply, RenewReply } from '../../../engine/operations.js'
 import type { MultiOperation, WatchOperation } from '../../../engine/operations.js'
 import type { ScriptRunner } from './script-runner.js'
 
@@ -19,7 +19,7 @@ interface SplitPlan<R> {
 }
 
 /** Wraps a renewal handler so that locks that may be on different servers are renewed separately. */
-export function splitRenewal<O extends { readonly holds: readonly HeldName[] }>(
+export function splitRenewal<O extends { readonly holds: readonly HoldId[] }>(
   renew: Handler<O, RenewReply>,
 ): Handler<O, RenewReply> {
   return (operation, runner, delivery) =>
@@ -72,7 +72,7 @@ export function splitMulti({
   }
 }
 
-type SnapshotHandler = Handlers<WatchOperation, [ScriptRunner, Delivery], true>['watch.look']
+type SnapshotHandler = Handlers<WatchOperation, [ScriptRunner, Delivery], true>['watch.snapshot']
 
 /** Wraps the snapshot handler so that watched keys that may be on different servers are read separately. */
 export function splitSnapshot(readSnapshots: SnapshotHandler): SnapshotHandler {
@@ -84,7 +84,7 @@ export function splitSnapshot(readSnapshots: SnapshotHandler): SnapshotHandler {
         const replies = operation.keys.map((key) =>
           readSnapshots({ ...operation, keys: [key] }, runner, newDelivery()),
         )
-        return { looks: (await Promise.all(replies)).flatMap(({ looks }) => looks) }
+        return { snapshots: (await Promise.all(replies)).flatMap(({ snapshots: looks }) => looks) }
       },
     })
 }
@@ -98,7 +98,7 @@ async function sendOrSplit<R>(
   const sharesBatchKey = (): boolean => new Set(names.map((name) => topology.batchKey(name))).size <= 1
   if (topology.needsProbe && new Set(names).size > 1) {
     await topology.probe()
-    if (delivery.abandoned) throw givenUp()
+    if (delivery.abandoned) throw abandonedError()
   }
   if (!topology.mayBeSingleServer) return sharesBatchKey() ? sendCombined() : sendSeparately()
   try {
@@ -107,7 +107,7 @@ async function sendOrSplit<R>(
     // Retry separately only if the failure had no effect and changed the batch keys, as a CROSSSLOT error
     // does.
     if (!(error instanceof EngineError) || error.outcome !== 'not-applied' || sharesBatchKey()) throw error
-    noteNoEffect(delivery)
+    recordNoEffect(delivery)
     return sendSeparately()
   }
 }
@@ -115,7 +115,7 @@ async function sendOrSplit<R>(
 /** Awaits all calls. If one fails, others may have been applied, so the error's outcome is `unknown`. */
 async function awaitAll<R>(replies: readonly Promise<R>[], delivery: Delivery): Promise<readonly R[]> {
   await Promise.allSettled(replies)
-  noteOnce(delivery, false)
+  recordAtMostOnce(delivery, false)
   try {
     return await Promise.all(replies)
   } catch (error) {

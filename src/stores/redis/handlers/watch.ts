@@ -1,9 +1,9 @@
 import { EngineError, type Delivery } from '../../../engine/engine.js'
 import type {
   Handlers,
-  Look,
-  WatchForeignReply,
-  WatchNoticesReply,
+  KeySnapshot,
+  WatchWrongTypeReply,
+  WatchNotificationsReply,
   WatchOperation,
 } from '../../../engine/operations.js'
 import { watchCheckpointsKey } from '../names.js'
@@ -17,24 +17,24 @@ const VALUES_PER_KEY = 4
 
 /** The handlers for the operations that watch keys for changes. */
 export const watchHandlers: Handlers<WatchOperation, [ScriptRunner, Delivery], true> = {
-  'watch.notices': async (_operation, runner) => ({
-    notices: parseNotificationFlags(await runner.readConfig('notify-keyspace-events')),
+  'watch.notifications': async (_operation, runner) => ({
+    coverage: parseNotificationFlags(await runner.readConfig('notify-keyspace-events')),
   }),
-  'watch.look': async ({ keys, exactBytes }, runner, delivery) => {
+  'watch.snapshot': async ({ keys, exactBytes }, runner, delivery) => {
     const args = { keys, exactBytes, budgetBytes: BUDGET_BYTES }
     const reply = await runner.send(scripts.watchLook, args, delivery)
-    return { looks: 'values' in reply ? parseSnapshots(reply.values) : throwUnexpectedWrongType() }
+    return { snapshots: 'values' in reply ? parseSnapshots(reply.values) : throwUnexpectedWrongType() }
   },
   'watch.scan': async ({ pattern, cursor }, runner, delivery) => {
     if (cursor === '0') await runner.topology.checkScan()
     const reply = await runner.send(scripts.watchScan, { pattern, cursor, count: KEYS_PER_SCAN }, delivery)
     return reply.outcome === 'scanned' ? reply : throwUnexpectedWrongType()
   },
-  'watch.marks': async ({ name }, runner, delivery) => {
+  'watch.readCheckpoints': async ({ name }, runner, delivery) => {
     const reply = await runner.send(scripts.watchMarks, { marks: watchCheckpointsKey(name) }, delivery)
-    return 'marks' in reply ? { outcome: 'read', marks: parsePairs(reply.marks) } : wrongTypeReply(name)
+    return 'marks' in reply ? { outcome: 'read', checkpoints: parsePairs(reply.marks) } : wrongTypeReply(name)
   },
-  'watch.mark': async ({ name, ttlMs, notes }, runner, delivery) => {
+  'watch.writeCheckpoints': async ({ name, ttlMs, entries: notes }, runner, delivery) => {
     const reply = await runner.send(
       scripts.watchMark,
       { marks: watchCheckpointsKey(name), ttlMs, notes },
@@ -47,17 +47,22 @@ export const watchHandlers: Handlers<WatchOperation, [ScriptRunner, Delivery], t
 /**
  * Interprets `notify-keyspace-events`: `K` enables keyspace channels, and `A` enables all classes of events.
  */
-function parseNotificationFlags(flags: string | undefined): WatchNoticesReply['notices'] {
+function parseNotificationFlags(flags: string | undefined): WatchNotificationsReply['coverage'] {
   if (flags === undefined) return 'unknown'
   if (!flags.includes('K') || !/[Ag$lshzxetdmn]/.test(flags)) return 'none'
   return flags.includes('A') ? 'all' : 'some'
 }
 
-function parseSnapshots(values: readonly string[]): readonly Look[] {
-  const looks: Look[] = []
+function parseSnapshots(values: readonly string[]): readonly KeySnapshot[] {
+  const looks: KeySnapshot[] = []
   for (let i = 0; i + VALUES_PER_KEY <= values.length; i += VALUES_PER_KEY) {
     const [type = 'none', mark = '', exact, ttl] = values.slice(i, i + VALUES_PER_KEY)
-    looks.push({ type: type === 'none' ? undefined : type, mark, exact: exact === '1', ttlMs: Number(ttl) })
+    looks.push({
+      type: type === 'none' ? undefined : type,
+      fingerprint: mark,
+      exact: exact === '1',
+      ttlMs: Number(ttl),
+    })
   }
   return looks
 }
@@ -68,7 +73,7 @@ function parsePairs(values: readonly string[]): ReadonlyMap<string, string> {
   return pairs
 }
 
-function wrongTypeReply(name: string): WatchForeignReply {
+function wrongTypeReply(name: string): WatchWrongTypeReply {
   return { outcome: 'foreign', key: watchCheckpointsKey(name) }
 }
 

@@ -1,7 +1,7 @@
 import type { SqlQuery } from '../../../util/sql-query.js'
 import { objectHandlers } from '../../../engine/model-handlers.js'
 import { FREE } from '../../../engine/model/state.js'
-import type { Renew, RenewReply } from '../../../engine/operations.js'
+import type { RenewRequest, RenewReply } from '../../../engine/operations.js'
 import type { SqlDriver } from '../connections/port.js'
 import { rowOf } from '../dialects/names.js'
 import { decode } from '../rows/codec.js'
@@ -16,7 +16,7 @@ export interface ConfirmTarget {
   readonly dialect: SqlDriver['dialect']
 }
 
-type RenewHandler = (renewal: Renew<string>, states: Moment) => RenewReply
+type RenewHandler = (renewal: RenewRequest<string>, states: Moment) => RenewReply
 
 const HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
 const OUTSIDE =
@@ -30,7 +30,7 @@ const INVISIBLE =
  * @throws TypeError if the transaction cannot prove either answer; what the query rejects with
  */
 export async function confirm(
-  renewal: Renew<string>,
+  renewal: RenewRequest<string>,
   query: SqlQuery,
   { table, dialect }: ConfirmTarget,
 ): Promise<boolean> {
@@ -50,7 +50,7 @@ export async function confirm(
 }
 
 /** Whether the model would renew the hold in this row. */
-function isHeld(renewal: Renew<string>, name: string, { nowMs, row }: SeenRow): boolean {
+function isHeld(renewal: RenewRequest<string>, name: string, { nowMs, row }: SeenRow): boolean {
   const states = new Moment(nowMs, new Map([[name, row === undefined ? FREE : decode(row)]]))
   return (HANDLERS[renewal.op] as RenewHandler)(renewal, states).results[0] === 'renewed'
 }

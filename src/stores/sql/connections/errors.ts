@@ -1,6 +1,6 @@
 import { isError } from '../../../util/errors.js'
 import { fieldOf } from '../../../util/sql-query.js'
-import { EngineError, type EngineErrorKind, type EngineTrouble } from '../../../engine/engine.js'
+import { EngineError, type EngineErrorKind, type EngineErrorDetails } from '../../../engine/engine.js'
 import type { SqlDriver } from './port.js'
 import { SqlConflict, type ConflictReason } from './conflict.js'
 
@@ -151,7 +151,11 @@ function kindOf(meaning: Meaning | undefined, error: unknown): EngineErrorKind {
   return meaning === 'refused' || error instanceof TypeError ? 'refused' : 'unavailable'
 }
 
-function engineError(kind: EngineErrorKind, outcome: EngineTrouble['outcome'], error: unknown): EngineError {
+function engineError(
+  kind: EngineErrorKind,
+  outcome: EngineErrorDetails['outcome'],
+  error: unknown,
+): EngineError {
   return new EngineError(reasonOf(error).message, { kind, outcome, cause: error })
 }
 

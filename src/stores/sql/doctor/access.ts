@@ -1,4 +1,4 @@
-import type { TableFacts, TableRight } from '../../../engine/facts.js'
+import type { TableFacts, TablePrivilege } from '../../../engine/facts.js'
 import { EngineError } from '../../../engine/engine.js'
 import { isTableMissing } from '../connections/conflict.js'
 import { codeOf } from '../connections/errors.js'
@@ -32,22 +32,27 @@ export interface TriedTable {
 export async function tryAccess(
   ask: Ask,
   tried: TriedTable,
-): Promise<Pick<TableFacts, 'state' | 'lacking' | 'unfit'>> {
+): Promise<Pick<TableFacts, 'state' | 'missingPrivileges' | 'unusableReason'>> {
   const { dialect } = tried
   const { table } = dialect
-  const statements: Readonly<Record<TableRight, string>> = {
+  const statements: Readonly<Record<TablePrivilege, string>> = {
     SELECT: `SELECT id FROM ${table} WHERE 1 = 0`,
     INSERT: `INSERT INTO ${table} (id, name, version, until_ms, gone_ms, doc) VALUES ('', '', 0, 0, 0, '')`,
     UPDATE: `UPDATE ${table} SET version = 0 WHERE 1 = 0`,
     DELETE: `DELETE FROM ${table} WHERE 1 = 0`,
   }
-  const lacking: TableRight[] = []
-  for (const [right, statement] of Object.entries(statements) as [TableRight, string][]) {
+  const lacking: TablePrivilege[] = []
+  for (const [right, statement] of Object.entries(statements) as [TablePrivilege, string][]) {
     const error = await refusal(ask, `EXPLAIN ${statement}`)
-    if (isMissed(error)) return { lacking: [], unfit: '', state: await tryMaking(ask, tried) }
+    if (isMissed(error))
+      return { missingPrivileges: [], unusableReason: '', state: await tryMaking(ask, tried) }
     if (DENIED.has(codeOf(error))) lacking.push(right)
   }
-  return { lacking, unfit: lacking.length > 0 ? '' : await tryFit(ask, dialect), state: 'there' }
+  return {
+    missingPrivileges: lacking,
+    unusableReason: lacking.length > 0 ? '' : await tryFit(ask, dialect),
+    state: 'exists',
+  }
 }
 
 /** Whether locks could look for a row and add it: somebody may have made the table with other columns, or without its key. */
@@ -69,9 +74,9 @@ async function tryMaking(
   { dialect: { table }, createTable, tries }: TriedTable,
 ): Promise<TableFacts['state']> {
   if (!createTable) return { missing: 'the option createTable is false' }
-  if (!tries) return 'later'
+  if (!tries) return 'creatable'
   const error = await refusal(ask, `CREATE TABLE ${table} (id INT PRIMARY KEY, id INT)`)
-  return TWICE.has(codeOf(error)) ? 'later' : { missing: whyOf(error) }
+  return TWICE.has(codeOf(error)) ? 'creatable' : { missing: whyOf(error) }
 }
 
 /** What a statement is refused with; undefined: it is not. */

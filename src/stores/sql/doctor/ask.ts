@@ -1,4 +1,4 @@
-import type { Asked } from '../../../engine/facts.js'
+import type { ProbeResult } from '../../../engine/facts.js'
 import type { SqlValue } from '../connections/port.js'
 import { SqlConflict } from '../connections/conflict.js'
 import type { Connections } from '../connections/connections.js'
@@ -24,7 +24,7 @@ function textOf(cell: unknown): string {
 }
 
 /** The answer, or why there is none. Never rejects. */
-export async function asked<T>(work: Promise<T>): Promise<Asked<T>> {
+export async function asked<T>(work: Promise<T>): Promise<ProbeResult<T>> {
   try {
     return { value: await work }
   } catch (error) {

@@ -1,7 +1,7 @@
 /** Asks a database what there is to know of it. */
 import type { Clock } from '../../../util/clock.js'
 import { formatTableName } from '../../../options/database-options.js'
-import type { DatabaseExamination, DatabaseFacts, TableFacts } from '../../../engine/facts.js'
+import type { SqlFacts, DatabaseFacts, TableFacts } from '../../../engine/facts.js'
 import type { SqlDriver } from '../connections/port.js'
 import type { Connections } from '../connections/connections.js'
 import type { Table } from '../table.js'
@@ -25,9 +25,9 @@ export interface ExaminedDatabase {
 const QUESTIONS = { postgres: POSTGRES_QUESTIONS, mysql: MYSQL_QUESTIONS }
 
 /** Asks; never rejects. A database that does not answer the first question is asked no other. */
-export async function examine(of: ExaminedDatabase, limitMs: number): Promise<DatabaseExamination> {
+export async function examine(of: ExaminedDatabase, limitMs: number): Promise<SqlFacts> {
   const { driver, connections, clock, listener } = of
-  const ownSubscriber = listener !== undefined && listener !== driver
+  const separateSubscriber = listener !== undefined && listener !== driver
   const { address, dialect } = driver
   const questions = QUESTIONS[dialect]
   const ask = asking(connections)
@@ -36,16 +36,25 @@ export async function examine(of: ExaminedDatabase, limitMs: number): Promise<Da
     const reading = await asked(readClock(connections, clock, questions.time))
     const settings = await asked(questions.settings(ask))
     const known = 'value' in settings ? settings.value : new Map<string, string>()
-    const [identity, follows, followers, table, oldestTransactionMs, heard] = await Promise.all([
-      asked(questions.identity(ask)),
-      asked(questions.follows(ask)),
-      asked(questions.followers(ask, known)),
-      // There the whole cluster would stand still for the trial, though it makes nothing.
-      asked(examineTable({ ...of, tries: known.get('wsrep_on') !== 'ON' }, ask)),
-      asked(questions.oldestTransactionMs(ask)),
-      examineMessages(of, limitMs),
-    ])
-    const facts = { identity, follows, followers, table, oldestTransactionMs, heard, ownSubscriber }
+    const [identity, replicaOf, replicas, table, oldestTransactionMs, notificationReceived] =
+      await Promise.all([
+        asked(questions.identity(ask)),
+        asked(questions.follows(ask)),
+        asked(questions.followers(ask, known)),
+        // There the whole cluster would stand still for the trial, though it makes nothing.
+        asked(examineTable({ ...of, tries: known.get('wsrep_on') !== 'ON' }, ask)),
+        asked(questions.oldestTransactionMs(ask)),
+        examineMessages(of, limitMs),
+      ])
+    const facts = {
+      identity,
+      replicaOf,
+      replicas,
+      table,
+      oldestTransactionMs,
+      notificationReceived,
+      separateSubscriber,
+    }
     return { database: { address, dialect, ...about, clock: reading, settings, ...facts } }
   } catch (error) {
     return { database: { address, down: whyOf(error) } }
@@ -60,15 +69,15 @@ async function examineTable(
   const { schema = '', name } = located
   const access = await tryAccess(ask, { dialect, createTable, tries })
   const storage =
-    access.state === 'there'
+    access.state === 'exists'
       ? await asked(QUESTIONS[driver.dialect].storage(ask, { table: dialect.table, schema, name }))
       : undefined
   return {
     name: formatTableName(located),
-    statement: dialect.create,
+    createStatement: dialect.create,
     ...access,
     storage,
-    namesakes,
+    sameNameTables: namesakes,
     skippedHooks,
   }
 }
@@ -76,7 +85,7 @@ async function examineTable(
 async function examineMessages(
   { listener, connections, table: { messages } }: ExaminedDatabase,
   limitMs: number,
-): Promise<DatabaseFacts['heard']> {
+): Promise<DatabaseFacts['notificationReceived']> {
   if (listener === undefined || messages === undefined) return undefined
   const tell = (channel: string): Promise<unknown> => connections.run(messages.tell({ channel, payload: '' }))
   return asked(sendMessage({ listener, tell, limitMs }))

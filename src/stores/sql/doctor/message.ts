@@ -22,7 +22,7 @@ export async function sendMessage({ listener, tell, limitMs }: Messenger): Promi
     await withTimeout(limitMs + PROOF_MS, link.subscribe(channel), true)
     return true
   } catch (error) {
-    if (LINK_ERRORS.refused(error)) return false
+    if (LINK_ERRORS.isRefusal(error)) return false
     throw error
   } finally {
     // A pooler keeps the connection, and what it listens to, for others.

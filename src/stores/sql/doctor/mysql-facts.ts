@@ -70,7 +70,7 @@ export const MYSQL_QUESTIONS: Questions = {
     const count = known ?? (await either(ask, 'SHOW REPLICAS', 'SHOW SLAVE HOSTS')).length
     const inStep =
       settings.get('rpl_semi_sync_source_clients') ?? settings.get('rpl_semi_sync_master_clients')
-    return { count: Number(count), inStep: Number(inStep ?? 0) }
+    return { count: Number(count), synchronous: Number(inStep ?? 0) }
   },
 
   storage: async (ask, { schema, name }) => {

@@ -56,7 +56,7 @@ export const POSTGRES_QUESTIONS: Questions = {
         SELECT 1 FROM pg_replication_slots AS s WHERE s.active_pid = r.pid AND s.slot_type = 'logical')`)
     // Who may not see it is told nothing.
     const inStep = rows.filter(([state = '']) => ['', 'sync', 'quorum'].includes(state))
-    return { count: rows.length, inStep: inStep.length }
+    return { count: rows.length, synchronous: inStep.length }
   },
 
   storage: async (ask, { table }) => {

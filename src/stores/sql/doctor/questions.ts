@@ -1,7 +1,7 @@
 import type {
   DatabaseFacts,
-  Fields,
-  FollowerFacts,
+  InfoFields,
+  ReplicaCounts,
   ServerIdentity,
   TableStorage,
 } from '../../../engine/facts.js'
@@ -19,10 +19,10 @@ export interface Questions {
   /** Gives milliseconds since 1970. */
   readonly time: string
   about(ask: Ask): Promise<Pick<DatabaseFacts, 'product' | 'database' | 'user'>>
-  settings(ask: Ask): Promise<Fields>
+  settings(ask: Ask): Promise<InfoFields>
   identity(ask: Ask): Promise<ServerIdentity>
   follows(ask: Ask): Promise<string>
-  followers(ask: Ask, settings: Fields): Promise<FollowerFacts>
+  followers(ask: Ask, settings: InfoFields): Promise<ReplicaCounts>
   storage(ask: Ask, address: TableAddress): Promise<TableStorage>
   oldestTransactionMs(ask: Ask): Promise<number>
 }

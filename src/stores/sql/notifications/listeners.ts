@@ -1,10 +1,10 @@
-import type { Hint, Subscription, Topic } from '../../../engine/engine.js'
+import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
 import type { News } from '../rows/moment.js'
 import { channelOf } from '../dialects/names.js'
 
 /** Those of this process who wait for news of names. */
 export interface Listeners {
-  add(topic: Topic, listener: (hint: Hint) => void): Subscription
+  add(topic: Topic, listener: (hint: WakeHint) => void): Subscription
   /** This process has made news. */
   told(news: News): void
   close(): Promise<void>
@@ -15,9 +15,9 @@ export interface Listeners {
  * behind each hint has them go on asking.
  */
 export class LocalListeners implements Listeners {
-  readonly #channels = new Map<string, Set<(hint: Hint) => void>>()
+  readonly #channels = new Map<string, Set<(hint: WakeHint) => void>>()
 
-  add(topic: Topic, listener: (hint: Hint) => void): Subscription {
+  add(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     const { family, name, owner } = topic
     const channels = [channelOf({ family, name }), ...(owner === undefined ? [] : [channelOf(topic)])]
     for (const channel of channels)
@@ -41,7 +41,7 @@ export class LocalListeners implements Listeners {
     return Promise.resolve()
   }
 
-  #remove(channel: string, listener: (hint: Hint) => void): void {
+  #remove(channel: string, listener: (hint: WakeHint) => void): void {
     const listeners = this.#channels.get(channel)
     listeners?.delete(listener)
     if (listeners?.size === 0) this.#channels.delete(channel)

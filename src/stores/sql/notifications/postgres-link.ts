@@ -1,7 +1,11 @@
 import { randomUUID } from 'node:crypto'
 import { systemClock, type Timer } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
-import type { LinkErrors, LinkHandlers, SubscriberLink } from '../../../engine/subscriptions/subscriber.js'
+import type {
+  SubscriberErrors,
+  SubscriberConnectionHandlers,
+  SubscriberConnection,
+} from '../../../engine/subscriptions/subscriber.js'
 import { withTimeout } from '../../../util/timeouts.js'
 import { lifetimeOf, REPLACE_RETRY_MS } from '../connections/lifetime.js'
 import type { SqlConnection, SqlDriver } from '../connections/port.js'
@@ -18,9 +22,9 @@ class DeafError extends Error {
 }
 
 /** What goes wrong on such links. */
-export const LINK_ERRORS: LinkErrors = {
-  refused: (error) => error instanceof DeafError,
-  told: (error) => (isError(error) ? error : new Error(String(error))),
+export const LINK_ERRORS: SubscriberErrors = {
+  isRefusal: (error) => error instanceof DeafError,
+  wrap: (error) => (isError(error) ? error : new Error(String(error))),
   closed: () => new Error('The listener is closed'),
 }
 
@@ -28,10 +32,10 @@ export const LINK_ERRORS: LinkErrors = {
 const LISTEN_MS = 3_000
 
 /** A connection that only listens. At the end of its lifetime a successor takes over, without a gap. */
-export class PostgresLink implements SubscriberLink {
+export class PostgresLink implements SubscriberConnection {
   readonly ready: Promise<unknown>
   readonly #driver: SqlDriver
-  readonly #handlers: LinkHandlers
+  readonly #handlers: SubscriberConnectionHandlers
   readonly #tell: Tell
   readonly #probe = `hf_${randomUUID().replaceAll('-', '')}`
   readonly #channels = new Set<string>()
@@ -45,7 +49,7 @@ export class PostgresLink implements SubscriberLink {
   #heard: (() => void) | undefined
   #hears: Promise<boolean> | undefined
 
-  constructor(driver: SqlDriver, handlers: LinkHandlers, tell: Tell) {
+  constructor(driver: SqlDriver, handlers: SubscriberConnectionHandlers, tell: Tell) {
     this.#driver = driver
     this.#handlers = handlers
     this.#tell = tell

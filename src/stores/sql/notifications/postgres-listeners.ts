@@ -1,6 +1,6 @@
 import { pause, type Clock, type Timer } from '../../../util/clock.js'
 import { backoffMs } from '../../../util/timeouts.js'
-import type { Hint, Subscription, Topic } from '../../../engine/engine.js'
+import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
 import { Subscriber } from '../../../engine/subscriptions/subscriber.js'
 import { Subscriptions } from '../../../engine/subscriptions/subscriptions.js'
 import type { SqlDriver } from '../connections/port.js'
@@ -45,7 +45,7 @@ export class PostgresListeners implements Listeners {
     )
   }
 
-  add(topic: Topic, listener: (hint: Hint) => void): Subscription {
+  add(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     const { family, name, owner } = topic
     let open = true
     let up = true
@@ -55,7 +55,7 @@ export class PostgresListeners implements Listeners {
       if (open && up) listener('resync')
       if (open && !marked) listener('down')
     }
-    const heard = (hint: Hint, message?: object): void => {
+    const heard = (hint: WakeHint, message?: object): void => {
       if (message !== undefined) this.#parts.onNews(name)
       up = hint !== 'down'
       if (hint === 'resync') void resync()
@@ -65,7 +65,7 @@ export class PostgresListeners implements Listeners {
     const subscription =
       owner === undefined
         ? this.#subscriptions.add(shared, heard)
-        : this.#subscriptions.addBoth(channelOf(topic), shared, heard)
+        : this.#subscriptions.addWithShared(channelOf(topic), shared, heard)
     this.#awaited.set(name, (this.#awaited.get(name) ?? 0) + 1)
     this.#awaitAgainLater()
     const live = subscription.live.then((listens) => listens && this.#await(name))

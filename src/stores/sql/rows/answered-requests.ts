@@ -1,4 +1,4 @@
-import { Notes } from '../../../engine/model/request-records.js'
+import { RequestRecords } from '../../../engine/model/request-records.js'
 import type { KeyState } from '../../../engine/model/state.js'
 
 /** What an operation says that names a request. */
@@ -47,7 +47,7 @@ export class AnsweredRequests {
     const left = [...state.requests].filter(([request]) => !answered.has(request))
     return {
       ...state,
-      requests: left.reduce((notes, [request, note]) => notes.with(request, note), new Notes()),
+      requests: left.reduce((notes, [request, note]) => notes.with(request, note), new RequestRecords()),
     }
   }
 

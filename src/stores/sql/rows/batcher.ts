@@ -1,5 +1,5 @@
 import { afterTurns } from '../../../util/defer.js'
-import { EngineError, givenUp } from '../../../engine/engine.js'
+import { EngineError, abandonedError } from '../../../engine/engine.js'
 import { isContended } from '../connections/errors.js'
 import type { Manner } from '../table.js'
 import type { Senders } from './send-tracker.js'
@@ -100,7 +100,7 @@ export class Batcher {
     if (jobs.length === 0) return
     const onSend = (): void => {
       // The statement was built before it waited for a connection.
-      if (jobs.some(({ senders }) => senders.abandoned)) throw givenUp()
+      if (jobs.some(({ senders }) => senders.abandoned)) throw abandonedError()
       for (const { senders } of jobs) senders.sending()
     }
     this.#freeSlots--

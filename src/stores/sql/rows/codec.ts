@@ -2,8 +2,8 @@
  * A state as it stands in a row. The value's own end is a column and not part of the text, so that a renewal need not touch that.
  * Tokens, numbers, permits and queues have no end. Times are milliseconds on the database's clock.
  */
-import { Notes } from '../../../engine/model/request-records.js'
-import { FREE, isEmpty, type FairQueue, type KeyState, type Round } from '../../../engine/model/state.js'
+import { RequestRecords } from '../../../engine/model/request-records.js'
+import { FREE, isEmpty, type FairQueue, type KeyState, type LatchRound } from '../../../engine/model/state.js'
 import { FOREVER_MS, LATEST_MS, type Cells } from '../dialects/dialect.js'
 
 type Pairs<T> = readonly (readonly [string, T])[]
@@ -119,7 +119,7 @@ function pairsOf(map: ReadonlyMap<string, number> | undefined): Pairs<number> | 
   return map === undefined || map.size === 0 ? undefined : [...map]
 }
 
-function noteParts(requests: Notes): Doc['n'] {
+function noteParts(requests: RequestRecords): Doc['n'] {
   const noted = Array.from(requests, ([request, { note, endMs }]) => [request, [note, endMs]] as const)
   return noted.length === 0 ? undefined : noted
 }
@@ -140,12 +140,15 @@ function queueParts({ owners, deadlines }: FairQueue): NonNullable<Doc['q']> {
   return [owners, [...deadlines]]
 }
 
-function roundParts({ id, undone, endMs }: Round): NonNullable<Doc['o']> {
+function roundParts({ id, undone, endMs }: LatchRound): NonNullable<Doc['o']> {
   return [id ?? null, undone, endMs]
 }
 
-function notesIn(noted: NonNullable<Doc['n']>): Notes {
-  return noted.reduce((notes, [request, [note, endMs]]) => notes.with(request, { note, endMs }), new Notes())
+function notesIn(noted: NonNullable<Doc['n']>): RequestRecords {
+  return noted.reduce(
+    (notes, [request, [note, endMs]]) => notes.with(request, { note, endMs }),
+    new RequestRecords(),
+  )
 }
 
 /** Every text of ours is an object; its parts are what this file has written. */

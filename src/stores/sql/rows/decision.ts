@@ -1,7 +1,7 @@
 /** Runs a group of requests, one after the other, on rows that were read, and works out what has to be written. */
 import { EngineError } from '../../../engine/engine.js'
 import { isGrant } from '../../../engine/grants.js'
-import { at, FREE, type KeyState } from '../../../engine/model/state.js'
+import { withoutExpired, FREE, type KeyState } from '../../../engine/model/state.js'
 import type { Look, Row, RowId } from '../dialects/dialect.js'
 import { reservationOf } from '../dialects/names.js'
 import { decode, encode } from './codec.js'
@@ -44,7 +44,7 @@ export function decide(
   requests: readonly Request[],
   { nowMs, rows }: Look,
 ): Decision {
-  const before = new Map(keys.map(({ name, id }) => [name, at(stateOf(rows, id), nowMs)]))
+  const before = new Map(keys.map(({ name, id }) => [name, withoutExpired(stateOf(rows, id), nowMs)]))
   const states = new Map(keys.map((key) => [key.name, withReservation(before, key, { nowMs, rows })]))
   const answers: Answer[] = []
   let forced = false
@@ -97,7 +97,7 @@ function withReservation(
 ): KeyState {
   const state = states.get(key.name) ?? FREE
   if (key.isReservation) return state
-  const { reservation } = at(stateOf(rows, reservationOf(key.id)), nowMs)
+  const { reservation } = withoutExpired(stateOf(rows, reservationOf(key.id)), nowMs)
   return reservation === undefined ? state : { ...state, reservation }
 }
 

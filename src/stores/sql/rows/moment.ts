@@ -1,6 +1,12 @@
-import type { States } from '../../../engine/model-handlers.js'
+import type { StateStore } from '../../../engine/model-handlers.js'
 import type { Topic } from '../../../engine/engine.js'
-import { at, FREE, type KeyState, type Step, type Wake } from '../../../engine/model/state.js'
+import {
+  withoutExpired,
+  FREE,
+  type KeyState,
+  type Transition,
+  type WakeMessage,
+} from '../../../engine/model/state.js'
 import type { Message } from '../dialects/dialect.js'
 import { channelOf } from '../dialects/names.js'
 
@@ -15,13 +21,13 @@ export interface Change {
 /** A message to waiters. */
 export interface News {
   readonly topic: Topic
-  readonly wake: Wake
+  readonly wake: WakeMessage
 }
 
-const ONE: Wake = { hint: 'one' }
+const ONE: WakeMessage = { hint: 'one' }
 
 /** The states of some names at one time of the database's clock. One operation runs on them, and leaves its changes here. */
-export class Moment implements States {
+export class Moment implements StateStore {
   readonly clock: { now(): number; wall(): number }
   readonly #before: ReadonlyMap<string, KeyState>
   readonly #after = new Map<string, KeyState>()
@@ -37,10 +43,10 @@ export class Moment implements States {
   }
 
   read(name: string): KeyState {
-    return at(this.#after.get(name) ?? this.#before.get(name) ?? FREE, this.#nowMs)
+    return withoutExpired(this.#after.get(name) ?? this.#before.get(name) ?? FREE, this.#nowMs)
   }
 
-  apply<Reply>(topic: Topic, step: (state: KeyState, nowMs: number) => Step<Reply>): Reply {
+  apply<Reply>(topic: Topic, step: (state: KeyState, nowMs: number) => Transition<Reply>): Reply {
     const { state, reply, wake } = step(this.read(topic.name), this.#nowMs)
     this.#after.set(topic.name, state)
     if (wake !== false) this.#news.set(topic.name, { topic, wake: wake === true ? ONE : wake })
@@ -56,7 +62,7 @@ export class Moment implements States {
   get changes(): readonly Change[] {
     return [...this.#after].map(([name, after]) => ({
       name,
-      before: at(this.#before.get(name) ?? FREE, this.#nowMs),
+      before: withoutExpired(this.#before.get(name) ?? FREE, this.#nowMs),
       after,
       news: this.#news.get(name),
     }))

@@ -1,4 +1,4 @@
-import { objectHandlers, type ObjectOperation, type States } from '../../../engine/model-handlers.js'
+import { objectHandlers, type ObjectOperation, type StateStore } from '../../../engine/model-handlers.js'
 import type { RowId } from '../dialects/dialect.js'
 import { reservationOf, rowOf } from '../dialects/names.js'
 import type { SendTracker } from './send-tracker.js'
@@ -14,7 +14,7 @@ export interface RowKey {
 /** Runs when the operation's turn comes. Resolves to whether the process of the waiter that it asks about is alive. */
 export type Prepare = () => Promise<boolean>
 
-type Handler = (operation: ObjectOperation, states: States) => object
+type Handler = (operation: ObjectOperation, states: StateStore) => object
 
 /** The handlers without their types, whose product is too large for the compiler. */
 const HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
@@ -79,7 +79,7 @@ export class Request {
   }
 
   /** Runs the operation's model and returns its reply. */
-  run(states: States): object {
+  run(states: StateStore): object {
     return (HANDLERS[this.operation.op] as Handler)(this.operation, states)
   }
 

@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../../util/clock.js'
-import { givenUp } from '../../../engine/engine.js'
+import { abandonedError } from '../../../engine/engine.js'
 import type { RowId } from '../dialects/dialect.js'
 import { Contention } from './contention.js'
 import type { Request, RowKey } from './request.js'
@@ -44,7 +44,7 @@ export class Group {
   /** Rejects the requests that were abandoned, and returns those that still need a reply. */
   pending(): readonly Request[] {
     for (const request of this.#requests)
-      if (request.tracker.abandoned && !request.settled) request.reject(givenUp())
+      if (request.tracker.abandoned && !request.settled) request.reject(abandonedError())
     this.#requests = this.#requests.filter(({ settled }) => !settled)
     return this.#requests
   }

@@ -12,7 +12,7 @@
 import type { Clock } from '../../../util/clock.js'
 import type { ObjectOperation } from '../../../engine/model-handlers.js'
 import { EngineError, type Delivery } from '../../../engine/engine.js'
-import type { Renew, RenewReply } from '../../../engine/operations.js'
+import type { RenewRequest, RenewReply } from '../../../engine/operations.js'
 import { unapplied } from '../connections/errors.js'
 import { FOREVER_MS, type Look } from '../dialects/dialect.js'
 import { reservationOf, rowOf } from '../dialects/names.js'
@@ -84,7 +84,10 @@ export class Rows {
   }
 
   /** Renews each hold independently of the others. */
-  async renew(operation: Extract<ObjectOperation, Renew<string>>, delivery: Delivery): Promise<RenewReply> {
+  async renew(
+    operation: Extract<ObjectOperation, RenewRequest<string>>,
+    delivery: Delivery,
+  ): Promise<RenewReply> {
     const tracker = new SendTracker(delivery, this.#parts.clock, operation.holds.length)
     const renewals = operation.holds.map((hold) => {
       const request = new Request({ ...operation, holds: [hold] }, tracker)

@@ -1,5 +1,5 @@
 import type { Clock } from '../../../util/clock.js'
-import { countSendings, noteSendTimes, type Delivery } from '../../../engine/delivery.js'
+import { addSends, recordSendTimes, type Delivery } from '../../../engine/delivery.js'
 
 /**
  * Keeps the delivery of one operation truthful while its statements are shared and retried. The operation counts as
@@ -44,18 +44,18 @@ export class SendTracker {
   readsClock(): void {
     const nowMs = this.#clock.now()
     const keep = this.isRepeat || (this.isBatch && this.#timed)
-    noteSendTimes(this.#delivery, keep ? this.#delivery.firstSentAtMs : nowMs, nowMs)
+    recordSendTimes(this.#delivery, keep ? this.#delivery.firstSentAtMs : nowMs, nowMs)
     this.#timed = true
   }
 
   /** A write is being sent. */
   writes(): void {
-    if (this.#writes++ === 0) countSendings(this.#delivery, 1)
+    if (this.#writes++ === 0) addSends(this.#delivery, 1)
   }
 
   /** A write that was sent has certainly had no effect. */
   wroteNothing(): void {
-    if (--this.#writes === 0) countSendings(this.#delivery, -1)
+    if (--this.#writes === 0) addSends(this.#delivery, -1)
   }
 }
 

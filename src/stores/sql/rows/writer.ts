@@ -1,5 +1,5 @@
 import type { Clock } from '../../../util/clock.js'
-import { EngineError, givenUp } from '../../../engine/engine.js'
+import { EngineError, abandonedError } from '../../../engine/engine.js'
 import { SqlConflict } from '../connections/conflict.js'
 import { isContended } from '../connections/errors.js'
 import type { Look, NewRow, Update } from '../dialects/dialect.js'
@@ -146,7 +146,7 @@ function writersOf({ answers }: Decision): Senders {
 }
 
 function checkWanted({ abandoned }: Senders): void {
-  if (abandoned) throw givenUp()
+  if (abandoned) throw abandonedError()
 }
 
 async function writeAll(rows: Commit['rows'], run: RunStatement): Promise<void> {

@@ -1,5 +1,5 @@
 /** Collects the facts about an ensemble that the doctor evaluates. */
-import type { Asked, EnsembleExamination, EnsemblePath, EnsembleSession } from '../../../engine/facts.js'
+import type { ProbeResult, ZooKeeperFacts, EnsemblePath, EnsembleSession } from '../../../engine/facts.js'
 import { hasCode } from '../clients/errors.js'
 import { openSession, validateSessionConfig } from '../clients/open-session.js'
 import type { Session, SessionConfig } from '../clients/session.js'
@@ -15,7 +15,7 @@ const KNOWN_CHILDREN: ReadonlySet<string> = new Set(['latch', 'permits', 'leases
  * Probes the servers and inspects the root. Needs neither an existing session nor a quorum.
  * @throws TypeError if the configuration is invalid
  */
-export async function collectFacts(config: SessionConfig, timeoutMs: number): Promise<EnsembleExamination> {
+export async function collectFacts(config: SessionConfig, timeoutMs: number): Promise<ZooKeeperFacts> {
   validateSessionConfig(config)
   const { address, tls = {} } = config
   const probeOptions = { tls: address.tls ? tls : undefined, timeoutMs }
@@ -39,7 +39,13 @@ async function collectSessionFacts(config: SessionConfig, timeoutMs: number): Pr
       attempt(inspectRoot(session, root)),
     ])
     const trial = await probeLock(session, root)
-    return { wantedMs: config.timeoutMs, givenMs: session.timeoutMs, members, path, trial }
+    return {
+      requestedTimeoutMs: config.timeoutMs,
+      negotiatedTimeoutMs: session.timeoutMs,
+      members,
+      path,
+      trial,
+    }
   } finally {
     await session.close()
   }
@@ -74,7 +80,7 @@ async function inspectChildren(
   )
   const namesOfKind = (kind: 'foreign' | 'unreadable'): readonly string[] =>
     kinds.flatMap(([znodeName, found]) => (found === kind ? [znodeName] : []))
-  return { foreign: namesOfKind('foreign'), shut: namesOfKind('unreadable') }
+  return { unrelated: namesOfKind('foreign'), denied: namesOfKind('unreadable') }
 }
 
 /** Classifies a child of the root as a Holdfast object, as unrelated data, or as unreadable under its ACL. */
@@ -98,7 +104,7 @@ async function classifyZnode(
 }
 
 /** Resolves to the result of `work`, or to its error message. Never rejects. */
-export async function attempt<T>(work: Promise<T>): Promise<Asked<T>> {
+export async function attempt<T>(work: Promise<T>): Promise<ProbeResult<T>> {
   try {
     return { value: await work }
   } catch (error) {

@@ -1,7 +1,7 @@
 /** The doctor's active checks: four-letter commands to each server, and a trial lock. */
 import { randomUUID } from 'node:crypto'
 import { isError } from '../../../util/errors.js'
-import type { EnsembleServer, SilentServer, TrialFailure } from '../../../engine/facts.js'
+import type { EnsembleServer, UnavailableServer, TrialFailure } from '../../../engine/facts.js'
 import { formatHost, type Host } from '../../address/syntax.js'
 import { groupByFamily, describeEndpoint, resolveEndpoints } from '../clients/endpoints.js'
 import { hasCode } from '../clients/errors.js'
@@ -10,7 +10,7 @@ import type { Session } from '../clients/session.js'
 
 const NO_DATA = Buffer.alloc(0)
 
-type ServerFacts = EnsembleServer | SilentServer
+type ServerFacts = EnsembleServer | UnavailableServer
 
 /**
  * Probes each address of a server's host name, in the first address family that answers: `localhost` must not count as two

@@ -1,5 +1,5 @@
-import type { AnyExamination } from '../../../engine/facts.js'
-import type { Place, PlaceKind } from '../../../engine/model/sequence-queue.js'
+import type { StoreFacts } from '../../../engine/facts.js'
+import type { QueueEntry, QueueEntryKind } from '../../../engine/model/sequence-queue.js'
 import type { ReservationSet } from '../../../engine/operations.js'
 import type { CounterStore } from './counter-data.js'
 
@@ -15,11 +15,11 @@ export interface StoreAdapter {
    */
   open(keepAlive: boolean): Promise<SessionAdapter>
   /** Collects the doctor's facts about the servers. `timeoutMs` applies to each probe. */
-  collectFacts(timeoutMs: number): Promise<AnyExamination>
+  collectFacts(timeoutMs: number): Promise<StoreFacts>
 }
 
 /** A queue entry together with the path of its znode. */
-export interface QueueNode extends Place {
+export interface QueueNode extends QueueEntry {
   readonly path: string
 }
 
@@ -35,7 +35,7 @@ export interface QueueSnapshot {
 /** Describes a queue node to create. */
 export interface NodeSpec {
   readonly name: string
-  readonly kind: PlaceKind
+  readonly kind: QueueEntryKind
   /** A fresh UUID, which becomes part of the node's name. */
   readonly id: string
   readonly owner: string

@@ -1,4 +1,4 @@
-import { Notes } from '../../../engine/model/request-records.js'
+import { RequestRecords } from '../../../engine/model/request-records.js'
 import { FREE, isEmpty, type KeyState } from '../../../engine/model/state.js'
 
 /** The kind of a counter. It is also the name of the counter's znode, a child of the object's znode. */
@@ -54,7 +54,7 @@ export function decodeCounter({ json, hasUnrelatedData }: StoredCounter): KeySta
   const { count, until, requests = [], round } = JSON.parse(json) as CounterJson
   const records = requests.reduce(
     (all, [request, note, endMs]) => all.with(request, { note, endMs }),
-    new Notes(),
+    new RequestRecords(),
   )
   return {
     value: count === undefined ? undefined : { kind: 'count', count },
@@ -70,7 +70,7 @@ export function decodeCounter({ json, hasUnrelatedData }: StoredCounter): KeySta
 /** Converts the model's state to JSON. Returns undefined if there is nothing to store. */
 export function encodeCounter(state: KeyState): string | undefined {
   if (isEmpty(state)) return undefined
-  const { value, expiresAtMs, requests = new Notes(), round } = state
+  const { value, expiresAtMs, requests = new RequestRecords(), round } = state
   const stored: CounterJson = {
     ...(value?.kind === 'count' ? { count: value.count } : {}),
     ...(expiresAtMs === Infinity ? {} : { until: expiresAtMs }),

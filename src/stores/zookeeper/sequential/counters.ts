@@ -1,8 +1,8 @@
 import type { Clock } from '../../../util/clock.js'
-import { noteSending, type Delivery } from '../../../engine/delivery.js'
-import { givenUp, type Topic } from '../../../engine/engine.js'
+import { recordSend, type Delivery } from '../../../engine/delivery.js'
+import { abandonedError, type Topic } from '../../../engine/engine.js'
 import * as latch from '../../../engine/model/latch.js'
-import { at, type KeyState, type Step } from '../../../engine/model/state.js'
+import { withoutExpired, type KeyState, type Transition } from '../../../engine/model/state.js'
 import type { LatchOperation, Replies, ReplyOf } from '../../../engine/operations.js'
 import type { WakeUps } from './wake-ups.js'
 import type { QueueDependencies } from './shared.js'
@@ -17,7 +17,7 @@ export interface CounterUpdate<R> {
   readonly name: string
   readonly kind: CounterKind
   /** Computes the next state. It runs again after each write conflict, so it must be pure. */
-  readonly step: (state: KeyState, nowMs: number, stored: StoredCounter) => Step<R>
+  readonly step: (state: KeyState, nowMs: number, stored: StoredCounter) => Transition<R>
 }
 
 /**
@@ -40,15 +40,15 @@ export class Counters {
     const session = await this.#sessions.ready(delivery)
     const topic: Topic = { family: kind === 'latch' ? 'latch' : 'semaphore', name }
     for (;;) {
-      if (delivery.abandoned) throw givenUp()
+      if (delivery.abandoned) throw abandonedError()
       const watch = this.#wakeUps.watchFor(topic, kind)
       const previous = await session.counters.read(name, kind, watch?.onChange)
       if (previous.json !== undefined) watch?.markActive()
       const state = decodeCounter(previous)
       const nowMs = this.#clock.wall()
       const next = step(state, nowMs, previous)
-      if (next.state === state || next.state === at(state, nowMs)) return next.reply
-      noteSending(delivery, this.#clock.now())
+      if (next.state === state || next.state === withoutExpired(state, nowMs)) return next.reply
+      recordSend(delivery, this.#clock.now())
       const persistent = next.state.value !== undefined
       const json = encodeCounter(next.state)
       if (!(await session.counters.write(name, kind, { json, persistent, previous }))) continue
@@ -65,7 +65,7 @@ export class Counters {
     const cleanUp = async (): Promise<void> => {
       const { counters } = this.#sessions.current
       const previous = await counters.read(name, kind)
-      const state = at(decodeCounter(previous), this.#clock.wall())
+      const state = withoutExpired(decodeCounter(previous), this.#clock.wall())
       if (previous.json !== undefined && encodeCounter(state) === undefined)
         await counters.write(name, kind, { json: undefined, persistent: false, previous })
     }
@@ -86,7 +86,7 @@ type LatchSteps = {
     state: KeyState,
     operation: Extract<LatchOperation, { readonly op: Op }>,
     nowMs: number,
-  ) => Step<Replies[Op]>
+  ) => Transition<Replies[Op]>
 }
 
 const LATCH_STEPS: LatchSteps = {
@@ -108,7 +108,7 @@ export function applyToLatch<O extends LatchOperation>(
     state: KeyState,
     operation: O,
     nowMs: number,
-  ) => Step<ReplyOf<O>>
-  const step = (state: KeyState, nowMs: number): Step<ReplyOf<O>> => model(state, operation, nowMs)
+  ) => Transition<ReplyOf<O>>
+  const step = (state: KeyState, nowMs: number): Transition<ReplyOf<O>> => model(state, operation, nowMs)
   return counters.apply({ name: operation.name, kind: 'latch', step }, delivery)
 }

@@ -1,18 +1,18 @@
 import type { Delivery } from '../../../engine/engine.js'
-import type { PlaceKind } from '../../../engine/model/sequence-queue.js'
+import type { QueueEntryKind } from '../../../engine/model/sequence-queue.js'
 import type {
   AcquireReply,
   BadTokenReply,
   FairOperation,
   FencedOperation,
-  Force,
+  ForceRequest,
   ForceReply,
   Handlers,
   LockOperation,
-  Pass,
+  PassRequest,
   PassReply,
   ReadWriteOperation,
-  Release,
+  ReleaseRequest,
   ReleaseReply,
 } from '../../../engine/operations.js'
 import type { QueueLocks, AcquireResult } from './locks.js'
@@ -87,7 +87,7 @@ export const fencedHandlers: HandlerTable<FencedOperation> = {
 /** The operations of the read/write lock. Readers and writers share one queue. */
 export const readWriteHandlers: HandlerTable<ReadWriteOperation> = {
   'read.acquire': async ({ writer, ...operation }, delivery, { locks }) => {
-    const request = { ...READ, ...operation, reads: operation.reads === true }
+    const request = { ...READ, ...operation, reads: operation.alreadyReading === true }
     return withoutToken(
       await (writer === '' ? locks.acquire(request, delivery) : locks.joinWriter(request, writer, delivery)),
     )
@@ -116,8 +116,8 @@ interface HandlerContext {
 }
 
 async function release(
-  kind: PlaceKind,
-  { name, owner, keepMs }: Release<string>,
+  kind: QueueEntryKind,
+  { name, owner, keepMs }: ReleaseRequest<string>,
   { delivery, locks }: HandlerContext,
 ): Promise<ReleaseReply> {
   const deleted = await locks.release({ kind, name, owner }, keepMs, delivery)
@@ -125,15 +125,15 @@ async function release(
 }
 
 async function force(
-  kind: PlaceKind,
-  { name, owners }: Force<string>,
+  kind: QueueEntryKind,
+  { name, owners }: ForceRequest<string>,
   { delivery, view: inspector }: { readonly delivery: Delivery; readonly view: QueueInspector },
 ): Promise<ForceReply> {
   return { outcome: await inspector.force(name, { kind, owners }, delivery) }
 }
 
 async function pass(
-  { name, owner, nextOwner, leaseMs }: Pass<string>,
+  { name, owner, nextOwner, leaseMs }: PassRequest<string>,
   { tokens, delivery, locks }: HandlerContext & { readonly tokens: boolean },
 ): Promise<Granted | Extract<PassReply, { readonly outcome: 'gone' }>> {
   const to = { kind: 'lock', name, owner: nextOwner, leaseMs, tokens } as const

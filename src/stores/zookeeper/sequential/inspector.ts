@@ -1,8 +1,8 @@
 import type { Clock } from '../../../util/clock.js'
-import { noteSending, type Delivery } from '../../../engine/delivery.js'
+import { recordSend, type Delivery } from '../../../engine/delivery.js'
 import { EngineError } from '../../../engine/engine.js'
-import { sharesOf, type PlaceKind } from '../../../engine/model/sequence-queue.js'
-import type { InspectReply, SurveyReply } from '../../../engine/operations.js'
+import { holdersAndWaiters, type QueueEntryKind } from '../../../engine/model/sequence-queue.js'
+import type { InspectReply, DescribeLockReply } from '../../../engine/operations.js'
 import type { LocalEntries } from './local-entries.js'
 import { isWrongType, remainingMs, UNKNOWN_TTL_MS, type QueueDependencies } from './shared.js'
 import type { QueueNode } from './adapter.js'
@@ -11,7 +11,7 @@ import type { SessionManager } from './session-manager.js'
 const MAX_LISTED_OWNERS = 100
 
 /** Builds the reply for a name that is not a lock. Permits are the only other object that has holders. */
-function permitsReply(permits: readonly QueueNode[]): SurveyReply {
+function permitsReply(permits: readonly QueueNode[]): DescribeLockReply {
   const holders = new Map(permits.slice(0, MAX_LISTED_OWNERS).map(({ id }) => [id, 1]))
   if (holders.size === 0) return { outcome: 'none' }
   return { outcome: 'held', type: 'permits', ttlMs: UNKNOWN_TTL_MS, holders, queue: [] }
@@ -30,11 +30,11 @@ export class QueueInspector {
   }
 
   /** Returns the holders of a lock and its remaining time. */
-  async inspect(name: string, kind: PlaceKind, delivery: Delivery): Promise<InspectReply> {
+  async inspect(name: string, kind: QueueEntryKind, delivery: Delivery): Promise<InspectReply> {
     const session = await this.#sessions.ready(delivery)
     const queue = await session.listQueue(name)
     if (isWrongType(queue, kind)) return { outcome: 'foreign' }
-    const holding = sharesOf(queue.nodes).holding.filter((node) => node.kind === kind)
+    const holding = holdersAndWaiters(queue.nodes).holding.filter((node) => node.kind === kind)
     const owners = await Promise.all(holding.map((node) => session.readOwner(node)))
     const holders = new Map<string, number>()
     let expiresAtMs = 0
@@ -53,16 +53,16 @@ export class QueueInspector {
   /** Deletes the nodes with which these owners hold the lock, in whichever process they are. */
   async force(
     name: string,
-    { kind, owners }: { readonly kind: PlaceKind; readonly owners: readonly string[] },
+    { kind, owners }: { readonly kind: QueueEntryKind; readonly owners: readonly string[] },
     delivery: Delivery,
   ): Promise<'freed' | 'none' | 'foreign'> {
     const session = await this.#sessions.ready(delivery)
     const queue = await session.listQueue(name)
     if (isWrongType(queue, kind)) return 'foreign'
-    const { holding } = sharesOf(queue.nodes)
+    const { holding } = holdersAndWaiters(queue.nodes)
     // A read hold nested in a write hold does not count as a reader until the writer has released.
     if (holding.some((node) => node.kind === 'write') && kind === 'read') return 'none'
-    noteSending(delivery, this.#clock.now())
+    recordSend(delivery, this.#clock.now())
     const deleted = await Promise.all(
       holding.map(async (node) => {
         if (node.kind !== kind) return false
@@ -85,7 +85,7 @@ export class QueueInspector {
    */
   async raiseToken(name: string, minimum: number, delivery: Delivery): Promise<number> {
     const session = await this.#sessions.ready(delivery)
-    noteSending(delivery, this.#clock.now())
+    recordSend(delivery, this.#clock.now())
     const token = await session.nextZxid()
     if (token >= minimum) return token
     throw new EngineError(
@@ -95,10 +95,10 @@ export class QueueInspector {
   }
 
   /** Returns the type, holders and waiters of whatever object has this name. */
-  async inspectAny(name: string, delivery: Delivery): Promise<SurveyReply> {
+  async inspectAny(name: string, delivery: Delivery): Promise<DescribeLockReply> {
     const session = await this.#sessions.ready(delivery)
     const snapshot = await session.listQueue(name)
-    const { holding, waiting } = sharesOf(snapshot.nodes)
+    const { holding, waiting } = holdersAndWaiters(snapshot.nodes)
     const [first] = holding
     if (snapshot.hasUnrelatedData) return permitsReply(await session.permits.list(name))
     if (first === undefined || first.kind === 'permit' || first.kind === 'reservation')

@@ -2,7 +2,7 @@ import { pause, type Clock } from '../../../util/clock.js'
 import { warn } from '../../../diagnostics.js'
 import { backoffMs } from '../../../util/timeouts.js'
 import { EngineError } from '../../../engine/engine.js'
-import type { Place, PlaceKind } from '../../../engine/model/sequence-queue.js'
+import type { QueueEntry, QueueEntryKind } from '../../../engine/model/sequence-queue.js'
 import { LocalEntry, type EntryKey } from './local-entry.js'
 import { MinHolds } from './min-holds.js'
 import type { SessionAdapter, QueueNode } from './adapter.js'
@@ -51,7 +51,7 @@ export class LocalEntries {
   }
 
   /** Finds a local entry that holds the read lock with one of these nodes. */
-  findActiveReader(name: string, nodes: readonly Place[]): LocalEntry | undefined {
+  findActiveReader(name: string, nodes: readonly QueueEntry[]): LocalEntry | undefined {
     for (const entry of this.#entries.values()) {
       const isReading = entry.name === name && entry.kind === 'read' && entry.state === 'held'
       if (isReading && nodes.some(({ id }) => id === entry.node?.id)) return entry
@@ -236,7 +236,7 @@ function mapKey({
   owner,
   name,
 }: {
-  readonly kind: PlaceKind
+  readonly kind: QueueEntryKind
   readonly owner: string
   readonly name: string
 }): string {

@@ -1,10 +1,10 @@
 import { randomUUID } from 'node:crypto'
 import type { Clock, Timer } from '../../../util/clock.js'
 import type { Topic } from '../../../engine/engine.js'
-import type { PlaceKind } from '../../../engine/model/sequence-queue.js'
+import type { QueueEntryKind } from '../../../engine/model/sequence-queue.js'
 import type { NodeSpec, SessionAdapter, PathAllocation, QueueNode } from './adapter.js'
 
-const FAMILIES: Readonly<Record<PlaceKind, Topic['family']>> = {
+const FAMILIES: Readonly<Record<QueueEntryKind, Topic['family']>> = {
   lock: 'lock',
   read: 'read-write',
   write: 'read-write',
@@ -39,7 +39,7 @@ interface CreateConfirmation {
  */
 export class LocalEntry implements NodeSpec {
   readonly name: string
-  readonly kind: PlaceKind
+  readonly kind: QueueEntryKind
   readonly owner: string
   /** The session that owns the entry's ephemeral node. */
   readonly session: SessionAdapter

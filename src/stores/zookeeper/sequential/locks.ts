@@ -1,14 +1,14 @@
 import type { Clock } from '../../../util/clock.js'
-import { noteProof, noteSending, type Delivery } from '../../../engine/delivery.js'
-import { EngineError, givenUp } from '../../../engine/engine.js'
+import { recordConfirmingSend, recordSend, type Delivery } from '../../../engine/delivery.js'
+import { EngineError, abandonedError } from '../../../engine/engine.js'
 import {
-  firstOf,
+  firstEntry,
   isExhausted,
-  standingOf,
-  type PlaceKind,
-  type Standing,
+  entryStatus,
+  type QueueEntryKind,
+  type EntryStatus,
 } from '../../../engine/model/sequence-queue.js'
-import type { HeldName, QueuedReply, RenewReply, RenewResult } from '../../../engine/operations.js'
+import type { HoldId, QueuedReply, RenewReply, RenewResult } from '../../../engine/operations.js'
 import type { LocalEntry, EntryKey } from './local-entry.js'
 import type { LocalEntries } from './local-entries.js'
 import type { WakeUps } from './wake-ups.js'
@@ -136,7 +136,7 @@ export class QueueLocks {
     if (previous === undefined) return LOST
     return previous.serialize(async () => {
       const { node } = previous
-      const sentAtMs = noteSending(delivery, this.#clock.now())
+      const sentAtMs = recordSend(delivery, this.#clock.now())
       const confirmation =
         node && (await session.confirmNode(node, { owner: to.owner, issueToken: to.tokens }))
       // The new owner's own queue node, if it has one, is no longer needed.
@@ -158,7 +158,7 @@ export class QueueLocks {
     if (entry.state === 'held' && this.#startMinHold(entry, keepMs)) return true
     return entry.serialize(async () => {
       if (entry.state === 'ended') return false
-      noteSending(delivery, this.#clock.now())
+      recordSend(delivery, this.#clock.now())
       try {
         return await this.#entries.deleteNode(entry)
       } catch (error) {
@@ -171,8 +171,8 @@ export class QueueLocks {
 
   /** Confirms in one transaction that the holders' nodes exist, and extends their leases to `ttlMs`. */
   async renew(
-    kind: PlaceKind,
-    { holds, ttlMs }: { readonly holds: readonly HeldName[]; readonly ttlMs: number },
+    kind: QueueEntryKind,
+    { holds, ttlMs }: { readonly holds: readonly HoldId[]; readonly ttlMs: number },
     delivery: Delivery,
   ): Promise<RenewReply> {
     const session = await this.#sessions.ready(delivery)
@@ -196,18 +196,18 @@ export class QueueLocks {
     if (entry.state === 'unknown') await this.#entries.recoverNode(entry)
     let queue: QueueSnapshot | undefined
     for (;;) {
-      if (delivery.abandoned) throw givenUp()
+      if (delivery.abandoned) throw abandonedError()
       let { node } = entry
       if (node === undefined) {
         entry.allocate()
         const wallMs = this.#clock.wall()
-        const sentAtMs = noteSending(delivery, this.#clock.now())
+        const sentAtMs = recordSend(delivery, this.#clock.now())
         const created = await session.enqueue(entry)
         node = created.place
         entry.markEnqueued(node, { confirmedAtMs: created.confirmedAtMs, wallMs }, sentAtMs)
         queue = created.line
-        const usable = !isWrongType(queue, entry.kind) && !isExhausted(node.number)
-        if (!request.tokens && usable && standingOf(queue.nodes, entry.id) === 'first')
+        const usable = !isWrongType(queue, entry.kind) && !isExhausted(node.sequence)
+        if (!request.tokens && usable && entryStatus(queue.nodes, entry.id) === 'first')
           return this.#grant(entry, { ...request, ...created, sentAtMs, token: 0 }, delivery)
       }
       queue ??= await session.listQueue(entry.name)
@@ -215,12 +215,12 @@ export class QueueLocks {
         await this.#entries.deleteNode(entry)
         return FOREIGN
       }
-      const position = isExhausted(node.number)
+      const position = isExhausted(node.sequence)
         ? await this.#discardExhausted(entry, node, queue)
-        : standingOf(queue.nodes, entry.id)
+        : entryStatus(queue.nodes, entry.id)
       if (position === 'gone') entry.reset()
       else if (position === 'first') {
-        const sentAtMs = noteSending(delivery, this.#clock.now())
+        const sentAtMs = recordSend(delivery, this.#clock.now())
         const confirmation =
           this.#recentConfirmation(entry, request) ??
           (await session.confirmNode(node, { issueToken: request.tokens }))
@@ -254,13 +254,13 @@ export class QueueLocks {
     entry: LocalEntry,
     node: QueueNode,
     queue: QueueSnapshot,
-  ): Promise<Standing<QueueNode>> {
+  ): Promise<EntryStatus<QueueNode>> {
     await entry.session.deleteNode(node)
     entry.reset()
     await entry.session.resetSequence(entry.name)
     const others = queue.nodes.filter(({ id }) => id !== node.id)
     // Prefer a regular node. Callers that watched each other's discarded nodes would keep waking each other.
-    const predecessor = firstOf(others.filter(({ number }) => !isExhausted(number))) ?? others[0]
+    const predecessor = firstEntry(others.filter(({ sequence: number }) => !isExhausted(number))) ?? others[0]
     return predecessor === undefined ? 'gone' : { behind: predecessor }
   }
 
@@ -312,7 +312,7 @@ export class QueueLocks {
     // writers would starve.
     const tooEarly = reads !== true && waitedMs < Math.max(MIN_OVERTAKE_WAIT_MS, 2 * overtookAfterMs)
     const sharesWithWriter = queue.nodes.some(
-      ({ kind, number }) => kind === 'write' && number === beside.number,
+      ({ kind, sequence }) => kind === 'write' && sequence === beside.sequence,
     )
     if (tooEarly || sharesWithWriter) return { recheckAfterMs: MIN_OVERTAKE_WAIT_MS }
     entry.setOvertookAfter(reads === true ? overtookAfterMs : waitedMs)
@@ -340,7 +340,7 @@ export class QueueLocks {
     { predecessor, queue, recheckAfterMs, ...attempt }: Attempt & Blocked,
   ): Promise<AcquireResult | undefined> {
     const { request } = attempt
-    const first = firstOf(queue.nodes.filter(({ number }) => !isExhausted(number))) ?? predecessor
+    const first = firstEntry(queue.nodes.filter(({ sequence: number }) => !isExhausted(number))) ?? predecessor
     const [holder, owner] = await Promise.all([
       first.id === predecessor.id ? undefined : entry.session.readOwner(first),
       entry.watchedOwner(predecessor) ??
@@ -380,7 +380,7 @@ export class QueueLocks {
   ): Promise<AcquireResult | undefined> {
     const { node, session } = entry
     entry.allocate()
-    const sentAtMs = noteSending(delivery, this.#clock.now())
+    const sentAtMs = recordSend(delivery, this.#clock.now())
     // The node already exists if an earlier attempt only lost its reply.
     const created = await (node === undefined
       ? session.createBeside(entry, beside)
@@ -396,7 +396,7 @@ export class QueueLocks {
   async #reenter(entry: LocalEntry, request: LockRequest, delivery: Delivery): Promise<AcquireResult> {
     const { node, session, confirmedAtMs } = entry
     if (node === undefined || entry.state !== 'held') return LOST
-    const sentAtMs = noteSending(delivery, this.#clock.now())
+    const sentAtMs = recordSend(delivery, this.#clock.now())
     const confirmation = request.tokens
       ? await session.confirmNode(node, { issueToken: true })
       : { confirmedAtMs, token: 0 }
@@ -418,7 +418,7 @@ export class QueueLocks {
   ): AcquireResult {
     // The node must outlast the holder's deadline, which counts from the confirmation.
     this.#entries.grant(entry, Math.max(grant.sentAtMs, grant.confirmedAtMs) + grant.leaseMs)
-    noteProof(delivery, grant.confirmedAtMs)
+    recordConfirmingSend(delivery, grant.confirmedAtMs)
     entry.setConfirmedAt(grant.confirmedAtMs)
     entry.setCount(grant.count ?? 1)
     return { outcome: 'granted', token: grant.token }

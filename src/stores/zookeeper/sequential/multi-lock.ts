@@ -1,8 +1,8 @@
 import {
   abandon,
-  countSendings,
+  addSends,
   newDelivery,
-  noteSendTimes,
+  recordSendTimes,
   setAbandonListener,
   type Delivery,
 } from '../../../engine/delivery.js'
@@ -37,8 +37,8 @@ async function acquireAll(
     attempts.map((attempt) => locks.acquire({ ...request, name: attempt.name }, attempt.delivery)),
   )
   setAbandonListener(delivery, undefined)
-  countSendings(delivery, 1)
-  noteSendTimes(
+  addSends(delivery, 1)
+  recordSendTimes(
     delivery,
     Math.min(...attempts.map((attempt) => attempt.delivery.firstSentAtMs)),
     Math.max(...attempts.map((attempt) => attempt.delivery.lastSentAtMs)),

@@ -1,6 +1,6 @@
 import { pause, type Clock } from '../../../util/clock.js'
 import { setAbandonListener, type Delivery } from '../../../engine/delivery.js'
-import { EngineError, givenUp } from '../../../engine/engine.js'
+import { EngineError, abandonedError } from '../../../engine/engine.js'
 import type { SessionAdapter, StoreAdapter } from './adapter.js'
 
 /** The delay after a failed attempt to open a session. */
@@ -63,7 +63,7 @@ export class SessionManager {
     const refusalCountAtStart = this.#refusalCount
     while (this.#current.state !== 'up') {
       if (this.#closed) throw closedError()
-      if (delivery.abandoned) throw givenUp()
+      if (delivery.abandoned) throw abandonedError()
       if (this.#refusal !== undefined) {
         // A refusal from before this call may be out of date, so try again first.
         if (this.#refusalCount > refusalCountAtStart) throw this.#refusal
@@ -71,7 +71,7 @@ export class SessionManager {
       }
       await this.#nextChange(delivery)
     }
-    if (delivery.abandoned) throw givenUp()
+    if (delivery.abandoned) throw abandonedError()
     return this.#current
   }
 

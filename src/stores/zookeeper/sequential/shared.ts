@@ -1,7 +1,7 @@
 import type { Clock } from '../../../util/clock.js'
-import { noteProof, noteSending, type Delivery } from '../../../engine/delivery.js'
+import { recordConfirmingSend, recordSend, type Delivery } from '../../../engine/delivery.js'
 import { EngineError } from '../../../engine/engine.js'
-import { firstOf, type PlaceKind } from '../../../engine/model/sequence-queue.js'
+import { firstEntry, type QueueEntryKind } from '../../../engine/model/sequence-queue.js'
 import type { LocalEntry } from './local-entry.js'
 import type { LocalEntries } from './local-entries.js'
 import type { WakeUps } from './wake-ups.js'
@@ -28,8 +28,8 @@ export function remainingMs({ expiresAtMs }: Pick<LocalEntry, 'expiresAtMs'>, no
  * Whether the name is in use by something other than this kind of lock. The first node determines a queue's
  * type.
  */
-export function isWrongType({ nodes, hasUnrelatedData }: QueueSnapshot, kind: PlaceKind): boolean {
-  const first = firstOf(nodes)
+export function isWrongType({ nodes, hasUnrelatedData }: QueueSnapshot, kind: QueueEntryKind): boolean {
+  const first = firstEntry(nodes)
   return hasUnrelatedData || (first !== undefined && (first.kind === 'lock') !== (kind === 'lock'))
 }
 
@@ -49,7 +49,7 @@ export async function confirmRenewal(
   nodes: readonly QueueNode[],
   { delivery, clock }: { readonly delivery: Delivery; readonly clock: Clock },
 ): Promise<RenewalConfirmation> {
-  const sentAtMs = noteSending(delivery, clock.now())
+  const sentAtMs = recordSend(delivery, clock.now())
   const { confirmedAtMs, missing } = await session.confirmNodes(nodes)
   // A forward step of the wall clock looks like a system sleep. Fail retryably: if the session is alive, a
   // later write gets the full validity again.
@@ -58,6 +58,6 @@ export async function confirmRenewal(
       kind: 'unavailable',
       outcome: 'not-applied',
     })
-  noteProof(delivery, confirmedAtMs)
+  recordConfirmingSend(delivery, confirmedAtMs)
   return { sentAtMs, confirmedAtMs, missing }
 }

@@ -1,5 +1,10 @@
 import type { Clock } from '../../../util/clock.js'
-import { firstOf, isExhausted, sharesOf, Stall } from '../../../engine/model/sequence-queue.js'
+import {
+  firstEntry,
+  isExhausted,
+  holdersAndWaiters,
+  HolderStallTimer,
+} from '../../../engine/model/sequence-queue.js'
 import type { LocalEntry } from './local-entry.js'
 import type { QueueSnapshot, QueueNode } from './adapter.js'
 
@@ -16,7 +21,7 @@ export type OvertakeDecision = { readonly beside: QueueNode } | { readonly reche
  */
 export class StalledReaders {
   readonly #clock: Clock
-  readonly #stalls = new WeakMap<LocalEntry, Stall>()
+  readonly #stalls = new WeakMap<LocalEntry, HolderStallTimer>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -24,15 +29,15 @@ export class StalledReaders {
 
   /** Decides whether a reader that is queued behind a writer overtakes it now. */
   async check(entry: LocalEntry, { nodes }: QueueSnapshot): Promise<OvertakeDecision> {
-    const { holding, waiting } = sharesOf(nodes)
+    const { holding, waiting } = holdersAndWaiters(nodes)
     const [beside] = holding
-    const writer = firstOf(waiting)
+    const writer = firstEntry(waiting)
     const onlyReaders = holding.every(({ kind }) => kind === 'read')
     if (beside === undefined || writer === undefined || !onlyReaders || nodes.some(hasNoOrder)) {
       this.#stalls.delete(entry)
       return { recheckAfterMs: Infinity }
     }
-    const stall = this.#stalls.get(entry) ?? new Stall()
+    const stall = this.#stalls.get(entry) ?? new HolderStallTimer()
     this.#stalls.set(entry, stall)
     const stalledMs = stall.observe(holding, this.#clock.now())
     const requiredWaitMs =
@@ -43,7 +48,7 @@ export class StalledReaders {
   }
 }
 
-function hasNoOrder({ number }: QueueNode): boolean {
+function hasNoOrder({ sequence: number }: QueueNode): boolean {
   return isExhausted(number)
 }
 

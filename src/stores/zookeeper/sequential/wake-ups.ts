@@ -1,6 +1,6 @@
-import type { Hint, Subscription, Topic } from '../../../engine/engine.js'
+import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
 
-type Listener = (hint: Hint) => void
+type Listener = (hint: WakeHint) => void
 
 interface SharedWatch {
   readonly onChange: () => void

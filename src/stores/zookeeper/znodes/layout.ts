@@ -2,19 +2,19 @@
  * The names and data of znodes. Holdfast writes the format of Apache Curator's recipes, and also reads that
  * of other clients.
  */
-import { firstOf, type PlaceKind } from '../../../engine/model/sequence-queue.js'
+import { firstEntry, type QueueEntryKind } from '../../../engine/model/sequence-queue.js'
 import type { NodeSpec, QueueSnapshot, QueueNode } from '../sequential/adapter.js'
 import type { Children } from '../clients/session.js'
 
 /** The text before the sequence number, by which Curator recognises the kind of a node. */
-const MARKERS: Readonly<Record<PlaceKind, string>> = {
+const MARKERS: Readonly<Record<QueueEntryKind, string>> = {
   lock: 'lock-',
   read: '__READ__',
   write: '__WRIT__',
   permit: 'lease-',
   reservation: 'reserved-lock-',
 }
-const KIND_BY_MARKER: Readonly<Record<string, PlaceKind>> = {
+const KIND_BY_MARKER: Readonly<Record<string, QueueEntryKind>> = {
   'lock-': 'lock',
   __READ__: 'read',
   __WRIT__: 'write',
@@ -45,7 +45,7 @@ export function nodePathPrefix(parentPath: string, { id, kind }: NodeSpec): stri
 }
 
 /** Returns the path for a new node that shares the sequence number of an existing one. */
-export function pathBeside({ path, number }: QueueNode, spec: NodeSpec): string {
+export function pathBeside({ path, sequence: number }: QueueNode, spec: NodeSpec): string {
   const parentPath = path.slice(0, path.lastIndexOf('/'))
   // Pad the number as the server does (`%010d`).
   const digits = `${number < 0 ? '-' : ''}${String(Math.abs(number)).padStart(number < 0 ? 9 : 10, '0')}`
@@ -57,9 +57,9 @@ export function parseQueueNode(path: string): QueueNode | undefined {
   const name = path.slice(path.lastIndexOf('/') + 1)
   const [, uuid, marker = '', digits] = CURATOR_NODE.exec(name) ?? []
   const kind = KIND_BY_MARKER[marker]
-  if (kind !== undefined) return { id: uuid ?? name, kind, number: Number(digits), path }
+  if (kind !== undefined) return { id: uuid ?? name, kind, sequence: Number(digits), path }
   const number = OTHER_CLIENT_NODE.exec(name)?.[1]
-  return number === undefined ? undefined : { id: name, kind: 'lock', number: Number(number), path }
+  return number === undefined ? undefined : { id: name, kind: 'lock', sequence: Number(number), path }
 }
 
 /**
@@ -69,7 +69,7 @@ export function parseQueueNode(path: string): QueueNode | undefined {
 export function describeChildren(names: readonly string[]): string {
   const other = names.find((name) => parseQueueNode(name) === undefined)
   if (other !== undefined) return `${OBJECT_BY_CHILD.get(other) ?? 'unrelated data'} (child node '${other}')`
-  const first = firstOf(names.flatMap((name) => parseQueueNode(name) ?? []))
+  const first = firstEntry(names.flatMap((name) => parseQueueNode(name) ?? []))
   if (first === undefined) return 'nodes that have been deleted since'
   return `${first.kind === 'lock' ? 'a lock' : 'a read/write lock'} (child node '${first.path}')`
 }

@@ -42,7 +42,7 @@ export class ReservationZnodes implements ReservationStore {
       ignoreCodes('NoNode', this.#session.children(path, onChange)),
     ])
     const nodes = (listed?.names ?? []).flatMap((child) => parseQueueChild(`${path}/${child}`) ?? [])
-    nodes.sort((one, other) => one.number - other.number || (one.id < other.id ? -1 : 1))
+    nodes.sort((one, other) => one.sequence - other.sequence || (one.id < other.id ? -1 : 1))
     return {
       reservations: nodes.filter(({ kind }) => kind === 'reservation'),
       otherWaiters: nodes.filter(({ kind }) => kind !== 'reservation'),
@@ -97,7 +97,7 @@ function queuePath(name: string): string {
 function parseQueueChild(path: string): QueueNode | undefined {
   const [, id, suffix] = RESERVATION_NAME.exec(path.slice(path.lastIndexOf('/') + 1)) ?? []
   if (id === undefined) return parseQueueNode(path)
-  return { id, kind: 'reservation', number: suffix === LAST_SUFFIX ? LAST_NUMBER : Number(suffix), path }
+  return { id, kind: 'reservation', sequence: suffix === LAST_SUFFIX ? LAST_NUMBER : Number(suffix), path }
 }
 
 function encodeReservation({ id, waitedMs, permits, ttlMs }: ReservationData): Buffer {

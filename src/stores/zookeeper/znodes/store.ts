@@ -1,5 +1,5 @@
 import type { ProcessIdentity } from '../../../identity.js'
-import type { EnsembleExamination } from '../../../engine/facts.js'
+import type { ZooKeeperFacts } from '../../../engine/facts.js'
 import type { SessionAdapter, StoreAdapter } from '../sequential/adapter.js'
 import { formatHost } from '../../address/syntax.js'
 import { openSession } from '../clients/open-session.js'
@@ -34,7 +34,7 @@ export class ZooKeeperStore implements StoreAdapter {
     }
   }
 
-  collectFacts(timeoutMs: number): Promise<EnsembleExamination> {
+  collectFacts(timeoutMs: number): Promise<ZooKeeperFacts> {
     return collectFacts(this.#config, timeoutMs)
   }
 }

@@ -15,7 +15,7 @@ export function script(source: string): Script {
 }
 
 export function delivery(): Delivery {
-  return { abandoned: false, sends: 0, firstSentAtMs: 0, lastSentAtMs: 0, once: false }
+  return { abandoned: false, sends: 0, firstSentAtMs: 0, lastSentAtMs: 0, atMostOnce: false }
 }
 
 export const INCR = script("return redis.call('incr', KEYS[1])")

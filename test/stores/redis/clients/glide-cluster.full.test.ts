@@ -59,7 +59,7 @@ describe('a cluster over valkey-glide 2', () => {
       const call = { script: INCR, keys: [key], args: [] }
       const sent = delivery()
       expect(await port.runAndWait(call, sent, DEMAND)).toEqual({ reply: 2, acks: 1 })
-      expect(sent.once).toBe(true)
+      expect(sent.atMostOnce).toBe(true)
       expect(await (await cluster.primaryOf(slotOf(key))).send('GET', key)).toBe('2')
     }
   })

@@ -50,7 +50,7 @@ describe('behind Sentinels, over node-redis that hides its private parts', () =>
     watched.proxyOf(primary).dropReply('EVALSHA')
     const doubtful = delivery()
     await expect(port.run(call, passThroughRun(doubtful))).rejects.toMatchObject({ outcome: 'unknown' })
-    expect(doubtful.once).toBe(false)
+    expect(doubtful.atMostOnce).toBe(false)
     await eventually(() => port.readiness === 'ready', 'the link is up again')
     expect(await run(port, INCR, [name])).toBe(3)
 

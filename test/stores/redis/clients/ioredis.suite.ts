@@ -90,7 +90,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       const cut = delivery()
       const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(cut)))
       expect(error).toMatchObject({ kind: 'connection', outcome: 'unknown' })
-      expect(cut.once).toBe(false)
+      expect(cut.atMostOnce).toBe(false)
       proxy.refuse()
       proxy.cutAll()
       await eventually(() => port.readiness === 'waiting', 'waiting')
@@ -139,7 +139,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
       const late = delivery()
       const error = await failure(port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(late)))
       expect(error).toMatchObject({ kind: 'connection', outcome: 'unknown', message: 'Command timed out' })
-      expect(late.once).toBe(false)
+      expect(late.atMostOnce).toBe(false)
       gate.release()
     })
 
@@ -314,7 +314,7 @@ export function describeIoredis(name: string, Client: typeof Redis): void {
         deliveries.map((p) => port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(p))),
       )
       expect(replies).toEqual(deliveries.map((_, i) => i + 2))
-      expect(deliveries.every(({ once }) => once)).toBe(true)
+      expect(deliveries.every(({ atMostOnce: once }) => once)).toBe(true)
     })
   })
 }

@@ -57,7 +57,7 @@ export function describeRefusals(variant: Variant): void {
       expect(error).toMatchObject({ name: 'AdapterError', kind: 'wrong-type' })
       expect(error.message).toMatch(/^WRONGTYPE/)
       expect(error.cause).toBeInstanceOf(Error)
-      expect(sent.once).toBe(true)
+      expect(sent.atMostOnce).toBe(true)
     })
 
     it('OOM: unavailable (fault 117)', async () => {

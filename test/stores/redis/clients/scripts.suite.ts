@@ -61,8 +61,8 @@ export function describeScripts(variant: Variant): void {
       await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(first))
       const second = delivery()
       await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(second))
-      expect(first).toMatchObject({ sends: 2, once: true })
-      expect(second).toMatchObject({ sends: 1, once: true })
+      expect(first).toMatchObject({ sends: 2, atMostOnce: true })
+      expect(second).toMatchObject({ sends: 1, atMostOnce: true })
       expect(second.firstSentAtMs).toBe(second.lastSentAtMs)
       const times = [before, first.firstSentAtMs, first.lastSentAtMs, second.firstSentAtMs, performance.now()]
       expect(times).toEqual([...times].sort((a, b) => a - b))
@@ -72,7 +72,7 @@ export function describeScripts(variant: Variant): void {
       const used = delivery()
       await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(used))
       await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(used))
-      expect(used).toMatchObject({ sends: 3, once: false })
+      expect(used).toMatchObject({ sends: 3, atMostOnce: false })
     })
 
     it('stamps deliveries with the clock that it is given', async () => {
@@ -161,7 +161,7 @@ export function describeScripts(variant: Variant): void {
       const replies = (await Promise.all(calls)) as number[]
       const inOrder = variant.keepsOrder ? replies : [...replies].sort((a, b) => a - b)
       expect(inOrder).toEqual(deliveries.map((_, i) => i + 2))
-      expect(deliveries.every(({ once }) => once)).toBe(true)
+      expect(deliveries.every(({ atMostOnce: once }) => once)).toBe(true)
     })
 
     it('sends nothing for a call that was given up before', async () => {
@@ -197,7 +197,7 @@ export function describeScripts(variant: Variant): void {
       // As slow as before: no second NOSCRIPT is waited for.
       const next = delivery()
       expect(await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(next))).toBe(1)
-      expect(next).toMatchObject({ sends: 1, once: true })
+      expect(next).toMatchObject({ sends: 1, atMostOnce: true })
       expect([proxy.count('EVALSHA'), proxy.count('EVAL')]).toEqual([1, 1])
       // It is known from there on.
       expect(await run(port, INCR)).toBe(2)
@@ -231,11 +231,11 @@ export function describeScripts(variant: Variant): void {
         expect(await failure(result)).toMatchObject({ kind: 'connection', outcome: 'unknown' })
         expect(await server.send('GET', 'key')).toBe('2')
       }
-      expect(cut).toMatchObject({ sends: 1, once: false })
+      expect(cut).toMatchObject({ sends: 1, atMostOnce: false })
       await untilEpoch(client, 2)
       const next = delivery()
       await port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(next))
-      expect(next.once).toBe(true)
+      expect(next.atMostOnce).toBe(true)
     })
 
     it('does not vouch for a call that it handed over right when the link broke', async () => {
@@ -245,7 +245,7 @@ export function describeScripts(variant: Variant): void {
       const result = port.run({ script: INCR, keys: ['key'], args: [] }, passThroughRun(late))
       const count = await result.catch(() => undefined)
       // Without a look at the link: what never sends twice can vouch for whatever is answered.
-      expect(late.once).toBe(!variant.tellsLinks && count === 2)
+      expect(late.atMostOnce).toBe(!variant.tellsLinks && count === 2)
     })
 
     it('calls a call of unknown outcome when the client closes under it', async () => {
@@ -269,7 +269,7 @@ export function describeScripts(variant: Variant): void {
         await server.send('SCRIPT', 'FLUSH')
         await proxy.accept()
         expect(await result).toBe(3)
-        expect(cut).toMatchObject({ sends: 2, once: false })
+        expect(cut).toMatchObject({ sends: 2, atMostOnce: false })
       })
 
       it('takes no refusal for proof when the script was sent again', async () => {

@@ -172,7 +172,7 @@ export function movingSlot(clients: readonly string[]): void {
         return (await answer(engine, operation)).outcome
       }
       const release = async (type: LockTypeName): Promise<string> => {
-        const terms = { keepMs: 0, entombMs: LEASE_MS }
+        const terms = { keepMs: 0, tombstoneMs: LEASE_MS }
         const operation = LOCK_TYPES[type].release(targetOf(type), ownerOf(type), terms)
         return (await answer(engine, operation)).outcome
       }
@@ -194,7 +194,7 @@ export function movingSlot(clients: readonly string[]): void {
       await migration.moveKeys([name])
       const leave = { op: 'read.leave', name, owner: one, count: 1 } as const
       expect(await answer(engine, leave)).toEqual({ outcome: 'kept' })
-      const release = { op: 'read.release', name, owner: one, keepMs: 0, entombMs: 0 } as const
+      const release = { op: 'read.release', name, owner: one, keepMs: 0, tombstoneMs: 0 } as const
       expect(await answer(engine, release)).toEqual({ outcome: 'released' })
       const renewal = { op: 'read.renew', holds: [{ name, owner: two }], ttlMs: 2 * LEASE_MS } as const
       await expect(engine.execute(renewal, newDelivery())).rejects.toThrow()

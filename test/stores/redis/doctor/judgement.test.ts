@@ -6,7 +6,12 @@ import { judgeMembers } from '../../../../src/doctor/judge-members.js'
 import { judgeSubscriber } from '../../../../src/doctor/judge-messages.js'
 import { reportOf } from '../../../../src/doctor/report.js'
 import { findingsOf } from '../../../../src/doctor/finding.js'
-import type { Asked, Examination, PrimaryFacts, SilentServer } from '../../../../src/engine/facts.js'
+import type {
+  ProbeResult,
+  RedisFacts,
+  PrimaryFacts,
+  UnavailableServer,
+} from '../../../../src/engine/facts.js'
 import { judged, primary, type Otherwise } from './facts.js'
 
 const any = { acks: 'any', timeoutMs: 1_000, explicit: false } as const
@@ -105,10 +110,10 @@ const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])
   [
     'not-told',
     'note',
-    { facts: { clock: refused, missing: refused } },
+    { facts: { clock: refused, missingCommands: refused } },
     /TIME \(NOPERM\), COMMAND INFO \(NOPERM\)/,
   ],
-  ['not-told', 'note', { facts: { lacking: { why: 'no name' } } }, /EVAL \(no name\)/],
+  ['not-told', 'note', { facts: { missingPermissions: { why: 'no name' } } }, /EVAL \(no name\)/],
 ]
 
 function state(name: string, slots: string): Otherwise['facts'] {
@@ -193,7 +198,7 @@ test('what is lacking is told by object, and weighs more where it was asked for'
   const lacking = {
     value: [{ object: 'mutex' as const, commands: ['get'], keys: ['<your names>'], channels: ['c:*'] }],
   }
-  const facts = { lacking, user: undefined }
+  const facts = { missingPermissions: lacking, user: undefined }
   expect(judged({ facts })).toMatchObject([
     {
       code: 'acl-object',
@@ -210,13 +215,13 @@ test('what is lacking is told by object, and weighs more where it was asked for'
 
 test('commands that are missing are told with the objects that need them', () => {
   const missing = { value: new Map([['zadd', ['fairLock', 'permitSemaphore'] as const]]) }
-  expect(judged({ facts: { missing } })).toMatchObject([
+  expect(judged({ facts: { missingCommands: missing } })).toMatchObject([
     { code: 'command-missing', consequence: 'these do not work: fairLock, permitSemaphore.' },
   ])
 })
 
 describe('the client', () => {
-  const examination = (subscriber: Asked<true> | undefined): Examination => ({ ...member(), subscriber })
+  const examination = (subscriber: ProbeResult<true> | undefined): RedisFacts => ({ ...member(), subscriber })
 
   it('hears of releases or not', () => {
     expect(judgeSubscriber(examination({ value: true }), false)).toEqual([])
@@ -242,7 +247,7 @@ describe('the client', () => {
     ] as const
     const findings = judgeClient(
       'ioredis',
-      hurts.map((hurt) => ({ hurt, setting: 'a: 1', better: 'a: 2' })),
+      hurts.map((hurt) => ({ problem: hurt, setting: 'a: 1', recommended: 'a: 2' })),
     )
     expect(findings.map(({ code }) => code)).toEqual(hurts.map((hurt) => `client-${hurt}`))
     expect(findings[0]).toMatchObject({ what: 'The client (ioredis) has a: 1.', remedy: 'set a: 2.' })
@@ -252,8 +257,8 @@ describe('the client', () => {
   })
 })
 
-function member(info: Readonly<Record<string, string>> = {}, address = '10.0.0.1:1'): Examination {
-  const facts: PrimaryFacts | SilentServer = { ...primary({ info }), address }
+function member(info: Readonly<Record<string, string>> = {}, address = '10.0.0.1:1'): RedisFacts {
+  const facts: PrimaryFacts | UnavailableServer = { ...primary({ info }), address }
   return {
     client: 'ioredis',
     cluster: false,
@@ -268,7 +273,7 @@ describe('the members of a red lock', () => {
   const good = [1, 2, 3].map((i) =>
     member({ run_id: `r${String(i)}`, master_replid: `d${String(i)}` }, `10.0.0.${String(i)}:1`),
   )
-  const codes = (members: readonly (Examination | undefined)[]): readonly FindingCode[] =>
+  const codes = (members: readonly (RedisFacts | undefined)[]): readonly FindingCode[] =>
     judgeMembers(members).map(({ code }) => code)
   const [first = member(), second = member()] = good
 

@@ -25,7 +25,7 @@ describe('the scripts', () => {
 
 describe('encode', () => {
   test('keys and arguments in the order of the header', () => {
-    expect(scripts.lockRelease.encode(locks.release({ keepMs: 7, entombMs: 60_000 }))).toEqual({
+    expect(scripts.lockRelease.encode(locks.release({ keepMs: 7, tombstoneMs: 60_000 }))).toEqual({
       keys: ['orders:42', locks.release().tombstone],
       args: [locks.release().owner, 'redisson_lock__channel:{orders:42}', 'PUBLISH', '7', '60000'],
     })

@@ -56,7 +56,7 @@ const acquire = (owner: string, args?: Acquire): Promise<Step<scripts.FairAcquir
 const once = (owner: string, args?: Acquire) => acquire(owner, { join: 0, ...args })
 
 function abandonArgs(owner: string, args: Abandon = {}): scripts.FairAbandonArgs {
-  const terms = { waitMs: 300_000, entombMs: 60_000, nowMs: START, lookMs: 10_000 }
+  const terms = { waitMs: 300_000, tombstoneMs: 60_000, nowMs: START, lookMs: 10_000 }
   return { ...keys, ...told, scratch: spare, tombstone: tombstoneOf(owner), owner, ...terms, ...args }
 }
 
@@ -64,7 +64,7 @@ const abandon = (owner: string, args?: Abandon): Promise<Step<scripts.FairAbando
   stage.run(scripts.fairAbandon, abandonArgs(owner, args))
 
 function releaseArgs(owner: string, args: Release = {}): scripts.FairReleaseArgs {
-  const terms = { keepMs: 0, entombMs: 0, nowMs: START }
+  const terms = { keepMs: 0, tombstoneMs: 0, nowMs: START }
   return { ...keys, ...told, tombstone: tombstoneOf(owner), owner, ...terms, ...args }
 }
 
@@ -508,8 +508,8 @@ describe('fair/release', () => {
 
   test('twice: the second copy finds it gone, or taken, and leaves a tombstone if asked', async () => {
     await acquire(A)
-    await release(A, { entombMs: 60_000 })
-    const again = await release(A, { entombMs: 60_000 })
+    await release(A, { tombstoneMs: 60_000 })
+    const again = await release(A, { tombstoneMs: 60_000 })
     expect(again).toEqual({
       reply: { outcome: 'gone' },
       keys: { [tombstoneOf(A)]: text('1', 60_000) },
@@ -596,7 +596,7 @@ describe('fair/abandon', () => {
   test('of an owner whose attempts were all answered no tombstone is left', async () => {
     await acquire(A)
     await acquire(B)
-    const { reply, keys: left } = await abandon(B, { entombMs: 0 })
+    const { reply, keys: left } = await abandon(B, { tombstoneMs: 0 })
     expect(reply).toEqual({ outcome: 'left' })
     expect(Object.keys(left)).toEqual([lock])
   })
@@ -619,7 +619,7 @@ describe('in trouble', () => {
     await full(true)
     try {
       expect((await abandon(C)).reply).toEqual({ outcome: 'left' })
-      expect(await release(A, { entombMs: 60_000 })).toMatchObject({
+      expect(await release(A, { tombstoneMs: 60_000 })).toMatchObject({
         reply: { outcome: 'released' },
         messages: [toHead(B)],
       })

@@ -72,7 +72,7 @@ describe('fenced/acquire', () => {
     expect((await acquire({ count: 2 })).reply).toEqual({ outcome: 'lost' })
     await stage.clear()
     expect(await acquire({ count: 2 })).toEqual({ reply: { outcome: 'lost' }, keys: {}, messages: [] })
-    await stage.run(scripts.lockRelease, locks.release({ entombMs: 60_000 }))
+    await stage.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect(await acquire()).toEqual({ reply: { outcome: 'dead' }, keys: { [DEAD]: dead }, messages: [] })
   })
 

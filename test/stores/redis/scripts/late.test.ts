@@ -66,7 +66,7 @@ describe('each lock script, twice', () => {
 
   test('release: the second copy finds nothing and wakes nobody', async () => {
     await acquire(1)
-    const [first, second] = await twice(scripts.lockRelease, locks.release({ entombMs: 60_000 }))
+    const [first, second] = await twice(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect([first.reply, second.reply]).toEqual([{ outcome: 'released' }, { outcome: 'gone' }])
     expect([first.messages, second.messages]).toEqual([[unlocked], []])
     expect(second.keys).toEqual({ [DEAD]: dead })
@@ -120,7 +120,7 @@ describe('each mutex script, twice', () => {
 
   test('release: the second copy finds nothing and wakes nobody', async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire())
-    const [first, second] = await twice(scripts.mutexRelease, mutexes.release({ entombMs: 60_000 }))
+    const [first, second] = await twice(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
     expect([first.reply, second.reply]).toEqual([{ outcome: 'released' }, { outcome: 'gone' }])
     expect([first.messages.length, second.messages.length]).toEqual([1, 0])
     expect(second.keys).toEqual({ [MUTEX_DEAD]: dead })
@@ -243,27 +243,27 @@ describe('a late copy, after the owner went on', () => {
 
 describe('the tombstone', () => {
   test('refuses an acquire that arrives after the release that gave it up', async () => {
-    expect((await release({ entombMs: 60_000 })).reply).toEqual({ outcome: 'gone' })
+    expect((await release({ tombstoneMs: 60_000 })).reply).toEqual({ outcome: 'gone' })
     expect(await acquire(1)).toEqual({ reply: { outcome: 'dead' }, keys: { [DEAD]: dead }, messages: [] })
-    await stage.run(scripts.mutexRelease, mutexes.release({ entombMs: 60_000 }))
+    await stage.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
     const late = await stage.run(scripts.mutexAcquire, mutexes.acquire())
     expect(late.reply).toEqual({ outcome: 'dead' })
     expect(late.keys).toEqual({ [DEAD]: dead, [MUTEX_DEAD]: dead })
   })
 
   test('stands in the way of its own owner only', async () => {
-    await release({ entombMs: 60_000 })
+    await release({ tombstoneMs: 60_000 })
     const { reply, keys } = await acquire(1, OTHER)
     expect(reply).toEqual({ outcome: 'granted' })
     expect(keys).toEqual({ [DEAD]: dead, [lock]: hash({ [OTHER]: '1' }, 30_000) })
-    await stage.run(scripts.mutexRelease, mutexes.release({ entombMs: 60_000 }))
+    await stage.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
     const token = await stage.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER }))
     expect(token.reply).toEqual({ outcome: 'granted' })
   })
 
   test('is left by a copy of the entombing release that finds the next owner, who is not disturbed', async () => {
     await acquire(1, OTHER)
-    const step = await release({ entombMs: 60_000 })
+    const step = await release({ tombstoneMs: 60_000 })
     expect(step).toEqual({
       reply: { outcome: 'taken' },
       keys: { [DEAD]: dead, [lock]: hash({ [OTHER]: '1' }, 30_000) },

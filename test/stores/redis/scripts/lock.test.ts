@@ -201,16 +201,16 @@ describe('lock/release', () => {
 
   test('the entombing release frees what is held, and marks the owner', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire())
-    const step = await stage.run(scripts.lockRelease, locks.release({ entombMs: 60_000 }))
+    const step = await stage.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect(step).toEqual({ reply: { outcome: 'released' }, keys: { [DEAD]: dead }, messages: [unlocked] })
   })
 
   test('the entombing release marks the owner where nothing is held, or somebody else holds', async () => {
-    const gone = await stage.run(scripts.lockRelease, locks.release({ entombMs: 60_000 }))
+    const gone = await stage.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect(gone).toEqual({ reply: { outcome: 'gone' }, keys: { [DEAD]: dead }, messages: [] })
     await stage.clear()
     await stage.run(scripts.lockAcquire, locks.acquire({ owner: OTHER, leaseMs: 30_000 }))
-    const taken = await stage.run(scripts.lockRelease, locks.release({ entombMs: 60_000 }))
+    const taken = await stage.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect(taken).toEqual({
       reply: { outcome: 'taken' },
       keys: { [DEAD]: dead, [lock]: hash({ [OTHER]: '1' }, 30_000) },

@@ -18,7 +18,7 @@ const CHANNELS = [
 const keys = [...NAMES, ...DEAD]
 const RESERVATIONS = DEAD.map((tombstone) => tombstone.replace(OWNER, 'reservation'))
 const taking = { keys: [...keys, ...RESERVATIONS], owner: OWNER, leaseMs: 30_000, waitedMs: 0 }
-const freeing = { keys, owner: OWNER, entombMs: 0, publish: 'PUBLISH', channels: CHANNELS }
+const freeing = { keys, owner: OWNER, tombstoneMs: 0, publish: 'PUBLISH', channels: CHANNELS }
 const ours = hash({ [OWNER]: '1' }, 30_000)
 
 let stage: Stage
@@ -57,7 +57,7 @@ describe('multi/acquire', () => {
   })
 
   test('dead: a tombstone beside one of them refuses all', async () => {
-    await stage.run(scripts.lockRelease, locks.release({ lock: NAMES[0], entombMs: 60_000 }))
+    await stage.run(scripts.lockRelease, locks.release({ lock: NAMES[0], tombstoneMs: 60_000 }))
     const step = await stage.run(scripts.multiAcquire, taking)
     expect(step.reply).toEqual({ outcome: 'dead', index: 0 })
     expect(step.keys).toEqual({ [DEAD[0]]: dead })
@@ -110,7 +110,7 @@ describe('multi/release', () => {
 
   test('leaves tombstones where it is asked to', async () => {
     await stage.run(scripts.multiAcquire, taking)
-    const step = await stage.run(scripts.multiRelease, { ...freeing, entombMs: 60_000 })
+    const step = await stage.run(scripts.multiRelease, { ...freeing, tombstoneMs: 60_000 })
     expect(step.keys).toEqual(Object.fromEntries(DEAD.map((key) => [key, dead])))
   })
 })

@@ -112,7 +112,7 @@ describe('mutex/release', () => {
 
   test('the entombing release frees what is held, and marks the token', async () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire())
-    const step = await stage.run(scripts.mutexRelease, mutexes.release({ entombMs: 60_000 }))
+    const step = await stage.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
     expect(step).toEqual({
       reply: { outcome: 'released' },
       keys: { [MUTEX_DEAD]: dead },
@@ -121,11 +121,11 @@ describe('mutex/release', () => {
   })
 
   test('the entombing release marks the token where nothing is held, or somebody else holds', async () => {
-    const gone = await stage.run(scripts.mutexRelease, mutexes.release({ entombMs: 60_000 }))
+    const gone = await stage.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
     expect(gone).toEqual({ reply: { outcome: 'gone' }, keys: { [MUTEX_DEAD]: dead }, messages: [] })
     await stage.clear()
     await stage.run(scripts.mutexAcquire, mutexes.acquire({ owner: OTHER, leaseMs: 30_000 }))
-    const taken = await stage.run(scripts.mutexRelease, mutexes.release({ entombMs: 60_000 }))
+    const taken = await stage.run(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 }))
     expect(taken).toEqual({
       reply: { outcome: 'taken' },
       keys: { [MUTEX_DEAD]: dead, [mutex]: text(OTHER, 30_000) },

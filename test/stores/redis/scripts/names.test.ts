@@ -62,7 +62,7 @@ describe.each(NAMES)('the name %j', (name, inside) => {
       lock: name,
       owner: OWNER,
       keepMs: 0,
-      entombMs: 60_000,
+      tombstoneMs: 60_000,
       ...lock,
     })
     expect(released).toEqual({
@@ -87,7 +87,7 @@ describe.each(NAMES)('the name %j', (name, inside) => {
     const taken = await stage.run(scripts.mutexAcquire, { ...UNRESERVED, ...names, leaseMs: 30_000 })
     expect(taken.keys).toEqual({ [name]: text(OWNER, 30_000) })
     const to = { channel: mutexChannel(name), publish: 'PUBLISH' }
-    const released = await stage.run(scripts.mutexRelease, { ...names, ...to, keepMs: 0, entombMs: 0 })
+    const released = await stage.run(scripts.mutexRelease, { ...names, ...to, keepMs: 0, tombstoneMs: 0 })
     expect(released).toEqual({
       reply: { outcome: 'released' },
       keys: {},
@@ -107,7 +107,7 @@ describe('owners', () => {
       expect((await stage.run(scripts.lockAcquire, { ...UNRESERVED, ...other })).reply.outcome).not.toBe(
         'granted',
       )
-      const to = { channel: lockChannel('n'), publish: 'PUBLISH', keepMs: 0, entombMs: 0 }
+      const to = { channel: lockChannel('n'), publish: 'PUBLISH', keepMs: 0, tombstoneMs: 0 }
       const step = await stage.run(scripts.lockRelease, { ...lock, ...to })
       expect(step.reply).toEqual({ outcome: 'released' })
       expect(step.keys).toEqual({})

@@ -102,7 +102,7 @@ describe('ours, as the peer sees it', () => {
   })
 
   test('our tombstone does not answer for its unlock latch', async () => {
-    await stage.run(scripts.lockRelease, locks.release({ entombMs: 60_000 }))
+    await stage.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }))
     expect(await peer.tryAcquire(20_000)).toBeUndefined()
     expect(await peer.unlock('3f0c')).toBe(1)
     expect((await stage.act(() => peer.isLocked())).keys).toEqual({ [DEAD]: dead })

@@ -79,9 +79,9 @@ export function acquire(
 
 export function release(
   ids: readonly string[],
-  { entombMs = 0, via = link } = {},
+  { tombstoneMs = 0, via = link } = {},
 ): Promise<Step<scripts.PermitsReleaseReply>> {
-  return run(scripts.permitsRelease, { ...on, tombstone: DEAD + String(ids[0]), entombMs, ids }, via)
+  return run(scripts.permitsRelease, { ...on, tombstone: DEAD + String(ids[0]), tombstoneMs, ids }, via)
 }
 
 export function give(

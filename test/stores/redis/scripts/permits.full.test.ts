@@ -250,7 +250,7 @@ describe('permits/release', () => {
   test('leaves a tombstone where it is asked for, whether it finds permits or not', async () => {
     await seed(2, { [A]: T })
     for (const outcome of ['released', 'gone'])
-      expect(await release([A], { entombMs: 60_000 })).toMatchObject({
+      expect(await release([A], { tombstoneMs: 60_000 })).toMatchObject({
         reply: { outcome },
         keys: { [N]: text(3, 'none'), [DEAD + A]: text(1, 60_000) },
       })
@@ -458,7 +458,7 @@ describe('what is in the way', () => {
       await expect(acquire([D])).rejects.toThrow(/OOM/)
       expect((await renew([A])).keys[Z]).toMatchObject({ value: { [A]: T + 30_000 } })
       expect((await update(B, 5_000)).keys[Z]).toMatchObject({ value: { [B]: T + 5_000 } })
-      expect((await release([A], { entombMs: 60_000 })).reply).toEqual({ outcome: 'released' })
+      expect((await release([A], { tombstoneMs: 60_000 })).reply).toEqual({ outcome: 'released' })
       expect((await give([B], { nowMs: 0 })).reply).toEqual({ outcome: 'released', number: 1 })
       expect((await count()).reply).toEqual({ outcome: 'counted', available: '4', acquired: 1 })
     } finally {
@@ -474,7 +474,7 @@ describe('what is in the way', () => {
     for (const step of [
       () => acquire([A, B], { via: app }),
       () => renew([`${A},${B}`], { via: app }),
-      () => release([A, B], { via: app, entombMs: 60_000 }),
+      () => release([A, B], { via: app, tombstoneMs: 60_000 }),
       () => run(scripts.permitsGive, { ...on, nowMs: T, all: 0, ids: [C] }, app),
       () => run(scripts.permitsCount, { ...on, nowMs: T }, app),
       () =>

@@ -29,7 +29,7 @@ afterAll(async () => {
 const enter = (i: number, leaseMs = leaseOf(i)) =>
   run(scripts.readAcquire, { ...UNRESERVED, ...keysOf(ownerOf(i)), writer: '', count: 1, leaseMs })
 const leave = (i: number) =>
-  run(scripts.readRelease, { ...keysOf(ownerOf(i)), ...to, keepMs: 0, entombMs: 0 })
+  run(scripts.readRelease, { ...keysOf(ownerOf(i)), ...to, keepMs: 0, tombstoneMs: 0 })
 const renew = (i: number) => run(scripts.readRenew, { locks: [lock], ttlMs: 30_000, owners: [ownerOf(i)] })
 
 /** Runs a script and counts the commands inside of it. */

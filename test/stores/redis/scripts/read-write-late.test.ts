@@ -28,10 +28,10 @@ const read = (owner: string, { count = 1, writer = '' } = {}) =>
     leaseMs: 30_000,
   })
 const leaveRead = (owner: string, count: number) => stage.run(scripts.readLeave, { lock, owner, count })
-const endRead = (owner: string, { entombMs = 0 } = {}) =>
+const endRead = (owner: string, { tombstoneMs = 0 } = {}) =>
   stage.run(
     scripts.readRelease,
-    { lock, tombstone: latchOf(owner), owner, ...to, keepMs: 0, entombMs },
+    { lock, tombstone: latchOf(owner), owner, ...to, keepMs: 0, tombstoneMs },
     { mayShorten: true },
   )
 const write = (owner: string, count = 1) =>
@@ -43,10 +43,10 @@ const write = (owner: string, count = 1) =>
     count,
     leaseMs: 30_000,
   })
-const endWrite = (owner: string, { entombMs = 0 } = {}) =>
+const endWrite = (owner: string, { tombstoneMs = 0 } = {}) =>
   stage.run(
     scripts.writeRelease,
-    { lock, tombstone: latchOf(`${owner}:write`), owner, ...to, keepMs: 0, entombMs },
+    { lock, tombstone: latchOf(`${owner}:write`), owner, ...to, keepMs: 0, tombstoneMs },
     { mayShorten: true },
   )
 const fieldsOf = async () => (await stage.act(() => Promise.resolve())).keys[lock]?.value
@@ -81,14 +81,14 @@ describe('each script, twice', () => {
 describe('a copy that comes late', () => {
   test('of a first entry, after the end: refused where a tombstone lies, for each side its own', async () => {
     await read(OWNER)
-    await endRead(OWNER, { entombMs: 60_000 })
+    await endRead(OWNER, { tombstoneMs: 60_000 })
     expect((await read(OWNER)).reply).toEqual({ outcome: 'dead' })
     expect((await write(OWNER)).reply).toEqual({ outcome: 'granted' })
     // A read inside the write, as a new owner: the old name is dead.
     expect((await read(OWNER, { writer: OWNER })).reply).toEqual({ outcome: 'dead' })
     expect((await read(OTHER, { writer: OWNER })).reply).toEqual({ outcome: 'granted' })
     await endRead(OTHER)
-    await endWrite(OWNER, { entombMs: 60_000 })
+    await endWrite(OWNER, { tombstoneMs: 60_000 })
     expect((await write(OWNER)).reply).toEqual({ outcome: 'dead' })
   })
 
@@ -160,7 +160,7 @@ describe('trouble of the server', () => {
     await stage.raw.command('CONFIG', 'SET', 'maxmemory', '1')
     try {
       await expect(read('9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d:58')).rejects.toThrow(/OOM/)
-      expect((await endRead(OWNER, { entombMs: 60_000 })).reply).toEqual({ outcome: 'released' })
+      expect((await endRead(OWNER, { tombstoneMs: 60_000 })).reply).toEqual({ outcome: 'released' })
       expect((await endRead(OTHER)).reply).toEqual({ outcome: 'released' })
       await stage.raw.command('CONFIG', 'SET', 'maxmemory', '0')
       await stage.clear()
@@ -169,7 +169,7 @@ describe('trouble of the server', () => {
       await read(OWNER, { count: 2 })
       await stage.raw.command('CONFIG', 'SET', 'maxmemory', '1')
       expect((await leaveRead(OWNER, 1)).reply).toEqual({ outcome: 'kept' })
-      expect((await endWrite(OWNER, { entombMs: 60_000 })).reply).toEqual({ outcome: 'released' })
+      expect((await endWrite(OWNER, { tombstoneMs: 60_000 })).reply).toEqual({ outcome: 'released' })
       expect(await fieldsOf()).toEqual({ mode: 'read', [OWNER]: '1' })
     } finally {
       await stage.raw.command('CONFIG', 'SET', 'maxmemory', '0')
@@ -179,7 +179,7 @@ describe('trouble of the server', () => {
   test('a message that is refused does not keep the lock', async () => {
     const refused = { ...to, publish: 'NOSUCHCOMMAND' }
     await read(OWNER)
-    const args = { lock, tombstone: latchOf(OWNER), owner: OWNER, keepMs: 0, entombMs: 0 }
+    const args = { lock, tombstone: latchOf(OWNER), owner: OWNER, keepMs: 0, tombstoneMs: 0 }
     const reading = await stage.run(scripts.readRelease, { ...args, ...refused })
     expect(reading).toEqual({ reply: { outcome: 'unannounced' }, keys: {}, messages: [] })
     await write(OWNER)

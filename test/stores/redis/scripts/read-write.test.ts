@@ -46,16 +46,16 @@ const write = (owner: string, leaseMs = 30_000, count = 1) =>
     count,
     leaseMs,
   })
-const endRead = (owner: string, more: { keepMs?: number; entombMs?: number } = {}) =>
+const endRead = (owner: string, more: { keepMs?: number; tombstoneMs?: number } = {}) =>
   stage.run(
     scripts.readRelease,
-    { lock, tombstone: latchOf(owner), owner, ...to, keepMs: 0, entombMs: 0, ...more },
+    { lock, tombstone: latchOf(owner), owner, ...to, keepMs: 0, tombstoneMs: 0, ...more },
     { mayShorten: true },
   )
-const endWrite = (owner: string, more: { keepMs?: number; entombMs?: number } = {}) =>
+const endWrite = (owner: string, more: { keepMs?: number; tombstoneMs?: number } = {}) =>
   stage.run(
     scripts.writeRelease,
-    { lock, tombstone: latchOf(`${owner}:write`), owner, ...to, keepMs: 0, entombMs: 0, ...more },
+    { lock, tombstone: latchOf(`${owner}:write`), owner, ...to, keepMs: 0, tombstoneMs: 0, ...more },
     { mayShorten: true },
   )
 
@@ -304,9 +304,13 @@ describe('read/release', () => {
 
   test('entombing marks the owner in every case', async () => {
     await read(OWNER)
-    expect((await endRead(OWNER, { entombMs: 60_000 })).keys).toEqual({ [latchOf(OWNER)]: text('1', 60_000) })
+    expect((await endRead(OWNER, { tombstoneMs: 60_000 })).keys).toEqual({
+      [latchOf(OWNER)]: text('1', 60_000),
+    })
     await stage.clear()
-    expect((await endRead(OWNER, { entombMs: 60_000 })).keys).toEqual({ [latchOf(OWNER)]: text('1', 60_000) })
+    expect((await endRead(OWNER, { tombstoneMs: 60_000 })).keys).toEqual({
+      [latchOf(OWNER)]: text('1', 60_000),
+    })
   })
 })
 
@@ -515,7 +519,7 @@ describe('write/release', () => {
   test('gone, and taken, leave others alone, and readers of that name too', async () => {
     expect((await endWrite(OWNER)).reply).toEqual({ outcome: 'gone' })
     await read(OWNER)
-    const step = await endWrite(OWNER, { entombMs: 60_000 })
+    const step = await endWrite(OWNER, { tombstoneMs: 60_000 })
     expect(step).toEqual({
       reply: { outcome: 'taken' },
       keys: {

@@ -15,7 +15,7 @@ beforeEach(() => stage.clear())
 const acquire = (args: Partial<scripts.LockAcquireArgs> = {}) =>
   stage.run(scripts.lockAcquire, locks.acquire(args))
 const release = (args: Partial<scripts.SpinReleaseArgs> = {}, mayShorten = false) => {
-  const all = { lock, tombstone: DEAD, owner: OWNER, keepMs: 0, entombMs: 0, ...args }
+  const all = { lock, tombstone: DEAD, owner: OWNER, keepMs: 0, tombstoneMs: 0, ...args }
   return stage.run(scripts.spinRelease, all, { mayShorten })
 }
 
@@ -57,9 +57,9 @@ describe('spin/release', () => {
 
   test('the entombing release marks its owner, whether something is held or not', async () => {
     await acquire()
-    const held = await release({ entombMs: 60_000 })
+    const held = await release({ tombstoneMs: 60_000 })
     expect(held).toEqual({ reply: { outcome: 'released' }, keys: { [DEAD]: dead }, messages: [] })
-    const gone = await release({ entombMs: 60_000 })
+    const gone = await release({ tombstoneMs: 60_000 })
     expect(gone).toEqual({ reply: { outcome: 'gone' }, keys: { [DEAD]: dead }, messages: [] })
     expect((await acquire()).reply).toEqual({ outcome: 'dead' })
   })
@@ -68,10 +68,10 @@ describe('spin/release', () => {
     await acquire()
     await stage.raw.command('CONFIG', 'SET', 'maxmemory', '1')
     try {
-      expect((await release({ keepMs: 5_000, entombMs: 60_000 }, true)).reply).toEqual({
+      expect((await release({ keepMs: 5_000, tombstoneMs: 60_000 }, true)).reply).toEqual({
         outcome: 'released',
       })
-      expect((await release({ entombMs: 60_000 })).reply).toEqual({ outcome: 'released' })
+      expect((await release({ tombstoneMs: 60_000 })).reply).toEqual({ outcome: 'released' })
     } finally {
       await stage.raw.command('CONFIG', 'SET', 'maxmemory', '0')
     }

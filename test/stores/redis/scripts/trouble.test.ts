@@ -37,7 +37,7 @@ const LOCK_CALLS: Readonly<Record<string, Call>> = {
   'nested acquire': call(scripts.lockAcquire, locks.acquire({ count: 2 })),
   leave: call(scripts.lockLeave, { lock, owner: OWNER, count: 1 }),
   release: call(scripts.lockRelease, locks.release()),
-  'entombing release': call(scripts.lockRelease, locks.release({ entombMs: 60_000 })),
+  'entombing release': call(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 })),
   'keeping release': call(scripts.lockRelease, locks.release({ keepMs: 5_000 })),
   inspect: call(scripts.lockInspect, { lock }),
   force: call(scripts.lockForce, locks.force([OWNER])),
@@ -46,7 +46,7 @@ const LOCK_CALLS: Readonly<Record<string, Call>> = {
 const MUTEX_CALLS: Readonly<Record<string, Call>> = {
   acquire: call(scripts.mutexAcquire, mutexes.acquire()),
   release: call(scripts.mutexRelease, mutexes.release()),
-  'entombing release': call(scripts.mutexRelease, mutexes.release({ entombMs: 60_000 })),
+  'entombing release': call(scripts.mutexRelease, mutexes.release({ tombstoneMs: 60_000 })),
   'keeping release': call(scripts.mutexRelease, mutexes.release({ keepMs: 5_000 })),
   inspect: call(scripts.mutexInspect, { mutex }),
   force: call(scripts.mutexForce, mutexes.force(OWNER)),
@@ -193,7 +193,7 @@ describe('a full server', () => {
   })
 
   test.each([0, 5_000])('still entombs, also an owner that holds nothing (keepMs %i)', async (keepMs) => {
-    const ended = { keepMs, entombMs: 60_000 }
+    const ended = { keepMs, tombstoneMs: 60_000 }
     await fill()
     expect((await full(scripts.lockRelease, locks.release(ended), true)).reply).toEqual({
       outcome: 'released',
@@ -262,7 +262,7 @@ describe('a user who may not publish', () => {
 
   test('entombs all the same', async () => {
     await stage.run(scripts.lockAcquire, locks.acquire())
-    const step = await stage.run(scripts.lockRelease, locks.release({ entombMs: 60_000 }), { via: quiet })
+    const step = await stage.run(scripts.lockRelease, locks.release({ tombstoneMs: 60_000 }), { via: quiet })
     expect(step).toEqual({ reply: { outcome: 'unannounced' }, keys: { [DEAD]: dead }, messages: [] })
   })
 
@@ -297,7 +297,7 @@ describe('the longest lease, 2^53 - 1 ms', () => {
     await stage.run(scripts.lockAcquire, locks.acquire({ lock: 'short', leaseMs: 30_000 }))
     await stage.run(scripts.lockRenew, { locks: ['short'], ttlMs: FOR_EVER, owners: [OWNER] })
     await expectTtl('short')
-    await stage.run(scripts.lockRelease, locks.release({ keepMs: FOR_EVER, entombMs: FOR_EVER }))
+    await stage.run(scripts.lockRelease, locks.release({ keepMs: FOR_EVER, tombstoneMs: FOR_EVER }))
     await expectTtl(lock)
     await expectTtl(DEAD)
   })
@@ -313,7 +313,7 @@ describe('the longest lease, 2^53 - 1 ms', () => {
     await stage.run(scripts.mutexAcquire, mutexes.acquire({ mutex: 'short', leaseMs: 30_000 }))
     await stage.run(scripts.mutexRenew, { mutexes: ['short'], ttlMs: FOR_EVER, owners: [OWNER] })
     await expectTtl('short')
-    await stage.run(scripts.mutexRelease, mutexes.release({ keepMs: FOR_EVER, entombMs: FOR_EVER }))
+    await stage.run(scripts.mutexRelease, mutexes.release({ keepMs: FOR_EVER, tombstoneMs: FOR_EVER }))
     await expectTtl(mutex)
     await expectTtl(MUTEX_DEAD)
   })

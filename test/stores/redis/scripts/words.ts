@@ -42,7 +42,7 @@ export const locks = {
     const { lock = LOCK, owner = OWNER } = args
     const tombstone = `redisson_unlock_latch:{${lock}}:${owner}`
     const channel = `redisson_lock__channel:{${lock}}`
-    return { lock, tombstone, owner, channel, publish: 'PUBLISH', keepMs: 0, entombMs: 0, ...args }
+    return { lock, tombstone, owner, channel, publish: 'PUBLISH', keepMs: 0, tombstoneMs: 0, ...args }
   },
   force(owners: readonly string[]): LockForceArgs {
     return { lock: LOCK, channel: LOCK_CHANNEL, publish: 'PUBLISH', owners }
@@ -61,7 +61,7 @@ export const mutexes = {
     const { mutex = MUTEX, owner = OWNER } = args
     const tombstone = `holdfast_mutex_tombstone:{${mutex}}:${owner}`
     const channel = `holdfast_mutex__channel:{${mutex}}`
-    return { mutex, tombstone, owner, channel, publish: 'PUBLISH', keepMs: 0, entombMs: 0, ...args }
+    return { mutex, tombstone, owner, channel, publish: 'PUBLISH', keepMs: 0, tombstoneMs: 0, ...args }
   },
   force(owner: string): MutexForceArgs {
     return { mutex: MUTEX, owner, channel: MUTEX_CHANNEL, publish: 'PUBLISH' }

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, beforeAll, expect, test } from 'vitest'
-import type { Hint } from '../../../../src/engine/engine.js'
+import type { WakeHint } from '../../../../src/engine/engine.js'
 import { channelOf } from '../../../../src/stores/sql/dialects/names.js'
 import { hear } from '../../../faults/databases/hear.js'
 import { openScene, POSTGRES, type Scene } from '../../../faults/databases/scene.js'
@@ -111,7 +111,7 @@ test('S7: messages arrive again after a restart of the server', async () => {
 })
 
 test('S7: who began to listen while the server was away is told of a release', async () => {
-  const hints: Hint[] = []
+  const hints: WakeHint[] = []
   await scene.server.kill()
   const subscription = scene
     .engine(scene.server.url)
@@ -132,7 +132,7 @@ test('S8: a server in recovery, which refuses to listen, is not asked again and 
   writeFileSync(join(scene.server.dir, 'data', 'standby.signal'), '')
   await scene.server.restart()
   await scene.reconnect()
-  const hints: Hint[] = []
+  const hints: WakeHint[] = []
   const subscription = scene
     .engine(url)
     .engine.subscribe({ family: 'lock', name: 'S8' }, (hint) => hints.push(hint))

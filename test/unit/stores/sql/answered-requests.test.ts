@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { Notes } from '../../../../src/engine/model/request-records.js'
+import { RequestRecords } from '../../../../src/engine/model/request-records.js'
 import { FREE, type KeyState } from '../../../../src/engine/model/state.js'
 import { AnsweredRequests } from '../../../../src/stores/sql/rows/answered-requests.js'
 
@@ -8,7 +8,7 @@ const NAME = 'permits'
 function noted(...requests: readonly string[]): KeyState {
   const notes = requests.reduce(
     (all, request) => all.with(request, { note: '-1', endMs: 60_000 }),
-    new Notes(),
+    new RequestRecords(),
   )
   return { ...FREE, value: { kind: 'count', count: 1 }, requests: notes }
 }

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { Notes } from '../../../../src/engine/model/request-records.js'
-import { at, FREE, type KeyState } from '../../../../src/engine/model/state.js'
+import { RequestRecords } from '../../../../src/engine/model/request-records.js'
+import { withoutExpired, FREE, type KeyState } from '../../../../src/engine/model/state.js'
 import { FOREVER_MS } from '../../../../src/stores/sql/dialects/dialect.js'
 import { decode, encode } from '../../../../src/stores/sql/rows/codec.js'
 
@@ -21,7 +21,7 @@ const value = fc.oneof(
 
 const notes = fc
   .array(fc.tuple(text, fc.record({ note: text, endMs: timeMs })), { maxLength: 4 })
-  .map((noted) => noted.reduce((all, [request, note]) => all.with(request, note), new Notes()))
+  .map((noted) => noted.reduce((all, [request, note]) => all.with(request, note), new RequestRecords()))
 
 const states: fc.Arbitrary<KeyState> = fc
   .record(
@@ -54,7 +54,7 @@ describe('a state in a row', () => {
       fc.property(states, fc.nat(1_100), (state, nowMs) => {
         const read = decode(encode(state))
         expect(plain(read)).toEqual(plain(state))
-        expect(plain(at(read, nowMs))).toEqual(plain(at(state, nowMs)))
+        expect(plain(withoutExpired(read, nowMs))).toEqual(plain(withoutExpired(state, nowMs)))
       }),
       { seed: 42, numRuns: 500 },
     )
@@ -64,8 +64,9 @@ describe('a state in a row', () => {
     fc.assert(
       fc.property(states, (state) => {
         const { goneMs } = encode(state)
-        if (goneMs < FOREVER_MS) expect(plain(at(state, goneMs))).toEqual(plain(FREE))
-        if (goneMs > 1 && goneMs < FOREVER_MS) expect(plain(at(state, goneMs - 1))).not.toEqual(plain(FREE))
+        if (goneMs < FOREVER_MS) expect(plain(withoutExpired(state, goneMs))).toEqual(plain(FREE))
+        if (goneMs > 1 && goneMs < FOREVER_MS)
+          expect(plain(withoutExpired(state, goneMs - 1))).not.toEqual(plain(FREE))
       }),
       { seed: 42, numRuns: 500 },
     )

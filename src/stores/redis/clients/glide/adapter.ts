@@ -41,7 +41,7 @@ import { normalise, normaliseRecords } from '../replies.js'
 import { runCommand, runScript, type CommandConnection } from '../shared/run-script.js'
 import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
 import { redisSubscriber, withHangUpDetection } from '../shared/subscriber.js'
-import type { OpenLink } from '../../../../engine/subscriptions/subscriber.js'
+import type { OpenSubscriberConnection } from '../../../../engine/subscriptions/subscriber.js'
 
 const PROBE_INTERVAL_MS = 100
 /** How long a question may take until a connection of our own asks why. */
@@ -354,7 +354,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   }
 
   #openSubscriber(events: SubscriberEvents, address = ''): SubscriberPort {
-    const open: OpenLink = (handlers) =>
+    const open: OpenSubscriberConnection = (handlers) =>
       new GlideSubscriberConnection(() => this.#resolveTarget(address), handlers)
     return redisSubscriber(this.cluster ? open : withHangUpDetection(this.#client, open), events)
   }

@@ -1,7 +1,10 @@
 import { GlideConnection, type GlideTarget } from './dedicated-connection.js'
 import type { ChannelKind } from '../adapter.js'
 import type { RespReply } from '../shared/resp.js'
-import type { LinkHandlers, SubscriberLink } from '../../../../engine/subscriptions/subscriber.js'
+import type {
+  SubscriberConnectionHandlers,
+  SubscriberConnection,
+} from '../../../../engine/subscriptions/subscriber.js'
 
 const COMMANDS = {
   channel: ['SUBSCRIBE', 'UNSUBSCRIBE'],
@@ -13,12 +16,12 @@ const COMMANDS = {
  * A connection of our own for messages. The library's own would do its subscribing some time later, tell nobody when a
  * link was down meanwhile, and get no channel at all where the server refuses a single one.
  */
-export class GlideSubscriberConnection implements SubscriberLink {
+export class GlideSubscriberConnection implements SubscriberConnection {
   readonly ready: Promise<unknown>
-  readonly #handlers: LinkHandlers
+  readonly #handlers: SubscriberConnectionHandlers
   readonly #connection: GlideConnection
 
-  constructor(resolveTarget: () => Promise<GlideTarget>, handlers: LinkHandlers) {
+  constructor(resolveTarget: () => Promise<GlideTarget>, handlers: SubscriberConnectionHandlers) {
     this.#handlers = handlers
     const onPush = (reply: RespReply): void => {
       this.#onPush(reply)

@@ -33,8 +33,8 @@ export function harmfulIoredisSettings(client: IoredisClient): readonly ClientSe
   return found
 }
 
-function harmful(kind: ClientSetting['hurt'], setting: string, better: string): ClientSetting {
-  return { hurt: kind, setting, better }
+function harmful(kind: ClientSetting['problem'], setting: string, better: string): ClientSetting {
+  return { problem: kind, setting, recommended: better }
 }
 
 function hasPrefix(prefix: unknown): boolean {

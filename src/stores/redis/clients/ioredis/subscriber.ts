@@ -2,7 +2,11 @@ import type { IoredisClient } from './client.js'
 import { duplicateTo, NO_RECONNECT_OPTIONS, connectDedicated } from './dedicated-connection.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from '../adapter.js'
 import { untilState } from '../shared/ready-watcher.js'
-import type { LinkHandlers, OpenLink, SubscriberLink } from '../../../../engine/subscriptions/subscriber.js'
+import type {
+  SubscriberConnectionHandlers,
+  OpenSubscriberConnection,
+  SubscriberConnection,
+} from '../../../../engine/subscriptions/subscriber.js'
 import { redisSubscriber, withHangUpDetection } from '../shared/subscriber.js'
 
 /** A subscriber over connections of our own (in a cluster to any node, or to one), with the settings of the user's client. */
@@ -15,7 +19,7 @@ export function ioredisSubscriber(
     address === undefined
       ? clientToDuplicate(client).duplicate(NO_RECONNECT_OPTIONS)
       : duplicateTo(client, address, NO_RECONNECT_OPTIONS)
-  const openConnection: OpenLink = (handlers) => new IoredisDedicatedSubscriber(open(), handlers)
+  const openConnection: OpenSubscriberConnection = (handlers) => new IoredisDedicatedSubscriber(open(), handlers)
   return redisSubscriber(
     client.isCluster === true ? openConnection : withHangUpDetection(client, openConnection),
     events,
@@ -36,12 +40,12 @@ function clientToDuplicate(client: IoredisClient): IoredisClient {
   return node
 }
 
-class IoredisDedicatedSubscriber implements SubscriberLink {
+class IoredisDedicatedSubscriber implements SubscriberConnection {
   readonly ready: Promise<unknown>
   readonly #client: IoredisClient
   #lastError: unknown
 
-  constructor(client: IoredisClient, handlers: LinkHandlers) {
+  constructor(client: IoredisClient, handlers: SubscriberConnectionHandlers) {
     this.#client = client
     client.on('error', (error: unknown) => {
       this.#lastError = error
@@ -74,7 +78,7 @@ class IoredisDedicatedSubscriber implements SubscriberLink {
     this.#client.disconnect()
   }
 
-  async #open(handlers: LinkHandlers): Promise<void> {
+  async #open(handlers: SubscriberConnectionHandlers): Promise<void> {
     await connectDedicated(this.#client)
     this.#client.on('end', () => {
       handlers.onDrop(this.#lastError ?? new Error('The subscriber link was closed'))
@@ -83,15 +87,15 @@ class IoredisDedicatedSubscriber implements SubscriberLink {
 }
 
 /** The user's own subscriber, which reconnects by itself: a link lasts from one connection loss to the next. */
-class IoredisUserSubscriber implements SubscriberLink {
+class IoredisUserSubscriber implements SubscriberConnection {
   readonly ready: Promise<unknown>
   readonly #client: IoredisClient
-  readonly #handlers: LinkHandlers
+  readonly #handlers: SubscriberConnectionHandlers
   readonly #channels = new Set<string>()
   readonly #patterns = new Set<string>()
   #closed = false
 
-  constructor(client: IoredisClient, handlers: LinkHandlers) {
+  constructor(client: IoredisClient, handlers: SubscriberConnectionHandlers) {
     this.#client = client
     this.#handlers = handlers
     this.ready = this.#open()

@@ -12,8 +12,8 @@ interface NodeRedisSettings {
 /** Settings of a client or cluster of node-redis that hurt work under locks; a pool or a Sentinel client does not tell any. */
 export function harmfulNodeRedisSettings(client: AnyNodeRedis, keyPrefix: string): readonly ClientSetting[] {
   const found: ClientSetting[] = []
-  const prefixed = { hurt: 'key-prefix', setting: `keyPrefix: ${keyPrefix}` } as const
-  if (keyPrefix !== '') found.push({ ...prefixed, better: "Holdfast's own keyPrefix" })
+  const prefixed = { problem: 'key-prefix', setting: `keyPrefix: ${keyPrefix}` } as const
+  if (keyPrefix !== '') found.push({ ...prefixed, recommended: "Holdfast's own keyPrefix" })
   const settings = settingsOf(client)
   if (settings === undefined) return [...found, UNKNOWN_SETTINGS]
   const { disableOfflineQueue, commandOptions, socket } = settings
@@ -24,25 +24,25 @@ export function harmfulNodeRedisSettings(client: AnyNodeRedis, keyPrefix: string
 }
 
 const OFFLINE_QUEUE: ClientSetting = {
-  hurt: 'offline-queue',
+  problem: 'offline-queue',
   setting: 'disableOfflineQueue: false',
-  better: 'disableOfflineQueue: true',
+  recommended: 'disableOfflineQueue: true',
 }
 const NO_TIMEOUT: ClientSetting = {
-  hurt: 'no-timeout',
+  problem: 'no-timeout',
   setting: 'commandOptions.timeout: none',
-  better: 'commandOptions: { timeout: 5000 }',
+  recommended: 'commandOptions: { timeout: 5000 }',
 }
 const NO_RECONNECT: ClientSetting = {
-  hurt: 'no-reconnect',
+  problem: 'no-reconnect',
   setting: 'socket.reconnectStrategy: false',
-  better: 'the usual socket.reconnectStrategy',
+  recommended: 'the usual socket.reconnectStrategy',
 }
 
 const UNKNOWN_SETTINGS: ClientSetting = {
-  hurt: 'untold',
+  problem: 'untold',
   setting: 'settings that it does not tell, as a pool or a Sentinel client',
-  better:
+  recommended:
     'disableOfflineQueue: true and commandOptions: { timeout: 5000 }, and leave socket.reconnectStrategy as it is',
 }
 

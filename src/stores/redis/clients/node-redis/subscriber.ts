@@ -4,7 +4,11 @@ import { isCluster, type AnyNodeRedis, type MessageListener, type NodeRedisClien
 import { duplicateClient } from './dedicated-connection.js'
 import type { ChannelKind, SubscriberEvents, SubscriberPort } from '../adapter.js'
 import { untilState } from '../shared/ready-watcher.js'
-import type { LinkHandlers, OpenLink, SubscriberLink } from '../../../../engine/subscriptions/subscriber.js'
+import type {
+  SubscriberConnectionHandlers,
+  OpenSubscriberConnection,
+  SubscriberConnection,
+} from '../../../../engine/subscriptions/subscriber.js'
 import { redisSubscriber, withHangUpDetection } from '../shared/subscriber.js'
 
 const NO_MAPPING = { typeMapping: undefined } as const
@@ -15,7 +19,7 @@ export function nodeRedisSubscriber(
   events: SubscriberEvents,
   address?: string,
 ): SubscriberPort {
-  const open: OpenLink = (handlers) => new NodeRedisDedicatedSubscriber(client, handlers, address)
+  const open: OpenSubscriberConnection = (handlers) => new NodeRedisDedicatedSubscriber(client, handlers, address)
   return redisSubscriber(isCluster(client) ? open : withHangUpDetection(client, open), events)
 }
 
@@ -25,15 +29,15 @@ export function nodeRedisSubscriberFrom(client: NodeRedisClient, events: Subscri
   return redisSubscriber((handlers) => new NodeRedisUserSubscriber(client, relay, handlers), events)
 }
 
-class NodeRedisDedicatedSubscriber implements SubscriberLink {
+class NodeRedisDedicatedSubscriber implements SubscriberConnection {
   readonly ready: Promise<unknown>
-  readonly #handlers: LinkHandlers
+  readonly #handlers: SubscriberConnectionHandlers
   readonly #listeners: MessageListeners
   #client: NodeRedisClient | undefined
   #lastError: unknown
   #closed = false
 
-  constructor(source: AnyNodeRedis, handlers: LinkHandlers, address: string | undefined) {
+  constructor(source: AnyNodeRedis, handlers: SubscriberConnectionHandlers, address: string | undefined) {
     this.#handlers = handlers
     this.#listeners = new MessageListeners(() => handlers)
     this.ready = this.#open(source, address)
@@ -88,10 +92,10 @@ interface ListenerRegistration {
 
 /** One listener for all channels and one for each pattern, since the client does not tell patterns. */
 class MessageListeners {
-  readonly #target: () => LinkHandlers | undefined
+  readonly #target: () => SubscriberConnectionHandlers | undefined
   readonly #byPattern = new Map<string, MessageListener>()
 
-  constructor(target: () => LinkHandlers | undefined) {
+  constructor(target: () => SubscriberConnectionHandlers | undefined) {
     this.#target = target
   }
 
@@ -116,21 +120,21 @@ class MessageListeners {
 
 /** The listeners that the user's client knows. They are the same for all links, as the client keeps its listeners. */
 class MessageRelay {
-  target: LinkHandlers | undefined
+  target: SubscriberConnectionHandlers | undefined
   readonly listeners: MessageListeners = new MessageListeners(() => this.target)
   readonly registrations = new Map<string, ListenerRegistration>()
 }
 
 /** The user's own subscriber, which reconnects by itself: a link lasts from one connection loss to the next. */
-class NodeRedisUserSubscriber implements SubscriberLink {
+class NodeRedisUserSubscriber implements SubscriberConnection {
   readonly ready: Promise<unknown>
   readonly #client: NodeRedisClient
   readonly #relay: MessageRelay
-  readonly #handlers: LinkHandlers
+  readonly #handlers: SubscriberConnectionHandlers
   #stopWatching: () => void = () => undefined
   #closed = false
 
-  constructor(client: NodeRedisClient, relay: MessageRelay, handlers: LinkHandlers) {
+  constructor(client: NodeRedisClient, relay: MessageRelay, handlers: SubscriberConnectionHandlers) {
     this.#client = client
     this.#relay = relay
     this.#handlers = handlers

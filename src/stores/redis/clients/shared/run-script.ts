@@ -1,4 +1,4 @@
-import { noteOnce, noteSending, type Delivery } from '../../../../engine/delivery.js'
+import { recordAtMostOnce, recordSend, type Delivery } from '../../../../engine/delivery.js'
 import { abandonedCall, queuedInTransaction, replyCode, toAdapterError } from '../errors.js'
 import { AdapterError, type RawReply, type Readiness, type ScriptRun, type ScriptCall } from '../adapter.js'
 import { slotOf } from '../slot.js'
@@ -34,13 +34,13 @@ export function runScript<R>(connection: ScriptConnection, call: ScriptCall, run
   const { delivery } = run
   const isFirstSend = delivery.sends === 0
   const generation = connection.connectionGeneration
-  noteOnce(delivery, false)
+  recordAtMostOnce(delivery, false)
   if (delivery.abandoned) return failRun(run, abandonedCall(isFirstSend))
   const failed = (error: unknown): R | Promise<R> => {
     const code = replyCode(error)
     // A reply, and be it an error, over the link that the call went out on: it was sent no second time.
     const sameConnection = code !== undefined && connection.connectionGeneration === generation
-    noteOnce(delivery, isFirstSend && sameConnection)
+    recordAtMostOnce(delivery, isFirstSend && sameConnection)
     if (code !== 'NOSCRIPT')
       return run.failed(withScript(call, handleFailure(connection, error, sameConnection)))
     return retryWithSource({ connection, call, delivery, generation, noScript: error }).then(
@@ -50,10 +50,10 @@ export function runScript<R>(connection: ScriptConnection, call: ScriptCall, run
   }
   try {
     const sendsSource = needsSource(connection, call)
-    noteSending(delivery, connection.now())
+    recordSend(delivery, connection.now())
     return (sendsSource ? connection.evaluate(call) : connection.evalsha(call)).then((reply) => {
       if (sendsSource) markCached(connection, call)
-      noteOnce(delivery, isFirstSend && connection.connectionGeneration === generation)
+      recordAtMostOnce(delivery, isFirstSend && connection.connectionGeneration === generation)
       return handleReply(connection, reply, run)
     }, failed)
   } catch (error) {
@@ -85,16 +85,16 @@ export async function runCommand(
 ): Promise<RawReply> {
   const isFirstSend = delivery.sends === 0
   const { connectionGeneration: generation } = connection
-  noteOnce(delivery, false)
+  recordAtMostOnce(delivery, false)
   if (delivery.abandoned) throw abandonedCall(isFirstSend)
   try {
-    noteSending(delivery, connection.now())
+    recordSend(delivery, connection.now())
     const reply = await connection.sendCommand(args, key)
-    noteOnce(delivery, isFirstSend && connection.connectionGeneration === generation)
+    recordAtMostOnce(delivery, isFirstSend && connection.connectionGeneration === generation)
     return decodeReply(connection, reply)
   } catch (error) {
     const sameConnection = replyCode(error) !== undefined && connection.connectionGeneration === generation
-    noteOnce(delivery, isFirstSend && sameConnection)
+    recordAtMostOnce(delivery, isFirstSend && sameConnection)
     throw handleFailure(connection, error, sameConnection)
   }
 }
@@ -115,22 +115,22 @@ async function retryWithSource({
   generation,
   noScript,
 }: NoScriptRetry): Promise<RawReply> {
-  const { once } = delivery
+  const { atMostOnce: once } = delivery
   const sameConnection = connection.connectionGeneration === generation
   if (delivery.abandoned || connection.readiness !== 'ready') {
     markUncached(connection, call)
     throw delivery.abandoned ? abandonedCall(sameConnection, noScript) : notReady(sameConnection, noScript)
   }
-  noteOnce(delivery, false)
+  recordAtMostOnce(delivery, false)
   try {
-    noteSending(delivery, connection.now())
+    recordSend(delivery, connection.now())
     const reply = await connection.evaluate(call)
-    noteOnce(delivery, once && connection.connectionGeneration === generation)
+    recordAtMostOnce(delivery, once && connection.connectionGeneration === generation)
     return decodeReply(connection, reply)
   } catch (error) {
     const stillSameConnection =
       replyCode(error) !== undefined && connection.connectionGeneration === generation
-    noteOnce(delivery, once && stillSameConnection)
+    recordAtMostOnce(delivery, once && stillSameConnection)
     throw withScript(call, handleFailure(connection, error, stillSameConnection))
   }
 }

@@ -1,23 +1,23 @@
 import {
   Subscriber,
-  type LinkErrors,
-  type LinkHandlers,
-  type OpenLink,
-  type SubscriberLink,
+  type SubscriberErrors,
+  type SubscriberConnectionHandlers,
+  type OpenSubscriberConnection,
+  type SubscriberConnection,
 } from '../../../../engine/subscriptions/subscriber.js'
 import type { SubscriberEvents } from '../../../../engine/subscriptions/subscriber-adapter.js'
 import { replyCode, subscriberClosed, toAdapterError } from '../errors.js'
 import type { ChannelKind } from '../adapter.js'
 import { HangUpError } from './probes.js'
 
-const ERRORS: LinkErrors = {
-  refused: (error) => replyCode(error) !== undefined,
-  told: (error) => toAdapterError({ error, sameConnection: false, cluster: false }),
+const ERRORS: SubscriberErrors = {
+  isRefusal: (error) => replyCode(error) !== undefined,
+  wrap: (error) => toAdapterError({ error, sameConnection: false, cluster: false }),
   closed: subscriberClosed,
 }
 
 /** Keeps channels subscribed over links of a client for Redis. */
-export function redisSubscriber(open: OpenLink, events: SubscriberEvents): Subscriber {
+export function redisSubscriber(open: OpenSubscriberConnection, events: SubscriberEvents): Subscriber {
   return new Subscriber(open, events, ERRORS)
 }
 
@@ -31,21 +31,21 @@ const hangUpCounts = new WeakMap<object, number>()
  * Stops opening subscriber connections for a client whose server answers SUBSCRIBE by closing the connection, as
  * twemproxy does. Waiters then poll. Not for clusters, where one failing node says nothing about the others.
  */
-export function withHangUpDetection(client: object, open: OpenLink): OpenLink {
+export function withHangUpDetection(client: object, open: OpenSubscriberConnection): OpenSubscriberConnection {
   return (handlers) => {
     if ((hangUpCounts.get(client) ?? 0) >= MAX_HANG_UPS) throw new HangUpError('SUBSCRIBE')
     return new HangUpDetector(client, open, handlers)
   }
 }
 
-class HangUpDetector implements SubscriberLink {
+class HangUpDetector implements SubscriberConnection {
   readonly ready: Promise<unknown>
   readonly #client: object
-  readonly #connection: SubscriberLink
+  readonly #connection: SubscriberConnection
   /** The state of this connection's first SUBSCRIBE. */
   #firstSubscribe: 'unsent' | 'sent' | 'settled' = 'unsent'
 
-  constructor(client: object, open: OpenLink, handlers: LinkHandlers) {
+  constructor(client: object, open: OpenSubscriberConnection, handlers: SubscriberConnectionHandlers) {
     this.#client = client
     this.#connection = open({
       onMessage: handlers.onMessage.bind(handlers),

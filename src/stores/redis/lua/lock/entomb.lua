@@ -1,6 +1,6 @@
 -- Writes a tombstone in a separate call. During slot migration, one script cannot access both a lock and its tombstone.
 -- KEYS: tombstone
--- ARGV: entombMs:integer
+-- ARGV: tombstoneMs:integer
 -- RETURNS 1: entombed
 local tombstone = KEYS[1]
 -- A server that is out of memory allows PEXPIRE, even on a missing key, and then allows all later writes in the script.

@@ -1,7 +1,7 @@
 -- Releases all of an owner's holds on a lock and notifies the waiters. If keepMs > 0, the lock stays held for that long
 -- (the remainder of a minimum hold).
 -- KEYS: lock, tombstone
--- ARGV: owner:string, channel:string, publish:string, keepMs:integer, entombMs:integer
+-- ARGV: owner:string, channel:string, publish:string, keepMs:integer, tombstoneMs:integer
 -- RETURNS 1: released
 -- RETURNS 2: unannounced
 -- RETURNS 0: gone

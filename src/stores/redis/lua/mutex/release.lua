@@ -1,7 +1,7 @@
 -- Releases a mutex if it holds the owner's token (compare-and-delete) and notifies the waiters. If keepMs > 0, the
 -- mutex stays held for that long (the remainder of a minimum hold).
 -- KEYS: mutex, tombstone
--- ARGV: owner:string, channel:string, publish:string, keepMs:integer, entombMs:integer
+-- ARGV: owner:string, channel:string, publish:string, keepMs:integer, tombstoneMs:integer
 -- RETURNS 1: released
 -- RETURNS 2: unannounced
 -- RETURNS 0: gone

@@ -1,6 +1,6 @@
 -- Releases those of an owner's permits that are still in the leases key, and notifies the waiters.
 -- KEYS: count, leases, tombstone
--- ARGV: channel:string, publish:string, entombMs:integer, ids:string...
+-- ARGV: channel:string, publish:string, tombstoneMs:integer, ids:string...
 -- RETURNS 1: released
 -- RETURNS 2: unannounced
 -- RETURNS 0: gone

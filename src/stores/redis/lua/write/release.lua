@@ -1,7 +1,7 @@
 -- Releases a write lock, or keeps it held for keepMs (the remainder of a minimum hold), and notifies all waiters. If
 -- the writer also has read holds, the lock switches to read mode and the minimum hold becomes a read hold.
 -- KEYS: lock, tombstone
--- ARGV: owner:string, channel:string, publish:string, keepMs:integer, entombMs:integer
+-- ARGV: owner:string, channel:string, publish:string, keepMs:integer, tombstoneMs:integer
 -- RETURNS 1: released
 -- RETURNS 2: unannounced
 -- RETURNS 0: gone

@@ -1,19 +1,19 @@
 import type { Clock } from '../../../../util/clock.js'
-import { noteProof, noteSending, type Delivery } from '../../../../engine/delivery.js'
-import { EngineError, givenUp } from '../../../../engine/engine.js'
+import { recordConfirmingSend, recordSend, type Delivery } from '../../../../engine/delivery.js'
+import { EngineError, abandonedError } from '../../../../engine/engine.js'
 import { isBefore, isExhausted } from '../../../../engine/model/sequence-queue.js'
 import { RESERVED } from '../../../../engine/model/reservation.js'
 import type {
-  ForeignReply,
+  WrongTypeReply,
   PermitsAcquire,
   PermitsAcquireReply,
   PermitsCountReply,
-  PermitsGive,
-  PermitsGiveReply,
-  PermitsRestReply,
+  PermitsReleaseByIds,
+  PermitsReleaseByIdsReply,
+  PermitsTtlReply,
   PermitsUpdate,
   PermitsUpdateReply,
-  Renew,
+  RenewRequest,
   RenewReply,
   RenewResult,
 } from '../../../../engine/operations.js'
@@ -77,7 +77,7 @@ export class Permits {
   async release(name: string, owner: string, delivery: Delivery): Promise<boolean> {
     const entries = this.#entriesOf(name, owner)
     if (entries.length === 0) return false
-    noteSending(delivery, this.#clock.now())
+    recordSend(delivery, this.#clock.now())
     const deletions = await Promise.allSettled(
       entries.map((entry) => entry.serialize(() => this.#entries.deleteNode(entry))),
     )
@@ -91,7 +91,7 @@ export class Permits {
     throw failed.reason
   }
 
-  async renew({ holds, ttlMs }: Renew<string>, delivery: Delivery): Promise<RenewReply> {
+  async renew({ holds, ttlMs }: RenewRequest<string>, delivery: Delivery): Promise<RenewReply> {
     const session = await this.#sessions.ready(delivery)
     const groups = holds.map(({ name, owner }) => ({
       entries: this.#entriesOf(name, owner).filter((entry) => entry.session === session),
@@ -112,12 +112,15 @@ export class Permits {
   }
 
   /** Deletes permits by id, whichever process holds them. */
-  async releaseByIds({ name, ids, all }: PermitsGive, delivery: Delivery): Promise<PermitsGiveReply> {
+  async releaseByIds(
+    { name, ids, all }: PermitsReleaseByIds,
+    delivery: Delivery,
+  ): Promise<PermitsReleaseByIdsReply> {
     const session = await this.#sessions.ready(delivery)
     const existing = (await session.permits.list(name)).filter(({ id }) => ids.includes(id))
     if (existing.length === 0 && (await this.#isWrongType(name, delivery))) return { outcome: 'foreign' }
     if (existing.length === 0 || (all && existing.length < ids.length)) return { outcome: 'none' }
-    noteSending(delivery, this.#clock.now())
+    recordSend(delivery, this.#clock.now())
     const number = all
       ? (await session.permits.deleteAll(existing)) && existing.length
       : (await Promise.all(existing.map((permit) => session.deleteNode(permit)))).filter(Boolean).length
@@ -142,7 +145,7 @@ export class Permits {
     })
   }
 
-  async remainingTime(name: string, id: string, delivery: Delivery): Promise<PermitsRestReply> {
+  async remainingTime(name: string, id: string, delivery: Delivery): Promise<PermitsTtlReply> {
     const session = await this.#sessions.ready(delivery)
     const exists = (await session.permits.list(name)).some((permit) => permit.id === id)
     const [entry] = this.#entriesOf(name, id)
@@ -204,7 +207,7 @@ export class Permits {
     const [{ session }] = entries as readonly [LocalEntry]
     for (const entry of entries) if (entry.state === 'unknown') await this.#entries.recoverNode(entry)
     const { total, hasQueue } = await readTotal(this.#counters, { name, initial }, delivery)
-    if (total === 'foreign') return { outcome: 'foreign' } satisfies ForeignReply
+    if (total === 'foreign') return { outcome: 'foreign' } satisfies WrongTypeReply
     if (total === undefined) return { outcome: 'uninitialised' }
     const watch = this.#wakeUps.watchFor({ family: 'semaphore', name }, 'leases')
     const existing = await session.permits.list(name, watch?.onChange)
@@ -222,7 +225,7 @@ export class Permits {
     // A caller that has already given up assumes that nothing was sent, and would not clean up these nodes.
     throwIfAbandoned(delivery)
     for (const entry of entries) entry.allocate()
-    const sentAtMs = noteSending(delivery, this.#clock.now())
+    const sentAtMs = recordSend(delivery, this.#clock.now())
     const { all, confirmedAtMs } = alreadyCreated
       ? { all: existing, ...(await session.confirmNodes(existing.filter(({ id }) => ids.includes(id)))) }
       : await session.permits.create(name, ids)
@@ -233,7 +236,7 @@ export class Permits {
       return { ...busy, available: total - (all.length - own.length) }
     }
     for (const entry of entries) this.#entries.grant(entry, Math.max(sentAtMs, confirmedAtMs) + leaseMs)
-    noteProof(delivery, confirmedAtMs)
+    recordConfirmingSend(delivery, confirmedAtMs)
     admission?.onGrant()
     return { outcome: 'granted', left: total - all.length, total, ttlMs: Infinity }
   }
@@ -248,13 +251,13 @@ export class Permits {
 }
 
 function throwIfAbandoned({ abandoned }: Delivery): void {
-  if (abandoned) throw givenUp()
+  if (abandoned) throw abandonedError()
 }
 
 /** Whether the caller's own permit nodes and all older ones together stay within `total`. */
 export function fitsInTotal(all: readonly QueueNode[], own: readonly QueueNode[], total: number): boolean {
   // After a sequence overflow the order is unknown, so any other permit may be older.
-  if (own.some(({ number }) => isExhausted(number))) return all.length <= total
-  const last = own.reduce((one, other) => (isBefore(one.number, other.number) ? other : one))
-  return all.filter(({ number }) => !isBefore(last.number, number)).length <= total
+  if (own.some(({ sequence: number }) => isExhausted(number))) return all.length <= total
+  const last = own.reduce((one, other) => (isBefore(one.sequence, other.sequence) ? other : one))
+  return all.filter(({ sequence: number }) => !isBefore(last.sequence, number)).length <= total
 }

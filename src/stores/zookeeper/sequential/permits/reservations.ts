@@ -1,6 +1,6 @@
 import type { Clock } from '../../../../util/clock.js'
-import { noteSending, type Delivery } from '../../../../engine/delivery.js'
-import { isBefore, Stall } from '../../../../engine/model/sequence-queue.js'
+import { recordSend, type Delivery } from '../../../../engine/delivery.js'
+import { isBefore, HolderStallTimer } from '../../../../engine/model/sequence-queue.js'
 import { isHeldBack, reserve, type Availability } from '../../../../engine/model/reservation.js'
 import { FREE, type KeyState } from '../../../../engine/model/state.js'
 import type { PermitsAcquire, ReservationReplies, ReservationSet } from '../../../../engine/operations.js'
@@ -41,7 +41,7 @@ export class Reservations {
   readonly #wakeUps: WakeUps
   /** The paths of other processes' reservations that are being checked for expiry. */
   readonly #expiring = new Set<string>()
-  readonly #stalls = new WeakMap<LocalEntry, { readonly stall: Stall; readonly limitMs: number }>()
+  readonly #stalls = new WeakMap<LocalEntry, { readonly stall: HolderStallTimer; readonly limitMs: number }>()
 
   constructor({ clock, sessions, entries, wakeUps }: QueueDependencies) {
     this.#clock = clock
@@ -60,7 +60,7 @@ export class Reservations {
     }
     const session = await this.#sessions.ready(delivery)
     return this.#entries.serialize(key, session, async (entry) => {
-      noteSending(delivery, this.#clock.now())
+      recordSend(delivery, this.#clock.now())
       try {
         return await this.#set(entry, operation)
       } catch (error) {
@@ -128,10 +128,17 @@ export class Reservations {
    */
   async #shouldRequeue(entry: LocalEntry, { otherWaiters }: PermitQueue): Promise<boolean> {
     const { node, session, name } = entry
-    if (node === undefined || !otherWaiters.some(({ number }) => isBefore(node.number, number))) return false
-    const { stall, limitMs } = this.#stalls.get(entry) ?? { stall: new Stall(), limitMs: FIRST_STALL_MS }
+    if (node === undefined || !otherWaiters.some(({ sequence }) => isBefore(node.sequence, sequence)))
+      return false
+    const { stall, limitMs } = this.#stalls.get(entry) ?? {
+      stall: new HolderStallTimer(),
+      limitMs: FIRST_STALL_MS,
+    }
     const stalled = stall.observe(await session.permits.list(name), this.#clock.now()) >= limitMs
-    this.#stalls.set(entry, stalled ? { stall: new Stall(), limitMs: 2 * limitMs } : { stall, limitMs })
+    this.#stalls.set(
+      entry,
+      stalled ? { stall: new HolderStallTimer(), limitMs: 2 * limitMs } : { stall, limitMs },
+    )
     return stalled
   }
 

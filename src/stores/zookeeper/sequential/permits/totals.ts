@@ -1,9 +1,17 @@
 import type { Delivery } from '../../../../engine/engine.js'
-import { countOf, counting, fits, FOREIGN, foreign, noted, noteOf } from '../../../../engine/model/count.js'
+import {
+  countOf,
+  withCounter,
+  fits,
+  WRONG_TYPE,
+  isWrongType,
+  withRecord,
+  recordedResult,
+} from '../../../../engine/model/count.js'
 import { remove } from '../../../../engine/model/semaphore.js'
-import { unchanged, type KeyState, type Step } from '../../../../engine/model/state.js'
+import { withoutWake, type KeyState, type Transition } from '../../../../engine/model/state.js'
 import type {
-  ForeignReply,
+  WrongTypeReply,
   PermitsAdd,
   PermitsAddReply,
   PermitsSet,
@@ -32,10 +40,10 @@ export function readTotal(
   delivery: Delivery,
 ): Promise<TotalSnapshot> {
   const step: CounterUpdate<TotalSnapshot>['step'] = (state, _, { hasQueue }) => {
-    if (foreign(state)) return unchanged(state, { total: 'foreign', hasQueue })
+    if (isWrongType(state)) return withoutWake(state, { total: 'foreign', hasQueue })
     const total = countOf(state)
-    if (total !== undefined || initial === undefined) return unchanged(state, { total, hasQueue })
-    return unchanged(counting(state, initial), { total: initial, hasQueue })
+    if (total !== undefined || initial === undefined) return withoutWake(state, { total, hasQueue })
+    return withoutWake(withCounter(state, initial), { total: initial, hasQueue })
   }
   return counters.apply({ name, kind, step }, delivery)
 }
@@ -69,11 +77,12 @@ export function deleteTotal(
   operation: SemaphoreDelete,
   delivery: Delivery,
 ): Promise<SemaphoreDeleteReply> {
-  const step = (state: KeyState, nowMs: number): Step<SemaphoreDeleteReply> => remove(state, operation, nowMs)
+  const step = (state: KeyState, nowMs: number): Transition<SemaphoreDeleteReply> =>
+    remove(state, operation, nowMs)
   return counters.apply({ name: operation.name, kind, step }, delivery)
 }
 
-type ChangeReply<Refusal extends string> = ForeignReply | { readonly outcome: 'set' | Refusal }
+type ChangeReply<Refusal extends string> = WrongTypeReply | { readonly outcome: 'set' | Refusal }
 
 interface TotalChange<Refusal extends string> {
   readonly name: string
@@ -89,14 +98,14 @@ function changeTotal<Refusal extends string>(
   { name, request, next, refusal }: TotalChange<Refusal>,
   delivery: Delivery,
 ): Promise<ChangeReply<Refusal>> {
-  const step = (state: KeyState, nowMs: number): Step<ChangeReply<Refusal>> => {
-    if (foreign(state)) return unchanged(state, FOREIGN)
-    const recorded = noteOf(state, { request })
-    if (recorded !== undefined) return unchanged(state, { outcome: recorded === refusal ? refusal : 'set' })
+  const step = (state: KeyState, nowMs: number): Transition<ChangeReply<Refusal>> => {
+    if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
+    const recorded = recordedResult(state, { request })
+    if (recorded !== undefined) return withoutWake(state, { outcome: recorded === refusal ? refusal : 'set' })
     const total = next(countOf(state))
     const outcome = total === undefined ? refusal : 'set'
-    const withRecord = noted(state, { request, requestMs }, { note: outcome, nowMs })
-    return unchanged(total === undefined ? withRecord : counting(withRecord, total), { outcome })
+    const updated = withRecord(state, { request, requestMs }, { note: outcome, nowMs })
+    return withoutWake(total === undefined ? updated : withCounter(updated, total), { outcome })
   }
   return counters.apply({ name, kind, step }, delivery)
 }
