@@ -118,7 +118,7 @@ const DEFAULT_BACKOFF = exponentialBackoff()
 export class Holdfast implements AsyncDisposable {
   readonly #settings: ResolvedHoldfastOptions
   readonly #runtime: Runtime
-  readonly #backing: Backend
+  readonly #backend: Backend
   #closed: Promise<void> | undefined
 
   /**
@@ -138,11 +138,11 @@ export class Holdfast implements AsyncDisposable {
    */
   constructor(client: object, options?: HoldfastOptions) {
     this.#settings = resolveHoldfastOptions(options)
-    this.#backing =
+    this.#backend =
       client instanceof PreparedBackend
         ? client.create(this.#settings)
         : backendForClient(client, this.#settings)
-    this.#runtime = new Runtime(this.#backing.engine, this.#settings)
+    this.#runtime = new Runtime(this.#backend.engine, this.#settings)
     // Bound, so that it can be passed as a callback: `process.once('SIGTERM', holdfast.close)`.
     this.close = this.close.bind(this)
   }
@@ -355,7 +355,7 @@ export class Holdfast implements AsyncDisposable {
     if (new Set(checked).size < checked.length)
       throw new RangeError('members must be distinct Holdfast instances, each on its own server')
     const quorumMembers = checked.map((member, i) => {
-      member.#backing.engine.checkObject?.('redLock')
+      member.#backend.engine.checkObject?.('redLock')
       const target = member.#target('lock', name)
       const displayName = checked.length === 1 ? name : `${name} (member ${String(i)})`
       return { runtime: member.#runtime, target: { ...target, displayName } }
@@ -373,7 +373,7 @@ export class Holdfast implements AsyncDisposable {
    * ```
    */
   semaphore(name: string, options: SemaphoreOptions = {}): Semaphore {
-    this.#backing.engine.checkObject?.('semaphore')
+    this.#backend.engine.checkObject?.('semaphore')
     return new SemaphoreImpl(this.#runtime, { name: this.#storedName(name), displayName: name }, options)
   }
 
@@ -389,7 +389,7 @@ export class Holdfast implements AsyncDisposable {
    * ```
    */
   countDownLatch(name: string): CountDownLatch {
-    this.#backing.engine.checkObject?.('countDownLatch')
+    this.#backend.engine.checkObject?.('countDownLatch')
     return new CountDownLatchImpl(this.#runtime, { name: this.#storedName(name, 'latch'), displayName: name })
   }
 
@@ -423,12 +423,12 @@ export class Holdfast implements AsyncDisposable {
    */
   watch(keys: WatchKeys, options?: WatchOptions): Watch {
     const resolved = resolveWatchOptions(options)
-    const what = resolveWatchKeys(keys)
-    this.#backing.engine.checkWatch(what)
+    const watchedKeys = resolveWatchKeys(keys)
+    this.#backend.engine.checkWatch(watchedKeys)
     const { under } = resolved
     const lockName = under === undefined ? undefined : this.#target('lock', under.name).name
     if (this.#runtime.closing) throw new ClosedError()
-    return new DataWatch(this.#runtime, { keys: what, options: resolved, lockName })
+    return new DataWatch(this.#runtime, { keys: watchedKeys, options: resolved, lockName })
   }
 
   /**
@@ -468,7 +468,7 @@ export class Holdfast implements AsyncDisposable {
    * ```
    */
   locks(options: LocksOptions = {}): AsyncIterableIterator<LockInUse> {
-    const prefix = this.#backing.engine.keyPrefix + this.#settings.keyPrefix
+    const prefix = this.#backend.engine.keyPrefix + this.#settings.keyPrefix
     const pattern = resolvePattern(options, prefix)
     if (this.#runtime.closed) throw new ClosedError()
     return allLocks(this.#runtime, { pattern, prefix })
@@ -558,7 +558,7 @@ export class Holdfast implements AsyncDisposable {
     rejectUnknownKeys(given, CLOSE_KEYS, 'close options')
     const drainMs = checkDuration(given.drain, 'drain', { min: 0, max: Number.MAX_SAFE_INTEGER })
     const closed = this.#runtime.close(drainMs)
-    await (this.#closed ??= closed.then(() => this.#backing.close()))
+    await (this.#closed ??= closed.then(() => this.#backend.close()))
   }
 
   /**
@@ -583,18 +583,18 @@ export class Holdfast implements AsyncDisposable {
 
   #doctorTarget(): Patient {
     const nameOf = (name: string): string => this.#storedName(name)
-    const { engine, userSupplied: lent } = this.#backing
+    const { engine, userSupplied: lent } = this.#backend
     return { engine, lent, settings: this.#settings, nameOf }
   }
 
   #target(type: Target['type'], displayName: string): Target {
-    this.#backing.engine.checkObject?.(LOCK_TYPES[type].eventType)
+    this.#backend.engine.checkObject?.(LOCK_TYPES[type].eventType)
     return { type, name: this.#storedName(displayName), displayName }
   }
 
   /** Returns the name as the store sees it, after `nameMapper` and the key prefixes are applied. */
   #storedName(displayName: string, family?: Topic['family']): string {
-    const { engine } = this.#backing
+    const { engine } = this.#backend
     const mapped = checkMappedName(this.#settings.nameMapper(checkName(displayName)), displayName)
     const name = engine.keyPrefix + this.#settings.keyPrefix + mapped
     engine.checkName(name, family)

@@ -49,7 +49,7 @@ export interface LockInUse {
 /** The lock or pattern that the caller requested, as named in error messages. */
 interface ErrorSubject {
   readonly noun: 'Lock' | 'Locks'
-  readonly title: string
+  readonly displayName: string
 }
 
 const KEYS: ReadonlySet<string> = new Set<keyof LocksOptions>(['pattern'])
@@ -75,8 +75,8 @@ export async function* allLocks(
   const literalName = globLiteral(pattern)
   const subject: ErrorSubject =
     literalName === undefined
-      ? { noun: 'Locks', title: pattern.slice(globEscape(prefix).length) }
-      : { noun: 'Lock', title: literalName.slice(prefix.length) }
+      ? { noun: 'Locks', displayName: pattern.slice(globEscape(prefix).length) }
+      : { noun: 'Lock', displayName: literalName.slice(prefix.length) }
   const allRecords = await fetchAllPresenceRecords(runtime, subject).catch((error: unknown) => {
     if (literalName === undefined || !isForbidden(error)) throw error
     // A user without permission to list all processes may still look up this lock's holders.
@@ -94,7 +94,7 @@ export async function* allLocks(
       if (lock?.outcome !== 'held') continue
       yielded.add(name)
       const records = allRecords ?? (await fetchPresenceRecords(runtime, lock.holders.keys()))
-      yield toLockInUse({ name, title: name.slice(prefix.length), lock, records })
+      yield toLockInUse({ name, displayName: name.slice(prefix.length), lock, records })
     }
   }
 }
@@ -133,7 +133,7 @@ async function fetchAllPresenceRecords(
       runtime,
       clients.map((client) => `${client}:`),
     )
-    for (const card of page) records.set(card.identity.client, card)
+    for (const record of page) records.set(record.identity.client, record)
   }
   return [...records.values()]
 }
@@ -143,14 +143,14 @@ async function fetchPresenceRecords(
   owners: Iterable<string>,
 ): Promise<readonly PresenceRecord[]> {
   const records = await Promise.all([...owners].map((owner) => holderInfoCache.fetchRecord(owner)))
-  return records.filter((card) => card !== undefined)
+  return records.filter((record) => record !== undefined)
 }
 
 /** Passes pages through, translating engine errors to public ones. */
 async function* withPublicErrors<T>(
   runtime: LockRuntime,
   pages: AsyncIterable<T>,
-  { noun, title }: ErrorSubject,
+  { noun, displayName }: ErrorSubject,
 ): AsyncGenerator<T, void, undefined> {
   try {
     for await (const page of pages) {
@@ -158,32 +158,32 @@ async function* withPublicErrors<T>(
       yield page
     }
   } catch (error) {
-    if (!runtime.closed) throw unavailable(engineError(error), title, noun)
+    if (!runtime.closed) throw unavailable(engineError(error), displayName, noun)
   }
   if (runtime.closed) throw new ClosedError()
 }
 
 interface InspectedLock {
   readonly name: string
-  readonly title: string
+  readonly displayName: string
   readonly lock: LockDescription
   readonly records: readonly PresenceRecord[]
 }
 
-function toLockInUse({ name, title, lock, records: cards }: InspectedLock): LockInUse {
+function toLockInUse({ name, displayName, lock, records }: InspectedLock): LockInUse {
   const { type, ttlMs, holders, queue } = lock
   const live = [...holders].filter(([, count]) => count > 0)
   return {
-    name: title,
+    name: displayName,
     type: LOCK_TYPES[type].eventType,
     holders: live.map(([owner, holdCount]) =>
-      toHolder({ owner, holdCount, ttlMs }, presenceRecordOf(owner, cards)),
+      toHolder({ owner, holdCount, ttlMs }, presenceRecordOf(owner, records)),
     ),
     remaining: ttlMs < 0 ? Infinity : ttlMs,
     queue:
       queue.length > 0
-        ? queue.map((owner) => queuedWaiter(owner, name, cards))
-        : publishedWaiters(name, cards),
+        ? queue.map((owner) => queuedWaiter(owner, name, records))
+        : publishedWaiters(name, records),
   }
 }
 

@@ -55,13 +55,13 @@ function describeHold(
 }
 
 function describeGrant(
-  { displayName: title, permits, grantedAtMs: grantedMs, origin }: UnleasedPermits,
+  { displayName, permits, grantedAtMs: grantedMs, origin }: UnleasedPermits,
   nowMs: number,
 ): OwnLock {
   const duration = nowMs - grantedMs
   const place = String(origin)
   return {
-    name: title,
+    name: displayName,
     type: 'semaphore',
     state: 'held',
     owner: undefined,
@@ -71,7 +71,15 @@ function describeGrant(
   }
 }
 
-function describeCall({ displayName: title, type, waitedMs, site }: Call): OwnLock {
+function describeCall({ displayName, type, waitedMs, site }: Call): OwnLock {
   const place = String(site ?? SITE_NOT_CAPTURED)
-  return { name: title, type, state: 'waiting', owner: undefined, holdCount: 0, duration: waitedMs, place }
+  return {
+    name: displayName,
+    type,
+    state: 'waiting',
+    owner: undefined,
+    holdCount: 0,
+    duration: waitedMs,
+    place,
+  }
 }

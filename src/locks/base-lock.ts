@@ -27,10 +27,10 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
   using<T>(callback: UnderLease<T, L>): Promise<T>
   using<T>(options: AcquireOptions, callback: UnderLease<T, L>): Promise<T>
   async using<T>(first: AcquireOptions | UnderLease<T, L>, second?: UnderLease<T, L>): Promise<T> {
-    const { options, callback, waiveMinHoldOnError: waives } = parseUsingArguments(first, second)
+    const { options, callback, waiveMinHoldOnError } = parseUsingArguments(first, second)
     const waitMs = waitTimeOf(options, this.runtime.settings)
     const held = this.leaseOrThrow(await this.acquireLease(options, false), waitMs)
-    return this.runAndRelease(held, callback, waives)
+    return this.runAndRelease(held, callback, waiveMinHoldOnError)
   }
 
   tryUsing<T>(callback: UnderLease<T, L>): Promise<TryUsingResult<T>>
@@ -39,30 +39,30 @@ export abstract class BaseLock<L extends Lease, H extends LeaseWithMinHold> {
     first: AcquireOptions | UnderLease<T, L>,
     second?: UnderLease<T, L>,
   ): Promise<TryUsingResult<T>> {
-    const { options, callback, waiveMinHoldOnError: waives } = parseUsingArguments(first, second)
+    const { options, callback, waiveMinHoldOnError } = parseUsingArguments(first, second)
     const result = await this.acquireLease(options, true)
     if (result instanceof Busy) return { acquired: false }
-    return { acquired: true, value: await this.runAndRelease(result, callback, waives) }
+    return { acquired: true, value: await this.runAndRelease(result, callback, waiveMinHoldOnError) }
   }
 
   /** Returns the lease, or throws if the lock was still busy after `waitMs`. @throws WaitTimeoutError */
   protected leaseOrThrow(result: H | Busy, waitMs: number): H {
     if (!(result instanceof Busy)) return result
-    const { blocker: seen } = result
-    const who = seen === undefined ? undefined : this.runtime.holderInfoCache.describe(seen.holder)
-    throw new WaitTimeoutError(this.name, waitMs, seen && { ...seen, who })
+    const { blocker } = result
+    const who = blocker === undefined ? undefined : this.runtime.holderInfoCache.describe(blocker.holder)
+    throw new WaitTimeoutError(this.name, waitMs, blocker && { ...blocker, who })
   }
 
   /**
    * Runs a callback while holding a lease, then releases the lease. With `waiveMinHoldOnError`, a failure of
    * the callback drops `minHold`.
    */
-  protected runAndRelease<T>(held: H, callback: UnderLease<T, L>, waives: boolean): Promise<T> {
-    const failed = waives ? () => held.waiveMinHold() : undefined
+  protected runAndRelease<T>(held: H, callback: UnderLease<T, L>, waiveMinHoldOnError: boolean): Promise<T> {
+    const onFailure = waiveMinHoldOnError ? () => held.waiveMinHold() : undefined
     return runWithLease(held, this.toPublicLease(held), {
       callback,
       settings: this.runtime.settings,
-      onFailure: failed,
+      onFailure,
     })
   }
 }

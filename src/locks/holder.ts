@@ -30,11 +30,11 @@ export interface Holder {
 
 /** Fetches a lock's holder, or its first reader. @throws UnavailableError, WrongTypeError, ClosedError */
 export async function fetchHolder(runtime: LockRuntime, target: Target): Promise<Holder | undefined> {
-  const seen = await inspectHolders(runtime, target)
-  const [found] = [...(seen?.holders ?? [])].filter(([, count]) => count > 0)
-  if (seen === undefined || found === undefined) return undefined
+  const snapshot = await inspectHolders(runtime, target)
+  const [found] = [...(snapshot?.holders ?? [])].filter(([, count]) => count > 0)
+  if (snapshot === undefined || found === undefined) return undefined
   const [owner, holdCount] = found
-  return toHolder({ owner, holdCount, ttlMs: seen.ttlMs }, await runtime.holderInfoCache.fetchRecord(owner))
+  return toHolder({ owner, holdCount, ttlMs: snapshot.ttlMs }, await runtime.holderInfoCache.fetchRecord(owner))
 }
 
 /** Combines an observed owner with what its process has published. */

@@ -38,7 +38,7 @@ export function checkLazyResult(
   const code = Function.prototype.toString.call(callback)
   const text = code.replace(/\s+/g, ' ')
   const message =
-    `The work under '${displayName}' has given back ${kind}, which begins only when it is used: after the release, and ` +
+    `The callback holding '${displayName}' returned ${kind}, whose work starts only when it is consumed: after the release, ` +
     `without the lock. Consume it inside the callback: ${REMEDIES[kind]}. The callback: ` +
     (text.length > MAX_QUOTED_LENGTH ? `${text.slice(0, MAX_QUOTED_LENGTH)}…` : text)
   if (lazyResults === 'error') throw new TypeError(message)

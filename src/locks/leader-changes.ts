@@ -36,7 +36,7 @@ export interface ObserveOptions {
 
 const KEYS: ReadonlySet<string> = new Set<keyof ObserveOptions>(['signal', 'pollInterval'])
 const DEFAULT_POLL_MS = 1_000
-const STOPPED = Symbol('left')
+const STOPPED = Symbol('stopped')
 
 /**
  * Fetches the leader and the token of the same term. @throws UnavailableError, WrongTypeError, ClosedError
@@ -106,10 +106,10 @@ class LeaderObserver {
   async *changes(
     signal: AbortSignal | undefined,
   ): AsyncGenerator<CurrentLeader | undefined, void, undefined> {
-    const ends = [this.#runtime.closingSignal, ...(signal === undefined ? [] : [signal])]
-    const heard = new AbortController()
-    for (const end of ends) this.#stopOnAbort(end, heard.signal)
-    let last: CurrentLeader | 'nothing told' | undefined = 'nothing told'
+    const stopSignals = [this.#runtime.closingSignal, ...(signal === undefined ? [] : [signal])]
+    const unsubscribe = new AbortController()
+    for (const end of stopSignals) this.#stopOnAbort(end, unsubscribe.signal)
+    let last: CurrentLeader | 'nothing-yielded' | undefined = 'nothing-yielded'
     const pauses = new RetryDelays()
     try {
       this.#listening.subscribe()
@@ -125,7 +125,7 @@ class LeaderObserver {
       }
       if (this.#end.reason !== STOPPED) throw this.#end.reason
     } finally {
-      heard.abort()
+      unsubscribe.abort()
       this.#listening.unsubscribe()
     }
   }
@@ -135,12 +135,12 @@ class LeaderObserver {
     this.#end.fire(STOPPED)
   }
 
-  #stopOnAbort(signal: AbortSignal, heard: AbortSignal): void {
+  #stopOnAbort(signal: AbortSignal, unsubscribe: AbortSignal): void {
     const end = (): void => {
       this.#end.fire(abortReason(signal))
     }
     if (signal.aborted) end()
-    else signal.addEventListener('abort', end, { once: true, signal: heard })
+    else signal.addEventListener('abort', end, { once: true, signal: unsubscribe })
   }
 
   async #readLeader(): Promise<CurrentLeader | 'unknown' | undefined> {
@@ -158,9 +158,9 @@ class LeaderObserver {
     await sleep(this.#end, {
       clock: this.#runtime.clock,
       ms,
-      wakeable: (wake: (word: 'told') => void) => {
+      wakeable: (wake: (reason: 'notified') => void) => {
         this.#wake = () => {
-          wake('told')
+          wake('notified')
         }
         return () => {
           this.#wake = undefined

@@ -118,7 +118,7 @@ function isSameMember(one: GroupMember, other: GroupMember): boolean {
   if (!sameLock(one.target, other.target)) return false
   if (one.target.type === other.target.type) return true
   const kinds = `${one.target.type} and ${other.target.type}`
-  throw new RangeError(`locks has '${one.target.displayName}' as two kinds of lock: ${kinds}`)
+  throw new RangeError(`locks contains '${one.target.displayName}' as two different types of lock: ${kinds}`)
 }
 
 /** Sorts members the same way in every process, so that callers rarely block each other. */

@@ -95,12 +95,12 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
   }
 
   isLocked(): Promise<boolean> {
-    return this.#majority((seen) => seen !== undefined)
+    return this.#majority((snapshot) => snapshot !== undefined)
   }
 
   async isHeldBy(owner: string): Promise<boolean> {
     checkOwner(owner)
-    return this.#majority((seen) => seen?.holders.has(owner) === true)
+    return this.#majority((snapshot) => snapshot?.holders.has(owner) === true)
   }
 
   async holder(): Promise<Holder | undefined> {
@@ -113,7 +113,9 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
 
   async remainingTime(): Promise<number> {
     const snapshots = await this.#queryAll((member) => inspectHolders(member.runtime, member.target))
-    const times = snapshots.map((seen) => (seen === undefined ? 0 : seen.ttlMs < 0 ? Infinity : seen.ttlMs))
+    const times = snapshots.map((snapshot) =>
+      snapshot === undefined ? 0 : snapshot.ttlMs < 0 ? Infinity : snapshot.ttlMs,
+    )
     return times.sort((a, b) => b - a)[this.#lock.quorum - 1] ?? 0
   }
 
@@ -138,7 +140,7 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
    * Whether `predicate` is true on a majority of members. Settles as soon as the result is certain.
    * @throws QuorumError
    */
-  #majority(question: (seen: Holders | undefined) => boolean): Promise<boolean> {
+  #majority(predicate: (snapshot: Holders | undefined) => boolean): Promise<boolean> {
     const { members, quorum } = this.#lock
     if (this.runtime.closed) return Promise.reject(new ClosedError(this.name))
     return new Promise((resolve, reject) => {
@@ -157,8 +159,8 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
       }
       members.forEach(({ runtime, target }, member) => {
         inspectHolders(runtime, target).then(
-          (seen) => {
-            count(question(seen))
+          (snapshot) => {
+            count(predicate(snapshot))
           },
           (error: unknown) => {
             count({ member, outcome: 'error', error })
@@ -169,10 +171,10 @@ export class RedLockImpl extends GroupLock<Lease, HeldQuorumLease> implements Re
   }
 
   /** Collects the members' replies; a majority must answer. @throws QuorumError */
-  async #queryAll<T>(ask: (member: QuorumMember) => Promise<T>): Promise<readonly T[]> {
+  async #queryAll<T>(query: (member: QuorumMember) => Promise<T>): Promise<readonly T[]> {
     const { members, quorum } = this.#lock
     if (this.runtime.closed) throw new ClosedError(this.name)
-    const results = await Promise.allSettled(members.map(ask))
+    const results = await Promise.allSettled(members.map(query))
     const answers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []))
     if (answers.length >= quorum) return answers
     const failed = results.flatMap((result, member): MemberResult[] =>

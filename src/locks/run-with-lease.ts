@@ -20,7 +20,7 @@ export interface RunnableLease {
   /** The fixed lease time, if there is one. */
   readonly fixedLeaseMs: number | undefined
   /** Runs a callback in the lease's async scope. */
-  runCallback<T>(callback: () => T | PromiseLike<T>, terms: CallbackTraits): Promise<T>
+  runCallback<T>(callback: () => T | PromiseLike<T>, traits: CallbackTraits): Promise<T>
   release(): Promise<string>
 }
 
@@ -36,7 +36,7 @@ interface RunOptions<T, L> {
 export async function runWithLease<T, L>(
   lease: RunnableLease,
   publicLease: L,
-  { callback, settings, onFailure: failed }: RunOptions<T, L>,
+  { callback, settings, onFailure }: RunOptions<T, L>,
 ): Promise<T> {
   let value: T
   let entered = false as boolean
@@ -50,7 +50,7 @@ export async function runWithLease<T, L>(
     const { lock: displayName, origin: site } = lease
     checkLazyResult(value, { displayName, callback, lazyResults: settings.lazyResults, site })
   } catch (error) {
-    failed?.()
+    onFailure?.()
     await lease.release()
     // `close()` may run between the grant and the callback.
     throw !entered && lease.lossReason === 'closed' ? new ClosedError(lease.lock) : error
@@ -75,7 +75,7 @@ interface UsingArguments<C> {
 }
 
 /** Parses the arguments of `using`: `([options], callback)`. @throws TypeError */
-export function parseUsingArguments<C extends (...given: never[]) => unknown>(
+export function parseUsingArguments<C extends (...args: never[]) => unknown>(
   first: AcquireOptions | C,
   second: C | undefined,
 ): UsingArguments<C> {

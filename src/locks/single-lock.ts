@@ -77,10 +77,10 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
       wouldReenter: () => findReenterableLease(runtime, { target, nesting }) !== undefined,
       blockingLease: () => findBlockingLease(runtime, { target, nesting }),
       findOwnLease: (lease) => findMemberLease(lease, runtime, target),
-      acquire: async (options, part) => {
-        const from = runtime.scope.current
-        const wanted = { target, nesting, options, reentrant, backoff, subCall: part, callerPath: from }
-        return acquire<HeldLease | Busy>(runtime, wanted, identity)
+      acquire: async (options, subCall) => {
+        const callerPath = runtime.scope.current
+        const request = { target, nesting, options, reentrant, backoff, subCall, callerPath }
+        return acquire<HeldLease | Busy>(runtime, request, identity)
       },
     }
   }
@@ -115,9 +115,9 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
 
   async holdCount(owner?: string): Promise<number> {
     if (owner !== undefined) checkOwner(owner)
-    const seen = await inspectHolders(this.#runtime, this.#target)
-    if (seen === undefined) return 0
-    return owner === undefined ? Math.max(...seen.holders.values()) : (seen.holders.get(owner) ?? 0)
+    const snapshot = await inspectHolders(this.#runtime, this.#target)
+    if (snapshot === undefined) return 0
+    return owner === undefined ? Math.max(...snapshot.holders.values()) : (snapshot.holders.get(owner) ?? 0)
   }
 
   async holder(): Promise<Holder | undefined> {
@@ -125,9 +125,9 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
   }
 
   async remainingTime(): Promise<number> {
-    const seen = await inspectHolders(this.#runtime, this.#target)
-    if (seen === undefined) return 0
-    return seen.ttlMs < 0 ? Infinity : seen.ttlMs
+    const snapshot = await inspectHolders(this.#runtime, this.#target)
+    if (snapshot === undefined) return 0
+    return snapshot.ttlMs < 0 ? Infinity : snapshot.ttlMs
   }
 
   forceRelease(): Promise<boolean> {
@@ -151,11 +151,11 @@ export class SingleLock<L extends Lease> extends BaseLock<L, HeldLease> implemen
 
   /** Builds the request for `acquire` and `tryAcquire`, whose caller releases the lease manually. */
   #manualRequest(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {
-    const wanted = this.#request(options, trying)
+    const request = this.#request(options, trying)
     // Record the read, so that further reads in this async call tree can pass waiting writers.
     return typeOf(this.#target).isReadLock === true
-      ? { ...wanted, readStep: this.#runtime.scope.trackRead(this.#target) }
-      : wanted
+      ? { ...request, readStep: this.#runtime.scope.trackRead(this.#target) }
+      : request
   }
 
   #request(options: AcquireOptions | undefined, trying: boolean): AcquireRequest {

@@ -31,12 +31,9 @@ const INAPPLICABLE_OPTIONS: Readonly<
 }
 
 /** Rejects options that would have no effect on this kind of store. @throws TypeError */
-export function rejectInapplicableOptions(
-  { explicitKeys: given }: ResolvedHoldfastOptions,
-  store: StoreKind,
-): void {
+export function rejectInapplicableOptions({ explicitKeys }: ResolvedHoldfastOptions, store: StoreKind): void {
   for (const { keys, reason } of INAPPLICABLE_OPTIONS[store]) {
-    const inapplicable = keys.find((key) => given.has(key))
+    const inapplicable = keys.find((key) => explicitKeys.has(key))
     if (inapplicable !== undefined) throw new TypeError(`${inapplicable} ${reason}`)
   }
 }

@@ -27,39 +27,39 @@ export abstract class BaseSemaphore<H extends RunnableLease, O extends WaitOptio
   }
 
   /** Acquires the permits. With `trying`, `waitTime` defaults to 0. */
-  protected abstract take(wanted: PermitArguments<O>, trying: boolean): Promise<H | TooFewPermits>
+  protected abstract take(request: PermitArguments<O>, trying: boolean): Promise<H | TooFewPermits>
   /** Describes the shortage of permits for a timeout message. The text follows the semaphore's name. */
   protected abstract describeShortage(permits: number, found: TooFewPermits): string
 
-  async acquire(...given: readonly unknown[]): Promise<H> {
-    return this.#acquire(parsePermitArguments<O>(given))
+  async acquire(...args: readonly unknown[]): Promise<H> {
+    return this.#acquire(parsePermitArguments<O>(args))
   }
 
-  async tryAcquire(...given: readonly unknown[]): Promise<H | null> {
-    const result = await this.take(parsePermitArguments<O>(given), true)
+  async tryAcquire(...args: readonly unknown[]): Promise<H | null> {
+    const result = await this.take(parsePermitArguments<O>(args), true)
     return result instanceof TooFewPermits ? null : result
   }
 
-  async using<T>(...given: readonly unknown[]): Promise<T> {
-    const work = parsePermitUsingArguments<(held: H) => T | PromiseLike<T>, O>(given)
-    const held = await this.#acquire(work)
+  async using<T>(...args: readonly unknown[]): Promise<T> {
+    const request = parsePermitUsingArguments<(held: H) => T | PromiseLike<T>, O>(args)
+    const held = await this.#acquire(request)
     // The `await` keeps the caller in the async stack trace of the callback.
-    return await runWithLease(held, held, { callback: work.callback, settings: this.#settings })
+    return await runWithLease(held, held, { callback: request.callback, settings: this.#settings })
   }
 
-  async tryUsing<T>(...given: readonly unknown[]): Promise<TryUsingResult<T>> {
-    const work = parsePermitUsingArguments<(held: H) => T | PromiseLike<T>, O>(given)
-    const held = await this.take(work, true)
+  async tryUsing<T>(...args: readonly unknown[]): Promise<TryUsingResult<T>> {
+    const request = parsePermitUsingArguments<(held: H) => T | PromiseLike<T>, O>(args)
+    const held = await this.take(request, true)
     if (held instanceof TooFewPermits) return { acquired: false }
-    const value = await runWithLease(held, held, { callback: work.callback, settings: this.#settings })
+    const value = await runWithLease(held, held, { callback: request.callback, settings: this.#settings })
     return { acquired: true, value }
   }
 
-  async #acquire(wanted: PermitArguments<O>): Promise<H> {
-    const waitMs = waitTimeOf(wanted.options, this.#settings)
-    const result = await this.take(wanted, false)
+  async #acquire(request: PermitArguments<O>): Promise<H> {
+    const waitMs = waitTimeOf(request.options, this.#settings)
+    const result = await this.take(request, false)
     if (!(result instanceof TooFewPermits)) return result
-    const what = `Semaphore '${this.name}' ${this.describeShortage(wanted.permits, result)}`
-    throw new WaitTimeoutError(this.name, waitMs, what)
+    const problem = `Semaphore '${this.name}' ${this.describeShortage(request.permits, result)}`
+    throw new WaitTimeoutError(this.name, waitMs, problem)
   }
 }

@@ -102,20 +102,24 @@ export class CountDownLatchImpl implements CountDownLatch {
   }
 
   async trySetCount(count: number, options?: TrySetOptions): Promise<boolean> {
-    const whole = checkInteger(count, 'count', 0)
+    const checkedCount = checkInteger(count, 'count', 0)
     const ttlMs = resolveTtlMs('trySetCount', options)
-    const on = newRequest(this.#runtime, this.#subject)
-    const { outcome } = await this.#change(on, (delivery, terms) =>
-      this.#runtime.commands.send({ op: 'latch.set', ...on, count: whole, ttlMs }, delivery, terms),
+    const identity = newRequest(this.#runtime, this.#subject)
+    const { outcome } = await this.#change(identity, (delivery, sendOptions) =>
+      this.#runtime.commands.send(
+        { op: 'latch.set', ...identity, count: checkedCount, ttlMs },
+        delivery,
+        sendOptions,
+      ),
     )
     this.#reportIfUnpublished(outcome)
     return outcome !== 'kept'
   }
 
   async countDown(): Promise<number> {
-    const on = newRequest(this.#runtime, this.#subject)
-    const reply = await this.#change(on, (delivery, terms) =>
-      this.#runtime.commands.send({ op: 'latch.countDown', ...on }, delivery, terms),
+    const identity = newRequest(this.#runtime, this.#subject)
+    const reply = await this.#change(identity, (delivery, sendOptions) =>
+      this.#runtime.commands.send({ op: 'latch.countDown', ...identity }, delivery, sendOptions),
     )
     this.#reportIfUnpublished(reply.outcome)
     return reply.outcome === 'counted' ? reply.left : 0
@@ -124,8 +128,8 @@ export class CountDownLatchImpl implements CountDownLatch {
   async getCount(): Promise<number> {
     const { commands } = this.#runtime
     const { name } = this.#subject
-    const reply = await queryTarget(this.#runtime, this.#subject, (delivery, terms) =>
-      commands.send({ op: 'latch.inspect', name }, delivery, terms),
+    const reply = await queryTarget(this.#runtime, this.#subject, (delivery, sendOptions) =>
+      commands.send({ op: 'latch.inspect', name }, delivery, sendOptions),
     )
     return reply.outcome === 'counted' ? Math.max(reply.count, 0) : 0
   }
@@ -143,9 +147,9 @@ export class CountDownLatchImpl implements CountDownLatch {
   }
 
   async delete(): Promise<boolean> {
-    const on = newRequest(this.#runtime, this.#subject)
-    const { outcome } = await this.#change(on, (delivery, terms) =>
-      this.#runtime.commands.send({ op: 'latch.delete', ...on }, delivery, terms),
+    const identity = newRequest(this.#runtime, this.#subject)
+    const { outcome } = await this.#change(identity, (delivery, sendOptions) =>
+      this.#runtime.commands.send({ op: 'latch.delete', ...identity }, delivery, sendOptions),
     )
     this.#reportIfUnpublished(outcome)
     return outcome !== 'missing'
@@ -174,19 +178,20 @@ export class CountDownLatchImpl implements CountDownLatch {
     const { name } = this.#subject
     return runtime.sharedQueue(`latch ${name}`, (onEmpty) => {
       const topic = { family: 'latch', name } as const
-      const read: ReadCount = (delivery, terms) =>
-        runtime.commands.send({ op: 'latch.inspect', name }, delivery, terms)
+      const read: ReadCount = (delivery, sendOptions) =>
+        runtime.commands.send({ op: 'latch.inspect', name }, delivery, sendOptions)
       return new LatchQueue(runtime, { subject: this.#subject, topic, readCount: read, onEmpty })
     })
   }
 
   #change<R extends { readonly outcome: string }>(
-    on: RequestIdentity,
+    identity: RequestIdentity,
     send: Send<R>,
   ): Promise<Exclude<R, { readonly outcome: 'foreign' | 'dead' }>> {
     return requestChange(this.#runtime, this.#subject, {
       send,
-      undo: (delivery, terms) => this.#runtime.commands.send({ op: 'latch.cancel', ...on }, delivery, terms),
+      undo: (delivery, sendOptions) =>
+        this.#runtime.commands.send({ op: 'latch.cancel', ...identity }, delivery, sendOptions),
     })
   }
 

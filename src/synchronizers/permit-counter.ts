@@ -11,7 +11,7 @@ export function deleteCounter(
 ): Promise<Exclude<SemaphoreDeleteReply, { readonly outcome: 'foreign' | 'dead' }>> {
   const operation = { op: 'semaphore.delete', ...newRequest(runtime, subject) } as const
   return requestChange(runtime, subject, {
-    send: (delivery, terms) => runtime.commands.send(operation, delivery, terms),
+    send: (delivery, sendOptions) => runtime.commands.send(operation, delivery, sendOptions),
     undo: releaseCommand(runtime, { subject, request: operation.request, permits: 0 }),
   })
 }

@@ -261,19 +261,19 @@ export class PermitSemaphoreImpl
   }
 
   async tryRelease(ids: readonly string[]): Promise<number> {
-    return (await this.#sendRelease(checkPermitIds(ids), false)).number
+    return (await this.#sendRelease(checkPermitIds(ids), false)).released
   }
 
   async updateLeaseTime(id: string, ms: number): Promise<boolean> {
     const leaseMs = checkExtendMs(ms)
     const permit = checkPermitId(id)
-    const holders = new LocalPermitLeases(this.#runtime, this.#target, [permit])
-    holders.shorten(leaseMs)
-    const { outcome } = await holders.serially(() =>
+    const leases = new LocalPermitLeases(this.#runtime, this.#target, [permit])
+    leases.shorten(leaseMs)
+    const { outcome } = await leases.serially(() =>
       this.#change({ op: 'permits.update', ...this.#newRequest(), id: permit, leaseMs }),
     )
-    if (outcome === 'updated') holders.recordNewTtl(leaseMs)
-    else holders.markLost()
+    if (outcome === 'updated') leases.recordNewTtl(leaseMs)
+    else leases.markLost()
     return outcome === 'updated'
   }
 
@@ -299,23 +299,23 @@ export class PermitSemaphoreImpl
   }
 
   async trySet(permits: number): Promise<boolean> {
-    const number = checkInteger(permits, 'permits', 0)
-    const reply = await this.#change({ op: 'permits.try-set', ...this.#newRequest(), permits: number })
+    const count = checkInteger(permits, 'permits', 0)
+    const reply = await this.#change({ op: 'permits.try-set', ...this.#newRequest(), permits: count })
     return this.#reportIfUnpublished(reply).outcome !== 'exists'
   }
 
   async set(permits: number): Promise<void> {
-    const number = checkInteger(permits, 'permits', 0)
+    const count = checkInteger(permits, 'permits', 0)
     this.#reportIfUnpublished(
-      await this.#change({ op: 'permits.set', ...this.#newRequest(), permits: number }),
+      await this.#change({ op: 'permits.set', ...this.#newRequest(), permits: count }),
     )
   }
 
   async add(permits: number): Promise<void> {
     if (permits === 0) throw new RangeError('permits must be a whole number other than 0, but is 0')
     const { total } = this.#target
-    const number = checkInteger(permits, 'permits', Number.MIN_SAFE_INTEGER)
-    const reply = await this.#change({ op: 'permits.add', ...this.#newRequest(), permits: number, total })
+    const count = checkInteger(permits, 'permits', Number.MIN_SAFE_INTEGER)
+    const reply = await this.#change({ op: 'permits.add', ...this.#newRequest(), permits: count, total })
     const { outcome } = this.#reportIfUnpublished(reply)
     if (outcome === 'overflow')
       throw new RangeError(
@@ -334,10 +334,10 @@ export class PermitSemaphoreImpl
   }
 
   protected override take(
-    wanted: LeasedPermitArguments,
+    args: LeasedPermitArguments,
     trying: boolean,
   ): Promise<HeldPermitLease | TooFewPermits> {
-    const { permits, options } = checkPermitArguments(wanted)
+    const { permits, options } = checkPermitArguments(args)
     const request = {
       target: this.#target,
       options: resolveAcquireOptions(options, this.#runtime.settings, trying),
@@ -351,30 +351,30 @@ export class PermitSemaphoreImpl
   }
 
   async #releaseAllOrThrow(ids: readonly string[]): Promise<void> {
-    const { number, once } = await this.#sendRelease(ids, true)
+    const { released, once } = await this.#sendRelease(ids, true)
     // If the command was resent, an earlier copy may have released the permits.
-    if (number === 0 && once) throw new NotHeldError(this.name, notHeldMessage(ids, this.name))
+    if (released === 0 && once) throw new NotHeldError(this.name, notHeldMessage(ids, this.name))
   }
 
   async #sendRelease(
     ids: readonly string[],
     all: boolean,
-  ): Promise<{ readonly number: number; readonly once: boolean }> {
-    const holders = new LocalPermitLeases(this.#runtime, this.#target, ids)
+  ): Promise<{ readonly released: number; readonly once: boolean }> {
+    const leases = new LocalPermitLeases(this.#runtime, this.#target, ids)
     const deliveries: Delivery[] = []
-    holders.markInDoubt()
+    leases.markInDoubt()
     try {
-      const reply = await queryTarget(this.#runtime, this.#subject, (delivery, terms) => {
+      const reply = await queryTarget(this.#runtime, this.#subject, (delivery, sendOptions) => {
         deliveries.push(delivery)
         const operation = { op: 'permits.releaseByIds', name: this.#target.name, ids, all } as const
-        return this.#runtime.commands.send(operation, delivery, terms)
+        return this.#runtime.commands.send(operation, delivery, sendOptions)
       })
       const none = this.#reportIfUnpublished(reply).outcome === 'none'
       // If an all-or-none release of several permits was refused, some may still be held.
-      if (!none || !all || ids.length === 1) holders.markLost()
-      return { number: reply.outcome === 'none' ? 0 : reply.number, once: sentOnce(deliveries) }
+      if (!none || !all || ids.length === 1) leases.markLost()
+      return { released: reply.outcome === 'none' ? 0 : reply.number, once: sentOnce(deliveries) }
     } finally {
-      holders.recheck()
+      leases.recheck()
     }
   }
 
@@ -385,8 +385,8 @@ export class PermitSemaphoreImpl
   #query<O extends PermitQuery>(
     operation: O,
   ): Promise<Exclude<ReplyOf<O>, { readonly outcome: 'foreign' | 'dead' }>> {
-    return queryTarget(this.#runtime, this.#subject, (delivery, terms) =>
-      this.#runtime.commands.send(operation, delivery, terms),
+    return queryTarget(this.#runtime, this.#subject, (delivery, sendOptions) =>
+      this.#runtime.commands.send(operation, delivery, sendOptions),
     )
   }
 
@@ -398,7 +398,7 @@ export class PermitSemaphoreImpl
   ): Promise<Exclude<ReplyOf<C>, { readonly outcome: 'foreign' | 'dead' }>> {
     const { request } = operation
     return requestChange(this.#runtime, this.#subject, {
-      send: (delivery, terms) => this.#runtime.commands.send(operation, delivery, terms),
+      send: (delivery, sendOptions) => this.#runtime.commands.send(operation, delivery, sendOptions),
       undo: releaseCommand(this.#runtime, { subject: this.#subject, request, permits: 0 }),
     })
   }

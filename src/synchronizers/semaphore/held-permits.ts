@@ -67,13 +67,13 @@ export class HeldPermits implements SemaphoreGrant, UnleasedPermits, RunnableLea
   readonly origin: CallSite | string
   #release: Promise<GiveBackOutcome> | undefined
 
-  constructor(runtime: LockRuntime, taken: AcquiredPermits) {
-    this.permits = taken.permits
-    this.request = taken.request
+  constructor(runtime: LockRuntime, acquired: AcquiredPermits) {
+    this.permits = acquired.permits
+    this.request = acquired.request
     this.#runtime = runtime
-    this.#acquired = taken
+    this.#acquired = acquired
     this.grantedAtMs = runtime.clock.now()
-    this.origin = taken.origin ?? SITE_NOT_CAPTURED
+    this.origin = acquired.origin ?? SITE_NOT_CAPTURED
     runtime.openPermits.add(this)
   }
 
@@ -168,8 +168,12 @@ export function releaseCommand(
   { commands }: LockRuntime,
   { subject: { name }, request, permits }: AcquiredPermits,
 ): Send<SemaphoreEndReply> {
-  return (delivery, terms) =>
-    commands.send({ op: 'semaphore.end', name, request, permits, requestMs: REQUEST_TTL_MS }, delivery, terms)
+  return (delivery, sendOptions) =>
+    commands.send(
+      { op: 'semaphore.end', name, request, permits, requestMs: REQUEST_TTL_MS },
+      delivery,
+      sendOptions,
+    )
 }
 
 function releaseOutcome(displayName: string, { outcome }: SemaphoreEndReply): GiveBackOutcome {

@@ -215,9 +215,9 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
 
   async drain(): Promise<number> {
     const initial = this.#initial ?? 0
-    const on = newRequest(this.#runtime, this.#subject)
-    const { permits } = await this.#change(on, (delivery, terms) =>
-      this.#runtime.commands.send({ op: 'semaphore.drain', ...on, initial }, delivery, terms),
+    const identity = newRequest(this.#runtime, this.#subject)
+    const { permits } = await this.#change(identity, (delivery, sendOptions) =>
+      this.#runtime.commands.send({ op: 'semaphore.drain', ...identity, initial }, delivery, sendOptions),
     )
     return permits
   }
@@ -225,8 +225,8 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
   async available(): Promise<number> {
     const { commands } = this.#runtime
     const { name } = this.#subject
-    const reply = await queryTarget(this.#runtime, this.#subject, (delivery, terms) =>
-      commands.send({ op: 'semaphore.inspect', name }, delivery, terms),
+    const reply = await queryTarget(this.#runtime, this.#subject, (delivery, sendOptions) =>
+      commands.send({ op: 'semaphore.inspect', name }, delivery, sendOptions),
     )
     return reply.outcome === 'counted' ? reply.count : (this.#initial ?? 0)
   }
@@ -234,9 +234,13 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
   async trySet(permits: number, options?: TrySetOptions): Promise<boolean> {
     const count = checkInteger(permits, 'permits', 0)
     const ttlMs = resolveTtlMs('trySet', options)
-    const on = newRequest(this.#runtime, this.#subject)
-    const { outcome } = await this.#change(on, (delivery, terms) =>
-      this.#runtime.commands.send({ op: 'semaphore.set', ...on, permits: count, ttlMs }, delivery, terms),
+    const identity = newRequest(this.#runtime, this.#subject)
+    const { outcome } = await this.#change(identity, (delivery, sendOptions) =>
+      this.#runtime.commands.send(
+        { op: 'semaphore.set', ...identity, permits: count, ttlMs },
+        delivery,
+        sendOptions,
+      ),
     )
     this.#reportIfUnpublished(outcome)
     return outcome !== 'kept'
@@ -282,9 +286,13 @@ export class SemaphoreImpl extends BaseSemaphore<HeldPermits, WaitOptions> imple
    * at `initial`, or stays missing if `initial` is -1.
    */
   async #add(permits: number, initial: number): Promise<boolean> {
-    const on = newRequest(this.#runtime, this.#subject)
-    const { outcome } = await this.#change(on, (delivery, terms) =>
-      this.#runtime.commands.send({ op: 'semaphore.add', ...on, permits, initial }, delivery, terms),
+    const identity = newRequest(this.#runtime, this.#subject)
+    const { outcome } = await this.#change(identity, (delivery, sendOptions) =>
+      this.#runtime.commands.send(
+        { op: 'semaphore.add', ...identity, permits, initial },
+        delivery,
+        sendOptions,
+      ),
     )
     this.#reportIfUnpublished(outcome)
     if (outcome === 'overflow')
