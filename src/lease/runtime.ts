@@ -28,10 +28,12 @@ import { Scope } from './hold/scope.js'
 import type { Hold } from './hold/hold.js'
 import { Watchdog } from './hold/watchdog.js'
 
-/** The extra time that work gets to finish after the end of the drain has revoked its lease. */
+/**
+ * How long `close` waits for callbacks to finish after the drain period has ended and aborted their leases.
+ */
 const ABORTED_WORK_GRACE_MS = 1_000
 
-/** What all locks of one `Holdfast` share. */
+/** The state and services that all locks of one `Holdfast` share, and their shutdown sequence. */
 export class Runtime implements LockRuntime {
   readonly settings: ResolvedHoldfastOptions
   readonly clock: Clock
@@ -55,7 +57,7 @@ export class Runtime implements LockRuntime {
   readonly #sharedQueues = new Map<string, object>()
   readonly #closeCallbacks = new Set<() => Promise<void>>()
   #pendingReleases = 0
-  /** Called when a call or a release is over. */
+  /** Re-evaluates the condition that `close` is waiting for. Called when a call or a release ends. */
   #checkCondition: (() => void) | undefined
   readonly #entropy = new Uint32Array(1_024)
   #entropyOffset = 0
@@ -87,7 +89,7 @@ export class Runtime implements LockRuntime {
         identity === undefined
           ? undefined
           : { ...identity, client: this.clientId, since: Math.round(clock.wall()) },
-      // The card is refreshed at most once a second, so its TTL must be well above that.
+      // The presence record is refreshed at most once a second, so its TTL must be well above that.
       ttlMs: Math.max(settings.lockWatchdogTimeout, 5_000),
       calls: () => this.#calls.all(),
       holds: () => this.watchdog.holds(),
@@ -95,7 +97,7 @@ export class Runtime implements LockRuntime {
     this.holderInfoCache = new HolderInfoCache(this.commands)
     this.#drain = new Drain(clock)
     registerRuntime(this)
-    // Any number of running tasks may listen, which is no leak.
+    // Any number of running tasks may listen, so disable Node's listener leak warning.
     setMaxListeners(0, this.#closeRequested.signal)
   }
 
@@ -125,55 +127,55 @@ export class Runtime implements LockRuntime {
    * Returns the queue that this process's callers share for one object. The queue is created on first use and
    * dropped when it calls `onEmpty`.
    */
-  sharedQueue<T extends object>(key: string, make: (onEmpty: () => void) => T): T {
+  sharedQueue<T extends object>(key: string, create: (onEmpty: () => void) => T): T {
     const existing = this.#sharedQueues.get(key)
     // The cast is safe, because each key is used by only one class.
     if (existing !== undefined) return existing as T
-    const made = make(() => this.#sharedQueues.delete(key))
-    this.#sharedQueues.set(key, made)
-    return made
+    const created = create(() => this.#sharedQueues.delete(key))
+    this.#sharedQueues.set(key, created)
+    return created
   }
 
   /**
    * Registers a callback that runs when closing begins; the drain waits for its promise. Returns a function
    * that unregisters it.
    */
-  onClosing(closer: () => Promise<void>): () => void {
-    this.#closeCallbacks.add(closer)
-    return () => this.#closeCallbacks.delete(closer)
+  onClosing(callback: () => Promise<void>): () => void {
+    this.#closeCallbacks.add(callback)
+    return () => this.#closeCallbacks.delete(callback)
   }
 
   /**
-   * Registers something that may have to be undone later. Closing waits until the returned function is
-   * called, and runs `undo` itself if the drain ends first.
+   * Registers an action that may have to be undone. `close` waits until the returned function is called, and
+   * runs `undo` itself if the drain period ends first.
    */
   delayClose(undo: () => void): () => void {
     return this.#drain.registerUndo(undo)
   }
 
   /**
-   * The local caller to hand the lock to after the hold's last lease. Undefined if none is waiting, or if it
-   * is the turn of other processes.
+   * Returns the local waiter that gets the lock when the hold's last lease ends. Undefined if there is none,
+   * or if other processes must go first.
    */
   nextCaller(hold: Hold): NextCaller | undefined {
     return nextCallerOf(this, hold)
   }
 
-  /** Registers a call, so that closing can end it. */
+  /** Registers a call, so that `close` can interrupt it. */
   begin(call: Call): void {
     this.#calls.add(call)
-    // On a network engine the card is sent after the call's first command, which nothing may delay.
+    // A network engine sends the presence record later, so that it cannot delay the call's first command.
     if (!this.presence.started) this.presence.begin()
   }
 
-  /** Forgets a call. */
+  /** Unregisters a call and marks it as ended. */
   finish(call: Call): void {
     this.#calls.remove(call)
     call.end()
     this.#checkCondition?.()
   }
 
-  /** A release begins; `close` waits for it. */
+  /** Marks the start of a release, which `close` waits for. */
   beginRelease(): void {
     this.#pendingReleases += 1
   }
@@ -187,12 +189,12 @@ export class Runtime implements LockRuntime {
     if (this.closed && this.#pendingReleases === 0) void this.commands.engine.close()
   }
 
-  /** All calls that are under way, oldest first. */
+  /** Returns all calls in progress, oldest first. */
   calls(): readonly Call[] {
     return this.#calls.all()
   }
 
-  /** Counts the internal state. Every number is 0 when idle. */
+  /** Returns the counters behind `Holdfast.stats`. All are 0 when the instance is idle. */
   stats(): { held: number; waiting: number; contests: number; pending: number; compensating: number } {
     return {
       held: this.watchdog.size + this.openPermits.size,
@@ -203,7 +205,7 @@ export class Runtime implements LockRuntime {
     }
   }
 
-  /** Ends everything, see `Holdfast.close`. */
+  /** Implements `Holdfast.close`: drains running work, releases what is held and closes the engine. */
   async close(drainMs?: number): Promise<void> {
     this.#drain.endIn(drainMs)
     if (!this.closing) {
@@ -218,7 +220,7 @@ export class Runtime implements LockRuntime {
   async #close(): Promise<void> {
     for (const call of this.#calls.all())
       if (!call.nested) call.fire(new ClosedError(call.displayName, !call.waitsIndefinitely))
-    const callbacksDone = Promise.all([...this.#closeCallbacks].map((closer) => closer()))
+    const callbacksDone = Promise.all([...this.#closeCallbacks].map((callback) => callback()))
     if (!this.#drain.expired) {
       const cancelWarning = warnIfCloseBlocks(this)
       await this.#drain.waitFor(
@@ -228,7 +230,7 @@ export class Runtime implements LockRuntime {
     }
     this.#drain.undoAll()
     const holds = this.watchdog.holds()
-    const observedLeases = holds.flatMap(leasesOf).filter(({ observed: heeded }) => heeded)
+    const observedLeases = holds.flatMap(leasesOf).filter(({ observed }) => observed)
     await Promise.all([...holds.map((hold) => this.#evict(hold)), this.openPermits.evict()])
     await this.#waitForAbortedWork(observedLeases)
     await this.#waitAtMost(this.settings.commandTimeout, this.#waitUntilIdle())
@@ -259,7 +261,7 @@ export class Runtime implements LockRuntime {
     )
   }
 
-  /** Resolves when no release is under way and no call is left that may have something to undo. */
+  /** Resolves when no release is in progress and no call remains that may have something to undo. */
   #waitUntilIdle(): Promise<void> {
     return this.#waitUntil(() => this.#pendingReleases === 0 && this.#calls.first === undefined)
   }
@@ -275,8 +277,8 @@ export class Runtime implements LockRuntime {
   }
 
   /**
-   * Marks the hold as lost and releases it. If work is still running under it, the key stays until that work
-   * ends or the TTL runs out, so that nobody else enters meanwhile.
+   * Marks the hold as lost and releases it. If a callback is still running, the lock stays taken until the
+   * callback ends or the TTL expires, so that no other holder can enter meanwhile.
    */
   async #evict(hold: Hold): Promise<void> {
     const leases = leasesOf(hold)

@@ -84,25 +84,25 @@ const objects: readonly (readonly [string, Call, Call, RegExp])[] = [
     'multi-lock',
     (h) => h.multiLock([h.lock('g'), h.lock('h')]).using(forEver),
     (h) => h.multiLock([h.lock('g'), h.lock('h'), h.lock('free')]).acquire(),
-    /lock 'g \+ h \+ free' .*: it waits for 'g', which is held by \S+:\d+, .*\(TTL \d+ ms\); for 'h', which is held by \S+:\d+, .*\(TTL \d+ ms\)\. /,
+    /lock 'g \+ h \+ free' .*: it needs 'g', which is held by \S+:\d+, .*\(TTL \d+ ms\); and 'h', which is held by \S+:\d+, .*\(TTL \d+ ms\)\. /,
   ],
   [
     'red lock',
     (h) => h.redLock('i', [h]).using(forEver),
     (h) => h.redLock('i', [h]).acquire(),
-    /lock 'i' .*: it waits for 'i', which is held by \S+:\d+, .*\(TTL \d+ ms\)\. /,
+    /lock 'i' .*: it needs 'i', which is held by \S+:\d+, .*\(TTL \d+ ms\)\. /,
   ],
   [
     'permit semaphore',
     (h) => h.permitSemaphore('j', { permits: 1 }).using(forEver),
     (h) => h.permitSemaphore('j').acquire(),
-    /semaphore 'j' .* it has 0 permits left, 1 are out \(holdfast.locks\(\) names the holders\), and 1 is wanted/,
+    /semaphore 'j' .* it has 0 permits available and 1 acquired \(holdfast.locks\(\) lists the holders\), and the call needs 1/,
   ],
   [
     'semaphore',
     (h) => h.semaphore('k', { permits: 3 }).using(forEver),
     (h) => h.semaphore('k').acquire(3),
-    /semaphore 'k' .* it has 2 permits left, and 3 are wanted/,
+    /semaphore 'k' .* it has 2 permits available, and the call needs 3/,
   ],
   [
     'latch',
@@ -148,7 +148,9 @@ describe('a call that has waited for 30 s', () => {
     await clock.advance(32_000)
     const told = warnings.filter(({ code }) => code === 'HOLDFAST_LONG_WAIT')
     expect(told).toHaveLength(1)
-    expect(told[0]?.message).toContain("The call runs under 'first'. If whoever has 'second' waits for that")
+    expect(told[0]?.message).toContain(
+      "The caller holds 'first'. If the holder of 'second' is waiting for that",
+    )
   })
 
   it('names the place where this process took the lock', async () => {
@@ -172,7 +174,7 @@ describe('a call that has waited for 30 s', () => {
     for (let i = 0; i < 50; i++) watched(waiter.lock('crowd').acquire())
     await clock.advance(100_000)
     expect(warnings).toHaveLength(1)
-    expect(warnings[0]?.message).toContain('(50 calls of this process)')
+    expect(warnings[0]?.message).toContain('(50 calls in this process)')
   })
 
   it('waits for as long as the option longWait says, and 0 is never', async () => {
@@ -234,8 +236,8 @@ describe('calls that wait for themselves', () => {
     expect([one.settled, other.settled]).toEqual([false, false])
     expect(warnings).toMatchObject([{ code: 'HOLDFAST_SELF_WAIT' }])
     const message = warnings[0]?.message ?? ''
-    expect(message).toMatch(/'stock' at .* under 'order'/)
-    expect(message).toMatch(/'order' at .* under 'stock'/)
+    expect(message).toMatch(/'stock' at .* while holding 'order'/)
+    expect(message).toMatch(/'order' at .* while holding 'stock'/)
     expect(new Set(message.match(PLACE)).size).toBe(2)
     expect(diagnoses).toContainEqual(expect.objectContaining({ kind: 'self-wait', message }))
     await clock.advance(60_000)
@@ -267,7 +269,7 @@ describe('calls that wait for themselves', () => {
     nest(z, x)
     await clock.advance(5_000)
     expect(warnings).toMatchObject([{ code: 'HOLDFAST_SELF_WAIT' }])
-    expect(warnings[0]?.message.match(/ under '/g)).toHaveLength(3)
+    expect(warnings[0]?.message.match(/ while holding '/g)).toHaveLength(3)
   })
 
   it('multiLock.acquire() twice', async () => {

@@ -45,7 +45,7 @@ it.each(locks)('%s: a lease that runs out names the time that it had', async (_n
   await clock.advance(100)
   expect(warnings.map(({ message }) => message)).toContainEqual(
     expect.stringMatching(
-      /was lost \(expired after its 30 ms\) and nobody looked.*It was taken at .*loss-words\.test\.ts:\d+/,
+      /was lost \(expired after its 30 ms\), and its holder never checked.*It was acquired at .*loss-words\.test\.ts:\d+/,
     ),
   )
   await holdfast.close({ drain: 0 })

@@ -1,4 +1,4 @@
-/** The events that a call publishes on the diagnostics channels. A part is reported through its parent. */
+/** Publishes the events of a call on the diagnostics channels. A sub-call is reported through its parent. */
 import { diagnose, events, serialisable, type WakeupEvent } from '../../diagnostics.js'
 import type { CallRuntime } from './call-runtime.js'
 import type { Call } from './call.js'
@@ -24,14 +24,14 @@ export function beginWait(
 ): void {
   runtime.waitMonitor.begin()
   const rootCall = call.parent ?? call
-  // A check shared by all waiters may be answered after this call has ended.
+  // The reply to a poll that all waiters share may arrive after this call has ended.
   if (!events.wait.hasSubscribers || !rootCall.takeWaitEvent()) return
   const { displayName: lock, type } = rootCall
   const event = { lock, holder: seen?.holder, holderTtl: seen?.ttlMs, type, engine: engineName(runtime) }
   events.wait.publish({ ...event, call: rootCall.handle })
 }
 
-/** Publishes the `wakeup` event: a call is about to retry, or a queue on behalf of all its calls. */
+/** Publishes the `wakeup` event when a call is about to retry, or a queue retries on behalf of its calls. */
 export function publishWakeup(
   runtime: Pick<CallRuntime, 'commands'>,
   woken: Call | Pick<Call, 'displayName' | 'type'>,
@@ -84,7 +84,11 @@ export function publishFailure(runtime: CallRuntime, call: Call, error: unknown)
 /** Reports a diagnostic if the server applied an operation but refused to publish its message. */
 export function reportIfUnannounced(displayName: string, change: string, outcome: string): void {
   if (outcome === 'unannounced')
-    diagnose(displayName, outcome, `The server refused to publish ${change}; waiters find out by polling`)
+    diagnose(
+      displayName,
+      outcome,
+      `The server refused to publish ${change}; waiters will detect it by polling`,
+    )
 }
 
 function engineName(runtime: Pick<CallRuntime, 'commands'>): string {

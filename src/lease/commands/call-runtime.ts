@@ -5,7 +5,7 @@ import type { CallSites } from './call-sites.js'
 import type { Call } from './call.js'
 import type { Commands } from './commands.js'
 
-/** What a call needs of the `Holdfast` that it belongs to, whatever it waits for. */
+/** The services of a `Holdfast` that every kind of call uses. */
 export interface CallRuntime {
   readonly settings: ResolvedHoldfastOptions
   readonly clock: Clock
@@ -26,24 +26,24 @@ export interface CallRuntime {
   readonly compensations: {
     /** Runs work in the background. Rejections are ignored, since no caller is left to receive them. */
     background(displayName: string, message: string, work: () => Promise<unknown>): void
-    /** Sends an operation in the background, and retries it for at most `forMs`. */
+    /** Sends an operation in the background, and retries it for at most `retryForMs`. */
     abandon(operation: Operation, retryForMs: number): void
   }
-  /** Creates a unique owner. */
+  /** Creates a unique owner id. */
   newOwner(): string
-  /** Registers a call, so that closing can end it. */
+  /** Registers a call, so that `close` can interrupt it. */
   begin(call: Call): void
-  /** Forgets a call. */
+  /** Unregisters a call and marks it as ended. */
   finish(call: Call): void
-  /** A release begins; `close` waits for it. */
+  /** Marks the start of a release, which `close` waits for. */
   beginRelease(): void
-  /** A release is over. */
+  /** Marks the end of a release. */
   endRelease(): void
   /** Registers a callback that runs when closing begins. Returns a function that unregisters it. */
-  onClosing(closer: () => Promise<void>): () => void
+  onClosing(callback: () => Promise<void>): () => void
   /**
    * Returns the queue that this process's callers share for one object. The queue is created on first use and
    * dropped when it calls `onEmpty`.
    */
-  sharedQueue<T extends object>(key: string, make: (onEmpty: () => void) => T): T
+  sharedQueue<T extends object>(key: string, create: (onEmpty: () => void) => T): T
 }

@@ -1,10 +1,10 @@
-/** A call site, formatted only when it is asked for. */
+/** A location in the user's code. The stack is captured at once, but formatted only on demand. */
 export class CallSite {
   readonly #trace: { readonly stack?: string } = {}
   readonly #libraryFrames: number
 
   /**
-   * Captures the stack. `ours` is the number of library frames to skip if file names cannot identify them.
+   * Captures the stack. `libraryFrames` is the number of frames to skip if file names cannot identify them.
    */
   constructor(libraryFrames: number) {
     this.#libraryFrames = libraryFrames
@@ -15,7 +15,7 @@ export class CallSite {
     Error.stackTraceLimit = limit
   }
 
-  /** The caller's stack frame. */
+  /** Returns the user's stack frame as the stack trace prints it. */
   toString(): string {
     const { stack } = this.#trace
     // A custom `Error.prepareStackTrace` can return any value.
@@ -25,21 +25,21 @@ export class CallSite {
   }
 }
 
-const UNKNOWN_SITE = 'an unknown place'
+const UNKNOWN_SITE = 'an unknown call site'
 
 /** Matches our public methods. Bundlers rename functions and classes, but not methods. */
 const PUBLIC_METHOD =
   /^\s*at (?:async )?[^\s(]+\.(?:acquire|tryAcquire|using|tryUsing|campaign|run|wait|tryWait) /
 
 /**
- * What the paths of all our stack frames begin with, given the file of one. The library is one folder in
- * source form and one file as a package. In a bundle, that file also contains the program.
+ * Returns the path prefix of all library stack frames, given the file of one. The library is one folder in
+ * source form and one file as a package. In a bundle, that file also contains the user's program.
  */
 export function libraryPath(file: string): string {
   return /^.*[\\/]src[\\/](?=.*\.ts$)/.exec(file)?.[0] ?? file
 }
 
-/** The first line of a trace that is not the library's own. */
+/** Returns the first line of a stack trace that is outside the library. */
 function firstUserFrame(lines: readonly string[]): string | undefined {
   const file = /([^\s(]+):\d+:\d+\)?$/.exec(lines[0] ?? '')?.[1]
   if (file === undefined) return undefined
@@ -51,17 +51,15 @@ function firstUserFrame(lines: readonly string[]): string | undefined {
   return userLines.find((line) => !line.includes('(node:')) ?? userLines[0]
 }
 
-/**
- * Captures the call site that awaits the running code. Must be called from under one of our public methods.
- */
+/** Captures the call site that awaits the running code. Must be called from within a public method. */
 export function awaitingSite(): CallSite {
   return new CallSite(AWAITED_FRAMES)
 }
 
 /** Placeholder for a call site that was not captured. */
-export const SITE_NOT_CAPTURED = 'a place that was not noted'
+export const SITE_NOT_CAPTURED = 'an unrecorded call site'
 
-/** An upper bound of our frames between a program's call and `note`, with room to spare. */
+/** An upper bound on the library frames between the user's call and `CallSites.capture`. */
 const MAX_LIBRARY_FRAMES = 10
 /**
  * The frames to skip: `awaitingSite`, its caller, the function that awaited the callback, a Node-internal
@@ -80,16 +78,16 @@ export interface TracedCall {
 }
 
 /**
- * Captures the call sites of acquires. A stack trace costs a good part of an acquire, so captures are
- * rate-limited: a short burst, then one every 10 ms.
+ * Captures the call sites of acquires. A stack trace is a large part of the cost of an acquire, so captures
+ * are rate-limited: a short burst, then one every 10 ms.
  */
 export class CallSites {
   #budget = MAX_BURST
   #refilledAtMs = -Infinity
 
   /**
-   * Captures a call's site, subject to the rate limit unless the call is under a lease of the same lock.
-   * Parts use their parent's call site.
+   * Captures a call's site. The rate limit does not apply inside a lease of the same lock. Sub-calls use
+   * their parent's site.
    */
   capture(call: TracedCall): void {
     if (call.parent !== undefined) return

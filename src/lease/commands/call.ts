@@ -22,17 +22,17 @@ export interface CallOptions {
   readonly signal: AbortSignal | undefined
 }
 
-/** How a call relates to other calls and leases. */
+/** The clock of a call, and its relation to other calls and leases. */
 export interface CallContext {
   readonly clock: Clock
   /** The call re-enters a lease that is held. */
   readonly nested?: boolean | undefined
-  /** The call that this one is a part of. `background`: no caller waits for this one. */
+  /** The parent of a sub-call, or `background` if no caller waits for this call. */
   readonly parent?: Call | 'background' | undefined
 }
 
 /**
- * Base class of every call that may wait. It has a deadline, and can be ended by its signal or by `close`.
+ * The base class of every call that may wait. It has a deadline, and its signal or `close` can interrupt it.
  */
 export abstract class Call<O extends CallOptions = CallOptions> extends Interrupt implements ListNode<Call> {
   previous: Call | undefined = undefined
@@ -41,20 +41,23 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   readonly displayName: string
   readonly options: O
   readonly startedMs: number
-  /** When waiting is over. */
+  /** The monotonic time at which `waitTime` runs out. */
   readonly deadlineMs: number
   /**
-   * The call that this one is a part of, which publishes events and is counted for both. A background call is
+   * The parent of a sub-call. Only the parent publishes events and counts as waiting. A background call is
    * its own parent.
    */
   readonly parent: Call | undefined
-  /** The call re-enters a lease that is held, so closing does not end it while that lease goes on. */
+  /** The call re-enters a held lease, so `close` does not interrupt it. */
   nested: boolean
   /** The call site, if it was captured. */
   site: CallSite | undefined = undefined
   /** The call has ended, with or without success. */
   ended = false
-  /** The wait that the next attempt reports at least, in order to pass its own process's reservation. */
+  /**
+   * The minimum waiting time that the next attempt reports, so that this process's own reservation does not
+   * block it.
+   */
   inheritedWaitMs = 0
   readonly #clock: Clock
   readonly #signal: AbortSignal | undefined
@@ -63,7 +66,7 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   #warned = false
   #selfWaitChecked = false
   #waitEventTaken = false
-  /** Too few replicas had confirmed the last answered attempt. */
+  /** The replica counts of the last attempt that too few replicas confirmed; cleared by the next reply. */
   #shortfall: ReplicaShortfall | undefined = undefined
   /** The latest error with a `cause` since the engine last answered. */
   #lastFailure: EngineError | undefined = undefined
@@ -84,7 +87,8 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
       this.#onAbort = () => {
         this.fire(abortReason(signal))
       }
-      // Programs often share one signal among all calls. That is no leak: each call removes its listener.
+      // Programs often share one signal among all calls. Each call removes its listener, so disable Node's
+      // listener leak warning.
       if (signal instanceof EventTarget) setMaxListeners(0, signal)
       signal.addEventListener('abort', this.#onAbort, { once: true })
     }
@@ -96,7 +100,7 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
   /** The kind of the awaited object, as named in messages. */
   abstract get objectKind(): 'lock' | 'semaphore' | 'latch'
 
-  /** Whether an attempt may have been applied without our knowing, or may still be on its way. */
+  /** Whether an attempt may have been applied without a reply, or may still be in flight. */
   abstract get outcomeUnknown(): boolean
 
   /** Sets {@link Call.inheritedWaitMs}; 0 clears it. */
@@ -109,12 +113,12 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     return (this.#handle ??= { id: ++lastCallId })
   }
 
-  /** Whether the caller runs under a lease of the same lock. Warnings about such a call need its site. */
+  /** Whether the caller is inside a lease of the same lock. Warnings about such a call need its site. */
   get insideLease(): boolean {
     return this.nested
   }
 
-  /** The lease that the call was to re-enter has ended, so it competes like any other call. */
+  /** Makes the call compete like any other, because the lease that it was to re-enter has ended. */
   unnest(): void {
     this.nested = false
   }
@@ -124,7 +128,7 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     this.site = site
   }
 
-  /** Whether to publish the `wait` event now. This is true once at most, and never after the end. */
+  /** Whether to publish the `wait` event. Returns true at most once, and never after the call has ended. */
   takeWaitEvent(): boolean {
     if (this.#waitEventTaken || this.ended) return false
     this.#waitEventTaken = true
@@ -138,7 +142,7 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
 
   /** Describes what blocks the call, as a phrase that follows the object's name in a warning. */
   describeBlocker(runtime: { readonly commands: Commands }): Promise<string> {
-    return Promise.resolve(`has not come (${runtime.commands.engine.name})`)
+    return Promise.resolve(`is not available (${runtime.commands.engine.name})`)
   }
 
   /**
@@ -170,17 +174,17 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     this.#warned = true
   }
 
-  /** Milliseconds since the call. */
+  /** Milliseconds since the call started. */
   get waitedMs(): number {
     return this.#clock.now() - this.startedMs
   }
 
-  /** Milliseconds until waiting is over. */
+  /** Milliseconds until `waitTime` runs out. */
   get remainingMs(): number {
     return this.deadlineMs - this.#clock.now()
   }
 
-  /** Whether waiting is over. */
+  /** Whether `waitTime` has run out. */
   get overdue(): boolean {
     return this.#clock.now() >= this.deadlineMs
   }
@@ -202,7 +206,7 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     return this.fired
   }
 
-  /** The engine has answered an attempt, so earlier trouble is not reported any more. */
+  /** Records that the engine replied to an attempt, so that earlier failures are no longer reported. */
   attemptAnswered(): void {
     this.#shortfall = undefined
     this.#lastFailure = undefined
@@ -217,10 +221,7 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     if (error.cause !== undefined) this.#lastFailure = error
   }
 
-  /**
-   * Turns the error of the last attempt into the one that the caller sees. An abort wins over everything
-   * else.
-   */
+  /** Converts the last attempt's error to the one that the caller sees. An abort reason takes precedence. */
   toCallerError(error: unknown): unknown {
     if (this.fired) return this.reason
     if (!(error instanceof EngineError)) return error
@@ -239,12 +240,12 @@ export abstract class Call<O extends CallOptions = CallOptions> extends Interrup
     )
   }
 
-  /** {@link objectKind} at the beginning of a sentence. */
+  /** {@link objectKind}, capitalized for the start of a message. */
   get noun(): string {
     return this.objectKind.charAt(0).toUpperCase() + this.objectKind.slice(1)
   }
 
-  /** Calls back when the call is over, whatever came of it. */
+  /** Calls `listener` when the call ends, whatever its outcome. */
   onceEnded(listener: () => void): void {
     this.#endListeners ??= []
     this.#endListeners.push(listener)

@@ -24,17 +24,17 @@ export interface CommandOptions {
   readonly deadlineMs: number
   /** Whether waiting for the reply keeps the process alive. */
   readonly keepAlive: boolean
-  /** Ends the waiting early. */
+  /** Ends the wait before the deadline. */
   readonly interrupt?: Interrupt | undefined
 }
 
-/** The terms of a command whose reply is still useful after the caller has stopped waiting. */
+/** The options of a command whose reply is still useful after the caller has stopped waiting. */
 export interface LateReplyOptions<R> extends CommandOptions {
-  /** Gets the answer, if it comes after the command was given up. */
+  /** Receives the reply if it arrives after the command was abandoned. */
   readonly onLate?: ((reply: R) => void) | undefined
 }
 
-/** Sends operations, each with a deadline of our own: the client's settings are not relied on. */
+/** Sends operations to the engine and enforces a deadline on each, whatever the client's own timeouts are. */
 export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
   readonly engine: Engine
   readonly clock: Clock
@@ -74,7 +74,9 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
     return new Command<ReplyOf<O>>(this, delivery, options).settledBy(execution)
   }
 
-  /** Subscribes to releases, and takes turns with other subscribed `Holdfast` instances of this process. */
+  /**
+   * Subscribes to releases, and registers this instance for fair ordering with others in the same process.
+   */
   subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     return registerSibling({ name: topic.name, instance: this }, this.engine.subscribe(topic, listener))
   }
@@ -85,14 +87,14 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
   }
 
   /**
-   * Retries an idempotent operation until it is answered, for at most one command time-out.
+   * Retries an idempotent operation until the engine replies, for at most `commandTimeout`.
    * @throws UnavailableError
    */
   query<O extends Operation>(operation: O, lock: string): Promise<ReplyOf<O>> {
     return this.untilAnswered((delivery, options) => this.send(operation, delivery, options), lock)
   }
 
-  /** Like {@link query}, for a caller that sends by itself. `noun` names the kind of object in the error. */
+  /** Like {@link query}, with a custom `send` function. `noun` names the kind of object in the error. */
   async untilAnswered<R>(
     send: (delivery: Delivery, options: CommandOptions) => Promise<R>,
     lock: string,
@@ -111,7 +113,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
     }
   }
 
-  /** Stops retrying, and leaves no timer after the last command. */
+  /** Stops retries, and cancels the deadline timer once the last command has ended. */
   close(): void {
     this.#closed = true
     this.deadlines.close()
@@ -142,7 +144,7 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
     this.#silence.reset()
   }
 
-  /** The error for a command whose deadline has passed. */
+  /** Returns the error for a command that timed out, and reconnects if several in a row have. */
   timeoutError(delivery: Delivery): EngineError {
     if (delivery.sends === 0) return noConnection()
     const silentMs = this.#silence.recordTimeout(delivery.lastSentAtMs, this.clock.now())
@@ -152,13 +154,13 @@ export class Commands implements Pick<Engine, 'subscribe' | 'subscriberCount'> {
     return noAnswer(`: the client is connected, but silent for ${String(Math.round(silentMs / 1_000))} s`)
   }
 
-  /** Waits. */
+  /** Sleeps for `ms` on this instance's clock. */
   pause(ms: number, keepAlive: boolean): Promise<void> {
     return pause(this.clock, ms, keepAlive)
   }
 }
 
-/** A command under way: it ends with the reply, at its deadline, or when it is interrupted. */
+/** A command in flight. It ends with the reply, at its deadline, or when it is interrupted. */
 class Command<R> implements PendingCommand {
   previous: PendingCommand | undefined = undefined
   next: PendingCommand | undefined = undefined
@@ -250,9 +252,9 @@ class Command<R> implements PendingCommand {
 /** This many consecutive unanswered commands are unlikely to be a coincidence. */
 const MIN_TIMEOUTS = 3
 
-/** Tracks how long an engine has left all commands unanswered. */
+/** Detects a dead connection by counting consecutive command timeouts. */
 class SilenceTracker {
-  /** Commands in a row without an answer; those that were under way together count as one. */
+  /** The number of consecutive timeouts. Commands that were in flight together count as one. */
   #unanswered = 0
   #sinceMs = 0
   #lastTimeoutAtMs = -Infinity
@@ -273,7 +275,7 @@ class SilenceTracker {
   }
 }
 
-/** A caller's abort reason may be anything; the call itself rejects with it unchanged. */
+/** Wraps an abort reason that is not an `Error`. The call itself still rejects with the original reason. */
 function asError(error: unknown): Error {
   return isError(error) ? error : new Error('interrupted', { cause: error })
 }

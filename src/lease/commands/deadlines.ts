@@ -25,8 +25,8 @@ export function stallGraceMs(deadlineMs: number, nowMs: number): number {
 }
 
 /**
- * Deadlines that expire in insertion order, as those of commands with the same time-out do. They share one
- * list and one timer, so a command needs neither its own timer nor a heap entry.
+ * Tracks deadlines that expire in insertion order, as those of commands with the same timeout do. They share
+ * one list and one timer, so a command needs neither its own timer nor a heap entry.
  */
 export class Deadlines {
   readonly #clock: Clock
@@ -78,7 +78,7 @@ export class Deadlines {
     this.#timer = undefined
   }
 
-  // The timer is left running when its command completes. It fires once per time-out period, and is not
+  // The timer is left running when its command completes. It fires once per timeout period, and is not
   // re-armed if the list is empty.
   #arm(first: PendingCommand, delayMs: number = Math.max(0, first.deadlineMs - this.#clock.now())): void {
     this.#timer?.cancel()
@@ -104,7 +104,7 @@ export class Deadlines {
         return
       }
       first.onDeadline()
-      // A command that does not take itself out would keep the loop from ending.
+      // A command that does not remove itself would make this loop endless.
       if (pending.first === first) this.remove(first)
     }
     if (pending.first !== undefined && this.#timer === undefined) this.#arm(pending.first)

@@ -14,8 +14,8 @@ export function maybeApplied(error: unknown): boolean {
 }
 
 /**
- * Wraps any error as an `EngineError`. That covers a reply that no script returns, which means that something
- * between us and the server answered instead.
+ * Wraps any error as an `EngineError`. Other errors come from unexpected replies, such as a proxy's, so their
+ * outcome is unknown.
  */
 export function engineError(error: unknown): EngineError {
   if (error instanceof EngineError) return error
@@ -23,7 +23,7 @@ export function engineError(error: unknown): EngineError {
   return new EngineError(message, { kind: 'refused', outcome: 'unknown', cause: error })
 }
 
-/** The error of a call whose time ran out before the engine had answered anybody in its queue. */
+/** Returns the error for a call that timed out before any attempt from its local queue got a reply. */
 export function noReplyError(): EngineError {
   return new EngineError('No answer in time', { kind: 'unavailable', outcome: 'not-applied' })
 }
@@ -50,7 +50,7 @@ export function withEndpoint(error: Error, { endpoint: whereabouts }: Engine): E
 /** Caller-facing errors for which a retry is pointless. */
 const refusals = new WeakSet()
 
-/** Whether the engine refuses, and will refuse again. */
+/** Whether the error is a permanent refusal, which a retry cannot overcome. */
 export function isRefusal(error: UnavailableError): boolean {
   return refusals.has(error)
 }
@@ -76,7 +76,9 @@ export function asRefusal<E extends Error>(error: E): E {
   return error
 }
 
-/** The error that a caller sees when the engine did not serve. */
+/**
+ * Converts an engine failure to the error that the caller sees, and marks it as a refusal if it is permanent.
+ */
 export function unavailable(
   error: unknown,
   lock: string,

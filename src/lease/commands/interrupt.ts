@@ -1,7 +1,9 @@
 /** Receives the reason why a call was interrupted. */
 export type InterruptListener = (reason: unknown) => void
 
-/** Ends the waiting of one call, once: its caller aborts, or the `Holdfast` is closed. */
+/**
+ * A lightweight abort signal for one call. It fires once, when the caller aborts or the `Holdfast` closes.
+ */
 export class Interrupt {
   #fired = false
   #reason: unknown = undefined
@@ -9,17 +11,17 @@ export class Interrupt {
   /** Additional listeners. There is nearly always just one, so the set is created lazily. */
   #others: Set<InterruptListener> | undefined = undefined
 
-  /** Whether the call was ended. */
+  /** Whether the call was interrupted. */
   get fired(): boolean {
     return this.#fired
   }
 
-  /** What the call rejects with. */
+  /** The value that the interrupted call rejects with. */
   get reason(): unknown {
     return this.#reason
   }
 
-  /** Ends the call; only the first reason counts. */
+  /** Interrupts the call. Only the first reason counts. */
   fire(reason: unknown): void {
     if (this.#fired) return
     this.#fired = true

@@ -1,6 +1,6 @@
-/** An item of a chain. */
+/** An item of a {@link LinkedList}, which stores its own links. */
 export interface ListNode<T> {
-  /** Its neighbours; written by {@link LinkedList} only. */
+  /** The adjacent items. Only {@link LinkedList} writes these. */
   previous: T | undefined
   next: T | undefined
 }
@@ -35,13 +35,13 @@ export class LinkedList<T extends ListNode<T>> {
     this.#last = item
   }
 
-  /** Removes an item, which must be in the chain. */
+  /** Removes an item, which must be in the list. */
   remove(item: T): void {
-    const { previous: before, next: after } = item
-    if (before === undefined) this.#first = after
-    else before.next = after
-    if (after === undefined) this.#last = before
-    else after.previous = before
+    const { previous, next } = item
+    if (previous === undefined) this.#first = next
+    else previous.next = next
+    if (next === undefined) this.#last = previous
+    else next.previous = previous
     item.previous = undefined
     item.next = undefined
   }

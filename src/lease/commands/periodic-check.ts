@@ -10,12 +10,12 @@ export class PeriodicCheck {
   readonly #intervalMs: number
   readonly #check: () => boolean
   /** Runs the timer in the async context of the `Holdfast`, not of the request that happened to start it. */
-  readonly #context = new AsyncResource('HoldfastLookout')
+  readonly #context = new AsyncResource('HoldfastPeriodicCheck')
   #timer: Timer | undefined
   #dueAtMs = 0
   #closed = false
 
-  /** `look` returns whether another check is needed. */
+  /** `check` returns whether another check is needed. */
   constructor(clock: Clock, intervalMs: number, check: () => boolean) {
     this.#clock = clock
     this.#intervalMs = intervalMs
@@ -26,7 +26,7 @@ export class PeriodicCheck {
   start(): void {
     if (this.#closed || (this.#timer !== undefined && isReusable(this.#timer))) return
     const nowMs = this.#clock.now()
-    // A replacement keeps the due time, so that frequent calls cannot postpone the check.
+    // A replacement timer keeps the due time, so that frequent calls cannot postpone the check.
     this.#dueAtMs = Math.min(this.#timer === undefined ? Infinity : this.#dueAtMs, nowMs + this.#intervalMs)
     this.#timer?.cancel()
     this.#timer = this.#context.runInAsyncScope(() =>
@@ -41,7 +41,7 @@ export class PeriodicCheck {
     )
   }
 
-  /** Stops for good. */
+  /** Stops the check permanently. */
   close(): void {
     if (this.#closed) return
     this.#closed = true

@@ -8,21 +8,21 @@ import type { CallRuntime } from './call-runtime.js'
 
 /** How long the server remembers a request, in order to recognize duplicates. */
 export const REQUEST_TTL_MS = 60_000
-/** How long after the first send a request may be resent. The server is sure to remember it for that long. */
+/** How long after the first send a request may be resent, well within the server's {@link REQUEST_TTL_MS}. */
 export const RESEND_WINDOW_MS = 30_000
 
 /** How long an undo is retried. Clients may resend in-flight commands after a reconnect. */
 const UNDO_RETRY_MS = 300_000
 
-/** The object that a request is about. */
+/** The semaphore or latch that a request operates on. */
 export interface RequestTarget {
-  /** For messages. */
+  /** The kind of object, as messages name it. */
   readonly noun: 'Semaphore' | 'Latch'
   /** The base name in the engine. */
   readonly name: string
   /** The name as the caller gave it. */
   readonly displayName: string
-  /** What is expected under the name, for messages. @defaultValue a whole number */
+  /** Describes the data that the object stores, for `WrongTypeError`. @defaultValue a whole number */
   readonly expected?: string
 }
 
@@ -41,18 +41,16 @@ export function newRequest(runtime: CallRuntime, { name }: RequestTarget): Reque
 /** Sends a request once. */
 export type Send<R> = (delivery: Delivery, options: CommandOptions) => Promise<R>
 
-/** A request that is sent again until it is answered, as long as that is safe. */
+/** A request that is resent until it gets a reply, for as long as a duplicate is harmless. */
 export class RetriedRequest<R> {
-  /** A copy may have been applied without our knowing. */
+  /** Whether a copy of the request may have been applied without a reply. */
   outcomeUnknown = false
   readonly #runtime: CallRuntime
   readonly #send: Send<R>
   readonly #idempotent: boolean
   #resendUntilMs = Infinity
 
-  /**
-   * `always` means that duplicates are harmless at any time, not only while the server remembers the request.
-   */
+  /** `idempotent` means that duplicates are harmless even after the server has forgotten the request. */
   constructor(runtime: CallRuntime, send: Send<R>, idempotent = false) {
     this.#runtime = runtime
     this.#send = send
@@ -74,7 +72,10 @@ export class RetriedRequest<R> {
     const { clock, commands } = this.#runtime
     const delivery = newDelivery()
     if (clock.now() >= this.#resendUntilMs)
-      throw new EngineError('No answer for too long to try again', { kind: 'refused', outcome: 'unknown' })
+      throw new EngineError('The request got no reply, and it is too late to resend it safely', {
+        kind: 'refused',
+        outcome: 'unknown',
+      })
     try {
       return await this.#send(delivery, {
         deadlineMs: Math.min(untilMs, clock.now() + commands.timeoutMs),
@@ -119,15 +120,17 @@ export async function requestChange<R extends { readonly outcome: string }>(
   }
 }
 
-/** Takes back in the background what may have been applied, and refuses late copies. */
+/** Reverts a request of unknown outcome in the background, and makes the server refuse late copies of it. */
 export function undoInBackground(runtime: CallRuntime, target: RequestTarget, send: Send<unknown>): void {
-  runtime.compensations.background(target.displayName, 'A request has an unknown outcome and is undone', () =>
-    new RetriedRequest(runtime, send, true).sendUntil(runtime.clock.now() + UNDO_RETRY_MS, false),
+  runtime.compensations.background(
+    target.displayName,
+    'A request has an unknown outcome; undoing it in the background',
+    () => new RetriedRequest(runtime, send, true).sendUntil(runtime.clock.now() + UNDO_RETRY_MS, false),
   )
 }
 
 /**
- * Runs a read, retrying for at most one command time-out.
+ * Runs a read-only request, retrying for at most `commandTimeout`.
  * @throws UnavailableError, WrongTypeError, ClosedError
  */
 export async function queryTarget<R extends { readonly outcome: string }>(
@@ -139,7 +142,7 @@ export async function queryTarget<R extends { readonly outcome: string }>(
   return checkReply(target, await runtime.commands.untilAnswered(send, target.displayName, target.noun))
 }
 
-/** The error that a caller sees. */
+/** Converts an engine error to the error that the caller sees. */
 function callerError(target: RequestTarget, error: EngineError, outcomeUnknown: boolean): Error {
   const { message, kind, cause, shortfall } = error
   // The last copy may not have been sent; what matters is whether any of them may have been applied.
@@ -153,11 +156,11 @@ function callerError(target: RequestTarget, error: EngineError, outcomeUnknown: 
 
 /** The error for a name that holds data of another type. */
 export function wrongType(
-  { noun: what, name, displayName, expected }: RequestTarget,
+  { noun, name, displayName, expected }: RequestTarget,
   { found }: WrongTypeReply,
 ): WrongTypeError {
   if (found !== undefined) return new WrongTypeError(displayName, name, { found })
-  return new WrongTypeError(displayName, name, expected ?? `a ${what.toLowerCase()} (a whole number)`)
+  return new WrongTypeError(displayName, name, expected ?? `a ${noun.toLowerCase()} (a whole number)`)
 }
 
 function checkReply<R extends { readonly outcome: string }>(

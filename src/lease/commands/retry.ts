@@ -4,30 +4,30 @@ import { backoffMs } from '../../util/timeouts.js'
 const FIRST_DELAY_MS = 50
 const MAX_DELAY_MS = 1_000
 
-/** The pauses between tries: each is twice as long as the one before, up to a limit. */
+/** Exponential backoff: each delay is twice the previous one, up to a limit. */
 export class RetryDelays {
   #retries = 0
 
-  /** How long to wait before the next try, but no longer than `longestMs`. */
+  /** Returns the delay before the next attempt, at most `maxMs`. */
   next(maxMs: number = MAX_DELAY_MS): number {
     return backoffMs(this.#retries++, FIRST_DELAY_MS, maxMs)
   }
 
-  /** Resets to the shortest pause, after a try was answered. */
+  /** Resets to the shortest delay. Call it after an attempt got a reply. */
   restart(): void {
     this.#retries = 0
   }
 }
 
-/** What to try, and for how long. */
+/** The operation that {@link retry} repeats, and the condition for repeating it. */
 export interface RetryOptions<T> {
-  /** One try. */
+  /** Makes one attempt. */
   readonly attempt: () => Promise<T>
   /** Whether to retry at `atMs` after this error. */
   readonly shouldRetry: (error: unknown, atMs: number) => boolean
-  /** Whether the pauses keep the process alive. */
+  /** Whether the delays between attempts keep the process alive. */
   readonly keepAlive: boolean
-  /** The error of a try that the caller has already made. */
+  /** The error of an attempt that the caller has already made. If present, the loop starts with a delay. */
   readonly initialError?: unknown
 }
 
@@ -37,13 +37,15 @@ export interface RetryTimer {
   pause(ms: number, keepAlive: boolean): Promise<void>
 }
 
-/** Tries until there is an answer. Rejects with the last error. */
+/**
+ * Repeats an attempt with backoff until it succeeds. Rejects with the last error once `shouldRetry` is false.
+ */
 export async function retry<T>(commands: RetryTimer, options: RetryOptions<T>): Promise<T> {
-  const { attempt, shouldRetry: goesOn, keepAlive } = options
+  const { attempt, shouldRetry, keepAlive } = options
   const delays = new RetryDelays()
   const backOff = async (error: unknown): Promise<void> => {
     const delayMs = delays.next()
-    if (!goesOn(error, commands.clock.now() + delayMs)) throw error
+    if (!shouldRetry(error, commands.clock.now() + delayMs)) throw error
     await commands.pause(delayMs, keepAlive)
   }
   if ('initialError' in options) await backOff(options.initialError)

@@ -1,4 +1,4 @@
-/** How every call that may wait begins and ends, whatever it waits for. */
+/** The steps that start and end every call that may wait, for locks, semaphores and latches alike. */
 import { abortReason } from '../../util/errors.js'
 import { ClosedError } from '../../errors.js'
 import { publishFailure, publishStart } from './call-events.js'
@@ -6,10 +6,10 @@ import type { CallRuntime } from './call-runtime.js'
 import type { Call, CallOptions } from './call.js'
 
 /**
- * Checks that a call may begin, before any I/O. While the `Holdfast` closes, only a call that re-enters a
- * lease may.
- * @returns what `findEntered` has found
- * @throws the signal's reason, what `findEntered` throws, or ClosedError, in this order
+ * Checks that a call may start, before any I/O. While the `Holdfast` is closing, only a call that re-enters a
+ * lease may start.
+ * @returns the result of `findEnclosingLease`
+ * @throws the signal's reason, what `findEnclosingLease` throws, or ClosedError, in this order
  */
 export function admit<E>(
   runtime: CallRuntime,

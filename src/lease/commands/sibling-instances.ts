@@ -1,9 +1,9 @@
 /**
- * Fairness among `Holdfast` instances of one process that want the same lock. Between processes, chance
- * decides who is first after a release. Within a process, the holder's reply and the others' messages are
- * read in the same event-loop turn, always in the same order, so one instance would win nearly every time.
- * Instances therefore take turns: the least recently served tries at once, and each of the others a few
- * event-loop turns later.
+ * Fairness among sibling instances: `Holdfast` instances of one process that wait for the same lock. Between
+ * processes, chance decides which is first after a release. Within a process, the holder's reply and the
+ * siblings' messages are read in the same event-loop turn and always in the same order, so one instance would
+ * win nearly every time. Therefore the least recently served instance tries at once, and each of the others a
+ * few event-loop turns later.
  */
 import type { Engine, Subscription } from '../../engine/engine.js'
 import { isGrant } from '../../engine/grants.js'
@@ -12,7 +12,7 @@ import { afterTurns } from '../../util/defer.js'
 
 /** The event-loop turns needed to read a message that has already arrived and write the next attempt. */
 const TURNS_PER_SIBLING = 3
-/** Caps the delay: an attempt waits for at most this many neighbours. */
+/** Caps the delay: an attempt waits for at most this many siblings. */
 const MAX_SIBLINGS_AHEAD = 8
 
 /** Operations that have their own order: the engine's queue, or a hand-off within the process. */
@@ -22,52 +22,49 @@ const ORDERED_OPERATIONS: ReadonlySet<Operation['op']> = new Set<Operation['op']
   'fenced.pass',
 ])
 
-/** A sender of commands with its own client. */
+/** A `Holdfast` instance, identified by the object that sends its commands. */
 interface Instance {
   readonly engine: Pick<Engine, 'remote' | 'endpoint'>
 }
 
 /**
- * Per server and object name: the subscribed neighbours, least recently served first, each with its number of
- * queues.
+ * For each server and object name: the subscribed instances, least recently served first, each with its
+ * number of subscriptions.
  */
 const siblingQueues = new Map<string, Map<Instance, number>>()
 
-/** A neighbour and the name of the object it wants. */
+/** An instance, and the name of the object that it waits for. */
 export interface Contender {
   readonly name: string
   readonly instance: Instance
 }
 
-/** Each neighbour's server address. Cached, because every attempt needs it while any caller is waiting. */
+/** Each instance's server address. Cached, because every attempt needs it while any caller is waiting. */
 const addresses = new WeakMap<Instance, string>()
 
-/** Includes the address, because the same name on another server is a different lock. */
-function keyOf({ name, instance: who }: Contender): string {
-  let address = addresses.get(who)
+/** The key includes the address, because the same name on another server is a different lock. */
+function keyOf({ name, instance }: Contender): string {
+  let address = addresses.get(instance)
   if (address === undefined) {
-    address = who.engine.endpoint?.address ?? ''
-    addresses.set(who, address)
+    address = instance.engine.endpoint?.address ?? ''
+    addresses.set(instance, address)
   }
   return `${address} ${name}`
 }
 
-/** Registers the neighbour for taking turns until the returned subscription is closed. */
-export function registerSibling(
-  { name, instance: who }: Contender,
-  subscription: Subscription,
-): Subscription {
+/** Adds the instance to the queue of siblings until the returned subscription is closed. */
+export function registerSibling({ name, instance }: Contender, subscription: Subscription): Subscription {
   // The memory engine delivers a release message during the release itself.
-  if (who.engine.remote !== true) return subscription
-  const key = keyOf({ name, instance: who })
+  if (instance.engine.remote !== true) return subscription
+  const key = keyOf({ name, instance })
   const queue = siblingQueues.get(key) ?? new Map<Instance, number>()
   siblingQueues.set(key, queue)
-  queue.set(who, (queue.get(who) ?? 0) + 1)
+  queue.set(instance, (queue.get(instance) ?? 0) + 1)
   let open = true
   const unregister = (): void => {
-    const remaining = (queue.get(who) ?? 0) - 1
-    if (remaining > 0) queue.set(who, remaining)
-    else queue.delete(who)
+    const remaining = (queue.get(instance) ?? 0) - 1
+    if (remaining > 0) queue.set(instance, remaining)
+    else queue.delete(instance)
     if (queue.size === 0) siblingQueues.delete(key)
   }
   return {
@@ -80,7 +77,7 @@ export function registerSibling(
   }
 }
 
-/** Returns a name that the operation acquires and another neighbour is waiting for, if there is one. */
+/** Returns a name that the operation acquires and a sibling is waiting for, if there is one. */
 export function contestedName(instance: Instance, operation: Operation): string | undefined {
   // The common case is that no caller is waiting.
   if (siblingQueues.size === 0 || ORDERED_OPERATIONS.has(operation.op) || !isGrant(operation))
@@ -88,13 +85,13 @@ export function contestedName(instance: Instance, operation: Operation): string 
   return namesOf(operation).find((name) => hasSiblings({ name, instance }))
 }
 
-/** One attempt to acquire the object. */
+/** An attempt to acquire an object that sibling instances may be waiting for. */
 export interface SiblingAttempt<R> extends Contender {
   run(): Promise<R>
   isGrant(result: R): boolean
 }
 
-/** Runs the attempt after the neighbours ahead have had time to make theirs. */
+/** Runs the attempt after the siblings ahead in the queue have had time to make theirs. */
 export function runFairly<R>(attempt: SiblingAttempt<R>): Promise<R> {
   return hasSiblings(attempt) ? runAfterSiblings(attempt) : attempt.run()
 }
@@ -107,12 +104,12 @@ async function runAfterSiblings<R>(attempt: SiblingAttempt<R>): Promise<R> {
   return result
 }
 
-function moveToBack({ name, instance: who }: Contender): void {
-  const queue = siblingQueues.get(keyOf({ name, instance: who }))
-  const subscriptions = queue?.get(who)
+function moveToBack({ name, instance }: Contender): void {
+  const queue = siblingQueues.get(keyOf({ name, instance }))
+  const subscriptions = queue?.get(instance)
   if (queue === undefined || subscriptions === undefined) return
-  queue.delete(who)
-  queue.set(who, subscriptions)
+  queue.delete(instance)
+  queue.set(instance, subscriptions)
 }
 
 function namesOf(operation: Operation): readonly string[] {
@@ -120,13 +117,13 @@ function namesOf(operation: Operation): readonly string[] {
   return 'name' in operation ? [operation.name] : []
 }
 
-function hasSiblings({ name, instance: who }: Contender): boolean {
-  const queue = who.engine.remote === true ? siblingQueues.get(keyOf({ name, instance: who })) : undefined
-  return queue !== undefined && (queue.size > 1 || !queue.has(who))
+function hasSiblings({ name, instance }: Contender): boolean {
+  const queue = instance.engine.remote === true ? siblingQueues.get(keyOf({ name, instance })) : undefined
+  return queue !== undefined && (queue.size > 1 || !queue.has(instance))
 }
 
-function siblingsAhead({ name, instance: who }: Contender): number {
-  const queue = [...(siblingQueues.get(keyOf({ name, instance: who }))?.keys() ?? [])]
-  const index = queue.indexOf(who)
+function siblingsAhead({ name, instance }: Contender): number {
+  const queue = [...(siblingQueues.get(keyOf({ name, instance }))?.keys() ?? [])]
+  const index = queue.indexOf(instance)
   return index < 0 ? queue.length : index
 }

@@ -57,7 +57,7 @@ export async function sleepUnlessAborted(
   for (const signal of signals) signal?.removeEventListener('abort', fire)
 }
 
-/** The calls that sleep in one queue, in the order in which they fell asleep. */
+/** The sleeping calls of one queue, in the order in which they started to sleep. */
 export class Sleepers<C extends Interrupt, W> {
   readonly #clock: Clock
   readonly #onAwake: (() => void) | undefined
@@ -69,17 +69,17 @@ export class Sleepers<C extends Interrupt, W> {
     this.#onAwake = onAwake
   }
 
-  /** How many calls sleep. */
+  /** The number of sleeping calls. */
   get size(): number {
     return this.#wakers.size
   }
 
-  /** Whether this call sleeps. */
+  /** Whether this call is sleeping. */
   has(call: C): boolean {
     return this.#wakers.has(call)
   }
 
-  /** Lets a call {@link sleep} until it is woken, for `ms` at most. */
+  /** Puts a call to {@link sleep} until it is woken, for at most `ms`. */
   sleep(call: C, ms: number): Promise<W | 'timeout' | 'interrupted'> {
     return sleep<W>(call, {
       clock: this.#clock,
@@ -94,12 +94,12 @@ export class Sleepers<C extends Interrupt, W> {
     })
   }
 
-  /** Wakes a call, if it sleeps. */
+  /** Wakes a call if it is sleeping. */
   wake(call: C, result: W): void {
     this.#wakers.get(call)?.(result)
   }
 
-  /** Wakes all calls, or those that `which` chooses. */
+  /** Wakes all sleeping calls, or only those that match `predicate`. */
   wakeAll(result: W, predicate: (call: C) => boolean = () => true): void {
     for (const call of this) if (predicate(call)) this.wake(call, result)
   }

@@ -9,14 +9,15 @@ import type { ReleaseOperation } from '../targets/lock-type.js'
 import type { Hold } from './hold.js'
 
 /**
- * How long a tombstone refuses an ended owner's late acquires. An even later one blocks the lock for at most
- * one lease time.
+ * How long a tombstone refuses late acquires of a released owner. An acquire that arrives even later blocks
+ * the lock for at most one lease time.
  */
 export const TOMBSTONE_MS = 60_000
 
 /**
- * Undoes in the background what may have been applied although its caller gave up: releases the owner until
- * the server has answered, and leaves a tombstone, so that a late copy of the acquire finds its owner dead.
+ * Undoes, in the background, operations that may have been applied after their caller gave up. It releases
+ * the owner, retrying until the server replies, and writes a tombstone so that a late copy of the acquire is
+ * refused.
  */
 export class Compensations {
   readonly #commands: Commands
@@ -40,7 +41,7 @@ export class Compensations {
     diagnose(
       target.displayName,
       'compensating',
-      `The acquire of ${displayOwner(target, owner)} has an unknown outcome and is undone`,
+      `The acquire by owner ${displayOwner(target, owner)} has an unknown outcome; undoing it in the background`,
     )
     const operation = typeOf(target).release(target, owner, { keepMs: 0, tombstoneMs: TOMBSTONE_MS })
     this.#start(() => operation, leaseMs + TOMBSTONE_MS)
@@ -56,7 +57,7 @@ export class Compensations {
     diagnose(
       hold.target.displayName,
       'compensating',
-      `The release of ${hold.displayOwner} got no answer and is repeated`,
+      `The release by owner ${hold.displayOwner} got no reply; retrying in the background`,
     )
     const remainingMs = Math.max(hold.deadlineMs - this.#clock.now(), 0)
     this.#start(() => releaseOperation(hold, tombstoneMs), remainingMs + TOMBSTONE_MS)
@@ -75,8 +76,8 @@ export class Compensations {
   }
 
   /**
-   * Resolves when everything is undone, or given up: because of `close`, or since the client is closed for
-   * good.
+   * Resolves when all compensations have finished or were abandoned. From this call on, a compensation stops
+   * retrying if the client is closed.
    */
   async settled(): Promise<void> {
     this.#closing = true
@@ -97,8 +98,8 @@ export class Compensations {
     const commands = this.#commands
     const clock = this.#clock
     let answered = false
-    // Accept late replies. Otherwise a server slower than the command time-out would be asked over and over
-    // for work it has already done.
+    // Accept late replies. Otherwise a server slower than `commandTimeout` would receive endless retries of
+    // work that it has already done.
     const onLateReply = (delivery: Delivery) => (): void => {
       answered ||= delivery.atMostOnce
     }

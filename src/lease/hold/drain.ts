@@ -11,7 +11,7 @@ export class Drain {
   #deadlineMs = Infinity
   #timer: Timer | undefined
   #onExpired: (() => void) | undefined
-  /** The undo callback of each debt, run if the drain ends before the debt is settled. */
+  /** The callbacks to run if the drain period ends while they are still registered. */
   readonly #undoCallbacks = new Set<() => void>()
   #onSettled: (() => void) | undefined
   #undone = false
@@ -20,7 +20,7 @@ export class Drain {
     this.#clock = clock
   }
 
-  /** Whether the time is over. */
+  /** Whether the drain period has ended. */
   get expired(): boolean {
     return this.#deadlineMs === -Infinity
   }
@@ -46,9 +46,7 @@ export class Drain {
       )
   }
 
-  /**
-   * Registers a debt: something that may have to be undone later. Returns a function that settles the debt.
-   */
+  /** Registers `undo` to run if the drain period ends first. Returns a function that unregisters it. */
   registerUndo(undo: () => void): () => void {
     if (this.#undone) undo()
     this.#undoCallbacks.add(undo)
@@ -58,13 +56,13 @@ export class Drain {
     }
   }
 
-  /** Undoes all outstanding debts. Debts registered later are undone immediately. */
+  /** Runs all registered undo callbacks. Callbacks registered later run immediately. */
   undoAll(): void {
     this.#undone = true
     for (const undo of this.#undoCallbacks) undo()
   }
 
-  /** Waits until the work is done and nothing is owed, or until the time is over. */
+  /** Waits until `work` is done and no undo callback is registered, or until the drain period ends. */
   async waitFor(work: Promise<unknown>): Promise<void> {
     const limit = new Promise<void>((resolve) => {
       this.#onExpired = resolve

@@ -7,13 +7,13 @@ import type { Hold } from './hold.js'
 import type { Scope } from './scope.js'
 import type { Watchdog } from './watchdog.js'
 
-/** What holds and leases need of the `Holdfast` that they belong to. */
+/** The services of a `Holdfast` that holds and leases use. */
 export interface HoldRuntime extends CallRuntime {
   readonly watchdog: Watchdog
   readonly compensations: Compensations
   readonly openPermits: OpenPermits
   readonly scope: Scope
-  /** Counts running callbacks and leader terms. */
+  /** Keeps the process alive while a callback is running or a leader's term lasts. */
   readonly processRef: ProcessRef
   /**
    * The local caller to hand the lock to after the hold's last lease. Undefined if none is waiting, or if it

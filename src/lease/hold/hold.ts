@@ -4,9 +4,9 @@ import type { Loss, LossReason } from '../../errors.js'
 import type { Scheduled } from './schedule.js'
 import { displayOwner, typeOf, type Target } from '../targets/target.js'
 
-/** A lease, as its hold sees it. */
+/** The members of a lease that its hold uses. */
 export interface HoldLease {
-  /** When this lease's `maxHold` is over, in monotonic time. */
+  /** The monotonic time at which this lease reaches `maxHold`. */
   readonly maxHoldAtMs: number
   /** Whether the watchdog keeps this lease alive. */
   readonly watched: boolean
@@ -14,11 +14,11 @@ export interface HoldLease {
   onLost(reason: LossReason): void
 }
 
-/** The server's word on an owner's TTL, timestamped by both clocks. */
+/** The server's acknowledgement that it set an owner's TTL, with the send time by both clocks. */
 export interface TtlAcknowledgement {
   /** Monotonic time just before the command was sent. */
   readonly sentAtMs: number
-  /** How far the wall clock was ahead of the monotonic one then. */
+  /** The {@link wallOffset} when the command was sent. */
   readonly wallOffsetMs: number
   /** The TTL that the server was asked to set or raise. */
   readonly ttlMs: number
@@ -31,7 +31,7 @@ export interface RenewalState {
   /** When the next renewal is due; `Infinity` for never. */
   atMs: number
   inFlight: boolean
-  /** The last renewal failed, perhaps because of another hold in the same command. */
+  /** The next renewal is sent alone, because the last one failed or was deferred as part of a batch. */
   unbatched: boolean
 }
 
@@ -39,18 +39,18 @@ const NO_LEASES: readonly HoldLease[] = []
 const isWatched = (lease: HoldLease): boolean => lease.watched
 
 /**
- * How far the wall clock is ahead of the monotonic one: it grows while the machine sleeps, and when the clock
- * is set.
+ * Returns how far the wall clock is ahead of the monotonic clock. The offset changes when the machine sleeps
+ * or the wall clock is set.
  */
 export function wallOffset(clock: Clock): number {
   return clock.wall() - clock.now()
 }
 
 /**
- * One owner in the engine, from its grant to its end: what the leases of one owner (nested holds) share.
+ * The local state of one owner, from its grant to its release. Nested leases share one hold.
  *
- *     held ──deadline, "not yours", maxHold, close──▶ lost
- *       └────last release─────────────────────────▶ ended
+ *     held ──deadline, owner missing, maxHold, close──▶ lost
+ *       └────release of the last lease────────────────▶ ended
  */
 export class Hold implements Scheduled {
   readonly target: Target
@@ -60,13 +60,15 @@ export class Hold implements Scheduled {
   readonly sentOnce: boolean
   /** Another caller of this process may take the owner over. */
   readonly transferable: boolean
-  /** How long the grant took from its sending to its answer. */
+  /** The round-trip time of the acquire command. */
   readonly roundTripMs: number
   state: 'held' | 'lost' | 'ended' = 'held'
   lossReason: LossReason | undefined = undefined
-  /** Monotonic time at which this process gives up, before the server can. */
+  /** The monotonic time at which this process treats the lock as lost, before it can expire on the server. */
   deadlineMs = 0
-  /** The longest time for which a proof is valid, given any TTL limit that the engine has reported. */
+  /**
+   * The longest time for which an acknowledgement is valid, given any TTL limit that the engine has reported.
+   */
   maxValidityMs: number
   /** The longest TTL that the hold was granted or extended for. */
   longestTtlMs = 0
@@ -77,10 +79,10 @@ export class Hold implements Scheduled {
    * whatever the local state says.
    */
   inTransaction = false
-  /** When `maxHold` is over. */
+  /** The earliest monotonic time at which one of the leases reaches `maxHold`. */
   maxHoldAtMs: number = Infinity
   /**
-   * Per lease, the time until which a release must leave the key (`minHold`). Entries outlive their leases.
+   * For each lease with `minHold`, the time until which the lock stays taken. Entries outlive their leases.
    */
   #minHoldUntilMs: Map<object, number> | undefined = undefined
   dueAtMs = 0
@@ -96,11 +98,12 @@ export class Hold implements Scheduled {
   readonly #trustMs: number
   /** When the lease ends according to the TTL on the server; the deadline may be earlier. */
   #endMs = 0
-  /** When the hold was last shortened or became suspect. Replies to commands sent earlier are no proof. */
+  /** When the hold was last shortened or put in doubt. Replies to commands sent earlier are ignored. */
   #invalidatedAtMs = -Infinity
-  /** When the command behind the latest proof was sent. */
+  /** When the most recently acknowledged command was sent. */
   #lastAckSentAtMs: number
   #wallOffsetMs = 0
+  /** How far the wall clock may jump ahead before the hold is in doubt. */
   #toleranceMs = 0
   #lastCommand: Promise<unknown> | undefined = undefined
   #onEnd: ((hold: Hold) => void) | undefined
@@ -141,8 +144,8 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Whether a read inside this write may use the same owner. Only the first may, since an owner that was
-   * ended is dead.
+   * Whether a read lock inside this write lock may use the same owner. Only the first may, because a released
+   * owner cannot acquire again.
    */
   shareOwner(): boolean {
     const first = !this.#ownerShared
@@ -160,20 +163,20 @@ export class Hold implements Scheduled {
     this.#count = count
   }
 
-  /** Whether the count in the engine is left alone, and nesting is counted here only. */
+  /** Whether nesting is counted only locally, without updating the hold count in the engine. */
   get countFrozen(): boolean {
     return this.#countFrozen
   }
 
   /**
-   * Stops updating the engine's count, after a nested command of unknown outcome or when a lease joins
-   * uncounted.
+   * Stops updating the engine's hold count. Called after a nested command of unknown outcome, or when a lease
+   * joins without a command.
    */
   freezeCount(): void {
     this.#countFrozen = true
   }
 
-  /** The highest fencing token that this owner was given; 0: none. */
+  /** The highest fencing token granted to this owner, or 0 if there is none. */
   get token(): number {
     return this.#token
   }
@@ -183,14 +186,17 @@ export class Hold implements Scheduled {
     if (token > this.#token) this.#token = token
   }
 
-  /** The drift allowance of a TTL: client-go's rule, the holder gives up before others may take over. */
+  /**
+   * Returns the {@link driftAllowance} of a TTL. As in client-go, the holder gives up before others can take
+   * over.
+   */
   allowance(ttlMs: number): number {
     return driftAllowance(ttlMs, this.#drift)
   }
 
   /**
-   * Records proof that the server has the owner with at least this TTL. A proof that arrives after the
-   * deadline is too late, and the hold expires.
+   * Extends the deadline after the server has acknowledged a TTL. If the deadline has already passed, the
+   * hold expires instead.
    */
   acknowledge(acknowledgement: TtlAcknowledgement): void {
     const { sentAtMs } = acknowledgement
@@ -209,8 +215,8 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Records that the server was told at `atMs`, or is about to be told, to end part of the lease in `ttlMs`.
-   * An earlier end takes effect immediately. Replies to earlier commands no longer count as proof.
+   * Records a command, sent at `atMs` or about to be sent, that makes part of the lease expire in `ttlMs`. An
+   * earlier end takes effect immediately. Replies to earlier commands are ignored from now on.
    */
   shorten(ttlMs: number, atMs: number = this.#clock.now()): void {
     const endMs = atMs + ttlMs - this.allowance(ttlMs)
@@ -247,7 +253,7 @@ export class Hold implements Scheduled {
     this.deadlineMs = slept ? deadlineMs : Math.max(this.deadlineMs, deadlineMs)
   }
 
-  /** Why the hold was lost, with its lease time if it had no watchdog; undefined if it was not lost. */
+  /** Why the hold was lost, with its lease time if that was fixed; undefined if it was not lost. */
   get loss(): Loss | undefined {
     const { lossReason: reason } = this
     return reason === undefined ? undefined : { reason, leaseMs: this.fixedLeaseMs }
@@ -259,25 +265,27 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * Whether the hold needs periodic renewals: it has a watchdog, or its proof runs out before its lease time.
+   * Whether the hold needs periodic renewals: it uses the watchdog, or its last acknowledgement becomes stale
+   * before its fixed lease time ends.
    */
   get renewable(): boolean {
     return this.watched || this.#endMs - this.deadlineMs > this.#toleranceMs
   }
 
-  /**
-   * The TTL to ask for so that the server has the owner for `ttlMs` and at least until the end of the lease.
-   */
+  /** Returns the TTL for a renewal: at least `ttlMs`, and long enough not to shorten the lease. */
   ttlToRequest(ttlMs: number, nowMs: number = this.#clock.now()): number {
     return Math.max(ttlMs, Math.ceil(this.#endMs - nowMs))
   }
 
-  /** Puts the hold in doubt until the next proof, for example after the machine slept. */
+  /** Puts the hold in doubt until the next acknowledgement, for example after the machine slept. */
   markDoubtful(): void {
     this.#wallOffsetMs = -Infinity
   }
 
-  /** Called before an operation that may end the owner. Only commands sent from now on count as proof. */
+  /**
+   * Puts the hold in doubt until a command sent after this call is acknowledged. Called before an operation
+   * that may remove the owner.
+   */
   invalidateAcknowledgements(): void {
     this.#invalidatedAtMs = this.#clock.now()
     this.markDoubtful()
@@ -299,36 +307,38 @@ export class Hold implements Scheduled {
     return this.leases.length === 0
   }
 
-  /** Makes a release leave the key until `atMs` on behalf of `lease`. Undefined withdraws that request. */
+  /** Keeps the lock taken until `atMs` on behalf of `lease`, even after a release. Undefined cancels that. */
   keepUntil(atMs: number | undefined, lease: object): void {
     if (atMs === undefined) this.#minHoldUntilMs?.delete(lease)
     else (this.#minHoldUntilMs ??= new Map()).set(lease, atMs)
   }
 
-  /** How long a release now would leave the key. */
+  /** How long the lock would stay taken if it were released now. */
   get keepMs(): number {
     if (this.#minHoldUntilMs === undefined) return 0
     return Math.max(0, Math.ceil(Math.max(...this.#minHoldUntilMs.values()) - this.#clock.now()))
   }
 
-  /** Whether the wall clock ran ahead since the last proof, as it does while the machine sleeps. */
+  /**
+   * Whether the wall clock jumped ahead since the last acknowledgement, as it does when the machine sleeps.
+   */
   get doubtful(): boolean {
     return this.isDoubtful(wallOffset(this.#clock))
   }
 
-  /** Whether the given wall-clock offset shows that the wall clock ran ahead since the last proof. */
+  /** Like {@link doubtful}, for a wall-clock offset that the caller has already measured. */
   isDoubtful(wallOffsetMs: number): boolean {
     return this.#missedMs(wallOffsetMs) > 0
   }
 
-  /** Whether the lock is ours right now. Marks the hold as expired if the deadline has passed. */
+  /** Whether the lock is held right now. Marks the hold as expired if the deadline has passed. */
   get held(): boolean {
     if (this.state === 'held' && this.#clock.now() >= this.deadlineMs) this.lose('expired')
     return this.remainingMs > 0
   }
 
   /**
-   * Milliseconds until the deadline, less those that the monotonic clock may have missed; 0 when not held.
+   * Milliseconds until the deadline, minus any time that the monotonic clock may have missed; 0 if not held.
    */
   get remainingMs(): number {
     if (this.state !== 'held') return 0
@@ -336,8 +346,8 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * How much time the monotonic clock may have missed since the last proof. A wall-clock adjustment is
-   * indistinguishable from a suspended machine, so the whole jump counts.
+   * Returns how much time the monotonic clock may have missed since the last acknowledgement. A wall-clock
+   * adjustment is indistinguishable from a suspended machine, so the whole jump counts.
    */
   #missedMs(wallOffsetMs: number): number {
     const aheadMs = wallOffsetMs - this.#wallOffsetMs
@@ -345,8 +355,8 @@ export class Hold implements Scheduled {
   }
 
   /**
-   * The engine says that the owner is not there any more: its time ran out, or somebody else has taken it
-   * away.
+   * Marks the hold as lost because the engine no longer has its owner: `stolen` before the deadline,
+   * otherwise `expired`.
    */
   markOwnerMissing(): void {
     this.lose(this.#clock.now() < this.deadlineMs ? 'stolen' : 'expired')
@@ -375,7 +385,7 @@ export class Hold implements Scheduled {
     this.#end()
   }
 
-  /** Runs a command of this owner after those before it. */
+  /** Runs a command once the earlier commands of this owner have settled. */
   enqueue<T>(command: () => Promise<T>): Promise<T> {
     const before = this.#lastCommand
     const result = before === undefined ? command() : before.then(command, command)
@@ -387,17 +397,17 @@ export class Hold implements Scheduled {
     return result
   }
 
-  /** Whether no command of this owner is under way. */
+  /** Whether no command of this owner is in flight. */
   get idle(): boolean {
     return this.#lastCommand === undefined
   }
 
-  /** Runs the last command of this owner, after those before it. */
+  /** Like {@link enqueue}, for the owner's final command, which no later command has to wait for. */
   enqueueLast<T>(command: () => Promise<T>): Promise<T> {
     return this.#lastCommand === undefined ? command() : this.#lastCommand.then(command, command)
   }
 
-  /** Calls back when the hold is lost or ended. */
+  /** Calls `listener` when the hold is lost or ended. */
   onceEnded(listener: () => void): void {
     const before = this.#onEnd
     this.#onEnd = (ended) => {
@@ -412,7 +422,7 @@ export class Hold implements Scheduled {
   }
 }
 
-/** What a hold begins with. */
+/** The constructor arguments of a {@link Hold}. */
 export interface HoldInit {
   readonly target: Target
   readonly owner: string
@@ -425,7 +435,7 @@ export interface HoldInit {
   /** The time of the grant. @defaultValue `clock.now()` */
   readonly atMs?: number
   readonly drift: number
-  /** How long a proof stays valid, whatever TTL the server has set. @defaultValue `Infinity` */
+  /** How long an acknowledgement stays valid, whatever TTL the server has set. @defaultValue `Infinity` */
   readonly trustMs?: number | undefined
   readonly acknowledgement: TtlAcknowledgement
   /** Called once, when the hold is lost or ended. */
@@ -433,8 +443,8 @@ export interface HoldInit {
 }
 
 /**
- * How much earlier than the server the holder gives up: a part of the TTL and 2 ms, but never more than half
- * of it.
+ * Returns how long before the TTL expires the holder gives up, to allow for clock drift: the fraction `drift`
+ * of the TTL plus 2 ms, but at most half of the TTL.
  */
 export function driftAllowance(ttlMs: number, drift: number): number {
   return Math.min(ttlMs * drift + 2, ttlMs / 2)

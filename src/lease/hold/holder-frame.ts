@@ -15,7 +15,7 @@ const pool: HolderFrame[] = []
 // A random start avoids name clashes with another copy of the package in the same process.
 let lastFrameId = Math.floor(Math.random() * 1e6) * 1e3
 
-/** Takes a frame for one callback. Frames are pooled, because naming a function is slow. */
+/** Takes a frame from the pool for one callback. Frames are pooled, because naming a function is slow. */
 export function takeFrame(): HolderFrame {
   return pool.pop() ?? makeFrame()
 }

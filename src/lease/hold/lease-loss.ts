@@ -4,7 +4,7 @@ import { warn } from '../../diagnostics.js'
 import { LeaseLostError, type Loss, type LossReason } from '../../errors.js'
 import type { CallSite } from '../commands/call-sites.js'
 
-/** The call site that acquired a lease; undefined if none was assigned, as for a part of another call. */
+/** The call site that acquired a lease; undefined if none was recorded, as for a sub-call. */
 type Origin = CallSite | string | undefined
 
 /**
@@ -74,7 +74,7 @@ export class LeaseLoss {
     if (this.#loss !== undefined) listener(this.#loss.reason)
   }
 
-  /** Records the loss. Call {@link report} to report it once the lease has cleaned up. */
+  /** Records the loss. Call {@link report} once the lease has cleaned up. */
   record(loss: Loss): void {
     this.#loss = loss
   }
@@ -89,7 +89,7 @@ export class LeaseLoss {
       warnOfLoss(this.#lock, loss, origin)
   }
 
-  /** The lease was released. */
+  /** Records that the lease was released, and frees the signal's async resource. */
   end(): void {
     this.#released = true
     if (this.#loss === undefined) this.#signal?.end()
@@ -104,7 +104,8 @@ class LossSignal {
   #destroyed = false
 
   constructor() {
-    // Any number of tasks under a lease may listen. That is no leak: the signal is discarded with the lease.
+    // Disable Node's listener leak warning: many tasks may listen, and the signal is discarded with the
+    // lease.
     setMaxListeners(0, this.#controller.signal)
   }
 
@@ -133,11 +134,11 @@ class LossSignal {
 /** Warns about a lost lease that its holder never checked. */
 function warnOfLoss(lock: string, { reason, leaseMs }: Loss, origin: Origin): void {
   const after = reason === 'expired' && leaseMs !== undefined ? ` after its ${String(leaseMs)} ms` : ''
-  const site = origin === undefined ? '' : `. It was taken at ${String(origin)}`
+  const site = origin === undefined ? '' : `. It was acquired at ${String(origin)}`
   warn(
     'HOLDFAST_LEASE_LOST',
-    `The lease of '${lock}' was lost (${reason}${after}) and nobody looked at its signal, held or assertHeld(): ` +
-      `somebody else may have been at work, too${site}`,
+    `The lease of '${lock}' was lost (${reason}${after}), and its holder never checked signal, held or assertHeld(). ` +
+      `Another holder may have run at the same time${site}`,
     lock,
   )
 }

@@ -7,7 +7,15 @@ import { endHold } from './release.js'
 import { typeOf } from '../targets/target.js'
 
 /**
- * A lease with a number that grows with every grant of its lock, so that a store can reject stale holders.
+ * A lease with a fencing token: a number that increases with every grant of the lock, so that a data store
+ * can reject writes from a stale holder.
+ * @example
+ * ```ts
+ * await holdfast.fencedLock('orders').using(async (lease) => {
+ *   const headers = { 'fencing-token': String(lease.token) }
+ *   await fetch('https://storage.example/orders', { method: 'PUT', headers, signal: lease.signal })
+ * })
+ * ```
  */
 export interface FencedLease extends Lease {
   /**
@@ -18,7 +26,7 @@ export interface FencedLease extends Lease {
   readonly token: number
 }
 
-/** The lease of a fenced lock that users hold. */
+/** Implements {@link FencedLease}. */
 export class HeldFencedLease extends HeldLease implements FencedLease {
   get token(): number {
     return this.hold.token
@@ -29,7 +37,7 @@ export class HeldFencedLease extends HeldLease implements FencedLease {
   }
 }
 
-/** The time for which a process leads: the lease of a fenced lock. */
+/** The lease of an elected leader. It lasts until the leader resigns or loses it, and has a fencing token. */
 export interface Term extends FencedLease {
   /**
    * Aborts whenever the term ends, before the lock is released. The reason gives the first cause:
@@ -38,11 +46,21 @@ export interface Term extends FencedLease {
    * - `ClosedError`: `close()` has begun.
    */
   readonly signal: AbortSignal
-  /** Aborts `signal` and releases the lock, so that another candidate can lead. Same as `release`. */
+  /**
+   * Ends the term: aborts `signal`, then releases the lock so that another candidate can lead. Same as
+   * `release`: idempotent, and never rejects.
+   * @example
+   * ```ts
+   * const term = await holdfast.leader('scheduler').campaign()
+   * const timer = setInterval(() => console.log('leading'), 1_000)
+   * term.signal.addEventListener('abort', () => clearInterval(timer))
+   * process.once('SIGTERM', () => void term.resign())
+   * ```
+   */
   resign(): Promise<ReleaseOutcome>
 }
 
-/** The lease of a leader. */
+/** Implements {@link Term}. Its signal also aborts on release and when the `Holdfast` starts to close. */
 export class HeldTerm extends HeldFencedLease implements Term {
   readonly #resigned = new AbortController()
   #termSignal: AbortSignal | undefined
@@ -61,7 +79,8 @@ export class HeldTerm extends HeldFencedLease implements Term {
     const lost = super.signal
     if (this.#termSignal === undefined) {
       this.#termSignal = AbortSignal.any([lost, this.#resigned.signal, this.location.runtime.closingSignal])
-      // Any number of the leader's tasks may listen. That is no leak: the signal is discarded with the term.
+      // Disable Node's listener leak warning: many tasks may listen, and the signal is discarded with the
+      // term.
       setMaxListeners(0, this.#termSignal)
     }
     return this.#termSignal
@@ -83,7 +102,15 @@ export class HeldTerm extends HeldFencedLease implements Term {
   }
 }
 
-/** One or several permits of a semaphore, taken together: they are renewed, lost and released together. */
+/**
+ * A lease on one or more permits of a semaphore. The permits are renewed, lost and released together.
+ * @example
+ * ```ts
+ * await holdfast.permitSemaphore('workers', { permits: 4 }).using((lease) => {
+ *   console.log(`Holding permit ${lease.ids.join(', ')}`)
+ * })
+ * ```
+ */
 export interface PermitLease extends Lease {
   /** Identifies the permits in messages and events: the first id, followed by `+N` if there are N more. */
   readonly owner: string
@@ -94,7 +121,7 @@ export interface PermitLease extends Lease {
   readonly ids: readonly string[]
 }
 
-/** The lease of permits that users hold. */
+/** Implements {@link PermitLease}. The hold's owner is the comma-separated list of permit ids. */
 export class HeldPermitLease extends HeldLease implements PermitLease {
   get ids(): readonly string[] {
     return this.hold.owner.split(',')

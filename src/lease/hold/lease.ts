@@ -19,87 +19,144 @@ import { NestedQueue } from './nested-queue.js'
 import type { Call } from '../commands/call.js'
 
 /**
- * One successful acquisition. `held` and `signal` tell the truth about it at any time: a lease ends for its
- * holder before the server can give the lock to anybody else.
+ * A lock held for a limited time: the result of one successful acquire. The lease ends locally before the
+ * server can grant the lock to another holder, so `held` and `signal` report a loss in time.
+ * @example
+ * ```ts
+ * await using lease = await holdfast.lock('orders').acquire()
+ * await fetch('https://api.example/orders/sync', { method: 'POST', signal: lease.signal })
+ * ```
  */
 export interface Lease extends AsyncDisposable {
-  /** The name of the lock, as it was given. */
+  /** The name of the lock, as the caller gave it. */
   readonly lock: string
-  /** The owner in Redis: `<client uuid>:<number>`. */
+  /** The id under which the store records this holder: `<client uuid>:<number>`. */
   readonly owner: string
-  /** Whether the lock is ours right now. No I/O: judged by the local deadline. */
+  /** Whether the lease is still held. Checks the local deadline and performs no I/O. */
   readonly held: boolean
-  /** Milliseconds until the local deadline (a watchdog moves it on); 0 when not held. */
+  /** Milliseconds until the local deadline, which each renewal extends; 0 if the lease is not held. */
   readonly remaining: number
-  /** How many leases of this owner hold the lock (nested uses included). */
+  /** The number of leases that share this owner, including nested ones; 0 if the lease is not held. */
   readonly holdCount: number
   /** Aborts when the lease is lost, with a `LeaseLostError` as reason. A normal release does not abort it. */
   readonly signal: AbortSignal
   /**
-   * Does nothing while held.
-   * @throws LeaseLostError when lost, or in doubt (`reason` `unknown`); NotHeldError when released
+   * Throws unless the lease is still held. Checks the local deadline and performs no I/O.
+   * @throws LeaseLostError if the lease is lost, or with `reason` `unknown` if it is in doubt
+   * @throws NotHeldError if the lease was released
+   * @example
+   * ```ts
+   * await holdfast.lock('orders').using(async (lease) => {
+   *   for (const id of [1, 2, 3]) {
+   *     lease.assertHeld()
+   *     await fetch(`https://api.example/orders/${id}/ship`, { method: 'POST' })
+   *   }
+   * })
+   * ```
    */
   assertHeld(): void
   /**
-   * Makes the lease last at least `ms` from now and ends its watchdog. Never shortens.
-   * @throws LeaseLostError, NotHeldError, UnavailableError; RangeError for `ms` outside 1…2^53−1
+   * Extends the lease to at least `ms` milliseconds from now, and stops its automatic renewal. Never shortens
+   * the lease.
+   * @throws LeaseLostError if the lease is lost; NotHeldError if it was released
+   * @throws UnavailableError if the server does not reply in time
+   * @throws TypeError or RangeError unless `ms` is a number from 1 to 2^53−1
+   * @example
+   * ```ts
+   * const lease = await holdfast.lock('report').acquire({ leaseTime: 10_000 })
+   * await lease.extend(60_000)
+   * ```
    */
   extend(ms: number): Promise<void>
   /**
-   * Verifies, inside a transaction on the database that stores the lock, that the lease is still held. Nobody
-   * else can then get the lock until that transaction ends. Call it as the last statement before COMMIT.
-   * @throws LeaseLostError, NotHeldError or UnavailableError, after which you must roll back; TypeError if
-   * the lock is not in a database or there is no transaction; whatever the query rejects with
+   * Verifies that the lease is still held, inside a transaction on the database that stores the lock. No
+   * other holder can then acquire the lock until that transaction ends. Call it as the last statement before
+   * `COMMIT`, and roll back if it throws.
+   * @param query - Runs a statement on the transaction's connection.
+   * @throws LeaseLostError if the lease is lost; NotHeldError if it was released
+   * @throws UnavailableError if the database cannot be reached, and whatever `query` rejects with
+   * @throws TypeError if the lock is not stored in that database, or no transaction is open
+   * @example
+   * ```ts
+   * async function commitIfHeld(lease: Lease, query: SqlQuery): Promise<void> {
+   *   try {
+   *     await lease.confirm(query)
+   *   } catch (error) {
+   *     await query('ROLLBACK', [])
+   *     throw error
+   *   }
+   *   await query('COMMIT', [])
+   * }
+   * ```
    */
   confirm(query: SqlQuery): Promise<void>
   /**
-   * Runs a callback in the scope of this lease, where the same lock re-enters.
-   * @throws LeaseLostError or NotHeldError if the lease cannot be entered
+   * Runs a callback inside this lease and resolves to its result. Calls for the same lock inside the callback
+   * re-enter the lease instead of waiting for it. The lease is not released afterwards.
+   * @throws LeaseLostError or NotHeldError if the lease is already lost or released; whatever the callback
+   * throws
+   * @example
+   * ```ts
+   * const lock = holdfast.lock('orders')
+   * await using lease = await lock.acquire()
+   * await lease.run(() => lock.using((inner) => console.log(inner.holdCount))) // 2
+   * ```
    */
   run<T>(callback: () => T | PromiseLike<T>): Promise<T>
   /**
-   * Ends the lease. Idempotent, never rejects, never touches somebody else's lock. Can be passed on:
-   * `work.finally(lease.release)`.
+   * Releases the lease and resolves to the outcome. It is idempotent, never rejects, and never frees a lock
+   * that another owner holds. The method is bound, so it can be passed on: `work.finally(lease.release)`.
+   * @example
+   * ```ts
+   * const lease = await holdfast.lock('orders').acquire()
+   * try {
+   *   await fetch('https://api.example/orders/sync', { method: 'POST', signal: lease.signal })
+   * } finally {
+   *   const outcome = await lease.release()
+   *   if (outcome !== 'released') console.warn(`Release outcome: ${outcome}`)
+   * }
+   * ```
    */
   release(): Promise<ReleaseOutcome>
 }
 
-/** What is known of a callback that is to run under a lease. */
+/** The traits of a callback that decide how nested calls inside it are handled. */
 export type CallbackTraits = Pick<CallbackEntry, 'isAsync' | 'reentrant'>
 
-/** What a lease begins with. */
+/** The constructor arguments of a {@link HeldLease}. */
 export interface LeaseInit {
   readonly target: Target
   readonly hold: Hold
-  /** Kept alive by the watchdog. */
+  /** Whether the watchdog renews the lease. */
   readonly watched: boolean
   readonly maxHoldMs: number
   /** The time of the grant. @defaultValue `clock.now()` */
   readonly atMs?: number
-  /** Called when the lease is over; lets the next sibling in. */
+  /** Called when the lease is released or lost. A nested lease uses it to admit the next nested caller. */
   readonly onEnd?: (() => void) | undefined
 }
 
-/** A lease over several servers, as each of its votes sees it. */
+/** The members of a quorum lease that its votes use. A vote is the lease on one server. */
 export interface QuorumHold {
   readonly live: boolean
   /** Whether a callback of `using` or `run` has not settled. */
   readonly running: boolean
-  /** The vote that replaced a lost one. */
+  /** Returns the vote that replaced a lost one, if any. */
   successorOf(vote: HeldLease): HeldLease | undefined
 }
 
 const NO_TRANSACTIONS =
-  'confirm needs a lock in the database that the transaction writes to; elsewhere a fenced lock and a guard protect data'
+  'confirm needs a lock in the database that the transaction writes to. With other stores, use a fenced lock and a guard'
 const EXTEND_RANGE = { min: 1, max: Number.MAX_SAFE_INTEGER }
 
-/** The lease that users hold. */
+/** Implements {@link Lease} for one lock in one store. */
 export class HeldLease implements Lease, HoldLease {
   readonly hold: Hold
   readonly maxHoldAtMs: number
   watched: boolean
   /**
-   * The call site that acquired the lease. Undefined for a part of a group lease until the group is granted.
+   * The call site that acquired the lease. Undefined for a member of a group lease until the group is
+   * granted.
    */
   origin: CallSite | string | undefined = undefined
   /** When the holder acquired or last checked the lease. */
@@ -143,12 +200,15 @@ export class HeldLease implements Lease, HoldLease {
     return this.hold.displayOwner
   }
 
-  /** Records the call site. For a part of another call, the parent does this. */
+  /** Records the call site. For a sub-call, the parent does this. */
   recordCallSite({ parent, site }: Call): void {
     if (parent === undefined) this.origin = site ?? SITE_NOT_CAPTURED
   }
 
-  /** The lease was taken inside a `lease.run` of the same lock, so the lock re-enters under it, too. */
+  /**
+   * Records that the lease was acquired inside a `lease.run` of the same lock, so its callbacks may re-enter
+   * too.
+   */
   markInsideRun(): void {
     this.#insideRun = true
   }
@@ -172,7 +232,7 @@ export class HeldLease implements Lease, HoldLease {
     return this
   }
 
-  /** Makes a release leave the key until `ms` from now. */
+  /** Keeps the lock taken until `ms` from now, even if the lease is released earlier. */
   keepFor(ms: number): void {
     if (ms > 0) this.hold.keepUntil(this.#runtime.clock.now() + ms, this)
   }
@@ -184,7 +244,7 @@ export class HeldLease implements Lease, HoldLease {
     this.hold.keepUntil(undefined, this)
   }
 
-  /** Ends the renewal on behalf of this lease: the key stays until the release, or the end of its TTL. */
+  /** Stops renewing for this lease. The lock stays taken until it is released or its TTL expires. */
   letExpire(): void {
     if (!this.watched) return
     this.watched = false
@@ -196,7 +256,7 @@ export class HeldLease implements Lease, HoldLease {
     this.#loss.watch(listener, isGroupObserved)
   }
 
-  /** Where the lock is. */
+  /** The instance and the target that the lease belongs to. */
   get location(): { readonly runtime: HoldRuntime; readonly target: Target } {
     return { runtime: this.#runtime, target: this.#target }
   }
@@ -206,7 +266,7 @@ export class HeldLease implements Lease, HoldLease {
     this.#loss.mute()
   }
 
-  /** Whether the lease was made by this runtime. */
+  /** Whether this runtime created the lease. */
   belongsTo(runtime: HoldRuntime): boolean {
     return this.#runtime === runtime
   }
@@ -226,7 +286,7 @@ export class HeldLease implements Lease, HoldLease {
     return this.voteOf?.successorOf(this) ?? this
   }
 
-  /** Another lease of the same owner, which the server need not count. */
+  /** Creates another lease of the same owner, without raising the hold count on the server. */
   uncountedSibling(): HeldLease {
     const { hold } = this
     hold.freezeCount()
@@ -234,7 +294,7 @@ export class HeldLease implements Lease, HoldLease {
     return new HeldLease(this.#runtime, init)
   }
 
-  /** The queue in which nested uses of this lease take turns. */
+  /** The queue that admits the nested callers of this lease one at a time. */
   get nestedQueue(): NestedQueue {
     this.#nestedQueue ??= new NestedQueue(this.#runtime.clock, this.live)
     return this.#nestedQueue
@@ -354,7 +414,10 @@ export class HeldLease implements Lease, HoldLease {
     )
   }
 
-  /** Like {@link runCallback}, for all leases of a group at once. They share a frame, so the stack does not grow with them. */
+  /**
+   * Like {@link runCallback}, for all leases of a group at once. They share one frame, so the stack does not
+   * grow with their number.
+   */
   static runCallbackInAll<T>(
     leases: readonly HeldLease[],
     callback: () => T | PromiseLike<T>,
@@ -387,7 +450,7 @@ export class HeldLease implements Lease, HoldLease {
     )
   }
 
-  /** What `JSON.stringify` and loggers show. */
+  /** Returns the fields that `JSON.stringify` and loggers show. */
   toJSON(): { readonly lock: string; readonly owner: string } {
     return { lock: this.lock, owner: this.owner }
   }
@@ -395,7 +458,7 @@ export class HeldLease implements Lease, HoldLease {
   /** Bound, so that it can be passed on: `promise.finally(lease.release)`. */
   readonly release = (): Promise<ReleaseOutcome> => (this.#released ??= this.#release(endHold))
 
-  /** Releases the lease, using `end` to end the owner if this is the hold's last lease. */
+  /** Releases the lease. If it is the hold's last lease, `end` releases the owner. */
   releaseBy(end: typeof endHold): Promise<ReleaseOutcome> {
     return (this.#released ??= this.#release(end))
   }
@@ -519,7 +582,7 @@ export class HeldLease implements Lease, HoldLease {
   }
 }
 
-/** Checks what `extend` is given. @throws TypeError or RangeError */
+/** Validates the argument of `extend`. @throws TypeError or RangeError */
 export function checkExtendMs(ms: number): number {
   const ttlMs = checkDuration(ms, 'ms', EXTEND_RANGE)
   if (ttlMs === undefined) throw new TypeError('ms must be a number, but is undefined')

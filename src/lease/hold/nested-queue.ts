@@ -2,7 +2,7 @@ import type { Clock } from '../../util/clock.js'
 import type { Interrupt } from '../commands/interrupt.js'
 import { Sleepers } from '../commands/sleep.js'
 
-/** How waiting for a turn ended. */
+/** The result of waiting to enter a lease as a nested holder. */
 export type EnterResult = 'entered' | 'closed' | 'timeout' | 'interrupted'
 
 /**
@@ -17,13 +17,13 @@ export class NestedQueue {
   #closed: boolean
   readonly #waiting: Sleepers<Interrupt, 'entered' | 'closed'>
 
-  /** A nested queue that is not open lets nobody in. */
+  /** If `open` is false, the queue starts closed and admits no caller. */
   constructor(clock: Clock, open: boolean) {
     this.#waiting = new Sleepers(clock)
     this.#closed = !open
   }
 
-  /** Enters if nobody is inside and nobody waits. */
+  /** Enters without waiting. Returns false if the queue is busy or closed. */
   tryEnter(): boolean {
     if (this.#busy || this.#closed) return false
     this.#busy = true
@@ -35,7 +35,7 @@ export class NestedQueue {
     return this.#closed
   }
 
-  /** Waits for a turn. */
+  /** Waits up to `waitMs` for the earlier nested holders to leave, then enters. */
   enter(call: Interrupt, waitMs: number): Promise<EnterResult> {
     if (this.#closed) return Promise.resolve('closed')
     if (this.tryEnter()) return Promise.resolve('entered')

@@ -4,13 +4,13 @@ import type { CallSite } from '../commands/call-sites.js'
 
 const CHECK_INTERVAL_MS = 60_000
 
-/** A grant of ownerless permits that has not been released yet. */
+/** A grant of permits that have no owner and no expiry, and have not been released yet. */
 export interface UnleasedPermits {
   /** The name of the object, as the caller gave it. */
   readonly displayName: string
   /** The number of permits in the grant. */
   readonly permits: number
-  /** Whether a callback is running under the grant. */
+  /** Whether a callback is running with these permits. */
   readonly running: boolean
   /** The call site that acquired the permits. */
   readonly origin: CallSite | string
@@ -20,14 +20,15 @@ export interface UnleasedPermits {
 }
 
 /**
- * The bare permits that one `Holdfast` holds. It must release them itself, as the server never expires them.
+ * Tracks the unleased permits that one `Holdfast` holds. `close` must release them, because the server never
+ * expires them.
  */
 export class OpenPermits {
   readonly #open = new Set<UnleasedPermits>()
   readonly #periodicCheck: PeriodicCheck
   #onEmpty: (() => void) | undefined
 
-  /** `look` is called periodically with the open grants. */
+  /** `check` is called once a minute while any grant is open. */
   constructor(clock: Clock, check: (open: Iterable<UnleasedPermits>, nowMs: number) => void) {
     this.#periodicCheck = new PeriodicCheck(clock, CHECK_INTERVAL_MS, () => {
       check(this.#open, clock.now())

@@ -17,7 +17,7 @@ export function leaveHold(runtime: HoldRuntime, hold: Hold): Promise<ReleaseOutc
   return hold.enqueue(() => decrementCount(runtime, hold))
 }
 
-/** Ends an owner after its last lease. Never rejects. */
+/** Releases the owner in the engine after its last lease has ended. Never rejects. */
 export function endHold(runtime: HoldRuntime, hold: Hold): Promise<ReleaseOutcome> {
   const lost = lossOutcome(hold)
   if (lost !== undefined) {
@@ -27,7 +27,7 @@ export function endHold(runtime: HoldRuntime, hold: Hold): Promise<ReleaseOutcom
     if (mayRemain) void hold.enqueueLast(() => sendRelease(runtime, hold, false))
     return Promise.resolve(lost)
   }
-  // Nearly always no other command of this owner is under way.
+  // Fast path: there is nearly always no other command of this owner in flight.
   return hold.idle
     ? sendRelease(runtime, hold, true)
     : hold.enqueueLast(() => sendRelease(runtime, hold, true))
@@ -40,7 +40,8 @@ function lossOutcome(hold: Hold): ReleaseOutcome | undefined {
     case 'unknown':
       return hold.lossReason
     default:
-      // After `max-hold` and `closed` the key is still ours until its TTL, and can be freed.
+      // After `max-hold` and `closed`, the server still has the owner until its TTL expires, so it can be
+      // released.
       return undefined
   }
 }
@@ -78,7 +79,7 @@ function sendRelease(runtime: HoldRuntime, hold: Hold, keepAlive: boolean): Prom
   )
 }
 
-/** A final release that is under way. */
+/** The state of a release in flight for a hold's last lease. */
 export interface PendingRelease {
   readonly runtime: HoldRuntime
   readonly hold: Hold
@@ -108,7 +109,7 @@ export async function retryRelease(
   }
 }
 
-/** What the engine's answer to a final release means to its caller. */
+/** Converts the engine's reply to a final release into the outcome that the caller sees. */
 export function outcomeOfRelease(
   hold: Hold,
   reply: ReleaseReply,
@@ -117,7 +118,7 @@ export function outcomeOfRelease(
   reportIfUnannounced(hold.target.displayName, 'the release', reply.outcome)
   if (reply.outcome === 'released' || reply.outcome === 'unannounced') return 'released'
   const inTime = delivery.firstSentAtMs < hold.deadlineMs
-  // The first of several copies may have been the one that removed our field.
+  // The command was sent more than once, and an earlier copy may have removed the owner.
   if (!delivery.atMostOnce) return inTime ? 'released' : 'unknown'
   // If the reply came after the deadline, the lease may have expired while the release was in flight.
   return nowMs < hold.deadlineMs ? 'stolen' : 'expired'

@@ -9,7 +9,7 @@ export interface Scheduled {
 export class Schedule<T extends Scheduled> {
   readonly #items: T[] = []
 
-  /** How many entries there are. */
+  /** The number of scheduled entries. */
   get size(): number {
     return this.#items.length
   }
@@ -24,7 +24,7 @@ export class Schedule<T extends Scheduled> {
     return [...this.#items]
   }
 
-  /** Adds an entry, or moves one that is there. */
+  /** Adds an entry, or reschedules an existing one. */
   put(item: T, dueAtMs: number): void {
     item.dueAtMs = dueAtMs
     if (item.heapIndex < 0) {
@@ -35,7 +35,7 @@ export class Schedule<T extends Scheduled> {
     this.#siftDown(item)
   }
 
-  /** Takes an entry out; harmless when it is not there. */
+  /** Removes an entry. Does nothing if the entry is not scheduled. */
   remove(item: T): void {
     const { heapIndex } = item
     if (heapIndex < 0) return

@@ -8,7 +8,7 @@ import { sameLock, type Target } from '../targets/target.js'
 export interface CallbackEntry {
   /** The frame in which the holder awaits the callback; undefined once the callback has ended. */
   frame: HolderFrame | undefined
-  /** The callback is an async function, so that traces show what it awaits. */
+  /** Whether the callback is an async function, so that async stack traces show what it awaits. */
   readonly isAsync: boolean
   /**
    * The callback belongs to `lease.run` or runs inside one, so the lock re-enters whatever `nesting` says.
@@ -19,7 +19,7 @@ export interface CallbackEntry {
 /** A lease on the async path to the running code. */
 export interface PathLease {
   readonly target: Target
-  /** How the lease was entered; undefined if it was only taken by `acquire()`. */
+  /** The callback through which the lease was entered; undefined for a read lock from `acquire()`. */
   readonly entry: CallbackEntry | undefined
   /** Undefined while the acquire is pending; null if it got no lease. */
   lease: HeldLease | null | undefined
@@ -46,11 +46,11 @@ export interface LiveStep extends PathLease {
  */
 export type EnclosingLease = Pick<LiveStep, 'lease' | 'entry'>
 
-/** The path that led to the running code. */
+/** The leases that the running code has inherited through its async context. */
 export interface LeasePath {
   /** The leases whose callbacks enclose the running code, innermost first. */
   readonly entered: PathStep | undefined
-  /** The reads that the same async tree took by `acquire()` and may still hold, the last one first. */
+  /** The read locks that this async context requested by `acquire()` and may still hold, newest first. */
   readonly reads: PathStep | undefined
 }
 
@@ -60,23 +60,28 @@ const EMPTY_PATH: LeasePath = { entered: undefined, reads: undefined }
  */
 const PRUNE_SLACK = 8
 
-/** Tracks which leases of one `Holdfast` the running code is inside of. The context may always be absent. */
+/**
+ * Tracks which leases of one `Holdfast` enclose the running code. Callers must allow for a lost async
+ * context.
+ */
 export class Scope {
   readonly #storage = new AsyncLocalStorage<LeasePath>()
   #closed = false
 
-  /** The path to the running code. */
+  /** The leases in the current async context, if any. */
   get current(): LeasePath | undefined {
     return this.#storage.getStore()
   }
 
-  /** Whether the running code is inside of any lease that is live. */
+  /** Whether the running code is inside any live lease. */
   get inside(): boolean {
     for (const lease of leasesOn(this.current?.entered)) if (isLive(lease)) return true
     return false
   }
 
-  /** The innermost live lease of the same lock that encloses the running code and satisfies `fits`. */
+  /**
+   * Returns the innermost live lease of the same lock that encloses the running code and matches `predicate`.
+   */
   find(target: Target, predicate: (lease: HeldLease) => boolean = isAny): LiveStep | undefined {
     return findLive(this.current?.entered, target, predicate)
   }
@@ -125,7 +130,7 @@ export function enterAll<T>(
   return inside()
 }
 
-/** The callback has ended, though code that it started may still find its entry. */
+/** Marks the entry's callback as ended. Code that the callback started may still find the entry. */
 export function closeEntry(entry: CallbackEntry): void {
   entry.frame = undefined
 }
@@ -211,11 +216,11 @@ function appendStep(
 function prune(last: PathStep): void {
   let length = 1
   for (let step = last; step.previous !== undefined;) {
-    const { previous: before } = step
-    if (isOpen(before)) {
-      step = before
+    const { previous } = step
+    if (isOpen(previous)) {
+      step = previous
       length += 1
-    } else step.previous = before.previous
+    } else step.previous = previous.previous
   }
   last.length = length
   last.limit = 2 * length + PRUNE_SLACK

@@ -14,11 +14,13 @@ const MAX_BATCH_SIZE = 100
  * A batch is full once its owners exceed this many characters, since an owner of permits is a list of ids.
  */
 const MAX_BATCH_CHARS = 20_000
-/** Renewals that fall due within this part of the period go out together. */
+/** Renewals that are due within this fraction of the renewal period are sent together. */
 const LOOKAHEAD_FRACTION = 0.1
 /** The usual limit of batches per tick. The rest wait for a fraction of the period, to spread the load. */
 const BATCHES_PER_TICK = 10
+/** After a tick that reaches its limit, renewals pause for the renewal period divided by this. */
 const TICKS_PER_PERIOD = 100
+/** The longest delay before a failed renewal is retried. */
 const FAST_RETRY_MS = 1_000
 /** How often the clocks are compared while anything is held. No event reports a sleep or a clock change. */
 const CLOCK_CHECK_MS = 1_000
@@ -27,7 +29,7 @@ const UPTIME_TOLERANCE_MS = 1_500
 /** `Date.now()` counts whole milliseconds. */
 const WALL_TOLERANCE_MS = 2
 
-/** What the watchdog needs to know. */
+/** The dependencies and settings of the {@link Watchdog}. */
 export interface WatchdogOptions {
   readonly commands: Commands
   readonly clock: Clock
@@ -38,9 +40,9 @@ export interface WatchdogOptions {
 }
 
 /**
- * One scheduler for all holds of a `Holdfast`: it renews those with a watchdog every third of the
- * time-out (Redisson's rule), in batches, and ends each hold at its deadline. A late tick judges
- * deadlines before anything else.
+ * The scheduler for all holds of a `Holdfast`. It renews holds in batches, every third of the timeout as
+ * Redisson does, and marks each hold as lost at its deadline. A late tick checks a hold's deadline before
+ * renewing it.
  */
 export class Watchdog {
   readonly timeoutMs: number
@@ -48,25 +50,23 @@ export class Watchdog {
   readonly #clock: Clock
   readonly #schedule = new Schedule<Hold>()
   readonly #periodMs: number
-  /** The scheduler belongs to the `Holdfast`, not to the request that happened to arm its timer. */
+  /** Runs the timer in the async context of the `Holdfast`, not of the request that happened to start it. */
   readonly #context = new AsyncResource('HoldfastWatchdog')
   #closed = false
   #timer: Timer | undefined
   #timerAtMs = Infinity
   /** No renewals before this time, because the last tick reached its limit. */
   #pausedUntilMs = -Infinity
-  /** How far the other clocks were ahead of the monotonic one when they were compared. */
+  /** How far the uptime and wall clocks were ahead of the monotonic clock at the last comparison. */
   #uptimeOffsetMs: number
   #wallOffsetMs: number
   #onEmpty: (() => void) | undefined
   readonly #onRenewed: WatchdogOptions['onRenewed']
   /** When the latest renewal of all holds after a reconnect was, or is, due. */
   #renewAllAtMs = -Infinity
-  /**
-   * The time of the last reconnect or wake from sleep. Late replies to commands sent earlier are no proof.
-   */
+  /** The time of the last reconnect or wake from sleep. Late replies to commands sent earlier are ignored. */
   #lastDisruptionAtMs = -Infinity
-  /** Unsubscribes from link changes and session loss. The subscription starts with the first hold. */
+  /** Unsubscribes from connection changes and session loss. The subscription starts with the first hold. */
   #unsubscribe: (() => void) | undefined
 
   constructor({ commands, clock, timeoutMs, onRenewed }: WatchdogOptions) {
@@ -79,12 +79,12 @@ export class Watchdog {
     this.#wallOffsetMs = wallOffset(clock)
   }
 
-  /** All holds that are held. */
+  /** Returns all active holds. */
   holds(): readonly Hold[] {
     return this.#schedule.entries()
   }
 
-  /** How many holds are held. */
+  /** The number of active holds. */
   get size(): number {
     return this.#schedule.size
   }
@@ -120,8 +120,9 @@ export class Watchdog {
   }
 
   /**
-   * Handles the reply to a renewal that timed out. The engine did execute it, so the reply is as good a proof
-   * as a timely one, unless the link was replaced, the machine slept or newer information arrived meanwhile.
+   * Handles the reply to a renewal that timed out. The engine did execute the renewal, so the reply counts
+   * like a timely one, unless the connection was replaced, the machine slept or a newer reply arrived
+   * meanwhile.
    */
   handleLateReply(
     holds: readonly Hold[],
@@ -142,7 +143,7 @@ export class Watchdog {
     if (this.#schedule.size === 0) this.#onEmpty?.()
   }
 
-  /** Resolves when no hold is held any more. */
+  /** Resolves when no active hold remains. */
   whenEmpty(): Promise<void> {
     if (this.#schedule.size === 0) return Promise.resolve()
     return new Promise((resolve) => {
@@ -150,7 +151,7 @@ export class Watchdog {
     })
   }
 
-  /** Stops for good. */
+  /** Stops the watchdog permanently. */
   close(): void {
     this.#disarm()
     this.#unsubscribe?.()
@@ -161,8 +162,8 @@ export class Watchdog {
   }
 
   /** The renewal period: a third of the TTL that the engine grants, which may be less than was requested. */
-  #periodOf({ maxValidityMs: mostMs }: Hold): number {
-    return Math.min(this.#periodMs, mostMs / 3)
+  #periodOf({ maxValidityMs }: Hold): number {
+    return Math.min(this.#periodMs, maxValidityMs / 3)
   }
 
   #reschedule(hold: Hold): void {
@@ -207,9 +208,7 @@ export class Watchdog {
     }
   }
 
-  /**
-   * The session has ended and taken every hold with it, so there is no need to wait for each renewal to fail.
-   */
+  /** Marks all holds as lost when the session ends, without waiting for each renewal to fail. */
   readonly #loseAll = (): void => {
     for (const hold of this.#schedule.entries()) hold.lose('expired')
   }
@@ -252,7 +251,7 @@ export class Watchdog {
   readonly #renewAll = (): void => {
     const nowMs = this.#clock.now()
     this.#lastDisruptionAtMs = nowMs
-    // Rate-limited, so that a flapping link causes no more renewals than one that is down.
+    // Rate-limited, so that a flapping connection causes no more renewals than one that is down.
     if (this.#renewAllAtMs > nowMs) return
     this.#renewAllAtMs = Math.max(nowMs, this.#renewAllAtMs + FAST_RETRY_MS)
     for (const hold of this.#schedule.entries()) this.renewSoon(hold, this.#renewAllAtMs)
@@ -285,7 +284,7 @@ export class Watchdog {
     for (const hold of due) {
       const { type, name } = hold.target
       const slot = this.#commands.engine.batchKey(name)
-      // A lease without a watchdog only needs a new proof, so it asks for just the time it has left.
+      // A lease with a fixed time only needs a new acknowledgement, so it requests just its remaining time.
       const ttlMs = hold.ttlToRequest(hold.watched ? this.timeoutMs : 1, nowMs)
       if (hold.renewal.unbatched || hold.inTransaction) {
         void this.#renewBatch([hold], { slot, ttlMs })
@@ -361,7 +360,11 @@ export class Watchdog {
     this.#onRenewed?.(hold, this.#clock.now())
     if (events.renewed.hasSubscribers) events.renewed.publish({ ...this.#eventFields(hold), slack: slackMs })
     if (hold.watched && slackMs < this.timeoutMs / 2)
-      diagnose(displayName, 'renewal-late', `Renewed with only ${String(Math.round(slackMs))} ms left`)
+      diagnose(
+        displayName,
+        'renewal-late',
+        `The lease was renewed with only ${String(Math.round(slackMs))} ms left`,
+      )
   }
 
   #eventFields({ target, displayOwner: owner }: Hold): LockEvent {
@@ -373,7 +376,9 @@ export class Watchdog {
     }
   }
 
-  /** Schedules a quick retry. A failed renewal does not end a hold; only "not yours" or the deadline does. */
+  /**
+   * Schedules a quick retry. A failed renewal does not end a hold; only a missing owner or the deadline does.
+   */
   #failed(hold: Hold, error: unknown): void {
     hold.renewal.inFlight = false
     if (hold.state !== 'held') return
@@ -387,7 +392,7 @@ export class Watchdog {
   }
 }
 
-/** A renewal that was sent. */
+/** The details of a sent renewal that are needed to evaluate a late reply. */
 export interface SentRenewal extends Pick<TtlAcknowledgement, 'wallOffsetMs' | 'ttlMs'> {
   readonly delivery: Delivery
 }
@@ -395,7 +400,7 @@ export interface SentRenewal extends Pick<TtlAcknowledgement, 'wallOffsetMs' | '
 /** Holds that one script can renew together. */
 interface RenewalGroup {
   readonly type: LockTypeName
-  /** In a cluster, its slot; elsewhere ''. */
+  /** The hash slot in a cluster; otherwise empty. */
   readonly slot: string
   readonly ttlMs: number
   readonly holds: Hold[]
@@ -409,7 +414,10 @@ function groupFor(groups: Map<string, RenewalGroup>, empty: RenewalGroup): Renew
   return empty
 }
 
-/** Splits a group into one batch per command: up to `BATCH` owners, or fewer if they list many permits. */
+/**
+ * Splits a group into one batch per command: up to `MAX_BATCH_SIZE` owners, or fewer if they list many
+ * permits.
+ */
 function batchesOf(group: readonly Hold[]): readonly (readonly Hold[])[] {
   const batches: Hold[][] = []
   let chars = Infinity

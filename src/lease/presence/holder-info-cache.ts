@@ -5,7 +5,7 @@ import { parsePresence, type PresenceRecord } from '../targets/presence-record.j
 
 /** The maximum number of entries in each cache. */
 const MAX_ENTRIES = 500
-/** A cached card older than this is fetched again. */
+/** A cached presence record older than this is fetched again. */
 const FRESH_MS = 1_000
 /** Matches the client id that prefixes a lock's owner, including Redisson's. Permit ids have none. */
 const CLIENT_ID_PREFIX = /^([\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}):/
@@ -16,13 +16,14 @@ interface Lookup {
 }
 
 /**
- * Looks up the processes behind the owners that block this one. Cards are cached per process, not per lock.
+ * Fetches and caches the presence records of lock holders, so that messages can name their processes. Records
+ * are cached per process, not per lock.
  */
 export class HolderInfoCache {
   readonly #commands: Commands
   readonly #lookups = new Map<string, Lookup>()
-  /** The latest card of each client. */
-  readonly #records = new Map<string, { readonly card: PresenceRecord; readonly heardMs: number }>()
+  /** The latest presence record of each client. */
+  readonly #records = new Map<string, { readonly record: PresenceRecord; readonly receivedAtMs: number }>()
   /** When each owner was first seen with a lock. */
   readonly #firstSeenAtMs = new Map<string, number>()
   /** The server refused a lookup, typically because the user lacks permission. */
@@ -32,7 +33,7 @@ export class HolderInfoCache {
     this.#commands = commands
   }
 
-  /** Looks up the process behind an owner that a local caller is waiting for. */
+  /** Starts fetching the presence record of a holder that a local caller is waiting for. */
   prefetch(owner: string | undefined): void {
     const client = clientOf(owner)
     if (owner === undefined || client === undefined) return
@@ -40,8 +41,8 @@ export class HolderInfoCache {
       evictOldestIfFull(this.#firstSeenAtMs)
       this.#firstSeenAtMs.set(owner, this.#commands.clock.now())
     }
-    // Fetch the card until it lists this hold: the process may only just have published when the hold began.
-    const listed = this.#records.get(client)?.card.holding.some((entry) => entry.owner === owner)
+    // Refetch until the record lists this hold: it may have been published just before the hold began.
+    const listed = this.#records.get(client)?.record.holding.some((entry) => entry.owner === owner)
     if (listed !== true) void this.#cachedLookup(client)
   }
 
@@ -49,20 +50,21 @@ export class HolderInfoCache {
   describe(owner: string): string | undefined {
     const cached = this.#records.get(clientOf(owner) ?? '')
     if (cached === undefined) return undefined
-    const { card, heardMs } = cached
-    const held = card.holding.find((entry) => entry.owner === owner)
+    const { record, receivedAtMs } = cached
+    const held = record.holding.find((entry) => entry.owner === owner)
     const nowMs = this.#commands.clock.now()
-    // Subtract only times from the same clock, since two machines may be minutes apart. The card's age on
+    // Subtract only times from the same clock, since two machines may be minutes apart. The record's age on
     // arrival is unknown, so the result is a lower bound.
-    const reportedMs = held === undefined ? 0 : card.at - held.since + nowMs - heardMs
+    const reportedMs = held === undefined ? 0 : record.at - held.since + nowMs - receivedAtMs
     const seconds = Math.floor(
       Math.max(reportedMs, nowMs - (this.#firstSeenAtMs.get(owner) ?? nowMs)) / 1_000,
     )
-    return `${formatIdentity(card.identity)}${seconds > 0 ? `, for at least ${String(seconds)} s` : ''}`
+    return `${formatIdentity(record.identity)}${seconds > 0 ? `, for at least ${String(seconds)} s` : ''}`
   }
 
   /**
-   * The card of the process behind an owner; undefined if it has none, as with Java clients. Never rejects.
+   * Returns the presence record of an owner's process; undefined if it has none, as with Java clients. Never
+   * rejects.
    */
   fetchRecord(owner: string): Promise<PresenceRecord | undefined> {
     const client = clientOf(owner)
@@ -89,11 +91,11 @@ export class HolderInfoCache {
       const record = reply.outcome === 'known' ? parsePresence(client, reply.record) : undefined
       if (record === undefined) return undefined
       evictOldestIfFull(this.#records)
-      this.#records.set(client, { card: record, heardMs: clock.now() })
+      this.#records.set(client, { record, receivedAtMs: clock.now() })
       return record
     } catch (error) {
-      // Cards only improve messages, so errors are ignored. Stop after a refusal, as the server logs each
-      // one.
+      // Presence records only improve messages, so errors are ignored. Stop after a refusal, because the
+      // server logs each one.
       this.#refused ||= error instanceof EngineError && error.kind === 'refused'
       return undefined
     }

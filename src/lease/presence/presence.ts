@@ -14,27 +14,27 @@ import {
   type PresenceEntry,
 } from '../targets/presence-record.js'
 
-/** The minimum age of a hold or wait on the card, and the interval between checks for changes. */
+/** The interval between checks for changes, and the minimum age of a hold or wait in the presence record. */
 const CHECK_INTERVAL_MS = 1_000
-/** The longest that a closing process waits for its card to be removed. */
+/** How long `close` waits for the presence record to be removed. */
 const REMOVAL_TIMEOUT_MS = 250
 
-/** What to publish, and where. */
+/** The dependencies of {@link Presence}. */
 export interface PresenceOptions {
   readonly commands: Commands
   /** If undefined, nothing is published. */
   readonly identity: Identity | undefined
-  /** How long a card lasts without a refresh. */
+  /** How long the presence record lasts without a refresh. */
   readonly ttlMs: number
-  /** All calls that are under way. */
+  /** Returns all calls in progress. */
   readonly calls: () => readonly Call[]
   readonly holds: () => readonly Hold[]
 }
 
 /**
- * Publishes this process's card while it holds or waits for anything: with its first call, then every third
- * of the card's TTL, and at most once a second when the holds and waits older than a second change. No lock
- * depends on the card, so failures here are never reported.
+ * Publishes this process's presence record while it holds or waits for a lock. The record is sent with the
+ * first call, every third of its TTL, and at most once a second when its content changes. No lock depends on
+ * the record, so failures are not reported.
  */
 export class Presence {
   /** Whether `begin` can be skipped, because publishing is already running or is turned off. */
@@ -68,14 +68,14 @@ export class Presence {
     else publish()
   }
 
-  /** Stops publishing for good and removes the card. Never rejects. */
+  /** Stops publishing permanently and removes the presence record. Never rejects. */
   async end(): Promise<void> {
     const { identity } = this.#options
     this.started = true
     this.#ended = true
     this.#periodicCheck.close()
     const { commands, ttlMs } = this.#options
-    // Do not wait to remove a card that has expired or cannot be reached: its TTL takes care of it.
+    // Skip the removal if the record has expired or the server is unreachable: the TTL removes it.
     const removable =
       commands.clock.now() - this.#publishedAtMs < ttlMs && commands.engine.connected !== false
     if (identity !== undefined && removable)
@@ -125,7 +125,7 @@ export class Presence {
     return [...entries.values()]
   }
 
-  /** The oldest holds and a count of the rest. Describing thousands would cost as much as renewing them. */
+  /** Lists the oldest holds and counts the rest. Listing thousands would cost as much as renewing them. */
   #holding(nowMs: number): Pick<PresenceRecord, 'holding' | 'more'> {
     const longHeld = this.#options
       .holds()
@@ -146,7 +146,8 @@ export class Presence {
   }
 
   /**
-   * Cached, because the clock offset jitters by a millisecond and any apparent change republishes the card.
+   * Converts a monotonic start time to wall-clock time. The result is cached, because the clock offset
+   * jitters by a millisecond and any apparent change republishes the record.
    */
   #wallClockStart(holdOrCall: object, atMs: number): number {
     const { clock } = this.#options.commands
@@ -172,7 +173,7 @@ function holdsPermits({ target }: Hold): boolean {
   return typeOf(target).shared !== undefined
 }
 
-/** Selects the `most` oldest holds, oldest first. A single pass is much faster than sorting thousands. */
+/** Selects the `limit` oldest holds, oldest first. A single pass is much faster than sorting thousands. */
 function oldestOf(holds: readonly Hold[], limit: number): readonly Hold[] {
   const found: Hold[] = []
   for (const hold of holds) {

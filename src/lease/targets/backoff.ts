@@ -1,29 +1,34 @@
 import { describeValue, checkDuration, rejectUnknownKeys } from '../../options/option-checks.js'
 
 /**
- * How the waiter of a spin lock paces its attempts. Make one object and give it to as many locks as you like.
+ * Decides how long the waiter of a spin lock sleeps between attempts. Any number of locks can share one
+ * policy.
+ * @example
+ * ```ts
+ * const jitter: BackoffPolicy = { sequence: () => ({ next: () => 10 + Math.random() * 40 }) }
+ * const lock = holdfast.spinLock('orders', { backoff: jitter })
+ * ```
  */
 export interface BackoffPolicy {
-  /** Returns a fresh sequence of pauses. Called once per call whose first attempt found the lock taken. */
+  /** Returns a new sequence of delays. Called once for each call whose first attempt finds the lock taken. */
   sequence(): BackoffSequence
 }
 
-/** The pauses of one call. */
+/** The delays between the attempts of one call to acquire a spin lock. */
 export interface BackoffSequence {
   /**
-   * Milliseconds to sleep after one more attempt that found the lock taken. 1…2^53−1; fractions are rounded
-   * up.
+   * Returns the delay before the next attempt, in milliseconds from 1 to 2^53−1. Fractions are rounded up.
    */
   next(): number
 }
 
-/** How pauses grow. */
+/** Options for {@link exponentialBackoff}. */
 export interface ExponentialBackoffOptions {
-  /** The first pause in milliseconds. 1…`max`. @defaultValue 1 */
+  /** The first delay in milliseconds, from 1 to `max`. @defaultValue 1 */
   readonly initial?: number | undefined
-  /** What a pause is multiplied by for the next one. 1…2^53−1. @defaultValue 2 */
+  /** The multiplier from one delay to the next, from 1 to 2^53−1. @defaultValue 2 */
   readonly factor?: number | undefined
-  /** The longest pause in milliseconds. 1…2^53−1. @defaultValue 128 */
+  /** The longest delay in milliseconds, from 1 to 2^53−1. @defaultValue 128 */
   readonly max?: number | undefined
 }
 
@@ -35,10 +40,14 @@ const EXPONENTIAL_KEYS: ReadonlySet<string> = new Set<keyof ExponentialBackoffOp
 ])
 
 /**
- * Growing pauses with jitter, so that waiters drift apart. Each pause is the previous one times `factor`,
- * plus a random number of milliseconds below the count of pauses so far, capped at `max`. This matches
- * Redisson's default.
- * @throws TypeError or RangeError naming the option
+ * Creates a backoff policy with growing delays and jitter, which spreads out competing waiters. Each delay is
+ * the previous one times `factor`, plus a random number of milliseconds below the number of delays so far,
+ * capped at `max`. The defaults match Redisson's.
+ * @throws TypeError or RangeError if an option is unknown or invalid
+ * @example
+ * ```ts
+ * const lock = holdfast.spinLock('orders', { backoff: exponentialBackoff({ initial: 5, max: 500 }) })
+ * ```
  */
 export function exponentialBackoff(options: ExponentialBackoffOptions = {}): BackoffPolicy {
   rejectUnknownKeys(options, EXPONENTIAL_KEYS, 'back-off options')
@@ -50,22 +59,30 @@ export function exponentialBackoff(options: ExponentialBackoffOptions = {}): Bac
   return { sequence: () => exponentialSequence(initial, factor, max) }
 }
 
-/** The same pause every time. @defaultValue 64, as Redisson's. @throws TypeError or RangeError */
+/**
+ * Creates a backoff policy with a fixed delay.
+ * @param ms - The delay in milliseconds, from 1 to 2^53−1. Defaults to 64, as in Redisson.
+ * @throws TypeError or RangeError if `ms` is invalid
+ * @example
+ * ```ts
+ * const lock = holdfast.spinLock('orders', { backoff: constantBackoff(100) })
+ * ```
+ */
 export function constantBackoff(ms = 64): BackoffPolicy {
-  const pause = checkDuration(ms, 'ms', RANGE) ?? 64
-  const sequence = { next: () => pause }
+  const delayMs = checkDuration(ms, 'ms', RANGE) ?? 64
+  const sequence = { next: () => delayMs }
   return { sequence: () => sequence }
 }
 
 function exponentialSequence(initial: number, factor: number, max: number): BackoffSequence {
-  let pauses = 0
-  let upcoming = initial
+  let count = 0
+  let nextMs = initial
   return {
     next: () => {
-      const pause = upcoming
-      pauses += 1
-      upcoming = Math.min(max, Math.ceil(pause * factor) + Math.floor(Math.random() * pauses))
-      return pause
+      const delayMs = nextMs
+      count += 1
+      nextMs = Math.min(max, Math.ceil(delayMs * factor) + Math.floor(Math.random() * count))
+      return delayMs
     },
   }
 }
@@ -81,10 +98,10 @@ function factorOption(factor: unknown = 2): number {
 /** Validates a policy supplied by the caller. @throws TypeError */
 export function checkPolicy(policy: unknown): BackoffPolicy {
   if (hasMethod(policy, 'sequence')) return policy as BackoffPolicy
-  throw new TypeError(`backoff must be an object with a method sequence, but is ${describeValue(policy)}`)
+  throw new TypeError(`backoff must be an object with a sequence() method, but is ${describeValue(policy)}`)
 }
 
-/** The pauses of one call, validated as the policy returns them. The sequence is created on first use. */
+/** Reads the delays of one call from a policy and validates each. The sequence is created on first use. */
 export class BackoffPauses {
   readonly #policy: BackoffPolicy
   #sequence: BackoffSequence | undefined
@@ -94,7 +111,7 @@ export class BackoffPauses {
   }
 
   /**
-   * The next pause in milliseconds.
+   * Returns the next delay in milliseconds.
    * @throws TypeError or RangeError if the policy returns an invalid value, and whatever the policy throws
    */
   next(): number {
@@ -109,7 +126,7 @@ export class BackoffPauses {
     const sequence: unknown = this.#policy.sequence()
     if (hasMethod(sequence, 'next')) return sequence as BackoffSequence
     throw new TypeError(
-      `sequence() must give an object with a method next, but gave ${describeValue(sequence)}`,
+      `sequence() must give an object with a next() method, but returned ${describeValue(sequence)}`,
     )
   }
 }

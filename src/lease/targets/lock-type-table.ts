@@ -2,16 +2,17 @@ import { randomBytes } from 'node:crypto'
 import { ALL_PERMITS } from '../../engine/operations/reservation.js'
 import type { LockTypeName, LockType } from './lock-type.js'
 
-/** The terms of an acquire that does not join the engine's queue. */
+/** The queue parameters of an acquire that does not join the engine's queue. */
 const NO_QUEUE = { waitMs: 0, join: false, wasQueued: false }
 
 /**
- * A new head of the engine's queue is notified if something is due within this time. It is the longest poll
- * interval of any released version, since those share the queue.
+ * The engine notifies a waiter that becomes the head of the queue if the lock or a queue entry expires within
+ * this time. The value is the longest poll interval of any released version, because all versions share the
+ * queue.
  */
 const NOTIFY_WITHIN_MS = 10_000
 
-/** What all locks on a hash of owners have in common. */
+/** The base of all lock types that are stored as a hash of owners. */
 const hashLock: LockType = {
   eventType: 'lock',
   keyspace: 'lock',
@@ -58,10 +59,10 @@ const fair: LockType = {
   engineQueue: true,
   topic: ({ name }, owner) => ({ family: 'lock', name, ...(owner === undefined ? {} : { owner }) }),
   acquire: (target, owner, parameters) => {
-    const { leaseMs, queue: line = NO_QUEUE } = parameters
+    const { leaseMs, queue = NO_QUEUE } = parameters
     // A re-entering owner already holds the lock, so it skips the engine's queue.
     if (parameters.count > 1) return hashLock.acquire(target, owner, parameters)
-    return { op: 'fair.acquire', name: target.name, owner, leaseMs, ...line, pollMs: NOTIFY_WITHIN_MS }
+    return { op: 'fair.acquire', name: target.name, owner, leaseMs, ...queue, pollMs: NOTIFY_WITHIN_MS }
   },
   release: ({ name }, owner, { keepMs, tombstoneMs }) => ({
     op: 'fair.release',
@@ -150,7 +151,7 @@ const mutex: LockType = {
 const permits: LockType = {
   eventType: 'permitSemaphore',
   keyspace: 'permits',
-  expectedData: 'a number of permits, with leases beside it',
+  expectedData: 'a permit semaphore (a number of permits and their leases)',
   polls: false,
   noun: 'Semaphore',
   shared: { newOwner: replacementPermitIds, abbreviate: abbreviatePermitIds },

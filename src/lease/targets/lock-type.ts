@@ -16,7 +16,7 @@ import type {
 export type LockTypeName =
   'fair' | 'permits' | 'lock' | 'mutex' | 'fenced' | 'leader' | 'spin' | 'read' | 'write'
 
-/** The fields of a target that operations are built from. */
+/** The fields of a lock or semaphore that operations are built from. */
 export interface StoredObject {
   /** The base name in the engine. */
   readonly name: string
@@ -24,40 +24,46 @@ export interface StoredObject {
   readonly total?: number | undefined
 }
 
-/** How to take an object. */
+/** The parameters of an acquire operation. */
 export interface AcquireParameters {
-  /** The hold count that the owner is to have. */
+  /** The owner's hold count after this acquire; above 1 when it re-enters. */
   readonly count: number
   readonly leaseMs: number
-  /** How to wait in the engine's queue, if there is one. Undefined means do not join it. */
+  /** Applies to types whose waiters queue in the engine. If undefined, the owner does not join the queue. */
   readonly queue?: QueueParameters | undefined
   /** The owner of the write lock inside which this read is taken; empty if there is none. */
   readonly writer?: string | undefined
-  /** The caller already holds a read lock, so it must not queue behind writers that are waiting for it. */
+  /**
+   * The caller already holds a read lock, so it must not queue behind writers that are waiting for that lock.
+   */
   readonly holdsReadLock?: boolean | undefined
-  /** How long the call has waited. Undefined ignores reservations. */
+  /**
+   * How long the call has waited, which is compared with reservations. If undefined, reservations are
+   * ignored.
+   */
   readonly waitedMs?: number | undefined
 }
 
-/** A place in a queue of the engine. */
+/** The parameters of an owner's entry in the engine's queue of waiters. */
 export interface QueueParameters {
-  /** How long the place is kept. */
+  /** How long the engine keeps the queue entry. */
   readonly waitMs: number
   /** Whether to join the queue if the object is not available at once. */
   readonly join: boolean
-  /** Whether an earlier attempt already gave the owner a place. */
+  /** Whether an earlier attempt already created the queue entry. */
   readonly wasQueued: boolean
 }
 
-/** How to end an owner that may be in the engine's queue. */
+/** The parameters for removing an owner that gave up waiting and may still be in the engine's queue. */
 export interface AbandonParameters {
-  /** The `waitMs` that the owner's attempts sent to reserve its place. */
+  /** The `waitMs` that the owner's attempts sent for its queue entry. */
   readonly waitMs: number
   readonly tombstoneMs: number
 }
 
-/** How to end an owner. */
+/** The parameters of a release operation. */
 export interface ReleaseParameters {
+  /** How long the lock stays taken after the release, for `minHold`. */
   readonly keepMs: number
   readonly tombstoneMs: number
 }
@@ -71,32 +77,32 @@ type AnyOperation =
   | FencedOperation
   | SpinOperation
 
-/** An operation that takes an object for an owner. */
+/** An operation that acquires a lock or permits for an owner. */
 export type AcquireOperation = Extract<AnyOperation, { readonly op: `${string}.acquire` }>
-/** An operation that puts one owner in the place of another. */
+/** An operation that hands a lock from one owner to the next without freeing it. */
 export type PassOperation = Extract<AnyOperation, { readonly op: `${string}.pass` }>
 /** An operation that lowers a hold count. */
 export type LeaveOperation = Extract<AnyOperation, { readonly op: `${string}.leave` }>
-/** An operation that ends an owner. */
+/** An operation that releases everything an owner holds, whatever its hold count. */
 export type ReleaseOperation = Extract<AnyOperation, { readonly op: `${string}.release` }>
-/** An operation that raises TTLs. */
+/** An operation that extends the TTLs of held locks or permits. */
 export type RenewOperation = Extract<AnyOperation, { readonly op: `${string}.renew` }>
 /** An operation that reads the holders. */
 export type InspectOperation = Extract<AnyOperation, { readonly op: `${string}.inspect` }>
-/** An operation that takes the object away from owners that were seen. */
+/** An operation that force-releases a lock, provided that it is still held by the given owners. */
 export type ForceOperation = Extract<AnyOperation, { readonly op: `${string}.force` }>
 
-/** Everything that differs between lock types, and nothing else. */
+/** The traits and operation builders of one lock type. The implementations are in `LOCK_TYPES`. */
 export interface LockType {
   /** The type's name in events. */
   readonly eventType: ObjectType
   /** Objects with the same keyspace and name are the same lock, whatever their class. */
   readonly keyspace: string
-  /** What is expected under the name, for messages. */
+  /** Describes the data that this type stores, for `WrongTypeError`. */
   readonly expectedData: string
-  /** Some holders do not publish, so waiters poll. */
+  /** Whether waiters must also poll, because some holders do not publish their releases. */
   readonly polls: boolean
-  /** Each grant carries a token. */
+  /** Set if each grant carries a fencing token. */
   readonly hasTokens?: true
   /** Callers are expected to wait indefinitely, so there is no long-wait warning. */
   readonly waitsIndefinitely?: true
@@ -107,39 +113,40 @@ export interface LockType {
    * calls neither re-enter an outer lease nor count as waiting for it.
    */
   readonly shared?: {
-    /** A new owner in place of one that was ended. */
+    /** Creates an owner for the same number of permits, to replace one that was released. */
     newOwner(old: string): string
     /** Abbreviates the owner for messages and events, since it may consist of a thousand ids. */
     abbreviate(owner: string): string
   }
   /** The engine keeps a queue of waiters for this type. */
   readonly engineQueue?: true
-  /** Holders share the lock, and one holder's renewal may shorten how long the server keeps the others. */
+  /**
+   * Set for read locks. Readers share the lock, and one reader's renewal may shorten the TTL of the others.
+   */
   readonly isReadLock?: true
-  /** What an overtaken waiter reserves. Absent if the type never reserves, or has a queue of its own for that. */
+  /**
+   * What a waiter reserves after later callers have overtaken it. Absent if the type has no reservations, as
+   * when the engine queues its waiters.
+   */
   readonly reserves?: { readonly family: Topic['family']; readonly permits: number } | undefined
   /** The topic on which releases are published; undefined if they are not. */
   topic(target: StoredObject, owner?: string): Topic | undefined
-  /**
-   * Builds the operation that takes the object. The implementations are in {@link LOCK_TYPES}.
-   */
+  /** Builds the operation that acquires the object for `owner`. */
   acquire(target: StoredObject, owner: string, parameters: AcquireParameters): AcquireOperation
-  /** Replaces a releasing owner with the next one. Absent if the type does not support hand-off. */
+  /** Builds the hand-off from `owner` to `nextOwner`. Absent if the type does not support hand-offs. */
   pass?(
     target: StoredObject,
     owner: string,
     nextOwner: { readonly owner: string; readonly leaseMs: number; readonly waitedMs: number },
   ): PassOperation
-  /** Lowers the hold count. Returns undefined if the type has no hold counts. */
+  /** Builds the operation that lowers the hold count. Returns undefined if the type has no hold counts. */
   leave(target: StoredObject, owner: string, count: number): LeaveOperation | undefined
-  /**
-   * Builds the operation that ends an owner. The implementations are in {@link LOCK_TYPES}.
-   */
+  /** Builds the operation that releases `owner`, whatever its hold count. */
   release(target: StoredObject, owner: string, parameters: ReleaseParameters): ReleaseOperation
-  /** Ends an owner that got no lease and may still be in the engine's queue. If absent, `release` is used. */
+  /** Builds the operation that removes a waiter from the engine's queue. If absent, `release` is used. */
   abandon?(target: StoredObject, owner: string, parameters: AbandonParameters): FairAbandon
   renew(holds: readonly HoldId[], ttlMs: number): RenewOperation
-  /** Reads the holders. Returns undefined if the type does not support that. */
+  /** Builds the operation that reads the holders. Returns undefined if the type does not support that. */
   inspect(target: StoredObject): InspectOperation | undefined
   force(target: StoredObject, owners: readonly string[]): ForceOperation | undefined
 }

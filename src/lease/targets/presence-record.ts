@@ -14,10 +14,12 @@ export interface PresenceEntry {
   readonly count?: number
 }
 
-/** The record that a process publishes about itself. */
+/**
+ * The record that a process publishes about itself, so that other processes can identify holders and waiters.
+ */
 export interface PresenceRecord {
   readonly identity: Identity
-  /** When the card was written, by the process's own clock: whole milliseconds since 1970. */
+  /** When the record was written, by the process's own clock: whole milliseconds since 1970. */
   readonly at: number
   /** Locks held for longer than a second, oldest first. */
   readonly holding: readonly PresenceEntry[]
@@ -33,13 +35,13 @@ type PresenceInput = Omit<PresenceRecord, 'more'> & Partial<Pick<PresenceRecord,
  * Character budget for the names and owners in each list: about twenty long names, or a hundred short ones.
  */
 const MAX_LIST_CHARS = 8_000
-/** The maximum number of entries in each list of a card, and of waiters listed for one lock. */
+/** The maximum number of entries in each list of a presence record, and of waiters listed for one lock. */
 export const MAX_LIST_ENTRIES = 100
-/** A longer card cannot have been written by this library. */
+/** A longer record cannot have been written by this library. */
 const MAX_RECORD_CHARS = 65_536
 const MAX_PID = 2 ** 31 - 1
 
-/** Serializes a card in the format of docs/protocol.md. `more` counts entries the caller already left out. */
+/** Serializes a record in the format of docs/protocol.md. `more` counts entries that the caller left out. */
 export function serializePresence({
   identity,
   at,
@@ -62,7 +64,7 @@ function truncateList(entries: readonly PresenceEntry[]): readonly PresenceEntry
   return end === -1 ? entries : entries.slice(0, end)
 }
 
-/** Parses the card that a client published. Returns undefined if the text is not a valid card. */
+/** Parses the presence record that a client published. Returns undefined if it is not valid. */
 export function parsePresence(client: string, json: string): PresenceRecord | undefined {
   const value = json.length > MAX_RECORD_CHARS ? undefined : tryParseJson(json)
   if (typeof value !== 'object' || value === null) return undefined

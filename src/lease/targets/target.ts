@@ -1,7 +1,7 @@
 import type { LockType, LockTypeName, StoredObject } from './lock-type.js'
 import { LOCK_TYPES } from './lock-type-table.js'
 
-/** The object that a call is about. */
+/** The lock or semaphore that a call operates on. */
 export interface Target extends StoredObject {
   readonly type: LockTypeName
   /** The name as the caller gave it. */
@@ -13,12 +13,12 @@ export function typeOf(target: Target): LockType {
   return LOCK_TYPES[target.type]
 }
 
-/** An owner of this object, as messages and events show it. */
+/** Formats an owner for messages and events, abbreviating a list of permit ids. */
 export function displayOwner(target: Target, owner: string): string {
   return typeOf(target).shared?.abbreviate(owner) ?? owner
 }
 
-/** Whether two targets are one lock: the same mapped name, whatever the class. */
+/** Whether two targets are the same lock in the store, even if their types differ. */
 export function sameLock(one: Target, other: Target): boolean {
   return one.name === other.name && LOCK_TYPES[one.type].keyspace === LOCK_TYPES[other.type].keyspace
 }

@@ -9,13 +9,13 @@ import type { Hold } from '../hold/hold.js'
 /** The longest cycle of calls to search for. */
 const MAX_CYCLE_LENGTH = 50
 
-/** A call, and the hold of this process that it waits for. */
+/** An edge of the wait-for graph: a call, and the hold of this process that it waits for. */
 interface WaitEdge {
   readonly call: LockCall
   readonly holder: Hold
 }
 
-/** A hold of this process under which calls wait for other locks. */
+/** A node of the wait-for graph: a hold of this process, and the waiting calls made while holding it. */
 interface HoldNode {
   readonly holder: Hold
   readonly calls: LockCall[]
@@ -25,9 +25,8 @@ interface HoldNode {
 const checkedCalls = new WeakSet<LockCall>()
 
 /**
- * Warns once about calls that wait for each other in a cycle: each runs under a lock that another waits for,
- * as when two callers take two locks in opposite order. Only callbacks of `using` and `lease.run` are known
- * to run under a lock.
+ * Warns once about each deadlock within this process, as when two callers take two locks in opposite order.
+ * Only calls made inside a callback of `using` or `lease.run` are known to hold a lock.
  */
 export function warnOfDeadlocks(waiting: readonly LockCall[]): void {
   if (!waiting.some((call) => !checkedCalls.has(call) && call.callerPath !== undefined)) return
@@ -50,10 +49,10 @@ function addToGraph(nodes: Map<string, HoldNode[]>, holder: Hold, call: LockCall
   else node.calls.push(call)
 }
 
-/** The holds that the call runs under. */
-export function enclosingHolds({ callerPath: from }: LockCall): ReadonlySet<Hold> {
+/** Returns the locks that the caller holds through enclosing callbacks. */
+export function enclosingHolds({ callerPath }: LockCall): ReadonlySet<Hold> {
   const holders = new Set<Hold>()
-  for (const step of leasesOn(from?.entered))
+  for (const step of leasesOn(callerPath?.entered))
     if (step.lease?.live === true && typeOf(step.target).shared === undefined) holders.add(step.lease.hold)
   return holders
 }
@@ -63,12 +62,12 @@ function edgesFrom(
   call: LockCall,
   nodes: ReadonlyMap<string, readonly HoldNode[]>,
 ): readonly (WaitEdge & { readonly next: LockCall })[] {
-  const { target, group: parts } = call
+  const { target, group } = call
   // A group call releases its partial grants, so it does not keep blocking others.
-  if (parts !== undefined) return []
+  if (group !== undefined) return []
   return (nodes.get(target.name) ?? []).flatMap(({ holder, calls }) => {
-    const together = typeOf(target).isReadLock === true && typeOf(holder.target).isReadLock === true
-    return sameLock(holder.target, target) && !together ? calls.map((next) => ({ call, holder, next })) : []
+    const bothReads = typeOf(target).isReadLock === true && typeOf(holder.target).isReadLock === true
+    return sameLock(holder.target, target) && !bothReads ? calls.map((next) => ({ call, holder, next })) : []
   })
 }
 
@@ -99,15 +98,15 @@ function warnOfCycle(cycle: readonly WaitEdge[]): void {
     call.markWarned()
   }
   const descriptions = cycle.map(({ call, holder }, i) => {
-    // Each call runs under the hold that the previous call waits for.
+    // Each caller holds the lock that the previous call waits for.
     const outer = cycle.at(i - 1)?.holder ?? holder
     return printable(
-      `'${call.displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)} under '${outer.target.displayName}'`,
+      `'${call.displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)} while holding '${outer.target.displayName}'`,
     )
   })
   const message =
-    `Calls wait for each other's locks: ${descriptions.join(', and ')}. If the holders await them, that has no end: take locks ` +
-    'in the same order everywhere, or all at once by multiLock()'
+    `Calls wait for each other's locks: ${descriptions.join(', and ')}. If the holders await these calls, they are deadlocked. ` +
+    'Acquire locks in the same order everywhere, or together with multiLock()'
   const displayName = cycle[0]?.call.displayName ?? ''
   diagnose(displayName, 'self-wait', message)
   warn('HOLDFAST_SELF_WAIT', message, displayName)

@@ -12,13 +12,13 @@ const OPPOSITE_SIDE: Readonly<Partial<Record<Target['type'], Target['type']>>> =
   read: 'write',
   write: 'read',
 }
-const NOT_HELD = 'is held by nobody right now'
+const NOT_HELD = 'is not held right now'
 
 /** Every `Holdfast` of this process, by the id that its owners begin with. */
 const runtimes = new Map<string, WeakRef<LockRuntime>>()
 const finalizer = new FinalizationRegistry<string>((id) => runtimes.delete(id))
 
-/** Registers a `Holdfast`, so that `originOf` can find its owners. */
+/** Registers a `Holdfast`, so that warnings from any instance in this process can name its call sites. */
 export function registerRuntime(runtime: LockRuntime): void {
   runtimes.set(runtime.clientId, new WeakRef(runtime))
   finalizer.register(runtime, runtime.clientId)
@@ -33,22 +33,25 @@ function callSiteOfOwner(owner: string): string | undefined {
   return String(origins[0] ?? SITE_NOT_CAPTURED)
 }
 
-/** Fetches and describes the holders that block the call. @throws the same errors as `look` */
+/**
+ * Fetches the holders that block the call, and describes them in a phrase such as "is held by …".
+ * @throws the same errors as `inspectHolders`
+ */
 export async function describeHolders(runtime: LockRuntime, call: LockCall): Promise<string> {
-  const { target, group: parts } = call
+  const { target, group } = call
   if (typeOf(target).shared !== undefined) return describePermits(runtime, call)
-  if (parts === undefined) return describeLock(runtime, target)
-  const { locks } = parts
+  if (group === undefined) return describeLock(runtime, target)
+  const { locks } = group
   const statuses = await Promise.all(
-    locks.map(async (part) => ({
-      displayName: part.target.displayName,
-      words: await describeLock(part.runtime, part.target),
+    locks.map(async (member) => ({
+      displayName: member.target.displayName,
+      status: await describeLock(member.runtime, member.target),
     })),
   )
   const held = statuses
-    .filter(({ words }) => words !== NOT_HELD)
-    .map(({ displayName, words }) => `for '${printable(displayName)}', which ${words}`)
-  return held.length === 0 ? NOT_HELD : `waits ${held.join('; ')}`
+    .filter(({ status }) => status !== NOT_HELD)
+    .map(({ displayName, status }) => `'${printable(displayName)}', which ${status}`)
+  return held.length === 0 ? NOT_HELD : `needs ${held.join('; and ')}`
 }
 
 async function describeLock(runtime: HolderInfoRuntime, target: Target): Promise<string> {
@@ -75,30 +78,30 @@ async function describeOwner({ holderInfoCache }: HolderInfoRuntime, owner: stri
 }
 
 /**
- * Reports counts only. Permit ids do not identify a process, so finding the holders means reading every
- * process's card, which is done only when a user asks.
+ * Describes a semaphore by its counts only. Permit ids do not identify a process, so finding the holders
+ * would mean reading every presence record.
  */
 async function describePermits(runtime: LockRuntime, { target, permits }: LockCall): Promise<string> {
   const { name, displayName } = target
   const reply = await runtime.commands.query({ op: 'permits.count', name }, displayName)
-  if (reply.outcome !== 'counted') return 'has no number of permits'
-  const counts = `${String(reply.available)} permits left, ${String(reply.acquired)} are out`
-  return `has ${counts} (holdfast.locks() names the holders), and ${describeRequest(permits)}${describeLocalPermits(runtime, name)}`
+  if (reply.outcome !== 'counted') return 'is not initialised'
+  const counts = `${String(reply.available)} permits available and ${String(reply.acquired)} acquired`
+  return `has ${counts} (holdfast.locks() lists the holders), and ${describeRequest(permits)}${describeLocalPermits(runtime, name)}`
 }
 
-/** How many permits a call waits for. */
+/** Describes how many permits a call is waiting for, for use in a warning. */
 export function describeRequest(permits: number): string {
-  return `${String(permits)} ${permits === 1 ? 'is' : 'are'} wanted`
+  return `the call needs ${String(permits)}`
 }
 
 /** Describes the call sites at which this process acquired permits of the semaphore. */
 function describeLocalPermits({ watchdog }: LockRuntime, name: string): string {
-  const owners = watchdog
+  const leases = watchdog
     .holds()
     .flatMap(({ target, leases: [lease] }) =>
       target.type === 'permits' && target.name === name && lease !== undefined ? [lease] : [],
     )
-  const sites = new Set(owners.map((lease) => String('origin' in lease ? lease.origin : undefined)))
+  const sites = new Set(leases.map((lease) => String('origin' in lease ? lease.origin : undefined)))
   if (sites.size === 0) return ''
-  return `; this process has taken some at ${[...sites].slice(0, MAX_LISTED).join(', ')}`
+  return `; this process acquired permits at ${[...sites].slice(0, MAX_LISTED).join(', ')}`
 }

@@ -33,7 +33,10 @@ export function warnIfCloseBlocks(runtime: LockRuntime): () => void {
     const sinceMs = clock.now()
     const check = (): void => {
       if (clock.now() !== sinceMs) watchClock()
-      else report(`${describeLeftOpen(runtime) ?? 'close() waits for running work to end'}. ${CLOCK_STOPPED}`)
+      else
+        report(
+          `${describeLeftOpen(runtime) ?? 'close() is waiting for running work to end'}. ${CLOCK_STOPPED}`,
+        )
     }
     // A manual clock's timers do not keep the process alive, so it would exit without a message.
     timers.add(systemClock.setTimer(check, WARN_AFTER_MS, true))
@@ -47,7 +50,7 @@ function describeLeftOpen(runtime: LockRuntime): string | undefined {
   const open = [...leftOpen(runtime)]
   if (open.length === 0) return undefined
   const rest = open.length > MAX_LISTED ? `, and ${String(open.length - MAX_LISTED)} more` : ''
-  return `close() waits for what was taken by acquire() and not released: ${open.slice(0, MAX_LISTED).join(', ')}${rest}`
+  return `close() is waiting for leases or permits from acquire() that were not released: ${open.slice(0, MAX_LISTED).join(', ')}${rest}`
 }
 
 function* leftOpen({ watchdog, openPermits }: LockRuntime): Iterable<string> {
@@ -79,29 +82,31 @@ export function warnOfForgottenLeases({ grantedAtMs, leases }: Hold, nowMs: numb
   }
 }
 
-/** Warns about bare permits held for a long time. They never expire, so only their holder can return them. */
+/**
+ * Warns about unleased permits held for a long time. They never expire, so only their holder can free them.
+ */
 export function warnOfForgottenPermits(open: Iterable<UnleasedPermits>, nowMs: number): void {
-  for (const { running, grantedAtMs: grantedMs, displayName, origin } of open)
-    if (!running && nowMs - grantedMs >= FORGOTTEN_AFTER_MS)
+  for (const { running, grantedAtMs, displayName, origin } of open)
+    if (!running && nowMs - grantedAtMs >= FORGOTTEN_AFTER_MS)
       warnOfForgotten({ subject: `A permit of '${displayName}'`, displayName, origin }, '')
 }
 
-const SIGNAL_ADVICE = '. If it is held on purpose, listen to lease.signal, which tells of a loss'
+const SIGNAL_ADVICE = '. If it is held on purpose, listen to lease.signal to detect a loss'
 
-/** What is held, and the call site that acquired it. */
+/** A lease or permit that may have been forgotten, and the call site that acquired it. */
 interface ForgottenGrant {
   readonly subject: string
   readonly displayName: string
   readonly origin: CallSite | string
 }
 
-function warnOfForgotten({ subject: what, displayName, origin }: ForgottenGrant, advice: string): void {
+function warnOfForgotten({ subject, displayName, origin }: ForgottenGrant, advice: string): void {
   const site = String(origin)
   if (reportedSites.has(site)) return
   reportedSites.add(site)
   const message =
-    `${what}, taken by acquire() at ${site}, has been held for more than ${String(FORGOTTEN_AFTER_MS / 60_000)} minutes, and nobody has ` +
-    `looked at it or released it. If it was forgotten, others wait for nothing: release it, or use using()${advice}`
+    `${subject}, taken by acquire() at ${site}, has been held for more than ${String(FORGOTTEN_AFTER_MS / 60_000)} minutes ` +
+    `without being checked or released. If it was forgotten, it blocks other callers: release it, or replace acquire() with using()${advice}`
   diagnose(displayName, 'left-open', message)
   warn('HOLDFAST_LEFT_OPEN', message, displayName)
 }

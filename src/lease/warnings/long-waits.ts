@@ -52,7 +52,7 @@ export class WaitMonitor {
     })
   }
 
-  /** Stops for good. */
+  /** Stops monitoring permanently. */
   close(): void {
     this.#periodicCheck.close()
     this.#unsubscribe?.()
@@ -83,7 +83,7 @@ export class WaitMonitor {
       if (call.warned || call.waitsIndefinitely || this.#describing.has(keyOf(call))) continue
       const group = groups.get(keyOf(call))
       if (group !== undefined) group.push(call)
-      // The oldest comes first.
+      // Calls are ordered by age, so each group starts with its longest waiter.
       else if (call.waitedMs >= longWait) groups.set(keyOf(call), [call])
     }
     return [...groups.values()].slice(0, MAX_WARNINGS_PER_CHECK)
@@ -92,22 +92,22 @@ export class WaitMonitor {
   async #warn(group: readonly Call[]): Promise<void> {
     const [first] = group
     if (first === undefined) return
-    const { objectKind: what, displayName } = first
+    const { objectKind, displayName } = first
     this.#describing.add(keyOf(first))
     const describing =
       first instanceof LockCall ? describeHolders(this.#runtime, first) : first.describeBlocker(this.#runtime)
-    const status = await describing.catch((error: unknown) => `cannot be asked for (${String(error)})`)
+    const status = await describing.catch((error: unknown) => `could not be inspected (${String(error)})`)
     this.#describing.delete(keyOf(first))
     // The call may have ended meanwhile. A later check then reports the next waiter.
     if (first.ended || first.fired) return
     for (const call of group) call.markWarned()
     const sites = [...new Set(group.map(({ site }) => String(site ?? SITE_NOT_CAPTURED)))]
-    const others = group.length > 1 ? ` (${String(group.length)} calls of this process)` : ''
+    const others = group.length > 1 ? ` (${String(group.length)} calls in this process)` : ''
     const seconds = String(Math.round(first.waitedMs / 1_000))
     const message =
-      `Waiting for ${what} '${displayName}' for ${seconds} s at ${sites.slice(0, MAX_LISTED_SITES).join(', ')}${others}: it ${status}. ` +
+      `Waiting for ${objectKind} '${displayName}' for ${seconds} s at ${sites.slice(0, MAX_LISTED_SITES).join(', ')}${others}: it ${status}. ` +
       orderHint(first) +
-      'If such waits are usual, set the option longWait (0 turns this warning off)'
+      'If such waits are expected, raise the longWait option, or set it to 0 to turn this warning off'
     diagnose(displayName, 'long-wait', message)
     warn('HOLDFAST_LONG_WAIT', message, displayName)
   }
@@ -124,7 +124,8 @@ export class WaitMonitor {
 }
 
 /**
- * A hint about lock order. When two processes take two locks in opposite order, each sees only its own half.
+ * Returns advice on lock order if the caller holds other locks. A deadlock between two processes cannot be
+ * detected, because each sees only its own half.
  */
 function orderHint(call: Call): string {
   const enclosing =
@@ -133,10 +134,10 @@ function orderHint(call: Call): string {
       : []
   return enclosing.length === 0
     ? ''
-    : `The call runs under ${enclosing.join(', ')}. If whoever has '${call.displayName}' waits for that, take locks in the same order ` +
-        'everywhere, or all at once by multiLock(). '
+    : `The caller holds ${enclosing.join(', ')}. If the holder of '${call.displayName}' is waiting for that, this is a deadlock: ` +
+        'acquire locks in the same order everywhere, or together with multiLock(). '
 }
 
-function keyOf({ objectKind: what, displayName }: Call): string {
-  return `${what} ${displayName}`
+function keyOf({ objectKind, displayName }: Call): string {
+  return `${objectKind} ${displayName}`
 }

@@ -9,23 +9,22 @@ import { typeOf, sameLock, type Target } from '../targets/target.js'
 
 const REMEDY = {
   lock:
-    'they wait for ever: use lease.run(), using(), or the option within. If each has what the other wants, take locks in the ' +
-    'same order everywhere, or all at once by multiLock()',
-  semaphore: 'they may wait for ever: take all that is needed at once, or give back before',
+    'this is a deadlock: re-enter with lease.run(), using() or the within option. If two callers each hold a lock that the ' +
+    'other needs, acquire locks in the same order everywhere, or together with multiLock()',
+  semaphore: 'this may be a deadlock: acquire all the permits in one call, or release the earlier ones first',
 } as const
 
 /**
- * Warns once about calls that have waited a watchdog time-out for something this process holds: a lock taken
- * by `acquire()`, or the permits of an outer lease. If holder and waiter belong to the same flow, that flow
- * is waiting for itself.
+ * Warns once about each call that has waited `lockWatchdogTimeout` for something this process holds: a lock
+ * from `acquire()`, or the permits of an outer lease. If the holder awaits that call, it is deadlocked.
  */
 export function checkForSelfWaits(runtime: LockRuntime, calls: readonly LockCall[]): void {
   const checked = new Set<string>()
   for (const call of calls) {
     if (!call.takeSelfWaitCheck(runtime.settings.lockWatchdogTimeout)) continue
     // Check only the first waiter for each lock, because scanning all holds is slow.
-    const { objectKind: what, target } = call
-    const key = `${what} ${target.name}`
+    const { objectKind, target } = call
+    const key = `${objectKind} ${target.name}`
     if (!checked.has(key)) checkCall(runtime, call)
     checked.add(key)
   }
@@ -41,11 +40,11 @@ function checkCall(runtime: LockRuntime, call: LockCall): void {
 /** Warns that a call waits for something this process holds, in a running callback or through `acquire()`. */
 export function warnOfSelfWait(call: Call, holder: Pick<HeldLease, 'running' | 'origin'>): void {
   call.markWarned()
-  const { displayName, objectKind: what } = call
-  const how = holder.running ? 'taken' : 'by acquire()'
+  const { displayName, objectKind } = call
+  const how = holder.running ? 'acquired' : 'taken by acquire()'
   const message =
-    `Waiting for ${what} '${displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)}, which this process has itself, ${how} at ${String(holder.origin)}. ` +
-    `If one is called from the other, ${REMEDY[what === 'semaphore' ? what : 'lock']}`
+    `Waiting for ${objectKind} '${displayName}' at ${String(call.site ?? SITE_NOT_CAPTURED)}, which this process already holds, ${how} at ${String(holder.origin)}. ` +
+    `If the holder awaits this call, ${REMEDY[objectKind === 'semaphore' ? objectKind : 'lock']}`
   diagnose(displayName, 'self-wait', message)
   warn('HOLDFAST_SELF_WAIT', message, displayName)
 }
@@ -54,17 +53,20 @@ export function warnOfSelfWait(call: Call, holder: Pick<HeldLease, 'running' | '
  * Finds a lease from `acquire()` on any lock that the call wants. Leases with a running callback are skipped,
  * because the scope already covers them.
  */
-function findManualLease(runtime: LockRuntime, { target, group: parts }: LockCall): HeldLease | undefined {
-  for (const part of parts?.locks ?? [{ runtime, target }])
-    for (const lease of blockingLeases(part)) if (isManual(lease)) return lease
+function findManualLease(runtime: LockRuntime, { target, group }: LockCall): HeldLease | undefined {
+  for (const member of group?.locks ?? [{ runtime, target }])
+    for (const lease of blockingLeases(member)) if (isManual(lease)) return lease
   return undefined
 }
 
+/**
+ * Whether the lease came from `acquire()` and has no running callback, so that its holder must release it.
+ */
 function isManual(lease: HeldLease): boolean {
   return lease.origin !== undefined && !lease.running
 }
 
-/** The leases of this process that block a call for this lock. */
+/** Returns the leases of this process that block a call for this lock. */
 function blockingLeases({ runtime, target }: LockGroup['locks'][number]): readonly HeldLease[] {
   return runtime.watchdog
     .holds()
@@ -72,7 +74,7 @@ function blockingLeases({ runtime, target }: LockGroup['locks'][number]): readon
     .flatMap(({ leases }) => leases.filter((lease) => lease instanceof HeldLease))
 }
 
-/** Readers do not wait for readers. */
+/** Whether both targets are read locks, which do not block each other. */
 function areBothReads(held: Target, requested: Target): boolean {
   return typeOf(requested).isReadLock === true && held.type === requested.type
 }
@@ -83,9 +85,9 @@ function areBothReads(held: Target, requested: Target): boolean {
  */
 function findPermitLease(
   runtime: LockRuntime,
-  { target, callerPath: from, permitCount, permits }: LockCall,
+  { target, callerPath, permitCount, permits }: LockCall,
 ): HeldLease | undefined {
-  for (const step of leasesOn(from?.entered))
+  for (const step of leasesOn(callerPath?.entered))
     if (step.lease?.live === true && sameLock(step.target, target)) return step.lease
   const manual = blockingLeases({ runtime, target }).filter(isManual)
   const total = permitCount?.total ?? target.total ?? Infinity

@@ -72,7 +72,7 @@ class PermitCall extends Call<ResolvedWaitOptions> {
   override async describeBlocker({ commands }: LockRuntime): Promise<string> {
     const reply = await commands.query({ op: 'semaphore.inspect', name: this.subject.name }, this.displayName)
     return reply.outcome === 'counted'
-      ? `has ${String(reply.count)} permits left, and ${describeRequest(this.permits)}`
+      ? `has ${String(reply.count)} permits available, and ${describeRequest(this.permits)}`
       : 'is not initialised'
   }
 }
