@@ -100,7 +100,7 @@ class View {
   async take(name: string, owner: string, { kind, ttlMs }: { kind: Kind; ttlMs: number }): Promise<void> {
     await this.clear(name)
     const id = crypto.randomUUID()
-    const { place } = await this.#line.enqueue({ name, owner, id, kind: placeKindOf(kind) })
+    const { node: place } = await this.#line.enqueue({ name, owner, id, kind: placeKindOf(kind) })
     this.#ends.set(owner, performance.now() + ttlMs)
     if (ttlMs < 2 ** 31)
       setTimeout(() => void this.#line.deleteNode(place).catch(() => undefined), ttlMs).unref()

@@ -108,7 +108,7 @@ describe.concurrent('a reader behind a waiting writer', () => {
   async function queue(name: string) {
     const line = new ZnodeSession(scene.other, 'elsewhere 1')
     const entrant = (kind: 'read' | 'write') => ({ name, kind, id: crypto.randomUUID(), owner: 'other:1' })
-    const enter = async (kind: 'read' | 'write') => (await line.enqueue(entrant(kind))).place
+    const enter = async (kind: 'read' | 'write') => (await line.enqueue(entrant(kind))).node
     const [first, second] = [
       await enter('read'),
       await enter('read'),

@@ -3,6 +3,7 @@ const INITIAL_BUFFER_BYTES = 256
 export const MAX_FRAME_BYTES: number = 16 * 1024 * 1024
 /** The size of a reply's header: request id, zxid and error number. */
 const REPLY_HEADER_BYTES = 16
+/** The length that encodes a null buffer or string. */
 const NULL_LENGTH = -1
 
 /** Encodes one frame in Jute, ZooKeeper's serialisation format: big-endian and length-prefixed. */

@@ -4,7 +4,7 @@ import { parseAddressOf } from '../../address/address.js'
 import type { ZooKeeperAddress } from '../../address/zookeeper.js'
 import { connectionLossError } from './connection.js'
 import { hasCode } from './errors.js'
-import { ClientSession } from './live-session.js'
+import { ClientSession } from './client-session.js'
 import type { Session, SessionConfig } from './session.js'
 
 /**

@@ -104,7 +104,7 @@ async function classifyZnode(
 }
 
 /** Resolves to the result of `work`, or to its error message. Never rejects. */
-export async function attempt<T>(work: Promise<T>): Promise<ProbeResult<T>> {
+async function attempt<T>(work: Promise<T>): Promise<ProbeResult<T>> {
   try {
     return { value: await work }
   } catch (error) {

@@ -153,12 +153,12 @@ export interface SessionAdapter {
    * Creates a node at the end of the queue, and lists the queue. After a lost reply, the node can be found by
    * `spec.id`.
    */
-  enqueue(spec: NodeSpec): Promise<Confirmation & { readonly place: QueueNode; readonly line: QueueSnapshot }>
+  enqueue(spec: NodeSpec): Promise<Confirmation & { readonly node: QueueNode; readonly queue: QueueSnapshot }>
   /** Creates a node with the same sequence number as `node`. Returns undefined if `node` no longer exists. */
   createBeside(
     spec: NodeSpec,
     node: QueueNode,
-  ): Promise<(Confirmation & { readonly place: QueueNode }) | undefined>
+  ): Promise<(Confirmation & { readonly node: QueueNode }) | undefined>
   /** Lists a lock's queue. With `fresh`, the list includes all writes committed before this call. */
   listQueue(name: string, fresh?: boolean): Promise<QueueSnapshot>
   /**

@@ -49,8 +49,7 @@ export const lockHandlers: HandlerTable<LockOperation> = {
   'lock.release': (operation, delivery, { locks }) => release('lock', operation, { delivery, locks }),
   'lock.renew': (operation, delivery, { locks }) => locks.renew('lock', operation, delivery),
   'lock.inspect': ({ name }, delivery, { inspector }) => inspector.inspect(name, 'lock', delivery),
-  'lock.force': (operation, delivery, { inspector }) =>
-    force('lock', operation, { delivery, view: inspector }),
+  'lock.force': (operation, delivery, { inspector }) => force('lock', operation, { delivery, inspector }),
 }
 
 /** The operations of the fair lock, in which every caller has its own queue node. */
@@ -64,8 +63,7 @@ export const fairHandlers: HandlerTable<FairOperation> = {
   // There are no dead waiters to skip: their nodes are deleted with their sessions.
   'fair.skip': () => Promise.resolve({ outcome: 'kept' }),
   'fair.release': (operation, delivery, { locks }) => release('lock', operation, { delivery, locks }),
-  'fair.force': (operation, delivery, { inspector }) =>
-    force('lock', operation, { delivery, view: inspector }),
+  'fair.force': (operation, delivery, { inspector }) => force('lock', operation, { delivery, inspector }),
 }
 
 /** The operations of the fenced lock, whose tokens are zxids. */
@@ -97,8 +95,7 @@ export const readWriteHandlers: HandlerTable<ReadWriteOperation> = {
   'read.release': (operation, delivery, { locks }) => release('read', operation, { delivery, locks }),
   'read.renew': (operation, delivery, { locks }) => locks.renew('read', operation, delivery),
   'read.inspect': ({ name }, delivery, { inspector }) => inspector.inspect(name, 'read', delivery),
-  'read.force': (operation, delivery, { inspector }) =>
-    force('read', operation, { delivery, view: inspector }),
+  'read.force': (operation, delivery, { inspector }) => force('read', operation, { delivery, inspector }),
   'write.acquire': async (operation, delivery, { locks }) =>
     withoutToken(await locks.acquire({ ...WRITE, ...operation }, delivery)),
   'write.leave': (operation, _, { locks }) =>
@@ -106,8 +103,7 @@ export const readWriteHandlers: HandlerTable<ReadWriteOperation> = {
   'write.release': (operation, delivery, { locks }) => release('write', operation, { delivery, locks }),
   'write.renew': (operation, delivery, { locks }) => locks.renew('write', operation, delivery),
   'write.inspect': ({ name }, delivery, { inspector }) => inspector.inspect(name, 'write', delivery),
-  'write.force': (operation, delivery, { inspector }) =>
-    force('write', operation, { delivery, view: inspector }),
+  'write.force': (operation, delivery, { inspector }) => force('write', operation, { delivery, inspector }),
 }
 
 interface HandlerContext {
@@ -127,7 +123,7 @@ async function release(
 async function force(
   kind: QueueEntryKind,
   { name, owners }: ForceRequest<string>,
-  { delivery, view: inspector }: { readonly delivery: Delivery; readonly view: QueueInspector },
+  { delivery, inspector }: { readonly delivery: Delivery; readonly inspector: QueueInspector },
 ): Promise<ForceReply> {
   return { outcome: await inspector.force(name, { kind, owners }, delivery) }
 }

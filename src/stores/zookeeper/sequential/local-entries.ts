@@ -2,7 +2,7 @@ import { pause, type Clock } from '../../../util/clock.js'
 import { warn } from '../../../diagnostics.js'
 import { backoffMs } from '../../../util/timeouts.js'
 import { EngineError } from '../../../engine/engine.js'
-import type { QueueEntry, QueueEntryKind } from '../../../engine/model/sequence-queue.js'
+import type { QueueEntry } from '../../../engine/model/sequence-queue.js'
 import { LocalEntry, type EntryKey } from './local-entry.js'
 import { MinHolds } from './min-holds.js'
 import type { SessionAdapter, QueueNode } from './adapter.js'
@@ -12,7 +12,7 @@ const RETRY_DELAY_MS = 100
 /** The delay doubles after each refusal by the server, up to this limit. */
 const MAX_RETRY_DELAY_MS = 2_000
 
-/** The events that {@link SessionManager} reports to the engine. */
+/** The events that {@link LocalEntries} reports to the engine. */
 export interface LocalEntriesListener {
   /** The node of a held entry was deleted, so the next waiter may proceed. */
   onReleased(entry: LocalEntry): void
@@ -179,8 +179,8 @@ export class LocalEntries {
   }
 
   #holdsAny(): boolean {
-    for (const { state, isDiscarded: dismissed } of this.#entries.values())
-      if (state === 'held' && !dismissed) return true
+    for (const { state, isDiscarded } of this.#entries.values())
+      if (state === 'held' && !isDiscarded) return true
     return false
   }
 
@@ -231,14 +231,6 @@ async function listAfterSync({ name, kind, session }: LocalEntry): Promise<reado
   return (await session.listQueue(name, true)).nodes
 }
 
-function mapKey({
-  kind,
-  owner,
-  name,
-}: {
-  readonly kind: QueueEntryKind
-  readonly owner: string
-  readonly name: string
-}): string {
+function mapKey({ kind, owner, name }: EntryKey): string {
   return `${kind} ${owner} ${name}`
 }

@@ -203,9 +203,9 @@ export class QueueLocks {
         const wallMs = this.#clock.wall()
         const sentAtMs = recordSend(delivery, this.#clock.now())
         const created = await session.enqueue(entry)
-        node = created.place
+        node = created.node
         entry.markEnqueued(node, { confirmedAtMs: created.confirmedAtMs, wallMs }, sentAtMs)
-        queue = created.line
+        queue = created.queue
         const usable = !isWrongType(queue, entry.kind) && !isExhausted(node.sequence)
         if (!request.tokens && usable && entryStatus(queue.nodes, entry.id) === 'first')
           return this.#grant(entry, { ...request, ...created, sentAtMs, token: 0 }, delivery)
@@ -386,9 +386,9 @@ export class QueueLocks {
       ? session.createBeside(entry, beside)
       : session
           .confirmNode(node, { issueToken: false })
-          .then((confirmation) => confirmation && { ...confirmation, place: node }))
+          .then((confirmation) => confirmation && { ...confirmation, node }))
     if (created === undefined) return undefined
-    entry.setNode(created.place)
+    entry.setNode(created.node)
     return this.#grant(entry, { ...request, ...created, sentAtMs, token: 0 }, delivery)
   }
 

@@ -9,7 +9,7 @@ export interface PermitZnodesDependencies {
   /** The host and pid, stored in each queue node for operators. */
   readonly processLabel: string
   readonly createParent: (path: string) => Promise<void>
-  readonly toConfirmation: (proof: SessionValidity) => Confirmation
+  readonly toConfirmation: (validity: SessionValidity) => Confirmation
 }
 
 /**

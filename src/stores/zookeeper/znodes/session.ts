@@ -103,7 +103,7 @@ export class ZnodeSession implements SessionAdapter {
 
   async enqueue(
     spec: NodeSpec,
-  ): Promise<Confirmation & { readonly place: QueueNode; readonly line: QueueSnapshot }> {
+  ): Promise<Confirmation & { readonly node: QueueNode; readonly queue: QueueSnapshot }> {
     const path = lockPath(spec.name)
     const data = encodeOwner(spec.owner, this.#processLabel)
     const [created, queue] = await this.#withParent(path, () => {
@@ -115,13 +115,13 @@ export class ZnodeSession implements SessionAdapter {
     })
     const node = parseQueueNode(created.path)
     if (node === undefined) throw new TypeError(`ZooKeeper has made ${created.path}, which is no place`)
-    return { place: node, line: queue, ...this.#toConfirmation(created.validity) }
+    return { node, queue, ...this.#toConfirmation(created.validity) }
   }
 
   async createBeside(
     spec: NodeSpec,
     beside: QueueNode,
-  ): Promise<(Confirmation & { readonly place: QueueNode }) | undefined> {
+  ): Promise<(Confirmation & { readonly node: QueueNode }) | undefined> {
     const path = pathBeside(beside, spec)
     const node = parseQueueNode(path)
     const data = encodeOwner(spec.owner, this.#processLabel)
@@ -132,7 +132,7 @@ export class ZnodeSession implements SessionAdapter {
         { op: 'create', path, data, mode: 'ephemeral' },
       ]),
     )
-    return result && node && { place: node, ...this.#toConfirmation(result.validity) }
+    return result && node && { node, ...this.#toConfirmation(result.validity) }
   }
 
   async listQueue(name: string, fresh = false): Promise<QueueSnapshot> {
