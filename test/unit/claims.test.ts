@@ -87,7 +87,7 @@ it('grants nothing on a reply that arrives after the session was closed', () => 
   const claim = claims.getOrCreate(LOCK, { ...session(), state: 'ended' })
   expect(() => {
     claims.grant(claim, 10_000)
-  }).toThrow('The session is over')
+  }).toThrow('The ZooKeeper session ended')
   expect(claim.state).toBe('new')
 })
 

@@ -49,9 +49,9 @@ type Handler<O extends Operation> = (
 /** The objects that ZooKeeper does not support, each with the advice for its error message. */
 const ALTERNATIVES: Readonly<Partial<Record<ObjectType, string>>> = {
   mutex: 'use lock()',
-  spinLock: 'use lock(), whose waiters are told of each release',
-  semaphore: 'use permitSemaphore(), whose permits come back when their process ends',
-  redLock: 'use lock(): the store is a majority by itself',
+  spinLock: 'use lock(), whose waiters are woken on release instead of polling',
+  semaphore: 'use permitSemaphore(), whose permits are released when their session ends',
+  redLock: 'use lock(), since an ensemble already decides by majority',
 }
 const READ_ONLY_OPS: ReadonlySet<Operation['op']> = new Set<Operation['op']>([
   'lock.inspect',
@@ -240,11 +240,11 @@ export class ZooKeeperEngine implements Engine {
   checkObject(type: ObjectType): void {
     const alternative = ALTERNATIVES[type]
     if (alternative !== undefined)
-      throw new TypeError(`There is no ${type}() on ${this.name}: ${alternative}`)
+      throw new TypeError(`${type}() is not supported on ${this.name}: ${alternative}`)
   }
 
   checkWatch(): void {
-    throw new TypeError(`watch() tells of writes to Redis or Valkey, and this is ${this.name}`)
+    throw new TypeError(`watch() requires Redis or Valkey, and is not supported on ${this.name}`)
   }
 
   collectFacts({ timeoutMs }: FactsRequest): Promise<StoreFacts> {
@@ -305,7 +305,7 @@ export class ZooKeeperEngine implements Engine {
         // The table pairs each operation with its reply type, which the compiler cannot infer here.
         const handler = HANDLERS[operation.op] as Handler<Operation> | undefined
         if (handler !== undefined) return handler(operation, delivery, this.#services)
-        const reason = `${operation.op} is not offered on ${this.name}`
+        const reason = `The operation ${operation.op} is not supported on ${this.name}`
         throw new EngineError(reason, { kind: 'refused', outcome: 'not-applied' })
       }
     }

@@ -91,5 +91,5 @@ test('metrics tell of waits, holds and wake-ups, with the name of the engine', a
 
 test('data are not watched there, and the error says whose are', async () => {
   const holdfast = await connect('watch')
-  expect(() => holdfast.watch('config')).toThrow(/watch\(\) tells of writes to Redis or Valkey/)
+  expect(() => holdfast.watch('config')).toThrow(/watch\(\) requires Redis or Valkey/)
 })

@@ -89,9 +89,9 @@ export function validateSessionConfig({ address, login, acl, tls }: SessionConfi
   if (tls !== undefined && !address.tls)
     throw new TypeError('zookeeper.tls needs an address that begins with zookeepers://')
   if (address.user === undefined && login !== undefined)
-    throw new TypeError(`login '${login}' needs ${credentials}`)
+    throw new TypeError(`zookeeper.login '${login}' needs ${credentials}`)
   if (address.user === undefined && acl === 'creator' && tls?.cert === undefined)
-    throw new TypeError(`acl 'creator' needs ${credentials}, or zookeeper.tls.cert`)
+    throw new TypeError(`zookeeper.acl 'creator' needs ${credentials}, or zookeeper.tls.cert`)
   try {
     createSecureContext(tls)
   } catch (cause) {

@@ -1,3 +1,8 @@
+/**
+ * The interface of Holdfast's own minimal ZooKeeper client, which this folder implements. It supports only the
+ * requests that the locks need. Holdfast does not use a client library because a lease's validity is computed
+ * from the send and reply times of individual pings and writes (see `session-validity.ts`).
+ */
 import type { ConnectionOptions } from 'node:tls'
 import type { Clock } from '../../../util/clock.js'
 import type { ZooKeeperAddress } from '../../address/zookeeper.js'

@@ -89,7 +89,8 @@ export class QueueInspector {
     const token = await session.nextZxid()
     if (token >= minimum) return token
     throw new EngineError(
-      `the tokens of '${name}' are the numbers of the store's own writes, which are at ${String(token)} and cannot be raised to ${String(minimum)}`,
+      `the fencing tokens of '${name}' are ZooKeeper transaction ids (currently ${String(token)}), ` +
+        `which cannot be raised to ${String(minimum)}`,
       { kind: 'refused', outcome: 'not-applied' },
     )
   }

@@ -191,7 +191,7 @@ export class LocalEntries {
     warn(
       'HOLDFAST_RELEASE_REFUSED',
       `The node of lock '${name}' cannot be deleted, and blocks the lock: ${message}. ` +
-        'Holdfast retries, and removes the node by replacing its session as soon as it holds no other lock',
+        'Holdfast keeps retrying, and replaces its session to remove the node once it holds no other lock',
       name,
     )
   }
@@ -221,7 +221,10 @@ export class LocalEntries {
 
 /** Builds the error for an operation whose session ended under it. The caller can retry in the next session. */
 export function sessionEndedError(outcome: EngineError['outcome'] = 'not-applied'): EngineError {
-  return new EngineError('The session is over', { kind: 'unavailable', outcome })
+  return new EngineError('The ZooKeeper session ended before the operation completed', {
+    kind: 'unavailable',
+    outcome,
+  })
 }
 
 /** Lists the nodes of the entry's queue, including all that were committed before this call. */

@@ -145,5 +145,5 @@ export class SessionManager {
 }
 
 function closedError(): EngineError {
-  return new EngineError('The session was closed', { kind: 'closed', outcome: 'not-applied' })
+  return new EngineError('The ZooKeeper session was closed', { kind: 'closed', outcome: 'not-applied' })
 }

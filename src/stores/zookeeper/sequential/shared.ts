@@ -54,7 +54,7 @@ export async function confirmRenewal(
   // A forward step of the wall clock looks like a system sleep. Fail retryably: if the session is alive, a
   // later write gets the full validity again.
   if (missing.size < nodes.length && sentAtMs - confirmedAtMs > session.validityMs / 2)
-    throw new EngineError('No server has confirmed the session for too long', {
+    throw new EngineError('ZooKeeper has not confirmed the session recently enough to renew the lease', {
       kind: 'unavailable',
       outcome: 'not-applied',
     })

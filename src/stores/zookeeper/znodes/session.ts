@@ -114,7 +114,8 @@ export class ZnodeSession implements SessionAdapter {
       return creating.then(async (result) => [result, await listing.catch(rethrowAsUnknownOutcome)] as const)
     })
     const node = parseQueueNode(created.path)
-    if (node === undefined) throw new TypeError(`ZooKeeper has made ${created.path}, which is no place`)
+    if (node === undefined)
+      throw new TypeError(`ZooKeeper created ${created.path}, which is not a valid queue node name`)
     return { node, queue, ...this.#toConfirmation(created.validity) }
   }
 

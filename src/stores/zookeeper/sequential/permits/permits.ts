@@ -139,7 +139,7 @@ export class Permits {
     }
     const reply = await this.remainingTime(name, id, delivery)
     if (reply.outcome !== 'held') return reply
-    throw new EngineError('only the process that has the permit can change its time', {
+    throw new EngineError('on ZooKeeper, only the process that holds a permit can change its lease time', {
       kind: 'refused',
       outcome: 'not-applied',
     })
