@@ -182,8 +182,8 @@ describe('a server that wants certificates of its clients', () => {
 })
 
 it.each([
-  ["acl 'creator' needs a user", 'zookeeper', { acl: 'creator' }],
-  ["login 'sasl' needs a user", 'zookeeper', { login: 'sasl' }],
+  ["zookeeper.acl 'creator' needs a user", 'zookeeper', { acl: 'creator' }],
+  ["zookeeper.login 'sasl' needs a user", 'zookeeper', { login: 'sasl' }],
   ['an address that begins with zookeepers://', 'zookeeper', { tls: { ca: 'any' } }],
   ['zookeeper.tls cannot be used', 'zookeepers', { tls: { cert: 'none', key: 'none' } }],
 ] as const)(

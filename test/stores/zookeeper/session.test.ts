@@ -135,7 +135,7 @@ describe.each(ZOOKEEPER_VERSIONS)('on ZooKeeper %s', (version) => {
 
     it('is not opened for nobody who is to log in', async () => {
       await expect(openAt(server.url, { login: 'digest' })).rejects.toThrow(
-        new TypeError("login 'digest' needs a user and a password in the address"),
+        new TypeError("zookeeper.login 'digest' needs a user and a password in the address"),
       )
     })
 
