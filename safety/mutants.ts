@@ -367,7 +367,7 @@ export const MUTANTS: readonly Mutant[] = [
     what: 'the fence lets everybody pass',
     kind: 'fenced',
     edits: [
-      { file: `${LUA}/guard/pass.lua`, from: `if tonumber(ARGV[1]) < floor then`, to: `if false then` },
+      { file: `${LUA}/guard/access.lua`, from: `if tonumber(ARGV[1]) < floor then`, to: `if false then` },
     ],
     faults: [FAULTS.stopWorker, FAULTS.blockWorker],
     manners: GREEDY,
@@ -379,7 +379,7 @@ export const MUTANTS: readonly Mutant[] = [
     kind: 'fenced',
     edits: [
       {
-        file: `${LUA}/guard/pass.lua`,
+        file: `${LUA}/guard/access.lua`,
         from: `elseif tonumber(ARGV[1]) > floor then`,
         to: `elseif step ~= 'read' and tonumber(ARGV[1]) > floor then`,
       },

@@ -2,7 +2,7 @@ import { systemClock } from '../util/clock.js'
 import { abandon, newDelivery, type Delivery } from '../engine/delivery.js'
 import { createAdapter } from '../stores/redis/clients/detect.js'
 import { type ClientAdapter, passThroughRun, AdapterError } from '../stores/redis/clients/adapter.js'
-import { guardPass, type GuardPassReply } from '../stores/redis/scripts.js'
+import { guardAccess, type GuardAccessReply } from '../stores/redis/scripts.js'
 import { StaleTokenError, UnavailableError, WrongTypeError } from '../errors.js'
 import { describeValue, checkDuration, rejectUnknownKeys } from '../options/option-checks.js'
 import { checkResource, checkToken } from './token-floor.js'
@@ -76,7 +76,7 @@ export class RedisGuard implements AsyncDisposable {
     key: string,
     token: number,
     { step, value = '' }: { readonly step: Step; readonly value?: string },
-  ): Promise<Extract<GuardPassReply, { readonly outcome: 'passed' }>> {
+  ): Promise<Extract<GuardAccessReply, { readonly outcome: 'passed' }>> {
     const guarded = this.#port.keyPrefix + key
     const reply = await this.#run({ guarded, token: checkToken(token), step, value })
     switch (reply.outcome) {
@@ -89,7 +89,7 @@ export class RedisGuard implements AsyncDisposable {
     }
   }
 
-  async #run(args: Parameters<typeof guardPass.encode>[0]): Promise<GuardPassReply> {
+  async #run(args: Parameters<typeof guardAccess.encode>[0]): Promise<GuardAccessReply> {
     const delivery = newDelivery()
     let stop = (): void => undefined
     const late = new Promise<never>((_, reject) => {
@@ -117,19 +117,19 @@ export class RedisGuard implements AsyncDisposable {
   }
 
   async #execute(
-    args: Parameters<typeof guardPass.encode>[0],
+    args: Parameters<typeof guardAccess.encode>[0],
     delivery: Delivery,
     late: Promise<never>,
-  ): Promise<GuardPassReply> {
+  ): Promise<GuardAccessReply> {
     while (this.#port.readiness === 'waiting') await this.#ready(late)
     const { readiness } = this.#port
     if (readiness !== 'ready')
       throw new UnavailableError(`The client of the guard cannot take commands: ${readiness}`, undefined, {
         outcome: 'not-applied',
       })
-    const { keys, args: values } = guardPass.encode(args)
-    return guardPass.decode(
-      await this.#port.run({ script: guardPass.script, keys, args: values }, passThroughRun(delivery)),
+    const { keys, args: values } = guardAccess.encode(args)
+    return guardAccess.decode(
+      await this.#port.run({ script: guardAccess.script, keys, args: values }, passThroughRun(delivery)),
     )
   }
 
@@ -152,7 +152,7 @@ function sent({ sends }: Delivery): 'unknown' | 'not-applied' {
 }
 
 /** @throws UnavailableError, unless the key has another type */
-function failed(error: unknown): GuardPassReply {
+function failed(error: unknown): GuardAccessReply {
   if (!(error instanceof AdapterError)) throw error
   if (error.kind === 'wrong-type') return { outcome: 'foreign' }
   const { message, outcome, cause = error } = error

@@ -14,7 +14,7 @@ const REASON = new Error('the caller went away')
 const STEPS = {
   acquire: scripts.permitsAcquire,
   release: scripts.permitsRelease,
-  give: scripts.permitsGive,
+  give: scripts.permitsReleaseByIds,
   renew: scripts.permitsRenew,
   count: scripts.permitsCount,
   'try-set': scripts.permitsTrySet,

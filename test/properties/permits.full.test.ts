@@ -37,7 +37,7 @@ const BREAKAGES: readonly (readonly [what: string, change: Change])[] = [
       `if removed > 0 then available = available or 0`,
     ],
   ]),
-  ...at('give', [
+  ...at('release-by-ids', [
     ['gives some where all are asked for', `and ARGV[4] == '1'`, `and ARGV[4] == '2'`],
     ['gives what has expired', `if score and tonumber(score) > earlierNowMs then`, `if score then`],
   ]),
@@ -82,7 +82,7 @@ const BREAKAGES: readonly (readonly [what: string, change: Change])[] = [
   ...at('count', [
     ['takes any digits for a number', `value and parseInteger(value)`, `value and (tonumber(value) or nil)`],
   ]),
-  ...at('rest', [['finds what has expired', `score <= earlierNowMs`, `score == 0`]]),
+  ...at('ttl', [['finds what has expired', `score <= earlierNowMs`, `score == 0`]]),
 ]
 
 describe('the scripts of permits', () => {

@@ -262,9 +262,9 @@ export class RedisEngine implements Engine {
       )
   }
 
-  collectFacts(order: FactsRequest): Promise<RedisFacts> {
+  collectFacts(request: FactsRequest): Promise<RedisFacts> {
     const { clock, subscriber, shardedPubSub = 'auto' } = this.#options
-    return collectFacts({ adapter: this.#adapter, clock, subscriber, shardedPubSub }, order)
+    return collectFacts({ adapter: this.#adapter, clock, subscriber, shardedPubSub }, request)
   }
 
   async close(): Promise<void> {
@@ -302,9 +302,9 @@ export class RedisEngine implements Engine {
       setAbandonListener(delivery, undefined)
     }
     if (delivery.abandoned) throw abandonedError()
-    const { readiness, library: client } = this.#adapter
+    const { readiness, library } = this.#adapter
     if (readiness === 'closed')
-      throw new EngineError(`The ${client} client is closed, or its connect() was never called`, {
+      throw new EngineError(`The ${library} client is closed, or its connect() was never called`, {
         kind: 'closed',
         outcome: 'not-applied',
       })

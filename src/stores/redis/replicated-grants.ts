@@ -78,15 +78,10 @@ export class ReplicatedGrants {
     },
   ): Promise<AcknowledgedReply<R>> {
     const { definition, call, delivery } = request
-    const {
-      adapter: port,
-      run,
-      translateError: failed,
-      onDedicatedConnection: onOwnConnection,
-    } = this.#dependencies
+    const { adapter, run, translateError, onDedicatedConnection } = this.#dependencies
     if (requirement === undefined) return { reply: await run(definition, call, delivery), acks: 0 }
-    onOwnConnection()
-    const waited = await port.runAndWait(call, delivery, requirement).catch(failed)
+    onDedicatedConnection()
+    const waited = await adapter.runAndWait(call, delivery, requirement).catch(translateError)
     if (!('acks' in waited)) return { reply: waited, acks: 0 }
     const reply = definition.decode(waited.reply)
     if (waited.acks < requirement.acks && isGranted(reply)) this.#rejectShortfall(call, requirement, waited)

@@ -80,10 +80,10 @@ export class ReplicaTracker {
    * `'unknown'` if {@link refresh} must be called first.
    */
   requirementFor(key: string): AckRequirement | undefined | 'unknown' {
-    const demand = this.#requirementByCount(key)
+    const requirement = this.#requirementByCount(key)
     // A grant without acknowledgements needs no role check: it uses the client's connection, where a replica
     // rejects it.
-    return this.#mayBeReplica && demand !== undefined ? 'unknown' : demand
+    return this.#mayBeReplica && requirement !== undefined ? 'unknown' : requirement
   }
 
   #requirementByCount(key: string): AckRequirement | undefined | 'unknown' {

@@ -75,8 +75,8 @@ export class ScriptBatcher {
     const batch = this.#batch
     if (batch === undefined) return
     this.#batch = undefined
-    // Abandoned calls are rejected without being sent. Leave them out, or they would make the whole batch
-    // count as abandoned.
+    // The adapter rejects abandoned calls without sending them. Keep them out of the batch, or they would make
+    // all of it count as abandoned.
     const calls = batch.calls.filter(({ delivery }) => !delivery.abandoned)
     for (const call of batch.calls) if (call.delivery.abandoned) call.sendIndividually()
     // If the client was closed during this tick, it would keep the commands in its offline queue.

@@ -17,7 +17,6 @@ const constantReplies = {
   dead: Object.freeze({ outcome: 'dead' }),
   deleted: Object.freeze({ outcome: 'deleted' }),
   ended: Object.freeze({ outcome: 'ended' }),
-  entombed: Object.freeze({ outcome: 'entombed' }),
   exists: Object.freeze({ outcome: 'exists' }),
   foreign: Object.freeze({ outcome: 'foreign' }),
   free: Object.freeze({ outcome: 'free' }),
@@ -48,6 +47,7 @@ const constantReplies = {
   uninitialised: Object.freeze({ outcome: 'uninitialised' }),
   updated: Object.freeze({ outcome: 'updated' }),
   write: Object.freeze({ outcome: 'write' }),
+  written: Object.freeze({ outcome: 'written' }),
 }
 
 const include = {
@@ -546,7 +546,7 @@ export interface FairAbandonArgs {
   readonly waitMs: number
   readonly tombstoneMs: number
   readonly nowMs: number
-  readonly lookMs: number
+  readonly pollMs: number
   readonly channel: string
   readonly publish: string
 }
@@ -593,7 +593,7 @@ return 1`,
       String(a.waitMs),
       String(a.tombstoneMs),
       String(a.nowMs),
-      String(a.lookMs),
+      String(a.pollMs),
       a.channel,
       a.publish,
     ],
@@ -618,10 +618,10 @@ export interface FairAcquireArgs {
   readonly waitMs: number
   readonly nowMs: number
   readonly join: number
-  readonly lookMs: number
+  readonly pollMs: number
   readonly channel: string
   readonly publish: string
-  readonly placed: number
+  readonly wasQueued: number
 }
 
 /** The reply of {@link fairAcquire}. */
@@ -697,10 +697,10 @@ return {2, estimatedWaitMs, ttlMs, holder, head or owner, headRemainingMs}`,
       String(a.waitMs),
       String(a.nowMs),
       String(a.join),
-      String(a.lookMs),
+      String(a.pollMs),
       a.channel,
       a.publish,
-      String(a.placed),
+      String(a.wasQueued),
     ],
   }),
   decode: (reply) => {
@@ -1166,16 +1166,16 @@ return {1, string.format('%.0f', token)}`,
   },
 }
 
-/** The arguments of {@link guardPass}. */
-export interface GuardPassArgs {
+/** The arguments of {@link guardAccess}. */
+export interface GuardAccessArgs {
   readonly guarded: string
   readonly token: number
   readonly step: string
   readonly value: string
 }
 
-/** The reply of {@link guardPass}. */
-export type GuardPassReply =
+/** The reply of {@link guardAccess}. */
+export type GuardAccessReply =
   | { readonly outcome: 'passed'; readonly values: readonly string[] }
   | { readonly outcome: 'stale'; readonly floor: string }
   | { readonly outcome: 'foreign' }
@@ -1183,11 +1183,11 @@ export type GuardPassReply =
 /**
  * Reads, writes or removes a guarded value, unless the fencing token is lower than the highest one seen. Every accepted
  * call, including a read, raises that high-water mark to its token.
- * Source: [lua/guard/pass.lua](./lua/guard/pass.lua)
+ * Source: [lua/guard/access.lua](./lua/guard/access.lua)
  */
-export const guardPass: ScriptDefinition<GuardPassArgs, GuardPassReply> = {
+export const guardAccess: ScriptDefinition<GuardAccessArgs, GuardAccessReply> = {
   script: new LuaScript(
-    'guard/pass',
+    'guard/access',
     `${include.parseToken}
 local guarded, step = KEYS[1], ARGV[2]
 local storedToken = redis.call('hget', guarded, 'token')
@@ -1222,17 +1222,17 @@ return reply`,
     if (hasVariadicStatus(reply, 1, 1)) {
       return {
         outcome: 'passed',
-        values: stringsFrom('guard/pass', reply, 1),
+        values: stringsFrom('guard/access', reply, 1),
       }
     }
     if (hasStatus(reply, 0, 2)) {
       return {
         outcome: 'stale',
-        floor: stringAt('guard/pass', reply, 1),
+        floor: stringAt('guard/access', reply, 1),
       }
     }
     if (reply === -3) return constantReplies.foreign
-    throw unexpectedReply('guard/pass', reply)
+    throw unexpectedReply('guard/access', reply)
   },
 }
 
@@ -1535,6 +1535,145 @@ return 1`,
   },
 }
 
+/** The arguments of {@link listKind}. */
+export interface ListKindArgs {
+  readonly name: string
+}
+
+/** The reply of {@link listKind}. */
+export type ListKindReply =
+  | { readonly outcome: 'lock' }
+  | { readonly outcome: 'read' }
+  | { readonly outcome: 'write' }
+  | { readonly outcome: 'mutex' }
+  | { readonly outcome: 'number' }
+  | { readonly outcome: 'other' }
+
+const listKindBody = `local name = KEYS[1]
+local kind = redis.call('type', name).ok
+if kind == 'hash' and firstOwner(name, true) then
+local mode = redis.call('hget', name, 'mode')
+return mode == 'read' and 2 or mode and 3 or 1
+elseif kind == 'string' and redis.call('strlen', name) <= 64 then
+local value = redis.call('get', name)
+return isOwner(value) and 4 or string.find(value, '^%-?%d+$') and 5 or 0
+end
+return 0`
+
+/**
+ * Returns the kind of lock stored under a key, if any. Reads as little as possible of unrelated data.
+ * Source: [lua/list/kind.lua](./lua/list/kind.lua)
+ */
+export const listKind: ScriptDefinition<ListKindArgs, ListKindReply> = {
+  script: new LuaScript(
+    'list/kind',
+    `${include.owners}
+${listKindBody}`,
+  ),
+  batch: {
+    maxCalls: 32,
+    script: new LuaScript(
+      'list/kind, many',
+      `${include.owners}
+local function run(KEYS, ARGV)
+${listKindBody}
+end
+local replies = {}
+for i = 1, #KEYS do
+local ok, reply = pcall(run, {KEYS[i]}, {})
+replies[i] = ok and reply
+end
+return replies`,
+    ),
+  },
+  encode: (a) => ({
+    keys: [a.name],
+    args: [],
+  }),
+  decode: (reply) => {
+    if (reply === 1) return constantReplies.lock
+    if (reply === 2) return constantReplies.read
+    if (reply === 3) return constantReplies.write
+    if (reply === 4) return constantReplies.mutex
+    if (reply === 5) return constantReplies.number
+    if (reply === 0) return constantReplies.other
+    throw unexpectedReply('list/kind', reply)
+  },
+}
+
+/** The arguments of {@link listPermits}. */
+export interface ListPermitsArgs {
+  readonly leases: string
+  readonly nowMs: number
+  readonly limit: number
+}
+
+/** The reply of {@link listPermits}. */
+export type ListPermitsReply =
+  | { readonly outcome: 'held'; readonly untilMs: string; readonly ids: readonly string[] }
+  | { readonly outcome: 'none' }
+
+/**
+ * Returns the earliest expiry time among the held permits, followed by up to `limit` of their ids.
+ * Source: [lua/list/permits.lua](./lua/list/permits.lua)
+ */
+export const listPermits: ScriptDefinition<ListPermitsArgs, ListPermitsReply> = {
+  script: new LuaScript(
+    'list/permits',
+    `local function toHex(byte)
+return string.format('%02x', string.byte(byte))
+end
+local found = redis.call('zrangebyscore', KEYS[1], '(' .. ARGV[1], '+inf', 'withscores', 'limit', 0, ARGV[2])
+if #found == 0 then
+return 0
+end
+local reply = {1, found[2]}
+for i = 1, #found, 2 do
+reply[#reply + 1] = string.gsub(found[i], '.', toHex)
+end
+return reply`,
+  ),
+  encode: (a) => ({
+    keys: [a.leases],
+    args: [String(a.nowMs), String(a.limit)],
+  }),
+  decode: (reply) => {
+    if (hasVariadicStatus(reply, 1, 2)) {
+      return {
+        outcome: 'held',
+        untilMs: stringAt('list/permits', reply, 1),
+        ids: stringsFrom('list/permits', reply, 2),
+      }
+    }
+    if (reply === 0) return constantReplies.none
+    throw unexpectedReply('list/permits', reply)
+  },
+}
+
+/** The arguments of {@link listQueue}. */
+export interface ListQueueArgs {
+  readonly queue: string
+  readonly limit: number
+}
+
+/** The reply of {@link listQueue}. */
+export interface ListQueueReply {
+  readonly owners: readonly string[]
+}
+
+/**
+ * Returns the first `limit` waiters in a fair lock's queue.
+ * Source: [lua/list/queue.lua](./lua/list/queue.lua)
+ */
+export const listQueue: ScriptDefinition<ListQueueArgs, ListQueueReply> = {
+  script: new LuaScript('list/queue', `return redis.call('lrange', KEYS[1], 0, ARGV[1] - 1)`),
+  encode: (a) => ({
+    keys: [a.queue],
+    args: [String(a.limit)],
+  }),
+  decode: (reply) => ({ owners: stringsFrom('list/queue', reply, 0) }),
+}
+
 /** The arguments of {@link lockAcquire}. */
 export interface LockAcquireArgs {
   readonly lock: string
@@ -1635,37 +1774,6 @@ return replies`,
     if (reply === -3) return constantReplies.foreign
     if (reply === -5) return constantReplies.reserved
     throw unexpectedReply('lock/acquire', reply)
-  },
-}
-
-/** The arguments of {@link lockEntomb}. */
-export interface LockEntombArgs {
-  readonly tombstone: string
-  readonly tombstoneMs: number
-}
-
-/** The reply of {@link lockEntomb}. */
-export type LockEntombReply = { readonly outcome: 'entombed' }
-
-/**
- * Writes a tombstone in a separate call. During slot migration, one script cannot access both a lock and its tombstone.
- * Source: [lua/lock/entomb.lua](./lua/lock/entomb.lua)
- */
-export const lockEntomb: ScriptDefinition<LockEntombArgs, LockEntombReply> = {
-  script: new LuaScript(
-    'lock/entomb',
-    `local tombstone = KEYS[1]
-redis.call('pexpire', tombstone, ARGV[1])
-redis.call('set', tombstone, '1', 'px', ARGV[1])
-return 1`,
-  ),
-  encode: (a) => ({
-    keys: [a.tombstone],
-    args: [String(a.tombstoneMs)],
-  }),
-  decode: (reply) => {
-    if (reply === 1) return constantReplies.entombed
-    throw unexpectedReply('lock/entomb', reply)
   },
 }
 
@@ -2021,6 +2129,37 @@ end)`,
     if (reply === 0) return constantReplies.theirs
     if (reply === 2) return constantReplies.ended
     throw unexpectedReply('lock/reserve', reply)
+  },
+}
+
+/** The arguments of {@link lockTombstone}. */
+export interface LockTombstoneArgs {
+  readonly tombstone: string
+  readonly tombstoneMs: number
+}
+
+/** The reply of {@link lockTombstone}. */
+export type LockTombstoneReply = { readonly outcome: 'written' }
+
+/**
+ * Writes a tombstone in a separate call. During slot migration, one script cannot access both a lock and its tombstone.
+ * Source: [lua/lock/tombstone.lua](./lua/lock/tombstone.lua)
+ */
+export const lockTombstone: ScriptDefinition<LockTombstoneArgs, LockTombstoneReply> = {
+  script: new LuaScript(
+    'lock/tombstone',
+    `local tombstone = KEYS[1]
+redis.call('pexpire', tombstone, ARGV[1])
+redis.call('set', tombstone, '1', 'px', ARGV[1])
+return 1`,
+  ),
+  encode: (a) => ({
+    keys: [a.tombstone],
+    args: [String(a.tombstoneMs)],
+  }),
+  decode: (reply) => {
+    if (reply === 1) return constantReplies.written
+    throw unexpectedReply('lock/tombstone', reply)
   },
 }
 
@@ -2511,7 +2650,7 @@ end)`,
 
 /** The arguments of {@link permitsAcquire}. */
 export interface PermitsAcquireArgs {
-  readonly count: string
+  readonly counter: string
   readonly leases: string
   readonly tombstone: string
   readonly reservation: string
@@ -2591,7 +2730,7 @@ end
 return reply`,
   ),
   encode: (a) => ({
-    keys: [a.count, a.leases, a.tombstone, a.reservation],
+    keys: [a.counter, a.leases, a.tombstone, a.reservation],
     args: [
       a.channel,
       a.publish,
@@ -2629,7 +2768,7 @@ return reply`,
 
 /** The arguments of {@link permitsAdd}. */
 export interface PermitsAddArgs {
-  readonly count: string
+  readonly counter: string
   readonly leases: string
   readonly request: string
   readonly channel: string
@@ -2677,7 +2816,7 @@ local published = permits < 0 or publishPermits(ARGV[2], ARGV[1], permits)
 return published and 1 or 2`,
   ),
   encode: (a) => ({
-    keys: [a.count, a.leases, a.request],
+    keys: [a.counter, a.leases, a.request],
     args: [a.channel, a.publish, String(a.permits), String(a.total), String(a.recordTtlMs)],
   }),
   decode: (reply) => {
@@ -2691,7 +2830,7 @@ return published and 1 or 2`,
 
 /** The arguments of {@link permitsCount}. */
 export interface PermitsCountArgs {
-  readonly count: string
+  readonly counter: string
   readonly leases: string
   readonly channel: string
   readonly publish: string
@@ -2733,7 +2872,7 @@ end
 return {1, formatInteger(available), acquired}`,
   ),
   encode: (a) => ({
-    keys: [a.count, a.leases],
+    keys: [a.counter, a.leases],
     args: [a.channel, a.publish, String(a.nowMs)],
   }),
   decode: (reply) => {
@@ -2755,9 +2894,9 @@ return {1, formatInteger(available), acquired}`,
   },
 }
 
-/** The arguments of {@link permitsGive}. */
-export interface PermitsGiveArgs {
-  readonly count: string
+/** The arguments of {@link permitsReleaseByIds}. */
+export interface PermitsReleaseByIdsArgs {
+  readonly counter: string
   readonly leases: string
   readonly channel: string
   readonly publish: string
@@ -2766,8 +2905,8 @@ export interface PermitsGiveArgs {
   readonly ids: readonly string[]
 }
 
-/** The reply of {@link permitsGive}. */
-export type PermitsGiveReply =
+/** The reply of {@link permitsReleaseByIds}. */
+export type PermitsReleaseByIdsReply =
   | { readonly outcome: 'released'; readonly number: number }
   | { readonly outcome: 'unannounced'; readonly number: number }
   | { readonly outcome: 'none' }
@@ -2775,11 +2914,11 @@ export type PermitsGiveReply =
 
 /**
  * Releases permits by id, regardless of which client acquired them. If `all` is 1, releases none unless all are held.
- * Source: [lua/permits/give.lua](./lua/permits/give.lua)
+ * Source: [lua/permits/release-by-ids.lua](./lua/permits/release-by-ids.lua)
  */
-export const permitsGive: ScriptDefinition<PermitsGiveArgs, PermitsGiveReply> = {
+export const permitsReleaseByIds: ScriptDefinition<PermitsReleaseByIdsArgs, PermitsReleaseByIdsReply> = {
   script: new LuaScript(
-    'permits/give',
+    'permits/release-by-ids',
     `${include.permitsValues}
 ${include.parseInteger}
 ${include.permitsCounter}
@@ -2809,31 +2948,31 @@ local published = publishPermits(ARGV[2], ARGV[1], #ARGV == 5 and available or r
 return {published and 1 or 2, released}`,
   ),
   encode: (a) => ({
-    keys: [a.count, a.leases],
+    keys: [a.counter, a.leases],
     args: [a.channel, a.publish, String(a.nowMs), String(a.all), ...a.ids],
   }),
   decode: (reply) => {
     if (hasStatus(reply, 1, 2)) {
       return {
         outcome: 'released',
-        number: integerAt('permits/give', reply, 1),
+        number: integerAt('permits/release-by-ids', reply, 1),
       }
     }
     if (hasStatus(reply, 2, 2)) {
       return {
         outcome: 'unannounced',
-        number: integerAt('permits/give', reply, 1),
+        number: integerAt('permits/release-by-ids', reply, 1),
       }
     }
     if (reply === 0) return constantReplies.none
     if (reply === -3) return constantReplies.foreign
-    throw unexpectedReply('permits/give', reply)
+    throw unexpectedReply('permits/release-by-ids', reply)
   },
 }
 
 /** The arguments of {@link permitsRelease}. */
 export interface PermitsReleaseArgs {
-  readonly count: string
+  readonly counter: string
   readonly leases: string
   readonly tombstone: string
   readonly channel: string
@@ -2880,7 +3019,7 @@ end
 return published and 1 or 2`,
   ),
   encode: (a) => ({
-    keys: [a.count, a.leases, a.tombstone],
+    keys: [a.counter, a.leases, a.tombstone],
     args: [a.channel, a.publish, String(a.tombstoneMs), ...a.ids],
   }),
   decode: (reply) => {
@@ -2946,51 +3085,9 @@ return results`,
   decode: (reply) => ({ results: integersFrom('permits/renew', reply, 0) }),
 }
 
-/** The arguments of {@link permitsRest}. */
-export interface PermitsRestArgs {
-  readonly leases: string
-  readonly nowMs: number
-  readonly id: string
-}
-
-/** The reply of {@link permitsRest}. */
-export type PermitsRestReply =
-  { readonly outcome: 'held'; readonly ttlMs: number } | { readonly outcome: 'gone' }
-
-/**
- * Returns the remaining lease of a permit in ms, or -1 if it never expires.
- * Source: [lua/permits/rest.lua](./lua/permits/rest.lua)
- */
-export const permitsRest: ScriptDefinition<PermitsRestArgs, PermitsRestReply> = {
-  script: new LuaScript(
-    'permits/rest',
-    `${include.permitsValues}
-local earlierNowMs = clockBounds(tonumber(ARGV[1]))
-local score = tonumber(redis.call('zscore', KEYS[1], fromHex(ARGV[2])) or 0)
-if score <= earlierNowMs then
-return 0
-end
-return {1, score < NO_EXPIRY_MS and score - earlierNowMs or -1}`,
-  ),
-  encode: (a) => ({
-    keys: [a.leases],
-    args: [String(a.nowMs), a.id],
-  }),
-  decode: (reply) => {
-    if (hasStatus(reply, 1, 2)) {
-      return {
-        outcome: 'held',
-        ttlMs: integerAt('permits/rest', reply, 1),
-      }
-    }
-    if (reply === 0) return constantReplies.gone
-    throw unexpectedReply('permits/rest', reply)
-  },
-}
-
 /** The arguments of {@link permitsSet}. */
 export interface PermitsSetArgs {
-  readonly count: string
+  readonly counter: string
   readonly leases: string
   readonly request: string
   readonly channel: string
@@ -3032,7 +3129,7 @@ redis.call('incrby', counter, newAvailable)
 return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2`,
   ),
   encode: (a) => ({
-    keys: [a.count, a.leases, a.request],
+    keys: [a.counter, a.leases, a.request],
     args: [a.channel, a.publish, String(a.permits), String(a.recordTtlMs)],
   }),
   decode: (reply) => {
@@ -3045,7 +3142,7 @@ return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2`,
 
 /** The arguments of {@link permitsTrySet}. */
 export interface PermitsTrySetArgs {
-  readonly count: string
+  readonly counter: string
   readonly leases: string
   readonly request: string
   readonly channel: string
@@ -3088,7 +3185,7 @@ redis.call('set', counter, ARGV[3] - heldCount)
 return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2`,
   ),
   encode: (a) => ({
-    keys: [a.count, a.leases, a.request],
+    keys: [a.counter, a.leases, a.request],
     args: [a.channel, a.publish, String(a.permits), String(a.recordTtlMs)],
   }),
   decode: (reply) => {
@@ -3097,6 +3194,48 @@ return publishPermits(ARGV[2], ARGV[1], tonumber(ARGV[3])) and 1 or 2`,
     if (reply === 0) return constantReplies.exists
     if (reply === -3) return constantReplies.foreign
     throw unexpectedReply('permits/try-set', reply)
+  },
+}
+
+/** The arguments of {@link permitsTtl}. */
+export interface PermitsTtlArgs {
+  readonly leases: string
+  readonly nowMs: number
+  readonly id: string
+}
+
+/** The reply of {@link permitsTtl}. */
+export type PermitsTtlReply =
+  { readonly outcome: 'held'; readonly ttlMs: number } | { readonly outcome: 'gone' }
+
+/**
+ * Returns the remaining lease of a permit in ms, or -1 if it never expires.
+ * Source: [lua/permits/ttl.lua](./lua/permits/ttl.lua)
+ */
+export const permitsTtl: ScriptDefinition<PermitsTtlArgs, PermitsTtlReply> = {
+  script: new LuaScript(
+    'permits/ttl',
+    `${include.permitsValues}
+local earlierNowMs = clockBounds(tonumber(ARGV[1]))
+local score = tonumber(redis.call('zscore', KEYS[1], fromHex(ARGV[2])) or 0)
+if score <= earlierNowMs then
+return 0
+end
+return {1, score < NO_EXPIRY_MS and score - earlierNowMs or -1}`,
+  ),
+  encode: (a) => ({
+    keys: [a.leases],
+    args: [String(a.nowMs), a.id],
+  }),
+  decode: (reply) => {
+    if (hasStatus(reply, 1, 2)) {
+      return {
+        outcome: 'held',
+        ttlMs: integerAt('permits/ttl', reply, 1),
+      }
+    }
+    if (reply === 0) return constantReplies.gone
+    throw unexpectedReply('permits/ttl', reply)
   },
 }
 
@@ -4187,259 +4326,27 @@ return replies`,
   },
 }
 
-/** The arguments of {@link surveyKind}. */
-export interface SurveyKindArgs {
-  readonly name: string
+/** The arguments of {@link watchReadCheckpoints}. */
+export interface WatchReadCheckpointsArgs {
+  readonly checkpoints: string
 }
 
-/** The reply of {@link surveyKind}. */
-export type SurveyKindReply =
-  | { readonly outcome: 'lock' }
-  | { readonly outcome: 'read' }
-  | { readonly outcome: 'write' }
-  | { readonly outcome: 'mutex' }
-  | { readonly outcome: 'number' }
-  | { readonly outcome: 'other' }
-
-const surveyKindBody = `local name = KEYS[1]
-local kind = redis.call('type', name).ok
-if kind == 'hash' and firstOwner(name, true) then
-local mode = redis.call('hget', name, 'mode')
-return mode == 'read' and 2 or mode and 3 or 1
-elseif kind == 'string' and redis.call('strlen', name) <= 64 then
-local value = redis.call('get', name)
-return isOwner(value) and 4 or string.find(value, '^%-?%d+$') and 5 or 0
-end
-return 0`
-
-/**
- * Returns the kind of lock stored under a key, if any. Reads as little as possible of unrelated data.
- * Source: [lua/survey/kind.lua](./lua/survey/kind.lua)
- */
-export const surveyKind: ScriptDefinition<SurveyKindArgs, SurveyKindReply> = {
-  script: new LuaScript(
-    'survey/kind',
-    `${include.owners}
-${surveyKindBody}`,
-  ),
-  batch: {
-    maxCalls: 32,
-    script: new LuaScript(
-      'survey/kind, many',
-      `${include.owners}
-local function run(KEYS, ARGV)
-${surveyKindBody}
-end
-local replies = {}
-for i = 1, #KEYS do
-local ok, reply = pcall(run, {KEYS[i]}, {})
-replies[i] = ok and reply
-end
-return replies`,
-    ),
-  },
-  encode: (a) => ({
-    keys: [a.name],
-    args: [],
-  }),
-  decode: (reply) => {
-    if (reply === 1) return constantReplies.lock
-    if (reply === 2) return constantReplies.read
-    if (reply === 3) return constantReplies.write
-    if (reply === 4) return constantReplies.mutex
-    if (reply === 5) return constantReplies.number
-    if (reply === 0) return constantReplies.other
-    throw unexpectedReply('survey/kind', reply)
-  },
-}
-
-/** The arguments of {@link surveyPermits}. */
-export interface SurveyPermitsArgs {
-  readonly leases: string
-  readonly nowMs: number
-  readonly limit: number
-}
-
-/** The reply of {@link surveyPermits}. */
-export type SurveyPermitsReply =
-  | { readonly outcome: 'out'; readonly untilMs: string; readonly ids: readonly string[] }
-  | { readonly outcome: 'none' }
-
-/**
- * Returns the earliest expiry time among the held permits, followed by up to `limit` of their ids.
- * Source: [lua/survey/permits.lua](./lua/survey/permits.lua)
- */
-export const surveyPermits: ScriptDefinition<SurveyPermitsArgs, SurveyPermitsReply> = {
-  script: new LuaScript(
-    'survey/permits',
-    `local function toHex(byte)
-return string.format('%02x', string.byte(byte))
-end
-local found = redis.call('zrangebyscore', KEYS[1], '(' .. ARGV[1], '+inf', 'withscores', 'limit', 0, ARGV[2])
-if #found == 0 then
-return 0
-end
-local reply = {1, found[2]}
-for i = 1, #found, 2 do
-reply[#reply + 1] = string.gsub(found[i], '.', toHex)
-end
-return reply`,
-  ),
-  encode: (a) => ({
-    keys: [a.leases],
-    args: [String(a.nowMs), String(a.limit)],
-  }),
-  decode: (reply) => {
-    if (hasVariadicStatus(reply, 1, 2)) {
-      return {
-        outcome: 'out',
-        untilMs: stringAt('survey/permits', reply, 1),
-        ids: stringsFrom('survey/permits', reply, 2),
-      }
-    }
-    if (reply === 0) return constantReplies.none
-    throw unexpectedReply('survey/permits', reply)
-  },
-}
-
-/** The arguments of {@link surveyQueue}. */
-export interface SurveyQueueArgs {
-  readonly queue: string
-  readonly limit: number
-}
-
-/** The reply of {@link surveyQueue}. */
-export interface SurveyQueueReply {
-  readonly owners: readonly string[]
-}
-
-/**
- * Returns the first `limit` waiters in a fair lock's queue.
- * Source: [lua/survey/queue.lua](./lua/survey/queue.lua)
- */
-export const surveyQueue: ScriptDefinition<SurveyQueueArgs, SurveyQueueReply> = {
-  script: new LuaScript('survey/queue', `return redis.call('lrange', KEYS[1], 0, ARGV[1] - 1)`),
-  encode: (a) => ({
-    keys: [a.queue],
-    args: [String(a.limit)],
-  }),
-  decode: (reply) => ({ owners: stringsFrom('survey/queue', reply, 0) }),
-}
-
-/** The arguments of {@link watchLook}. */
-export interface WatchLookArgs {
-  readonly keys: readonly string[]
-  readonly exactBytes: number
-  readonly budgetBytes: number
-}
-
-/** The reply of {@link watchLook}. */
-export interface WatchLookReply {
-  readonly values: readonly string[]
-}
-
-/**
- * Returns four strings per key: its type, its fingerprint, '1' if the fingerprint covers the whole value, and its TTL.
- * Stops after reading budgetBytes so as not to block the server, so the reply may cover only the first keys.
- * Source: [lua/watch/look.lua](./lua/watch/look.lua)
- */
-export const watchLook: ScriptDefinition<WatchLookArgs, WatchLookReply> = {
-  script: new LuaScript(
-    'watch/look',
-    `${include.fingerprint}
-local exactBytes, budgetBytes = tonumber(ARGV[1]), tonumber(ARGV[2])
-local values = {}
-for _, key in ipairs(KEYS) do
-local kind = redis.call('type', key).ok
-local fingerprint, exact = '', '1'
-if kind ~= 'none' then
-local size = estimateBytes(key, kind)
-if kind ~= 'stream' and size <= exactBytes then
-fingerprint = fullFingerprint(key, kind)
-budgetBytes = budgetBytes - size
-else
-fingerprint = sampledFingerprint(key, kind)
-exact = '0'
-end
-end
-values[#values + 1] = kind
-values[#values + 1] = fingerprint
-values[#values + 1] = exact
-values[#values + 1] = string.format('%.0f', redis.call('pttl', key))
-if budgetBytes <= 0 then
-break
-end
-end
-return values`,
-  ),
-  encode: (a) => ({
-    keys: [...a.keys],
-    args: [String(a.exactBytes), String(a.budgetBytes)],
-  }),
-  decode: (reply) => ({ values: stringsFrom('watch/look', reply, 0) }),
-}
-
-/** The arguments of {@link watchMark}. */
-export interface WatchMarkArgs {
-  readonly marks: string
-  readonly ttlMs: number
-  readonly notes: readonly string[]
-}
-
-/** The reply of {@link watchMark}. */
-export type WatchMarkReply = { readonly outcome: 'marked' }
-
-/**
- * Saves a watch's checkpoints, given as alternating fields and values. An empty value deletes the field.
- * Source: [lua/watch/mark.lua](./lua/watch/mark.lua)
- */
-export const watchMark: ScriptDefinition<WatchMarkArgs, WatchMarkReply> = {
-  script: new LuaScript(
-    'watch/mark',
-    `local checkpoints = KEYS[1]
-for i = 2, #ARGV, 2 do
-if ARGV[i + 1] == '' then
-redis.call('hdel', checkpoints, ARGV[i])
-else
-redis.call('hset', checkpoints, ARGV[i], ARGV[i + 1])
-end
-end
-if redis.call('pttl', checkpoints) < tonumber(ARGV[1]) then
-redis.call('pexpire', checkpoints, ARGV[1])
-end
-return 1`,
-  ),
-  encode: (a) => ({
-    keys: [a.marks],
-    args: [String(a.ttlMs), ...a.notes],
-  }),
-  decode: (reply) => {
-    if (reply === 1) return constantReplies.marked
-    throw unexpectedReply('watch/mark', reply)
-  },
-}
-
-/** The arguments of {@link watchMarks}. */
-export interface WatchMarksArgs {
-  readonly marks: string
-}
-
-/** The reply of {@link watchMarks}. */
-export interface WatchMarksReply {
-  readonly marks: readonly string[]
+/** The reply of {@link watchReadCheckpoints}. */
+export interface WatchReadCheckpointsReply {
+  readonly entries: readonly string[]
 }
 
 /**
  * Returns a watch's checkpoints as alternating fields and values.
- * Source: [lua/watch/marks.lua](./lua/watch/marks.lua)
+ * Source: [lua/watch/read-checkpoints.lua](./lua/watch/read-checkpoints.lua)
  */
-export const watchMarks: ScriptDefinition<WatchMarksArgs, WatchMarksReply> = {
-  script: new LuaScript('watch/marks', `return redis.call('hgetall', KEYS[1])`),
+export const watchReadCheckpoints: ScriptDefinition<WatchReadCheckpointsArgs, WatchReadCheckpointsReply> = {
+  script: new LuaScript('watch/read-checkpoints', `return redis.call('hgetall', KEYS[1])`),
   encode: (a) => ({
-    keys: [a.marks],
+    keys: [a.checkpoints],
     args: [],
   }),
-  decode: (reply) => ({ marks: stringsFrom('watch/marks', reply, 0) }),
+  decode: (reply) => ({ entries: stringsFrom('watch/read-checkpoints', reply, 0) }),
 }
 
 /** The arguments of {@link watchScan}. */
@@ -4481,6 +4388,99 @@ return reply`,
       }
     }
     throw unexpectedReply('watch/scan', reply)
+  },
+}
+
+/** The arguments of {@link watchSnapshot}. */
+export interface WatchSnapshotArgs {
+  readonly keys: readonly string[]
+  readonly exactBytes: number
+  readonly budgetBytes: number
+}
+
+/** The reply of {@link watchSnapshot}. */
+export interface WatchSnapshotReply {
+  readonly values: readonly string[]
+}
+
+/**
+ * Returns four strings per key: its type, its fingerprint, '1' if the fingerprint covers the whole value, and its TTL.
+ * Stops after reading budgetBytes so as not to block the server, so the reply may cover only the first keys.
+ * Source: [lua/watch/snapshot.lua](./lua/watch/snapshot.lua)
+ */
+export const watchSnapshot: ScriptDefinition<WatchSnapshotArgs, WatchSnapshotReply> = {
+  script: new LuaScript(
+    'watch/snapshot',
+    `${include.fingerprint}
+local exactBytes, budgetBytes = tonumber(ARGV[1]), tonumber(ARGV[2])
+local values = {}
+for _, key in ipairs(KEYS) do
+local kind = redis.call('type', key).ok
+local fingerprint, exact = '', '1'
+if kind ~= 'none' then
+local size = estimateBytes(key, kind)
+if kind ~= 'stream' and size <= exactBytes then
+fingerprint = fullFingerprint(key, kind)
+budgetBytes = budgetBytes - size
+else
+fingerprint = sampledFingerprint(key, kind)
+exact = '0'
+end
+end
+values[#values + 1] = kind
+values[#values + 1] = fingerprint
+values[#values + 1] = exact
+values[#values + 1] = string.format('%.0f', redis.call('pttl', key))
+if budgetBytes <= 0 then
+break
+end
+end
+return values`,
+  ),
+  encode: (a) => ({
+    keys: [...a.keys],
+    args: [String(a.exactBytes), String(a.budgetBytes)],
+  }),
+  decode: (reply) => ({ values: stringsFrom('watch/snapshot', reply, 0) }),
+}
+
+/** The arguments of {@link watchWriteCheckpoints}. */
+export interface WatchWriteCheckpointsArgs {
+  readonly checkpoints: string
+  readonly ttlMs: number
+  readonly entries: readonly string[]
+}
+
+/** The reply of {@link watchWriteCheckpoints}. */
+export type WatchWriteCheckpointsReply = { readonly outcome: 'marked' }
+
+/**
+ * Saves a watch's checkpoints, given as alternating fields and values. An empty value deletes the field.
+ * Source: [lua/watch/write-checkpoints.lua](./lua/watch/write-checkpoints.lua)
+ */
+export const watchWriteCheckpoints: ScriptDefinition<WatchWriteCheckpointsArgs, WatchWriteCheckpointsReply> = {
+  script: new LuaScript(
+    'watch/write-checkpoints',
+    `local checkpoints = KEYS[1]
+for i = 2, #ARGV, 2 do
+if ARGV[i + 1] == '' then
+redis.call('hdel', checkpoints, ARGV[i])
+else
+redis.call('hset', checkpoints, ARGV[i], ARGV[i + 1])
+end
+end
+if redis.call('pttl', checkpoints) < tonumber(ARGV[1]) then
+redis.call('pexpire', checkpoints, ARGV[1])
+end
+return 1`,
+  ),
+  encode: (a) => ({
+    keys: [a.checkpoints],
+    args: [String(a.ttlMs), ...a.entries],
+  }),
+  decode: (reply) => {
+    if (reply === 1) return constantReplies.marked
+    throw unexpectedReply('watch/write-checkpoints', reply)
   },
 }
 

@@ -40,15 +40,16 @@ export async function collectFacts(
     shardedPubSub,
   }
   const down =
-    (await waitUntilReady(adapter, request.timeoutMs)) ?? (await discoverPrimaries(adapter, request.timeoutMs))
+    (await waitUntilReady(adapter, request.timeoutMs)) ??
+    (await discoverPrimaries(adapter, request.timeoutMs))
   if (down !== undefined) {
     const unreachable = adapter.primaries().map((address): UnavailableServer => ({ address, down }))
     return { ...clientFacts, subscriber: undefined, primaries: unreachable }
   }
   const sharded = await usesShardedPubSub(engine, request.timeoutMs)
   const names = findProbeNames(adapter, request)
-  const { objects, timeoutMs: limitMs } = request
-  const probeOptions = { objects, limitMs, clock: engine.clock, database: adapter.database, sharded }
+  const { objects, timeoutMs } = request
+  const probeOptions = { objects, timeoutMs, clock: engine.clock, database: adapter.database, sharded }
   const [subscriber, proxiedShards, ...primaries] = await Promise.all([
     probeSubscriber(engine, request, sharded),
     countProxiedShards(adapter, request),
@@ -59,13 +60,13 @@ export async function collectFacts(
   return { ...clientFacts, subscriber, proxiedShards, primaries }
 }
 
-async function waitUntilReady(adapter: ClientAdapter, limitMs: number): Promise<string | undefined> {
+async function waitUntilReady(adapter: ClientAdapter, timeoutMs: number): Promise<string | undefined> {
   if (adapter.readiness === 'waiting') {
     let removeListener = ignore
     const ready = new Promise<void>((resolve) => {
       removeListener = adapter.onceReady(resolve)
     })
-    await withTimeout(limitMs, ready, true).catch(ignore)
+    await withTimeout(timeoutMs, ready, true).catch(ignore)
     removeListener()
   }
   switch (adapter.readiness) {
@@ -76,22 +77,22 @@ async function waitUntilReady(adapter: ClientAdapter, limitMs: number): Promise<
     case 'subscriber':
       return 'the client is in subscriber mode and cannot run commands'
     case 'waiting':
-      return `the client did not connect within ${String(limitMs)} ms${lastErrorSuffix(adapter)}`
+      return `the client did not connect within ${String(timeoutMs)} ms${lastErrorSuffix(adapter)}`
   }
 }
 
-function lastErrorSuffix({ lastError: obstacle }: ClientAdapter): string {
-  return obstacle === undefined ? '' : `: ${obstacle.message}`
+function lastErrorSuffix({ lastError }: ClientAdapter): string {
+  return lastError === undefined ? '' : `: ${lastError.message}`
 }
 
 /**
  * Sends a PING, because some clients discover the cluster's nodes only then. Returns the error if none is
  * reachable.
  */
-async function discoverPrimaries(adapter: ClientAdapter, limitMs: number): Promise<string | undefined> {
+async function discoverPrimaries(adapter: ClientAdapter, timeoutMs: number): Promise<string | undefined> {
   if (!adapter.cluster || adapter.primaries().some((address) => address !== '')) return undefined
   try {
-    await withReplyTimeout(limitMs, adapter.query(['PING']))
+    await withReplyTimeout(timeoutMs, adapter.query(['PING']))
   } catch (error) {
     if (error instanceof AdapterError && error.kind !== 'refused') return error.message
   }
@@ -104,14 +105,14 @@ async function discoverPrimaries(adapter: ClientAdapter, limitMs: number): Promi
  */
 async function usesShardedPubSub(
   { adapter, shardedPubSub }: CollectFactsDependencies,
-  limitMs: number,
+  timeoutMs: number,
 ): Promise<boolean> {
   if (!adapter.cluster || shardedPubSub === 'off') return false
   try {
     await Promise.any(
       adapter
         .primaries()
-        .map((address) => withReplyTimeout(limitMs, adapter.queryAt(address, SHARDED_PUBSUB_PROBE))),
+        .map((address) => withReplyTimeout(timeoutMs, adapter.queryAt(address, SHARDED_PUBSUB_PROBE))),
     )
     return true
   } catch {
@@ -120,13 +121,13 @@ async function usesShardedPubSub(
 }
 
 /** Maps each primary's address to a probe name that hashes to one of its slots. */
-function findProbeNames(adapter: ClientAdapter, { probeName: nameOf }: FactsRequest): ReadonlyMap<string, string> {
+function findProbeNames(adapter: ClientAdapter, { probeName }: FactsRequest): ReadonlyMap<string, string> {
   const primaries = new Set(adapter.primaries())
   const names = new Map<string, string>()
   const [only = ''] = primaries
-  if (!adapter.cluster || primaries.size === 1) return names.set(only, nameOf(0))
+  if (!adapter.cluster || primaries.size === 1) return names.set(only, probeName(0))
   for (let n = 0; n < MAX_NAME_ATTEMPTS && names.size < primaries.size; n += 1) {
-    const name = nameOf(n)
+    const name = probeName(n)
     const address = adapter.primaryOf(name)
     if (primaries.has(address) && !names.has(address)) names.set(address, name)
   }
@@ -136,17 +137,17 @@ function findProbeNames(adapter: ClientAdapter, { probeName: nameOf }: FactsRequ
 /** Subscribes to a channel and unsubscribes again, to check that waiters can receive notifications. */
 async function probeSubscriber(
   { subscriber }: CollectFactsDependencies,
-  { objects, probeName: nameOf, timeoutMs: limitMs }: FactsRequest,
+  { objects, probeName, timeoutMs }: FactsRequest,
   sharded: boolean,
 ): Promise<ProbeResult<true> | undefined> {
   const [channel] = objects.flatMap((object) => ACL_REQUIREMENTS[object].channels)
   if (subscriber === undefined || channel === undefined) return undefined
   const kind: ChannelKind = sharded ? 'shard' : 'channel'
-  const name = channel.forName(nameOf(0))
+  const name = channel.forName(probeName(0))
   try {
     const connection = subscriber(IGNORE_EVENTS, sharded)
     try {
-      await withTimeout(limitMs, connection.subscribe(name, kind), true)
+      await withTimeout(timeoutMs, connection.subscribe(name, kind), true)
       await connection.unsubscribe(name, kind)
     } finally {
       void connection.close()

@@ -19,9 +19,9 @@ export interface PermissionProbeOptions {
 /** The permissions and commands that the probes found to be missing. */
 export interface PermissionReport {
   /** One entry for each kind of object that lacks a permission. */
-  readonly lacking: readonly MissingPermissions[]
+  readonly missingPermissions: readonly MissingPermissions[]
   /** Commands that the server does not have. */
-  readonly missing: readonly string[]
+  readonly missingCommands: readonly string[]
 }
 
 /**
@@ -55,13 +55,13 @@ export async function probePermissions(
 ): Promise<ProbeResult<PermissionReport>> {
   const verdicts = await collectVerdicts(query, options)
   if ('why' in verdicts) return verdicts
-  const lacking = options.objects.map((object) =>
+  const missingPermissions = options.objects.map((object) =>
     findMissingPermissions(object, options.name, verdicts.value),
   )
-  const missing = requiredCommands(options.objects).filter(
+  const missingCommands = requiredCommands(options.objects).filter(
     (command) => verdicts.value.get(command) === 'missing',
   )
-  return { value: { lacking: lacking.filter(lacksAnything), missing } }
+  return { value: { missingPermissions: missingPermissions.filter(lacksAnything), missingCommands } }
 }
 
 function lacksAnything({ commands, keys, channels }: MissingPermissions): boolean {

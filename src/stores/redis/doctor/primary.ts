@@ -24,7 +24,7 @@ export interface PrimaryProbeOptions {
   readonly objects: readonly ObjectKind[]
   /** An unused name in this primary's slots for probing permissions, or undefined if none was found. */
   readonly name: string | undefined
-  readonly limitMs: number
+  readonly timeoutMs: number
   readonly clock: Clock
   /** The database that the client has selected. */
   readonly database: number
@@ -41,10 +41,10 @@ export async function collectPrimaryFacts(
   adapter: ClientAdapter,
   options: PrimaryProbeOptions,
 ): Promise<PrimaryFacts | UnavailableServer> {
-  const { address, clock, limitMs } = options
-  const query = createQuery((command) => withReplyTimeout(limitMs, adapter.queryAt(address, command)))
+  const { address, clock, timeoutMs } = options
+  const query = createQuery((command) => withReplyTimeout(timeoutMs, adapter.queryAt(address, command)))
   try {
-    await withReplyTimeout(limitMs, adapter.queryAt(address, ['TIME']))
+    await withReplyTimeout(timeoutMs, adapter.queryAt(address, ['TIME']))
   } catch (error) {
     // A refusal still shows that the server is reachable.
     if (!(error instanceof AdapterError) || error.kind !== 'refused')
@@ -92,7 +92,7 @@ async function queryFacts(
     user: 'value' in user && typeof user.value === 'string' ? user.value : undefined,
     scripts,
     database: selected,
-    missingPermissions: 'why' in permissions ? permissions : { value: permissions.value.lacking },
+    missingPermissions: 'why' in permissions ? permissions : { value: permissions.value.missingPermissions },
     writeRefusal: 'why' in info && name !== undefined ? await probeWrite(query, name) : undefined,
     wait,
     sharded: toShardedSupport(sharded),
@@ -123,7 +123,7 @@ function mergeMissingCommands(
   permissions: ProbeResult<PermissionReport>,
 ): PrimaryFacts['missingCommands'] {
   if ('why' in unknownCommands && 'why' in permissions) return unknownCommands
-  const probed = 'value' in permissions ? permissions.value.missing : []
+  const probed = 'value' in permissions ? permissions.value.missingCommands : []
   const all = new Set(['value' in unknownCommands ? unknownCommands.value : [], probed].flat())
   return { value: new Map([...all].map((command) => [command, objectsRequiring(command, objects)])) }
 }

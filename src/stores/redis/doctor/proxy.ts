@@ -14,16 +14,16 @@ const SAMPLE_SIZE = 16
  */
 export async function countProxiedShards(
   adapter: ClientAdapter,
-  { probeName: nameOf, timeoutMs: limitMs }: FactsRequest,
+  { probeName, timeoutMs }: FactsRequest,
 ): Promise<number | undefined> {
   if (adapter.cluster) return undefined
   const serverOf = async (keys: readonly string[]): Promise<string> => {
     const call = { script: serverIdentify.script, keys, args: [] }
     return serverIdentify.decode(
-      await withReplyTimeout(limitMs, adapter.run(call, passThroughRun(newDelivery()))),
+      await withReplyTimeout(timeoutMs, adapter.run(call, passThroughRun(newDelivery()))),
     ).runId
   }
-  const names = Array.from({ length: SAMPLE_SIZE }, (_, index) => nameOf(index))
+  const names = Array.from({ length: SAMPLE_SIZE }, (_, index) => probeName(index))
   try {
     // Make a single call first, so that the server logs a refusal only once.
     await serverOf(names)

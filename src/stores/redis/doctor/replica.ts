@@ -12,7 +12,7 @@ import { createQuery, messageOf, readClock, type ServerQuery } from './query.js'
 /** The local clock to compare with, and the timeout for each query. */
 export interface ReplicaProbeOptions {
   readonly clock: Clock
-  readonly limitMs: number
+  readonly timeoutMs: number
 }
 
 /** Limits how many replicas are probed, since each needs its own connection. */
@@ -31,14 +31,14 @@ export function collectReplicaFacts(
 async function probeReplica(
   adapter: ClientAdapter,
   address: string,
-  { clock, limitMs }: ReplicaProbeOptions,
+  { clock, timeoutMs }: ReplicaProbeOptions,
 ): Promise<ReplicaFacts> {
   const connection = adapter.openConnection(address)
   const query = createQuery(async (command) =>
-    connection.decode(await withReplyTimeout(limitMs, connection.command(command))),
+    connection.decode(await withReplyTimeout(timeoutMs, connection.command(command))),
   )
   try {
-    await withReplyTimeout(limitMs, connection.ready)
+    await withReplyTimeout(timeoutMs, connection.ready)
     const reading = await readClock(query, clock)
     return { address, clock: reading, priority: await readPriority(query) }
   } catch (error) {

@@ -16,17 +16,13 @@ import type { ScriptRunner } from './script-runner.js'
  * The handlers for fair lock operations. Each waiter subscribes to its own channel, `<lock channel>:<owner>`.
  */
 export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], true> = {
-  'fair.acquire': (
-    { name, owner, leaseMs, waitMs, join, wasQueued: placed, pollMs: lookMs },
-    runner,
-    delivery,
-  ) => {
+  'fair.acquire': ({ name, owner, leaseMs, waitMs, join, wasQueued, pollMs }, runner, delivery) => {
     const options = {
       leaseMs,
       waitMs,
       join: join ? 1 : 0,
-      placed: placed ? 1 : 0,
-      lookMs,
+      wasQueued: wasQueued ? 1 : 0,
+      pollMs,
       nowMs: runner.now(),
     }
     const args = {
@@ -40,8 +36,8 @@ export const fairHandlers: Handlers<FairOperation, [ScriptRunner, Delivery], tru
     const inspect = (): Promise<InspectReply> => inspectLock(name, runner)
     return withBusyFallback(runner.send(scripts.fairAcquire, args, delivery), runner, { owner, inspect })
   },
-  'fair.abandon': ({ name, owner, waitMs, tombstoneMs, pollMs: lookMs }, runner, delivery) => {
-    const options = { waitMs, tombstoneMs, lookMs, nowMs: runner.now() }
+  'fair.abandon': ({ name, owner, waitMs, tombstoneMs, pollMs }, runner, delivery) => {
+    const options = { waitMs, tombstoneMs, pollMs, nowMs: runner.now() }
     const args = {
       ...keysOf(name),
       ...publishArgs(name, runner),

@@ -20,7 +20,7 @@ const NONE: DescribeLockReply = { outcome: 'none' }
  */
 export const listHandlers: Handlers<ListLocksOperation, [ScriptRunner, Delivery], true> = {
   'list.describe': async ({ name }, runner, delivery) => {
-    const { outcome: kind } = await runner.send(scripts.surveyKind, { name }, delivery)
+    const { outcome: kind } = await runner.send(scripts.listKind, { name }, delivery)
     switch (kind) {
       case 'lock':
         return describeLock(name, runner)
@@ -52,7 +52,7 @@ async function describeLock(name: string, runner: ScriptRunner): Promise<Describ
   // Ignore errors: a user who has no fair locks may lack the permission to read their queues.
   const readingQueue = runner
     .routedTo(name)
-    .send(scripts.surveyQueue, { queue: fairQueueKey(name), limit: MAX_ENTRIES }, newDelivery())
+    .send(scripts.listQueue, { queue: fairQueueKey(name), limit: MAX_ENTRIES }, newDelivery())
     .catch(() => undefined)
   const reply = toListReply('lock', await inspecting)
   const queueReply = await readingQueue
@@ -63,8 +63,8 @@ async function describeLock(name: string, runner: ScriptRunner): Promise<Describ
 async function describePermits(name: string, runner: ScriptRunner): Promise<DescribeLockReply> {
   const nowMs = runner.now()
   const args = { leases: permitLeasesKey(name), nowMs, limit: MAX_ENTRIES }
-  const reply = await runner.routedTo(name).send(scripts.surveyPermits, args, newDelivery())
-  if (reply.outcome !== 'out') return NONE
+  const reply = await runner.routedTo(name).send(scripts.listPermits, args, newDelivery())
+  if (reply.outcome !== 'held') return NONE
   const holders = new Map(reply.ids.map((id) => [id, 1]))
   return {
     outcome: 'held',

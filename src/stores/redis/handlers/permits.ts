@@ -25,7 +25,7 @@ export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery
     runner,
     delivery,
   ) => {
-    const args = { ...keysOf(name), tombstone: tombstoneOf(name, owner), ...publishArgs(name, runner) }
+    const args = { ...keysOf(name), tombstone: ownerTombstoneKey(name, owner), ...publishArgs(name, runner) }
     const reservation = reservationKey('semaphore', name)
     const options = { reservation, nowMs: runner.now(), leaseMs, total, waitedMs, ids: owner.split(',') }
     return runner.send(scripts.permitsAcquire, { ...args, ...options }, delivery).then(toAcquireReply)
@@ -34,7 +34,10 @@ export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery
     const args = { ...keysOf(name), ...publishArgs(name, runner), ids: owner.split(',') }
     const release = (tombstoneArgs: TombstoneArgs): Promise<ReleaseReply> =>
       runner.send(scripts.permitsRelease, { ...args, ...tombstoneArgs }, delivery)
-    const tombstoneArgs = { tombstone: tombstoneMs === 0 ? name : tombstoneOf(name, owner), tombstoneMs }
+    const tombstoneArgs = {
+      tombstone: tombstoneMs === 0 ? name : ownerTombstoneKey(name, owner),
+      tombstoneMs,
+    }
     return releaseWithFallback(tombstoneArgs, release, { objectKey: name, runner, delivery })
   },
   'permits.renew': ({ holds, ttlMs }, runner, delivery) => {
@@ -47,7 +50,7 @@ export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery
   },
   'permits.releaseByIds': ({ name, ids, all }, runner, delivery) => {
     const args = { ...keysOf(name), ...publishArgs(name, runner), nowMs: runner.now(), all: all ? 1 : 0, ids }
-    return runner.send(scripts.permitsGive, args, delivery)
+    return runner.send(scripts.permitsReleaseByIds, args, delivery)
   },
   'permits.update': ({ name, id, leaseMs, request }, runner, delivery) => {
     const keys = { leases: permitLeasesKey(name), request: requestKey(name, request) }
@@ -57,8 +60,8 @@ export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery
   'permits.ttl': ({ name, id }, runner, delivery) =>
     runner
       .routedTo(name)
-      .send(scripts.permitsRest, { leases: permitLeasesKey(name), nowMs: runner.now(), id }, delivery)
-      .then(toRemainingReply),
+      .send(scripts.permitsTtl, { leases: permitLeasesKey(name), nowMs: runner.now(), id }, delivery)
+      .then(toTtlReply),
   'permits.count': ({ name }, runner, delivery) => {
     const args = { ...keysOf(name), ...publishArgs(name, runner), nowMs: runner.now() }
     return runner.send(scripts.permitsCount, args, delivery).then(toCountReply)
@@ -77,8 +80,8 @@ export const permitsHandlers: Handlers<PermitsOperation, [ScriptRunner, Delivery
   },
 }
 
-function keysOf(name: string): { readonly count: string; readonly leases: string } {
-  return { count: name, leases: permitLeasesKey(name) }
+function keysOf(name: string): { readonly counter: string; readonly leases: string } {
+  return { counter: name, leases: permitLeasesKey(name) }
 }
 
 function publishArgs(
@@ -89,7 +92,7 @@ function publishArgs(
 }
 
 /** An owner is a comma-separated list of permit ids. Its tombstone is named after the first. */
-function tombstoneOf(name: string, owner: string): string {
+function ownerTombstoneKey(name: string, owner: string): string {
   const [first = ''] = owner.split(',', 1)
   return lockTombstoneKey(name, first)
 }
@@ -116,7 +119,7 @@ function toCountReply(reply: scripts.PermitsCountReply | WrongTypeReply): Permit
   return reply.outcome === 'counted' ? { ...reply, available: Number(reply.available) } : reply
 }
 
-function toRemainingReply(reply: scripts.PermitsRestReply | WrongTypeReply): PermitsTtlReply {
+function toTtlReply(reply: scripts.PermitsTtlReply | WrongTypeReply): PermitsTtlReply {
   return reply.outcome === 'held' ? { outcome: 'held', ttlMs: ttlOrInfinity(reply.ttlMs) } : reply
 }
 

@@ -18,15 +18,15 @@ export const serverHandlers: Handlers<ServerOperation, [ScriptRunner, Delivery],
 
 /** The handlers for presence records. They use plain commands, since no script touches these keys. */
 export const presenceHandlers: Handlers<PresenceOperation, [ScriptRunner, Delivery], true> = {
-  'presence.write': async ({ client, record: card, ttlMs }, runner, delivery) => {
+  'presence.write': async ({ client, record, ttlMs }, runner, delivery) => {
     const key = presenceKey(client)
-    await runner.command(['SET', key, card, 'PX', String(ttlMs)], key, delivery)
+    await runner.command(['SET', key, record, 'PX', String(ttlMs)], key, delivery)
     return { outcome: 'written' }
   },
   'presence.read': async ({ client }, runner, delivery) => {
     const key = presenceKey(client)
-    const card = await runner.command(['GET', key], key, delivery)
-    return typeof card === 'string' ? { outcome: 'known', record: card } : { outcome: 'unknown' }
+    const record = await runner.command(['GET', key], key, delivery)
+    return typeof record === 'string' ? { outcome: 'known', record } : { outcome: 'unknown' }
   },
   'presence.delete': async ({ client }, runner, delivery) => {
     const key = presenceKey(client)

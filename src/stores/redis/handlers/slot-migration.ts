@@ -64,7 +64,7 @@ export async function releaseDuringMigration<R>(
   const { objectKey, runner, delivery } = context
   if (!isSlotMigrationError(error, runner)) throw error
   // Write the tombstone first: a delayed acquire must never find the lock free and the tombstone missing.
-  if (tombstoneArgs.tombstoneMs > 0) await runner.send(scripts.lockEntomb, tombstoneArgs, newDelivery())
+  if (tombstoneArgs.tombstoneMs > 0) await runner.send(scripts.lockTombstone, tombstoneArgs, newDelivery())
   if (delivery.abandoned) throw error
   recordNoEffect(delivery)
   return release({ tombstone: objectKey, tombstoneMs: 0 })

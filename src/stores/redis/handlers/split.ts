@@ -84,7 +84,7 @@ export function splitSnapshot(readSnapshots: SnapshotHandler): SnapshotHandler {
         const replies = operation.keys.map((key) =>
           readSnapshots({ ...operation, keys: [key] }, runner, newDelivery()),
         )
-        return { snapshots: (await Promise.all(replies)).flatMap(({ snapshots: looks }) => looks) }
+        return { snapshots: (await Promise.all(replies)).flatMap(({ snapshots }) => snapshots) }
       },
     })
 }

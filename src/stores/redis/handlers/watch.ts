@@ -22,7 +22,7 @@ export const watchHandlers: Handlers<WatchOperation, [ScriptRunner, Delivery], t
   }),
   'watch.snapshot': async ({ keys, exactBytes }, runner, delivery) => {
     const args = { keys, exactBytes, budgetBytes: BUDGET_BYTES }
-    const reply = await runner.send(scripts.watchLook, args, delivery)
+    const reply = await runner.send(scripts.watchSnapshot, args, delivery)
     return { snapshots: 'values' in reply ? parseSnapshots(reply.values) : throwUnexpectedWrongType() }
   },
   'watch.scan': async ({ pattern, cursor }, runner, delivery) => {
@@ -31,13 +31,19 @@ export const watchHandlers: Handlers<WatchOperation, [ScriptRunner, Delivery], t
     return reply.outcome === 'scanned' ? reply : throwUnexpectedWrongType()
   },
   'watch.readCheckpoints': async ({ name }, runner, delivery) => {
-    const reply = await runner.send(scripts.watchMarks, { marks: watchCheckpointsKey(name) }, delivery)
-    return 'marks' in reply ? { outcome: 'read', checkpoints: parsePairs(reply.marks) } : wrongTypeReply(name)
-  },
-  'watch.writeCheckpoints': async ({ name, ttlMs, entries: notes }, runner, delivery) => {
     const reply = await runner.send(
-      scripts.watchMark,
-      { marks: watchCheckpointsKey(name), ttlMs, notes },
+      scripts.watchReadCheckpoints,
+      { checkpoints: watchCheckpointsKey(name) },
+      delivery,
+    )
+    return 'entries' in reply
+      ? { outcome: 'read', checkpoints: parsePairs(reply.entries) }
+      : wrongTypeReply(name)
+  },
+  'watch.writeCheckpoints': async ({ name, ttlMs, entries }, runner, delivery) => {
+    const reply = await runner.send(
+      scripts.watchWriteCheckpoints,
+      { checkpoints: watchCheckpointsKey(name), ttlMs, entries },
       delivery,
     )
     return reply.outcome === 'marked' ? reply : wrongTypeReply(name)
@@ -54,17 +60,17 @@ function parseNotificationFlags(flags: string | undefined): WatchNotificationsRe
 }
 
 function parseSnapshots(values: readonly string[]): readonly KeySnapshot[] {
-  const looks: KeySnapshot[] = []
+  const snapshots: KeySnapshot[] = []
   for (let i = 0; i + VALUES_PER_KEY <= values.length; i += VALUES_PER_KEY) {
-    const [type = 'none', mark = '', exact, ttl] = values.slice(i, i + VALUES_PER_KEY)
-    looks.push({
+    const [type = 'none', fingerprint = '', exact, ttl] = values.slice(i, i + VALUES_PER_KEY)
+    snapshots.push({
       type: type === 'none' ? undefined : type,
-      fingerprint: mark,
+      fingerprint,
       exact: exact === '1',
       ttlMs: Number(ttl),
     })
   }
-  return looks
+  return snapshots
 }
 
 function parsePairs(values: readonly string[]): ReadonlyMap<string, string> {

@@ -26,7 +26,7 @@ const SCRIPTS: Readonly<Record<ObjectKind, readonly string[]>> = {
   redisGuard: ['guard'],
   identity: [],
   // The looks at read/write locks need no more, though their scripts have functions that do.
-  locks: ['survey', 'lock/inspect', 'mutex/inspect'],
+  locks: ['list', 'lock/inspect', 'mutex/inspect'],
 }
 /** What is asked without a script. */
 const BARE: Readonly<Partial<Record<ObjectKind, readonly string[]>>> = {
@@ -93,7 +93,7 @@ describe('what an object needs', () => {
     )
     expect(derived.length).toBeGreaterThan(8)
     // These return one of the other keys or channels.
-    const covered = ['roundKey', 'reservationKey', 'channelOf']
+    const covered = ['latchRoundKey', 'reservationKey', 'channelOf']
     expect(derived.filter((name) => !covered.includes(name) && !needs.includes(name))).toEqual([])
   })
 

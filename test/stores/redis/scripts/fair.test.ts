@@ -47,7 +47,7 @@ type Abandon = Partial<scripts.FairAbandonArgs>
 type Release = Partial<scripts.FairReleaseArgs>
 
 function acquireArgs(owner: string, args: Acquire = {}): scripts.FairAcquireArgs {
-  const terms = { leaseMs: 30_000, waitMs: 300_000, nowMs: START, join: 1, placed: 0, lookMs: 10_000 }
+  const terms = { leaseMs: 30_000, waitMs: 300_000, nowMs: START, join: 1, wasQueued: 0, pollMs: 10_000 }
   return { ...keys, ...told, scratch: spare, tombstone: tombstoneOf(owner), owner, ...terms, ...args }
 }
 
@@ -56,7 +56,7 @@ const acquire = (owner: string, args?: Acquire): Promise<Step<scripts.FairAcquir
 const once = (owner: string, args?: Acquire) => acquire(owner, { join: 0, ...args })
 
 function abandonArgs(owner: string, args: Abandon = {}): scripts.FairAbandonArgs {
-  const terms = { waitMs: 300_000, tombstoneMs: 60_000, nowMs: START, lookMs: 10_000 }
+  const terms = { waitMs: 300_000, tombstoneMs: 60_000, nowMs: START, pollMs: 10_000 }
   return { ...keys, ...told, scratch: spare, tombstone: tombstoneOf(owner), owner, ...terms, ...args }
 }
 
@@ -420,7 +420,7 @@ describe('a queue that somebody has touched', () => {
 
 describe('a queue that was lost', () => {
   test('who had a place and finds the lock free gets it, and tells all others', async () => {
-    expect(await acquire(A, { placed: 1 })).toMatchObject({
+    expect(await acquire(A, { wasQueued: 1 })).toMatchObject({
       reply: { outcome: 'granted' },
       messages: [toAll],
     })
@@ -428,9 +428,9 @@ describe('a queue that was lost', () => {
 
   test('the first who stands there again tells all others, and none after it', async () => {
     await acquire(A)
-    expect((await acquire(B, { placed: 1 })).messages).toEqual([toAll])
-    expect((await acquire(C, { placed: 1 })).messages).toEqual([])
-    expect((await acquire(B, { placed: 1 })).messages).toEqual([])
+    expect((await acquire(B, { wasQueued: 1 })).messages).toEqual([toAll])
+    expect((await acquire(C, { wasQueued: 1 })).messages).toEqual([])
+    expect((await acquire(B, { wasQueued: 1 })).messages).toEqual([])
   })
 
   test('whoever gets the lock behind a head that was none leaves no deadline behind', async () => {

@@ -53,7 +53,7 @@ export function run<Args, R>(
   return recorder.act(async () => definition.decode(await evaluate(via, definition, args)))
 }
 
-export const on = { count: N, leases: Z, channel: CHANNEL, publish: 'PUBLISH' }
+export const on = { counter: N, leases: Z, channel: CHANNEL, publish: 'PUBLISH' }
 export const told = (...payloads: (string | number)[]) =>
   payloads.map((payload) => ({ channel: CHANNEL, payload: String(payload) }))
 
@@ -87,8 +87,8 @@ export function release(
 export function give(
   ids: readonly string[],
   { all = true, nowMs = T } = {},
-): Promise<Step<scripts.PermitsGiveReply>> {
-  return run(scripts.permitsGive, { ...on, nowMs, all: all ? 1 : 0, ids })
+): Promise<Step<scripts.PermitsReleaseByIdsReply>> {
+  return run(scripts.permitsReleaseByIds, { ...on, nowMs, all: all ? 1 : 0, ids })
 }
 
 export const count = (nowMs = T) => run(scripts.permitsCount, { ...on, nowMs })

@@ -257,7 +257,7 @@ describe('permits/release', () => {
   })
 })
 
-describe('permits/give', () => {
+describe('permits/release-by-ids', () => {
   test.each([true, false])('gives back what is out, as the peer does (all: %s)', async (all) => {
     await seed(2, { [A]: T, [B]: T, [C]: T })
     expect(await give([A], { all, nowMs: 0 })).toEqual({
@@ -334,8 +334,8 @@ describe('permits/renew', () => {
   })
 })
 
-describe('permits/update and permits/rest', () => {
-  const rest = (id: string, nowMs = 0) => run(scripts.permitsRest, { leases: Z, nowMs, id })
+describe('permits/update and permits/ttl', () => {
+  const rest = (id: string, nowMs = 0) => run(scripts.permitsTtl, { leases: Z, nowMs, id })
 
   test('an expiry is set sooner and later; what has expired or was never out stays as it is', async () => {
     const nowMs = await serverTime(link)
@@ -475,7 +475,7 @@ describe('what is in the way', () => {
       () => acquire([A, B], { via: app }),
       () => renew([`${A},${B}`], { via: app }),
       () => release([A, B], { via: app, tombstoneMs: 60_000 }),
-      () => run(scripts.permitsGive, { ...on, nowMs: T, all: 0, ids: [C] }, app),
+      () => run(scripts.permitsReleaseByIds, { ...on, nowMs: T, all: 0, ids: [C] }, app),
       () => run(scripts.permitsCount, { ...on, nowMs: T }, app),
       () =>
         run(
@@ -483,7 +483,7 @@ describe('what is in the way', () => {
           { leases: Z, request: `${MARK}5`, nowMs: T, leaseMs: 5, recordTtlMs: 60_000, id: C },
           app,
         ),
-      () => run(scripts.permitsRest, { leases: Z, nowMs: T, id: C }, app),
+      () => run(scripts.permitsTtl, { leases: Z, nowMs: T, id: C }, app),
       () => run(scripts.permitsSet, { ...on, request: MARK, permits: 9, recordTtlMs: 60_000 }, app),
       () => run(scripts.permitsTrySet, { ...on, request: MARK, permits: 9, recordTtlMs: 60_000 }, app),
       () =>

@@ -1,6 +1,11 @@
 /** Looks at real values of every type. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
-import { watchLook, watchMark, watchMarks, watchScan } from '../../../../src/stores/redis/scripts.js'
+import {
+  watchSnapshot,
+  watchWriteCheckpoints,
+  watchReadCheckpoints,
+  watchScan,
+} from '../../../../src/stores/redis/scripts.js'
 import { Stage } from './stage.js'
 
 const BUDGET = 262_144
@@ -19,9 +24,9 @@ interface Looked {
 }
 
 async function look(keys: readonly string[], exactBytes = 65_536, budgetBytes = BUDGET): Promise<Looked[]> {
-  const { keys: names, args } = watchLook.encode({ keys, exactBytes, budgetBytes })
-  const reply = await stage.raw.command('EVAL', watchLook.script.source, names.length, ...names, ...args)
-  const { values } = watchLook.decode(reply as string[])
+  const { keys: names, args } = watchSnapshot.encode({ keys, exactBytes, budgetBytes })
+  const reply = await stage.raw.command('EVAL', watchSnapshot.script.source, names.length, ...names, ...args)
+  const { values } = watchSnapshot.decode(reply as string[])
   return values.flatMap((type, i) =>
     i % 4 === 0
       ? [{ type, mark: values[i + 1], exact: values[i + 2] === '1', ttl: Number(values[i + 3]) }]
@@ -101,7 +106,7 @@ describe('a look', () => {
   test('changes nothing', async () => {
     await stage.raw.command('SET', 'k', 'one', 'PX', '90000')
     const args = { keys: ['k', 'm'], exactBytes: 65_536, budgetBytes: BUDGET }
-    const { keys, messages } = await stage.run(watchLook, args)
+    const { keys, messages } = await stage.run(watchSnapshot, args)
     expect(keys).toEqual({ k: { type: 'string', value: 'one', ttl: expect.any(Number) as number } })
     expect(messages).toEqual([])
   })
@@ -223,12 +228,14 @@ describe('a scan', () => {
 describe('notes', () => {
   test('are written, removed and read, and live as long as was last asked for, at least', async () => {
     const write = (ttlMs: number, ...notes: string[]) =>
-      stage.run(watchMark, { marks: 'notes', ttlMs, notes })
+      stage.run(watchWriteCheckpoints, { checkpoints: 'notes', ttlMs, entries: notes })
     const first = await write(60_000, 'a', '1', 'b', '2')
     expect(first.reply).toEqual({ outcome: 'marked' })
     expect(first.keys).toEqual({ notes: { type: 'hash', value: { a: '1', b: '2' }, ttl: 60_000 } })
     await write(60_000, 'a', '', 'b', '3')
-    expect((await stage.run(watchMarks, { marks: 'notes' })).reply).toEqual({ marks: ['b', '3'] })
+    expect((await stage.run(watchReadCheckpoints, { checkpoints: 'notes' })).reply).toEqual({
+      entries: ['b', '3'],
+    })
     const longer = await write(90_000)
     expect(longer.keys['notes']?.ttl).toBe(90_000)
     await write(10_000, 'b', '')

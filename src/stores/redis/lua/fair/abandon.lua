@@ -1,7 +1,7 @@
 -- Cancels a fair acquire: removes the owner from the queue, and from the lock if it was granted in the meantime. The
 -- tombstone rejects delayed duplicates of the acquire.
 -- KEYS: lock, tombstone, queue, deadlines, scratch
--- ARGV: owner:string, waitMs:integer, tombstoneMs:integer, nowMs:integer, lookMs:integer, channel:string, publish:string
+-- ARGV: owner:string, waitMs:integer, tombstoneMs:integer, nowMs:integer, pollMs:integer, channel:string, publish:string
 -- RETURNS 1: left
 -- RETURNS 2: unannounced
 -- RETURNS 0: none

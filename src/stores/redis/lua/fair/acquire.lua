@@ -1,6 +1,6 @@
 -- Acquires a fair lock or adds the owner to its queue. Safe to retry after a lost reply.
 -- KEYS: lock, tombstone, queue, deadlines, scratch
--- ARGV: owner:string, leaseMs:integer, waitMs:integer, nowMs:integer, join:integer, lookMs:integer, channel:string, publish:string, placed:integer
+-- ARGV: owner:string, leaseMs:integer, waitMs:integer, nowMs:integer, join:integer, pollMs:integer, channel:string, publish:string, wasQueued:integer
 -- RETURNS 1: granted
 -- RETURNS 2: queued untilMs:integer ttlMs:integer holder:string head:string headMs:integer
 -- RETURNS 0: busy ttlMs:integer holder:string

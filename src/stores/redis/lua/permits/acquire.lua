@@ -1,5 +1,5 @@
 -- Acquires leased permits with ids chosen by the caller, either all or none. Safe to retry after a lost reply.
--- KEYS: count, leases, tombstone, reservation
+-- KEYS: counter, leases, tombstone, reservation
 -- ARGV: channel:string, publish:string, nowMs:integer, leaseMs:integer, total:integer, waitedMs:integer, ids:string...
 -- RETURNS 1: granted left:string total:string ttlMs:integer
 -- RETURNS 0: busy available:string total:string ttlMs:integer

@@ -1,5 +1,5 @@
 -- Adds to the total number of permits, or subtracts from it if `permits` is negative.
--- KEYS: count, leases, request
+-- KEYS: counter, leases, request
 -- ARGV: channel:string, publish:string, permits:integer, total:integer, recordTtlMs:integer
 -- RETURNS 1: set
 -- RETURNS 2: unannounced

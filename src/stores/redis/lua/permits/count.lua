@@ -1,5 +1,5 @@
 -- Returns the numbers of available and held permits, and reclaims expired ones.
--- KEYS: count, leases
+-- KEYS: counter, leases
 -- ARGV: channel:string, publish:string, nowMs:integer
 -- RETURNS 1: counted available:string acquired:integer
 -- RETURNS 0: uninitialised acquired:integer

@@ -1,5 +1,5 @@
 -- Releases those of an owner's permits that are still in the leases key, and notifies the waiters.
--- KEYS: count, leases, tombstone
+-- KEYS: counter, leases, tombstone
 -- ARGV: channel:string, publish:string, tombstoneMs:integer, ids:string...
 -- RETURNS 1: released
 -- RETURNS 2: unannounced

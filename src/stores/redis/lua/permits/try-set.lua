@@ -1,5 +1,5 @@
 -- Sets the total number of permits, unless the counter already exists.
--- KEYS: count, leases, request
+-- KEYS: counter, leases, request
 -- ARGV: channel:string, publish:string, permits:integer, recordTtlMs:integer
 -- RETURNS 1: set
 -- RETURNS 2: unannounced

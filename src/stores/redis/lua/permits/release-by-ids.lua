@@ -1,5 +1,5 @@
 -- Releases permits by id, regardless of which client acquired them. If `all` is 1, releases none unless all are held.
--- KEYS: count, leases
+-- KEYS: counter, leases
 -- ARGV: channel:string, publish:string, nowMs:integer, all:integer, ids:string...
 -- RETURNS 1: released number:integer
 -- RETURNS 2: unannounced number:integer

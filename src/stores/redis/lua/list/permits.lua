@@ -1,7 +1,7 @@
 -- Returns the earliest expiry time among the held permits, followed by up to `limit` of their ids.
 -- KEYS: leases
 -- ARGV: nowMs:integer, limit:integer
--- RETURNS 1: out untilMs:string ids:string...
+-- RETURNS 1: held untilMs:string ids:string...
 -- RETURNS 0: none
 local function toHex(byte)
   return string.format('%02x', string.byte(byte))

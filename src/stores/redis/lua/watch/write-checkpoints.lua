@@ -1,6 +1,6 @@
 -- Saves a watch's checkpoints, given as alternating fields and values. An empty value deletes the field.
--- KEYS: marks
--- ARGV: ttlMs:integer, notes:string...
+-- KEYS: checkpoints
+-- ARGV: ttlMs:integer, entries:string...
 -- RETURNS 1: marked
 local checkpoints = KEYS[1]
 for i = 2, #ARGV, 2 do

@@ -1,5 +1,5 @@
 -- Returns a watch's checkpoints as alternating fields and values.
--- KEYS: marks
+-- KEYS: checkpoints
 -- ARGV:
--- RETURNS: marks:string...
+-- RETURNS: entries:string...
 return redis.call('hgetall', KEYS[1])
