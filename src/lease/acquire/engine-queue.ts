@@ -61,9 +61,9 @@ function clampPollInterval(intervalMs: number): number {
  * needed. Without that attempt, a lost message could make the waiter time out while the lock is kept free for
  * it.
  */
-function untilLastAttemptMs({ target, remainingMs: restMs }: LockCall): number {
-  const needsLastAttempt = typeOf(target).engineQueue === true && restMs > 2 * LAST_ATTEMPT_LEAD_MS
-  return needsLastAttempt ? restMs - LAST_ATTEMPT_LEAD_MS : Infinity
+function untilLastAttemptMs({ target, remainingMs }: LockCall): number {
+  const needsLastAttempt = typeOf(target).engineQueue === true && remainingMs > 2 * LAST_ATTEMPT_LEAD_MS
+  return needsLastAttempt ? remainingMs - LAST_ATTEMPT_LEAD_MS : Infinity
 }
 
 /** For each call, the queue head that it saw while the lock was free, and when it first saw that head. */

@@ -131,7 +131,7 @@ function inheritOutage(source: MultiLockWaiter, { call, outage, keys }: MultiLoc
     outage.recordFailure({ ...failure, error: withLockName(failure.error, call.displayName) }, sinceMs)
 }
 
-/** Copies another call's error, replacing the lock name with `title`. */
+/** Copies another call's error, replacing the lock name with `displayName`. */
 function withLockName(error: ServerFailure, displayName: string): ServerFailure {
   // A `QuorumError` describes the servers, not the call.
   if (error instanceof QuorumError) return error
