@@ -34,7 +34,10 @@ export async function fetchHolder(runtime: LockRuntime, target: Target): Promise
   const [found] = [...(snapshot?.holders ?? [])].filter(([, count]) => count > 0)
   if (snapshot === undefined || found === undefined) return undefined
   const [owner, holdCount] = found
-  return toHolder({ owner, holdCount, ttlMs: snapshot.ttlMs }, await runtime.holderInfoCache.fetchRecord(owner))
+  return toHolder(
+    { owner, holdCount, ttlMs: snapshot.ttlMs },
+    await runtime.holderInfoCache.fetchRecord(owner),
+  )
 }
 
 /** Combines an observed owner with what its process has published. */
@@ -44,7 +47,7 @@ export function toHolder(
 ): Holder {
   const entry = presence?.holding.find((held) => held.owner === owner)
   // Ignore an unknown type: a process with a later version may have written it.
-  const type = Object.values(LOCK_TYPES).find(({ eventType: toldAs }) => toldAs === entry?.type)
+  const type = Object.values(LOCK_TYPES).find(({ eventType }) => eventType === entry?.type)
   return {
     owner,
     holdCount,

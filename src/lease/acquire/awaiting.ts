@@ -1,4 +1,4 @@
-import type { CallbackEntry } from '../hold/scope.js'
+import type { CallbackEntry } from '../hold/callback-entry.js'
 import { libraryPath } from '../commands/call-sites.js'
 
 /**

@@ -32,10 +32,10 @@ export function noReplyError(): EngineError {
 const WITHOUT_REASON = /in time$|never called$/
 
 /** Adds the server address to an error, and the last known cause if the message gives none. */
-export function withEndpoint(error: Error, { endpoint: whereabouts }: Engine): Error {
-  if (!(error instanceof EngineError) || whereabouts === undefined || error.kind === 'abandoned') return error
-  const { address, lastError: trouble } = whereabouts
-  const reason = WITHOUT_REASON.test(error.message) ? trouble : undefined
+export function withEndpoint(error: Error, { endpoint }: Engine): Error {
+  if (!(error instanceof EngineError) || endpoint === undefined || error.kind === 'abandoned') return error
+  const { address, lastError } = endpoint
+  const reason = WITHOUT_REASON.test(error.message) ? lastError : undefined
   const why = reason === undefined ? '' : `: ${reason.message}`
   const where = address === '' || (error.message + why).includes(address) ? '' : ` (${address})`
   const { kind, outcome, shortfall } = error

@@ -4,20 +4,18 @@ import type { CallRuntime } from '../commands/call-runtime.js'
 import type { Compensations } from './compensation.js'
 import type { OpenPermits } from './open-permits.js'
 import type { Hold } from './hold.js'
-import type { Scope } from './scope.js'
 import type { Watchdog } from './watchdog.js'
 
-/** The services of a `Holdfast` that holds and leases use. */
+/** The services of a `Holdfast` that holding and releasing a lock use. */
 export interface HoldRuntime extends CallRuntime {
   readonly watchdog: Watchdog
   readonly compensations: Compensations
   readonly openPermits: OpenPermits
-  readonly scope: Scope
   /** Keeps the process alive while a callback is running or a leader's term lasts. */
   readonly processRef: ProcessRef
   /**
-   * The local caller to hand the lock to after the hold's last lease. Undefined if none is waiting, or if it
-   * is the turn of other processes.
+   * Returns the local waiter that gets the lock when the hold's last lease ends. Undefined if there is none,
+   * or if other processes must go first.
    * Implemented by `nextCallerOf` in [hand-off.ts](../waiting/hand-off.ts).
    */
   nextCaller(hold: Hold): NextCaller | undefined

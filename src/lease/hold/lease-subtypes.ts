@@ -1,8 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import type { ReleaseOutcome } from '../../diagnostics.js'
 import { NotHeldError } from '../../errors.js'
-import { HeldLease, type Lease, type LeaseInit } from './lease.js'
-import type { HoldRuntime } from './hold-runtime.js'
+import { HeldLease, type Lease, type LeaseInit, type LeaseRuntime } from './lease.js'
 import { endHold } from './release.js'
 import { typeOf } from '../targets/target.js'
 
@@ -66,7 +65,7 @@ export class HeldTerm extends HeldFencedLease implements Term {
   #termSignal: AbortSignal | undefined
 
   /** A term keeps the process alive until it ends, because a leader may do nothing but wait for its signal. */
-  constructor(runtime: HoldRuntime, init: LeaseInit) {
+  constructor(runtime: LeaseRuntime, init: LeaseInit) {
     const onEnd = (): void => {
       runtime.processRef.unref()
       init.onEnd?.()
@@ -129,7 +128,7 @@ export class HeldPermitLease extends HeldLease implements PermitLease {
 }
 
 /** Creates a lease of the class that matches the target's type. */
-export function makeLease(runtime: HoldRuntime, init: LeaseInit): HeldLease {
+export function makeLease(runtime: LeaseRuntime, init: LeaseInit): HeldLease {
   const type = typeOf(init.target)
   if (type.shared !== undefined) return new HeldPermitLease(runtime, init)
   if (init.target.type === 'leader') return new HeldTerm(runtime, init)

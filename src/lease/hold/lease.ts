@@ -12,7 +12,7 @@ import type { HoldRuntime } from './hold-runtime.js'
 import { LeaseLoss } from './lease-loss.js'
 import { endHold, leaveHold } from './release.js'
 import { SITE_NOT_CAPTURED, type CallSite } from '../commands/call-sites.js'
-import { closeEntry, enterAll, type CallbackEntry } from './scope.js'
+import { closeEntry, enterAll, type CallbackEntry, type CallbackScope } from './callback-entry.js'
 import { typeOf, type Target } from '../targets/target.js'
 import { wallOffset, type Hold, type HoldLease } from './hold.js'
 import { NestedQueue } from './nested-queue.js'
@@ -120,6 +120,11 @@ export interface Lease extends AsyncDisposable {
   release(): Promise<ReleaseOutcome>
 }
 
+/** The services of a `Holdfast` that a lease uses. */
+export interface LeaseRuntime extends HoldRuntime {
+  readonly scope: CallbackScope<HeldLease>
+}
+
 /** The traits of a callback that decide how nested calls inside it are handled. */
 export type CallbackTraits = Pick<CallbackEntry, 'isAsync' | 'reentrant'>
 
@@ -167,7 +172,7 @@ export class HeldLease implements Lease, HoldLease {
   confirmed = false
   /** The quorum lease in which this lease is a vote. */
   voteOf: QuorumHold | undefined = undefined
-  readonly #runtime: HoldRuntime
+  readonly #runtime: LeaseRuntime
   readonly #target: Target
   readonly #grantedAtMs: number
   #onEnd: (() => void) | undefined
@@ -178,16 +183,16 @@ export class HeldLease implements Lease, HoldLease {
   #insideRun = false
   #released: Promise<ReleaseOutcome> | undefined
 
-  constructor(runtime: HoldRuntime, terms: LeaseInit) {
-    const { hold, target } = terms
+  constructor(runtime: LeaseRuntime, init: LeaseInit) {
+    const { hold, target } = init
     this.#runtime = runtime
     this.#target = target
     this.hold = hold
-    this.watched = terms.watched
-    this.#onEnd = terms.onEnd
-    this.#grantedAtMs = terms.atMs ?? runtime.clock.now()
+    this.watched = init.watched
+    this.#onEnd = init.onEnd
+    this.#grantedAtMs = init.atMs ?? runtime.clock.now()
     this.checkedAtMs = this.#grantedAtMs
-    this.maxHoldAtMs = this.#grantedAtMs + terms.maxHoldMs
+    this.maxHoldAtMs = this.#grantedAtMs + init.maxHoldMs
     hold.join(this)
     runtime.watchdog.watch(hold, this.#grantedAtMs)
   }
@@ -257,7 +262,7 @@ export class HeldLease implements Lease, HoldLease {
   }
 
   /** The instance and the target that the lease belongs to. */
-  get location(): { readonly runtime: HoldRuntime; readonly target: Target } {
+  get location(): { readonly runtime: LeaseRuntime; readonly target: Target } {
     return { runtime: this.#runtime, target: this.#target }
   }
 
@@ -515,9 +520,9 @@ export class HeldLease implements Lease, HoldLease {
         watchdog.handleLateReply([hold], reply, { delivery, wallOffsetMs, ttlMs })
       }
       const options = { deadlineMs, keepAlive: true, onLate }
-      const { results, grantedTtlMs: givenMs } = await commands.send(operation, delivery, options)
+      const { results, grantedTtlMs } = await commands.send(operation, delivery, options)
       if (results[0] !== 'renewed') hold.markOwnerMissing()
-      else hold.acknowledge({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, grantedTtlMs: givenMs })
+      else hold.acknowledge({ sentAtMs: delivery.firstSentAtMs, wallOffsetMs, ttlMs, grantedTtlMs })
       this.assertLive()
     }
     const shouldRetry = (error: unknown, atMs: number): boolean => {

@@ -1,20 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { groupBy } from '../../util/objects.js'
-import type { HolderFrame } from './holder-frame.js'
+import type { CallbackEntry } from './callback-entry.js'
 import type { HeldLease } from './lease.js'
 import { sameLock, type Target } from '../targets/target.js'
-
-/** One callback of `using` or `lease.run`, as seen by the code in its async context. */
-export interface CallbackEntry {
-  /** The frame in which the holder awaits the callback; undefined once the callback has ended. */
-  frame: HolderFrame | undefined
-  /** Whether the callback is an async function, so that async stack traces show what it awaits. */
-  readonly isAsync: boolean
-  /**
-   * The callback belongs to `lease.run` or runs inside one, so the lock re-enters whatever `nesting` says.
-   */
-  readonly reentrant: boolean
-}
 
 /** A lease on the async path to the running code. */
 export interface PathLease {
@@ -115,24 +103,6 @@ export class Scope {
     this.#closed = true
     this.#storage.disable()
   }
-}
-
-/** Runs a callback inside several leases, with one step in each of their scopes. */
-export function enterAll<T>(
-  steps: readonly (LiveStep & { readonly scope: Pick<Scope, 'enter'> })[],
-  callback: () => T,
-): T {
-  let inside = callback
-  for (const [scope, others] of groupBy(steps, (step) => step.scope)) {
-    const [inner, innermost] = [inside, others.pop()]
-    if (innermost !== undefined) inside = () => scope.enter(innermost, inner, others)
-  }
-  return inside()
-}
-
-/** Marks the entry's callback as ended. Code that the callback started may still find the entry. */
-export function closeEntry(entry: CallbackEntry): void {
-  entry.frame = undefined
 }
 
 /** Completes a step from {@link Scope.trackRead} with the read's lease, or with null if it got none. */

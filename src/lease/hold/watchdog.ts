@@ -126,14 +126,14 @@ export class Watchdog {
    */
   handleLateReply(
     holds: readonly Hold[],
-    { results, grantedTtlMs: givenMs }: RenewReply,
+    { results, grantedTtlMs }: RenewReply,
     { delivery, wallOffsetMs, ttlMs }: SentRenewal,
   ): void {
     const sentAtMs = delivery.firstSentAtMs
     if (!delivery.atMostOnce || sentAtMs <= this.#lastDisruptionAtMs) return
     holds.forEach((hold, i) => {
       if (hold.isLatestReply(sentAtMs))
-        this.#applyResult(hold, results[i], { sentAtMs, wallOffsetMs, ttlMs, grantedTtlMs: givenMs })
+        this.#applyResult(hold, results[i], { sentAtMs, wallOffsetMs, ttlMs, grantedTtlMs })
     })
   }
 
@@ -315,8 +315,8 @@ export class Watchdog {
       const holds = batch.map(({ target, owner }) => ({ name: target.name, owner }))
       const operation = typeOf(first.target).renew(holds, ttlMs)
       const options = { deadlineMs, keepAlive: false, onLate }
-      const { results, grantedTtlMs: givenMs } = await this.#commands.send(operation, delivery, options)
-      const acknowledgement = { ...renewal, grantedTtlMs: givenMs, sentAtMs: delivery.firstSentAtMs }
+      const { results, grantedTtlMs } = await this.#commands.send(operation, delivery, options)
+      const acknowledgement = { ...renewal, grantedTtlMs, sentAtMs: delivery.firstSentAtMs }
       batch.forEach((hold, i) => {
         hold.renewal.inFlight = false
         // A hold that ended meanwhile is neither renewed nor lost.

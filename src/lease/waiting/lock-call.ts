@@ -3,9 +3,8 @@ import type { ResolvedAcquireOptions } from '../../options/options.js'
 import { BackoffPauses, type BackoffPolicy } from '../targets/backoff.js'
 import { Call, type CallContext } from '../commands/call.js'
 import { typeOf, type Target } from '../targets/target.js'
-import type { HeldLease } from '../hold/lease.js'
-import type { LiveStep, LeasePath } from '../hold/scope.js'
-import type { HoldRuntime } from '../hold/hold-runtime.js'
+import type { HeldLease, LeaseRuntime } from '../hold/lease.js'
+import type { LiveStep, LeasePath, Scope } from '../hold/scope.js'
 import type { PresenceRecord } from '../targets/presence-record.js'
 import type { RetryPlan } from './poll-schedule.js'
 
@@ -73,7 +72,8 @@ export interface PreviousHolder {
 }
 
 /** A runtime that can identify the process that holds a lock. */
-export interface HolderInfoRuntime extends HoldRuntime {
+export interface HolderInfoRuntime extends LeaseRuntime {
+  readonly scope: Scope
   readonly holderInfoCache: {
     /** Starts looking up the owner's process in the background, for use in later messages. */
     prefetch(owner: string | undefined): void
