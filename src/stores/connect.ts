@@ -19,14 +19,22 @@ import { rejectInapplicableOptions } from '../options/store-options.js'
 
 const noop = (): Promise<void> => Promise.resolve()
 
-/** An engine on a client or a pool of the user's, which stays theirs. @throws TypeError for what is none */
+/**
+ * Creates the backend for a user-supplied Redis client or SQL pool. Closing the backend leaves the client
+ * open.
+ * @throws TypeError if the client is not supported, or an option belongs to another store
+ */
 export function backendForClient(client: unknown, settings: ResolvedHoldfastOptions): Backend {
   const driver = isRedisClient(client) ? undefined : sqlDriverOf(client)
   rejectInapplicableOptions(settings, driver === undefined ? 'redis' : 'database')
   return driver === undefined ? createRedisBackend(client, settings) : onDatabase(driver, settings, true)
 }
 
-/** Connects to the store of an address. @throws TypeError for a bad address or option; UnavailableError */
+/**
+ * Connects to the store that an address names.
+ * @throws TypeError if the address or an option is invalid
+ * @throws UnavailableError if the connection fails. Its message and causes contain no secrets.
+ */
 export async function connectBackend(
   url: string,
   settings: ResolvedHoldfastOptions,
@@ -43,7 +51,7 @@ export async function connectBackend(
     removeSecrets(error, url)
     if (error instanceof TypeError) throw error
     const reason = withAdvice(isError(error) ? error.message : String(error))
-    // An ignored parameter is a likely cause, and process warnings are often not shown.
+    // Repeat the warnings: an ignored parameter is a likely cause, and process warnings are often hidden.
     const message = [`Cannot connect to ${address.display}: ${reason}`, ...warnings].join('. ')
     throw new UnavailableError(message, undefined, { outcome: 'not-applied', cause: error })
   }

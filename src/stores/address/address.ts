@@ -6,7 +6,7 @@ import { parseMysqlAddress, parsePostgresAddress, type MysqlAddress, type Postgr
 import { invalidAddress, splitAddress, trimEnd, stripQuotes } from './syntax.js'
 import { parseEnsembleAddress, type ZooKeeperAddress } from './zookeeper.js'
 
-/** What {@link describeAddress} returns. */
+/** The store type and loggable form of an address, as returned by {@link describeAddress}. */
 export interface AddressDescription {
   /** The kind of store. Valkey counts as `redis`, and MariaDB as `mysql`. */
   readonly store: 'redis' | 'postgres' | 'mysql' | 'zookeeper' | 'memory'
@@ -14,23 +14,23 @@ export interface AddressDescription {
   readonly display: string
 }
 
-/** The address of a store in this process. */
+/** A parsed `memory:` address, which names a store inside this process. */
 export interface MemoryAddress {
   readonly store: 'memory'
   readonly display: string
   readonly warnings: readonly AddressWarning[]
-  /** Empty for a private store. */
+  /** The name under which instances in this process share the store. Empty for a private store. */
   readonly name: string
 }
 
-/** A parsed address. */
+/** A parsed address of any supported store. */
 export type Address = RedisAddress | PostgresAddress | MysqlAddress | ZooKeeperAddress | MemoryAddress
 
 const SCHEMES =
   'redis://, rediss://, valkey://, valkeys://, redis+sentinel://, redis+cluster://, unix://, ' +
   'postgres://, mysql://, mariadb://, zookeeper://, zookeepers:// or memory:'
 
-/** Likely causes of an unknown scheme. The first match counts. */
+/** Likely causes of an unknown scheme, each with its error text. The first match wins. */
 const COMMON_MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/^$/, 'is empty'],
   [/^["'`\u201C\u2018].*\s#/s, 'ends with a comment: put the comment on a line of its own'],
@@ -58,7 +58,10 @@ export function describeAddress(address: string): AddressDescription {
   return { store, display }
 }
 
-/** Parses an address of any store. `env` supplies PostgreSQL's variables. @throws TypeError that contains no secret */
+/**
+ * Parses the address of any store. `env` supplies the `PG…` variables for PostgreSQL.
+ * @throws TypeError if the address is malformed. The message contains no secrets.
+ */
 export function parseAddress(input: string, env: NodeJS.ProcessEnv = process.env): Address {
   if (typeof input !== 'string') throw invalidAddress(`must be a string, but is ${describeValue(input)}`)
   const text = stripQuotes(input).replace(/^jdbc:/i, '')
@@ -75,7 +78,10 @@ export function parseAddress(input: string, env: NodeJS.ProcessEnv = process.env
   )
 }
 
-/** Parses an address that must be for one of `stores`. @throws TypeError */
+/**
+ * Parses an address and checks its store type.
+ * @throws TypeError if the address is malformed or is not for one of `stores`
+ */
 export function parseAddressOf<Store extends Address['store']>(
   text: string,
   ...stores: readonly Store[]

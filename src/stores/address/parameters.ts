@@ -1,30 +1,35 @@
-// The parameters that Holdfast knows for each store, apart from those for TLS. Any other goes to the driver unchanged.
+// The query parameters that Holdfast recognises for each store, except those for TLS. All others are passed
+// to the driver unchanged.
 //
-// A parameter that selects a server, database or schema keeps the effect it has always had with each driver, even if
-// that is none. Otherwise an upgraded process would use other locks than one that is not upgraded yet.
+// The effect of a parameter that selects a server, database or schema must never change for a given driver,
+// even if the driver ignores it. Otherwise upgraded and older processes would use different locks.
 import { parameterValue, type Parameter } from './syntax.js'
 
-/** A parameter that does not select the locks that it seems to select, at least with some drivers. */
+/**
+ * Describes a parameter that appears to select where locks are stored, but that some or all drivers ignore.
+ */
 export interface Caveat {
-  /** Continues "The parameter x …". */
+  /** What drivers do with the parameter. It completes the sentence "The parameter x …". */
   readonly effect: string
-  /** The spelling that works with every driver. */
+  /** How to get the intended effect with every driver. */
   readonly remedy: string
-  /** What it seems to select. */
+  /** The setting that the parameter appears to select. */
   readonly selects: 'host' | 'port' | 'database' | 'schema' | 'table'
 }
 
-/** What a store does with its parameters. */
+/** How the query parameters of one store are handled. */
 export interface ParameterTable {
-  /** Not passed to the driver: Holdfast reads them, or they are settings of other tools. */
+  /**
+   * Parameters that are not passed to the driver, because Holdfast reads them or they belong to other tools.
+   */
   readonly consumed: readonly string[]
   readonly caveats: Readonly<Record<string, Caveat>>
 }
 
-/** Something that an address does differently than its author may expect. */
+/** A warning about a valid address that may not do what its author expects. */
 export interface AddressWarning {
   readonly message: string
-  /** Whether a schema in the option `table` makes it irrelevant. */
+  /** Whether the warning can be dropped when the `table` option names a schema. */
   readonly aboutSchema?: boolean
 }
 
@@ -49,7 +54,7 @@ const TABLE = {
   remedy: 'use the option table, or --table in the shell',
 } as const
 
-/** Redis and Valkey. */
+/** The recognised parameters of Redis and Valkey addresses. */
 export const REDIS_PARAMETERS: ParameterTable = {
   consumed: ['username', 'password', 'family'],
   caveats: {
@@ -60,7 +65,10 @@ export const REDIS_PARAMETERS: ParameterTable = {
   },
 }
 
-/** PostgreSQL. postgres.js sends parameters that it does not know to the server, which refuses those of other tools. */
+/**
+ * The recognised parameters of PostgreSQL addresses. Those of other tools must be removed, because
+ * postgres.js sends unknown parameters to the server, which rejects them.
+ */
 export const POSTGRES_PARAMETERS: ParameterTable = {
   consumed: [
     ...[
@@ -104,7 +112,7 @@ export const POSTGRES_PARAMETERS: ParameterTable = {
   },
 }
 
-/** MySQL and MariaDB. Both drivers skip the settings of other tools. */
+/** The recognised parameters of MySQL and MariaDB addresses. Both drivers ignore those of other tools. */
 export const MYSQL_PARAMETERS: ParameterTable = {
   consumed: ['user', 'password', 'database', 'host', 'port', 'socket', 'table'],
   caveats: {
@@ -117,7 +125,7 @@ export const MYSQL_PARAMETERS: ParameterTable = {
   },
 }
 
-/** The parameters that go to the driver. */
+/** Returns the parameters to pass on to the driver. */
 export function driverParameters(
   parameters: readonly Parameter[],
   { consumed }: ParameterTable,
@@ -125,7 +133,10 @@ export function driverParameters(
   return parameters.filter(({ name }) => !consumed.includes(name))
 }
 
-/** Warns about each parameter with a caveat, unless it repeats what the rest of the address has `selected`. */
+/**
+ * Returns a warning for each parameter that has a caveat, unless its value equals what the rest of the
+ * address has already `selected`.
+ */
 export function caveatWarnings(
   parameters: readonly Parameter[],
   { caveats }: ParameterTable,

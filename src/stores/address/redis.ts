@@ -26,10 +26,10 @@ interface RedisAddressBase extends Credentials {
   readonly store: 'redis'
   readonly display: string
   readonly warnings: readonly AddressWarning[]
-  /** Empty for a socket. */
+  /** The servers, Sentinels or cluster seed nodes. Empty for a Unix socket. */
   readonly hosts: readonly Host[]
   readonly database: number
-  /** Undefined: plain text. */
+  /** The TLS settings, or undefined for an unencrypted connection. */
   readonly tls: Tls | undefined
   /** The name of a set of CAs that ioredis ships. Other clients use Node's CAs. */
   readonly tlsProfile: string | undefined
@@ -37,22 +37,27 @@ interface RedisAddressBase extends Credentials {
   readonly family: number | undefined
 }
 
-/** The address of Redis or Valkey. */
+/** A parsed Redis or Valkey address: a single server, a Unix socket, a cluster or a set of Sentinels. */
 export type RedisAddress =
   | (RedisAddressBase & {
       readonly kind: 'server'
-      /** For clients that parse it themselves. It has no TLS parameters, and no login if it has no host. */
+      /**
+       * The URL for clients that parse it themselves. It has no TLS parameters, and no credentials if it has
+       * no host.
+       */
       readonly url: string
-      /** A parameter may send ioredis to another server than `hosts`. */
+      /**
+       * Whether a `host`, `port` or `path` parameter may make ioredis connect to a server other than `hosts`.
+       */
       readonly redirected: boolean
     })
   | (RedisAddressBase & { readonly kind: 'socket'; readonly path: string })
   | (RedisAddressBase & { readonly kind: 'cluster' })
   | (RedisAddressBase & {
       readonly kind: 'sentinel'
-      /** The name of the primary. */
+      /** The name under which the Sentinels monitor the primary. */
       readonly name: string
-      /** For the Sentinels themselves. */
+      /** The credentials for logging in to the Sentinels. */
       readonly sentinel: Credentials
     })
 
@@ -61,20 +66,29 @@ type RedisAddressKind = RedisAddress['kind']
 const DEFAULT_PORT = 6_379
 const SENTINEL_PORT = 26_379
 
-/** The parameters of each kind, besides those of `REDIS`. Only a single server passes unknown ones to its client. */
+/**
+ * The parameters that each kind of address accepts in addition to `REDIS_PARAMETERS`. Only the address of a
+ * single server may have unknown parameters, which are passed to the client.
+ */
 const EXTRA_PARAMETERS: Readonly<Record<Exclude<RedisAddressKind, 'server'>, readonly string[]>> = {
   socket: ['db'],
   cluster: [],
   sentinel: ['sentinelUsername', 'sentinelPassword'],
 }
 
-/** Only ioredis reads these, so one address would lead to different locks. */
+/**
+ * Rejected parameters, each with its alternative. Only ioredis reads them, so the same address would select
+ * different locks with different clients.
+ */
 const REJECTED_PARAMETERS: Readonly<Record<string, string>> = {
   db: 'write the database after the slash (…/2)',
   keyPrefix: "use Holdfast's option keyPrefix",
 }
 
-/** Reads the address of a server, a Unix socket, Sentinels or a cluster. @throws TypeError */
+/**
+ * Parses the address of a Redis server, Unix socket, Sentinel set or cluster.
+ * @throws TypeError if the address is invalid
+ */
 export function parseRedisAddress(parts: AddressParts): RedisAddress {
   const kind = kindOf(parts.scheme)
   const { tls, others, warnings } = readTls(parts, { required: /^(rediss|valkeys)/.test(parts.scheme) })
@@ -114,7 +128,7 @@ export function parseRedisAddress(parts: AddressParts): RedisAddress {
   }
 }
 
-/** The clients send no SNI unless it is configured, and some proxies route by it. */
+/** Adds the host name for SNI. The clients send none by default, and some proxies route by it. */
 function withServerName(tls: Tls, parts: AddressParts): Tls {
   const servername = serverNameOf(hostsOf(parts)[0]?.host ?? '')
   return servername === undefined ? tls : { ...tls, options: { servername, ...tls.options } }
@@ -141,7 +155,7 @@ function checkParameterNames(kind: RedisAddressKind, parameters: readonly Parame
     )
 }
 
-/** The login before the `@` wins over the parameters, as in ioredis. */
+/** Returns the credentials. As in ioredis, those before the `@` take precedence over query parameters. */
 function loginOf(parts: AddressParts, parameters: readonly Parameter[]): Credentials {
   const { user, password } = credentialsOf(parts)
   return {
@@ -150,7 +164,10 @@ function loginOf(parts: AddressParts, parameters: readonly Parameter[]): Credent
   }
 }
 
-/** Keeps a login with a password as it was written, because the clients remove line breaks from it. */
+/**
+ * Builds the URL for the client. If the text before the `@` already has the full credentials, it is kept
+ * verbatim, because the clients strip line breaks from it and re-encoding would preserve them.
+ */
 function urlOf(parts: AddressParts, { username = '', password }: Credentials): string {
   // A URL with a login needs a host, which would override the parameter `host` in ioredis.
   if (parts.hosts === '') return joinAddress({ ...parts, login: undefined })

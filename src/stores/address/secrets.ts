@@ -23,7 +23,10 @@ export function removeSecrets(error: unknown, address: string): void {
   visit(error)
 }
 
-/** Excludes instances such as sockets and clients, which are still in use. */
+/**
+ * Whether a value is an error, array or plain object. Class instances such as sockets are still in use and
+ * must not be modified.
+ */
 function isPlainData(value: unknown): value is object {
   if (typeof value !== 'object' || value === null) return false
   const prototype: unknown = Object.getPrototypeOf(value)
@@ -32,7 +35,7 @@ function isPlainData(value: unknown): value is object {
   )
 }
 
-/** Each secret as it was written and decoded, longest first. */
+/** Returns each secret of an address in both its raw and its decoded form, longest first. */
 function secretsOf(address: string): string[] {
   const password = /:\/\/[^:/?]*:([^/?]*)@/.exec(address)?.[1] ?? ''
   const query = trimEnd(address).replace(/^[^?]*|["']$/g, '')

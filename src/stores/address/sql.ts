@@ -19,7 +19,7 @@ import {
 } from './syntax.js'
 import { normaliseName, readTls, rejectChannelBinding, type Tls } from './tls.js'
 
-/** Each setting is undefined where the driver's default applies. */
+/** The server and database of an address. A field is undefined if the driver's default applies. */
 interface SqlEndpoint {
   /** A name, an IP address without brackets, or the path of a socket. */
   readonly host: string | undefined
@@ -30,37 +30,43 @@ interface SqlEndpoint {
 interface SqlAddressBase extends SqlEndpoint {
   readonly display: string
   readonly warnings: readonly AddressWarning[]
-  /** Undefined: neither the address nor the environment mentions TLS. */
+  /** The TLS settings, or undefined if neither the address nor the environment mentions TLS. */
   readonly tls: Tls | undefined
 }
 
-/** The address of PostgreSQL. */
+/** A parsed PostgreSQL address. */
 export interface PostgresAddress extends SqlAddressBase {
   readonly store: 'postgres'
-  /** For the drivers, which choose the server and the database from it. It has no TLS parameters. */
+  /** The URL from which the drivers read the server and the database. It has no TLS parameters. */
   readonly url: string
   readonly channelBinding: 'disable' | 'prefer' | 'require' | undefined
   readonly sslNegotiation: string | undefined
-  /** `uselibpqcompat=true` together with `sslmode`: pg reads that mode as libpq does. */
+  /**
+   * Whether the address has both `uselibpqcompat=true` and `sslmode`, so that pg interprets the mode as libpq
+   * does.
+   */
   readonly libpqCompatible: boolean
   /** Whether pg checks the certificate and the host name when it reads the address itself. */
   readonly verifiedByPg: boolean
 }
 
-/** The address of MySQL or MariaDB. */
+/** A parsed MySQL or MariaDB address. */
 export interface MysqlAddress extends SqlAddressBase {
   readonly store: 'mysql'
   readonly user: string | undefined
   readonly password: string | undefined
   /** The name of a set of CAs that mysql2 ships. */
   readonly tlsProfile: string | undefined
-  /** For the driver. */
+  /** The query parameters to pass on to the driver. */
   readonly parameters: readonly Parameter[]
 }
 
 type Environment = Readonly<Record<string, string | undefined>>
 
-/** The variables that stand in for TLS parameters. Each driver reads only some of them. */
+/**
+ * Maps environment variables to the TLS parameters that they supply defaults for. Each driver reads only some
+ * of them.
+ */
 const TLS_VARIABLES = {
   PGSSLMODE: 'sslmode',
   PGSSL: 'ssl',
@@ -72,7 +78,10 @@ const TLS_VARIABLES = {
 const DEFAULT_PORTS = { postgres: 5_432, mysql: 3_306 }
 const REQUIREMENT_LEVELS = ['disable', 'prefer', 'require'] as const
 
-/** Reads the address of PostgreSQL, with the `PG…` variables as defaults. @throws TypeError */
+/**
+ * Parses a PostgreSQL address, with the `PG…` environment variables as defaults.
+ * @throws TypeError if the address is invalid
+ */
 export function parsePostgresAddress(parts: AddressParts, env: Environment): PostgresAddress {
   const defaults = Object.entries(TLS_VARIABLES).flatMap(([variable, name]) => {
     const value = env[variable]?.trim().replace(/^(["'])(.*)\1$/, '$2') ?? ''
@@ -115,7 +124,10 @@ export function parsePostgresAddress(parts: AddressParts, env: Environment): Pos
   }
 }
 
-/** Follows pg's order of precedence, so that no parameter or variable that pg ignores can weaken its checks. */
+/**
+ * Works out how pg itself would interpret the TLS settings. It follows pg's order of precedence, so that a
+ * parameter or variable that pg ignores cannot weaken certificate checks.
+ */
 function tlsAsReadByPg(
   { parameters }: AddressParts,
   env: Environment,
@@ -137,7 +149,10 @@ function tlsAsReadByPg(
   return { libpqCompatible: false, verifiedByPg: hasFile || isOn }
 }
 
-/** What pg and postgres.js read differently, apart from parameters. */
+/**
+ * Returns warnings for database names and environment variables that pg and postgres.js interpret
+ * differently.
+ */
 function driverMismatchWarnings(parts: AddressParts, env: Environment): AddressWarning[] {
   const { path, parameters } = parts
   const found: AddressWarning[] = []
@@ -163,7 +178,10 @@ function portOf(text = ''): number | undefined {
   return /^\d+$/.test(text) ? Number(text) : undefined
 }
 
-/** Reads the address of MySQL or MariaDB. Parameters supply a missing user, password or database. @throws TypeError */
+/**
+ * Parses a MySQL or MariaDB address. Query parameters supply a missing user, password or database.
+ * @throws TypeError if the address is invalid
+ */
 export function parseMysqlAddress(parts: AddressParts): MysqlAddress {
   const { tls, others, warnings } = readTls(parts)
   rejectChannelBinding(others)

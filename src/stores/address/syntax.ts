@@ -1,5 +1,5 @@
-// The syntax that all addresses share. A message never quotes the address, since a misplaced delimiter can put a
-// password into any part of it.
+// The syntax that all addresses share. Error messages never quote the address, because a misplaced delimiter
+// can put a password into any part of it.
 
 /** One `name=value` pair of the query. */
 export interface Parameter {
@@ -7,25 +7,25 @@ export interface Parameter {
   readonly value: string
   /** The pair as it was written, for drivers that parse the address again. */
   readonly raw: string
-  /** How a message refers to it, such as "the parameter sslmode". */
+  /** How error messages refer to the parameter, such as "the parameter sslmode". */
   readonly label: string
 }
 
 /** An address split at its delimiters. Only `parameters` are percent-decoded. */
 export interface AddressParts {
-  /** In lower case. */
+  /** The scheme, in lower case. */
   readonly scheme: string
   /** The text before the `@`. */
   readonly login: string | undefined
   readonly hosts: string
-  /** Empty, or with its leading slash. */
+  /** The path with its leading slash, or an empty string. */
   readonly path: string
   /** Whether white space was removed from the end of the path. */
   readonly pathWasTrimmed: boolean
   readonly parameters: readonly Parameter[]
 }
 
-/** A host name, an IP address without brackets or the path of a socket, and a port. */
+/** A server endpoint. `host` is a host name, an IP address without brackets or a socket path. */
 export interface Host {
   readonly host: string
   readonly port: number
@@ -40,20 +40,23 @@ const MAX_PORT = 65_535
 /** `\s` includes the byte order mark and the no-break space, but not the zero-width space. */
 const BLANK = /[\s\u200B]/
 const QUOTES = ['""', "''", '``', '\u201C\u201D', '\u2018\u2019']
-/** The parameters in whose values an `@` is not the end of a password that contains a `?`. */
+/**
+ * Parameters whose values may contain an `@`. In any other parameter, an `@` suggests a password with an
+ * unencoded `?`.
+ */
 const MAY_CONTAIN_AT_SIGN = /user|pass|pwd|name$|^options$|ssl|tls|socket|^host$|^path$/i
-/** As in .NET's connection strings: `host:6380,password=…`. */
+/** Matches settings in the host list, as in .NET connection strings: `host:6380,password=…`. */
 const PAIR_IN_HOSTS = new RegExp(`,\\w*(${SECRET_NAME.source})\\w*=|,ssl=`, 'i')
 const ENCODING_HINT = 'In a user or password write %23 for #, %2F for /, %3F for ? and %40 for @'
 
-/** The error for a malformed address. `problem` continues the sentence "The address". */
+/** Creates the error for a malformed address. `problem` completes the sentence "The address …". */
 export function invalidAddress(problem: string): TypeError {
   return new TypeError(`The address ${problem}`)
 }
 
 /**
- * Removes what env files and terminals add: leading white space, and a pair of quotes with the white space around it.
- * Other trailing white space stays, because ZooKeeper has to refuse it.
+ * Removes what env files and terminals add to an address: leading white space, and enclosing quotes with the
+ * white space around them. Other trailing white space is kept, so that the ZooKeeper parser can reject it.
  */
 export function stripQuotes(text: string): string {
   const rest = text.replace(/^[\s\u200B]+/, '')
@@ -68,7 +71,10 @@ export function trimEnd(text: string): string {
   return text.slice(0, end)
 }
 
-/** Splits `scheme://login@hosts/path?query`. @throws TypeError */
+/**
+ * Splits `scheme://login@hosts/path?query` into its parts.
+ * @throws TypeError if a delimiter is missing or misplaced
+ */
 export function splitAddress(text: string): AddressParts {
   if (/\s#[^@]*$/.test(text))
     throw invalidAddress('ends with a comment: put the comment on a line of its own')
@@ -96,7 +102,7 @@ export function splitAddress(text: string): AddressParts {
 }
 
 function parametersOf(query: string): Parameter[] {
-  // What follows a secret may be the rest of it, cut off by an unencoded &.
+  // Never print the names that follow a secret: they may be the rest of a secret with an unencoded &.
   let afterSecret = false
   const pairs = query.split('&').filter((raw) => raw !== '')
   return pairs.map((raw, i) => {
@@ -107,17 +113,20 @@ function parametersOf(query: string): Parameter[] {
   })
 }
 
-/** The last value of a parameter; undefined if it is missing or empty. */
+/** Returns the last value of a parameter, or undefined if it is missing or empty. */
 export function parameterValue(parameters: readonly Parameter[], name: string): string | undefined {
   return nonEmpty(parameters.filter((parameter) => parameter.name === name).at(-1)?.value)
 }
 
-/** Undefined for an empty string, which drivers treat as a missing setting. */
+/** Converts an empty string to undefined, because drivers treat it as a missing setting. */
 export function nonEmpty(text: string | undefined): string | undefined {
   return text === '' ? undefined : text
 }
 
-/** The decoded user and password. The password is undefined if the login has no colon. @throws TypeError */
+/**
+ * Returns the decoded user and password. The password is undefined if the login has no colon.
+ * @throws TypeError if the percent-encoding is invalid
+ */
 export function credentialsOf({ login }: AddressParts): {
   readonly user?: string
   readonly password?: string
@@ -128,7 +137,11 @@ export function credentialsOf({ login }: AddressParts): {
   return { user: percentDecode(login.slice(0, colon)), password: percentDecode(login.slice(colon + 1)) }
 }
 
-/** The hosts, separated by commas or white space. A host may be empty, and a port undefined. @throws TypeError */
+/**
+ * Parses the host list, which is separated by commas or white space. A host may be empty and a port
+ * undefined.
+ * @throws TypeError if a host or port is invalid
+ */
 export function hostsOf({
   hosts,
 }: AddressParts): { readonly host: string; readonly port: number | undefined }[] {
@@ -141,18 +154,18 @@ export function hostsOf({
   })
 }
 
-/** The error for the host at this index. */
+/** Creates the error for an invalid entry at `index` (zero-based) of the host list. */
 export function invalidHost(index: number): TypeError {
   const expected = `host:port or [IPv6]:port with a port from 1 to ${MAX_PORT}`
   return invalidAddress(`has an invalid host (number ${index + 1}): expected ${expected}. ${ENCODING_HINT}`)
 }
 
-/** `host:port`, with brackets around an IPv6 address. */
+/** Formats a host as `host:port`, with brackets around an IPv6 address. */
 export function formatHost({ host, port }: Host): string {
   return `${host.includes(':') ? `[${host}]` : host}:${port}`
 }
 
-/** Builds a URL from parts as they were written. */
+/** Joins address parts into a URL without re-encoding them. */
 export function joinAddress({
   scheme,
   login,
@@ -164,7 +177,10 @@ export function joinAddress({
   return `${scheme}://${login === undefined ? '' : `${login}@`}${hosts}${path}${query === '' ? '' : `?${query}`}`
 }
 
-/** Percent-decodes one part. @throws TypeError */
+/**
+ * Percent-decodes one part of an address.
+ * @throws TypeError if an escape sequence is invalid
+ */
 export function percentDecode(part: string): string {
   try {
     return decodeURIComponent(part)

@@ -8,8 +8,8 @@ import type { Tls } from './tls.js'
 export type NodeTlsOptions = Readonly<Record<string, unknown>>
 
 /**
- * The options for `tls.connect`, or undefined for plain text. The server's certificate is checked unless the address
- * says otherwise. Each call reads the files, so that it sees renewed certificates.
+ * Returns the options for `tls.connect`, or undefined for an unencrypted connection. The server's certificate
+ * is verified unless the address disables that. Each call rereads the files to pick up renewed certificates.
  */
 export function tlsOptions(tls: Tls | undefined): NodeTlsOptions | undefined {
   if (tls === undefined || tls.mode === 'disable' || tls.mode === 'allow') return undefined
@@ -20,13 +20,13 @@ export function tlsOptions(tls: Tls | undefined): NodeTlsOptions | undefined {
   if (tls.mode === 'no-verify') return { ...options, rejectUnauthorized: false }
   if (tls.mode.startsWith('verify-') && 'rejectUnauthorized' in options)
     Object.assign(options, { rejectUnauthorized: true })
-  // Anyone can get a certificate from a public CA, so without a CA of the user's the host name is checked too.
+  // Anyone can get a certificate from a public CA, so skip the host name check only if the user named a CA.
   if (tls.mode === 'verify-ca' && tls.files.ca !== undefined)
     return { ...options, checkServerIdentity: () => undefined }
   return options
 }
 
-/** The SNI name for a host, which Node.js sends only if it is configured. Undefined for an IP address, which SNI forbids. */
+/** Returns the SNI name for a host, or undefined for an IP address, which SNI forbids. */
 export function serverNameOf(host: string): string | undefined {
   return /^[\d.]*$|:/.test(host) ? undefined : host
 }
@@ -39,9 +39,9 @@ export function withLibpqSemantics(tls: Tls | undefined): Tls | undefined {
 }
 
 /**
- * Loads the certificates once before connecting. Some drivers load them in a socket listener, where an error would end
- * the process.
- * @throws TypeError
+ * Validates the certificates and keys before connecting. Some drivers load them in a socket listener, where
+ * an error would crash the process.
+ * @throws TypeError if they cannot be loaded
  */
 export function checkCertificates(tls: Tls | undefined): void {
   try {

@@ -1,7 +1,9 @@
-// What an address says about TLS, in the spellings of libpq, MySQL, JDBC, Prisma, Rails, Go and redis-py.
+// Parses the TLS parameters of an address, as spelled by libpq, MySQL, JDBC, Prisma, Rails, Go and redis-py.
 import { invalidAddress, SECRET_NAME, type Parameter, type AddressParts } from './syntax.js'
 
-/** Of several modes in one address the last in this list wins, so a request for TLS is never overruled. */
+/**
+ * If an address sets several modes, the latest in this list wins, so a request for TLS is never overruled.
+ */
 const MODES = [
   'disable',
   'allow',
@@ -27,24 +29,26 @@ export interface Tls {
   readonly options: Readonly<Record<string, unknown>>
 }
 
-/** What `readTls` finds. */
+/** The result of {@link readTls}. */
 export interface ParsedTls {
-  /** Undefined: the address does not mention TLS. */
+  /** The TLS settings, or undefined if the address does not mention TLS. */
   readonly tls: Tls | undefined
   /** The parameters that are not about TLS. */
   readonly others: readonly Parameter[]
   readonly warnings: readonly string[]
 }
 
-/** What affects TLS besides the parameters. */
+/** Inputs other than query parameters that affect the TLS mode. */
 export interface TlsContext {
-  /** The scheme or another setting needs TLS. */
+  /** Whether the scheme or another setting requires TLS. */
   readonly required?: boolean
-  /** Used unless the address has `sslmode` or `ssl`, the two parameters that drivers prefer to their variables. */
+  /**
+   * Defaults from environment variables. As in the drivers, `sslmode` or `ssl` in the address overrides them.
+   */
   readonly defaults?: readonly Parameter[]
 }
 
-/** The mode for each value, in folded spelling. `null`: the value requests nothing. */
+/** Maps a normalised parameter value to a TLS mode, or to `null` if the value selects no mode. */
 type ModeByValue = Readonly<Record<string, TlsMode | null>>
 
 const ON_VALUES: ModeByValue = { true: 'on', 1: 'on', yes: 'on', on: 'on', enable: 'on', enabled: 'on' }
@@ -93,12 +97,19 @@ const TLS_IN_NAME = /(?:^|[^a-z])(?:ssl|tls)|(?:ssl|tls)(?:$|[^a-z])|SSL|TLS|Ssl
 /** A pair after a wrong delimiter: a second `?`, a `;` as in `&amp;`, or an `&` or space in the path. */
 const MISPLACED_PAIR = /[?;&\s]([\w.[\]-]+)=([^?;&\s]*)/g
 
-/** Ignores case, dashes, underscores and white space: `ssl-mode`, `sslMode` and `ssl_mode` are one name. */
+/**
+ * Lower-cases a name or value and removes dashes, underscores and white space, so that `ssl-mode`, `sslMode`
+ * and `ssl_mode` are equal.
+ */
 export function normaliseName(text: string): string {
   return text.toLowerCase().replace(/[-_\s]/g, '')
 }
 
-/** Reads the TLS parameters. @throws TypeError for a request for TLS that it does not understand */
+/**
+ * Extracts the TLS settings from the query parameters.
+ * @throws TypeError if a TLS value is invalid, or if ignoring an unsupported TLS parameter could leave the
+ * connection unencrypted
+ */
 export function readTls(parts: AddressParts, context: TlsContext = {}): ParsedTls {
   rejectMisplacedParameters(parts)
   const { parameters } = parts
@@ -134,7 +145,10 @@ function isEnforced(mode: TlsMode | undefined): boolean {
   return mode !== undefined && MODES.indexOf(mode) >= MODES.indexOf('on')
 }
 
-/** As in libpq and JDBC, these two switch off what certificate parameters would imply. */
+/**
+ * Whether `sslmode` or `useSSL` disables TLS. As in libpq and JDBC, that overrides the certificate
+ * parameters.
+ */
 function isDisabled(parameters: readonly Parameter[]): boolean {
   const decisive = parameters.filter(({ name }) => ['sslmode', 'usessl'].includes(normaliseName(name)))
   return strongest(modesIn(decisive, MODE_PARAMETERS)) === 'disable'
@@ -215,9 +229,9 @@ function parseObject(json: string, label: string): object {
 }
 
 /**
- * Refuses a TLS or password parameter after a wrong delimiter. Repairing the delimiter would also activate other
- * parameters, which could select another table.
- * @throws TypeError
+ * Rejects an address with a TLS or password parameter after a wrong delimiter. The delimiter is not repaired,
+ * because that would also activate other parameters, which could select another table.
+ * @throws TypeError if there is such a parameter
  */
 export function rejectMisplacedParameters({ path, parameters }: AddressParts): void {
   const texts = parameters.filter(({ value }) => !isJson(value)).map(({ raw }) => raw.trimStart())
@@ -238,7 +252,10 @@ export function rejectMisplacedParameters({ path, parameters }: AddressParts): v
     }
 }
 
-/** For stores other than PostgreSQL. @throws TypeError */
+/**
+ * Rejects `channel_binding=require`, which only PostgreSQL supports.
+ * @throws TypeError if the parameters require channel binding
+ */
 export function rejectChannelBinding(parameters: readonly Parameter[]): void {
   if (
     parameters.some(

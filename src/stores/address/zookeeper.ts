@@ -18,7 +18,7 @@ export interface ZooKeeperAddress {
   readonly warnings: readonly AddressWarning[]
   readonly servers: readonly Host[]
   readonly tls: boolean
-  /** Undefined without a login. */
+  /** The user name, or undefined if the address has no credentials. */
   readonly user: string | undefined
   readonly password: string | undefined
   /** The parent of all Holdfast's nodes: a path that starts with a slash and does not end with one. */
@@ -30,7 +30,10 @@ const DEFAULT_PORTS = { plain: 2_181, tls: 2_281 }
 const DEFAULT_ROOT = '/holdfast'
 const SINGLE_PATH_HINT = 'write the path once, after the last server (zookeeper://a:2181,b:2181/locks)'
 
-/** Reads `zookeeper://user:password@a:2181,b:2181/locks`, or `zookeepers://…` for TLS. @throws TypeError */
+/**
+ * Parses `zookeeper://user:password@a:2181,b:2181/locks`, or `zookeepers://…` for TLS.
+ * @throws TypeError if the address is invalid
+ */
 export function parseEnsembleAddress(parts: AddressParts): ZooKeeperAddress {
   rejectMisplacedParameters(parts)
   if (parts.parameters.length > 0)
@@ -60,8 +63,9 @@ export function parseEnsembleAddress(parts: AddressParts): ZooKeeperAddress {
 }
 
 /**
- * A mistyped root is refused and not repaired: processes of an earlier release may hold locks below it. Percent-encoding
- * still reaches such a root.
+ * Returns the root path. A mistyped root is rejected rather than repaired, because processes running an
+ * earlier release may hold locks under the mistyped path. Such a root can still be reached with
+ * percent-encoding.
  */
 function rootOf({ path, pathWasTrimmed }: AddressParts): string {
   if (pathWasTrimmed || /\s\/$/.test(path))

@@ -1,8 +1,8 @@
 /**
- * The client port: the narrow waist between the Redis engine and the client library a user brings.
+ * The interface between the Redis engine and the user's client library.
  *
- * An adapter (one file per client library) implements {@link ClientAdapter}; nothing above this folder
- * knows which library is in use. A new method needs a reason.
+ * Each library has a folder with an implementation of {@link ClientAdapter}, so that the engine does not
+ * depend on any of them. Keep the interface small: every method has to be implemented for every library.
  */
 import type { Delivery } from '../../../engine/delivery.js'
 import type { HarmfulClientSetting } from '../../../engine/facts.js'
@@ -16,16 +16,16 @@ export type {
   SubscriberAdapter as SubscriberPort,
 } from '../../../engine/subscriptions/subscriber-adapter.js'
 
-/** A Lua script as it is sent: by its digest, and by its text where the server does not know the digest. */
+/** A Lua script. It is sent by its SHA, or by its source if the server has not cached it. */
 export interface Script {
-  /** For messages and events, e.g. `lock/acquire`. */
+  /** The name used in error messages and events, such as `lock/acquire`. */
   readonly name: string
   readonly source: string
   /** SHA-1 of `source`, lower-case hex. */
   readonly sha: string
 }
 
-/** One run of a script. The first key decides the slot; there is always at least one. */
+/** A script with its keys and arguments. There is at least one key, and the first determines the slot. */
 export interface ScriptCall {
   readonly script: Script
   readonly keys: readonly string[]
@@ -33,24 +33,24 @@ export interface ScriptCall {
 }
 
 /**
- * A reply in one form for all clients: integers are numbers, bulk and simple strings are strings (UTF-8),
- * whatever the client's own settings (RESP3, Buffers, bigints, integers as strings) make of them.
+ * A reply in the same form for all clients: integers are numbers, and bulk and simple strings are UTF-8
+ * strings. Client settings such as RESP3, Buffers, bigints or integers as strings do not affect it.
  */
 export type RawReply = null | number | string | readonly RawReply[]
 
 /**
- * Turns a reply or a {@link AdapterError} into the engine's result. The port calls these functions itself, because each
- * further promise between client and caller would be a large part of a call's cost.
+ * The delivery record and result handlers for one script call. The adapter calls the handlers itself, because
+ * each extra promise between client and caller would add noticeably to the cost of a call.
  */
 export interface ScriptRun<R> {
   readonly delivery: Delivery
-  /** Turns a reply in the port's form into the result. It may throw. */
+  /** Converts the normalised reply into the result. May throw. */
   readonly decode: (reply: RawReply) => R
-  /** Turns a failure into the result, or throws. */
+  /** Converts an {@link AdapterError} into a result, or throws. */
   readonly failed: (error: unknown) => R
 }
 
-/** Makes a run that passes the port's reply or error on unchanged. */
+/** Creates a {@link ScriptRun} that passes the reply or error on unchanged. */
 export function passThroughRun(delivery: Delivery): ScriptRun<RawReply> {
   return {
     delivery,
@@ -61,49 +61,54 @@ export function passThroughRun(delivery: Delivery): ScriptRun<RawReply> {
   }
 }
 
-/** The client's knowledge of which primary serves which slot. */
+/** Looks up which primary serves the slot of a key or channel. */
 export interface PrimaryLocator {
-  /** The address of the primary that has a key's or a channel's slot; empty: not known, or there is only one. */
+  /** Returns the address of the primary that serves `key`. Empty if it is unknown or there is no cluster. */
   addressOf(key: string): string
-  /** An address turned out to be wrong, or does not answer. */
+  /** Requests a new slot map. Call it when an address proves wrong or unreachable. */
   refresh(): void
-  /** Resolves when addresses can be told; rejects with {@link AdapterError}. Omitted: they can be at any time. */
+  /**
+   * Resolves once the slot map is available, or rejects with {@link AdapterError}. Omitted if no loading is
+   * needed.
+   */
   load?(): Promise<void>
 }
 
-/** How many replicas a write is waited for, and how long. */
+/** How many replicas must acknowledge a write, and how long to wait for them. */
 export interface AckRequirement {
   readonly acks: number
-  /** The time-out that is passed to WAIT. */
+  /** The timeout argument of WAIT. */
   readonly timeoutMs: number
-  /** After this time without any answer the connection counts as broken. */
+  /** How long to wait for any response before treating the connection as broken. */
   readonly responseTimeoutMs: number
 }
 
-/** A script's reply, and how many replicas had confirmed it when WAIT was over. */
+/** A script's reply, and the number of replicas that had acknowledged it when WAIT returned. */
 export interface ReplicatedReply {
   readonly reply: RawReply
   readonly acks: number
-  /** Why nothing is known of replicas. */
+  /** Set if WAIT itself failed. `acks` is then 0. */
   readonly waitError?: AdapterError
 }
 
-/** Why a call failed, in the terms that the engine acts on. */
+/** The category of a failed call, which determines how the engine reacts. */
 export type AdapterErrorKind =
   /** The key holds another type (WRONGTYPE). */
   | 'wrong-type'
-  /** The server cannot serve this now (LOADING, BUSY, READONLY, MASTERDOWN, OOM, MISCONF, CLUSTERDOWN, TRYAGAIN, NOAUTH …): worth another try. */
+  /**
+   * A temporary server condition, such as LOADING, BUSY, READONLY, OOM or CLUSTERDOWN. A retry may succeed.
+   */
   | 'unavailable'
-  /** The server refuses and will refuse again (NOPERM, unknown command, an error inside the script, a reply out of a transaction). */
+  /** A permanent error, such as NOPERM, an unknown command, a script error or a `QUEUED` reply. */
   | 'refused'
-  /** The link broke or the client gave the command up. */
+  /** The connection broke, or the client library dropped the command. */
   | 'connection'
   /** The user's client is closed. */
   | 'closed'
-  /** Not sent, because the engine had abandoned the call. */
+  /** The call was not sent, because the engine had abandoned it. */
   | 'abandoned'
 
-/** What is known about a failed call. */
+/** The constructor options of {@link AdapterError}. */
 export interface AdapterErrorDetails {
   readonly kind: AdapterErrorKind
   readonly outcome: 'not-applied' | 'unknown'
@@ -112,11 +117,16 @@ export interface AdapterErrorDetails {
   readonly call?: ScriptCall | undefined
 }
 
-/** A failed call: the kind, whether the server may have executed it, and the client's own error as `cause`. */
+/**
+ * A failed call, classified by kind and by whether the server may have executed it. `cause` is the client's
+ * error.
+ */
 export class AdapterError extends Error {
   override readonly name: string = 'AdapterError'
   readonly kind: AdapterErrorKind
-  /** `not-applied`: the server surely did not execute it. `unknown`: it may have, or may still. */
+  /**
+   * `not-applied` if the server certainly did not execute the call; `unknown` if it may have, or still may.
+   */
   readonly outcome: 'not-applied' | 'unknown'
   readonly #call: ScriptCall | undefined
 
@@ -134,110 +144,149 @@ export class AdapterError extends Error {
 }
 
 /**
- * Whether a command can be sent right now.
+ * Whether the client can send a command right now.
  *
- * - `ready`: yes.
- * - `waiting`: connecting or reconnecting; {@link ClientAdapter.onceReady} tells when that is over.
- * - `closed`: the user closed the client (or never opened it, where the library leaves that to the user).
- * - `subscriber`: the user's connection is in subscriber mode and takes no commands.
+ * - `ready`: it can.
+ * - `waiting`: it is connecting or reconnecting. See {@link ClientAdapter.onceReady}.
+ * - `closed`: the user has closed it, or has not opened it and the library does not connect automatically.
+ * - `subscriber`: its connection is in subscriber mode and accepts no other commands.
  */
 export type Readiness = 'ready' | 'waiting' | 'closed' | 'subscriber'
 
-/** A connection of our own to one server, used until it breaks; it never reconnects. */
+/** A dedicated connection to one server, opened by Holdfast. It never reconnects. */
 export interface ServerConnection {
-  /** Settles when the connection is open, or could not be opened. */
+  /** Resolves when the connection is open, and rejects if it cannot be opened. */
   readonly ready: Promise<unknown>
-  /** Sends a command, behind those that were sent before. */
+  /** Sends a command. Commands are written in call order. */
   command(args: readonly string[]): Promise<unknown>
-  /** A reply in one form for all clients. */
+  /** Normalises a reply from this connection. */
   decode(reply: unknown): RawReply
   /** Closes the connection, even while it is being opened. Never throws. */
   close(): void
 }
 
-/** A Redis client, reduced to what locks need. */
+/** The operations that the Redis engine needs from a client, independent of its library. */
 export interface ClientAdapter {
-  /** For messages: `ioredis`, `node-redis`, `valkey-glide`. */
+  /** The library name for error messages: `ioredis`, `node-redis` or `valkey-glide`. */
   readonly library: string
   readonly cluster: boolean
   /**
-   * The key prefix of the user's client, to be put before *base names* by the engine. The port itself
-   * sends keys as they are given (over a connection without the prefix, where the client has one).
+   * The key prefix configured on the user's client. The engine prepends it to base names; the adapter sends
+   * keys unchanged, if necessary over a separate connection without the prefix.
    */
   readonly keyPrefix: string
-  /** The number of the database, as far as the client tells: it is part of the channels on which the server tells of writes. */
+  /**
+   * The selected database, as far as the client exposes it. It is part of keyspace notification channel
+   * names.
+   */
   readonly database: number
-  /** The current state, without I/O. Cheap: asked before every command. */
+  /** The client's current state. It is read before every command, so it must be cheap and do no I/O. */
   readonly readiness: Readiness
   /** Changes when the client reconnects. It is constant for clients that do not report reconnects. */
   readonly connectionGeneration: number
   /**
-   * Changes whenever the client may have reconnected, for clients whose `epoch` is constant. Facts about the server
-   * hold for one generation. Undefined: `epoch` serves.
+   * Changes whenever the client may have reconnected, even if it reported nothing. Cached facts about the
+   * server are valid for one generation. If undefined, use `connectionGeneration`.
    */
   readonly serverGeneration?: number | undefined
-  /** What went wrong last between the client and its servers, if that is not long ago. */
+  /** The client's most recent connection error, or undefined if there was none recently. */
   readonly lastError?: Error | undefined
-  /** Where the client connects to first, for messages. Empty: it does not tell. */
+  /**
+   * The addresses that the client was configured with, for error messages. Empty if the client does not
+   * expose them.
+   */
   readonly seedAddress: string
-  /** Calls back once, when the state has left `waiting`. Returns a function that withdraws the listener. */
+  /**
+   * Calls `listener` once when `readiness` is no longer `waiting`. Returns a function that removes the
+   * listener.
+   */
   onceReady(listener: () => void): () => void
-  /** Calls back whenever the client says that it has another link; one that does not tell, as of a cluster's nodes, never does. Returns how to stop. */
+  /**
+   * Calls `listener` whenever the client reports a new connection. valkey-glide and the nodes of a cluster
+   * report none. Returns a function that removes the listener.
+   */
   onReconnect(listener: () => void): () => void
   /**
-   * Calls back when a server refuses the password of a client that has never been ready, and at once if that
-   * is why it is `waiting`. Returns how to stop.
+   * Calls `listener` when a server rejects the password of a client that has never been ready, or immediately
+   * if the client is already `waiting` for that reason. Returns a function that removes the listener.
    */
   onLoginRefused?(listener: (error: Error) => void): () => void
-  /** Calls back when the client says that it was closed. Returns how to stop. */
+  /**
+   * Calls `listener` when the client reports that it was closed. Returns a function that removes the
+   * listener.
+   */
   onClosed?(listener: () => void): () => void
   /**
-   * Sends EVALSHA, and EVAL on the same node upon NOSCRIPT. Only to be called when `readiness` is
-   * `ready`, so that nothing is left in a client's offline queue. Settles as `run` says, which is given a {@link AdapterError}
-   * for whatever fails. It has no time-out of its own: the engine stops waiting and abandons the delivery.
+   * Runs a script with EVALSHA, falling back to EVAL on the same node after NOSCRIPT. The reply goes to
+   * `run.decode`, and any failure goes to `run.failed` as an {@link AdapterError}.
+   *
+   * Call it only when `readiness` is `ready`, so that nothing ends up in the client's offline queue. It has
+   * no timeout: the engine stops waiting and abandons the delivery.
    */
   run<R>(call: ScriptCall, run: ScriptRun<R>): Promise<R>
   /**
-   * Sends one command that is no script to the primary of its key: all of one turn over one connection, in their order.
-   * Rejects with {@link AdapterError} only, otherwise like {@link ClientAdapter.run}. It need not follow a key that moves: then it
-   * rejects with `not-applied`.
+   * Sends a plain command to the primary that serves `key`, under the same rules as
+   * {@link ClientAdapter.run}. Commands for a key that are sent in the same tick keep their order. If the
+   * key's slot has moved, it may reject with `not-applied` instead of following the redirection. Rejects only
+   * with {@link AdapterError}.
    */
   command(args: readonly string[], key: string, delivery: Delivery): Promise<RawReply>
   /**
-   * Sends the script over a connection of our own to the primary of its first key, and WAIT behind it. Scripts that come
-   * while WAIT holds the connection share the next one. Otherwise like {@link ClientAdapter.command}.
+   * Runs a script followed by WAIT on a dedicated connection to the primary of its first key. Scripts that
+   * arrive while WAIT blocks the connection share the next WAIT. Rejects only with {@link AdapterError}.
    */
   runAndWait(call: ScriptCall, delivery: Delivery, requirement: AckRequirement): Promise<ReplicatedReply>
-  /** Names the primary of a key. Keys on the same primary get the same name. */
+  /**
+   * Returns an identifier for the primary that serves `key`. Keys on the same primary get the same
+   * identifier.
+   */
   primaryOf(key: string): string
   /**
-   * Asks a primary what no script may ask, e.g. CONFIG GET: the one that has `key`, or any. Only to be called when
-   * `readiness` is `ready`. Rejects with {@link AdapterError} only; `refused` is usual where servers are rented, and is
-   * also the answer if the command closes the connection.
+   * Sends a command that scripts cannot run, such as CONFIG GET, to the primary that serves `key`, or to any
+   * primary. Call it only when `readiness` is `ready`.
+   *
+   * Rejects only with {@link AdapterError}. The kind `refused` is common on managed services, and is also
+   * used if the command makes the server close the connection.
    */
   query(command: readonly string[], key?: string): Promise<RawReply>
-  /** The addresses of the primaries that the client knows, without I/O: of a cluster several. Never empty; an address may be unknown, and so empty. */
+  /**
+   * Returns the addresses of the known primaries, without I/O. There is at least one entry; an unknown
+   * address is `''`.
+   */
   primaries(): readonly string[]
-  /** Like {@link ClientAdapter.query}, of one of {@link ClientAdapter.primaries} and no other: `connection` where there is no link to it. */
+  /**
+   * Like {@link ClientAdapter.query}, but for exactly one of {@link ClientAdapter.primaries}. Rejects with
+   * the kind `connection` if the client is not connected to that primary.
+   */
   queryAt(address: string, command: readonly string[]): Promise<RawReply>
-  /** Starts opening a connection with the settings of the user's client to any server, such as a replica, by its address. */
+  /**
+   * Starts opening a dedicated connection to any server, such as a replica, with the settings of the user's
+   * client.
+   */
   openConnection(address: string): ServerConnection
-  /** Settings of the user's client that hurt work under locks, for a report. */
+  /**
+   * Returns the settings of the user's client that are risky for work done under a lock. The doctor reports
+   * them.
+   */
   harmfulSettings(): readonly HarmfulClientSetting[]
   /**
-   * Opens a subscriber connection with the user's client settings (lazily connected, its idle socket does not keep the process
-   * alive). `sharded`: for channels of kind `shard` and no others, one connection for each node of a cluster.
+   * Creates a subscriber with the settings of the user's client. It connects lazily, and its idle socket does
+   * not keep the process alive. A `sharded` subscriber accepts only `shard` channels and uses one connection
+   * per cluster node.
    */
   createSubscriber(events: SubscriberEvents, sharded: boolean): SubscriberAdapter
   /**
-   * Reopens the connection for scripts, unless it is the user's. It is called when that connection seems to have died
-   * silently.
+   * Reconnects the connection used for scripts, unless it is the user's. Called when that connection seems to
+   * be half-open.
    */
   reopen?(): void
   /** Declares that `Holdfast.connect()` created the client, so that {@link ClientAdapter.onReadonly} may always reconnect it. */
   markOwned(): void
-  /** Reports that the server is a replica. Where it may, the port reconnects, since the address may lead to the new primary. */
+  /**
+   * Handles a READONLY reply by reconnecting, where that is allowed, since the address may lead to the new
+   * primary.
+   */
   onReadonly(): void
-  /** Closes the connections that the port itself opened. Never the user's client. Never rejects. */
+  /** Closes the connections that the adapter opened, but never a user-supplied client. Never rejects. */
   close(): Promise<void>
 }

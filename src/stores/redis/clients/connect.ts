@@ -23,29 +23,33 @@ import { openNodeRedis } from './node-redis/connect.js'
 import { withTimeout } from '../../../util/timeouts.js'
 import { diagnoseConnection } from './diagnose.js'
 
-/** A client that we made ourselves, and how to close it. */
+/** A connected client that Holdfast created and must close. */
 export interface OwnedClient {
   readonly client: object
-  /** Never rejects. */
+  /** Closes the client. Never rejects. */
   close(): Promise<void>
 }
 
-/** A client on its way: it is there when it has answered a PING. */
+/** A client that is still connecting. */
 export interface PendingClient {
+  /** Resolves with the client once the server has answered a PING. */
   readonly client: Promise<object>
-  /** Undefined: the library's own end says it all. */
+  /** The client's `error` events. Undefined if the rejection of `client` already gives the full reason. */
   readonly errors?: ConnectErrors | undefined
-  /** Whether it is there or not. Never rejects. */
+  /** Closes the client, whether or not it has connected. Never rejects. */
   close(): Promise<void>
 }
 
 const INITIAL_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 1_000
 
-/** Finds a package; undefined: it is not installed. */
+/** Loads a package by name, or resolves to undefined if it is not installed. */
 export type PackageLoader = (name: string) => Promise<unknown>
 
-/** In the order of preference. New ones go last, so that an upgrade does not change which client is used. */
+/**
+ * The client libraries in order of preference. Add new ones last, so that an upgrade does not change which
+ * client is used.
+ */
 const LIBRARIES: readonly {
   readonly name: keyof typeof PACKAGES
   readonly open: (library: never, address: RedisAddress, handshake: Handshake) => PendingClient
@@ -57,7 +61,10 @@ const LIBRARIES: readonly {
   { name: '@redis/client', open: openNodeRedis },
 ]
 
-/** Loads each client library, or resolves to undefined. `client-library.ts` says why each is written out like this. */
+/**
+ * A loader for each library, which resolves to undefined if it is not installed. The repetition is for
+ * bundlers: see `util/client-library.ts`.
+ */
 const PACKAGES = {
   ioredis: async (): Promise<unknown> => {
     try {
@@ -122,9 +129,9 @@ const PACKAGES = {
 } as const
 
 /**
- * Connects with the first client library that is installed and knows such addresses. Resolves after PING. Tries again, if need
- * be, until `limitMs` are over, unless the server refuses who comes.
- * @throws TypeError for an address that is none, and if no library is installed
+ * Connects with the first installed client library that supports the address, and resolves once the server
+ * answers PING. Retries with backoff for up to `timeoutMs`, unless the server rejects the login or a command.
+ * @throws TypeError if the address is invalid, or no installed library supports it
  */
 export async function connectTo(
   url: string,
@@ -154,7 +161,7 @@ export async function connectTo(
   )
 }
 
-/** What a library says about a connection that it does not get, and why that is. */
+/** Wraps a library's connection error in one that gives the diagnosed cause and keeps the original `code`. */
 async function withDiagnosis(error: unknown, address: RedisAddress): Promise<Error> {
   const reason =
     (await diagnoseConnection(address).catch(() => undefined)) ??
@@ -167,7 +174,7 @@ type OpenClient = (handshake: Handshake) => PendingClient
 
 /** A failed attempt to connect. */
 interface FailedAttempt {
-  /** The client's last `error` event, which says more than `error`. */
+  /** The client's last `error` event, which is usually more specific than `error`. */
   readonly reported: unknown
   readonly error: unknown
   readonly blamesHandshake: boolean
@@ -179,7 +186,7 @@ async function connectWithRetry(open: OpenClient, timeoutMs: number): Promise<Ow
   for (let backoffMs = INITIAL_BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, MAX_BACKOFF_MS)) {
     const result = await negotiate(open, deadlineMs)
     if ('client' in result) return result
-    // If time runs out during an attempt, the previous attempt has the better reason.
+    // If the deadline interrupts an attempt, the previous attempt's error is the more informative one.
     reason = result.reported ?? reason ?? result.error
     if (
       reason instanceof UnsupportedAddressError ||
@@ -197,7 +204,8 @@ async function negotiate(open: OpenClient, deadlineMs: number): Promise<OwnedCli
   if ('client' in first || !first.blamesHandshake) return first
   const minimal = await attempt(open('minimal'), deadlineMs)
   if (!('client' in minimal)) return minimal
-  // A load balancer also hangs up until its server has started, so the first failure may have been a coincidence.
+  // Retry the full handshake: a load balancer also closes connections until its server has started, so the
+  // first failure may have been a coincidence.
   const second = await attempt(open('full'), deadlineMs)
   if (!('client' in second)) return minimal
   await minimal.close()

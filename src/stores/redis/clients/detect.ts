@@ -20,11 +20,11 @@ const MOCK_HINT =
   ", which does not run the scripts of locks: for tests without a server use Holdfast.connect('memory:')"
 
 /**
- * Recognises a client by its shape and makes the port over it. No I/O: a client that is closed or in
- * subscriber mode shows in the port's `readiness`.
+ * Detects a client's library from its shape and wraps it in the matching adapter. It does no I/O: a client
+ * that is closed or in subscriber mode is reported through the adapter's `readiness`.
  *
- * @param clock - what deliveries are stamped with
- * @throws TypeError for anything that is not a client that is known
+ * @param clock - supplies the send times that are recorded in each delivery
+ * @throws TypeError if `client` is not a supported client
  */
 export function createAdapter(client: unknown, clock: Clock = systemClock): ClientAdapter {
   const now = clock.now.bind(clock)
@@ -36,16 +36,16 @@ export function createAdapter(client: unknown, clock: Clock = systemClock): Clie
   throw new TypeError(`Expected ${EXPECTED}, got ${describe(client)}`)
 }
 
-/** Whether this is a client that {@link createAdapter} knows. */
+/** Whether {@link createAdapter} supports this client. */
 export function isRedisClient(client: unknown): boolean {
   return isObject(client) && (isIoredis(client) || isSupportedNodeRedis(client) || isGlide(client))
 }
 
 /**
- * Makes a subscriber over a client that the user keeps for messages. The client is never closed; it
- * reconnects by its own settings.
+ * Creates a subscriber on a client that the user has set aside for pub/sub. Holdfast never closes the client,
+ * which reconnects according to its own settings.
  *
- * @throws TypeError for anything that is not a client that is known
+ * @throws TypeError if `client` cannot be used as a subscriber
  */
 export function subscriberFrom(client: unknown, events: SubscriberEvents): SubscriberPort {
   if (isObject(client)) {

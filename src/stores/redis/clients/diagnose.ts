@@ -7,17 +7,21 @@ import { ReplyError, type RespReply } from './shared/resp.js'
 import { withAdvice } from './shared/advice.js'
 import { withTimeout } from '../../../util/timeouts.js'
 
-/** For one server: whoever waits for this has waited for long. */
+/**
+ * The timeout for each server. It is short, because the caller has already waited for the failed connection.
+ */
 const PROBE_TIMEOUT_MS = 1_000
 const SILENT = 'connected, but silent'
 
-/** Sends a command behind the greeting. */
+/** Sends a command on a connection that has already logged in. */
 type SendCommand = (args: readonly string[]) => Promise<RespReply>
 
 /**
- * Why there is no connection to an address: each of its hosts is asked once more, by a plain connection. The libraries often say
- * only that theirs is closed, or nothing at all, and each in words of its own. Undefined: they all answer as they should.
- * Rejects only if a certificate file cannot be read.
+ * Diagnoses a failed connection by probing each host of the address over a plain RESP connection. The
+ * libraries often report only that the connection closed, and each words it differently.
+ *
+ * Resolves to the reason, or to undefined if no probe found a problem. Rejects only if a certificate file
+ * cannot be read.
  */
 export async function diagnoseConnection(address: RedisAddress): Promise<string | undefined> {
   // The password must not go to a server that the client never contacted.
@@ -56,7 +60,9 @@ async function queryPrimary(send: SendCommand, name: string): Promise<Host> {
   return { host: String(host), port: Number(port) }
 }
 
-/** What keeps a server from answering; undefined: nothing. */
+/**
+ * Connects to one server, logs in and runs `check`. Resolves to the reason for a failure, or to undefined.
+ */
 async function probeServer(
   { host, port }: Host,
   { tls, username, password }: Credentials & Pick<RedisAddress, 'tls'>,
@@ -74,7 +80,7 @@ async function probeServer(
     return undefined
   } catch (error) {
     const address = `${host}:${String(port)}`
-    // What an open connection does not do is to fail.
+    // If the connection is still open and there was no error reply, the probe must have timed out.
     const isSilent = connection.isOpen && !(error instanceof ReplyError)
     const reason = isSilent ? SILENT : connectionErrorOf(error).message
     return reason.includes(address) ? reason : `${address}: ${reason}`

@@ -3,13 +3,15 @@ import { glideErrorMessage } from './glide/errors.js'
 import { withAdvice } from './shared/advice.js'
 import { AdapterError, type AdapterErrorKind } from './adapter.js'
 
-/** What is known about the way of a failed call. */
+/** A failed call, with the context needed to classify its error. */
 export interface FailedCall {
   /** The client's or server's error. */
   readonly error: unknown
-  /** The server got the call at most once, over a link that did not break before the answer. */
+  /**
+   * Whether the connection stayed up from send to reply, so that the server received the call at most once.
+   */
   readonly sameConnection: boolean
-  /** The client knows the slots of a cluster. */
+  /** Whether the client is a cluster client. */
   readonly cluster: boolean
 }
 
@@ -18,22 +20,36 @@ const CLUSTER_HINT = 'the server is part of a cluster; give Holdfast a cluster c
 const QUEUED_HINT =
   'The command was put into an open MULTI of this connection; give Holdfast a client that nobody runs transactions on'
 
-/** What valkey-glide says to a command while it has no connection; behind it comes why. */
+/**
+ * Matches valkey-glide's error for a command sent while it has no connection. The reason follows this prefix.
+ */
 const NOT_CONNECTED = /^Failed to create initial connections|^Standalone connect failed/
 
-/** The code at the head of an error reply; clients' own messages begin differently. */
+/** Matches the code at the start of an error reply. Errors raised by the clients themselves have none. */
 const REPLY_CODE = /^-?([A-Z]+) /
-/** Servers before 7 wrap the error of a command in a script. */
+/**
+ * Matches the code of a command that failed inside a script, which Redis before version 7 wraps in an ERR
+ * reply.
+ */
 const WRAPPED_CODE = /@user_script: ?\d+: -?([A-Z]+) /
 const IN_SCRIPT = /user_script|Error running script|failure in script| script: [0-9a-f]{40}/
-/** Where in which script it was, by a number that nobody else knows; before 7 in front, then behind. */
+/**
+ * Matches the script's SHA and line number, which mean nothing to users. It is a prefix before Redis 7 and a
+ * suffix since.
+ */
 const SCRIPT_LOCATION =
   /^ERR Error running script \(.*?\): @user_script: ?\d+: -?(?=[A-Z]+ )| script: [0-9a-f]{40}, on @user_script:\d+\.?$/
-/** Before the last answer that ioredis got, when it has asked a cluster often enough. */
+/**
+ * Matches the prefix that ioredis puts before the last reply when it reaches its limit of cluster
+ * redirections.
+ */
 const TOO_MANY_REDIRECTIONS = /^Too many Cluster redirections\. Last error: (?:\w*Error: )?/
-/** A key that a script derives from others has gone to another node, or will: it works again when the whole slot is there. */
+/**
+ * Matches errors for a key that a script computes itself and that is on another node during slot migration.
+ * The script works again once the migration has finished.
+ */
 const SLOT_MIGRATING = /access a non local key|undeclared keys were accessed during rehashing/
-/** What proxies and rented services say to commands that they do not pass on. */
+/** Matches how proxies and managed services reject commands that they do not forward. */
 const UNSUPPORTED = /unsupported|not supported|not allowed|disabled/i
 const TOO_MANY_CLIENTS = /^ERR max number of clients/
 const SUBSCRIBER_ONLY = /only \(P\|S\)SUBSCRIBE|only \(P\)SUBSCRIBE/
@@ -43,10 +59,10 @@ const RETRYABLE_CODES: ReadonlySet<string> = new Set([
   ...['CLUSTERDOWN', 'TRYAGAIN', 'NOAUTH', 'WRONGPASS'],
 ])
 
-/** They hold for every write of a script alike, the first one included: when they come, nothing was written. */
+/** These errors reject the first write of a script, so a script that fails with one has written nothing. */
 const REJECTED_BEFORE_WRITE: ReadonlySet<string> = new Set(['READONLY', 'OOM', 'MISCONF', 'NOREPLICAS'])
 
-/** What clients say, in these words, when they refuse a command without having written it. */
+/** The exact messages with which clients reject a command without having sent it. */
 const NEVER_SENT: ReadonlyMap<string, AdapterErrorKind> = new Map([
   // ioredis
   ["Stream isn't writeable and enableOfflineQueue options is false", 'connection'],
@@ -66,19 +82,22 @@ const NEVER_SENT: ReadonlyMap<string, AdapterErrorKind> = new Map([
   ['write commands are not allowed in read-only mode', 'refused'],
 ])
 
-/** The code of an error reply of the server (`NOSCRIPT`, `ERR` …); undefined for a client's own error. */
+/**
+ * Returns the code of a server error reply, such as `NOSCRIPT` or `ERR`, or undefined for a client-side
+ * error.
+ */
 export function replyCode(error: unknown): string | undefined {
   const message = messageOf(error)
   const code = REPLY_CODE.exec(message)?.[1]
   return code === 'ERR' ? (WRAPPED_CODE.exec(message)?.[1] ?? code) : code
 }
 
-/** Whether ioredis has asked a cluster as often as it may, whatever the last answer was. */
+/** Whether ioredis gave up because it reached its limit of cluster redirections. */
 export function isTooManyRedirections(error: unknown): boolean {
   return isError(error) && TOO_MANY_REDIRECTIONS.test(error.message)
 }
 
-/** Sorts the failure of a call. */
+/** Classifies a failed call by its kind and by whether the server may have executed it. */
 export function toAdapterError(call: FailedCall): AdapterError {
   if (call.error instanceof AdapterError) return call.error
   const code = replyCode(call.error)
@@ -86,8 +105,9 @@ export function toAdapterError(call: FailedCall): AdapterError {
 }
 
 /**
- * Sorts why WAIT has no number to give. Refused for good is only who may not ask, and who asks a server or a proxy without
- * that command. All else, such as the answers of a primary that was demoted meanwhile, says nothing of what replicas have.
+ * Classifies a failed WAIT. It counts as `refused` only if the user lacks permission, or the server or proxy
+ * lacks the command. Other refusals, such as that of a just-demoted primary, become `unavailable`: the
+ * replicas may or may not have the write.
  */
 export function toWaitError(call: FailedCall): AdapterError {
   const error = toAdapterError(call)
@@ -102,7 +122,7 @@ export function toWaitError(call: FailedCall): AdapterError {
   return new AdapterError(message, { kind: 'unavailable', outcome, cause })
 }
 
-/** Whether an answer is about rights, and not about something else that went wrong. */
+/** Whether an error message reports a missing ACL permission. */
 export function isPermissionError(message: string): boolean {
   return /NOPERM|no permissions/i.test(message)
 }
@@ -112,28 +132,28 @@ export function isLoginRefusal({ message }: Error): boolean {
   return /\b(WRONGPASS|NOAUTH)\b/.test(message)
 }
 
-/** Whether an answer is that there is no such command. */
+/** Whether an error message reports an unknown command or subcommand. */
 export function isUnknownCommand(message: string): boolean {
   return /unknown (sub)?command/i.test(message)
 }
 
-/** The error for a reply of `QUEUED`. */
+/** Creates the error for a `QUEUED` reply, which means that the user left a MULTI open on the connection. */
 export function queuedInTransaction(): AdapterError {
   return new AdapterError(QUEUED_HINT, { kind: 'refused', outcome: 'unknown' })
 }
 
-/** The error for a call that was given up before it was sent. */
+/** Creates the error for a call that the caller abandoned before it was sent. */
 export function abandonedCall(sameConnection: boolean, cause?: unknown): AdapterError {
   const outcome = sameConnection ? 'not-applied' : 'unknown'
   return new AdapterError('The call was given up before it was sent', { kind: 'abandoned', outcome, cause })
 }
 
-/** The error for a node that the client has no link to: nothing was sent. */
+/** Creates the error for a call that was not sent because the client has no connection to the node. */
 export function noConnection(address: string): AdapterError {
   return new AdapterError(`There is no link to ${address}`, { kind: 'connection', outcome: 'not-applied' })
 }
 
-/** The error for a subscriber that is closed. */
+/** Creates the error for a call on a closed subscriber. */
 export function subscriberClosed(): AdapterError {
   return new AdapterError('The subscriber is closed', { kind: 'closed', outcome: 'not-applied' })
 }
@@ -182,16 +202,25 @@ function messageOf(error: unknown): string {
   return message.replace(TOO_MANY_REDIRECTIONS, '')
 }
 
-/** What one node of several said, where a client has that beside its own words: ioredis of a cluster, node-redis in an event. */
+/**
+ * Returns the single node's error that is nested in an ioredis cluster error or a node-redis `client-error`
+ * event, if any.
+ */
 export function nodeErrorOf(error: unknown): unknown {
   if (typeof error !== 'object' || error === null) return undefined
   return Reflect.get(error, isError(error) ? 'lastNodeError' : 'error')
 }
 
-/** Before the last answer of any of them; how soon ioredis tries again is nobody's reason. */
+/**
+ * Matches the prefix that clients put before the last Sentinel's error. It is stripped because it gives no
+ * reason, only the retry delay.
+ */
 const SENTINEL_PREFIX = /^All sentinels are unreachable.* Last error: |^obseve client error: (?:Error: )?/
 
-/** Why there is no connection, as the client said it; of several addresses that were tried in vain there is a code only. */
+/**
+ * Extracts the underlying reason from a client's connection error. An error without a message, such as Node's
+ * AggregateError after trying several IP addresses, is described by its `code`.
+ */
 export function connectionErrorOf(error: unknown): Error {
   if (typeof error === 'string' || (isError(error) && SENTINEL_PREFIX.test(error.message)))
     return new Error(messageOf(error).replace(SENTINEL_PREFIX, ''), { cause: error })

@@ -1,8 +1,8 @@
 import type { RawReply } from './adapter.js'
 
 /**
- * Brings a reply of any client into the port's form. Integers must be numbers or bigints here; where a
- * client hands them over as strings, {@link normaliseStringNumbers} is needed.
+ * Converts a reply from any client into a {@link RawReply}. Integers must arrive as numbers or bigints; for a
+ * client that returns them as strings, use {@link normaliseStringNumbers}.
  */
 export function normalise(reply: unknown): RawReply {
   if (isPrimitive(reply)) return reply
@@ -11,8 +11,8 @@ export function normalise(reply: unknown): RawReply {
 }
 
 /**
- * Like {@link normalise} for clients that give integers as strings (`stringNumbers`): they were asked for
- * Buffers, so that what is a string must be an integer.
+ * Like {@link normalise}, for ioredis with `stringNumbers`. The reply must have been requested as Buffers, so
+ * that every remaining string is an integer.
  */
 export function normaliseStringNumbers(reply: unknown): RawReply {
   if (typeof reply === 'string') return Number(reply)
@@ -20,7 +20,7 @@ export function normaliseStringNumbers(reply: unknown): RawReply {
   return normalise(reply)
 }
 
-/** Like {@link normalise} for clients that give a map as a list of `{ key, value }`. */
+/** Like {@link normalise}, for valkey-glide, which returns a map as a list of `{ key, value }` records. */
 export function normaliseRecords(reply: unknown): RawReply {
   if (!Array.isArray(reply)) return normalise(reply)
   const list: readonly unknown[] = reply
@@ -31,13 +31,13 @@ function isRecord(item: unknown): item is { readonly key: unknown; readonly valu
   return typeof item === 'object' && item !== null && 'key' in item && 'value' in item
 }
 
-/** The value in a reply to CONFIG GET; undefined: no setting of that name. */
+/** Returns the value from a CONFIG GET reply, or undefined if the server has no such setting. */
 export function parseConfigValue(reply: RawReply): string | undefined {
   const value = Array.isArray(reply) ? (reply as readonly RawReply[])[1] : undefined
   return typeof value === 'string' ? value : undefined
 }
 
-/** The lines of `name:value` in a reply to INFO and its kin. */
+/** Parses the `name:value` lines of a reply to INFO or a similar command. */
 export function parseInfoFields(reply: RawReply): ReadonlyMap<string, string> {
   const fields = String(reply).matchAll(/^([^#:\r\n]+):([^\r\n]*)/gm)
   return new Map([...fields].map(([, name = '', text = '']) => [name, text]))
@@ -63,7 +63,7 @@ function normaliseNonPrimitive(reply: unknown): RawReply {
   throw new TypeError(`A reply of type ${typeof reply} is not known`)
 }
 
-/** Splits `host:port`, as servers announce it: an IPv6 address has no brackets. */
+/** Splits `host:port` in the form that servers announce, where an IPv6 address has no brackets. */
 export function hostAndPort(address: string): { readonly host: string; readonly port: number } {
   const colon = address.lastIndexOf(':')
   return { host: address.slice(0, colon), port: Number(address.slice(colon + 1)) }

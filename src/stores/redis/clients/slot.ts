@@ -5,7 +5,7 @@ const CRC_TABLE = Uint16Array.from({ length: 256 }, (_, byte) => {
   return crc & 0xffff
 })
 
-/** The hash slot of a key: of its hash tag, if it has one. */
+/** Returns the cluster hash slot of a key. If the key has a hash tag, only the tag is hashed. */
 export function slotOf(key: string): number {
   const open = key.indexOf('{')
   const close = open === -1 ? -1 : key.indexOf('}', open + 1)

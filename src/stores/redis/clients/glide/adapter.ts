@@ -44,38 +44,41 @@ import { redisSubscriber, withHangUpDetection } from '../shared/subscriber.js'
 import type { OpenSubscriberConnection } from '../../../../engine/subscriptions/subscriber.js'
 
 const PROBE_INTERVAL_MS = 100
-/** How long a question may take until a connection of our own asks why. */
+/** How long a query may be pending before a dedicated connection is opened to find the cause. */
 const DIAGNOSE_AFTER_MS = 300
 /** The library reconnects silently, so facts about its server expire after this time. */
 const SERVER_GENERATION_TTL_MS = 5_000
 const ANY_NODE = { decoder: BYTES_DECODER } as const
-/** A script reaches the primary, whereas a replica may answer a PING. */
+/**
+ * The connectivity check is a script, because a script is routed to the primary, whereas a replica may answer
+ * PING.
+ */
 const PROBE = ['EVAL', 'return 1', '0']
 
 /**
- * The port over a client of valkey-glide 2. The library tells nothing of its connections, so that those of our own, for
- * messages and for WAIT, are plain ones with its settings.
+ * The adapter for valkey-glide 2. The library does not expose the state of its connections, so pub/sub and
+ * WAIT use plain RESP connections with the client's settings.
  */
 export class GlideAdapter implements ClientAdapter, CommandConnection {
   readonly library = 'valkey-glide'
   readonly cluster: boolean
   readonly keyPrefix = ''
   readonly now: () => number
-  /** The library never sends again what may have been executed. */
+  /** Constant, because the library never resends a command that may have been executed. */
   readonly connectionGeneration = 0
-  /** Replaced only if `Holdfast.connect()` created it. */
+  /** The wrapped client. It is replaced after READONLY, but only if `Holdfast.connect()` created it. */
   #client: GlideClient
   readonly #reconnectLimiter: ReconnectLimiter
   readonly #prober: CommandProber
   #closed = false
   readonly #slots: SlotMap | undefined
   readonly #readyWatcher: ReadyWatcher
-  /** Opened with the first script that has to be waited for. */
+  /** Created on the first call to `runAndWait`. */
   #waitPool: WaitPool | undefined
-  /** The commands that are under way: of each key the last one. */
+  /** The most recent pending command for each key. */
   readonly #lastCommandByKey = new Map<string, Promise<unknown>>()
   readonly #errorTracker = new LastErrorTracker()
-  /** A command has failed because of the link, and none has been answered since. */
+  /** True from a connection error until the next reply. */
   #seemsDisconnected = false
   #serverGeneration = 0
   #serverGenerationEndMs = -Infinity
@@ -99,7 +102,10 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     )
   }
 
-  /** In a cluster one primary that is away says nothing of the others. */
+  /**
+   * A cluster client stays `ready` after a connection error, because the other primaries may still be
+   * reachable.
+   */
   get readiness(): Readiness {
     if (this.#client.isClosed === true) return 'closed'
     return this.#seemsDisconnected && !this.cluster ? 'waiting' : 'ready'
@@ -132,7 +138,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     return this.#readyWatcher.add(listener)
   }
 
-  /** The library does not tell. */
+  /** Never calls the listener, because the library does not report reconnects. */
   onReconnect(): () => void {
     return () => undefined
   }
@@ -145,7 +151,10 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     return runScript(this, call, run)
   }
 
-  /** The library keeps no order, not even in one turn: what comes for a key waits for what went before it. */
+  /**
+   * Sends the commands for a key one at a time, because the library does not preserve their order, even
+   * within a tick.
+   */
   command(args: readonly string[], key: string, delivery: Delivery): Promise<RawReply> {
     const send = (): Promise<RawReply> => runCommand(this, { args, key }, delivery)
     const sending = this.#lastCommandByKey.get(key)?.then(send, send) ?? send()
@@ -174,7 +183,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     try {
       return await this.#query(command, route)
     } catch (error) {
-      // The library learns of a new primary from MOVED, which only a command with a key is answered.
+      // The library discovers a new primary through MOVED, which only a command with a key can trigger.
       if (key !== undefined && this.cluster && error instanceof AdapterError && error.kind === 'connection')
         this.#call(route, ['EXISTS', key]).catch(() => undefined)
       throw error
@@ -194,7 +203,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     return this.#openWaitConnection(address)
   }
 
-  /** No setting does harm: the client bounds every command, queues none for later, and always reconnects. */
+  /** Returns nothing: the client always times out commands, has no offline queue, and always reconnects. */
   harmfulSettings(): readonly ClientSetting[] {
     return []
   }
@@ -232,7 +241,10 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     this.#reconnectLimiter.markOwned()
   }
 
-  /** The library cannot reconnect on request, so our own client is replaced. The application's is left alone. */
+  /**
+   * The library cannot reconnect on request, so a client that Holdfast created is replaced. A user-supplied
+   * client is left alone.
+   */
   onReadonly(): void {
     if (this.cluster || !this.#reconnectLimiter.owned || !this.#reconnectLimiter.tryBegin()) return
     duplicateClient(this.#client).then(
@@ -253,7 +265,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     return new ShardedSubscriber({ ...this.#primaryLocator(), open }, events)
   }
 
-  /** Subscribers are closed by themselves. */
+  /** Does not close subscribers, which have their own `close()`. */
   close(): Promise<void> {
     this.#closed = true
     this.#waitPool?.close()
@@ -304,7 +316,10 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     }
   }
 
-  /** The library may keep a command for seconds before it says that there is no connection. */
+  /**
+   * Opens a test connection and records its error. The library may hold a command for seconds before it
+   * reports a connection failure.
+   */
   async #diagnose(): Promise<void> {
     const connection = this.#openDedicatedConnection('')
     try {
@@ -316,7 +331,10 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     }
   }
 
-  /** A client for one server then has no way to ask its primary. */
+  /**
+   * Whether this is a standalone client that reads from replicas, and so cannot direct a query to its
+   * primary.
+   */
   #readsFromReplicas(): boolean {
     return !this.cluster && (this.#client.config?.readFrom ?? 'primary') !== 'primary'
   }
@@ -359,7 +377,10 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     return redisSubscriber(this.cluster ? open : withHangUpDetection(this.#client, open), events)
   }
 
-  /** Where to open a connection: to a node of a cluster or any of its nodes, or to the primary. */
+  /**
+   * Chooses the servers for a dedicated connection: `address` if given, otherwise the primary or any cluster
+   * node.
+   */
   async #resolveTarget(address: string): Promise<GlideTarget> {
     const config = requireUsableConfig(this.#client.config)
     if (this.#client.isClosed === true) throw new Error('The client is closed')
@@ -371,7 +392,9 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     return { config, candidates: { addresses, discovery: 'none' } }
   }
 
-  /** Asks until there is an answer: without events nothing else tells when the link is back. */
+  /**
+   * Probes the server until it replies, then calls `changed`. The library emits no event when it reconnects.
+   */
   #probeUntilConnected(changed: () => void): () => void {
     let timer: Timer | undefined
     let stopped = false

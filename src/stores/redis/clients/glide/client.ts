@@ -1,6 +1,6 @@
 import { hasMethods } from '../../../../util/objects.js'
 
-/** The settings of a client of valkey-glide that connections of our own follow. */
+/** The valkey-glide settings that Holdfast reads, mainly to open dedicated connections. */
 export interface GlideConfig {
   readonly addresses: readonly { readonly host: string; readonly port?: number | undefined }[]
   readonly databaseId?: number | undefined
@@ -8,21 +8,24 @@ export interface GlideConfig {
   readonly credentials?: GlideCredentials | undefined
   readonly clientName?: string | undefined
   readonly addressResolver?: ((host: string, port: number) => [string, number]) | undefined
-  /** How it finds the primary among its addresses: 0 or nothing, it asks; 1, the first; 2, it asks for more addresses too. */
+  /**
+   * How the client finds the primary: 0 or undefined checks each address's role, 1 uses the first address,
+   * and 2 also discovers further addresses.
+   */
   readonly nodeDiscoveryMode?: number | undefined
   readonly readFrom?: string | undefined
   readonly advancedConfiguration?: GlideAdvancedConfig | undefined
 }
 
-/** Who it says it is. */
+/** The credentials with which a valkey-glide client logs in. */
 export interface GlideCredentials {
   readonly username?: string | undefined
   readonly password?: string | undefined
-  /** Passwords that the library makes by itself, and shows nobody. */
+  /** Set for IAM authentication, where the library generates passwords and does not expose them. */
   readonly iamConfig?: object | undefined
 }
 
-/** What is used of its advanced settings. */
+/** The parts of `advancedConfiguration` that Holdfast reads. */
 export interface GlideAdvancedConfig {
   readonly connectionTimeout?: number | undefined
   readonly tlsAdvancedConfiguration?:
@@ -30,20 +33,20 @@ export interface GlideAdvancedConfig {
     | undefined
 }
 
-/** To the primary that has a key's slot, or to one node. */
+/** The cluster node to send a command to: the primary for a key's slot, or a node at an address. */
 export type GlideRoute =
   | { readonly type: 'primarySlotKey'; readonly key: string }
   | { readonly type: 'routeByAddress'; readonly host: string; readonly port: number }
 
-/** How a command is sent: with the form of its reply, and in a cluster its way. */
+/** The options of `customCommand`: how to decode the reply and, in a cluster, where to route the command. */
 export interface GlideCommandOptions {
   readonly decoder: number
   readonly route?: GlideRoute | undefined
 }
 
-/** What is used of a client of valkey-glide 2. */
+/** The members of a valkey-glide 2 client that Holdfast uses. */
 export interface GlideClient {
-  /** Internal to the library, as is its `config`. */
+  /** `isClosed` and `config` are internal to the library, so they may be missing. */
   readonly isClosed?: boolean | undefined
   readonly config?: GlideConfig | undefined
   customCommand(args: readonly string[], options: GlideCommandOptions): Promise<unknown>
@@ -60,15 +63,18 @@ export async function duplicateClient(client: GlideClient): Promise<GlideClient>
   return (client.constructor as unknown as GlideClass).createClient(client.config)
 }
 
-/** Texts as Buffers. As strings, a single one that is no UTF-8 would cost the whole reply. */
+/**
+ * The library's `Decoder.Bytes`. With the string decoder, one value that is not valid UTF-8 would fail the
+ * whole reply.
+ */
 export const BYTES_DECODER = 0
 
-/** Whether something looks like a client of valkey-glide, for one server or for a cluster. */
+/** Whether an object has the shape of a valkey-glide client, standalone or cluster. */
 export function isGlide(client: object): client is GlideClient {
   return hasMethods(client, ['customCommand', 'invokeScript', 'getStatistics', 'close'])
 }
 
-/** Whether it is a cluster client. */
+/** Whether a valkey-glide client is a cluster client. */
 export function isGlideCluster(client: GlideClient): boolean {
   return hasMethods(client, ['fcallWithRoute'])
 }

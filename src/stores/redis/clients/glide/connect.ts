@@ -8,13 +8,17 @@ interface ConnectableGlide {
   close(): void
 }
 
-/** What is used of the package @valkey/valkey-glide. */
+/** The exports of `@valkey/valkey-glide` that Holdfast uses. */
 export interface GlideModule {
   readonly GlideClient: { createClient(options: object): Promise<ConnectableGlide> }
   readonly GlideClusterClient: { createClient(options: object): Promise<ConnectableGlide> }
 }
 
-/** A client of valkey-glide for an address. @throws TypeError for Sentinels, sockets and client certificates, which it lacks */
+/**
+ * Starts connecting a valkey-glide client to an address.
+ * @throws UnsupportedAddressError for Sentinels, Unix sockets and client certificates, which the library
+ * lacks
+ */
 export function openGlide(library: GlideModule, address: RedisAddress): PendingClient {
   const created = createClient(library, address)
   const connect = async (): Promise<object> => {
@@ -24,7 +28,7 @@ export function openGlide(library: GlideModule, address: RedisAddress): PendingC
     return client
   }
   const close = async (): Promise<void> => {
-    // Nobody waits for one that may never come.
+    // Do not await the client: it may never finish connecting.
     void created.then((client) => {
       client.close()
     }, ignore)
@@ -37,7 +41,7 @@ const ignore = (): void => undefined
 const NO_SENTINELS =
   'valkey-glide knows no Sentinels: install ioredis or redis to connect to redis+sentinel://'
 
-/** Versions before 2.1 leave a cluster's database out without a word. */
+/** Verifies the selected database, because versions before 2.1 silently ignore it in a cluster. */
 async function checkDatabase(client: ConnectableGlide, database: number): Promise<void> {
   const info = JSON.stringify(await client.customCommand(['CLIENT', 'INFO']))
   if (!info.includes(` db=${String(database)} `))

@@ -11,18 +11,24 @@ import { AdapterError } from '../adapter.js'
 import { ReplyError, type RespReply } from '../shared/resp.js'
 import { withTimeout } from '../../../../util/timeouts.js'
 
-/** A host and its port. */
+/** A server address as a tuple, the form that valkey-glide's `addressResolver` uses. */
 export type HostPort = readonly [host: string, port: number]
 
-/** Which servers are tried, in this order. */
+/** The servers that a dedicated connection tries, in order. */
 export interface ServerCandidates {
   readonly addresses: readonly HostPort[]
-  /** Only a primary will do: a server is asked for its role, and a replica perhaps for its primary. */
+  /**
+   * How to choose among the servers.
+   *
+   * - `none`: use the first that responds.
+   * - `role`: query each server's role and skip replicas.
+   * - `role-and-primary`: also try the primary that a replica names.
+   */
   readonly discovery: 'none' | 'role' | 'role-and-primary'
 }
 
 const DEFAULT_PORT = 6_379
-/** The library's own. */
+/** The same as valkey-glide's default. */
 const DEFAULT_CONNECT_TIMEOUT_MS = 2_000
 const DISCOVERY = { none: 1, all: 2 }
 
@@ -31,14 +37,17 @@ const UNKNOWN_SETTINGS =
 const IAM_HINT =
   'The passwords of IAM are made inside valkey-glide: no connection can be made with them; give Holdfast a client of another library for messages'
 
-/** The settings of a client; throws {@link AdapterError} where a connection cannot follow them. */
+/**
+ * Returns the client's settings. Throws {@link AdapterError} if no dedicated connection can be opened with
+ * them.
+ */
 export function requireUsableConfig(config: GlideConfig | undefined): GlideConfig {
   if (config === undefined || !Array.isArray(config.addresses)) throw refused(UNKNOWN_SETTINGS)
   if (config.credentials?.iamConfig !== undefined) throw refused(IAM_HINT)
   return config
 }
 
-/** How a client for one server, or one and its replicas, finds the primary. */
+/** Returns the servers to try in order to find the primary in the same way as a standalone client does. */
 export function primaryCandidates(config: GlideConfig): ServerCandidates {
   const addresses = addressesOf(config)
   const { nodeDiscoveryMode: mode } = config
@@ -47,20 +56,20 @@ export function primaryCandidates(config: GlideConfig): ServerCandidates {
   return { addresses, discovery: addresses.length > 1 ? 'role' : 'none' }
 }
 
-/** The addresses that a client was given. */
+/** Returns the client's configured addresses, with the default port filled in. */
 export function addressesOf({ addresses }: GlideConfig): readonly HostPort[] {
   return addresses.map(({ host, port = DEFAULT_PORT }) => [host, port])
 }
 
-/** From `host:port`. */
+/** Parses `host:port`. An IPv6 address has no brackets. */
 export function parseHostPort(address: string): HostPort {
   const colon = address.lastIndexOf(':')
   return [address.slice(0, colon), Number(address.slice(colon + 1))]
 }
 
-/** A connection of our own with the settings of a client of valkey-glide. It never reconnects. */
+/** A dedicated RESP connection that uses the settings of a valkey-glide client. It never reconnects. */
 export class GlideConnection {
-  /** Settles when commands may be sent, or it could not be opened. */
+  /** Resolves when the handshake is complete, and rejects if no candidate server could be used. */
   readonly ready: Promise<void>
   readonly #events: RespConnectionEvents
   readonly #isReplyTo: ReplyMatcher | undefined
@@ -68,7 +77,7 @@ export class GlideConnection {
   #isReady = false
   #closed = false
 
-  /** `find` may throw; then it could not be opened. */
+  /** If `resolveTarget` fails, `ready` rejects with its error. */
   constructor(
     resolveTarget: () => Promise<GlideTarget>,
     events: RespConnectionEvents,
@@ -84,14 +93,14 @@ export class GlideConnection {
     return this.#isReady && this.#connection?.isOpen === true
   }
 
-  /** Sends a command behind those before it. */
+  /** Sends a command. Commands are written in call order. */
   command(args: readonly string[]): Promise<RespReply> {
     return this.#connection === undefined
       ? Promise.reject(new Error('The client is offline'))
       : this.#connection.command(args)
   }
 
-  /** Closes the link, even while it is being opened. It never throws and reports no drop. */
+  /** Closes the connection, even while it is being opened. Never throws and does not call `onDrop`. */
   close(): void {
     this.#closed = true
     this.#isReady = false
@@ -151,7 +160,7 @@ export class GlideConnection {
   }
 }
 
-/** With which settings, and where to. */
+/** The settings and candidate servers for a {@link GlideConnection}. */
 export interface GlideTarget {
   readonly config: GlideConfig
   readonly candidates: ServerCandidates
@@ -164,14 +173,14 @@ async function handshake(
   await connection.connected
   const replies: Promise<unknown>[] = []
   const { username = '', password = '' } = credentials ?? {}
-  // As the library takes it: no name is the default user, and no password is none.
+  // As in the library, an empty user name means the default user, and an empty password means no AUTH.
   if (password !== '')
     replies.push(connection.command(['AUTH', ...(username === '' ? [] : [username]), password]))
   if (databaseId !== undefined && databaseId !== 0)
     replies.push(connection.command(['SELECT', String(databaseId)]))
-  // A name is a courtesy.
+  // The client name is only informational, so ignore a failure to set it.
   if (clientName !== undefined) connection.command(['CLIENT', 'SETNAME', clientName]).catch(() => undefined)
-  // Something that takes connections may still say nothing; a refusal is an answer.
+  // A peer may accept the connection but never respond. Any reply to PING, even an error, shows that it does.
   replies.push(connection.command(['PING']).catch(ignoreErrorReply))
   await Promise.all(replies)
 }
@@ -180,7 +189,10 @@ function ignoreErrorReply(error: unknown): void {
   if (!(error instanceof ReplyError)) throw error
 }
 
-/** Where a replica's primary is; undefined: this is the primary, or it is not to be asked. */
+/**
+ * Returns the address of a replica's primary. Returns undefined if the server is a primary or discovery is
+ * off.
+ */
 async function queryPrimary(
   connection: RespConnection,
   { discovery }: ServerCandidates,
@@ -203,7 +215,10 @@ function endpointOf(config: GlideConfig, [host, port]: HostPort): RespEndpoint {
   }
 }
 
-/** The library trusts what the system trusts; Node can tell what that is from version 22.15 on. */
+/**
+ * Returns the default and system CAs, because valkey-glide trusts the system's. Undefined before Node.js
+ * 22.15.
+ */
 function trustedCertificates(): string[] | undefined {
   const certificates: unknown = Reflect.get(tls, 'getCACertificates')
   if (typeof certificates !== 'function') return undefined

@@ -1,6 +1,6 @@
 import { isError } from '../../../../util/errors.js'
 
-/** Names of valkey-glide for what servers answer, and the servers' own words. */
+/** Maps valkey-glide's names for error replies back to the codes that the server sent. */
 const REPLY_CODES: ReadonlyMap<string, string> = new Map([
   ['ResponseError', 'ERR'],
   ['NoScriptError', 'NOSCRIPT'],
@@ -18,7 +18,7 @@ const REPLY_CODES: ReadonlyMap<string, string> = new Map([
 ])
 const NAMED_REPLY = /^An error was signalled by the server: - (\w+): /
 const CODED_REPLY = /^([A-Z][A-Z0-9]*): /
-/** What it puts behind words of its own. */
+/** Matches the error kind that valkey-glide appends to its own messages. */
 const KIND_SUFFIX = /- [A-Z]\w+$/
 const SERVER_ERROR_NAMES: ReadonlySet<string> = new Set(['RequestError', 'ExecAbortError'])
 const CONNECTION_ERROR_NAMES: ReadonlySet<string> = new Set([
@@ -27,7 +27,10 @@ const CONNECTION_ERROR_NAMES: ReadonlySet<string> = new Set([
   'CircuitBreakerError',
 ])
 
-/** What an error of valkey-glide says: an error reply in the server's own words; undefined for errors of others. */
+/**
+ * Returns the message of a valkey-glide request or circuit breaker error, with error replies restored to the
+ * server's wording. Returns undefined for any other error.
+ */
 export function glideErrorMessage({ name, message }: Error): string | undefined {
   if (!SERVER_ERROR_NAMES.has(name))
     return name === 'CircuitBreakerError' ? message.replace(KIND_SUFFIX, '') : undefined
@@ -37,12 +40,16 @@ export function glideErrorMessage({ name, message }: Error): string | undefined 
   return CODED_REPLY.test(message) ? message.replace(CODED_REPLY, '$1 ') : message.replace(KIND_SUFFIX, '')
 }
 
-/** Whether a command of valkey-glide failed because of the link: it broke, no answer came in time, or the library expects that. */
+/**
+ * Whether a valkey-glide command failed because of a broken connection, a timeout or an open circuit breaker.
+ */
 export function isConnectionError(error: unknown): boolean {
   return isError(error) && CONNECTION_ERROR_NAMES.has(error.name)
 }
 
-/** Whether valkey-glide got no answer in its own time, or only ones after which it asked again by itself. */
+/**
+ * Whether valkey-glide's request timeout expired, either without a reply or while the library was retrying.
+ */
 export function isTimeout(error: unknown): boolean {
   return isError(error) && error.name === 'TimeoutError'
 }

@@ -13,8 +13,8 @@ const COMMANDS = {
 } as const
 
 /**
- * A connection of our own for messages. The library's own would do its subscribing some time later, tell nobody when a
- * link was down meanwhile, and get no channel at all where the server refuses a single one.
+ * A dedicated pub/sub connection. valkey-glide's own pub/sub is unsuitable: it subscribes in the background,
+ * does not report disconnects, and subscribes to no channel at all if the server refuses one of them.
  */
 export class GlideSubscriberConnection implements SubscriberConnection {
   readonly ready: Promise<unknown>
@@ -57,14 +57,17 @@ export class GlideSubscriberConnection implements SubscriberConnection {
     if (kind === 'sunsubscribe') this.#onForcedUnsubscribe(first)
   }
 
-  /** The server has ended a subscription by itself: its slot has moved. */
+  /** Drops the connection after the server has ended a sharded subscription because its slot moved. */
   #onForcedUnsubscribe(channel: string): void {
     this.#connection.close()
     this.#handlers.onDrop(new Error(`The server ended the subscription of ${channel}`))
   }
 }
 
-/** What is subscribed is confirmed by name; anything else in a list is news. */
+/**
+ * Whether a message is the reply to a command. An array must name the command and its channel; any other
+ * array is a push.
+ */
 function isReplyTo([command = '', channel]: readonly string[], reply: RespReply): boolean {
   if (!Array.isArray(reply)) return true
   const [kind, name] = reply as readonly RespReply[]

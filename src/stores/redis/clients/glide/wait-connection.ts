@@ -3,7 +3,7 @@ import type { WaitConnection } from '../shared/wait-pool.js'
 import type { RawReply, Readiness, ScriptCall } from '../adapter.js'
 import { normalise } from '../replies.js'
 
-/** A connection of our own for scripts that WAIT follows. */
+/** A dedicated connection for scripts followed by WAIT, with the settings of a valkey-glide client. */
 export class GlideWaitConnection implements WaitConnection {
   readonly cluster: boolean
   readonly connectionGeneration = 0
@@ -38,7 +38,7 @@ export class GlideWaitConnection implements WaitConnection {
     return normalise(reply)
   }
 
-  /** The next connection looks the primary up again. */
+  /** Closes the connection, so that its replacement looks up the primary again. */
   onReadonly(): void {
     this.close()
   }

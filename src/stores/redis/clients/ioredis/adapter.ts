@@ -42,33 +42,42 @@ import { runCommand, runScript, type CommandConnection } from '../shared/run-scr
 import { backoffMs } from '../../../../util/timeouts.js'
 
 const MAX_BACKOFF_MS = 2_000
-/** How long a client may need to connect until it is asked why. */
+/** How long a client may take to connect before a test connection is opened to find the cause. */
 const DIAGNOSE_AFTER_MS = 300
 
 const CLOSING_STATUSES: ReadonlySet<string> = new Set(['reconnecting', 'disconnecting', 'close'])
-/** The events that announce a new link. Those of cluster nodes are left out, since a dead node gets new links again and again. */
+/**
+ * The events that signal a new connection. Those of cluster nodes are omitted, because ioredis keeps
+ * reconnecting to a dead node.
+ */
 const RECONNECT_EVENTS = ['ready']
 const END_EVENTS = ['end']
 const ENDED = { status: 'end' } as const
 
 const ignore = (): void => undefined
 
-/** The port over a client of ioredis 5 or 6. */
+/** The adapter for ioredis 5 and 6, and for iovalkey. */
 export class IoredisAdapter implements ClientAdapter, CommandConnection {
   readonly library = 'ioredis'
   readonly cluster: boolean
   readonly keyPrefix: string
   readonly now: () => number
-  /** With the setting `stringNumbers`, integers come as strings, and only Buffers tell them from texts. */
+  /**
+   * Whether the client returns integers as strings. Replies are then requested as Buffers, to distinguish
+   * strings from integers.
+   */
   readonly #stringNumbers: boolean
   readonly #client: IoredisClient
-  /** Sends keys as they are; undefined while a client with a prefix has no such connection. */
+  /**
+   * The client that sends commands: the user's client or, if that has a key prefix, a copy without the
+   * prefix. Undefined while the copy is not open.
+   */
   #sender: IoredisClient | undefined
   readonly #readyWatcher: ReadyWatcher
-  /** Opened with the first script that has to be waited for. */
+  /** Created on the first call to `runAndWait`. */
   #waitPool: WaitPool | undefined
   readonly #clusterGeneration = new ConnectionGeneration(reconnectCountOf)
-  /** How commands are made for the connection that they went out on last. */
+  /** The light command class for the most recently used sender. */
   #commandClassCache:
     { readonly sender: IoredisClient; readonly Command: CommandClass | undefined } | undefined
   readonly #reconnectLimiter: ReconnectLimiter
@@ -101,7 +110,8 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   get readiness(): Readiness {
     const state = readinessOf(this.#client)
     if (this.#sender === this.#client || state === 'closed' || state === 'subscriber') return state
-    // Our own connection is opened again when it has ended, as long as the user's client is open.
+    // The copy counts as `waiting` even after it has ended, because it is reopened while the user's client is
+    // open.
     return this.#sender !== undefined && readinessOf(this.#sender) === 'ready' ? 'ready' : 'waiting'
   }
 
@@ -194,7 +204,8 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     if (!this.cluster) return sent
     return sent.catch((error: unknown) => {
       if (!isTooManyRedirections(error)) throw error
-      // When keys are on the move it asks any node in turn, so that the last answer says nothing: their own node knows.
+      // During slot migration ioredis retries on arbitrary nodes, so its last error is meaningless. Ask the
+      // slot's owner.
       return this.sendCommand(['EVALSHA', script.sha, String(keys.length), ...keys, ...args], keys[0] ?? '')
     })
   }
@@ -237,18 +248,20 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
       return normalise(await send())
     } catch (error) {
       const failure = toAdapterError({ error, sameConnection: false, cluster: this.cluster })
-      // A primary that is gone may have been replaced: nothing else asks who has its slots now.
+      // The primary may have been replaced, and nothing else would refresh the slot map.
       if (failure.kind === 'connection') this.#client.refreshSlotsCache?.()
       throw failure
     }
   }
 
   /**
-   * The class of commands that go out at once. Undefined: the client's methods have to be used, or serve better.
+   * Returns the light command class, which bypasses automatic pipelining, or undefined to use the client's
+   * regular methods.
    *
-   * Automatic pipelining has one pipeline under way at a time: the server would be idle while the client reads, and
-   * the client while the server works. But what the user has sent before must stay before ours, since a release may
-   * follow on a write. In a cluster pipelines are worth their wait: each node gets few commands at a time.
+   * Automatic pipelining has only one pipeline in flight, so client and server take turns being idle. It is
+   * still used while the user has commands queued, because a release must not overtake the write that it
+   * protects. It is also used in a cluster, where each node gets few commands at a time and pipelining pays
+   * off.
    */
   #commandClassFor(sender: IoredisClient): CommandClass | undefined {
     if (this.cluster || (sender.options.enableAutoPipelining === true && sender.autoPipelineQueueSize !== 0))
@@ -267,8 +280,9 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
   }
 
   /**
-   * A demoted server keeps its connections open, so only a reconnect finds the new primary. The application's client
-   * is reconnected only if its address is a host name or Sentinels, and its own settings do not handle this.
+   * A demoted server keeps its connections open, so only a reconnect finds the new primary. A user-supplied
+   * client is reconnected only if it uses a host name or Sentinels and its own settings do not already handle
+   * READONLY.
    */
   onReadonly(): void {
     if (this.cluster || !(this.#reconnectLimiter.owned || reconnectMayFindPrimary(this.#client.options)))
@@ -310,7 +324,10 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     sender.connect().catch(ignore)
   }
 
-  /** Wakes those who wait: the connection without prefix is not the one that the watch listens to. */
+  /**
+   * Notifies the ready watcher, which listens only to the user's client and not to the copy without the
+   * prefix.
+   */
   readonly #onSenderReady = (): void => {
     this.#readyWatcher.check()
   }
@@ -329,7 +346,7 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     const failureEvent = this.cluster ? 'node error' : 'close'
     for (const event of ['ready', 'end']) client.on(event, changed)
     client.on(failureEvent, diagnoseIfHidden)
-    // Behind Sentinels it may go on connecting for ever.
+    // With Sentinels the client may stay in `connecting` forever without emitting a failure event.
     const diagnoseTimer = systemClock.setTimer(diagnoseIfHidden, DIAGNOSE_AFTER_MS, false)
     return () => {
       diagnoseTimer.cancel()
@@ -345,10 +362,10 @@ function reconnectCountOf(client: IoredisClient): number {
 
 function readinessOf(client: IoredisClient): Readiness {
   const { status, mode } = client
-  // Closed by the user between two attempts to reconnect, or as a cluster, it does not get as far as 'end'.
+  // A cluster client, or a client that the user closes between reconnect attempts, never reaches 'end'.
   if (status === 'end' || (client.manuallyClosing === true && CLOSING_STATUSES.has(status))) return 'closed'
   if (mode !== undefined && mode !== 'normal') return 'subscriber'
-  // A half-closed link still counts as ready for ioredis, which then queues what it is given.
+  // ioredis still reports a half-closed connection as ready, but would put commands into its offline queue.
   return status === 'ready' && client.stream?.writable !== false ? 'ready' : 'waiting'
 }
 

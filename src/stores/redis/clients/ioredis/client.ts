@@ -1,6 +1,6 @@
 import { hasMethods } from '../../../../util/objects.js'
 
-/** The options of an ioredis client that matter here. */
+/** The ioredis options that Holdfast reads. */
 export interface IoredisOptions {
   readonly keyPrefix?: unknown
   readonly db?: number | undefined
@@ -26,17 +26,17 @@ export interface IoredisOptions {
 type NatTarget = { readonly host: string; readonly port: number; readonly tls?: object } | null | undefined
 type NatMap = Readonly<Record<string, NatTarget>> | ((address: string) => NatTarget)
 
-/** What is used of an ioredis client, `Redis` or `Cluster`, of version 5 or 6. */
+/** The members of an ioredis 5 or 6 client, `Redis` or `Cluster`, that Holdfast uses. */
 export interface IoredisClient {
   readonly status: string
   readonly options: IoredisOptions
   readonly isCluster?: boolean | undefined
   readonly mode?: string | undefined
-  /** Counts the links. Private in the library's types. */
+  /** Incremented for each new connection. Private in the library's types. */
   readonly connectionEpoch?: number | undefined
   /** Set when the user closes the client. Private in the library's types. */
   readonly manuallyClosing?: boolean | undefined
-  /** What the current link is set to. Private in the library's types. */
+  /** The state of the current connection, including its selected database. Private in the library's types. */
   readonly condition?: { readonly select?: number | undefined } | null | undefined
   readonly stream?:
     | {
@@ -48,13 +48,13 @@ export interface IoredisClient {
         uncork?(): void
       }
     | undefined
-  /** Commands that wait for the next automatic pipeline. */
+  /** The number of commands queued for the next automatic pipeline. */
   readonly autoPipelineQueueSize?: number | undefined
-  /** Makes what could be a method of a client. */
+  /** Creates the method that builds and sends a command. It can be called with any object as `this`. */
   createBuiltinCommand(command: string): {
     readonly string: (this: object, ...args: readonly unknown[]) => unknown
   }
-  /** Sends a command past automatic pipelining. */
+  /** Sends a command object directly, bypassing automatic pipelining. */
   sendCommand(command: object): Promise<unknown>
   evalsha(sha: string, keyCount: number, keys: readonly string[], args: readonly string[]): Promise<unknown>
   evalshaBuffer(
@@ -94,7 +94,7 @@ export interface IoredisClient {
   listenerCount(event: string): number
 }
 
-/** Whether something looks like a client of ioredis. */
+/** Whether an object has the shape of an ioredis client. */
 export function isIoredis(client: object): client is IoredisClient {
   return (
     'status' in client &&

@@ -14,7 +14,7 @@ interface ConnectableIoredis {
   disconnect(): void
 }
 
-/** What is used of the package ioredis. */
+/** The exports of `ioredis` that Holdfast uses. */
 export interface IoredisModule {
   readonly Redis: new (...args: readonly unknown[]) => ConnectableIoredis
   readonly Cluster: new (...args: readonly unknown[]) => ConnectableIoredis
@@ -23,7 +23,10 @@ export interface IoredisModule {
 const NO_CLUSTER_DATABASES =
   'ioredis uses database 0 only in a cluster: install redis or @valkey/valkey-glide to connect to another one'
 
-/** A client of ioredis for an address. @throws TypeError for a cluster's database other than 0, which that library does not know */
+/**
+ * Starts connecting an ioredis client to an address.
+ * @throws UnsupportedAddressError for a cluster database other than 0, which ioredis does not support
+ */
 export function openIoredis(
   library: IoredisModule,
   address: RedisAddress,
@@ -43,14 +46,16 @@ async function connectAndPing(client: ConnectableIoredis, address: RedisAddress)
   const ready = new Promise((resolve) => client.on('ready', resolve))
   await Promise.race([client.connect(), ready])
   await client.ping()
-  // The library stays in database 0 if the server refuses the other one, and says that it is ready.
+  // If the server refuses SELECT, ioredis stays in database 0 and still reports ready, so repeat it to get
+  // the error.
   if (address.kind !== 'cluster' && address.database > 0) await client.select(address.database)
   return client
 }
 
 /**
- * Nobody else can give a link up that died without a word. It is one on which something was asked and nothing answered for so
- * long: longer than any command of ours may take, but for a WAIT, which has connections of its own.
+ * Makes ioredis drop a half-open connection, which the application cannot do for a client that Holdfast
+ * created. The timeout exceeds the duration of any Holdfast command except WAIT, which uses dedicated
+ * connections.
  */
 const SOCKET_TIMEOUT_OPTION = { socketTimeout: 10_000 } as const
 const HANDSHAKES = {
@@ -106,7 +111,7 @@ function createClient(
   }
 }
 
-/** A node with its own SNI name. The options of a node override `redisOptions`. */
+/** Returns the options for a cluster node, with its own SNI name. They override `redisOptions`. */
 function withServerName(node: Host, tls: NodeTlsOptions): object {
   return { ...node, tls: { servername: serverNameOf(node.host), ...tls } }
 }

@@ -2,7 +2,10 @@ import { hostAndPort } from '../replies.js'
 import type { IoredisClient } from './client.js'
 import { nodeAt } from './topology.js'
 
-/** For connections of our own: nothing queued, nothing sent again, every promise settled when the link drops. */
+/**
+ * Options for dedicated connections. Commands are never queued or resent, and they reject when the connection
+ * drops.
+ */
 export const DEDICATED_OPTIONS = {
   lazyConnect: true,
   keyPrefix: '',
@@ -14,9 +17,9 @@ export const DEDICATED_OPTIONS = {
 } as const
 
 /**
- * For a connection of our own that is used until it breaks. It asks for no notices of maintenance: with one the client would
- * change its connection without a word, and WAIT on the new one counts replicas that have confirmed nothing. Whoever uses it
- * notices that it is silent: only they know how long WAIT may take.
+ * Options for a dedicated connection that never reconnects. Maintenance notifications are off, because they
+ * make the client switch connections silently, and WAIT on the new one would count replicas that have
+ * acknowledged nothing. There is no socket timeout, because only the caller knows how long WAIT may block.
  */
 export const NO_RECONNECT_OPTIONS: typeof DEDICATED_OPTIONS & {
   readonly retryStrategy: null
@@ -24,7 +27,10 @@ export const NO_RECONNECT_OPTIONS: typeof DEDICATED_OPTIONS & {
   readonly socketTimeout: undefined
 } = { ...DEDICATED_OPTIONS, retryStrategy: null, maintNotifications: 'disabled', socketTimeout: undefined }
 
-/** Opens a connection of our own, which does not keep the process alive. Rejects with what went wrong at last. */
+/**
+ * Connects a dedicated client without keeping the process alive. Rejects with the last error that the client
+ * emitted.
+ */
 export async function connectDedicated(client: IoredisClient): Promise<void> {
   let lastError: unknown
   client.on('error', (error: unknown) => {
@@ -33,7 +39,8 @@ export async function connectDedicated(client: IoredisClient): Promise<void> {
   const unref = (): void => {
     client.stream?.unref?.()
   }
-  // The socket is made a little later; an address that does not answer shall not keep the process alive.
+  // ioredis creates the socket asynchronously. Unref it early, so that an unresponsive address cannot keep
+  // the process alive.
   setImmediate(unref)
   try {
     await client.connect()
@@ -44,8 +51,8 @@ export async function connectDedicated(client: IoredisClient): Promise<void> {
 }
 
 /**
- * A connection of our own with the settings of the client, to a node of a cluster by its address. The cluster's own
- * connections to its nodes serve as patterns, since only they know what leads to a node (names, certificates).
+ * Creates an unconnected copy of the client; for a cluster, of its client for the node at `address`. Node
+ * clients are copied because only they have the right host names and certificates for a node.
  */
 export function duplicateTo(client: IoredisClient, address: string, overrides: object): IoredisClient {
   if (client.nodes === undefined) return client.duplicate(overrides)

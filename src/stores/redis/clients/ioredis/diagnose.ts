@@ -8,8 +8,9 @@ const MIN_INTERVAL_MS = 1_000
 const lastDiagnosisAtMs = new WeakMap<IoredisClient, number>()
 
 /**
- * Finds out by a connection of our own why a client has none. Without a listener for errors it tells nobody, and a cluster
- * says of a node only that the connection was closed, as it says of Sentinels.
+ * Opens a test connection to find out why the client cannot connect, and records the error. ioredis emits no
+ * errors without an `error` listener, and for cluster nodes and Sentinels it reports only that the connection
+ * closed.
  */
 export function diagnoseClient(client: IoredisClient, tracker: LastErrorTracker): void {
   const nowMs = systemClock.now()
@@ -36,7 +37,10 @@ function tryOnce(attempt: IoredisClient, record: (error: unknown) => void): void
     })
 }
 
-/** How to get to the first of the Sentinels itself: by way of them the client tells of no reason but that the connection is closed. */
+/**
+ * Returns options for connecting directly to the first Sentinel, which reveals the errors that Sentinel mode
+ * hides.
+ */
 function firstSentinelOptions(options: IoredisOptions): object | undefined {
   const { sentinels, sentinelUsername = null, sentinelPassword = null, sentinelTLS: tls } = options
   if (!Array.isArray(sentinels)) return undefined
@@ -44,7 +48,9 @@ function firstSentinelOptions(options: IoredisOptions): object | undefined {
   return { host, port, tls, username: sentinelUsername, password: sentinelPassword, db: 0, sentinels: null }
 }
 
-/** Whether the client keeps its errors to itself. */
+/**
+ * Whether the client's events omit the cause of connection errors, so that {@link diagnoseClient} is needed.
+ */
 export function hidesErrors(client: IoredisClient): boolean {
   return (
     client.isCluster === true ||

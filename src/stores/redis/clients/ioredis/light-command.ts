@@ -1,36 +1,43 @@
 import type { IoredisClient } from './client.js'
 
-/** A command that can be given to the client. */
+/** A command object that can be passed to the client's `sendCommand`. */
 export interface Command {
   readonly promise: Promise<unknown>
 }
 
-/** What is used of the client's own commands. */
+/** The members of ioredis' `Command` class that Holdfast uses. */
 interface IoredisCommand extends Command {
   toWritable(stream: unknown): unknown
   transformReply(reply: unknown): unknown
 }
 
-/** Makes commands. `raw`: the reply is wanted as it came, texts as Buffers. */
+/** A constructor for commands. If `raw` is true, strings in the reply stay Buffers. */
 export type CommandClass = new (name: string, args: readonly string[], raw: boolean) => Command
 
-/** What a command must have by itself. */
+/** The fields that ioredis' `Command` must have for `LightCommand` to stand in for it. */
 const REQUIRED_FIELDS = ['name', 'args', 'promise', 'resolve', 'reject']
-/** All that commands of ioredis 5 and 6 have. One that has more may depend on it, and is left as it is. */
+/**
+ * Every instance field of `Command` in ioredis 5 and 6. A version with other fields may depend on them, so
+ * `LightCommand` is not used with it.
+ */
 const KNOWN_FIELDS: ReadonlySet<string> = new Set([
   ...['name', 'args', 'callback', 'promise', 'resolve', 'reject', 'errorStack', 'transformed'],
   ...['inTransaction', 'isTraced', 'isResolved', 'isSettled', 'replyEncoding', 'protocol', 'replyMapping'],
 ])
-/** What goes before a word of each length. Most words are short, and numbers take long to become text. */
+/**
+ * Precomputed RESP headers for short arguments, indexed by length, because converting numbers to strings is
+ * slow.
+ */
 const BULK_HEADERS: readonly string[] = Array.from({ length: 128 }, (_, length) => bulkHeader(length))
 const classesByPrototype = new WeakMap<object, CommandClass>()
 
 /**
- * Commands for ioredis that cost half as much to make as those of its methods, which look through their arguments
- * again and again. They inherit from the client's own ones, and go out as these do. Undefined: the client's methods have to do.
+ * Returns a command class that is about twice as fast to construct as ioredis' `Command`, which scans its
+ * arguments repeatedly. It inherits from `Command` and writes the same bytes. Returns undefined if the
+ * client's regular methods must be used.
  */
 export function lightCommandClass(client: IoredisClient): CommandClass | undefined {
-  // Errors are to show where the command was sent.
+  // `showFriendlyErrorStack` needs the stack trace that only the real `Command` captures.
   if (client.isCluster === true || client.options.showFriendlyErrorStack === true) return undefined
   const original = buildCommand(client, 'evalsha', ['', 0])
   if (original === undefined || !hasKnownShape(original)) return undefined
@@ -52,12 +59,15 @@ function hasKnownShape(command: IoredisCommand): boolean {
   )
 }
 
-/** A try without a server: both are the same command, and must come to the same bytes. */
+/** Self-check that needs no server: both objects represent the same command, so their bytes must match. */
 function serialisesIdentically(original: IoredisCommand, light: IoredisCommand): boolean {
   return String(original.toWritable(undefined)) === String(light.toWritable(undefined))
 }
 
-/** Builds a command as the client would, without sending it. Undefined: this version of the client does not allow that. */
+/**
+ * Builds a command as the client would, without sending it. Returns undefined if this ioredis version does
+ * not allow that.
+ */
 export function buildCommand(
   client: IoredisClient,
   name: string,
@@ -87,7 +97,7 @@ function defineLightCommand(prototype: IoredisCommand): CommandClass {
     readonly promise: Promise<unknown>
     declare resolve: (reply: unknown) => void
     declare reject: (error: Error) => void
-    // What the client writes to, and looks at.
+    // ioredis reads and writes these fields.
     inTransaction = false
     isTraced = false
     isResolved = false
@@ -122,11 +132,11 @@ function defineLightCommand(prototype: IoredisCommand): CommandClass {
       let text = `*${String(args.length + 1)}${bulkHeaderOf(name)}${name}`
       for (const arg of args) text += bulkHeaderOf(arg) + arg
       text += '\r\n'
-      // Lengths are those in bytes.
+      // RESP lengths count bytes, so fall back to ioredis for non-ASCII arguments.
       return Buffer.byteLength(text) === text.length ? text : prototype.toWritable.call(this, stream)
     }
   }
-  // Whatever a later version of the client asks a command for is there.
+  // Inherit from `Command`, so that any method that a later ioredis version calls exists.
   Object.setPrototypeOf(LightCommand.prototype, prototype)
   return LightCommand
 }
@@ -135,7 +145,7 @@ function bulkHeaderOf({ length }: string): string {
   return BULK_HEADERS[length] ?? bulkHeader(length)
 }
 
-/** With the end of the word before. */
+/** Returns the header of a bulk string, preceded by the CRLF that ends the previous element. */
 function bulkHeader(length: number): string {
   return `\r\n$${String(length)}\r\n`
 }

@@ -1,7 +1,7 @@
 import type { IoredisClient } from './client.js'
 import type { ClientSetting } from '../adapter.js'
 
-/** The settings that matter to work under locks. Private to no one, but our structural types name only what adapters use. */
+/** The ioredis options that are checked here, most of which `IoredisOptions` omits. */
 interface IoredisSettings {
   readonly enableOfflineQueue?: unknown
   readonly commandTimeout?: unknown
@@ -12,7 +12,9 @@ interface IoredisSettings {
   readonly autoResubscribe?: unknown
 }
 
-/** Settings of a client of ioredis, `Redis` or `Cluster`, that hurt work under locks. */
+/**
+ * Returns the settings of an ioredis `Redis` or `Cluster` client that are risky for work done under a lock.
+ */
 export function harmfulIoredisSettings(client: IoredisClient): readonly ClientSetting[] {
   const cluster = client.isCluster === true
   const options: IoredisSettings = client.options

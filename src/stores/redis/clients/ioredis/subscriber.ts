@@ -9,7 +9,10 @@ import type {
 } from '../../../../engine/subscriptions/subscriber.js'
 import { redisSubscriber, withHangUpDetection } from '../shared/subscriber.js'
 
-/** A subscriber over connections of our own (in a cluster to any node, or to one), with the settings of the user's client. */
+/**
+ * Creates a subscriber on dedicated connections with the settings of the user's client. In a cluster it
+ * connects to `address`, or to any node.
+ */
 export function ioredisSubscriber(
   client: IoredisClient,
   events: SubscriberEvents,
@@ -19,19 +22,20 @@ export function ioredisSubscriber(
     address === undefined
       ? clientToDuplicate(client).duplicate(NO_RECONNECT_OPTIONS)
       : duplicateTo(client, address, NO_RECONNECT_OPTIONS)
-  const openConnection: OpenSubscriberConnection = (handlers) => new IoredisDedicatedSubscriber(open(), handlers)
+  const openConnection: OpenSubscriberConnection = (handlers) =>
+    new IoredisDedicatedSubscriber(open(), handlers)
   return redisSubscriber(
     client.isCluster === true ? openConnection : withHangUpDetection(client, openConnection),
     events,
   )
 }
 
-/** A subscriber over a client that the user keeps for messages. It is not closed. */
+/** Creates a subscriber on a client that the user has set aside for pub/sub. It never closes the client. */
 export function ioredisSubscriberFrom(client: IoredisClient, events: SubscriberEvents): SubscriberPort {
   return redisSubscriber((handlers) => new IoredisUserSubscriber(client, handlers), events)
 }
 
-/** In a cluster every node delivers all messages, so that any will do; a fresh one is drawn for each link. */
+/** Every cluster node delivers all non-sharded messages, so each new connection picks a random node. */
 function clientToDuplicate(client: IoredisClient): IoredisClient {
   const nodes = client.nodes?.()
   if (nodes === undefined) return client
@@ -86,7 +90,10 @@ class IoredisDedicatedSubscriber implements SubscriberConnection {
   }
 }
 
-/** The user's own subscriber, which reconnects by itself: a link lasts from one connection loss to the next. */
+/**
+ * Represents one connection of a user-supplied subscriber client. The client reconnects automatically, and a
+ * new instance is created after each disconnect.
+ */
 class IoredisUserSubscriber implements SubscriberConnection {
   readonly ready: Promise<unknown>
   readonly #client: IoredisClient
@@ -172,7 +179,7 @@ function unsubscribe(client: IoredisClient, name: string, kind: ChannelKind): Pr
   }
 }
 
-/** Resolves when the client is connected, or closed for good. */
+/** Resolves when the client is connected or permanently closed. Connects a lazy client first. */
 function whenSettled(client: IoredisClient): Promise<void> {
   if (client.status === 'wait') client.connect().catch(() => undefined)
   const events = ['ready', 'end']

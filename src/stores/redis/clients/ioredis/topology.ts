@@ -8,7 +8,7 @@ import type { IoredisClient, IoredisOptions } from './client.js'
 
 const DISCONNECTED_STATUSES: ReadonlySet<string> = new Set(['close', 'reconnecting', 'disconnecting', 'end'])
 
-/** Where keys and channels are, as the client knows. */
+/** Creates a {@link PrimaryLocator} based on the client's slot map. */
 export function ioredisPrimaryLocator(client: IoredisClient): PrimaryLocator {
   const slots = fallbackSlotMap(client)
   return {
@@ -23,7 +23,10 @@ export function ioredisPrimaryLocator(client: IoredisClient): PrimaryLocator {
 
 const slotMaps = new WeakMap<IoredisClient, SlotMap>()
 
-/** The slots of a cluster, if the client does not show those that it knows. */
+/**
+ * Returns a separately fetched slot map for a cluster client that does not expose its own, and otherwise
+ * undefined.
+ */
 function fallbackSlotMap(client: IoredisClient): SlotMap | undefined {
   if (client.nodes === undefined || Array.isArray(client.slots)) return undefined
   let slots = slotMaps.get(client)
@@ -38,24 +41,29 @@ function fallbackSlotMap(client: IoredisClient): SlotMap | undefined {
   return slots
 }
 
-/** Translates an address by the option `natMap`. */
 function applyNatMap({ options: { natMap } }: IoredisClient, address: string): string {
   const node = typeof natMap === 'function' ? natMap(address) : natMap?.[address]
   return node === undefined || node === null ? address : `${node.host}:${String(node.port)}`
 }
 
-/** The node of a cluster that has a key; the client itself where it is none, or does not know. */
+/**
+ * Returns the client of the cluster node that serves `key`, or `client` itself if it is not a cluster or the
+ * node is unknown.
+ */
 export function nodeFor(client: IoredisClient, key: string): IoredisClient {
   return connectedNodeAt(client, addressOf(client, key))
 }
 
-/** The address of the primary that has a key, in a cluster. */
+/**
+ * Returns the address of the cluster primary that serves `key`, or `''` if it is unknown or there is no
+ * cluster.
+ */
 export function addressOf(client: IoredisClient, key: string): string {
   const slots = fallbackSlotMap(client)
   return slots === undefined ? (client.slots?.[slotOf(key)]?.[0] ?? '') : slots.addressOf(key)
 }
 
-/** The addresses of a cluster's primaries; anywhere else where the client is connected, or is to be. */
+/** Returns the addresses of a cluster's primaries, or the server address of a non-cluster client. */
 export function primariesOf(client: IoredisClient): readonly string[] {
   if (client.nodes === undefined) return [connectedAddress(client)]
   const primaries = new Set(
@@ -64,7 +72,7 @@ export function primariesOf(client: IoredisClient): readonly string[] {
   return primaries.size === 0 ? [''] : [...primaries]
 }
 
-/** Where a client connects to first, for messages. Empty: it does not tell. */
+/** Returns the client's configured server, Sentinel or seed addresses, for error messages. */
 export function seedAddressOf(client: IoredisClient): string {
   const { sentinels } = client.options
   if (Array.isArray(sentinels)) return `Sentinels ${formatNodes(sentinels)}`
@@ -76,7 +84,7 @@ function formatNodes(list: readonly unknown[]): string {
   return list.map(formatNode).join(', ')
 }
 
-/** Reads a node in any form that ioredis accepts: an address, a port, or an object with both. */
+/** Formats a node given in any form that ioredis accepts: a URL, a port, or an object with host and port. */
 function formatNode(node: unknown): string {
   if (typeof node === 'number') return `localhost:${String(node)}`
   if (typeof node === 'string') return withoutSecrets(node)
@@ -85,8 +93,8 @@ function formatNode(node: unknown): string {
 }
 
 /**
- * The node of a cluster at an address; throws where there is no link to it, since any other node would give another
- * answer. The client itself where it is no cluster, or the address is not known.
+ * Returns the client of the cluster node at `address`, or `client` itself if it is not a cluster or `address`
+ * is empty. Throws if the node is disconnected, because another node would give a different reply.
  */
 export function connectedNodeAt(client: IoredisClient, address: string): IoredisClient {
   if (client.nodes === undefined) return client
@@ -96,7 +104,7 @@ export function connectedNodeAt(client: IoredisClient, address: string): Ioredis
 }
 
 function connectedAddress({ options, stream }: IoredisClient): string {
-  // Behind Sentinels only the link itself tells where it leads to.
+  // With Sentinels, only the socket reveals the primary's address.
   const { remoteAddress, remotePort } = stream ?? {}
   if (options.path !== undefined && options.path !== null) return options.path
   if (!Array.isArray(options.sentinels))

@@ -5,7 +5,7 @@ import type { IoredisClient } from './client.js'
 import { duplicateTo, NO_RECONNECT_OPTIONS, connectDedicated } from './dedicated-connection.js'
 import { ioredisPrimaryLocator } from './topology.js'
 
-/** Makes connections with the settings of the user's client. */
+/** Returns the source from which a `WaitPool` opens connections with the settings of an ioredis client. */
 export function ioredisWaitSource(client: IoredisClient, now: () => number): WaitConnectionSource {
   return {
     ...ioredisPrimaryLocator(client),
@@ -13,7 +13,7 @@ export function ioredisWaitSource(client: IoredisClient, now: () => number): Wai
   }
 }
 
-/** A connection of our own to any server. */
+/** Starts opening a dedicated connection to the server at `address`, with the client's settings. */
 export function openIoredisConnection(
   client: IoredisClient,
   address: string,
@@ -56,7 +56,7 @@ class IoredisWaitConnection implements WaitConnection {
     return normalise(reply)
   }
 
-  /** The next connection looks the primary up again. */
+  /** Closes the connection, so that its replacement looks up the primary again. */
   onReadonly(): void {
     this.close()
   }

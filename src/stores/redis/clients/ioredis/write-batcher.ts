@@ -1,35 +1,37 @@
 import type { IoredisClient } from './client.js'
 
-/** With 64 callers at once, 8, 16 and 32 gave 0.92, 1.03 and 1.07 of the floor's rate, and all in one write 0.70. */
+/**
+ * The number of arguments after which the socket is flushed. With 64 concurrent callers, writes of 8, 16 and
+ * 32 commands reached 0.92, 1.03 and 1.07 times the baseline throughput, and a single write for all reached
+ * 0.70.
+ */
 const ARGS_PER_WRITE = 128
 
-/** A stream that keeps what is written until it is told to go on. */
+/** A stream that buffers writes between `cork()` and `uncork()`. */
 interface Corkable {
   cork(): void
   uncork(): void
 }
 
 /**
- * Lets the commands of one turn of the event loop go out together: a system call each would cost more
- * than all the rest. The first one goes at once and the others in pieces, so that the server is at work
- * while the next piece is made.
+ * Combines the commands of one tick into a few socket writes, because a system call per command would
+ * dominate the cost. The first command is written immediately and the rest in chunks, so that the server
+ * works while the next chunk is built.
  */
 export class WriteBatcher {
-  /** Commands of this turn. */
   #commandsThisTick = 0
-  /** Their words since the last write. */
   #unflushedArgs = 0
-  /** The client may have another stream by the time that this one is to go on. */
+  /** The stream that was corked. The client may have replaced its stream by the time this one is uncorked. */
   #corked: Corkable | undefined
 
-  /** A command is about to be sent. */
+  /** Call before sending a command. Corks the socket from the second command of a tick onwards. */
   beforeSend(client: IoredisClient): void {
     const before = this.#commandsThisTick++
     if (before === 0) process.nextTick(this.#flush)
     else if (before === 1) this.#cork(client.stream)
   }
 
-  /** A command of so many words was sent. */
+  /** Call after sending a command. Flushes the socket once enough arguments have accumulated. */
   afterSend(argCount: number): void {
     this.#unflushedArgs += argCount
     if (this.#corked === undefined || this.#unflushedArgs < ARGS_PER_WRITE) return

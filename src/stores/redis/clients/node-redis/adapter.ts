@@ -39,32 +39,35 @@ import { normalise } from '../replies.js'
 import { runCommand, runScript, type CommandConnection } from '../shared/run-script.js'
 
 /**
- * The events by which plain and Sentinel clients announce a new link. Cluster nodes are left out, since a dead one
- * retries for ever.
+ * The events with which single-server and Sentinel clients signal a new connection. Those of cluster nodes
+ * are omitted, because the client retries a dead node forever.
  */
 const RECONNECT_EVENTS = ['ready', 'topology-change']
 const END_EVENTS = ['end']
-/** The error events of cluster nodes, and those of a primary and its Sentinels, which version 5 does not pass on. */
+/**
+ * The error events of cluster nodes, and of a primary and its Sentinels, which version 5 does not re-emit as
+ * `error`.
+ */
 const NODE_ERROR_EVENTS = ['node-error', 'client-error']
 const NO_MAPPING = { typeMapping: undefined } as const
 const READY_POLL_MS = 50
 
-/** Sends one command; the first key decides the node. */
+/** Sends one command. In a cluster, `firstKey` selects the node. */
 type Send = (firstKey: string | undefined, args: readonly string[]) => Promise<unknown>
 
-/** The port over a client, cluster, Sentinel client or pool of node-redis 5 or 6. */
+/** The adapter for a node-redis 5 or 6 client, cluster, Sentinel client or pool. */
 export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
   readonly library = 'node-redis'
   readonly cluster: boolean
   readonly keyPrefix: string
   readonly now: () => number
   readonly #client: AnyNodeRedis
-  /** The one link that it is, if it is one plain client. */
+  /** The same client as `#client` if it has a single connection, and otherwise undefined. */
   readonly #singleClient: NodeRedisClient | undefined
   readonly #pooled: boolean
   readonly #send: Send
   readonly #readyWatcher: ReadyWatcher
-  /** Opened with the first script that has to be waited for. */
+  /** Created on the first call to `runAndWait`. */
   #waitPool: WaitPool | undefined
   readonly #errorTracker: LastErrorTracker
   readonly #reconnectLimiter: ReconnectLimiter
@@ -76,7 +79,7 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     this.#client = client
     this.now = now
     this.cluster = isCluster(client)
-    // Commands that are sent as they are get no prefix from the client.
+    // `sendCommand` does not apply the key prefix, so no separate connection is needed.
     this.keyPrefix = client._keyPrefix ?? client.options?.keyPrefix ?? ''
     this.#singleClient = isSingle(client) ? client : undefined
     this.#pooled = isPool(client)
@@ -87,7 +90,7 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     this.#send = senderOf(client)
     this.#reconnectLimiter = new ReconnectLimiter(now)
     this.#prober = proberOf(client, {
-      // Otherwise it sends CLIENT SETINFO. A pool does not expose the options of its clients.
+      // The full handshake includes CLIENT SETINFO. A pool does not expose the options of its clients.
       minimalHandshake: this.#pooled || client.options?.disableClientInfo === true,
       openConnection: () => nodeRedisWaitSource(client, now).open(''),
     })
@@ -110,7 +113,10 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     return this.#client.options?.database ?? 0
   }
 
-  /** No client of this library sends twice; with a plain one, a call that waited for a new link counts as doubtful. */
+  /**
+   * Constant except for single-connection clients, since commands are never resent. For those it counts
+   * reconnects, so that a call that spans one is not assumed to have been delivered at most once.
+   */
   get connectionGeneration(): number {
     const single = this.#singleClient
     return single === undefined ? 0 : reconnectCount(single, single.socketEpoch, 'reconnecting')
@@ -209,7 +215,7 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     this.#reconnectLimiter.markOwned()
   }
 
-  /** Reconnecting rejects all pending commands, so the application's client is left alone. */
+  /** Reconnects only a client that Holdfast created, because reconnecting rejects all pending commands. */
   onReadonly(): void {
     const client = this.#singleClient
     if (client?.isOpen !== true || !this.#reconnectLimiter.owned || !this.#reconnectLimiter.tryBegin()) return
@@ -228,7 +234,7 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     return new ShardedSubscriber({ ...nodeRedisPrimaryLocator(client), open }, events)
   }
 
-  /** Subscribers are closed by themselves. */
+  /** Does not close subscribers, which have their own `close()`. */
   close(): Promise<void> {
     this.#waitPool?.close()
     this.#client.off('node-error', this.#onNodeError)
@@ -254,12 +260,12 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
 
   #listen(changed: () => void): () => void {
     const client = this.#client
-    // Clusters say 'connect'. A client that gives reconnecting up says so by an error only; the monitor is not
-    // taken for an error handler: whether one is missing stays the user's matter.
+    // Clusters emit 'connect' instead of 'ready'. A client that stops reconnecting emits only an error. Use
+    // `errorMonitor` for that, because an `error` listener would hide that the user has none.
     const events = ['ready', 'connect', 'end']
     for (const event of events) client.on(event, changed)
     client.on(errorMonitor, changed)
-    // Some clusters of version 5 tell nothing of their state.
+    // Some version 5 cluster clients emit no state events, so poll as well.
     const stopPolling = this.cluster ? startInterval(READY_POLL_MS, changed) : undefined
     return () => {
       stopPolling?.()
@@ -276,19 +282,22 @@ function senderOf(client: AnyNodeRedis): Send {
   return (_firstKey, args) => unsentCommandsOf(client).send(args)
 }
 
-/** A cluster of version 5 does not say otherwise when it is ready. */
+/** Version 5 cluster clients have no `isReady`, so a loaded slot map is the only sign that they are ready. */
 function knowsSlots(client: AnyNodeRedis): boolean {
   return isCluster(client) && client.masters.length > 0
 }
 
-/** Both versions refuse maintenance notifications over RESP2. */
+/**
+ * Whether the client uses RESP3. Maintenance notifications imply it, because both versions reject them over
+ * RESP2.
+ */
 function speaksResp3(client: NodeRedisClient): boolean {
   const { RESP, maintNotifications = 'disabled' } = client.options ?? {}
   if (RESP !== undefined) return RESP === 3
   return maintNotifications !== 'disabled' || defaultsToResp3(client)
 }
 
-/** Calls again and again until it is stopped; that does not keep the process alive. Returns how to stop. */
+/** Calls `call` repeatedly without keeping the process alive. Returns a function that stops the timer. */
 function startInterval(intervalMs: number, call: () => void): () => void {
   let timer: Timer | undefined
   let stopped = false

@@ -1,6 +1,6 @@
 import { hasMethods } from '../../../../util/objects.js'
 
-/** The options of a node-redis client that matter here. */
+/** The node-redis options that Holdfast reads. */
 export interface NodeRedisOptions {
   readonly RESP?: number | undefined
   readonly keyPrefix?: string | undefined
@@ -10,35 +10,40 @@ export interface NodeRedisOptions {
   readonly maintNotifications?: string | undefined
 }
 
-/** How commands are sent: without the type mapping of the user's client, so that texts are strings and integers numbers. */
+/**
+ * Per-command options. They disable the user's type mapping, so that replies contain plain strings and
+ * numbers.
+ */
 export interface SendOptions {
   readonly typeMapping: undefined
-  /** 0: no time-out of the client's own. */
+  /** The client's command timeout in milliseconds. 0 disables it. */
   readonly timeout?: number
-  /** Takes commands back that are not written yet. */
+  /** Aborting removes the command from the client's queue if it has not been written yet. */
   readonly abortSignal?: AbortSignal
 }
 
 interface NodeRedisBase {
   readonly isOpen: boolean
-  /** Clusters of version 5 and pools have none. */
+  /** Undefined for pools and for version 5 clusters. */
   readonly isReady?: boolean | undefined
   readonly _keyPrefix?: string | undefined
-  /** Internal to the library, which names its clients so to whoever traces them. */
+  /** The client's identifier in tracing events. Internal to the library. */
   readonly identity?: { readonly id: string } | undefined
   readonly options?: NodeRedisOptions | undefined
   on(event: string | symbol, listener: (...args: never[]) => void): unknown
   off(event: string | symbol, listener: (...args: never[]) => void): unknown
 }
 
-/** What is used of a client of node-redis 5 or 6. */
+/** The members of a node-redis 5 or 6 single-server client that Holdfast uses. */
 export interface NodeRedisClient extends NodeRedisBase {
   readonly isPubSubActive: boolean
   readonly socketEpoch?: number | undefined
-  /** Internal to the library, which names its clients so to whoever traces them. */
+  /** The client's identifier in tracing events. Internal to the library. */
   readonly _clientId?: string | undefined
   sendCommand(args: readonly string[], options: SendOptions): Promise<unknown>
-  /** The same client, which sends each command with these options. A wrapper may have none. */
+  /**
+   * Returns a view of the client with these default options. An application's wrapper may lack this method.
+   */
   withCommandOptions?(options: SendOptions): Pick<NodeRedisClient, 'sendCommand'>
   subscribe(channel: string, listener: MessageListener): Promise<unknown>
   unsubscribe(channel: string, listener: MessageListener): Promise<unknown>
@@ -52,10 +57,10 @@ export interface NodeRedisClient extends NodeRedisBase {
   unref(): void
 }
 
-/** Called with the payload, then the channel. */
+/** A node-redis pub/sub listener. Note that the payload comes before the channel. */
 export type MessageListener = (payload: string, channel: string) => void
 
-/** What is used of a cluster client. */
+/** The members of a node-redis cluster client that Holdfast uses. */
 export interface NodeRedisCluster extends NodeRedisBase {
   readonly masters: readonly NodeRedisNode[]
   readonly slots: readonly ({ readonly master: NodeRedisNode } | undefined)[]
@@ -73,52 +78,55 @@ export interface NodeRedisCluster extends NodeRedisBase {
   ): Promise<unknown>
 }
 
-/** Where a cluster client was told to begin. */
+/** A seed node in a cluster client's configuration. */
 export interface RootNode {
   readonly url?: string | undefined
   readonly socket?: object | undefined
 }
 
-/** A node of a cluster. */
+/** A node in a cluster client's topology. */
 export interface NodeRedisNode {
   readonly address: string
-  /** Where it is connected. */
+  /** The node's client, if the cluster client has created one. */
   readonly client?:
     { readonly isReady?: boolean | undefined; readonly options?: object | undefined } | undefined
 }
 
-/** What is used of a Sentinel client. */
+/** The members of a node-redis Sentinel client that Holdfast uses. */
 export interface NodeRedisSentinel extends NodeRedisBase {
-  /** Hands over the client of the primary. Internal to the library. */
+  /** Runs `task` with the primary's client. Internal to the library. */
   _execute?<T>(readOnly: boolean, task: (client: NodeRedisClient) => Promise<T>): Promise<T>
   getMasterNode(): unknown
   sendCommand(readOnly: boolean, args: readonly string[], options: SendOptions): Promise<unknown>
-  /** Version 5 has none. */
+  /** Creates an unconnected copy of the client. Missing in version 5. */
   duplicate?(overrides: object): NodeRedisSentinel
   connect(): Promise<unknown>
-  /** Keeps a connection to the primary for one user. */
+  /** Reserves a connection to the primary for exclusive use. */
   acquire(): Promise<SentinelLease>
   destroy(): unknown
 }
 
-/** A connection to the primary that a Sentinel client has lent. */
+/** A connection to the primary that was reserved from a Sentinel client. */
 export type SentinelLease = Pick<NodeRedisSentinel, 'sendCommand'>
 
-/** What is used of a pool. */
+/** The members of a node-redis client pool that Holdfast uses. */
 export interface NodeRedisPool extends NodeRedisBase {
   execute<T>(task: (client: NodeRedisClient) => T): Promise<Awaited<T>>
   sendCommand(args: readonly string[], options: SendOptions): Promise<unknown>
 }
 
-/** Anything of node-redis that runs commands. */
+/** Any kind of node-redis client that Holdfast supports. */
 export type AnyNodeRedis = NodeRedisClient | NodeRedisCluster | NodeRedisSentinel | NodeRedisPool
 
-/** Whether something looks like a client, cluster, Sentinel client or pool of node-redis. */
+/** Whether an object has the shape of a node-redis client, cluster, Sentinel client or pool. */
 export function isNodeRedis(client: object): client is AnyNodeRedis {
   return hasNodeRedisShape(client) && hasMethods(client, ['destroy'])
 }
 
-/** Whether it is a client or cluster of node-redis 4. It answers in other forms, and has no `destroy` yet. */
+/**
+ * Whether an object is a node-redis 4 client or cluster. That version has other reply formats and no
+ * `destroy`.
+ */
 export function isNodeRedis4(client: object): boolean {
   return hasNodeRedisShape(client) && hasMethods(client, ['disconnect']) && !hasMethods(client, ['destroy'])
 }
@@ -131,27 +139,30 @@ function hasNodeRedisShape(client: object): boolean {
   )
 }
 
-/** Whether it is a cluster client. */
+/** Whether a node-redis client was created by `createCluster`. */
 export function isCluster(client: AnyNodeRedis): client is NodeRedisCluster {
   return hasMethods(client, ['nodeClient'])
 }
 
-/** Whether it is a Sentinel client. */
+/** Whether a node-redis client was created by `createSentinel`. */
 export function isSentinel(client: AnyNodeRedis): client is NodeRedisSentinel {
   return hasMethods(client, ['getMasterNode'])
 }
 
-/** Whether it is a pool. */
+/** Whether a node-redis client was created by `createClientPool`. */
 export function isPool(client: AnyNodeRedis): client is NodeRedisPool {
   return hasMethods(client, ['execute']) && !hasMethods(client, ['nodeClient'])
 }
 
-/** Whether it is one plain client. */
+/** Whether a node-redis client was created by `createClient`, and so has a single connection. */
 export function isSingle(client: AnyNodeRedis): client is NodeRedisClient {
   return !isCluster(client) && !isSentinel(client) && !isPool(client)
 }
 
-/** Whether a client is of version 6 or newer. No client reports its version, but version 5 lacks CLIENT UNBLOCK. */
+/**
+ * Whether a client is version 6 or later, which defaults to RESP3. Clients do not report their version, but
+ * version 5 lacks `clientUnblock`.
+ */
 export function defaultsToResp3(client: object): boolean {
   return hasMethods(client, ['clientUnblock'])
 }

@@ -12,7 +12,7 @@ interface ConnectableNodeRedis {
   destroy(): unknown
 }
 
-/** What is used of the package redis. */
+/** The exports of `redis` that Holdfast uses. */
 export interface NodeRedisModule {
   createClient(options: object): ConnectableNodeRedis & { ping(): Promise<unknown> }
   createSentinel(options: object): ConnectableNodeRedis & {
@@ -23,7 +23,7 @@ export interface NodeRedisModule {
   }
 }
 
-/** A client of node-redis for an address. */
+/** Starts connecting a node-redis client to an address. */
 export function openNodeRedis(
   library: NodeRedisModule,
   address: RedisAddress,
@@ -43,7 +43,10 @@ export function openNodeRedis(
   return { client: connectAndPing(), errors, close: () => destroyQuietly(client) }
 }
 
-/** Version 5 sends HELLO if `RESP` is set at all, and version 6 unless it is 2. */
+/**
+ * Returns the options that suppress HELLO and CLIENT SETINFO. Version 5 sends HELLO if `RESP` is set at all,
+ * and version 6 unless it is 2.
+ */
 function minimalHandshake(library: NodeRedisModule): object {
   const unconnected = library.createClient({})
   void destroyQuietly(unconnected)
@@ -59,7 +62,7 @@ function createClient(library: NodeRedisModule, address: RedisAddress, handshake
   const { hosts, database, family } = address
   const tls = tlsOptions(address.tls)
   const socket = { ...(tls && { ...tls, tls: true }), ...(family !== undefined && { family }) }
-  // node-redis writes into the object that it is given.
+  // node-redis mutates the options that it is given, so each client gets a copy.
   const options = (credentials: Credentials): object => ({
     ...handshake,
     ...definedCredentials(credentials),
@@ -104,7 +107,10 @@ function createClient(library: NodeRedisModule, address: RedisAddress, handshake
   }
 }
 
-/** node-redis 6 looks up the IPv6 address of a `url` in DNS, with its brackets, so such a server is given without one. */
+/**
+ * node-redis 6 treats a bracketed IPv6 address in `url` as a DNS name, so such a server is passed as socket
+ * options.
+ */
 function serverOptions(address: Extract<RedisAddress, { kind: 'server' }>, socket: object): object {
   const { url, hosts, database } = address
   const ipv6 = hosts.find(({ host }) => host.includes(':'))
@@ -123,7 +129,7 @@ function destroyQuietly(client: ConnectableNodeRedis): Promise<void> {
   try {
     client.destroy()
   } catch {
-    // It was closed before.
+    // The client was already closed.
   }
   return Promise.resolve()
 }

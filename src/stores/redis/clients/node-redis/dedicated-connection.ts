@@ -5,8 +5,9 @@ import type { NodeRedisClient, NodeRedisCluster, NodeRedisNode, NodeRedisSentine
 import { AdapterError } from '../adapter.js'
 
 /**
- * Settings that would not do for a connection of our own. With notices of maintenance the client would change its connection
- * without a word: nothing is subscribed on the new one, and WAIT counts replicas there that have confirmed nothing.
+ * Overrides for options that are unsuitable for a dedicated connection. Maintenance notifications make the
+ * client switch connections silently: the new one has no subscriptions, and WAIT on it would count replicas
+ * that have acknowledged nothing.
  */
 const OVERRIDES = {
   commandsQueueMaxLength: undefined,
@@ -16,12 +17,12 @@ const OVERRIDES = {
 }
 
 /**
- * A connection of our own with the user's settings, not connected yet, which does not keep the process alive and never
- * reconnects: to the primary, in a cluster to any, unless a server is asked for.
+ * Creates an unconnected client with the user's settings, which never reconnects and does not keep the
+ * process alive. It targets `address` if given, and otherwise the primary (in a cluster, a random primary).
  */
 export async function duplicateClient(source: AnyNodeRedis, address = ''): Promise<NodeRedisClient> {
   const original = await clientToDuplicate(source, address === '' ? undefined : address)
-  // A URL would win over the address.
+  // `url` would take precedence over the socket's host and port.
   const target = address === '' ? {} : { url: undefined }
   const client = original.duplicate({
     ...OVERRIDES,
@@ -32,7 +33,10 @@ export async function duplicateClient(source: AnyNodeRedis, address = ''): Promi
   return client
 }
 
-/** The client whose settings a connection of our own follows. In a cluster any primary, unless one is asked for. */
+/**
+ * Returns the single-server client to copy settings from. In a cluster, that of the node at `address` or of a
+ * random primary.
+ */
 async function clientToDuplicate(
   source: AnyNodeRedis,
   address: string | undefined,
@@ -49,11 +53,11 @@ function nodeOf({ masters, nodeByAddress }: NodeRedisCluster, address: string | 
   return node
 }
 
-/** Asks the Sentinels anew, where the connection to the primary is gone. */
+/** Returns the primary's client. The library queries the Sentinels again if that connection was lost. */
 async function sentinelPrimaryClient(sentinel: NodeRedisSentinel): Promise<NodeRedisClient> {
   if (sentinel._execute === undefined)
     throw new AdapterError(SENTINEL_HINT, { kind: 'refused', outcome: 'not-applied' })
-  // Wrapped: what a task resolves with must not be taken for a promise.
+  // Wrap the client in an object, so that it cannot be mistaken for a thenable.
   const { client } = await sentinel._execute(false, (primary) => Promise.resolve({ client: primary }))
   return client
 }
@@ -61,12 +65,16 @@ async function sentinelPrimaryClient(sentinel: NodeRedisSentinel): Promise<NodeR
 const SENTINEL_HINT =
   'This Sentinel client of node-redis has no connection to copy; give Holdfast a client for messages'
 
-/** How a connection of our own gets where the original is, or to a server that the client has no link to. It never reconnects by itself. */
+/**
+ * Returns socket options that disable reconnecting and, if `original` is not already the right node, point to
+ * `address`.
+ */
 function socketOptionsFor(source: AnyNodeRedis, original: NodeRedisClient, address: string): object {
   const socket = { ...original.options?.socket, reconnectStrategy: false }
   if (address === '' || (isCluster(source) && source.nodeByAddress.has(address))) return socket
   const target = hostAndPort(address)
-  // Another node's name for SNI would also be the name that the certificate is checked against.
+  // Replace an SNI name that was derived from the original's host: the certificate is checked against that
+  // name.
   const hasDerivedServerName =
     isCluster(source) &&
     'servername' in socket &&

@@ -2,17 +2,20 @@ import { hasMethods } from '../../../../util/objects.js'
 import { isCluster, isNodeRedis, isPool, isSentinel, type AnyNodeRedis } from './client.js'
 
 /**
- * Whether a client of node-redis has several databases and chooses by itself which one it sends to. A lock that is held in
- * one of them is free in the next, and the client's own events come too late to prevent two holders.
+ * Whether a client comes from `createMultiDb…` and so fails over between independent databases. Such clients
+ * are unsafe: a lock held in one database is free in the next, and the failover events come too late to
+ * prevent two holders.
  */
 export function isMultiDbClient(client: object): boolean {
   const manager: unknown = Reflect.get(client, '_mgr')
   if (typeof manager === 'object' && manager !== null && 'activeDatabase' in manager) return true
-  // Internal to the library. Where it is not there, the client is asked, if it may be one.
+  // `_mgr` is internal and may be missing, so fall back to the client's shape and documented behaviour.
   return hasMultiDbShape(client) && hasController(client)
 }
 
-/** Whether it has the methods that reach all databases by its class, and those that reach one of them on itself. */
+/**
+ * A multi-database client has `connect` on its prototype, but forwards `sendCommand` through an own property.
+ */
 function hasMultiDbShape(client: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(client)
   return (
@@ -23,22 +26,24 @@ function hasMultiDbShape(client: object): boolean {
   )
 }
 
-/** What such a client documents of its `duplicate()`: it makes the pair that `createMultiDbClient` does. */
+/**
+ * Whether `duplicate()` returns a `{ client, controller }` pair, as documented for multi-database clients.
+ */
 function hasController(client: object): boolean {
   if (!hasMethods(client, ['duplicate'])) return false
   try {
-    // Nothing is connected yet.
+    // The duplicate is not connected, so it needs no cleanup.
     const pair = (client as { duplicate(): object }).duplicate()
     return 'controller' in pair
   } catch {
-    // By the library's documentation: it has a failure detector that cannot be shared.
+    // As documented, a multi-database client throws here if its failure detector cannot be shared.
     return true
   }
 }
 
 /**
- * What a client with several databases is, and what to give instead; also of the pair with its controller, as the library
- * returns it. Undefined for anything else.
+ * Describes a multi-database client, or its `{ client, controller }` pair, and the alternative, for an error
+ * message. Returns undefined for any other value.
  */
 export function describeMultiDbClient(value: object): string | undefined {
   const client: unknown = 'controller' in value ? Reflect.get(value, 'client') : value
@@ -48,7 +53,7 @@ export function describeMultiDbClient(value: object): string | undefined {
   return `a client of createMultiDb${suffix}, which may switch to a database where the locks that you hold are free: give one of create${suffix}`
 }
 
-/** Names the form of a client after the function that creates it. */
+/** Returns the end of the name of the factory function that creates this kind of client. */
 function factorySuffix(client: AnyNodeRedis): string {
   if (isCluster(client)) return 'Cluster'
   if (isSentinel(client)) return 'Sentinel'

@@ -5,8 +5,8 @@ import type { NodeRedisSentinel, SendOptions } from './client.js'
 const NO_MAPPING = { typeMapping: undefined } as const
 
 /**
- * Sends a command to the primary behind Sentinels, once. By itself the client sends again what was under way when a link
- * dropped, though it may have been executed.
+ * Sends a command through a Sentinel client at most once. By default the client resends commands that were in
+ * flight when the connection dropped, even though they may have been executed.
  */
 export function sendOnce(sentinel: NodeRedisSentinel, args: readonly string[]): Promise<unknown> {
   if (sentinel._execute === undefined) return sendOnceWithSignal(sentinel, args)
@@ -16,14 +16,17 @@ export function sendOnce(sentinel: NodeRedisSentinel, args: readonly string[]): 
     try {
       return await primary.sendCommand(args, NO_MAPPING)
     } catch (error) {
-      // A replica executes nothing.
+      // A retry after READONLY is safe, because the replica did not execute the command.
       if (replyCode(error) !== 'READONLY') failure = asError(error)
       throw error
     }
   })
 }
 
-/** Sends a command at most once where the client does not hand its connection over: here a replica's answer counts as an unknown outcome, too. */
+/**
+ * The fallback for Sentinel clients without `_execute`. It cannot see why an attempt failed, so even READONLY
+ * is reported as an unknown outcome.
+ */
 async function sendOnceWithSignal(
   sentinel: Pick<NodeRedisSentinel, 'sendCommand'>,
   args: readonly string[],
@@ -32,18 +35,19 @@ async function sendOnceWithSignal(
   try {
     return await sentinel.sendCommand(false, args, attempt.options)
   } catch (error) {
-    // The library's own words would say that nothing was sent.
+    // The library's abort error would wrongly imply that nothing was sent.
     throw attempt.retryPrevented ? new Error('The link to the primary was lost before the answer') : error
   }
 }
 
 /**
- * Options that let a command out once, where the client would try again by itself: before each attempt it asks the signal
- * whether the command is still wanted, and it listens to the signal of one that it has taken.
+ * Command options that stop node-redis from retrying. They contain a forged `AbortSignal`: the client reads
+ * `aborted` before each attempt and calls `addEventListener` when it queues the command, so the signal
+ * reports `aborted` from then on.
  */
 export class SingleAttempt {
   readonly options: SendOptions
-  /** The client would have sent it again. */
+  /** Whether the client tried to send the command a second time. */
   retryPrevented = false
   #queued = false
 

@@ -8,8 +8,9 @@ const CANNOT_DUPLICATE =
   'this Sentinel client of node-redis cannot be copied: set `replication: { acks: 0 }`, or give a client of version 6'
 
 /**
- * A connection for WAIT of a Sentinel client that hands over no connection to copy: a second client like it, of which one
- * connection is kept. That client keeps the process alive until it is closed.
+ * A WAIT connection for Sentinel clients that do not expose the primary's client. It duplicates the whole
+ * Sentinel client and reserves one connection from the copy, which keeps the process alive until it is
+ * closed.
  */
 export class SentinelWaitConnection implements WaitConnection {
   readonly cluster = false
@@ -18,7 +19,7 @@ export class SentinelWaitConnection implements WaitConnection {
   readonly ready: Promise<unknown>
   readonly #client: NodeRedisSentinel
   #lease: SentinelLease | undefined
-  /** What the server calls the connection. */
+  /** The connection's CLIENT ID, used to detect a reconnect. */
   #clientId: unknown
   #closed = false
 
@@ -43,7 +44,10 @@ export class SentinelWaitConnection implements WaitConnection {
     return this.#send(['EVAL', script.source, String(keys.length), ...keys, ...args])
   }
 
-  /** The client may open another connection at any time, on which WAIT counts replicas that have confirmed nothing. */
+  /**
+   * Sends a command and verifies that the connection has not changed. On a new connection, WAIT would count
+   * replicas that have acknowledged nothing.
+   */
   async command(args: readonly string[]): Promise<unknown> {
     const [reply, id] = await Promise.all([this.#send(args), this.#send(['CLIENT', 'ID'])])
     if (id !== this.#clientId) throw new Error('The client has changed its connection')
@@ -54,7 +58,7 @@ export class SentinelWaitConnection implements WaitConnection {
     return normalise(reply)
   }
 
-  /** The next connection looks the primary up again. */
+  /** Closes the connection, so that its replacement looks up the primary again. */
   onReadonly(): void {
     this.close()
   }

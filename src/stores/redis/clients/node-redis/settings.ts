@@ -1,7 +1,7 @@
 import { isCluster, isPool, isSentinel, type AnyNodeRedis } from './client.js'
 import type { ClientSetting } from '../adapter.js'
 
-/** The settings that matter to work under locks; those of a cluster's nodes stand apart. */
+/** The node-redis options that are checked here. A cluster has those of its nodes in `defaults`. */
 interface NodeRedisSettings {
   readonly disableOfflineQueue?: unknown
   readonly commandOptions?: { readonly timeout?: unknown } | undefined
@@ -9,7 +9,10 @@ interface NodeRedisSettings {
   readonly defaults?: NodeRedisSettings | undefined
 }
 
-/** Settings of a client or cluster of node-redis that hurt work under locks; a pool or a Sentinel client does not tell any. */
+/**
+ * Returns the settings of a node-redis client that are risky for work done under a lock. Pools and Sentinel
+ * clients do not expose theirs, which is reported instead.
+ */
 export function harmfulNodeRedisSettings(client: AnyNodeRedis, keyPrefix: string): readonly ClientSetting[] {
   const found: ClientSetting[] = []
   const prefixed = { problem: 'key-prefix', setting: `keyPrefix: ${keyPrefix}` } as const

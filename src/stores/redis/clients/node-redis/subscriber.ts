@@ -13,17 +13,21 @@ import { redisSubscriber, withHangUpDetection } from '../shared/subscriber.js'
 
 const NO_MAPPING = { typeMapping: undefined } as const
 
-/** A subscriber over connections of our own (in a cluster to any node, or to one), with the settings of the user's client. */
+/**
+ * Creates a subscriber on dedicated connections with the settings of the user's client. In a cluster it
+ * connects to `address`, or to any primary.
+ */
 export function nodeRedisSubscriber(
   client: AnyNodeRedis,
   events: SubscriberEvents,
   address?: string,
 ): SubscriberPort {
-  const open: OpenSubscriberConnection = (handlers) => new NodeRedisDedicatedSubscriber(client, handlers, address)
+  const open: OpenSubscriberConnection = (handlers) =>
+    new NodeRedisDedicatedSubscriber(client, handlers, address)
   return redisSubscriber(isCluster(client) ? open : withHangUpDetection(client, open), events)
 }
 
-/** A subscriber over a client that the user keeps for messages. It is not closed. */
+/** Creates a subscriber on a client that the user has set aside for pub/sub. It never closes the client. */
 export function nodeRedisSubscriberFrom(client: NodeRedisClient, events: SubscriberEvents): SubscriberPort {
   const relay = new MessageRelay()
   return redisSubscriber((handlers) => new NodeRedisUserSubscriber(client, relay, handlers), events)
@@ -49,7 +53,7 @@ class NodeRedisDedicatedSubscriber implements SubscriberConnection {
   }
 
   async unsubscribe(channel: string, kind: ChannelKind): Promise<void> {
-    // With the listener: without it, a subscription that is asked for meanwhile would be lost.
+    // Pass the listener: otherwise a concurrent subscription to the same channel would be lost.
     if (this.#client?.isReady === true)
       await unsubscribe(this.#client, this.#listeners.registrationFor(channel, kind))
   }
@@ -61,10 +65,10 @@ class NodeRedisDedicatedSubscriber implements SubscriberConnection {
   close(): void {
     this.#closed = true
     try {
-      // Also after a failure: the library keeps a list of its clients.
+      // Destroy the client even after a failure, because the library keeps a registry of its clients.
       this.#client?.destroy()
     } catch {
-      // Version 5 throws when it is closed already.
+      // Version 5 throws if the client is already closed.
     }
   }
 
@@ -83,14 +87,17 @@ class NodeRedisDedicatedSubscriber implements SubscriberConnection {
   }
 }
 
-/** A channel or pattern with the listener that the client knows for it. */
+/** A channel or pattern, and the listener that is registered for it on the client. */
 interface ListenerRegistration {
   readonly name: string
   readonly kind: ChannelKind
   readonly listener: MessageListener
 }
 
-/** One listener for all channels and one for each pattern, since the client does not tell patterns. */
+/**
+ * Provides one listener for all channels and one per pattern, because node-redis does not pass the pattern to
+ * listeners.
+ */
 class MessageListeners {
   readonly #target: () => SubscriberConnectionHandlers | undefined
   readonly #byPattern = new Map<string, MessageListener>()
@@ -118,14 +125,20 @@ class MessageListeners {
   }
 }
 
-/** The listeners that the user's client knows. They are the same for all links, as the client keeps its listeners. */
+/**
+ * Forwards messages from a user-supplied client to the current connection's handlers. The client keeps its
+ * listeners across reconnects, so all connections share one relay.
+ */
 class MessageRelay {
   target: SubscriberConnectionHandlers | undefined
   readonly listeners: MessageListeners = new MessageListeners(() => this.target)
   readonly registrations = new Map<string, ListenerRegistration>()
 }
 
-/** The user's own subscriber, which reconnects by itself: a link lasts from one connection loss to the next. */
+/**
+ * Represents one connection of a user-supplied subscriber client. The client reconnects automatically, and a
+ * new instance is created after each disconnect.
+ */
 class NodeRedisUserSubscriber implements SubscriberConnection {
   readonly ready: Promise<unknown>
   readonly #client: NodeRedisClient
@@ -221,14 +234,15 @@ function whenSettled(client: NodeRedisClient): Promise<void> {
 const HANDOFF_CHANNEL = 'node-redis:connection:handoff'
 
 /**
- * Calls back when a client of node-redis has gone over to another connection, since its server moves: it subscribes nothing there,
- * and emits no event. Told by version 6, and by 5 from 5.12 on. Returns how to stop.
+ * Calls `listener` when the client switches connections for server maintenance. node-redis then neither
+ * resubscribes nor emits an event, but since 5.12 it publishes on a diagnostics channel. Returns a function
+ * that removes the listener.
  */
 function onHandoff(client: NodeRedisClient, listener: () => void): () => void {
   const { _clientId: ownId } = client
   const onPublished = (message: unknown): void => {
     const { clientId } = message as { readonly clientId?: unknown }
-    // A client that does not tell its name may be meant: subscribing once more does no harm.
+    // If the client has no ID, assume that the handoff concerns it: an extra resubscription is harmless.
     if (ownId === undefined || clientId === ownId) listener()
   }
   diagnostics.subscribe(HANDOFF_CHANNEL, onPublished)

@@ -13,7 +13,7 @@ const MAX_CANDIDATE_KEYS = 1_000
 const lastRefreshAtMs = new WeakMap<NodeRedisCluster, number>()
 const ignore = (): void => undefined
 
-/** Where keys and channels are, as the client knows. */
+/** Creates a {@link PrimaryLocator} based on the client's slot map. */
 export function nodeRedisPrimaryLocator(client: AnyNodeRedis): PrimaryLocator {
   return {
     addressOf: (key) => addressOf(client, key),
@@ -23,12 +23,18 @@ export function nodeRedisPrimaryLocator(client: AnyNodeRedis): PrimaryLocator {
   }
 }
 
-/** The address of the primary that has a key, in a cluster; empty anywhere else. */
+/**
+ * Returns the address of the cluster primary that serves `key`, or `''` if it is unknown or there is no
+ * cluster.
+ */
 export function addressOf(client: AnyNodeRedis, key: string): string {
   return isCluster(client) ? (client.slots[slotOf(key)]?.master.address ?? '') : ''
 }
 
-/** The addresses of a cluster's primaries; anywhere else where the client is connected to. Empty: it does not tell. */
+/**
+ * Returns the addresses of a cluster's primaries, or the server address of another client. An unknown address
+ * is `''`.
+ */
 export function primariesOf(client: AnyNodeRedis): readonly string[] {
   if (isPool(client)) return ['']
   if (isSentinel(client)) return [formatNode(client.getMasterNode())]
@@ -37,7 +43,7 @@ export function primariesOf(client: AnyNodeRedis): readonly string[] {
   return primaries.length === 0 ? [''] : primaries
 }
 
-/** Where a client connects to first, for messages. Empty: it does not tell. */
+/** Returns the client's configured addresses for error messages, or `''` if it does not expose them. */
 export function seedAddressOf(client: AnyNodeRedis): string {
   if (!isCluster(client) && !isPool(client) && !isSentinel(client))
     return formatNode(client.options?.socket ?? {})
@@ -45,14 +51,14 @@ export function seedAddressOf(client: AnyNodeRedis): string {
     return (client._options?.rootNodes ?? [])
       .map(({ url, socket = {} }) => (url === undefined ? formatNode(socket) : withoutSecrets(url)))
       .join(', ')
-  // Only what the library calls them by tells that: `host:port/database-…`.
+  // Pools and Sentinel clients reveal their address only in their tracing ID: `host:port/database-…`.
   const [address = ''] = /^[^/]+:\d+/.exec(client.identity?.id ?? '') ?? []
   return isSentinel(client) && address !== '' ? `Sentinels ${address}` : address
 }
 
 /**
- * Sends a command to one primary of a cluster, if there is a link to it. By itself version 6 sends some commands, INFO
- * among them, to nodes of its own choice, whatever key is given.
+ * Sends a command to the cluster primary at `address`, and rejects if it is not connected. Routing by key is
+ * not enough: version 6 sends some commands, including INFO, to nodes of its own choice.
  */
 export async function sendTo(
   cluster: NodeRedisCluster,
@@ -73,8 +79,8 @@ function formatNode(node: unknown): string {
 }
 
 /**
- * Makes a cluster client ask again which node has which slots, by way of a node that answers. Version 5 never does so by
- * itself while a primary is dead (its commands wait for that one), version 6 after five seconds.
+ * Makes a cluster client reload its slot map from a connected node. While a primary is dead, version 5 never
+ * does so (its commands wait for that primary), and version 6 only after five seconds.
  */
 export function refreshTopology(cluster: NodeRedisCluster): void {
   const nowMs = systemClock.now()
@@ -86,7 +92,7 @@ export function refreshTopology(cluster: NodeRedisCluster): void {
   refreshing.catch(ignore)
 }
 
-/** A node that is asked for a key of another one answers MOVED, and then the client asks by itself. */
+/** Sends a node a key that belongs to another node. The MOVED reply makes the client reload its slot map. */
 async function provokeMoved(cluster: NodeRedisCluster, alive: NodeRedisNode): Promise<void> {
   const keyOnNode = findKey(cluster, (master) => master === alive)
   const keyElsewhere = findKey(cluster, (master) => master !== alive)

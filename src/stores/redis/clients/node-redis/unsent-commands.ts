@@ -1,18 +1,20 @@
 import { isProxy } from 'node:util/types'
 import type { NodeRedisClient, SendOptions } from './client.js'
 
-/** The options that each command takes along, and the same client with them as its own; undefined: it cannot have any. */
+/** The options for each command, and a view of the client with the same defaults, if one can be created. */
 interface SendContext {
   readonly options: SendOptions
   readonly prepared: Pick<NodeRedisClient, 'sendCommand'> | undefined
 }
 
 /**
- * Takes back what was handed to the client but not written when the link dropped; by itself the client would
- * send it after the reconnection, however late. One signal serves all commands of a link, where the client's own
- * time-out would make one for each, which costs about as much as the command. It keeps its listeners by itself, since
- * others look through all of them for each new one, and calls the last one first: version 5 writes nothing any more
- * after it has taken several commands out of its queue from the front.
+ * Withdraws commands that were queued but not yet written when the connection dropped. Otherwise node-redis
+ * would send them after reconnecting, however late.
+ *
+ * All commands of a connection share one abort signal, because the client's own timeout creates a signal per
+ * command, which costs about as much as the command. The signal is forged to keep its listeners in a Set,
+ * because `EventTarget` scans all listeners on each addition. They are called newest first, because version 5
+ * stops writing after several commands are removed from the front of its queue.
  */
 class UnsentCommands {
   readonly #client: NodeRedisClient
@@ -34,8 +36,10 @@ class UnsentCommands {
   }
 
   /**
-   * Version 5 heeds only the options of the command. Version 6 lays these over those of the client, which is much quicker
-   * where it has the same ones. But what a program has put around its client is to see our commands, too.
+   * Sends a command that is withdrawn on a disconnect. Version 5 reads only the per-command options. Version
+   * 6 merges them with the client's defaults, which is much faster if they are the same, hence the `prepared`
+   * view. The view is skipped if the application has wrapped `sendCommand`, so that the wrapper sees
+   * Holdfast's commands too.
    */
   send(args: readonly string[]): Promise<unknown> {
     const { options, prepared } = this.#context
@@ -61,7 +65,10 @@ class UnsentCommands {
 
 const instancesByClient = new WeakMap<NodeRedisClient, UnsentCommands>()
 
-/** One for each client, however many ports there are over it: its listener stays. */
+/**
+ * Returns the client's {@link UnsentCommands}. All adapters on a client share it, because its listener is
+ * never removed.
+ */
 export function unsentCommandsOf(client: NodeRedisClient): UnsentCommands {
   let unsent = instancesByClient.get(client)
   if (unsent === undefined) {

@@ -8,7 +8,7 @@ import { nodeRedisPrimaryLocator } from './topology.js'
 
 const NO_MAPPING_OR_TIMEOUT = { typeMapping: undefined, timeout: 0 } as const
 
-/** Makes connections with the settings of the user's client. */
+/** Returns the source from which a `WaitPool` opens connections with the settings of a node-redis client. */
 export function nodeRedisWaitSource(client: AnyNodeRedis, now: () => number): WaitConnectionSource {
   const open = (address: string): WaitConnection =>
     isSentinel(client) && client._execute === undefined
@@ -17,7 +17,7 @@ export function nodeRedisWaitSource(client: AnyNodeRedis, now: () => number): Wa
   return { ...nodeRedisPrimaryLocator(client), open }
 }
 
-/** A connection of our own to any server. */
+/** Starts opening a dedicated connection to the server at `address`, with the client's settings. */
 export function openNodeRedisConnection(
   client: AnyNodeRedis,
   address: string,
@@ -61,7 +61,7 @@ class NodeRedisWaitConnection implements WaitConnection {
     return normalise(reply)
   }
 
-  /** The next connection looks the primary up again. */
+  /** Closes the connection, so that its replacement looks up the primary again. */
   onReadonly(): void {
     this.close()
   }
@@ -71,7 +71,7 @@ class NodeRedisWaitConnection implements WaitConnection {
     try {
       this.#client?.destroy()
     } catch {
-      // Version 5 throws when it is closed already.
+      // Version 5 throws if the client is already closed.
     }
   }
 

@@ -29,7 +29,7 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/cluster support disabled/, 'connect to it as to a single server'],
 ]
 
-/** Appends advice to the reason for a connection failure, if there is any. */
+/** Appends matching advice, if any, to the message of a connection error. */
 export function withAdvice(reason: string): string {
   const [, advice] = ADVICE.find(([pattern]) => pattern.test(reason)) ?? []
   return advice === undefined || reason.includes(advice) ? reason : `${reason} (${advice})`

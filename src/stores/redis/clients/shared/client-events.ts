@@ -1,21 +1,20 @@
-/** The part of a client that is needed here. */
 interface ClientEmitter {
   on(event: string, listener: () => void): unknown
   off(event: string, listener: () => void): unknown
 }
 
-/** The listeners for one client, and how to stop listening to it. */
+/** The listeners for one list of events on one client, and a function that detaches them from the client. */
 interface ListenerGroup {
   readonly listeners: Set<{ readonly listener: () => void }>
   readonly detach: () => void
 }
 
-/** By client, and by the events that they want to hear of. */
+/** The listener groups of each client, keyed by the identity of the event list. */
 const groupsByClient = new WeakMap<ClientEmitter, Map<readonly string[], ListenerGroup>>()
 
 /**
- * Calls back whenever a client says by one of these events that its links have changed. However many want to know, the
- * client gets one listener for each event; `events` is the same list each time. Returns how to stop.
+ * Calls `listener` whenever the client emits one of `events`. Callers that pass the same array instance share
+ * one listener per event on the client. Returns a function that removes the listener.
  */
 export function onClientEvents(
   client: ClientEmitter,

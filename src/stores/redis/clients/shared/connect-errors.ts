@@ -2,18 +2,21 @@ import type { RedisAddress } from '../../../address/redis.js'
 import { isError } from '../../../../util/errors.js'
 import { nodeErrorOf, toAdapterError } from '../errors.js'
 
-/** A library does not know what an address asks for; another one may. */
+/**
+ * Thrown when a client library lacks a feature that the address needs. The next installed library is then
+ * tried.
+ */
 export class UnsupportedAddressError extends TypeError {}
 
 /**
- * `full`: the library's default, with HELLO, CLIENT SETINFO or INFO. `minimal`: only AUTH and SELECT, over RESP2.
- * Both use the same credentials and TLS settings.
+ * The commands that a client sends on connecting. `full` is the library's default, with HELLO, CLIENT SETINFO
+ * or INFO. `minimal` is only AUTH and SELECT, over RESP2. Both use the same credentials and TLS settings.
  */
 export type Handshake = 'full' | 'minimal'
 
-/** What goes wrong while a client connects. */
+/** The errors that a client emits while it connects. */
 export interface ConnectErrors {
-  /** Gives the last error, which says more than the library's final error or our time-out. */
+  /** Returns the last emitted error, which is more specific than the library's final error or a timeout. */
   readonly last: () => unknown
   /** Rejects when a server refuses the login or the handshake, which the client may retry forever. Never resolves. */
   readonly refused: Promise<never>
@@ -27,7 +30,7 @@ const REFUSAL = /\b(WRONGPASS|NOAUTH|NOPERM|No such master|refused to switch dat
 const NO_HANDSHAKE_COMMAND = /\bNOPROTO\b|(unknown|unsupported) command\W+(hello|info)\b/i
 const HUNG_UP = /Connection is closed|Socket closed unexpectedly|ECONNRESET|EPIPE/
 
-/** Whether a server has refused what is asked of it, or whoever asks: trying again is of no use. */
+/** Whether the server rejected the login or a command permanently, so that retrying is pointless. */
 export function isRefusal(error: unknown): boolean {
   return (
     REFUSAL.test(String(error)) ||
@@ -35,12 +38,16 @@ export function isRefusal(error: unknown): boolean {
   )
 }
 
-/** Listens to a client of ours from now on. Later trouble shows in the calls, and must not end the process. */
+/**
+ * Collects the `error` events of a client that Holdfast created. The listener is never removed: later errors
+ * surface through failed calls, and an unhandled `error` event would crash the process.
+ */
 export function watchConnectErrors(
   client: { on(event: 'error', listener: (error: unknown) => void): unknown },
   { kind }: RedisAddress,
 ): ConnectErrors {
-  // twemproxy hangs up on commands that it lacks. Among several servers, a hang-up is the fault of just one.
+  // twemproxy closes the connection on unsupported commands. With a cluster or Sentinels, a closed connection
+  // more likely means that one node has failed.
   const mayBeProxy = kind === 'server' || kind === 'socket'
   const blamesHandshake = (error: unknown): boolean =>
     NO_HANDSHAKE_COMMAND.test(String(error)) || (mayBeProxy && HUNG_UP.test(String(error)))
@@ -55,7 +62,7 @@ export function watchConnectErrors(
   return { last: () => last, refused, blamesHandshake }
 }
 
-/** Gives the last node's error where an ioredis cluster could use none of its nodes. */
+/** Unwraps the last node's error from the error that ioredis emits when it can use no cluster node. */
 function causeOf(error: unknown): unknown {
   const nodeError = nodeErrorOf(error)
   return isError(nodeError) ? nodeError : error

@@ -1,14 +1,13 @@
-/** The part of a client that is needed here. */
 interface DisconnectEmitter {
   on(event: string | symbol, listener: () => void): unknown
 }
 
-/** By client, how many losses of its link its events have counter of. */
+/** The number of disconnects seen for each client that has no counter of its own. */
 const disconnectCounters = new WeakMap<DisconnectEmitter, { count: number }>()
 
 /**
- * A number that is another one when a client's link was re-established. `own`: the client's own counter. Some versions show
- * none: then the losses that the event `lost` tells of are counted, from the first question on.
+ * Returns a number that changes whenever a client reconnects. This is `clientCounter` if the library has one,
+ * and otherwise the number of `disconnectEvent` events since the first call.
  */
 export function reconnectCount(
   client: DisconnectEmitter,
@@ -29,20 +28,23 @@ export function reconnectCount(
 }
 
 /**
- * One number for all links of a cluster, which is another one as soon as any of them was re-established or replaced.
- * A client that sends again does so only after that.
+ * A counter over all connections of a cluster client, which changes when any of them reconnects or is
+ * replaced. Clients resend commands only after such a change, so an unchanged value rules out a resend.
  */
 export class ConnectionGeneration<Connection extends object> {
   readonly #reconnectCountOf: (connection: Connection) => number
   #lastCounts: ReadonlyMap<Connection, number> = new Map()
   #generation = 0
 
-  /** `countOf`: a number that is another one when this link was re-established. */
+  /** `reconnectCountOf` must return a number that changes whenever the given connection reconnects. */
   constructor(reconnectCountOf: (connection: Connection) => number) {
     this.#reconnectCountOf = reconnectCountOf
   }
 
-  /** Looks at the links that there are now. */
+  /**
+   * Returns the current generation, incrementing it first if the connections have changed since the last
+   * call.
+   */
   current(connections: readonly Connection[]): number {
     const lastCounts = this.#lastCounts
     const unchanged =

@@ -3,24 +3,23 @@ import { systemClock } from '../../../../util/clock.js'
 import { isLoginRefusal, connectionErrorOf } from '../errors.js'
 import { withAdvice } from './advice.js'
 
-/** The part of a client that is needed here. */
 interface ErrorEmitter {
   on(event: string | symbol, listener: (error: unknown) => void): unknown
 }
 
-/** Clients try to connect every few seconds: what is older may be over. */
+/** Clients retry every few seconds, so an error older than this has probably been resolved. */
 const MAX_AGE_MS = 15_000
-/** What follows upon the reason, and does not tell it. */
+/** Matches follow-up errors that give no cause, and so must not replace the error that preceded them. */
 const UNINFORMATIVE = /Connection is closed\.$|^None of the sentinels are available$/
 
-/** What went wrong last between a client and its servers. */
+/** Remembers a client's most recent connection error, so that error messages can include it. */
 export class LastErrorTracker {
   #error: Error | undefined
   #recordedAtMs = -Infinity
   #wasReady = false
   readonly #loginListeners = new Set<(error: Error) => void>()
 
-  /** With what to do about it, and the client's own error as the cause. Undefined: nothing, or long ago. */
+  /** The most recent error, with advice appended, or undefined if there was none recently. */
   get error(): Error | undefined {
     return systemClock.now() - this.#recordedAtMs < MAX_AGE_MS ? this.#error : undefined
   }
@@ -40,7 +39,9 @@ export class LastErrorTracker {
     this.#wasReady = true
   }
 
-  /** Implements `ClientPort.onLoginRefused`. An earlier refusal counts only while the client `isWaiting`. */
+  /**
+   * Implements `ClientAdapter.onLoginRefused`. An earlier refusal is reported only if the client `isWaiting`.
+   */
   onLoginRefused(listener: (error: Error) => void, isWaiting: boolean): () => void {
     this.#loginListeners.add(listener)
     if (isWaiting) this.#reportLogin(listener)
@@ -56,8 +57,9 @@ export class LastErrorTracker {
 const trackers = new WeakMap<ErrorEmitter, LastErrorTracker>()
 
 /**
- * The last trouble of a client, by its errors and by the events that tell of those of its nodes. However many ask, it
- * gets one listener each, which stays; the monitor is not taken for an error handler, on which the client's behaviour depends.
+ * Returns the client's shared error tracker. The first call adds permanent listeners for the client's errors
+ * and for `nodeErrorEvents`. It uses `errorMonitor`, because an `error` listener would change how the client
+ * handles errors.
  */
 export function errorTrackerOf(client: ErrorEmitter, nodeErrorEvents: readonly string[]): LastErrorTracker {
   let tracker = trackers.get(client)

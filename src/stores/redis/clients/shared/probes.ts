@@ -2,20 +2,26 @@ import { withTimeout } from '../../../../util/timeouts.js'
 import { replyCode } from '../errors.js'
 import { AdapterError, type RawReply, type ServerConnection } from '../adapter.js'
 
-/** How long each step of a trial may take. */
+/** The timeout for connecting, and again for the reply, when a command is tried on a separate connection. */
 const TRIAL_STEP_TIMEOUT_MS = 3_000
-/** A separate connection inherits the client's timeouts, which may be shorter than a trial. */
+/**
+ * Matches the client's own timeouts, which a separate connection inherits and which may expire before the
+ * trial's.
+ */
 const TIMED_OUT = /timed? ?out/i
 
-/** What {@link CommandProber} needs of an adapter. */
+/** What a {@link CommandProber} needs from an adapter. */
 export interface ProberDependencies {
-  /** The client's handshake has only commands that every proxy accepts, so it proves nothing about others. */
+  /**
+   * Whether the client's handshake uses only commands that every proxy accepts, and so does not rule out a
+   * proxy.
+   */
   readonly minimalHandshake: boolean
   /** Opens a separate connection with the client's settings. */
   openConnection(): ServerConnection
 }
 
-/** The error for a command that the server or proxy answers by closing the connection. */
+/** The error for a command to which the server or proxy responds by closing the connection. */
 export class HangUpError extends AdapterError {
   constructor(command: string) {
     super(
@@ -28,18 +34,28 @@ export class HangUpError extends AdapterError {
   }
 }
 
-/** `dropped`: the client's connection broke while the command was in flight, perhaps by coincidence. */
+/**
+ * How the server reacted to a command.
+ *
+ * - `answered`: it replied.
+ * - `dropped`: the client's connection broke while the command was in flight, perhaps by coincidence.
+ * - `hangs-up`: a trial confirmed that the server closes the connection on this command.
+ */
 type Verdict = 'answered' | 'dropped' | 'hangs-up'
 
 /**
- * Keeps commands such as INFO from breaking the application's connection. twemproxy answers a command that it does
- * not support by closing the connection, which also fails or repeats the application's own commands. Where that is
- * possible, a command is first tried on a separate connection, and never sent again if it closes two in a row.
+ * Prevents commands such as INFO from breaking the application's connection. twemproxy closes the connection
+ * on an unsupported command, which also fails or repeats the application's own commands. If the server may be
+ * such a proxy, a command is first tried on a separate connection, and is never sent again if it closes two
+ * of them.
  */
 export class CommandProber {
   readonly #dependencies: ProberDependencies
   readonly #verdicts = new Map<string, Verdict>()
-  /** The client's connection that the `answered` verdicts are for. The next one may lead to a proxy. */
+  /**
+   * The connection generation for which the `answered` verdicts hold. The next connection may lead to a
+   * proxy.
+   */
   #generation: number | undefined
   readonly #trials = new Map<string, Promise<void>>()
 
@@ -48,8 +64,9 @@ export class CommandProber {
   }
 
   /**
-   * Calls `send` unless the command is known to close the connection. If `unproven` is true, `send` must not let the
-   * client repeat the command after a reconnect. `epoch` is the port's. Rejects with {@link AdapterError} only.
+   * Calls `send` unless the command is known to close the connection. If `untested` is true, `send` must not
+   * let the client resend the command after a reconnect. `generation` identifies the client's current
+   * connection. Rejects only with {@link AdapterError}.
    */
   query(
     command: readonly string[],
@@ -84,7 +101,9 @@ export class CommandProber {
     }
   }
 
-  /** Concurrent callers share one trial. */
+  /**
+   * Tries the command on a separate connection and records the verdict. Concurrent callers share one trial.
+   */
   #trial(name: string, command: readonly string[]): Promise<void> {
     const trial =
       this.#trials.get(name) ??
@@ -97,12 +116,14 @@ export class CommandProber {
     return trial
   }
 
-  /** Undefined: the server was unreachable or silent, which says nothing about the command. */
+  /**
+   * Resolves to undefined if the server was unreachable or silent, which proves nothing about the command.
+   */
   async #runTrial(command: readonly string[]): Promise<Verdict | undefined> {
     const verdict = await this.#tryOnNewConnection(command)
     if (verdict !== 'hangs-up') return verdict
-    // A crash or a failover closes connections too, and a wrong verdict on INFO would stop grants from waiting for
-    // replicas. So the server must answer PING and then hang up again.
+    // A crash or failover also closes connections, and a wrong verdict on INFO would stop grants from waiting
+    // for replicas. So require the server to answer PING and then close the connection on the command again.
     return (await this.#tryOnNewConnection(['PING'])) === 'answered'
       ? this.#tryOnNewConnection(command)
       : undefined
@@ -135,7 +156,7 @@ function verdictOf(error: unknown): Verdict | undefined {
 
 const probersByClient = new WeakMap<object, CommandProber>()
 
-/** Returns the one instance for a client, which all `Holdfast` instances on that client share. */
+/** Returns the client's prober, which all `Holdfast` instances on that client share. */
 export function proberOf(client: object, dependencies: ProberDependencies): CommandProber {
   const prober = probersByClient.get(client) ?? new CommandProber(dependencies)
   probersByClient.set(client, prober)

@@ -1,11 +1,11 @@
 import { defer } from '../../../../util/defer.js'
 
-/** Starts listening to a client for changes of its state; returns how to stop. */
+/** Starts listening for a client's state changes, and returns a function that stops listening. */
 export type AttachListener = (changed: () => void) => () => void
 
 /**
- * Calls back those who wait for a client to leave the state `waiting`. However many wait, the client
- * gets one listener per event, and none while nobody waits.
+ * Notifies listeners when a client leaves the `waiting` state. All of them share one listener per event on
+ * the client, which is removed when none are left.
  */
 export class ReadyWatcher {
   readonly #isSettled: () => boolean
@@ -13,18 +13,18 @@ export class ReadyWatcher {
   readonly #waiting = new Set<{ readonly listener: () => void }>()
   #detach: (() => void) | undefined
 
-  /** `isOver` says whether the state has left `waiting`. */
+  /** `isSettled` returns true once the client has left `waiting`. */
   constructor(isSettled: () => boolean, attach: AttachListener) {
     this.#isSettled = isSettled
     this.#attach = attach
   }
 
-  /** Calls back once; returns a function that withdraws the listener. */
+  /** Registers a listener to be called once. Returns a function that removes it. */
   add(listener: () => void): () => void {
     const entry = { listener }
     this.#waiting.add(entry)
     this.#detach ??= this.#attach(this.check)
-    // The state may have changed before anybody listened.
+    // The state may have changed before the listener was attached.
     defer(this.check)
     return () => {
       this.#waiting.delete(entry)
@@ -32,7 +32,7 @@ export class ReadyWatcher {
     }
   }
 
-  /** Looks at the state now. */
+  /** Checks the client's state, and notifies all listeners if it has settled. */
   readonly check = (): void => {
     if (!this.#isSettled()) return
     const all = [...this.#waiting]
@@ -48,7 +48,9 @@ export class ReadyWatcher {
   }
 }
 
-/** Resolves when `isOver` says so, which is asked after each of these events of a client. */
+/**
+ * Resolves once `isSettled` returns true. It is checked initially and after each of the client's `events`.
+ */
 export function untilState<E>(
   client: Record<'on' | 'off', (event: E, listener: () => void) => unknown>,
   events: readonly E[],

@@ -1,4 +1,7 @@
-/** Reconnecting also interrupts the application's commands, so its client is reconnected less often than ours. */
+/**
+ * The minimum time between reconnects. It is longer for a user-supplied client, because reconnecting also
+ * interrupts the application's commands.
+ */
 const INTERVAL_MS = { userSupplied: 10_000, owned: 1_000 } as const
 
 /** Limits how often a client is reconnected because its server has become a replica. */

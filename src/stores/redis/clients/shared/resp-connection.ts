@@ -2,31 +2,31 @@ import { connect as connectPlain, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
 import { encodeCommand, ReplyError, ReplyReader, type RespReply } from './resp.js'
 
-/** Where a connection goes. */
+/** The server to which a {@link RespConnection} connects. */
 export interface RespEndpoint {
   readonly host: string
   readonly port: number
-  /** Undefined: no TLS. */
+  /** The TLS options, or undefined for an unencrypted connection. */
   readonly tls?: RespTlsOptions | undefined
 }
 
-/** What is asked of a server's certificate. */
+/** How the server's certificate is verified. */
 export interface RespTlsOptions {
-  /** The trusted certificate authorities; undefined for Node's own. */
+  /** The trusted certificate authorities. Defaults to those of Node.js. */
   readonly ca?: string | Buffer | string[] | undefined
-  /** True by default. */
+  /** Whether to reject a certificate that cannot be verified. Defaults to true. */
   readonly rejectUnauthorized?: boolean
 }
 
-/** The events of a connection. */
+/** The callbacks through which a {@link RespConnection} reports push messages and disconnects. */
 export interface RespConnectionEvents {
-  /** A reply that nobody has asked for. */
+  /** Called for a message that is not the reply to a command, such as a pub/sub message. */
   onPush?(reply: RespReply): void
-  /** The connection is gone, once it was there. */
+  /** Called when an established connection is lost. It is not called after `close()`. */
   onDrop(cause: unknown): void
 }
 
-/** Whether a reply answers a command. */
+/** Decides whether `reply` is the response to the command `args` rather than a push message. */
 export type ReplyMatcher = (args: readonly string[], reply: RespReply) => boolean
 
 interface PendingCommand {
@@ -39,11 +39,11 @@ const MATCH_ANY: ReplyMatcher = () => true
 const KEEP_ALIVE_MS = 10_000
 
 /**
- * A plain connection to one server, over RESP2, used until it breaks: for clients that do not let a connection of their
- * library be watched. It does not keep the process alive.
+ * A minimal RESP2 connection to one server, for cases where a client library hides the state or errors of its
+ * own connections. It never reconnects and does not keep the process alive.
  */
 export class RespConnection {
-  /** Settles when it is connected, or could not be. */
+  /** Resolves when the socket is connected, and rejects if connecting fails. */
   readonly connected: Promise<void>
   readonly #events: RespConnectionEvents
   readonly #isReplyTo: ReplyMatcher
@@ -54,7 +54,10 @@ export class RespConnection {
   #state: 'opening' | 'open' | 'closed' = 'opening'
   #isCorked = false
 
-  /** `answers`: what is no push; by default nothing is. */
+  /**
+   * `isReplyTo` separates replies from push messages. By default, a message is the reply to the oldest
+   * pending command.
+   */
   constructor(target: RespEndpoint, events: RespConnectionEvents, isReplyTo: ReplyMatcher = MATCH_ANY) {
     this.#events = events
     this.#isReplyTo = isReplyTo
@@ -83,7 +86,7 @@ export class RespConnection {
     return this.#state === 'open' && this.#socket.writable
   }
 
-  /** Sends a command behind those before it. Rejects with {@link ReplyError} for an error reply. */
+  /** Sends a command, in call order. Rejects with {@link ReplyError} if the server replies with an error. */
   command(args: readonly string[]): Promise<RespReply> {
     if (this.#state === 'closed') return Promise.reject(new Error('The client is offline'))
     return new Promise((resolve, reject) => {
@@ -92,13 +95,13 @@ export class RespConnection {
     })
   }
 
-  /** Ends it; nobody is told of a drop. */
+  /** Closes the connection and rejects pending commands, without calling `onDrop`. */
   close(): void {
     if (this.#state === 'open') this.#state = 'opening'
     this.#end(new Error('The connection was closed'))
   }
 
-  /** The commands of one turn of the event loop leave together. */
+  /** Corks the socket so that all commands of one tick go out in a single write. */
   #write(bytes: string): void {
     if (!this.#isCorked) {
       this.#isCorked = true

@@ -1,44 +1,46 @@
-/** An error reply: its text, as the server sent it. */
+/** An error reply. Its message is the server's text, unchanged. */
 export class ReplyError extends Error {
   override readonly name: string = 'ReplyError'
 }
 
-/** A reply over RESP2. Errors stand where they came. */
+/** A parsed RESP2 reply. Errors are values, and may be nested in arrays. */
 export type RespReply = null | number | string | ReplyError | readonly RespReply[]
 
 const LINE_END = Buffer.from('\r\n')
 const EMPTY = Buffer.alloc(0)
 
-/** A command as bytes. */
+/** Encodes a command as a RESP array of bulk strings. */
 export function encodeCommand(args: readonly string[]): string {
   let text = `*${String(args.length)}\r\n`
   for (const arg of args) text += `$${String(Buffer.byteLength(arg))}\r\n${arg}\r\n`
   return text
 }
 
-/** A list of which some items are still to come. */
+/** An array reply whose items have not all arrived yet. */
 interface PartialArray {
   readonly items: RespReply[]
   readonly length: number
 }
 
-/** Finds the replies in the bytes of a connection. Each byte is read once, however many chunks a reply comes in. */
+/**
+ * An incremental RESP2 parser. It keeps its state between chunks, so completed values are never parsed twice.
+ */
 export class ReplyReader {
-  /** What came and was not read yet, and its length. */
+  /** The chunks that have been received but not yet parsed. */
   #chunks: Buffer[] = []
   #bufferedBytes = 0
-  /** Nothing can be read before there is so much. */
+  /** The number of buffered bytes needed before parsing can continue. */
   #neededBytes = 0
   #bytes: Buffer = EMPTY
   #offset = 0
-  /** The outermost comes first. */
+  /** The stack of incomplete arrays, outermost first. */
   readonly #partialArrays: PartialArray[] = []
 
-  /** Takes what came, and gives the replies that are complete with it. Throws when it is no RESP2. */
+  /** Consumes a chunk and returns the replies that it completes. Throws if the data is not valid RESP2. */
   read(chunk: Buffer): readonly RespReply[] {
     this.#chunks.push(chunk)
     this.#bufferedBytes += chunk.length
-    // A long text is put together once, and not with every chunk of it.
+    // Concatenate a long bulk string once, when it is complete, rather than on every chunk.
     if (this.#bufferedBytes < this.#neededBytes) return []
     this.#bytes = this.#chunks.length === 1 ? chunk : Buffer.concat(this.#chunks)
     this.#neededBytes = 0
@@ -55,7 +57,7 @@ export class ReplyReader {
     return replies
   }
 
-  /** The reply that is complete with this value; undefined: it is a part of a list that goes on. */
+  /** Adds a value to the innermost incomplete array. Returns the top-level reply if it is now complete. */
   #addToArrays(value: RespReply): RespReply | undefined {
     let whole = value
     for (let list = this.#partialArrays.at(-1); list !== undefined; list = this.#partialArrays.at(-1)) {
@@ -67,7 +69,10 @@ export class ReplyReader {
     return whole
   }
 
-  /** The next value that is no list, or an empty one; undefined: it is not all there. */
+  /**
+   * Reads the next scalar or empty array, entering any arrays before it. Returns undefined if more data is
+   * needed.
+   */
   #readValue(): RespReply | undefined {
     const start = this.#offset
     const line = this.#readLine()

@@ -3,32 +3,35 @@ import { abandonedCall, queuedInTransaction, replyCode, toAdapterError } from '.
 import { AdapterError, type RawReply, type Readiness, type ScriptRun, type ScriptCall } from '../adapter.js'
 import { slotOf } from '../slot.js'
 
-/** A connection that scripts are sent over, as an adapter shows it. */
+/** The low-level operations that {@link runScript} needs from an adapter or a dedicated connection. */
 export interface ScriptConnection {
   readonly cluster: boolean
   readonly readiness: Readiness
-  /** Differs after the link was re-established. `NaN`, which differs from itself, where that cannot be told. */
+  /**
+   * Changes on every reconnect. If unknown it is `NaN`, which never compares equal and so counts as a
+   * reconnect.
+   */
   readonly connectionGeneration: number
-  /** Monotonic milliseconds. */
+  /** Returns the monotonic time in milliseconds. */
   readonly now: () => number
   evalsha(call: ScriptCall): Promise<unknown>
-  /** Runs the script by its text, on the same node. */
+  /** Sends the script's source with EVAL, to the same node as `evalsha`. */
   evaluate(call: ScriptCall): Promise<unknown>
-  /** Brings the client's reply into the port's form. */
+  /** Normalises a reply from the client. */
   decode(reply: unknown): RawReply
-  /** The server said that it is a replica. */
+  /** Called when the server replies READONLY, which means that it is a replica. */
   onReadonly(): void
 }
 
-/** A link that also sends plain commands. */
+/** A {@link ScriptConnection} that can also send plain commands. */
 export interface CommandConnection extends ScriptConnection {
-  /** To the node of its key. */
+  /** Sends a command to the node that serves `key`. */
   sendCommand(args: readonly string[], key: string): Promise<unknown>
 }
 
 /**
- * Sends EVALSHA, and EVAL upon NOSCRIPT; EVAL at once where NOSCRIPT came too late for the call before. The first command
- * goes out in the same tick.
+ * Runs a script with EVALSHA, falling back to EVAL after NOSCRIPT. It starts with EVAL if an earlier call got
+ * NOSCRIPT but could not send the source. The first command is sent synchronously.
  */
 export function runScript<R>(connection: ScriptConnection, call: ScriptCall, run: ScriptRun<R>): Promise<R> {
   const { delivery } = run
@@ -38,7 +41,8 @@ export function runScript<R>(connection: ScriptConnection, call: ScriptCall, run
   if (delivery.abandoned) return failRun(run, abandonedCall(isFirstSend))
   const failed = (error: unknown): R | Promise<R> => {
     const code = replyCode(error)
-    // A reply, and be it an error, over the link that the call went out on: it was sent no second time.
+    // Any reply on the original connection, even an error reply, proves that the client did not resend the
+    // call.
     const sameConnection = code !== undefined && connection.connectionGeneration === generation
     recordAtMostOnce(delivery, isFirstSend && sameConnection)
     if (code !== 'NOSCRIPT')
@@ -77,7 +81,7 @@ function handleReply<R>(connection: ScriptConnection, reply: unknown, { decode, 
   return decode(raw)
 }
 
-/** Sends a command that is no script, in the same tick. */
+/** Sends a plain command synchronously, and records the send in `delivery`. */
 export async function runCommand(
   connection: CommandConnection,
   { args, key }: { readonly args: readonly string[]; readonly key: string },
@@ -107,7 +111,10 @@ interface NoScriptRetry {
   readonly noScript: unknown
 }
 
-/** NOSCRIPT proves that nothing was executed yet, unless the call was sent again behind our back. */
+/**
+ * Retries with EVAL after NOSCRIPT. NOSCRIPT proves that the script has not run, unless the client
+ * reconnected and resent it.
+ */
 async function retryWithSource({
   connection,
   call,
@@ -162,28 +169,25 @@ function notReady(sameConnection: boolean, cause: unknown): AdapterError {
 }
 
 /**
- * The scripts whose text a server still has to be given: it said that it does not know them when their call was given up
- * already. A server that is slower than its callers are patient would never learn them otherwise.
+ * Scripts that got NOSCRIPT when their call could no longer be retried. The next call sends the source.
+ * Otherwise a server that replies more slowly than callers time out would never cache them.
  */
 const uncachedScripts = new WeakMap<ScriptConnection, Set<string>>()
 
-/** Whether the text of a script has to go out with this call. */
 function needsSource(connection: ScriptConnection, call: ScriptCall): boolean {
   return uncachedScripts.get(connection)?.has(scriptCacheKey(connection, call)) === true
 }
 
-/** The server does not know the script of this call, and is not sent its text now. */
 function markUncached(connection: ScriptConnection, call: ScriptCall): void {
   const scripts = uncachedScripts.get(connection) ?? new Set()
   uncachedScripts.set(connection, scripts.add(scriptCacheKey(connection, call)))
 }
 
-/** The server was given the text. */
 function markCached(connection: ScriptConnection, call: ScriptCall): void {
   uncachedScripts.get(connection)?.delete(scriptCacheKey(connection, call))
 }
 
-/** Each node of a cluster has scripts of its own. */
+/** Each cluster node has its own script cache, so in a cluster the key includes the slot. */
 function scriptCacheKey({ cluster }: ScriptConnection, { script, keys }: ScriptCall): string {
   return cluster ? `${script.sha} ${String(slotOf(keys[0] ?? ''))}` : script.sha
 }

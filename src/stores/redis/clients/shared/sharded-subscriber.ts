@@ -1,18 +1,18 @@
 import { systemClock, type Timer } from '../../../../util/clock.js'
 import { AdapterError, type PrimaryLocator, type SubscriberEvents, type SubscriberPort } from '../adapter.js'
 
-/** What a sharded subscriber has of an adapter. */
+/** What a {@link ShardedSubscriber} needs from an adapter. */
 export interface ShardSource extends PrimaryLocator {
   /** Opens a subscriber to a primary. */
   open(address: string, events: SubscriberEvents): SubscriberPort
 }
 
-/** How often it is looked whether slots have moved. */
+/** How often to check whether slots have moved. */
 const SLOT_POLL_MS = 5_000
-/** How often while a channel is not heard: its primary may have been replaced. */
+/** How often to check while a subscription is interrupted, since its primary may have been replaced. */
 const FAST_SLOT_POLL_MS = 250
 
-/** A node, and what is heard there. */
+/** A primary, with its subscriber and the channels assigned to it. */
 interface ShardNode {
   readonly address: string
   readonly subscriber: SubscriberPort
@@ -21,17 +21,17 @@ interface ShardNode {
 }
 
 /**
- * Sharded channels: each is heard on the node that has its slot, and follows it. The server ends a subscription whose
- * slot moves away, and a primary that dies takes its own along, so that the slots are looked at again and again.
+ * Subscribes to each sharded channel on the primary that serves its slot. A subscription ends when its slot
+ * moves or its primary fails, so the slot map is polled and channels are resubscribed on their new primary.
  */
 export class ShardedSubscriber implements SubscriberPort {
   readonly #source: ShardSource
   readonly #events: SubscriberEvents
   readonly #primaries = new Map<string, ShardNode>()
-  /** Where each wanted channel is heard; undefined: nowhere. */
+  /** The node of each requested channel, or undefined if resubscribing failed and has to be retried. */
   readonly #nodeByChannel = new Map<string, ShardNode | undefined>()
   #timer: Timer | undefined
-  /** The look that is planned is one of those that come soon. */
+  /** Whether the scheduled poll uses the short interval. */
   #isFastPoll = false
   #closed = false
 
@@ -47,9 +47,10 @@ export class ShardedSubscriber implements SubscriberPort {
     try {
       await node.subscriber.subscribe(channel, 'shard')
     } catch (error) {
-      // Refused, perhaps by a node that has the slot no more: whoever wants it asks again. A link comes back by itself.
+      // After a refusal, perhaps because the slot has moved, the caller must subscribe again. After a
+      // connection error the channel is kept, because the node's subscriber reconnects automatically.
       const isPermanent = !(error instanceof AdapterError) || error.kind !== 'connection'
-      // It may have moved on to another node meanwhile.
+      // The channel may have been assigned to another node in the meantime.
       if (isPermanent && this.#nodeByChannel.get(channel) === node) this.#forget(channel)
       this.#source.refresh()
       throw error
@@ -63,7 +64,7 @@ export class ShardedSubscriber implements SubscriberPort {
   }
 
   check(channel: string): Promise<boolean> {
-    // What is heard nowhere is looked after anyhow.
+    // A channel without a node needs no check: the next poll resubscribes it.
     return this.#nodeByChannel.get(channel)?.subscriber.check(channel) ?? Promise.resolve(true)
   }
 
@@ -74,7 +75,7 @@ export class ShardedSubscriber implements SubscriberPort {
     await Promise.all([...this.#primaries.values()].map(({ subscriber }) => subscriber.close()))
   }
 
-  /** Notes the channel at the node that has its slot now. */
+  /** Assigns the channel to the node that currently serves its slot. */
   #assign(channel: string): ShardNode {
     const node = this.#nodeAt(this.#source.addressOf(channel))
     this.#forget(channel)
@@ -103,7 +104,7 @@ export class ShardedSubscriber implements SubscriberPort {
         this.#schedulePoll()
       },
       onResync: (restored) => {
-        // What the node still refuses may have moved with its slot.
+        // A partial resync means that the node still refuses some channels, whose slots may have moved.
         node.down = restored !== undefined
         this.#events.onResync(restored?.filter((channel) => channels.has(channel)) ?? [...channels])
       },
@@ -116,7 +117,7 @@ export class ShardedSubscriber implements SubscriberPort {
   #schedulePoll(): void {
     if (this.#closed || this.#nodeByChannel.size === 0) return
     const isFast = this.#hasInterruptedChannel()
-    // One that is planned is not put off: subscriptions may come quicker than looks.
+    // Never postpone a scheduled poll, or frequent subscriptions could prevent it from ever running.
     if (this.#timer !== undefined && (this.#isFastPoll || !isFast)) return
     this.#timer?.cancel()
     this.#isFastPoll = isFast
@@ -127,7 +128,10 @@ export class ShardedSubscriber implements SubscriberPort {
     )
   }
 
-  /** A slot may have moved without any command of this process meeting that. The answer is there a little later. */
+  /**
+   * Refreshes the slot map, then polls once the reply has had time to arrive. A slot can move without any
+   * command from this process being redirected.
+   */
   readonly #refreshThenPoll = (): void => {
     this.#source.refresh()
     this.#isFastPoll = true
@@ -164,7 +168,7 @@ export class ShardedSubscriber implements SubscriberPort {
     void from?.subscriber.unsubscribe(channel, 'shard')
     try {
       await to.subscriber.subscribe(channel, 'shard')
-      // What was published in between was heard nowhere.
+      // Messages published during the move were missed.
       if (this.#nodeByChannel.get(channel) === to) this.#events.onResync([channel])
     } catch (error) {
       if (this.#nodeByChannel.get(channel) !== to) return

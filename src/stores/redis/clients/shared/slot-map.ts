@@ -4,7 +4,7 @@ import { AdapterError, type PrimaryLocator, type RawReply } from '../adapter.js'
 import { slotOf } from '../slot.js'
 
 const MIN_REFRESH_INTERVAL_MS = 500
-/** A slot may move without anybody here being told. */
+/** A slot can move without notice, so a lookup triggers a refresh once the map is this old. */
 const MAX_AGE_MS = 4_000
 
 interface SlotRange {
@@ -13,17 +13,17 @@ interface SlotRange {
   readonly address: string
 }
 
-/** How slots are asked for. */
+/** How a {@link SlotMap} fetches and interprets the cluster's slot assignment. */
 export interface SlotSource {
   /** Sends CLUSTER SLOTS. */
   querySlots(): Promise<RawReply>
-  /** The host of a server that does not know its own name. */
+  /** The host to use for a node that does not report its own. */
   readonly fallbackHost: string
-  /** Turns an address as servers tell it into the one that the client reaches it by. */
+  /** Maps an address that a node announces to the one that the client connects to, for example behind NAT. */
   readonly mapAddress?: ((address: string) => string) | undefined
 }
 
-/** Which primary of a cluster has which slots, asked for by ourselves, where a client knows but does not tell. */
+/** Caches which primary serves each slot, for cluster clients that do not expose their own slot map. */
 export class SlotMap implements PrimaryLocator {
   readonly #source: SlotSource
   #ranges: readonly SlotRange[] | undefined
@@ -34,12 +34,14 @@ export class SlotMap implements PrimaryLocator {
     this.#source = source
   }
 
-  /** The primaries that are known. */
+  /** The addresses of the primaries. Empty until the map has been loaded. */
   get addresses(): readonly string[] {
     return [...new Set(this.#ranges?.map(({ address }) => address))]
   }
 
-  /** Rejects with {@link AdapterError} when nobody tells. */
+  /**
+   * Fetches the slot map unless it is already cached. Rejects with {@link AdapterError} if the query fails.
+   */
   async load(): Promise<void> {
     if (this.#ranges !== undefined) return
     try {

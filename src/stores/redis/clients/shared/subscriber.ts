@@ -16,22 +16,29 @@ const ERRORS: SubscriberErrors = {
   closed: subscriberClosed,
 }
 
-/** Keeps channels subscribed over links of a client for Redis. */
+/** Creates a {@link Subscriber} that interprets connection errors as Redis errors. */
 export function redisSubscriber(open: OpenSubscriberConnection, events: SubscriberEvents): Subscriber {
   return new Subscriber(open, events, ERRORS)
 }
 
-/** The first hang-up raises the suspicion. The others confirm it, each on a connection that has answered PING. */
+/**
+ * The number of closed connections after which SUBSCRIBE counts as unsupported. All but the first must have
+ * answered PING.
+ */
 const MAX_HANG_UPS = 3
 
-/** By client, how many connections in a row were closed upon their first SUBSCRIBE. */
+/** For each client, how many consecutive connections the server closed on their first SUBSCRIBE. */
 const hangUpCounts = new WeakMap<object, number>()
 
 /**
- * Stops opening subscriber connections for a client whose server answers SUBSCRIBE by closing the connection, as
- * twemproxy does. Waiters then poll. Not for clusters, where one failing node says nothing about the others.
+ * Wraps `open` so that it stops opening connections if the server responds to SUBSCRIBE by closing them, as
+ * twemproxy does. Waiters then poll. Do not use it for clusters, where one failing node proves nothing about
+ * the others.
  */
-export function withHangUpDetection(client: object, open: OpenSubscriberConnection): OpenSubscriberConnection {
+export function withHangUpDetection(
+  client: object,
+  open: OpenSubscriberConnection,
+): OpenSubscriberConnection {
   return (handlers) => {
     if ((hangUpCounts.get(client) ?? 0) >= MAX_HANG_UPS) throw new HangUpError('SUBSCRIBE')
     return new HangUpDetector(client, open, handlers)
@@ -80,7 +87,7 @@ class HangUpDetector implements SubscriberConnection {
   }
 
   close(): void {
-    // Some clients report this as a drop.
+    // Some clients report a deliberate close as a drop, which must not be counted.
     this.#firstSubscribe = 'settled'
     this.#connection.close()
   }

@@ -6,10 +6,10 @@ import type { ScriptCall, ServerConnection, ReplicatedReply } from '../adapter.j
 import { runScript, type ScriptConnection } from './run-script.js'
 import { withTimeout } from '../../../../util/timeouts.js'
 
-/** A connection of our own to one primary, which runs scripts. */
+/** A dedicated connection to one primary, which runs scripts followed by WAIT. */
 export type WaitConnection = ScriptConnection & ServerConnection
 
-/** What the connections for WAIT need of an adapter. */
+/** What a {@link WaitPool} needs from an adapter. */
 export interface WaitConnectionSource extends PrimaryLocator {
   /** Starts opening a connection to a primary. */
   open(address: string): WaitConnection
@@ -30,8 +30,9 @@ interface QueuedRequest extends WaitRequest {
 const MOVED = /^-?MOVED \d+ (\S+:\d+)/
 
 /**
- * Runs scripts over connections on which WAIT follows them. WAIT holds its connection, so that these are never the user's,
- * and whatever comes meanwhile shares the next one: a replica that is away costs a time-out for all, not for each.
+ * Runs scripts followed by WAIT, with one dedicated connection per primary. WAIT blocks its connection, so
+ * the user's client is never used. Scripts that arrive during a WAIT share the next one, so an unreachable
+ * replica costs one timeout per batch rather than one per script.
  */
 export class WaitPool {
   readonly #source: WaitConnectionSource
@@ -42,7 +43,10 @@ export class WaitPool {
     this.#source = source
   }
 
-  /** Runs a script, then WAIT on the same connection. Rejects with {@link AdapterError} only. */
+  /**
+   * Runs a script, then WAIT on the same connection. Follows one MOVED. Rejects only with
+   * {@link AdapterError}.
+   */
   async run(call: ScriptCall, delivery: Delivery, requirement: AckRequirement): Promise<ReplicatedReply> {
     const request = { call, delivery, requirement }
     if (this.#source.load !== undefined) await this.#source.load()
@@ -50,12 +54,12 @@ export class WaitPool {
       return await this.#runAt(this.#source.addressOf(call.keys[0] ?? ''), request)
     } catch (error) {
       if (error instanceof AdapterError && error.kind === 'connection') this.#source.refresh()
-      // A client for one server could neither renew nor free what it took on another one.
+      // MOVED is a refusal for a non-cluster client, which could not renew or release a lock on another node.
       const isRefused = error instanceof AdapterError && error.kind === 'refused'
       const address = isRefused ? undefined : MOVED.exec(causeMessage(error))?.[1]
       if (address === undefined || delivery.abandoned) throw asAdapterError(error)
       this.#source.refresh()
-      // The answer proves that nothing was executed.
+      // Retrying is safe: MOVED proves that the script did not run.
       return await this.#runAt(address, request)
     }
   }
@@ -80,7 +84,7 @@ export class WaitPool {
 
 const CLOSED = { kind: 'closed', outcome: 'not-applied' } as const
 
-/** The connection to one primary, and who waits for it. */
+/** Queues the requests for one primary and sends them in batches, with one WAIT per batch. */
 class WaitBatcher {
   readonly #open: () => WaitConnection
   #connection: WaitConnection | undefined
@@ -106,7 +110,7 @@ class WaitBatcher {
   async #drain(): Promise<void> {
     this.#draining = true
     while (this.#queue.length > 0) {
-      // This wait also lets the other scripts of the same turn join the batch.
+      // This await also lets other scripts from the same tick join the batch.
       const connection = await this.#connect(maxResponseTimeoutMs(this.#queue))
       const batch = this.#queue.splice(0)
       if (connection instanceof AdapterError) for (const request of batch) request.reject(connection)
@@ -115,7 +119,9 @@ class WaitBatcher {
     this.#draining = false
   }
 
-  /** The open connection, or why there is none. */
+  /**
+   * Returns a ready connection, opening one if needed. On failure it returns the error instead of throwing.
+   */
   async #connect(responseTimeoutMs: number): Promise<WaitConnection | AdapterError> {
     try {
       if (this.#connection !== undefined && this.#connection.readiness !== 'ready') this.close()
@@ -129,9 +135,12 @@ class WaitBatcher {
     }
   }
 
-  /** Scripts and WAIT leave in one turn; WAIT once more if a script had to be sent by its text, and so after it. */
+  /**
+   * Sends the scripts and WAIT in the same tick. A script that is resent after NOSCRIPT runs after that WAIT,
+   * so a second WAIT is sent.
+   */
   async #send(connection: WaitConnection, batch: readonly QueuedRequest[]): Promise<void> {
-    // A half-open link never answers.
+    // Every await needs a timeout, because a half-open connection never replies.
     const responseTimeoutMs = maxResponseTimeoutMs(batch)
     const sendsBefore = batch.map(({ delivery }) => delivery.sends)
     const running = Promise.all(batch.map((request) => runToResult(connection, request)))
@@ -145,7 +154,8 @@ class WaitBatcher {
       const outcome = sentAfterWait
         ? await withTimeout(responseTimeoutMs, sendWait(connection, batch), false)
         : first
-      // Behind Sentinels this may be an old primary, whose replicas follow another one: the next connection looks it up.
+      // With Sentinels, missing acknowledgements may mean that this is a former primary whose replicas follow
+      // the new one. Close the connection so that the next one looks up the primary again.
       const lacksAcks = batch.some(({ requirement }) => requirement.acks > outcome.acks)
       if (!connection.cluster && lacksAcks && outcome.waitError?.kind !== 'refused') this.close()
       for (const [index, request] of batch.entries()) settle(request, results[index], outcome)
