@@ -41,7 +41,7 @@ const COMMON_MISTAKES: readonly (readonly [RegExp, string])[] = [
     /^[^:]*[\s=]["']?[\w+:]+:\/\//,
     'has a command or a variable name before its scheme: give only the address',
   ],
-  [/^\//, 'is a path: the socket of Redis is written as unix:///path/to/redis.sock'],
+  [/^\//, 'is a path: write a Redis socket as unix:///path/to/redis.sock'],
 ]
 
 /**
@@ -74,7 +74,8 @@ export function parseAddress(input: string, env: NodeJS.ProcessEnv = process.env
   if (/^zookeepers?$/.test(scheme)) return parseEnsembleAddress(splitAddress(text))
   const [, mistake] = COMMON_MISTAKES.find(([pattern]) => pattern.test(text)) ?? []
   throw invalidAddress(
-    mistake ?? `must begin with ${SCHEMES}. For another kind of connection use new Holdfast(client)`,
+    mistake ??
+      `must begin with ${SCHEMES}. For any other connection, create a client and pass it to new Holdfast(client)`,
   )
 }
 

@@ -199,7 +199,7 @@ function socketOf(
   tls: Tls | undefined,
 ): Pick<RedisAddressBase, 'hosts' | 'database' | 'display'> & { readonly path: string } {
   if (hosts !== '' || path.length < 2)
-    throw invalidAddress('of a socket must be like unix:///path/to/redis.sock?db=0')
+    throw invalidAddress('of a Unix socket must have the form unix:///path/to/redis.sock?db=0')
   if (tls !== undefined) throw invalidAddress('asks for TLS, which Redis does not offer on a Unix socket')
   const database = databaseOf(parameterValue(parameters, 'db') ?? '')
   return {

@@ -94,7 +94,7 @@ export function parsePostgresAddress(parts: AddressParts, env: Environment): Pos
   const channelBinding = levelOf(lastParameter('channelbinding'))
   if (levelOf(lastParameter('gssencmode')) === 'require')
     throw invalidAddress(
-      'requires GSSAPI encryption (gssencmode), which the drivers lack: write sslmode=verify-full',
+      'requires GSSAPI encryption (gssencmode), which the drivers do not support: write sslmode=verify-full',
     )
   const { tls, others, warnings } = readTls(parts, { required: channelBinding === 'require', defaults })
   const parameters = others.filter(
@@ -205,7 +205,7 @@ export function parseMysqlAddress(parts: AddressParts): MysqlAddress {
 function endpointOf(parts: AddressParts): SqlEndpoint {
   const [server, ...more] = hostsOf(parts)
   if (more.length > 0)
-    throw invalidAddress('has several hosts, but locks are on one server: name the primary')
+    throw invalidAddress('has several hosts, but locks must be stored on one server: give only the primary')
   return {
     host: nonEmpty(server?.host),
     port: server?.port,

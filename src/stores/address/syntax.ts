@@ -88,7 +88,7 @@ export function splitAddress(text: string): AddressParts {
   )
   if (hasStrayAt || path.includes('@')) throw invalidAddress(`has an @ after the host. ${ENCODING_HINT}`)
   if (PAIR_IN_HOSTS.test(`${login ?? ''}@${hosts}`))
-    throw invalidAddress('has settings among its hosts: write user:password@host:port?name=value')
+    throw invalidAddress('has settings in its host list: write user:password@host:port?name=value')
   if (/[\r\n]/.test(path)) throw invalidAddress('contains a line break')
   const pathWasTrimmed = path !== fullPath
   return {

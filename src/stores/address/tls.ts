@@ -262,5 +262,7 @@ export function rejectChannelBinding(parameters: readonly Parameter[]): void {
       ({ name, value }) => normaliseName(name) === 'channelbinding' && normaliseName(value) === 'require',
     )
   )
-    throw invalidAddress('requires channel binding, which only PostgreSQL has: write sslmode=verify-full')
+    throw invalidAddress(
+      'requires channel binding, which only PostgreSQL supports: write sslmode=verify-full',
+    )
 }

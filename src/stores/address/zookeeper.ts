@@ -78,7 +78,7 @@ function rootOf({ path, pathWasTrimmed }: AddressParts): string {
   if (root === '') return DEFAULT_ROOT
   const names = root.split('/').slice(1)
   if (names.some((name) => ['', '.', '..'].includes(name)))
-    throw invalidAddress('must end with a path like /locks or /team/locks, without empty parts and dots')
+    throw invalidAddress('must end with a path like /locks or /team/locks, with no empty, . or .. segments')
   return root
 }
 

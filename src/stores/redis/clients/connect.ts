@@ -156,8 +156,8 @@ export async function connectTo(
   if (unsupported !== undefined) throw unsupported
   const names = LIBRARIES.map(({ name }) => `'${name}'`).join(', ')
   throw new TypeError(
-    `Holdfast.connect() needs one of the packages ${names}, and finds none: install one of them. ` +
-      'If this is a bundle, build it where the package is installed, or make the client yourself: new Holdfast(client)',
+    `Holdfast.connect() found no Redis client library: install one of ${names}. ` +
+      'If your program is bundled, install the library before bundling, or create the client yourself and pass it to new Holdfast(client)',
   )
 }
 

@@ -14,10 +14,10 @@ const EXPECTED =
   'a client of ioredis 5 or 6, of node-redis (the package redis) 5 or 6, of valkey-glide 2, iovalkey or @redis/client, or a pool of pg, postgres or mysql2'
 const EXPECTED_SUBSCRIBER = 'a client of ioredis 5 or 6, or of node-redis (the package redis) 5 or 6'
 const GLIDE_HINT =
-  "A client of valkey-glide gives its messages to whoever made it: leave `subscriber` at 'auto', or give a client of another library"
+  "A valkey-glide client cannot be the subscriber, because it delivers messages only to the code that created it: leave `subscriber` at 'auto', or pass an ioredis or node-redis client"
 
 const MOCK_HINT =
-  ", which does not run the scripts of locks: for tests without a server use Holdfast.connect('memory:')"
+  ", which cannot run Holdfast's Lua scripts: to test without a server, use Holdfast.connect('memory:')"
 
 /**
  * Detects a client's library from its shape and wraps it in the matching adapter. It does no I/O: a client
@@ -66,8 +66,8 @@ function isObject(value: unknown): value is object {
 
 function describe(value: unknown): string {
   if (value instanceof Promise) return 'a promise: await it first'
-  if (typeof value === 'string') return 'a string: to connect by address, use Holdfast.connect'
-  if (typeof value === 'function') return 'a function or class: give an instance'
+  if (typeof value === 'string') return 'a string: to connect to an address, use Holdfast.connect()'
+  if (typeof value === 'function') return 'a function or class: pass an instance'
   if (!isObject(value)) return value === null ? 'null' : `a value of type ${typeof value}`
   const multiDb = describeMultiDbClient(value)
   if (multiDb !== undefined) return multiDb

@@ -18,7 +18,7 @@ export interface FailedCall {
 const SUBSCRIBER_HINT = 'the connection is in subscriber mode; give Holdfast a client of its own'
 const CLUSTER_HINT = 'the server is part of a cluster; give Holdfast a cluster client'
 const QUEUED_HINT =
-  'The command was put into an open MULTI of this connection; give Holdfast a client that nobody runs transactions on'
+  'The command was queued in an open MULTI transaction on this connection; give Holdfast a client that is not used for transactions'
 
 /**
  * Matches valkey-glide's error for a command sent while it has no connection. The reason follows this prefix.
@@ -145,12 +145,15 @@ export function queuedInTransaction(): AdapterError {
 /** Creates the error for a call that the caller abandoned before it was sent. */
 export function abandonedCall(sameConnection: boolean, cause?: unknown): AdapterError {
   const outcome = sameConnection ? 'not-applied' : 'unknown'
-  return new AdapterError('The call was given up before it was sent', { kind: 'abandoned', outcome, cause })
+  return new AdapterError('The call was abandoned before it was sent', { kind: 'abandoned', outcome, cause })
 }
 
 /** Creates the error for a call that was not sent because the client has no connection to the node. */
 export function noConnection(address: string): AdapterError {
-  return new AdapterError(`There is no link to ${address}`, { kind: 'connection', outcome: 'not-applied' })
+  return new AdapterError(`The client is not connected to ${address}`, {
+    kind: 'connection',
+    outcome: 'not-applied',
+  })
 }
 
 /** Creates the error for a call on a closed subscriber. */
@@ -163,11 +166,14 @@ function clientFailure(error: unknown): AdapterError {
   const message = NOT_CONNECTED.test(original) ? withAdvice(original.trim()) : original
   const kind = NEVER_SENT.get(message)
   if (kind !== undefined) return new AdapterError(message, { kind, outcome: 'not-applied', cause: error })
-  return new AdapterError(message === '' ? 'The client gave the command up' : message, {
-    kind: 'connection',
-    outcome: 'unknown',
-    cause: error,
-  })
+  return new AdapterError(
+    message === '' ? 'The client rejected the command without giving a reason' : message,
+    {
+      kind: 'connection',
+      outcome: 'unknown',
+      cause: error,
+    },
+  )
 }
 
 function serverFailure(code: string, { error, sameConnection, cluster }: FailedCall): AdapterError {
@@ -228,5 +234,5 @@ export function connectionErrorOf(error: unknown): Error {
   if (isError(nodeError) && nodeError.message !== '') return nodeError
   if (isError(error) && error.message !== '') return error
   const code: unknown = typeof error === 'object' && error !== null ? Reflect.get(error, 'code') : undefined
-  return new Error(typeof code === 'string' ? code : 'the client does not say why', { cause: error })
+  return new Error(typeof code === 'string' ? code : 'the client reported no reason', { cause: error })
 }

@@ -60,7 +60,7 @@ function normaliseNonPrimitive(reply: unknown): RawReply {
   if (reply instanceof Map) return normaliseList([...reply].flat())
   if (reply instanceof Set) return normaliseList([...reply])
   if (typeof reply === 'object') return normaliseList(Object.entries(reply as object).flat())
-  throw new TypeError(`A reply of type ${typeof reply} is not known`)
+  throw new TypeError(`The Redis client returned a reply of unexpected type ${typeof reply}`)
 }
 
 /** Splits `host:port` in the form that servers announce, where an IPv6 address has no brackets. */

@@ -80,7 +80,7 @@ describe('recognising a client', () => {
     [7, /got a value of type number/],
     ['redis://localhost', /got a string.*Holdfast\.connect/],
     [Promise.resolve(), /got a promise: await it/],
-    [Redis, /got a function or class: give an instance/],
+    [Redis, /got a function or class: pass an instance/],
     [{}, /got a plain object/],
     [Object.create(null), /got a plain object/],
     [{ status: 'ready', options: {}, evalsha: true }, /got a plain object/],

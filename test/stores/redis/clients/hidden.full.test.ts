@@ -57,7 +57,7 @@ describe('behind Sentinels, over node-redis that hides its private parts', () =>
     const holdfast = new Holdfast(raw, { replication: { acks: 'all' } })
     const acquired = holdfast.lock(`lock:${name}`).acquire({ waitTime: 5_000 })
     if (name === 'node-redis 6') expect(await (await acquired).release()).toBe('released')
-    else await expect(acquired).rejects.toThrow(/cannot be copied: set `replication: \{ acks: 0 \}`/)
+    else await expect(acquired).rejects.toThrow(/cannot be duplicated: set `replication: \{ acks: 0 \}`/)
     await holdfast.close()
     client.destroy()
   })

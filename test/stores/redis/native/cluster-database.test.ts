@@ -54,6 +54,6 @@ test('ioredis says that it knows one only', async () => {
   const find = async (name: string): Promise<unknown> =>
     name === 'ioredis' ? await import('ioredis') : undefined
   await expect(connectTo('redis+cluster://127.0.0.1:1/2', 600_000, find)).rejects.toThrow(
-    /ioredis uses database 0 only in a cluster: install redis or @valkey\/valkey-glide/,
+    /ioredis supports only database 0 in a cluster: install redis or @valkey\/valkey-glide/,
   )
 })

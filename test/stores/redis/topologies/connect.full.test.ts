@@ -79,7 +79,7 @@ describe('with TLS and a password', () => {
       ]
       const [first, second, third] = await connected('@valkey/valkey-glide', urls, env)
       expect([first, second]).toEqual(['released', 'released'])
-      expect(third).toMatch(/^TypeError: valkey-glide knows no Sentinels: install ioredis or redis/)
+      expect(third).toMatch(/^TypeError: valkey-glide does not support Sentinel: install ioredis or redis/)
     },
     LONG,
   )

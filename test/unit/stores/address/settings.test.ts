@@ -138,6 +138,6 @@ it.each([
 it('looks for newly supported Redis clients last, so that an upgrade keeps the client', async () => {
   const searched: string[] = []
   const find = (name: string) => Promise.resolve(void searched.push(name))
-  await expect(connectTo('redis://a', 1, find)).rejects.toThrow(/finds none/)
+  await expect(connectTo('redis://a', 1, find)).rejects.toThrow(/found no Redis client library/)
   expect(searched).toEqual(['ioredis', 'redis', '@valkey/valkey-glide', 'iovalkey', '@redis/client'])
 })

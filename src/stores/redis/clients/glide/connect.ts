@@ -39,14 +39,14 @@ export function openGlide(library: GlideModule, address: RedisAddress): PendingC
 
 const ignore = (): void => undefined
 const NO_SENTINELS =
-  'valkey-glide knows no Sentinels: install ioredis or redis to connect to redis+sentinel://'
+  'valkey-glide does not support Sentinel: install ioredis or redis to connect to redis+sentinel://'
 
 /** Verifies the selected database, because versions before 2.1 silently ignore it in a cluster. */
 async function checkDatabase(client: ConnectableGlide, database: number): Promise<void> {
   const info = JSON.stringify(await client.customCommand(['CLIENT', 'INFO']))
   if (!info.includes(` db=${String(database)} `))
     throw new UnsupportedAddressError(
-      'This version of valkey-glide uses database 0 only in a cluster: install a newer one',
+      'This version of valkey-glide supports only database 0 in a cluster: upgrade to 2.1 or later',
     )
 }
 

@@ -33,9 +33,9 @@ const DEFAULT_CONNECT_TIMEOUT_MS = 2_000
 const DISCOVERY = { none: 1, all: 2 }
 
 const UNKNOWN_SETTINGS =
-  'This client of valkey-glide does not tell its settings, so that no connection can be made with them'
+  'Cannot open an additional connection, because this valkey-glide client does not expose its settings'
 const IAM_HINT =
-  'The passwords of IAM are made inside valkey-glide: no connection can be made with them; give Holdfast a client of another library for messages'
+  'Cannot open an additional connection, because valkey-glide does not expose its IAM passwords: pass an ioredis or node-redis client as the subscriber option'
 
 /**
  * Returns the client's settings. Throws {@link AdapterError} if no dedicated connection can be opened with

@@ -60,7 +60,7 @@ export class GlideSubscriberConnection implements SubscriberConnection {
   /** Drops the connection after the server has ended a sharded subscription because its slot moved. */
   #onForcedUnsubscribe(channel: string): void {
     this.#connection.close()
-    this.#handlers.onDrop(new Error(`The server ended the subscription of ${channel}`))
+    this.#handlers.onDrop(new Error(`The server ended the subscription to ${channel}`))
   }
 }
 

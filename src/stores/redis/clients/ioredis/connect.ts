@@ -21,7 +21,7 @@ export interface IoredisModule {
 }
 
 const NO_CLUSTER_DATABASES =
-  'ioredis uses database 0 only in a cluster: install redis or @valkey/valkey-glide to connect to another one'
+  'ioredis supports only database 0 in a cluster: install redis or @valkey/valkey-glide to use another database'
 
 /**
  * Starts connecting an ioredis client to an address.

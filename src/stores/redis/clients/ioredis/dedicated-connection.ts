@@ -59,7 +59,7 @@ export function duplicateTo(client: IoredisClient, address: string, overrides: o
   const node = nodeAt(client, address)
   if (node !== undefined) return node.duplicate({ ...overrides, readOnly: false })
   const [other] = client.nodes()
-  if (other === undefined) throw new Error('No node of the cluster is known yet')
+  if (other === undefined) throw new Error('The cluster client has not discovered any nodes yet')
   // A node may have its own TLS settings, such as its name for SNI.
   const { natMap } = client.options
   const tls = typeof natMap === 'function' ? natMap(address)?.tls : undefined

@@ -40,7 +40,7 @@ function clientToDuplicate(client: IoredisClient): IoredisClient {
   const nodes = client.nodes?.()
   if (nodes === undefined) return client
   const node = nodes[Math.floor(Math.random() * nodes.length)]
-  if (node === undefined) throw new Error('No node of the cluster is known yet')
+  if (node === undefined) throw new Error('The cluster client has not discovered any nodes yet')
   return node
 }
 
@@ -85,7 +85,7 @@ class IoredisDedicatedSubscriber implements SubscriberConnection {
   async #open(handlers: SubscriberConnectionHandlers): Promise<void> {
     await connectDedicated(this.#client)
     this.#client.on('end', () => {
-      handlers.onDrop(this.#lastError ?? new Error('The subscriber link was closed'))
+      handlers.onDrop(this.#lastError ?? new Error('The subscriber connection was closed'))
     })
   }
 }
@@ -153,7 +153,7 @@ class IoredisUserSubscriber implements SubscriberConnection {
   }
 
   readonly #onClose = (): void => {
-    this.#handlers.onDrop(new Error('The link of the subscriber client was closed'))
+    this.#handlers.onDrop(new Error('The subscriber client lost its connection'))
   }
 }
 

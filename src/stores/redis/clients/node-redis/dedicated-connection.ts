@@ -49,7 +49,7 @@ async function clientToDuplicate(
 function nodeOf({ masters, nodeByAddress }: NodeRedisCluster, address: string | undefined): NodeRedisNode {
   const known = address === undefined ? undefined : nodeByAddress.get(address)
   const node = known ?? masters[Math.floor(Math.random() * masters.length)]
-  if (node === undefined) throw new Error('No node of the cluster is known yet')
+  if (node === undefined) throw new Error('The cluster client has not discovered any nodes yet')
   return node
 }
 
@@ -63,7 +63,7 @@ async function sentinelPrimaryClient(sentinel: NodeRedisSentinel): Promise<NodeR
 }
 
 const SENTINEL_HINT =
-  'This Sentinel client of node-redis has no connection to copy; give Holdfast a client for messages'
+  'This node-redis Sentinel client does not expose a connection to duplicate: pass a separate client as the subscriber option'
 
 /**
  * Returns socket options that disable reconnecting and, if `original` is not already the right node, point to

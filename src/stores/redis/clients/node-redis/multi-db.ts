@@ -50,7 +50,7 @@ export function describeMultiDbClient(value: object): string | undefined {
   if (typeof client !== 'object' || client === null || !isNodeRedis(client) || !isMultiDbClient(client))
     return undefined
   const suffix = factorySuffix(client)
-  return `a client of createMultiDb${suffix}, which may switch to a database where the locks that you hold are free: give one of create${suffix}`
+  return `a client from createMultiDb${suffix}, which may fail over to a database where your locks are not held: pass a client from create${suffix}`
 }
 
 /** Returns the end of the name of the factory function that creates this kind of client. */

@@ -36,7 +36,9 @@ async function sendOnceWithSignal(
     return await sentinel.sendCommand(false, args, attempt.options)
   } catch (error) {
     // The library's abort error would wrongly imply that nothing was sent.
-    throw attempt.retryPrevented ? new Error('The link to the primary was lost before the answer') : error
+    throw attempt.retryPrevented
+      ? new Error('The connection to the primary was lost before the reply arrived')
+      : error
   }
 }
 

@@ -5,7 +5,7 @@ import type { RawReply, Readiness, ScriptCall } from '../adapter.js'
 import { normalise } from '../replies.js'
 
 const CANNOT_DUPLICATE =
-  'this Sentinel client of node-redis cannot be copied: set `replication: { acks: 0 }`, or give a client of version 6'
+  'this node-redis Sentinel client cannot be duplicated: set `replication: { acks: 0 }`, or upgrade to node-redis 6'
 
 /**
  * A WAIT connection for Sentinel clients that do not expose the primary's client. It duplicates the whole
@@ -50,7 +50,8 @@ export class SentinelWaitConnection implements WaitConnection {
    */
   async command(args: readonly string[]): Promise<unknown> {
     const [reply, id] = await Promise.all([this.#send(args), this.#send(['CLIENT', 'ID'])])
-    if (id !== this.#clientId) throw new Error('The client has changed its connection')
+    if (id !== this.#clientId)
+      throw new Error('The Sentinel client reconnected, so the reply may come from a different connection')
     return reply
   }
 

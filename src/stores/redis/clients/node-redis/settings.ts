@@ -39,12 +39,12 @@ const NO_TIMEOUT: ClientSetting = {
 const NO_RECONNECT: ClientSetting = {
   problem: 'no-reconnect',
   setting: 'socket.reconnectStrategy: false',
-  recommended: 'the usual socket.reconnectStrategy',
+  recommended: 'the default socket.reconnectStrategy',
 }
 
 const UNKNOWN_SETTINGS: ClientSetting = {
   problem: 'untold',
-  setting: 'settings that it does not tell, as a pool or a Sentinel client',
+  setting: 'settings that cannot be read, because it is a pool or a Sentinel client',
   recommended:
     'disableOfflineQueue: true and commandOptions: { timeout: 5000 }, and leave socket.reconnectStrategy as it is',
 }

@@ -74,7 +74,7 @@ class NodeRedisDedicatedSubscriber implements SubscriberConnection {
 
   async #open(source: AnyNodeRedis, address: string | undefined): Promise<void> {
     const client = await duplicateClient(source, address)
-    if (this.#closed) throw new Error('The subscriber link was closed')
+    if (this.#closed) throw new Error('The subscriber connection was closed')
     this.#client = client
     client.on('error', (error: unknown) => {
       this.#lastError = error
@@ -185,13 +185,13 @@ class NodeRedisUserSubscriber implements SubscriberConnection {
     this.#relay.target = this.#handlers
     for (const event of DROP_EVENTS) this.#client.on(event, this.#onPossibleDrop)
     this.#stopWatching = onHandoff(this.#client, () => {
-      this.#handlers.onDrop(new Error('The subscriber client has changed its connection'))
+      this.#handlers.onDrop(new Error('The subscriber client switched to a new connection'))
     })
   }
 
   readonly #onPossibleDrop = (cause: unknown): void => {
     if (this.#client.isReady === true) return
-    this.#handlers.onDrop(cause ?? new Error('The link of the subscriber client is down'))
+    this.#handlers.onDrop(cause ?? new Error('The subscriber client lost its connection'))
   }
 }
 

@@ -25,8 +25,8 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
     'the server closed the connection: check its log, and whether it expects TLS',
   ],
   [/\b(WRONGPASS|NOAUTH)\b|password authentication failed|Access denied for user/, 'check user and password'],
-  [/No such master/, 'SENTINEL MASTERS lists the names'],
-  [/cluster support disabled/, 'connect to it as to a single server'],
+  [/No such master/, 'SENTINEL MASTERS lists the names of the monitored primaries'],
+  [/cluster support disabled/, 'the server is not a cluster node: connect to it as a single server'],
 ]
 
 /** Appends matching advice, if any, to the message of a connection error. */

@@ -25,7 +25,7 @@ export interface ProberDependencies {
 export class HangUpError extends AdapterError {
   constructor(command: string) {
     super(
-      `The server closes the connection when it receives ${command}, as a proxy without that command does`,
+      `The server closes the connection when it receives ${command}, so it is probably a proxy that lacks this command`,
       {
         kind: 'refused',
         outcome: 'not-applied',

@@ -97,7 +97,9 @@ export class ReplyReader {
         return this.#readValue()
       }
       default:
-        throw new Error(`This is not the protocol of Redis: ${JSON.stringify(line.slice(0, 40))}`)
+        throw new Error(
+          `The server's response is not in the Redis protocol: ${JSON.stringify(line.slice(0, 40))}`,
+        )
     }
   }
 

@@ -161,11 +161,14 @@ function withScript(call: ScriptCall, error: AdapterError): AdapterError {
 
 function notReady(sameConnection: boolean, cause: unknown): AdapterError {
   const outcome = sameConnection ? 'not-applied' : 'unknown'
-  return new AdapterError('The link went down before the script could be sent in full', {
-    kind: 'connection',
-    outcome,
-    cause,
-  })
+  return new AdapterError(
+    'The connection was lost before the script could be resent with EVAL after NOSCRIPT',
+    {
+      kind: 'connection',
+      outcome,
+      cause,
+    },
+  )
 }
 
 /**

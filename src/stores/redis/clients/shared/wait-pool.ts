@@ -72,7 +72,7 @@ export class WaitPool {
   }
 
   #runAt(address: string, request: WaitRequest): Promise<ReplicatedReply> {
-    if (this.#closed) throw new AdapterError('The connections are closed', CLOSED)
+    if (this.#closed) throw new AdapterError('The connections for WAIT have been closed', CLOSED)
     let batcher = this.#batchers.get(address)
     if (batcher === undefined) {
       batcher = new WaitBatcher(() => this.#source.open(address))
@@ -130,7 +130,7 @@ class WaitBatcher {
       return connection
     } catch (error) {
       this.close()
-      const message = `No connection for WAIT: ${isError(error) ? error.message : String(error)}`
+      const message = `Cannot open a connection for WAIT: ${isError(error) ? error.message : String(error)}`
       return new AdapterError(message, { kind: 'connection', outcome: 'not-applied', cause: error })
     }
   }
