@@ -72,18 +72,21 @@ async function openStore(
     case 'mysql': {
       rejectInapplicableOptions(settings, 'database')
       const driver = await openSql(url, timeoutMs, createPackageLoader(settings.resolveFrom))
-      return { backend: new PreparedBackend((own) => onDatabase(driver, own, false)), abandon: noop }
+      return {
+        backend: new PreparedBackend((resolved) => onDatabase(driver, resolved, false)),
+        abandon: noop,
+      }
     }
     case 'zookeeper':
       rejectInapplicableOptions(settings, 'zookeeper')
       return connectZooKeeper(url, settings, timeoutMs)
     case 'redis': {
       rejectInapplicableOptions(settings, 'redis')
-      const own = await connectTo(url, timeoutMs, createPackageLoader(settings.resolveFrom))
-      const close = (): Promise<void> => own.close()
+      const owned = await connectTo(url, timeoutMs, createPackageLoader(settings.resolveFrom))
+      const close = (): Promise<void> => owned.close()
       return {
         backend: new PreparedBackend((resolved) => ({
-          ...createRedisBackend(own.client, resolved, false),
+          ...createRedisBackend(owned.client, resolved, false),
           close,
         })),
         abandon: close,

@@ -95,7 +95,7 @@ describe('recognising a client', () => {
   })
 
   it.each(Object.entries(SEVERAL_DATABASES))('refuses a client of createMultiDb%s', (form, made) => {
-    const message = new RegExp(`got a client of createMultiDb${form}, .* give one of create${form}$`)
+    const message = new RegExp(`got a client from createMultiDb${form}, .* pass a client from create${form}$`)
     const { client: several } = made as Made
     const hidden = [several, several.withTypeMapping({})].map((client) => hiding(client, ['_mgr']))
     // The library returns a pair with a controller.

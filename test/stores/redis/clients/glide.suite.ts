@@ -162,7 +162,7 @@ export function describeGlide(variant: Variant): void {
     })
 
     it.each([
-      ['does not tell its settings', undefined, /does not tell its settings/],
+      ['does not tell its settings', undefined, /does not expose its settings/],
       [
         'has passwords that the library makes',
         { addresses: [{ host: '127.0.0.1' }], credentials: { username: 'u', iamConfig: {} } },

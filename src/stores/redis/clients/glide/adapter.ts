@@ -46,7 +46,7 @@ import type { OpenSubscriberConnection } from '../../../../engine/subscriptions/
 const PROBE_INTERVAL_MS = 100
 /** How long a query may be pending before a dedicated connection is opened to find the cause. */
 const DIAGNOSE_AFTER_MS = 300
-/** The library reconnects silently, so facts about its server expire after this time. */
+/** The library reconnects silently, so cached facts about its server expire after this time. */
 const SERVER_GENERATION_TTL_MS = 5_000
 const ANY_NODE = { decoder: BYTES_DECODER } as const
 /**

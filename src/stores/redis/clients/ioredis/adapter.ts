@@ -97,7 +97,7 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     if (client.status === 'ready') this.#errorTracker.markReady()
     this.#reconnectLimiter = new ReconnectLimiter(now)
     this.#prober = proberOf(client, {
-      // The ready check is an INFO.
+      // The ready check sends INFO, so a client that passes it is not behind a proxy that lacks the command.
       minimalHandshake: options.enableReadyCheck === false,
       openConnection: () => ioredisWaitSource(client, now).open(''),
     })

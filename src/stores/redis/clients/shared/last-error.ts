@@ -24,6 +24,7 @@ export class LastErrorTracker {
     return systemClock.now() - this.#recordedAtMs < MAX_AGE_MS ? this.#error : undefined
   }
 
+  /** Records a connection error, and notifies the login listeners if it is a rejected password. */
   record(error: unknown): void {
     const connectionError = connectionErrorOf(error)
     if (UNINFORMATIVE.test(connectionError.message) && this.error !== undefined) return

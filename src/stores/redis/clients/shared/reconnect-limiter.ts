@@ -24,7 +24,7 @@ export class ReconnectLimiter {
     this.#owned = true
   }
 
-  /** Returns whether a reconnect is allowed now, and if so counts it. */
+  /** Returns whether a reconnect is allowed now, and if so records it. */
   tryBegin(): boolean {
     const nowMs = this.#now()
     if (nowMs - this.#lastAtMs < INTERVAL_MS[this.#owned ? 'owned' : 'userSupplied']) return false

@@ -103,6 +103,9 @@ export async function runCommand(
   }
 }
 
+/**
+ * The state of a call that got NOSCRIPT. `generation` is that of the connection when the call was first sent.
+ */
 interface NoScriptRetry {
   readonly connection: ScriptConnection
   readonly call: ScriptCall

@@ -45,6 +45,7 @@ export function withHangUpDetection(
   }
 }
 
+/** Wraps a subscriber connection and counts it if the server closes it during its first SUBSCRIBE. */
 class HangUpDetector implements SubscriberConnection {
   readonly ready: Promise<unknown>
   readonly #client: object

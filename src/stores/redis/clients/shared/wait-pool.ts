@@ -26,7 +26,10 @@ interface QueuedRequest extends WaitRequest {
   reject(error: unknown): void
 }
 
-/** ASK is not followed: a node that imports a slot answers TRYAGAIN to a script with any missing key, such as a tombstone. */
+/**
+ * Matches a MOVED reply. ASK is not followed, because a node that is importing a slot replies TRYAGAIN to a
+ * script with any missing key, such as a tombstone.
+ */
 const MOVED = /^-?MOVED \d+ (\S+:\d+)/
 
 /**
