@@ -1,7 +1,7 @@
 /** The demo's own statements, over a connection that is opened anew when the server has ended it: most of the time it rests. */
 import { systemClock } from '../src/util/clock.js'
 import { openSql } from '../src/stores/sql/clients/connect.js'
-import type { SqlConnection } from '../src/stores/sql/connections/port.js'
+import type { SqlConnection } from '../src/stores/sql/connections/driver.js'
 import { Connections } from '../src/stores/sql/connections/connections.js'
 
 export type Statements = Pick<SqlConnection, 'run' | 'end'>

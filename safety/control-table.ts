@@ -2,7 +2,7 @@
 import { systemClock } from '../src/util/clock.js'
 import { newDelivery } from '../src/engine/engine.js'
 import { withoutExpired, withoutValue, ttlOf, type KeyState } from '../src/engine/model/state.js'
-import type { SqlDriver } from '../src/stores/sql/connections/port.js'
+import type { SqlDriver } from '../src/stores/sql/connections/driver.js'
 import { decode, encode } from '../src/stores/sql/rows/codec.js'
 import { Connections } from '../src/stores/sql/connections/connections.js'
 import type { Dialect, Query, RowId } from '../src/stores/sql/dialects/dialect.js'

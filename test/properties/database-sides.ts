@@ -1,7 +1,7 @@
 /** One history on two sides: the engine on a real database, and the model. */
 import { newDelivery, type WakeHint } from '../../src/engine/engine.js'
 import { withoutExpired, FREE, type KeyState } from '../../src/engine/model/state.js'
-import type { SqlDriver } from '../../src/stores/sql/connections/port.js'
+import type { SqlDriver } from '../../src/stores/sql/connections/driver.js'
 import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
 import { decode, encode } from '../../src/stores/sql/rows/codec.js'
 import { Connections } from '../../src/stores/sql/connections/connections.js'

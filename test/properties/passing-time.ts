@@ -1,6 +1,6 @@
 /** A database, and programs that use it, for which time goes by at once. */
 import { systemClock, type Clock } from '../../src/util/clock.js'
-import type { SqlConnection, SqlDriver } from '../../src/stores/sql/connections/port.js'
+import type { SqlConnection, SqlDriver } from '../../src/stores/sql/connections/driver.js'
 
 /** How a connection is told how much later it is, and what its statements say then in place of the time. */
 const LATER = {

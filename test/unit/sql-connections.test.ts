@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { ManualClock } from '../../src/util/clock.js'
 import { abandon, newDelivery } from '../../src/engine/engine.js'
-import type { SqlAnswer, SqlConnection, SqlDriver } from '../../src/stores/sql/connections/port.js'
+import type { SqlAnswer, SqlConnection, SqlDriver } from '../../src/stores/sql/connections/driver.js'
 import { Connections } from '../../src/stores/sql/connections/connections.js'
 
 const PATIENCE_MS = 5_000

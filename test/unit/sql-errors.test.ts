@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import type { SqlDriver } from '../../src/stores/sql/connections/port.js'
-import { SqlConflict } from '../../src/stores/sql/connections/conflict.js'
-import { isUsableAfter, toEngineError } from '../../src/stores/sql/connections/errors.js'
+import type { SqlDriver } from '../../src/stores/sql/connections/driver.js'
+import { SqlConflict, isUsableAfter, toEngineError } from '../../src/stores/sql/connections/errors.js'
 
 type Dialect = SqlDriver['dialect']
 

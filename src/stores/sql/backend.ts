@@ -1,4 +1,4 @@
-import type { SqlDriver } from './connections/port.js'
+import type { SqlDriver } from './connections/driver.js'
 import { sqlDriverOf } from './clients/detect.js'
 import { SqlEngine } from './engine.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'

@@ -1,10 +1,9 @@
 import { warn } from '../../diagnostics.js'
 import { formatTableName, type TableName } from '../../options/database-options.js'
 import { EngineError } from '../../engine/engine.js'
-import { unlessQuicker } from './connections/conflict.js'
+import { unlessQuicker, codeOf, unapplied } from './connections/errors.js'
 import type { Connections } from './connections/connections.js'
-import { codeOf, unapplied } from './connections/errors.js'
-import type { SqlDriver } from './connections/port.js'
+import type { SqlDriver } from './connections/driver.js'
 import type { Dialect, Query } from './dialects/dialect.js'
 import {
   locateOnMysql,

@@ -1,8 +1,7 @@
 import { formatTableName, type TableName } from '../../options/database-options.js'
 import { EngineError, type LockTable } from '../../engine/engine.js'
-import { isTableMissing, SqlConflict, unlessQuicker } from './connections/conflict.js'
+import { isTableMissing, SqlConflict, unlessQuicker, unapplied } from './connections/errors.js'
 import type { Connections, Errand } from './connections/connections.js'
-import { unapplied } from './connections/errors.js'
 import type {
   CachedText,
   Dialect,
@@ -12,10 +11,10 @@ import type {
   Query,
   RowId,
   Statement,
+  SeenRow,
 } from './dialects/dialect.js'
 import { rowOf } from './dialects/names.js'
 import { POSTGRES_MESSAGES } from './dialects/postgres.js'
-import { SharedLooks, type SeenRow } from './shared-looks.js'
 import { TableLocator, type LocatorDriver, type TableLocation } from './table-locator.js'
 
 /** How a statement is sent. */
@@ -182,6 +181,34 @@ export class Table {
         ? missing(dialect, error, `\nCreating it was refused: ${error.message}`)
         : error
     }
+  }
+}
+
+/** Looks together at what is asked for in one turn of the event loop: whoever lists locks asks for a page of them at once. */
+class SharedLooks {
+  readonly #look: (ids: readonly RowId[]) => Promise<Look>
+  readonly #ids = new Set<RowId>()
+  #next: Promise<Look> | undefined
+
+  constructor(look: (ids: readonly RowId[]) => Promise<Look>) {
+    this.#look = look
+  }
+
+  async at(id: RowId): Promise<SeenRow> {
+    this.#ids.add(id)
+    this.#next ??= this.#together()
+    const { nowMs, rows } = await this.#next
+    return { nowMs, row: rows.get(id) }
+  }
+
+  async #together(): Promise<Look> {
+    await new Promise((resolve) => {
+      process.nextTick(resolve)
+    })
+    const ids = [...this.#ids]
+    this.#ids.clear()
+    this.#next = undefined
+    return this.#look(ids)
   }
 }
 

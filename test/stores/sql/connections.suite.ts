@@ -1,7 +1,7 @@
 /** Our own connections on a real server, over every library: what becomes of them when something goes wrong. */
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { type Clock, ManualClock, systemClock } from '../../../src/util/clock.js'
-import type { SqlDriver, SqlValue } from '../../../src/stores/sql/connections/port.js'
+import type { SqlDriver, SqlValue } from '../../../src/stores/sql/connections/driver.js'
 import { Connections } from '../../../src/stores/sql/connections/connections.js'
 import type { DatabaseServer } from '../../support/databases/server.js'
 import { eventually } from '../../support/eventually.js'

@@ -2,7 +2,7 @@ import mysql, { type PoolOptions } from 'mysql2'
 import mysqlPromised from 'mysql2/promise'
 import { openSql } from '../../../src/stores/sql/clients/connect.js'
 import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
-import type { SqlDriver } from '../../../src/stores/sql/connections/port.js'
+import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
 import type { Database, UsersClient } from './connections.suite.js'
 
 const LIMIT_MS = 5_000

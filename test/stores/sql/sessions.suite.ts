@@ -1,7 +1,7 @@
 /** Locks work whatever session defaults the server gives to their user. */
 import { expect, onTestFinished, test } from 'vitest'
 import { openSql } from '../../../src/stores/sql/clients/connect.js'
-import type { SqlDriver } from '../../../src/stores/sql/connections/port.js'
+import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
 import { Holdfast } from '../../../src/index.js'
 import { PreparedBackend } from '../../../src/engine/backend.js'
 import { onDatabase } from '../../../src/stores/sql/backend.js'

@@ -2,7 +2,7 @@
 import type { MysqlAddress, PostgresAddress } from '../../address/sql.js'
 import { withLibpqSemantics, tlsOptions } from '../../address/tls-options.js'
 import type { Tls } from '../../address/tls.js'
-import type { Unknown } from './shape.js'
+import type { Unknown } from './client-settings.js'
 
 /** For pg, which checks the certificate and the host name in `prefer`, `require` and `verify-ca` too, unlike libpq. */
 export function pgSettings(address: PostgresAddress): Unknown {

@@ -9,7 +9,7 @@ import { mysql2Driver, type Mysql2Module } from './mysql2.js'
 import { PACKAGES } from './packages.js'
 import { requiringChannelBinding } from './pg-channel-binding.js'
 import { pgDriver, type PgModule } from './pg.js'
-import type { SqlDriver } from '../connections/port.js'
+import type { SqlDriver } from '../connections/driver.js'
 import { postgresDriver, type PostgresModule } from './postgres-js.js'
 import { mariadbSettings, mysql2Settings, pgSettings, postgresSettings } from './address-settings.js'
 

@@ -1,10 +1,11 @@
 import { refuseMariadb } from './mariadb.js'
 import { mysql2DriverOf } from './mysql2.js'
 import { pgDriverOf } from './pg.js'
-import { poolHooks } from './pool-hooks.js'
-import type { SqlDriver } from '../connections/port.js'
+import type { SqlDriver } from '../connections/driver.js'
 import { postgresDriverOf } from './postgres-js.js'
-import { isObject } from './shape.js'
+import { isObject, type Unknown } from './client-settings.js'
+import { EventEmitter } from 'node:events'
+import { fieldOf } from '../../../util/sql-query.js'
 
 /**
  * Recognises a pool or a client of a library for PostgreSQL, MySQL or MariaDB by its shape, and makes a driver with its settings;
@@ -16,4 +17,23 @@ export function sqlDriverOf(client: unknown): SqlDriver | undefined {
   refuseMariadb(client)
   const driver = pgDriverOf(client) ?? mysql2DriverOf(client) ?? postgresDriverOf(client)
   return driver && { ...driver, skippedHooks: () => poolHooks(client, driver.name) }
+}
+
+/**
+ * Lists the hooks with which a pool prepares its connections, as in `SET search_path` or `USE`. Holdfast does not run
+ * them, because that would move the locks of programs that are already deployed. postgres.js has no such hook.
+ */
+function poolHooks(client: Unknown, library: SqlDriver['name']): readonly string[] {
+  // The promise wrapper of mysql2 forwards its listeners to the pool that it wraps.
+  if (library === 'mysql2') return listeners(client['pool'] ?? client, ['connection', 'acquire'])
+  if (library !== 'pg' || client['options'] === undefined) return []
+  const options = ['onConnect', 'verify'].filter(
+    (name) => typeof fieldOf(client['options'], name) === 'function',
+  )
+  return [...options, ...listeners(client, ['connect', 'acquire'])]
+}
+
+function listeners(pool: unknown, events: readonly string[]): readonly string[] {
+  if (!(pool instanceof EventEmitter)) return []
+  return events.filter((event) => pool.listenerCount(event) > 0).map((event) => `on('${event}')`)
 }

@@ -1,9 +1,9 @@
 import { connect, type Socket } from 'node:net'
 import type { MysqlAddress } from '../../address/sql.js'
 import { configureSession, rejectingLateReplies } from './mysql-session.js'
-import { OwnConnection, type Opening } from './own-connection.js'
-import type { SqlAnswer, SqlConnection, SqlDriver } from '../connections/port.js'
-import { OPENING_MS, type Unknown, written } from './shape.js'
+import { OwnConnection, type Opening } from './base-connection.js'
+import type { SqlAnswer, SqlConnection, SqlDriver } from '../connections/driver.js'
+import { OPENING_MS, type Unknown, written } from './client-settings.js'
 import { hasMethods } from '../../../util/objects.js'
 
 /** What is used of a connection of the package mariadb. */

@@ -1,7 +1,7 @@
 import { systemClock } from '../../../util/clock.js'
 import { meaningOf } from '../connections/errors.js'
-import type { SqlConnection } from '../connections/port.js'
-import { SERVER_MARGIN_MS, serverLimitMs, type RawConnection } from './own-connection.js'
+import type { SqlConnection } from '../connections/driver.js'
+import { SERVER_MARGIN_MS, serverLimitMs, type RawConnection } from './base-connection.js'
 
 /**
  * Overrides the global variables and whatever `init_connect` has set. A read-only default is left alone, because

@@ -1,8 +1,8 @@
 import { configureSession, rejectingLateReplies } from './mysql-session.js'
-import { OwnConnection, type Opening } from './own-connection.js'
+import { OwnConnection, type Opening } from './base-connection.js'
 import { PACKAGES } from './packages.js'
-import type { SqlAnswer, SqlConnection, SqlDriver, SqlValue } from '../connections/port.js'
-import { isObject, OPENING_MS, type Unknown, word, written } from './shape.js'
+import type { SqlAnswer, SqlConnection, SqlDriver, SqlValue } from '../connections/driver.js'
+import { isObject, OPENING_MS, type Unknown, word, written } from './client-settings.js'
 import { hasMethods } from '../../../util/objects.js'
 
 /** What is used of a connection of mysql2. */

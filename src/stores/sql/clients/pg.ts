@@ -1,9 +1,9 @@
 import { Socket } from 'node:net'
-import { OwnConnection, type Opening } from './own-connection.js'
+import { OwnConnection, type Opening } from './base-connection.js'
 import { PreparedStatements } from './pg-statements.js'
-import type { SqlAnswer, SqlDriver, SqlValue } from '../connections/port.js'
+import type { SqlAnswer, SqlDriver, SqlValue } from '../connections/driver.js'
 import { PostgresSession, type Notice, type PostgresWire } from './postgres-session.js'
-import { isObject, limitInMs, OPENING_MS, type Unknown, word, written } from './shape.js'
+import { isObject, limitInMs, OPENING_MS, type Unknown, word, written } from './client-settings.js'
 import { hasMethods } from '../../../util/objects.js'
 import { fieldOf } from '../../../util/sql-query.js'
 

@@ -1,8 +1,16 @@
-import { GOODBYE_MS, OwnConnection, type Opening } from './own-connection.js'
+import { GOODBYE_MS, OwnConnection, type Opening } from './base-connection.js'
 import { PACKAGES } from './packages.js'
-import type { SqlAnswer, SqlDriver, SqlValue } from '../connections/port.js'
+import type { SqlAnswer, SqlDriver, SqlValue } from '../connections/driver.js'
 import { PostgresSession } from './postgres-session.js'
-import { isObject, limitInMs, OPENING_MS, type Unknown, type Whereabouts, word, written } from './shape.js'
+import {
+  isObject,
+  limitInMs,
+  OPENING_MS,
+  type Unknown,
+  type Whereabouts,
+  word,
+  written,
+} from './client-settings.js'
 import { hasMethods } from '../../../util/objects.js'
 
 type Rows = readonly unknown[][] & { readonly count: number | null }

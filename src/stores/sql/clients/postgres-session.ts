@@ -1,5 +1,5 @@
-import { IDLE_IN_TRANSACTION_MS, type SqlAnswer, type SqlValue } from '../connections/port.js'
-import { serverLimitMs } from './own-connection.js'
+import { IDLE_IN_TRANSACTION_MS, type SqlAnswer, type SqlValue } from '../connections/driver.js'
+import { serverLimitMs } from './base-connection.js'
 
 /** What a session needs of a connection of pg or postgres.js. */
 export interface PostgresWire {

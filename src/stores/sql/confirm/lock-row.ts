@@ -4,9 +4,8 @@
  */
 import { describeValue } from '../../../options/option-checks.js'
 import { isInMysqlTransaction, singleValue, type SqlQuery } from '../../../util/sql-query.js'
-import type { SqlDriver } from '../connections/port.js'
-import type { RowId } from '../dialects/dialect.js'
-import type { SeenRow } from '../shared-looks.js'
+import type { SqlDriver } from '../connections/driver.js'
+import type { RowId, SeenRow } from '../dialects/dialect.js'
 
 /** A row as the caller's transaction sees it. */
 export interface LockedRow extends SeenRow {

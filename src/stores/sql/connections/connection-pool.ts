@@ -1,15 +1,22 @@
-import type { Timer } from '../../../util/clock.js'
+import type { Clock, Timer } from '../../../util/clock.js'
 import { EngineError } from '../../../engine/engine.js'
-import type { SqlConnection, SqlDriver } from './port.js'
+import { lifetimeOf, REPLACE_RETRY_MS, type SqlConnection, type SqlDriver } from './driver.js'
 import { ConnectionQueue, type Wish } from './connection-queue.js'
-import type { ConnectionLimits } from './connections.js'
 import { loginRefusal, reasonOf } from './errors.js'
-import { lifetimeOf, REPLACE_RETRY_MS } from './lifetime.js'
 import { backoffMs } from '../../../util/timeouts.js'
 
 const IDLE_MS = 10_000
 const FIRST_PAUSE_MS = 50
 const LONGEST_PAUSE_MS = 1_000
+
+/** How the connections are used. */
+export interface ConnectionLimits {
+  /** How many there may be. */
+  readonly most: number
+  /** A connection is given up if a statement is not answered within this time, or none could be opened. */
+  readonly patienceMs: number
+  readonly clock: Clock
+}
 
 /** Sends a statement that does nothing, so that the server does not take the connection for idle. */
 type Ping = (connection: SqlConnection) => Promise<unknown>

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../util/clock.js'
 import { setAbandonListener, type Delivery } from '../../../engine/delivery.js'
-import { EngineError } from '../../../engine/engine.js'
-import type { SqlConnection } from './port.js'
+import { abandonedError } from '../../../engine/engine.js'
+import type { SqlConnection } from './driver.js'
 
 /** Who wants a connection. */
 export interface Wish {
@@ -62,19 +62,11 @@ export class ConnectionQueue {
     const { clock, patienceMs, late } = this.#patience
     const timer = clock.setTimer(() => waiting.refuse(late()), patienceMs, false)
     queue.add(waiting)
-    if (delivery) setAbandonListener(delivery, () => waiting.refuse(abandoned()))
-    if (delivery?.abandoned) waiting.refuse(abandoned())
+    if (delivery) setAbandonListener(delivery, () => waiting.refuse(abandonedError()))
+    if (delivery?.abandoned) waiting.refuse(abandonedError())
   }
 
   refuseAll(error: Error): void {
     for (const waiting of [...this.#urgent, ...this.#others]) waiting.refuse(error)
   }
-}
-
-/** The error for what nobody waits for any more. */
-export function abandoned(): EngineError {
-  return new EngineError('The call was given up before it was sent', {
-    kind: 'abandoned',
-    outcome: 'not-applied',
-  })
 }

@@ -1,14 +1,12 @@
-import type { Clock } from '../../../util/clock.js'
-import type { Delivery } from '../../../engine/engine.js'
+import { abandonedError, type Delivery } from '../../../engine/engine.js'
 import {
   IDLE_IN_TRANSACTION_MS,
   type SqlAnswer,
   type SqlConnection,
   type SqlDriver,
   type SqlValue,
-} from './port.js'
-import { ConnectionPool } from './connection-pool.js'
-import { abandoned } from './connection-queue.js'
+} from './driver.js'
+import { ConnectionPool, type ConnectionLimits } from './connection-pool.js'
 import { isUsableAfter, toEngineError } from './errors.js'
 
 /** A statement on its way. */
@@ -21,15 +19,6 @@ export interface Errand {
   readonly urgent?: boolean | undefined
   /** Called right before it leaves. */
   readonly onSend?: (() => void) | undefined
-}
-
-/** How the connections are used. */
-export interface ConnectionLimits {
-  /** How many there may be. */
-  readonly most: number
-  /** A connection is given up if a statement is not answered within this time, or none could be opened. */
-  readonly patienceMs: number
-  readonly clock: Clock
 }
 
 /** Runs a statement within a transaction. */
@@ -97,7 +86,7 @@ export class Connections {
         const result = await work(run)
         // PostgreSQL answers the COMMIT of what has failed as if all was well.
         if (failures.length > 0) throw failures[0]
-        if (wish.delivery?.abandoned) throw abandoned()
+        if (wish.delivery?.abandoned) throw abandonedError()
         await this.#ask(connection, { text: 'COMMIT', values: [] })
         return result
       } catch (error) {

@@ -1,4 +1,4 @@
-import type { SqlAnswer, SqlValue } from '../connections/port.js'
+import type { SqlAnswer, SqlValue } from '../connections/driver.js'
 
 /** A statement, and what its answer means. */
 export interface Query<R> {
@@ -22,6 +22,12 @@ export interface Row {
 export interface Look {
   readonly nowMs: number
   readonly rows: ReadonlyMap<RowId, Row>
+}
+
+/** What a row says at one moment. */
+export interface SeenRow extends Pick<Look, 'nowMs'> {
+  /** Undefined: it is not there. */
+  readonly row: Omit<Row, 'version'> | undefined
 }
 
 /** What the columns of a row say. */

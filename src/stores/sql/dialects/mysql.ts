@@ -1,5 +1,5 @@
-import { SqlConflict } from '../connections/conflict.js'
-import type { SqlValue } from '../connections/port.js'
+import { SqlConflict } from '../connections/errors.js'
+import type { SqlValue } from '../connections/driver.js'
 import {
   KEPT_MS,
   LATEST_MS,

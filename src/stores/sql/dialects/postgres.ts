@@ -1,4 +1,4 @@
-import type { SqlAnswer } from '../connections/port.js'
+import type { SqlAnswer } from '../connections/driver.js'
 import {
   AWAITED_MS,
   KEPT_MS,

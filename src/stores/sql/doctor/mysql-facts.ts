@@ -1,6 +1,5 @@
 import { codeOf } from '../connections/errors.js'
-import { first, type Ask, type Rows } from './ask.js'
-import type { Questions } from './questions.js'
+import { first, type Ask, type Rows, type Questions } from './query.js'
 
 const VARIABLES = [
   ...['read_only', 'super_read_only', 'innodb_read_only'],

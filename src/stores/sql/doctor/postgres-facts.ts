@@ -1,5 +1,4 @@
-import { first } from './ask.js'
-import type { Questions } from './questions.js'
+import { first, type Questions } from './query.js'
 
 const SETTINGS = ['fsync', 'synchronous_standby_names', 'default_transaction_read_only']
 

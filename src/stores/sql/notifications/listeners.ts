@@ -1,5 +1,5 @@
 import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
-import type { News } from '../rows/moment.js'
+import type { News } from '../rows/snapshot-store.js'
 import { channelOf } from '../dialects/names.js'
 
 /** Those of this process who wait for news of names. */

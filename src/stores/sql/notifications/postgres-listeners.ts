@@ -3,11 +3,11 @@ import { backoffMs } from '../../../util/timeouts.js'
 import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
 import { Subscriber } from '../../../engine/subscriptions/subscriber.js'
 import { Subscriptions } from '../../../engine/subscriptions/subscriptions.js'
-import type { SqlDriver } from '../connections/port.js'
+import type { SqlDriver } from '../connections/driver.js'
 import { AWAITED_MS, type Messages } from '../dialects/dialect.js'
 import type { Listeners } from './listeners.js'
 import { channelOf, newVersion, rowOf, shownName } from '../dialects/names.js'
-import { LINK_ERRORS, PostgresLink } from './postgres-link.js'
+import { LINK_ERRORS, PostgresLink } from './listen-connection.js'
 import type { Table } from '../table.js'
 
 const FIRST_PAUSE_MS = 2

@@ -5,7 +5,7 @@ import { withoutExpired, FREE, type KeyState } from '../../../engine/model/state
 import type { Look, Row, RowId } from '../dialects/dialect.js'
 import { reservationOf } from '../dialects/names.js'
 import { decode, encode } from './codec.js'
-import { Moment, type Change, type News } from './moment.js'
+import { Moment, type Change, type News } from './snapshot-store.js'
 import type { Request, RowKey } from './request.js'
 
 /** What the model replied to one request. */

@@ -1,6 +1,5 @@
 import type { Clock } from '../../../util/clock.js'
-import { SqlConflict } from '../connections/conflict.js'
-import { codeOf } from '../connections/errors.js'
+import { SqlConflict, codeOf } from '../connections/errors.js'
 import type { CachedText, Dialect, Look, Message, RowId, RowVersion, Write } from '../dialects/dialect.js'
 import type { Table } from '../table.js'
 import { Batcher, type SharedStatement } from './batcher.js'

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { systemClock } from '../../../../src/util/clock.js'
 import { rejectingLateReplies } from '../../../../src/stores/sql/clients/mysql-session.js'
-import { serverLimitMs } from '../../../../src/stores/sql/clients/own-connection.js'
+import { serverLimitMs } from '../../../../src/stores/sql/clients/base-connection.js'
 
 const LIMIT_MS = 3_000
 const ANSWER = { rows: [], count: 1 }

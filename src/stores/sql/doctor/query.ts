@@ -1,8 +1,14 @@
-import type { ProbeResult } from '../../../engine/facts.js'
-import type { SqlValue } from '../connections/port.js'
-import { SqlConflict } from '../connections/conflict.js'
+import type {
+  ProbeResult,
+  DatabaseFacts,
+  InfoFields,
+  ReplicaCounts,
+  ServerIdentity,
+  TableStorage,
+} from '../../../engine/facts.js'
+import type { SqlValue } from '../connections/driver.js'
+import { SqlConflict, reasonOf } from '../connections/errors.js'
 import type { Connections } from '../connections/connections.js'
-import { reasonOf } from '../connections/errors.js'
 
 /** What a question gives: columns in their order, as text, which is empty for NULL. */
 export type Rows = readonly (readonly string[])[]
@@ -40,4 +46,24 @@ export function whyOf(error: unknown): string {
 /** The first row. */
 export function first([row = []]: Rows): readonly string[] {
   return row
+}
+
+/** Where the table is looked for. */
+export interface TableAddress {
+  readonly table: string
+  readonly schema: string
+  readonly name: string
+}
+
+/** What one kind of database is asked, and how. Each may reject with a refusal. */
+export interface Questions {
+  /** Gives milliseconds since 1970. */
+  readonly time: string
+  about(ask: Ask): Promise<Pick<DatabaseFacts, 'product' | 'database' | 'user'>>
+  settings(ask: Ask): Promise<InfoFields>
+  identity(ask: Ask): Promise<ServerIdentity>
+  follows(ask: Ask): Promise<string>
+  followers(ask: Ask, settings: InfoFields): Promise<ReplicaCounts>
+  storage(ask: Ask, address: TableAddress): Promise<TableStorage>
+  oldestTransactionMs(ask: Ask): Promise<number>
 }

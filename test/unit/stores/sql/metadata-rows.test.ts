@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest'
 import { EngineError, newDelivery } from '../../../../src/engine/engine.js'
-import { Processes } from '../../../../src/stores/sql/processes.js'
+import { Processes } from '../../../../src/stores/sql/metadata-rows.js'
 import { Table } from '../../../../src/stores/sql/table.js'
-import { SqlConflict } from '../../../../src/stores/sql/connections/conflict.js'
+import { SqlConflict } from '../../../../src/stores/sql/connections/errors.js'
 import type { Connections } from '../../../../src/stores/sql/connections/connections.js'
 
 test('who may not write is told so, and does not ask again and again which data these are', async () => {

@@ -1,11 +1,10 @@
 import type { TableFacts, TablePrivilege } from '../../../engine/facts.js'
 import { EngineError } from '../../../engine/engine.js'
-import { isTableMissing } from '../connections/conflict.js'
-import { codeOf } from '../connections/errors.js'
-import type { SqlValue } from '../connections/port.js'
+import { isTableMissing, codeOf } from '../connections/errors.js'
+import type { SqlValue } from '../connections/driver.js'
 import type { Dialect } from '../dialects/dialect.js'
 import { newVersion, rowOf } from '../dialects/names.js'
-import { whyOf, type Ask } from './ask.js'
+import { whyOf, type Ask } from './query.js'
 
 /** PostgreSQL; a table, a column, a database, and a right for the whole server on MySQL and MariaDB. */
 const DENIED: ReadonlySet<string> = new Set(['42501', '1142', '1143', '1044', '1227'])

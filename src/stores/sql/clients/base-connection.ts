@@ -1,5 +1,5 @@
 import { withTimeout } from '../../../util/timeouts.js'
-import type { SqlAnswer, SqlConnection, SqlValue } from '../connections/port.js'
+import type { SqlAnswer, SqlConnection, SqlValue } from '../connections/driver.js'
 
 /** What an adapter does with the connection of its library. */
 export interface RawConnection {

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import type { Delivery } from '../../engine/engine.js'
 import type { PresenceOperation, ServerIdentifyReply } from '../../engine/operations.js'
-import { unlessQuicker } from './connections/conflict.js'
+import { unlessQuicker } from './connections/errors.js'
 import type { RowId } from './dialects/dialect.js'
 import { newVersion, rowOf, shownName } from './dialects/names.js'
 import type { Table } from './table.js'

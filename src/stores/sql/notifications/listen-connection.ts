@@ -7,8 +7,7 @@ import type {
   SubscriberConnection,
 } from '../../../engine/subscriptions/subscriber.js'
 import { withTimeout } from '../../../util/timeouts.js'
-import { lifetimeOf, REPLACE_RETRY_MS } from '../connections/lifetime.js'
-import type { SqlConnection, SqlDriver } from '../connections/port.js'
+import { lifetimeOf, REPLACE_RETRY_MS, type SqlConnection, type SqlDriver } from '../connections/driver.js'
 
 /** Sends a message over another connection than that which listens. */
 export type Tell = (channel: string) => Promise<unknown>
