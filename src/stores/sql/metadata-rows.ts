@@ -30,7 +30,7 @@ export class Processes {
     if (operation.op === 'presence.read') {
       const { nowMs, row } = await this.#table.row(rowOf(name))
       const isThere = row !== undefined && row.untilMs > nowMs
-      return isThere ? { outcome: 'known', card: row.text } : { outcome: 'unknown' }
+      return isThere ? { outcome: 'known', record: row.text } : { outcome: 'unknown' }
     }
     const [text, ttlMs] = operation.op === 'presence.write' ? [operation.record, operation.ttlMs] : ['', 0]
     const row = { id: rowOf(name), name: shownName(name), version: newVersion(), text }
