@@ -8,7 +8,7 @@ import { only } from '../../support/addresses.js'
 const LIMIT_MS = 20_000
 
 export async function releasedOpenSql(): Promise<typeof openSql> {
-  const path = join(ensureRelease('c80bc81'), 'src/stores/sql/clients/connect.ts')
+  const path = join(ensureRelease('c80bc81'), 'src', 'engine/sql/clients/connect.ts')
   return ((await import(path)) as { openSql: typeof openSql }).openSql
 }
 
