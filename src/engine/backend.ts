@@ -1,20 +1,20 @@
 import type { Engine } from './engine.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
 
-/** An engine that is ready for use, and what has to be closed after it. */
+/** An engine that is ready for use, together with the client or pool that it runs on. */
 export interface Backend {
   readonly engine: Engine
-  /** Whether the client is the user's. */
+  /** Whether the user supplied the client, in which case Holdfast does not close it. */
   readonly userSupplied: boolean
   close(): Promise<void>
 }
 
-/** Carries an engine through the public constructor. */
+/** Wraps a backend factory so that it can be passed to the public `Holdfast` constructor in place of a client. */
 export class PreparedBackend {
   readonly create: (settings: ResolvedHoldfastOptions) => Backend
 
-  constructor(make: (settings: ResolvedHoldfastOptions) => Backend) {
-    this.create = make
+  constructor(create: (settings: ResolvedHoldfastOptions) => Backend) {
+    this.create = create
   }
 }
 

@@ -1,29 +1,29 @@
 /**
- * The record of one operation's way to the server. The engine notes how often and when it was sent; the caller notes that nobody
- * waits for it any more. Anybody may read the fields, but only the functions of this file write them.
+ * Tracks the sending of one operation. The engine records how often and when it was sent, and the caller records that
+ * it has stopped waiting. Any module may read the fields, but only the functions in this file write them.
  */
 export interface Delivery {
-  /** The caller has given up. From then on the operation is never sent (again). */
+  /** Whether the caller has stopped waiting. An abandoned operation is never sent or resent. */
   abandoned: boolean
   /** Ends the engine's wait for a connection when the caller gives up. */
   onAbandon?: (() => void) | undefined
   /** How often the operation was sent, or handed to the client library. */
   sends: number
   /**
-   * Monotonic milliseconds right before the first sending; 0 before any. The holder's deadline counts from here, so for an operation
-   * of several steps this is the time of the write that proves the result.
+   * The monotonic time just before the first send, or 0 if there was none. The holder's deadline counts from this
+   * time, so for an operation with several steps it is the time of the write that confirms the result.
    */
   firstSentAtMs: number
-  /** Monotonic milliseconds right before the last sending; 0 before any. */
+  /** The monotonic time just before the last send, or 0 if there was none. */
   lastSentAtMs: number
   /**
-   * True only if the server certainly got the operation at most once. With Redis that means: it was sent once, over a link that was
-   * not re-established before the reply. False also stands for "cannot tell".
+   * True only if the server certainly received the operation at most once; false if that is unknown. On Redis, this
+   * requires a single send over a connection that did not reconnect before the reply.
    */
   atMostOnce: boolean
 }
 
-/** Makes the delivery of an operation that has not been sent yet. */
+/** Creates the delivery record of an operation that has not been sent yet. */
 export function newDelivery(): Delivery {
   return {
     abandoned: false,
@@ -35,7 +35,7 @@ export function newDelivery(): Delivery {
   }
 }
 
-/** Gives an operation up: from now on it is not sent any more. */
+/** Marks an operation as abandoned, so that the engine does not send or resend it. */
 export function abandon(delivery: Delivery): void {
   delivery.abandoned = true
   delivery.onAbandon?.()
@@ -46,7 +46,7 @@ export function setAbandonListener(delivery: Delivery, listener: (() => void) | 
   delivery.onAbandon = listener
 }
 
-/** Notes that the operation is being sent now, and returns `nowMs`. */
+/** Records that the operation is being sent, and returns `nowMs`. */
 export function recordSend(delivery: Delivery, nowMs: number): number {
   if (delivery.sends === 0) delivery.firstSentAtMs = nowMs
   delivery.lastSentAtMs = nowMs
@@ -54,34 +54,37 @@ export function recordSend(delivery: Delivery, nowMs: number): number {
   return nowMs
 }
 
-/** Notes the times of an operation that does not travel as one command of its own. {@link addSends} counts it. */
+/**
+ * Records the send times of an operation that is not sent as one command of its own. Use {@link addSends} for the
+ * count.
+ */
 export function recordSendTimes(delivery: Delivery, firstMs: number, lastMs: number): void {
   delivery.firstSentAtMs = firstMs
   delivery.lastSentAtMs = lastMs
 }
 
-/** Counts sendings whose times {@link recordSendTimes} notes. */
+/** Adds to the send count without changing the send times. */
 export function addSends(delivery: Delivery, count: number): void {
   delivery.sends += count
 }
 
-/** Lets the holder's deadline count from the write that proves the result. */
-export function recordConfirmingSend(delivery: Delivery, provenAtMs: number): void {
-  delivery.firstSentAtMs = provenAtMs
+/** Makes the holder's deadline count from the time at which the write that confirms the result was sent. */
+export function recordConfirmingSend(delivery: Delivery, sentAtMs: number): void {
+  delivery.firstSentAtMs = sentAtMs
 }
 
-/** Notes whether it is certain, as of now, that the server got the operation at most once. */
-export function recordAtMostOnce(delivery: Delivery, once: boolean): void {
-  delivery.atMostOnce = once
+/** Records whether the server has certainly received the operation at most once so far. */
+export function recordAtMostOnce(delivery: Delivery, atMostOnce: boolean): void {
+  delivery.atMostOnce = atMostOnce
 }
 
-/** Notes that the operation has its reply. It then counts as sent, even if the engine had nothing to write. */
-export function recordReply(delivery: Delivery, once: boolean): void {
-  delivery.atMostOnce = once
+/** Records that the operation got its reply. It then counts as sent, even if the engine had nothing to write. */
+export function recordReply(delivery: Delivery, atMostOnce: boolean): void {
+  delivery.atMostOnce = atMostOnce
   delivery.sends = Math.max(delivery.sends, 1)
 }
 
-/** Notes that the last sending changed nothing. If it certainly was the only one, the next sending counts as the first. */
+/** Records that the last send changed nothing. If it was certainly the only one, the next send counts as the first. */
 export function recordNoEffect(delivery: Delivery): void {
   if (delivery.atMostOnce) delivery.sends = 0
 }

@@ -7,18 +7,18 @@ import type { SqlQuery } from '../util/sql-query.js'
 
 export { abandon, newDelivery, type Delivery } from './delivery.js'
 
-/** Why an engine did not answer. */
+/** Why an operation got no reply. */
 export type EngineErrorKind =
-  /** The store cannot be reached or cannot serve now. Another try may succeed. */
+  /** The store is unreachable or temporarily cannot serve requests. A retry may succeed. */
   | 'unavailable'
-  /** The store refuses the operation and will refuse it again. */
+  /** The store rejected the operation and would reject a retry. */
   | 'refused'
   /** The user's client is closed. */
   | 'closed'
   /** The operation was not sent, because the caller had abandoned it. */
   | 'abandoned'
 
-/** What is known about an operation without a reply. */
+/** The cause and the possible effect of an operation that got no reply. */
 export interface EngineErrorDetails {
   readonly kind: EngineErrorKind
   /** Whether the operation may have been executed, or may be later. */
@@ -56,53 +56,68 @@ export class EngineError extends Error {
   }
 }
 
-/** The object whose waiters a wake-up is meant for; the families are those of the channels. */
+/** Identifies the wake-up channel of a lock or synchronizer. Objects of one family share a channel naming scheme. */
 export interface Topic {
   readonly family: 'lock' | 'mutex' | 'read-write' | 'semaphore' | 'latch'
   readonly name: string
-  /** The waiter, if each waiter has its own channel. It also gets the messages for all waiters of the name. */
+  /**
+   * The waiter's owner id, if each waiter has its own channel. The waiter also receives the messages for the whole
+   * name.
+   */
   readonly owner?: string
 }
 
 /**
- * A hint that another attempt may succeed. It may be lost, doubled or late.
- * `one`: one waiter; `all`: everybody; `resync`: messages may have been missed;
- * `down`: no messages until the next `resync`.
+ * A notification to waiters that another attempt may succeed. It may be lost, duplicated or late.
+ *
+ * - `one`: wake one waiter.
+ * - `all`: wake all waiters.
+ * - `resync`: the subscription was restored, and messages may have been missed.
+ * - `down`: no messages arrive until the next `resync`.
  */
 export type WakeHint = 'one' | 'all' | 'resync' | 'down'
 
-/** A listener's share of a subscription. */
+/** One listener's registration on a channel, which other listeners may share. */
 export interface Subscription {
-  /** Settles when the engine has confirmed (true), or could not subscribe (false). Never rejects. */
+  /** Resolves to true when the subscription is confirmed, or to false if subscribing failed. Never rejects. */
   readonly live: Promise<boolean>
   /** The engine never sends messages, so their absence is not reported as a fault. */
   readonly silent?: true
-  /** Checks the link after a message was missed. Resolves to false if it was dead, and then opens another. Never rejects. */
+  /**
+   * Tests the subscriber connection after a missed message. If it is dead, resolves to false and reconnects. Never
+   * rejects.
+   */
   check?(): Promise<boolean>
-  /** Gives the share back. */
+  /** Removes the listener. */
   close(): void
 }
 
-/** Keys whose writes are of interest: one, or all that fit a pattern in Redis' glob syntax. */
+/** The keys to receive keyspace notifications for: one key, or all that match a Redis glob pattern. */
 export interface KeyTopic {
   readonly kind: 'key' | 'pattern'
-  /** The full key. */
+  /** The key or pattern, including the key prefix. */
   readonly name: string
 }
 
-/** Something was done to a key: a hint to look at it, that may be lost, doubled or late. */
+/** A keyspace notification: the key may have changed. It may be lost, duplicated or late. */
 export interface KeyEvent {
   readonly key: string
-  /** The server's word for it: `set`, `del`, `expired` … */
+  /** The server's name for the event, such as `set`, `del` or `expired`. */
   readonly event: string
 }
 
-/** Receives news of writes. `resync` means that some may have been missed; after `down` none come until the next `resync`. */
-export type KeyEventListener = (news: KeyEvent | 'resync' | 'down') => void
+/**
+ * Receives keyspace notifications. `resync` means that some may have been missed. After `down`, none arrive until the
+ * next `resync`.
+ */
+export type KeyEventListener = (event: KeyEvent | 'resync' | 'down') => void
 
 /** The table that holds the locks on PostgreSQL, MySQL or MariaDB. */
 export interface LockTable {
-  /** The name with its schema, or on MySQL and MariaDB its database, as the option `table` accepts it. */
+  /**
+   * The table name qualified by its schema (on MySQL and MariaDB, its database), in the form that the `table` option
+   * accepts.
+   */
   readonly name: string
   /** Whether the table exists. */
   readonly exists: boolean
@@ -112,20 +127,22 @@ export interface LockTable {
 export interface Engine {
   /** The engine's name in messages, e.g. `memory` or `redis (ioredis)`. */
   readonly name: string
-  /** The prefix that is put before every base name. */
+  /** The prefix of every key. The runtime prepends it to the names that users give. */
   readonly keyPrefix: string
-  /** Replies and messages arrive over connections, so they are seen only when the event loop reads them. */
+  /**
+   * Set if replies and messages arrive over the network, so that they are seen only when the event loop polls for I/O.
+   */
   readonly remote?: true
-  /** Its idle connections let the process exit, so running callbacks and leader terms have to keep it alive. */
+  /** Set if idle connections do not keep the process alive. Running callbacks and leader terms must then do so. */
   readonly unrefsConnections?: true
   /**
    * How long a grant or renewal can be trusted, whatever lease time was requested. Holders renew before this time is
    * over. If it is undefined, the whole lease time can be trusted.
    */
   readonly trustMs?: number
-  /** The engine serves waiters in order of arrival. Not even a reader passes a waiting writer. */
+  /** Set if the engine serves waiters in order of arrival, so that even a reader does not overtake a waiting writer. */
   readonly ordered?: true
-  /** The most names in one `multi` operation, if more could not be done within a command's timeout. */
+  /** The maximum number of names in one `multi` operation, if more would not finish within the command timeout. */
   readonly maxNames?: number
   /** Whether the client reports a connection; undefined if the engine needs none. */
   readonly connected?: boolean
@@ -133,16 +150,17 @@ export interface Engine {
   readonly closed?: boolean
   /** Calls back when the client reports that it was closed. Returns a function that removes the listener. */
   onClosed?(listener: () => void): () => void
-  /** The servers' address as a user would write it, and the last error in reaching them. Both are for messages. */
+  /** The address of the servers and the last connection error, for use in error messages. */
   readonly endpoint?: { readonly address: string; readonly lastError: Error | undefined }
   /** Reopens the engine's own connections, never the user's. It is called when commands repeatedly go unanswered. */
   reopen?(): void
   /** Makes an engine that closes idle connections keep one open whenever `isNeeded` returns true. */
   stayConnectedWhile?(isNeeded: () => boolean): void
   /**
-   * Atomically executes one operation. Rejects with {@link EngineError} only. No time-out of its own.
-   * Implemented for [Redis](./redis/redis-engine.ts), [databases](./sql/sql-engine.ts),
-   * [ZooKeeper](./line/line-engine.ts) and [memory](./memory/memory-engine.ts).
+   * Executes one operation atomically. Rejects only with {@link EngineError}. The caller is responsible for the
+   * timeout.
+   * Implemented for [Redis](../stores/redis/engine.ts), [SQL databases](../stores/sql/engine.ts),
+   * [ZooKeeper](../stores/zookeeper/engine.ts) and [memory](../stores/memory/engine.ts).
    */
   execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>>
   /**
@@ -153,44 +171,50 @@ export interface Engine {
   /** Calls back when all holds are lost at once, as when their session ends. Returns a function that removes the listener. */
   onSessionLost?(listener: () => void): () => void
   /**
-   * Checks inside the user's transaction that the hold of this renewal exists. Nobody else gets the lock until that
-   * transaction ends. Engines that no transaction of the user's can reach omit the method. Rejects with the query's
-   * error, or with a TypeError outside a transaction.
+   * Checks, inside the user's SQL transaction, that the hold named in `renewal` still exists, and blocks other
+   * acquirers until that transaction ends. Only SQL engines implement it. Rejects with the query's error, or with a
+   * TypeError outside a transaction.
    */
   confirm?(renewal: RenewRequest<string>, query: SqlQuery): Promise<boolean>
-  /** Listens for wake-ups. */
+  /** Subscribes to the wake-ups of a lock or synchronizer. */
   subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription
-  /** How many connections listen for these wake-ups; undefined: that cannot be told. Never rejects. */
+  /** Returns the number of connections subscribed to a topic, or undefined if that is unknown. Never rejects. */
   subscriberCount?(topic: Topic): Promise<number | undefined>
-  /** Listens for writes of data, by whomever. */
+  /** Subscribes to keyspace notifications, which report writes by any client. */
   subscribeToKeys(topic: KeyTopic, listener: KeyEventListener): Subscription
-  /** Holds with equal batch keys may share one renewal. If the key is not empty, a failed renewal is retried hold by hold. */
+  /**
+   * Holds with equal batch keys may be renewed in one operation. If the key is not empty, a failed batch is retried
+   * hold by hold.
+   */
   batchKey(name: string): string
   /**
-   * Lists the names that match a pattern in Redis' glob syntax, including those of other data, in pages and in no
-   * order. A name may come twice, and one that is created or removed meanwhile may or may not come. Rejects with {@link
-   * EngineError} only.
+   * Lists the names that match a Redis glob pattern, including those of unrelated data, in unordered pages. A name may
+   * be returned twice, and one that is created or removed during the scan may be missed. Rejects only with
+   * {@link EngineError}.
    */
   scanNames(pattern: string): AsyncIterable<readonly string[]>
-  /** Lists the clients that have described their process (`presence.tell`), with the guarantees of {@link Engine.scanNames}. */
+  /** Lists the ids of the clients that have a presence record, with the guarantees of {@link Engine.scanNames}. */
   scanClients(): AsyncIterable<readonly string[]>
-  /** Refuses a name that cannot be safe on this engine, by throwing; without I/O. */
+  /** Throws if the name cannot be used safely on this engine. It does no I/O. */
   checkName(name: string, family?: Topic['family']): void
   /** Throws if the engine lacks this type of object, with a message that says what to use instead. It does no I/O. */
   checkObject?(type: ObjectType): void
-  /** Refuses keys, or a pattern, that cannot be watched on this engine, by throwing; without I/O. */
-  checkWatch(what: string | readonly string[]): void
+  /** Throws if the keys or the pattern cannot be watched on this engine. It does no I/O. */
+  checkWatch(keysOrPattern: string | readonly string[]): void
   /** Locates the lock table without creating it. Engines without a table omit it. Rejects with {@link EngineError}. */
   lockTable?(): Promise<LockTable>
-  /** Collects facts about the servers for the doctor. Engines without servers omit it. No answer of a server makes it reject. */
+  /**
+   * Collects facts about the servers for the doctor. Server errors are reported as facts, not thrown. Engines without
+   * servers omit it.
+   */
   collectFacts?(order: FactsRequest): Promise<StoreFacts>
-  /** Closes what the engine itself opened. Never rejects. */
+  /** Closes the connections that the engine opened, but not the user's client. Never rejects. */
   close(): Promise<void>
 }
 
-/** The error of an operation that was abandoned before it could be sent. */
+/** Creates the error for an operation that was abandoned before it could be sent. */
 export function abandonedError(): EngineError {
-  return new EngineError('The call was given up before it was sent', {
+  return new EngineError('The call was abandoned before it was sent', {
     kind: 'abandoned',
     outcome: 'not-applied',
   })

@@ -1,6 +1,10 @@
-/** What an engine finds out about its servers and its client: facts, without judgement. */
+/** The facts that an engine collects about its servers and its client. The doctor evaluates them. */
 
-/** An object whose rights can be looked at, by the name of its factory; `redisGuard` is the class, `identity` what a process tells of itself, and `locks` a look at all. */
+/**
+ * A feature whose permissions the doctor can check. Most are named after their factory method on `Holdfast`.
+ * `redisGuard` stands for the `RedisGuard` class, `identity` for the record in which a process describes itself, and
+ * `locks` for listing locks.
+ */
 export type ObjectKind =
   | 'lock'
   | 'fairLock'
@@ -36,22 +40,22 @@ const KINDS: Readonly<Record<ObjectKind, true>> = {
   locks: true,
 }
 
-/** All of them. */
+/** Every {@link ObjectKind}, for validating options and as their default. */
 export const OBJECT_KINDS = Object.keys(KINDS) as readonly ObjectKind[]
 
-/** An answer, or why there is none. */
+/** The value that a probe returned, or the reason why it failed. */
 export type ProbeResult<T> = { readonly value: T } | { readonly why: string }
 
-/** What is to be found out. */
+/** The parameters for collecting facts. */
 export interface FactsRequest {
   readonly objects: readonly ObjectKind[]
-  /** The n-th full name under which rights are tried. No two are alike, and nobody uses them. */
+  /** Returns the n-th name, with key prefix, on which to probe permissions. Each is distinct and unused. */
   readonly probeName: (n: number) => string
-  /** How long each question may take. */
+  /** The timeout of each probe. */
   readonly timeoutMs: number
 }
 
-/** What a setting of the client does to work under locks. */
+/** The ways in which a Redis client's settings can harm locking. Each is the suffix of a `client-*` finding code. */
 export type ClientProblem =
   | 'offline-queue'
   | 'no-timeout'
@@ -61,7 +65,7 @@ export type ClientProblem =
   | 'no-resubscribe'
   | 'untold'
 
-/** A setting of the client that hurts, in the words of its library. */
+/** A client setting that harms locking, written with the option names of the client library. */
 export interface HarmfulClientSetting {
   readonly problem: ClientProblem
   /** The current setting, e.g. `enableOfflineQueue: true`. */
@@ -70,7 +74,7 @@ export interface HarmfulClientSetting {
   readonly recommended: string
 }
 
-/** What a user lacks for one kind of object. */
+/** The ACL permissions that the Redis user lacks for one kind of object. */
 export interface MissingPermissions {
   readonly object: ObjectKind
   readonly commands: readonly string[]
@@ -80,79 +84,79 @@ export interface MissingPermissions {
   readonly channels: readonly string[]
 }
 
-/** A server's clock against ours. */
+/** The offset of a server's clock from the local clock. */
 export interface ClockReading {
-  /** How far the server is ahead. */
+  /** How far the server's clock is ahead; negative if it is behind. */
   readonly offsetMs: number
-  /** Half of the time that the question took: the offset may be wrong by so much. */
+  /** The maximum error of the offset: half of the round-trip time. */
   readonly uncertaintyMs: number
 }
 
-/** Lines of `name:value`. */
+/** Server settings or status values by name, such as the `name:value` lines of INFO. */
 export type InfoFields = ReadonlyMap<string, string>
 
-/** A replica, asked by itself. */
+/** The facts obtained by querying a Redis replica directly. */
 export interface ReplicaFacts {
   readonly address: string
   readonly clock: ProbeResult<ClockReading>
-  /** `replica-priority`. Sentinels never choose one with 0. */
+  /** The `replica-priority` setting. Sentinel never promotes a replica with priority 0. */
   readonly priority: ProbeResult<number>
 }
 
-/** A primary, or the only server. */
+/** The facts about a Redis primary or standalone server. */
 export interface PrimaryFacts {
   readonly address: string
-  /** INFO. */
+  /** The reply to INFO. */
   readonly info: ProbeResult<InfoFields>
-  /** What CONFIG GET says of a setting. */
+  /** The result of CONFIG GET for each setting of interest. */
   readonly settings: ReadonlyMap<string, ProbeResult<string>>
   readonly clock: ProbeResult<ClockReading>
-  /** Which of the commands that are needed the server does not have, with the objects that need them. */
+  /** The required commands that the server does not have, each with the kinds of object that need it. */
   readonly missingCommands: ProbeResult<ReadonlyMap<string, readonly ObjectKind[]>>
-  /** Who the client is there, if that is told. */
+  /** The client's ACL user, if the server reports it. */
   readonly user: string | undefined
   /** Whether scripts may be run. */
   readonly scripts: ProbeResult<true>
-  /** Whether the client may change to its database. */
+  /** Whether the client may SELECT its database. */
   readonly database: ProbeResult<true>
-  /** Empty where nothing is lacking. */
+  /** The ACL permissions that the user lacks; empty if it has all that are needed. */
   readonly missingPermissions: ProbeResult<readonly MissingPermissions[]>
-  /** The error with which the server refuses all writes, such as OOM. It is tried only if INFO is refused. */
+  /** The error with which the server refuses all writes, such as OOM. A write is probed only if INFO is refused. */
   readonly writeRefusal?: string | undefined
   readonly wait: ProbeResult<true>
-  /** Whether the servers can tell messages by slot: PUBSUB SHARDNUMSUB. */
+  /** Whether the server supports sharded pub/sub, as probed with PUBSUB SHARDNUMSUB. */
   readonly sharded: ProbeResult<boolean>
-  /** CLUSTER INFO, in a cluster. */
+  /** The reply to CLUSTER INFO, if the server is part of a cluster. */
   readonly cluster: ProbeResult<InfoFields>
   readonly replicas: readonly ReplicaFacts[]
 }
 
-/** A server that does not answer, or does not serve. */
+/** A server that is unreachable or not serving requests. `down` gives the reason. */
 export interface UnavailableServer {
   readonly address: string
   readonly down: string
 }
 
-/** What was found out. */
+/** The facts about a Redis deployment and its client. */
 export interface RedisFacts {
-  /** The client's library. */
+  /** The name of the client library. */
   readonly client: string
   readonly cluster: boolean
   readonly settings: readonly HarmfulClientSetting[]
   readonly shardedPubSub: 'auto' | 'on' | 'off'
-  /** Whether a subscriber could listen; undefined: there is none. */
+  /** Whether the subscriber connection could subscribe; undefined if the engine has no subscriber. */
   readonly subscriber: ProbeResult<true> | undefined
   /** How many servers answered behind a single address that does not enforce hash slots; undefined if not several. */
   readonly proxiedShards?: number | undefined
   readonly primaries: readonly (PrimaryFacts | UnavailableServer)[]
 }
 
-/** What a statement does with the table of locks. */
+/** A privilege that Holdfast needs on the lock table. */
 export type TablePrivilege = 'SELECT' | 'INSERT' | 'UPDATE' | 'DELETE'
 
-/** How a database keeps the table of locks. */
+/** How the database stores the lock table. */
 export interface TableStorage {
-  /** `logged` or `unlogged` on PostgreSQL, the engine elsewhere. */
+  /** `logged` or `unlogged` on PostgreSQL; the storage engine on MySQL and MariaDB. */
   readonly kind: string
   readonly bytes: number
   /** The number of rows, as the database estimates it. */
@@ -163,17 +167,20 @@ export interface TableStorage {
   readonly rowSecurity: boolean
 }
 
-/** The table of locks. */
+/** The facts about the lock table. */
 export interface TableFacts {
-  /** With the schema, or on MySQL and MariaDB the database, that it is in. */
+  /** The table name qualified by its schema (on MySQL and MariaDB, its database). */
   readonly name: string
-  /** Makes it. */
+  /** The statement that creates the table. */
   readonly createStatement: string
-  /** `later`: the first lock makes it. */
+  /**
+   * `creatable` means that the first lock will create the table. `missing` gives the reason why it will not be
+   * created.
+   */
   readonly state: 'exists' | 'creatable' | { readonly missing: string }
-  /** What the user may not do there. */
+  /** The privileges that the user lacks on the table. */
   readonly missingPrivileges: readonly TablePrivilege[]
-  /** What the database says against the statements of locks; '': nothing, or they were not tried. */
+  /** The error with which the database rejects the lock statements; empty if they work or were not tried. */
   readonly unusableReason: string
   /** How the table is stored; undefined if it does not exist. */
   readonly storage: ProbeResult<TableStorage> | undefined
@@ -183,45 +190,48 @@ export interface TableFacts {
   readonly skippedHooks: readonly string[]
 }
 
-/** Other servers that take over what this one writes. */
+/** The number of replicas that are connected to a database server. */
 export interface ReplicaCounts {
   readonly count: number
-  /** How many of them may be waited for, as far as the user is told. */
+  /** How many of the replicas can confirm commits synchronously, as far as the user is allowed to see. */
   readonly synchronous: number
 }
 
-/** Who a server is. */
+/** The ids that show whether two database servers are independent. */
 export interface ServerIdentity {
-  /** Another one for each server. */
+  /** An id that is unique to the server. */
   readonly server: string
   /** An id that is equal for servers with copies of the same data; empty if it is unknown. */
   readonly data: string
 }
 
-/** A database that keeps the locks. */
+/** The facts about the SQL database that stores the locks. */
 export interface DatabaseFacts {
   readonly address: string
   readonly dialect: 'postgres' | 'mysql'
-  /** With its version. */
+  /** The product name and version. */
   readonly product: string
   readonly database: string
   readonly user: string
   readonly identity: ProbeResult<ServerIdentity>
   readonly clock: ProbeResult<ClockReading>
-  /** Settings and state by the server's names for them, in small letters. */
+  /** The server's settings and status variables, by their names in lower case. */
   readonly settings: ProbeResult<InfoFields>
-  /** The server whose writes it takes over; '': it takes over none, or does not say whose. */
+  /**
+   * The address of the server that this one replicates from; empty if it is not a replica or does not report its
+   * source.
+   */
   readonly replicaOf: ProbeResult<string>
   readonly replicas: ProbeResult<ReplicaCounts>
   readonly table: ProbeResult<TableFacts>
   readonly oldestTransactionMs: ProbeResult<number>
-  /** Whether a message to ourselves arrives; undefined: nobody listens, or the database has no messages. */
+  /** Whether a test notification arrived; undefined if there is no listener or the database has no notifications. */
   readonly notificationReceived: ProbeResult<boolean> | undefined
-  /** Somebody else than the client listens, over a pool of the user's. */
+  /** Whether notifications are received through a separate pool that the user supplied. */
   readonly separateSubscriber: boolean
 }
 
-/** What was found out about a database. */
+/** The facts that a SQL engine collects. */
 export interface SqlFacts {
   readonly database: DatabaseFacts | UnavailableServer
 }
@@ -234,45 +244,45 @@ export type EnsemblePath =
   | {
       /** Nodes that are not locks. */
       readonly unrelated: readonly string[]
-      /** Nodes whose ACL excludes this user. */
+      /** Nodes whose ACL denies access to this user. */
       readonly denied: readonly string[]
     }
 
 /** Why the doctor's trial lock failed. */
 export interface TrialFailure {
   readonly kind: 'acl' | 'quota' | 'other'
-  /** Where it was tried: the root, or its closest existing ancestor. */
+  /** The node under which the lock was tried: the root, or its closest existing ancestor. */
   readonly parent: string
   readonly why: string
 }
 
-/** What a session shows of a ZooKeeper. */
+/** The facts about a ZooKeeper ensemble that require an open session. */
 export interface EnsembleSession {
-  /** The option `lockWatchdogTimeout`. */
+  /** The session timeout that the client requested: the `lockWatchdogTimeout` option. */
   readonly requestedTimeoutMs: number
-  /** How long the servers let a session live without a word. */
+  /** The session timeout that the server granted. */
   readonly negotiatedTimeoutMs: number
-  /** How many servers there are that vote. */
+  /** The number of voting servers in the ensemble. */
   readonly members: ProbeResult<number>
   readonly path: ProbeResult<EnsemblePath>
   /** Undefined if the trial lock worked. */
   readonly trial: TrialFailure | undefined
 }
 
-/** A server of a ZooKeeper. */
+/** The facts about one server of a ZooKeeper ensemble. */
 export interface EnsembleServer {
   readonly address: string
-  /** `rejecting`: it closes connections without a reply. */
+  /** `rejecting` means that the server closes connections without a reply. */
   readonly state: 'serving' | 'no-quorum' | 'read-only' | 'rejecting'
-  /** Whether its four-letter-word whitelist excludes `conf`. */
+  /** Whether the server's whitelist of four-letter commands excludes `conf`. */
   readonly hidesSettings: boolean
   /** The server's version; undefined if it does not report one. */
   readonly version: string | undefined
-  /** The unit of its times; undefined: it does not say so. */
+  /** The server's `tickTime`; undefined if it does not report it. */
   readonly tickMs: number | undefined
 }
 
-/** What was found out about a ZooKeeper. */
+/** The facts that the ZooKeeper engine collects. */
 export interface ZooKeeperFacts {
   readonly ensemble: {
     /** The servers that the address names. */
@@ -284,5 +294,5 @@ export interface ZooKeeperFacts {
   }
 }
 
-/** What was found out about the servers of an engine. */
+/** The facts that any engine collects for the doctor. */
 export type StoreFacts = RedisFacts | SqlFacts | ZooKeeperFacts

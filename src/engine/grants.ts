@@ -1,7 +1,7 @@
 import type { GrantedReply, Operation, ReplyOf } from './operations.js'
 
-/** The names of all operations that may answer `granted`. */
-type Granting = {
+/** The names of the operations whose reply can be `granted`. */
+type GrantingOp = {
   [N in Operation['op']]: [
     Extract<ReplyOf<Extract<Operation, { readonly op: N }>>, Pick<GrantedReply, 'outcome'>>,
   ] extends [never]
@@ -9,8 +9,8 @@ type Granting = {
     : N
 }[Operation['op']]
 
-/** A table, so that the compiler sees that none is left out. */
-const GRANTS: Readonly<Record<Granting, true>> = {
+/** A record rather than a set, so that the compiler checks that it is complete. */
+const GRANTING_OPS: Readonly<Record<GrantingOp, true>> = {
   'lock.acquire': true,
   'lock.pass': true,
   'fair.acquire': true,
@@ -24,12 +24,15 @@ const GRANTS: Readonly<Record<Granting, true>> = {
   'semaphore.acquire': true,
 }
 
-/** Whether an operation gives something that two may not have. Who enters once more has it already. */
+/** Whether an operation can give a lock or permits to a new owner. A re-entry does not count. */
 export function isGrant(operation: Operation): boolean {
-  return operation.op in GRANTS && !('count' in operation && operation.count > 1)
+  return operation.op in GRANTING_OPS && !('count' in operation && operation.count > 1)
 }
 
-/** Whether replicas must confirm an operation: a grant, or a nested use with a new token, which a failover could give again. */
+/**
+ * Whether replicas must acknowledge an operation. That applies to grants, and to re-entries of a fenced lock, whose
+ * new token could otherwise be issued again after a failover.
+ */
 export function needsReplicas(operation: Operation): boolean {
   return isGrant(operation) || operation.op === 'fenced.acquire'
 }

@@ -1,8 +1,9 @@
 /**
- * Every operation that the runtime may ask of an engine, and every reply.
+ * Every operation that the runtime can send to an engine, and the reply to each.
  *
- * An operation is one atomic step on one object (renewal: on many). Counts are absolute, so that a repeated
- * or late copy changes nothing. A new engine is a table over {@link Operation} that the compiler completes.
+ * An operation is one atomic step on one object. Only renewals and `multi` operations cover several objects. Hold
+ * counts are absolute rather than increments, so a duplicate or late copy of an operation does no harm. An engine
+ * implements {@link Operation} as a table of {@link Handlers}, and the compiler checks that the table is complete.
  */
 import type { FairOperation, FairReplies } from './operations/fair.js'
 import type { FencedOperation, FencedReplies } from './operations/fenced.js'
@@ -37,7 +38,7 @@ export type * from './operations/spin.js'
 export type * from './operations/list-locks.js'
 export type * from './operations/watch.js'
 
-/** All operations. */
+/** Any operation that an engine can execute. */
 export type Operation =
   | SemaphoreOperation
   | PermitsOperation
@@ -55,7 +56,7 @@ export type Operation =
   | ListLocksOperation
   | WatchOperation
 
-/** The reply of each operation. */
+/** Maps each operation name to its reply type. */
 export interface Replies
   extends
     SemaphoreReplies,
@@ -74,7 +75,7 @@ export interface Replies
     ListLocksReplies,
     WatchReplies {}
 
-/** The reply that belongs to an operation. */
+/** The reply type of the operation `O`. */
 export type ReplyOf<O extends Operation> = O extends { readonly op: infer Op extends keyof Replies }
   ? Replies[Op]
   : never

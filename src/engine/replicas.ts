@@ -1,24 +1,27 @@
-/** What a primary says of its replicas. */
+/** Parses the replicas that a Redis primary lists in `INFO replication`. */
 import type { InfoFields } from './facts.js'
 
-/** The replicas that a primary lists. `connected_slaves` tells more: also who only takes a copy of the data. */
+/**
+ * The replicas of a primary. `connected_slaves` is not used, because it also counts clients that only download a
+ * snapshot.
+ */
 export interface ListedReplicas {
-  /** How many follow it, or load the copy that they were sent. No others are counted by WAIT. */
+  /** The number of replicas that are replicating or loading a received snapshot. WAIT counts only these. */
   readonly online: number
-  /** The addresses of those that are still sent their first copy. */
+  /** The addresses of the replicas that have not yet received their initial snapshot. */
   readonly syncing: readonly string[]
 }
 
-/** Reads them in the fields of INFO. */
+/** Extracts the replicas from the fields of INFO. */
 export function listedReplicas(info: InfoFields): ListedReplicas {
   const lines = [...info].filter(([name, line]) => /^slave\d+$/.test(name) && line.includes('state='))
   const online = lines.filter(([, line]) => /\bstate=online\b/.test(line))
-  const behind = lines.filter((line) => !online.includes(line)).map(([, line]) => addressIn(line))
-  // Valkey has two lines for a replica that takes its copy over a connection of its own.
-  return { online: online.length, syncing: [...new Set(behind)] }
+  const syncing = lines.filter((line) => !online.includes(line)).map(([, line]) => addressIn(line))
+  // With dual-channel replication, Valkey lists a syncing replica twice.
+  return { online: online.length, syncing: [...new Set(syncing)] }
 }
 
-/** The addresses of those that may take over. */
+/** Returns the addresses of the online replicas, which a failover may promote. */
 export function replicaAddresses(info: InfoFields): readonly string[] {
   const lines = [...info].filter(([name, line]) => /^slave\d+$/.test(name) && line.includes('state=online'))
   return [...new Set(lines.map(([, line]) => addressIn(line)))]

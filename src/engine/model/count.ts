@@ -1,41 +1,47 @@
-/** What the semaphore and the latch have in common: a number without owners, and notes of requests beside it. */
+/**
+ * The state that the semaphores and the latch share: an integer counter without owners, and an idempotency record for
+ * each request that changed it.
+ */
 import type { CountReply, AlreadyEndedReply, WrongTypeReply } from '../operations.js'
 import { RequestRecords } from './request-records.js'
 import { withoutExpired, withoutWake, type KeyState, type Transition } from './state.js'
 
-/** Other data is under the name. */
+/** The reply when the name holds another type of object or unrelated data. */
 export const WRONG_TYPE: WrongTypeReply = { outcome: 'foreign' }
-/** The request was ended before. */
+/** The reply to a late copy of a request that was already released or cancelled. */
 export const ALREADY_ENDED: AlreadyEndedReply = { outcome: 'dead' }
 
-/** A request, as the operations name it. */
+/** The id of a request and the TTL of its idempotency record. */
 export interface RecordedRequest {
   readonly request: string
   readonly requestMs: number
 }
 
-/** The number, or undefined if the key is missing. */
+/** Returns the counter, or undefined if the name holds none. */
 export function countOf(state: KeyState): number | undefined {
   return state.value?.kind === 'count' ? state.value.count : undefined
 }
 
-/** Whether other data is under the name. */
+/** Whether the name holds a value that is not a counter. */
 export function isWrongType(state: KeyState): boolean {
   return state.value !== undefined && state.value.kind !== 'count'
 }
 
-/** Whether the data under the name is no string. A string that is no number counts as a number that is gone. */
+/**
+ * Whether the name holds a value that is not a Redis string. A string that is not a number counts as a missing
+ * counter.
+ */
 export function isNonString(state: KeyState): boolean {
   return isWrongType(state) && state.value?.kind !== 'mutex'
 }
 
-/** The state with this number; its TTL stays, and a new key has none. */
+/** Sets the counter. An existing key keeps its TTL, and a new key has none. */
 export function withCounter(state: KeyState, count: number): KeyState {
   const expiresAtMs = state.value === undefined ? Infinity : state.expiresAtMs
   return { ...state, value: { kind: 'count', count }, expiresAtMs }
 }
 
-/** The note of a request. */
+/** Returns the recorded result of a request, or undefined if it has no idempotency record. */
 export function recordedResult(
   state: KeyState,
   { request }: { readonly request: string },
@@ -43,27 +49,27 @@ export function recordedResult(
   return state.requests?.get(request)
 }
 
-/** The state with a note of a request. */
+/** Stores the result of a request in an idempotency record, which expires after `requestMs`. */
 export function withRecord(
   state: KeyState,
   operation: RecordedRequest,
   entry: { note: string; nowMs: number },
 ): KeyState {
-  const note = { note: entry.note, endMs: entry.nowMs + operation.requestMs }
-  return { ...state, requests: (state.requests ?? new RequestRecords()).with(operation.request, note) }
+  const record = { note: entry.note, endMs: entry.nowMs + operation.requestMs }
+  return { ...state, requests: (state.requests ?? new RequestRecords()).with(operation.request, record) }
 }
 
-/** What a note says that was added; undefined: it is a word. */
+/** Parses a recorded result as the amount added to the counter. Returns undefined for a keyword such as `ended`. */
 export function amountOf(note: string | undefined): number | undefined {
   return note !== undefined && /^-?\d+$/.test(note) ? Number(note) : undefined
 }
 
-/** Whether a number is one that a double holds exactly. */
+/** Whether a value is within the range of a counter: the safe integers. */
 export function fits(count: number): boolean {
   return Number.isSafeInteger(count)
 }
 
-/** Reads the number. */
+/** Reads the counter. */
 export function inspect(before: KeyState, nowMs: number): Transition<CountReply> {
   const state = withoutExpired(before, nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)

@@ -1,13 +1,16 @@
 /**
- * The fair lock as a pure state machine: the re-entrant lock, and beside it the queue of those who wait for it, as
- * Redisson keeps it. Deadlines are wall-clock time; each one counts from that of the owner before it:
+ * The model of the fair lock. The state is that of the re-entrant lock, plus a queue in Redisson's layout: a list of
+ * waiting owners and a wall-clock deadline for each.
  *
- *     first: when the holder's TTL ends + its own wait        others: deadline of the one before + their own wait
+ *     deadline of the head = end of the holder's TTL + its waitMs
+ *     any other deadline   = deadline of the previous waiter + its waitMs
  *
- * Only the head is ever found dead, when its deadline is over. Who leaves takes its wait out of all deadlines behind.
- * Whatever the head does, looking, entering or giving up, moves all deadlines on that are behind the holder's TTL as it is
- * then: in a queue that never empties the clock would overtake them, and the living would be dropped.
- * Who stands behind a head that leaves a free lock alone may have it skipped before its time, if nobody listens for it.
+ * - A free lock is granted only to the head, or to any owner if the queue is empty.
+ * - An entry is dropped only when it is the head and its deadline has passed.
+ * - When a waiter leaves, its `waitMs` is subtracted from all later deadlines.
+ * - Whenever the head polls, acquires or gives up, all deadlines move forward by as much as the head's lags behind the
+ *   formula above. Otherwise a queue that never empties would fall behind the clock and drop live waiters.
+ * - A head that does not take the free lock can be skipped before its deadline if its channel has no subscriber.
  */
 import type {
   FairAbandon,
@@ -32,106 +35,119 @@ import {
   type Transition,
 } from './state.js'
 
-/** What the clocks say: the store's for TTLs, the client's wall clock for deadlines, and the server's wall clock. */
+/**
+ * The current time on three clocks: the store's for TTLs, the client's wall clock for deadlines, and the server's wall
+ * clock.
+ */
 export interface FairClocks {
   readonly nowMs: number
   readonly wallMs: number
   readonly serverMs: number
 }
 
-/** The queue's deadlines may be so far behind before they are moved on. */
+/** How far the deadlines may lag before they are moved forward. */
 const SLACK_MS = 100
-const NOBODY: FairQueue = { owners: [], deadlines: new Map() }
+const EMPTY_QUEUE: FairQueue = { owners: [], deadlines: new Map() }
 const FREE_TTL = -2
 
-/** Takes the lock for a new owner, puts it into the queue, or repeats either. */
+/** Acquires the lock for a new owner, or enqueues the owner if `join` is set. Safe to repeat. */
 export function acquire(
   before: KeyState,
   operation: FairAcquire,
   clocks: FairClocks,
 ): Transition<FairAcquireReply> {
-  const { owner, leaseMs, join, pollMs: lookMs } = operation
+  const { owner, leaseMs, join, pollMs: pollMs } = operation
   const state = withoutExpired(before, clocks.nowMs)
-  // Whatever does not depend on the queue is as with the re-entrant lock.
-  const taken = lock.acquire(state, { ...operation, op: 'lock.acquire', count: 1 }, clocks.nowMs)
-  const { outcome } = taken.reply
-  const mine = lock.countsOf(state).has(owner)
-  if (mine || (outcome !== 'granted' && outcome !== 'busy')) return taken
-  const { queue, changed } = purged(mended(queueOf(state)), clocks, owner)
+  // The re-entrant lock decides everything that does not depend on the queue.
+  const attempt = lock.acquire(state, { ...operation, op: 'lock.acquire', count: 1 }, clocks.nowMs)
+  const { outcome } = attempt.reply
+  const alreadyHeld = lock.countsOf(state).has(owner)
+  if (alreadyHeld || (outcome !== 'granted' && outcome !== 'busy')) return attempt
+  const { queue, changed } = dropExpiredHeads(repairQueue(queueOf(state)), clocks, owner)
   const [head] = queue.owners
-  const lost = operation.wasQueued && head === undefined
+  const queueLost = operation.wasQueued && head === undefined
   if (outcome === 'granted' && (head === undefined || head === owner)) {
-    const left = without(queue, operation, clocks.wallMs + leaseMs)
+    const updated = dequeue(queue, operation, clocks.wallMs + leaseMs)
     return {
-      ...taken,
-      state: withQueue(taken.state, left),
-      wake: lost || promoted(left, leaseMs, { clocks, lookMs }),
+      ...attempt,
+      state: withQueue(attempt.state, updated),
+      wake: queueLost || wakeForNewHead(updated, leaseMs, { clocks, pollMs }),
     }
   }
-  const seen = outcome === 'busy' ? taken.reply : { ttlMs: FREE_TTL, holder: '' }
+  const lockStatus = outcome === 'busy' ? attempt.reply : { ttlMs: FREE_TTL, holder: '' }
   const { next, untilMs } = join
-    ? enqueued(queue, { ...operation, ttlMs: seen.ttlMs }, clocks)
+    ? enqueue(queue, { ...operation, ttlMs: lockStatus.ttlMs }, clocks)
     : { next: queue }
-  const news = lost || (changed && head !== owner && promoted(queue, seen.ttlMs, { clocks, lookMs }))
-  const stood = { state: withQueue(state, next), wake: news }
+  const wake =
+    queueLost || (changed && head !== owner && wakeForNewHead(queue, lockStatus.ttlMs, { clocks, pollMs }))
+  const transition = { state: withQueue(state, next), wake: wake }
   if (untilMs === undefined)
-    return { ...stood, reply: { outcome: 'busy', ttlMs: seen.ttlMs, holder: seen.holder } }
-  const headMs = head === undefined || head === owner ? 0 : leftOf(queue, head, clocks)
+    return { ...transition, reply: { outcome: 'busy', ttlMs: lockStatus.ttlMs, holder: lockStatus.holder } }
+  const headMs = head === undefined || head === owner ? 0 : entryTtlOf(queue, head, clocks)
   return {
-    ...stood,
+    ...transition,
     reply: {
       outcome: 'queued',
       untilMs,
-      ttlMs: seen.ttlMs,
-      holder: seen.holder,
+      ttlMs: lockStatus.ttlMs,
+      holder: lockStatus.holder,
       head: head ?? owner,
       headMs,
     },
   }
 }
 
-/** Ends an owner, and tells the head of the queue; also when the lock had expired, of which nobody was told. */
+/**
+ * Releases the owner's hold and wakes the head of the queue. It also does so if the lock had expired, since expiry
+ * wakes no waiter.
+ */
 export function release(
   before: KeyState,
   operation: ReleaseRequest<string>,
   clocks: FairClocks,
 ): Transition<ReleaseReply> {
-  const step = lock.release(before, operation, clocks.nowMs)
-  return step.wake === false && step.reply.outcome !== 'gone' ? step : headTold(step, clocks)
+  const transition = lock.release(before, operation, clocks.nowMs)
+  return transition.wake === false && transition.reply.outcome !== 'gone'
+    ? transition
+    : wakeHead(transition, clocks)
 }
 
-/** Takes the lock from the owners that were seen, and tells the head of the queue. */
+/** Force-releases the lock from the given owners, and wakes the head of the queue. */
 export function force(
   before: KeyState,
   operation: ForceRequest<string>,
   clocks: FairClocks,
 ): Transition<ForceReply> {
-  const step = lock.force(before, operation, clocks.nowMs)
-  return step.wake !== false ? headTold(step, clocks) : step
+  const transition = lock.force(before, operation, clocks.nowMs)
+  return transition.wake !== false ? wakeHead(transition, clocks) : transition
 }
 
-/** Ends an owner that was handed to nobody: out of the lock and out of the queue. */
+/** Undoes an acquire that was given up: removes the owner from the queue, and from the lock if it was granted. */
 export function abandon(
   before: KeyState,
   operation: FairAbandon,
   clocks: FairClocks,
 ): Transition<FairAbandonReply> {
-  const { owner, pollMs: lookMs } = operation
+  const { owner, pollMs: pollMs } = operation
   const state = withTombstone(withoutExpired(before, clocks.nowMs), operation, clocks.nowMs)
-  const freed = lock.countsOf(state).has(owner)
-  const queue = mended(queueOf(state))
-  const led = queue.owners[0] === owner
-  const unheld = freed ? lock.withoutOwners(state, [owner]) : state
-  const ttlMs = unheld.value === undefined ? FREE_TTL : ttlOf(unheld, clocks.nowMs)
-  const rest = withQueue(unheld, without(queue, operation, clocks.wallMs + Math.max(0, ttlMs)))
-  if (!freed && !stands(queue, owner)) return withoutWake(rest, { outcome: 'none' })
-  if (!led && !freed) return withoutWake(rest, { outcome: 'left' })
-  const living = purged(queueOf(rest), clocks).queue
-  const wake = promoted(living, ttlMs, { clocks, lookMs }) || (freed && living.owners.length === 0)
-  return { state: withQueue(rest, living), reply: { outcome: 'left' }, wake }
+  const wasHolder = lock.countsOf(state).has(owner)
+  const queue = repairQueue(queueOf(state))
+  const wasHead = queue.owners[0] === owner
+  const released = wasHolder ? lock.withoutOwners(state, [owner]) : state
+  const ttlMs = released.value === undefined ? FREE_TTL : ttlOf(released, clocks.nowMs)
+  const result = withQueue(released, dequeue(queue, operation, clocks.wallMs + Math.max(0, ttlMs)))
+  if (!wasHolder && !isQueued(queue, owner)) return withoutWake(result, { outcome: 'none' })
+  if (!wasHead && !wasHolder) return withoutWake(result, { outcome: 'left' })
+  const liveQueue = dropExpiredHeads(queueOf(result), clocks).queue
+  const wake =
+    wakeForNewHead(liveQueue, ttlMs, { clocks, pollMs }) || (wasHolder && liveQueue.owners.length === 0)
+  return { state: withQueue(result, liveQueue), reply: { outcome: 'left' }, wake }
 }
 
-/** Drops the head of a free lock that does not come, if nobody listens for it, and what else its process has left behind. */
+/**
+ * Drops the head of a free lock's queue if it has no subscriber, along with the entries of the same client that
+ * directly follow it and have none either. A head that is still subscribed is woken again instead.
+ */
 export function skip(
   before: KeyState,
   { owner }: FairSkip,
@@ -141,65 +157,70 @@ export function skip(
   const { owners, deadlines } = queueOf(state)
   if (state.value !== undefined || owners[0] !== owner) return withoutWake(state, { outcome: 'kept' })
   const [client = ''] = owner.split(':', 1)
-  const found = owners.findIndex((other) => other.split(':', 1)[0] !== client || clocks.isSubscribed(other))
-  const dead = found === -1 ? owners.length : found
-  if (dead === 0) return { state, reply: { outcome: 'kept' }, wake: { hint: 'one', owner } }
-  const rest = new Map(deadlines)
-  for (const other of owners.slice(0, dead)) rest.delete(other)
-  const left = withQueue(state, { owners: owners.slice(dead), deadlines: rest })
-  return headTold({ state: left, reply: { outcome: 'skipped' }, wake: false }, clocks)
+  const firstLive = owners.findIndex(
+    (other) => other.split(':', 1)[0] !== client || clocks.isSubscribed(other),
+  )
+  const deadCount = firstLive === -1 ? owners.length : firstLive
+  if (deadCount === 0) return { state, reply: { outcome: 'kept' }, wake: { hint: 'one', owner } }
+  const remaining = new Map(deadlines)
+  for (const other of owners.slice(0, deadCount)) remaining.delete(other)
+  const updated = withQueue(state, { owners: owners.slice(deadCount), deadlines: remaining })
+  return wakeHead({ state: updated, reply: { outcome: 'skipped' }, wake: false }, clocks)
 }
 
 /**
- * Tells the head of the queue, and without one everybody: plain locks have the same key, and what took the lock may have
- * taken the queue along, whose waiters come back then.
+ * Wakes the head of the queue. If the queue is empty, it publishes on the lock's shared channel: plain locks wait on
+ * the same key, and if the queue was deleted with the lock, its waiters need to rejoin.
  */
-function headTold<R>(step: Transition<R>, clocks: FairClocks): Transition<R> {
-  const { queue } = purged(queueOf(step.state), clocks)
+function wakeHead<R>(transition: Transition<R>, clocks: FairClocks): Transition<R> {
+  const { queue } = dropExpiredHeads(queueOf(transition.state), clocks)
   const [head] = queue.owners
   const wake = head === undefined ? true : ({ hint: 'one', owner: head } as const)
-  return { ...step, state: withQueue(step.state, queue), wake }
+  return { ...transition, state: withQueue(transition.state, queue), wake }
 }
 
-/** The message to a new head, unless it looks by itself early enough; a TTL of -2: the lock is free. */
-function promoted(
+/**
+ * Returns the wake-up for a new head, or false if its next poll is early enough. A `ttlMs` of -2 means that the lock
+ * is free.
+ */
+function wakeForNewHead(
   queue: FairQueue,
   ttlMs: number,
-  { clocks, lookMs }: { readonly clocks: FairClocks; readonly lookMs: number },
+  { clocks, pollMs }: { readonly clocks: FairClocks; readonly pollMs: number },
 ): Transition<unknown>['wake'] {
   const [head] = queue.owners
   if (head === undefined) return false
-  const due = (ttlMs !== -1 && ttlMs <= lookMs) || leftOf(queue, head, clocks) <= lookMs
-  return due && { hint: 'one', owner: head }
+  const isUrgent = (ttlMs !== -1 && ttlMs <= pollMs) || entryTtlOf(queue, head, clocks) <= pollMs
+  return isUrgent && { hint: 'one', owner: head }
 }
 
-/** Drops dead heads, but never the caller. */
-function purged(
+/** Drops expired entries from the front of the queue, but never the caller's. */
+function dropExpiredHeads(
   queue: FairQueue,
   clocks: FairClocks,
   caller?: string,
 ): { readonly queue: FairQueue; readonly changed: boolean } {
-  const first = queue.owners.findIndex((owner) => owner === caller || leftOf(queue, owner, clocks) > 0)
-  const dead = first === -1 ? queue.owners.length : first
-  if (dead === 0) return { queue, changed: false }
+  const first = queue.owners.findIndex((owner) => owner === caller || entryTtlOf(queue, owner, clocks) > 0)
+  const deadCount = first === -1 ? queue.owners.length : first
+  if (deadCount === 0) return { queue, changed: false }
   const deadlines = new Map(queue.deadlines)
-  for (const owner of queue.owners.slice(0, dead)) deadlines.delete(owner)
-  return { queue: { owners: queue.owners.slice(dead), deadlines }, changed: true }
+  for (const owner of queue.owners.slice(0, deadCount)) deadlines.delete(owner)
+  return { queue: { owners: queue.owners.slice(deadCount), deadlines }, changed: true }
 }
 
-/** List and deadlines agree again after somebody has touched one of them. */
-function mended(queue: FairQueue): FairQueue {
+/** Makes the list and the deadlines consistent again if one of them was changed externally. */
+function repairQueue(queue: FairQueue): FairQueue {
   const { owners, deadlines } = queue
   if (owners.length === deadlines.size) return queue
-  const placed = new Set(owners.filter((owner) => deadlines.has(owner)))
+  const consistent = new Set(owners.filter((owner) => deadlines.has(owner)))
   return {
-    owners: [...placed],
-    deadlines: new Map([...deadlines].filter(([owner]) => placed.has(owner))),
+    owners: [...consistent],
+    deadlines: new Map([...deadlines].filter(([owner]) => consistent.has(owner))),
   }
 }
 
-/** Puts an owner into the queue, or keeps its place there; and when it might come to the lock. */
-function enqueued(
+/** Appends the owner to the queue, or refreshes its entry. `untilMs` is the estimated wait. */
+function enqueue(
   queue: FairQueue,
   { owner, waitMs, ttlMs }: { readonly owner: string; readonly waitMs: number; readonly ttlMs: number },
   { wallMs }: FairClocks,
@@ -215,66 +236,66 @@ function enqueued(
     return { next, untilMs }
   }
   const untilMs = Math.max(0, ttlMs)
-  const lateMs = latenessOf(queue, { owner, waitMs }, wallMs + untilMs)
-  return { next: lateMs > 0 ? shifted(queue, owners, lateMs) : queue, untilMs }
+  const lagMs = deadlineLagOf(queue, { owner, waitMs }, wallMs + untilMs)
+  return { next: lagMs > 0 ? shiftDeadlines(queue, owners, lagMs) : queue, untilMs }
 }
 
 /**
- * How far the queue's deadlines are behind, if the owner is its head: that one's counts from the end of the holder's TTL,
- * and all others from it.
+ * Returns how far the head's deadline lags behind `lockExpiryMs + waitMs`. It is 0 within the slack, or if the owner
+ * is not the head.
  */
-function latenessOf(
+function deadlineLagOf(
   { owners, deadlines }: FairQueue,
   { owner, waitMs }: { readonly owner: string; readonly waitMs: number },
-  endMs: number,
+  lockExpiryMs: number,
 ): number {
   const deadline = deadlines.get(owner)
   if (owners[0] !== owner || deadline === undefined) return 0
-  const lateMs = endMs + waitMs - deadline
-  return lateMs > SLACK_MS ? lateMs : 0
+  const lagMs = lockExpiryMs + waitMs - deadline
+  return lagMs > SLACK_MS ? lagMs : 0
 }
 
-/** Takes an owner out; those behind it do not count with its wait any more. The holder's TTL ends at `endMs`. */
-function without(
+/** Removes the owner from the queue, and subtracts its `waitMs` from the later deadlines. */
+function dequeue(
   queue: FairQueue,
   { owner, waitMs }: { readonly owner: string; readonly waitMs: number },
-  endMs: number,
+  lockExpiryMs: number,
 ): FairQueue {
-  if (!stands(queue, owner)) return queue
-  const place = queue.owners.indexOf(owner)
-  const behind = place === -1 ? [] : queue.owners.slice(place + 1).filter((other) => other !== owner)
-  const byMs = latenessOf(queue, { owner, waitMs }, endMs) - waitMs
-  const deadlines = new Map(shifted(queue, behind, byMs).deadlines)
+  if (!isQueued(queue, owner)) return queue
+  const index = queue.owners.indexOf(owner)
+  const behind = index === -1 ? [] : queue.owners.slice(index + 1).filter((other) => other !== owner)
+  const byMs = deadlineLagOf(queue, { owner, waitMs }, lockExpiryMs) - waitMs
+  const deadlines = new Map(shiftDeadlines(queue, behind, byMs).deadlines)
   deadlines.delete(owner)
   return { owners: queue.owners.filter((other) => other !== owner), deadlines }
 }
 
-function stands({ owners, deadlines }: FairQueue, owner: string): boolean {
+function isQueued({ owners, deadlines }: FairQueue, owner: string): boolean {
   return deadlines.has(owner) || owners.includes(owner)
 }
 
-function shifted(queue: FairQueue, owners: readonly string[], byMs: number): FairQueue {
+function shiftDeadlines(queue: FairQueue, owners: readonly string[], byMs: number): FairQueue {
   const deadlines = new Map(queue.deadlines)
   for (const owner of new Set(owners)) deadlines.set(owner, (deadlines.get(owner) ?? 0) + byMs)
   return { ...queue, deadlines }
 }
 
 /**
- * How long an owner's place is kept. A client whose clock is ahead must not drop others before their time: what is over
- * by its clock has to be over by the server's, too.
+ * Returns the time until an owner's entry expires. A deadline has passed only if both the client's and the server's
+ * clock say so, so that a client with a fast clock cannot drop other waiters early.
  */
-function leftOf({ deadlines }: FairQueue, owner: string, { wallMs, serverMs }: FairClocks): number {
+function entryTtlOf({ deadlines }: FairQueue, owner: string, { wallMs, serverMs }: FairClocks): number {
   const deadline = deadlines.get(owner) ?? 0
   return deadline > wallMs ? deadline - wallMs : deadline - Math.min(wallMs, serverMs)
 }
 
 function queueOf(state: KeyState): FairQueue {
-  return state.fair ?? NOBODY
+  return state.fair ?? EMPTY_QUEUE
 }
 
 function withQueue(state: KeyState, queue: FairQueue): KeyState {
   if (queue.owners.length > 0 || queue.deadlines.size > 0) return { ...state, fair: queue }
-  const rest = { ...state }
-  delete rest.fair
-  return rest
+  const result = { ...state }
+  delete result.fair
+  return result
 }

@@ -1,4 +1,10 @@
-/** The fenced lock as a pure state machine: the re-entrant lock, and a counter that grows with every grant. */
+/**
+ * The model of the fenced lock. The state is that of the re-entrant lock, plus a token counter that never expires.
+ *
+ * - Every grant, including a re-entry or a hand-off, increments the counter and returns it as the token.
+ * - The counter never decreases.
+ * - If the counter holds unrelated data or is at its maximum, nothing is granted and the reply is `badToken`.
+ */
 import type {
   AcquireReply,
   BadTokenReply,
@@ -14,65 +20,65 @@ import type {
 import * as lock from './lock.js'
 import { withoutExpired, withoutWake, type KeyState, type Transition } from './state.js'
 
-/** The model knows no names of keys. */
-type Nameless<Reply> = Exclude<Reply, BadTokenReply> | Omit<BadTokenReply, 'key'>
+/** A reply without the key in `badToken`. The model does not know key names, so the handler adds it. */
+type WithoutKey<Reply> = Exclude<Reply, BadTokenReply> | Omit<BadTokenReply, 'key'>
 
-type Known = Nameless<FencedTokenReply>
+type TokenReply = WithoutKey<FencedTokenReply>
 
 type Refused<Reply> = Exclude<Reply, { readonly outcome: 'granted' }>
 
-/** A token has to be told exactly. */
-const HIGHEST = Number.MAX_SAFE_INTEGER
+/** Tokens must be exact as JavaScript numbers. */
+const MAX_TOKEN = Number.MAX_SAFE_INTEGER
 
 /**
- * Takes the lock with a new token. A repeated copy of an attempt gets a higher one, too: the one before is
- * perhaps in use, perhaps it never arrived, and a number that nobody uses does no harm.
+ * Acquires the lock with a new token. A duplicate attempt also gets a higher token: the previous reply may have been
+ * lost, and a gap in the sequence is harmless.
  */
 export function acquire(
   before: KeyState,
   operation: FencedAcquire,
   nowMs: number,
-): Transition<Nameless<FencedAcquireReply>> {
-  return numbered<Refused<AcquireReply>>(
+): Transition<WithoutKey<FencedAcquireReply>> {
+  return withToken<Refused<AcquireReply>>(
     before,
     lock.acquire(before, { ...operation, op: 'lock.acquire' }, nowMs),
     nowMs,
   )
 }
 
-/** Hands the lock on with a new token. */
+/** Hands the lock to the next owner with a new token. */
 export function pass(
   before: KeyState,
   operation: PassRequest<string>,
   nowMs: number,
-): Transition<Nameless<FencedPassReply>> {
-  return numbered<Refused<PassReply>>(before, lock.pass(before, operation, nowMs), nowMs)
+): Transition<WithoutKey<FencedPassReply>> {
+  return withToken<Refused<PassReply>>(before, lock.pass(before, operation, nowMs), nowMs)
 }
 
-/** The step of a plain lock, with a token if it is a grant. */
-function numbered<Refusal extends { readonly outcome: string }>(
+/** Adds the next token to a transition of the re-entrant lock, if that transition is a grant. */
+function withToken<Refusal extends { readonly outcome: string }>(
   before: KeyState,
-  { state, reply, wake }: Transition<Refusal | Granted>,
+  { state, reply, wake }: Transition<Refusal | PlainGrant>,
   nowMs: number,
-): Transition<Refusal | (Granted & { readonly token: number }) | Omit<BadTokenReply, 'key'>> {
+): Transition<Refusal | (PlainGrant & { readonly token: number }) | Omit<BadTokenReply, 'key'>> {
   if (!isGranted(reply)) return { state, reply, wake }
   const last = state.token ?? 0
-  if (last === 'foreign' || last >= HIGHEST)
+  if (last === 'foreign' || last >= MAX_TOKEN)
     return withoutWake(withoutExpired(before, nowMs), { outcome: 'badToken' })
   const token = last + 1
   return { state: { ...state, token }, reply: { outcome: 'granted', token }, wake }
 }
 
-interface Granted {
+interface PlainGrant {
   readonly outcome: 'granted'
 }
 
-function isGranted(reply: { readonly outcome: string }): reply is Granted {
+function isGranted(reply: { readonly outcome: string }): reply is PlainGrant {
   return reply.outcome === 'granted'
 }
 
-/** Raises the highest token to that of a store. */
-export function raise(before: KeyState, { floor }: FencedRaise, nowMs: number): Transition<Known> {
+/** Raises the token counter to at least `floor`. */
+export function raise(before: KeyState, { floor }: FencedRaise, nowMs: number): Transition<TokenReply> {
   const state = withoutExpired(before, nowMs)
   const last = state.token ?? 0
   if (last === 'foreign') return withoutWake(state, { outcome: 'badToken' })
@@ -80,8 +86,8 @@ export function raise(before: KeyState, { floor }: FencedRaise, nowMs: number): 
   return withoutWake(token > last ? { ...state, token } : state, { outcome: 'known', token })
 }
 
-/** Reads the highest token. */
-export function token(before: KeyState, _operation: FencedToken, nowMs: number): Transition<Known> {
+/** Reads the highest token issued so far, or 0 if there is none. */
+export function token(before: KeyState, _operation: FencedToken, nowMs: number): Transition<TokenReply> {
   const state = withoutExpired(before, nowMs)
   const last = state.token ?? 0
   if (last === 'foreign') return withoutWake(state, { outcome: 'badToken' })

@@ -1,9 +1,12 @@
 /**
- * The count-down latch as a pure state machine; missing, zero and less are open.
+ * The model of the count-down latch. The state is a counter, the id of the current round, and idempotency records. The
+ * latch is open if the counter is missing, zero or negative.
  *
- *     open ──set c > 0──▶ shut(c) ──countDown──▶ shut(c − 1) … ──countDown, delete, end of the TTL──▶ open
+ *     open ──set c > 0──▶ closed(c) ──countDown──▶ closed(c − 1) … ──countDown, delete, expiry──▶ open
  *
- * A count-down is noted with what it left, and in which round: undone late, it must not reach into the next one.
+ * - Setting, opening or deleting the latch starts a new round.
+ * - A count-down records the remaining count and the round, so that a late `cancel` cannot affect a later round.
+ * - The wake-up payload is `0` when the latch opens and `1` when it is set, as in Redisson.
  */
 import type {
   CountReply,
@@ -39,10 +42,10 @@ import {
   type WakeMessage,
 } from './state.js'
 
-const OPENED: WakeMessage = { hint: 'one', payload: '0' }
-const SHUT: WakeMessage = { hint: 'all', payload: '1' }
+const WAKE_OPENED: WakeMessage = { hint: 'one', payload: '0' }
+const WAKE_CLOSED: WakeMessage = { hint: 'all', payload: '1' }
 
-/** Sets the count where there is none. */
+/** Sets the count if the latch is open. */
 export function set(before: KeyState, operation: LatchSet, nowMs: number): Transition<SetReply> {
   const state = withoutExpired(before, nowMs)
   const note = recordedResult(state, operation)
@@ -52,15 +55,15 @@ export function set(before: KeyState, operation: LatchSet, nowMs: number): Trans
   if ((countOf(state) ?? 0) > 0)
     return withoutWake(withRecord(state, operation, { note: 'kept', nowMs }), { outcome: 'kept' })
   const open = withRecord(withoutValue(state), operation, { note: 'set', nowMs })
-  // At zero it is open, which needs no key: one would keep the next round from being set.
+  // Store no key for a count of 0: the latch is open anyway, and a key would block setting the next round.
   if (operation.count === 0) return withoutWake(open, { outcome: 'set' })
   const { count, ttlMs } = operation
-  const made = turned(withCounter(open, count), operation, nowMs)
+  const created = withNewRound(withCounter(open, count), operation, nowMs)
   const expiresAtMs = ttlMs === 0 ? Infinity : nowMs + ttlMs
-  return { state: { ...made, expiresAtMs }, reply: { outcome: 'set' }, wake: SHUT }
+  return { state: { ...created, expiresAtMs }, reply: { outcome: 'set' }, wake: WAKE_CLOSED }
 }
 
-/** Lowers the count by one; the last one removes it. */
+/** Decrements the count. The last count-down deletes the counter, which opens the latch. */
 export function countDown(
   before: KeyState,
   operation: LatchCountDown,
@@ -69,7 +72,8 @@ export function countDown(
   const state = withoutExpired(before, nowMs)
   const note = recordedResult(state, operation)
   if (note === 'ended') return withoutWake(state, ALREADY_ENDED)
-  if (note !== undefined) return withoutWake(state, { outcome: 'counted', left: counted(note)?.left ?? 0 })
+  if (note !== undefined)
+    return withoutWake(state, { outcome: 'counted', left: parseCountDown(note)?.left ?? 0 })
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state) ?? 0
   if (count > 1) {
@@ -81,12 +85,12 @@ export function countDown(
     })
     return withoutWake(lowered, { outcome: 'counted', left })
   }
-  const freely = withRecord(withoutValue(state), operation, { note: 'open', nowMs })
-  const opened = count === 1 ? turned(freely, operation, nowMs) : freely
-  return { state: opened, reply: { outcome: 'counted', left: 0 }, wake: count === 1 ? OPENED : false }
+  const cleared = withRecord(withoutValue(state), operation, { note: 'open', nowMs })
+  const opened = count === 1 ? withNewRound(cleared, operation, nowMs) : cleared
+  return { state: opened, reply: { outcome: 'counted', left: 0 }, wake: count === 1 ? WAKE_OPENED : false }
 }
 
-/** Takes a count-down back, unless it opened the latch, or the latch has opened since and was set anew. */
+/** Undoes a count-down and rejects its late copies. It is not undone if the latch has opened in the meantime. */
 export function cancel(
   before: KeyState,
   operation: LatchCancel,
@@ -94,20 +98,21 @@ export function cancel(
 ): Transition<LatchCancelReply> {
   const state = withoutExpired(before, nowMs)
   const ended = withRecord(state, operation, { note: 'ended', nowMs })
-  const did = counted(recordedResult(state, operation))
-  if (did === undefined) return withoutWake(ended, { outcome: 'marked' })
+  const applied = parseCountDown(recordedResult(state, operation))
+  if (applied === undefined) return withoutWake(ended, { outcome: 'marked' })
   if (isNonString(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state) ?? 0
   const { id, undone } = state.round ?? { id: undefined, undone: 0 }
-  const another = id !== undefined && id !== did.id
-  // In one round a count goes up by what is undone only: one that is higher belongs to a round that a peer has begun.
-  const peers = count > did.left + undone || !fits(count + 1)
-  if (count < 1 || another || peers) return withoutWake(ended, { outcome: 'marked' })
+  const isOtherRound = id !== undefined && id !== applied.id
+  // Within a round, only undone count-downs raise the count. A higher count means that a client that does not record
+  // rounds, such as Redisson, has set the latch again.
+  const wasResetExternally = count > applied.left + undone || !fits(count + 1)
+  if (count < 1 || isOtherRound || wasResetExternally) return withoutWake(ended, { outcome: 'marked' })
   const round: LatchRound = { id, undone: undone + 1, endMs: nowMs + operation.requestMs }
   return withoutWake({ ...withCounter(ended, count + 1), round }, { outcome: 'undone' })
 }
 
-/** Removes the count. */
+/** Deletes the counter, which opens the latch. */
 export function remove(
   before: KeyState,
   operation: LatchDelete,
@@ -121,22 +126,24 @@ export function remove(
   if (countOf(state) === undefined)
     return withoutWake(withRecord(state, operation, { note: 'missing', nowMs }), { outcome: 'missing' })
   const deleted = withRecord(withoutValue(state), operation, { note: 'deleted', nowMs })
-  return { state: turned(deleted, operation, nowMs), reply: { outcome: 'deleted' }, wake: OPENED }
+  return { state: withNewRound(deleted, operation, nowMs), reply: { outcome: 'deleted' }, wake: WAKE_OPENED }
 }
 
-/** Reads the count. */
+/** Reads the remaining count. */
 export function inspect(before: KeyState, _operation: object, nowMs: number): Transition<CountReply> {
   return counts.inspect(before, nowMs)
 }
 
-/** The state in another round than before. */
-function turned(state: KeyState, { request, requestMs }: RecordedRequest, nowMs: number): KeyState {
+/** Starts a new round, identified by the last part of the request id. */
+function withNewRound(state: KeyState, { request, requestMs }: RecordedRequest, nowMs: number): KeyState {
   const id = request.slice(request.lastIndexOf(':') + 1)
   return { ...state, round: { id, undone: 0, endMs: nowMs + requestMs } }
 }
 
-/** What a note says of a count-down that did not open the latch. */
-function counted(note: string | undefined): { readonly left: number; readonly id: string } | undefined {
+/** Parses the record of a count-down that did not open the latch: the remaining count and the round id. */
+function parseCountDown(
+  note: string | undefined,
+): { readonly left: number; readonly id: string } | undefined {
   const [, left, id = ''] = /^(\d+) ?(.*)$/s.exec(note ?? '') ?? []
   return left === undefined ? undefined : { left: Number(left), id }
 }

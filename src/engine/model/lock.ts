@@ -1,12 +1,17 @@
 /**
- * The re-entrant lock as a pure state machine. This is the specification: the memory engine runs it, and
- * the Lua scripts must agree with it in replies, state, TTLs and wake-ups.
+ * The model of the re-entrant lock. The state is a hash of owner → hold count with one TTL, plus tombstones.
  *
  *     free ──acquire 1──▶ held(owner: 1) ──acquire k+1──▶ held(owner: k+1)
  *      ▲                       │  ▲                            │
  *      └──release, expiry──────┘  └────────leave k─────────────┘
  *
  *     held(owner: k) ──pass──▶ held(next owner: 1)
+ *
+ * - A new owner gets the lock only if it is free, the owner has no tombstone, and no reservation blocks the request.
+ * - Hold counts are absolute: `acquire` only raises them and `leave` only lowers them, so duplicates are harmless.
+ * - A re-entry or a renewal never shortens the TTL.
+ * - A release with `keepMs` replaces the owner with a placeholder, which holds the lock for exactly that time.
+ * - A successful release or forced release wakes one waiter. Expiry wakes none.
  */
 import type {
   AcquireReply,
@@ -39,13 +44,13 @@ import {
   type Transition,
 } from './state.js'
 
-const FOREIGN: WrongTypeReply = { outcome: 'foreign' }
+const WRONG_TYPE: WrongTypeReply = { outcome: 'foreign' }
 
-/** Takes the lock, enters it once more, or repeats an attempt. */
+/** Acquires or re-enters the lock. A duplicate of a granted attempt is granted again. */
 export function acquire(before: KeyState, operation: LockAcquire, nowMs: number): Transition<AcquireReply> {
   const state = withoutExpired(before, nowMs)
   const { owner, count, leaseMs } = operation
-  if (isNonHash(state)) return withoutWake(state, FOREIGN)
+  if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const counts = countsOf(state)
   const held = counts.get(owner)
   if (held !== undefined) {
@@ -54,7 +59,7 @@ export function acquire(before: KeyState, operation: LockAcquire, nowMs: number)
   }
   if (count > 1) return withoutWake(state, { outcome: 'lost' })
   if (state.tombstones.has(owner)) return withoutWake(state, { outcome: 'dead' })
-  if (foreign(state)) return withoutWake(state, FOREIGN)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const [holder] = counts.keys()
   if (holder !== undefined) return withoutWake(state, { outcome: 'busy', ttlMs: ttlOf(state, nowMs), holder })
   if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
@@ -62,57 +67,64 @@ export function acquire(before: KeyState, operation: LockAcquire, nowMs: number)
   return { state: taken, reply: { outcome: 'granted' }, wake: false }
 }
 
-/** Hands the lock from an owner that ends to another one, or repeats that. */
+/** Hands the lock from its holder to the next owner. A duplicate of a completed hand-off is granted again. */
 export function pass(before: KeyState, operation: PassRequest<string>, nowMs: number): Transition<PassReply> {
   const state = withoutExpired(before, nowMs)
   const { owner, nextOwner, leaseMs } = operation
-  if (isNonHash(state)) return withoutWake(state, FOREIGN)
+  if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const counts = countsOf(state)
   if (counts.has(nextOwner)) return withoutWake(withMinTtl(state, leaseMs, nowMs), { outcome: 'granted' })
   if (state.tombstones.has(nextOwner)) return withoutWake(state, { outcome: 'dead' })
-  if (!counts.has(owner)) return withoutWake(state, absent(state))
+  if (!counts.has(owner)) return withoutWake(state, notHeldReply(state))
   if (isHeldBack(state, operation, FREE_LOCK)) return withoutWake(state, RESERVED)
   const passed = { ...withCount(withoutOwners(state, [owner]), nextOwner, 1), expiresAtMs: nowMs + leaseMs }
   return withoutWake(passed, { outcome: 'granted' })
 }
 
-/** Lowers the hold count; the TTL stays. */
+/** Lowers the owner's hold count without changing the TTL. */
 export function leave(
   before: KeyState,
   operation: LeaveRequest<string>,
   nowMs: number,
 ): Transition<LeaveReply> {
   const state = withoutExpired(before, nowMs)
-  if (isNonHash(state)) return withoutWake(state, FOREIGN)
+  if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const held = countsOf(state).get(operation.owner)
-  if (held === undefined) return withoutWake(state, absent(state))
+  if (held === undefined) return withoutWake(state, notHeldReply(state))
   const next = held > operation.count ? withCount(state, operation.owner, operation.count) : state
   return withoutWake(next, { outcome: 'kept' })
 }
 
-/** Ends an owner, whatever its count. */
+/** Releases the owner's hold, whatever its count. A requested tombstone is written even if the owner holds nothing. */
 export function release(
   before: KeyState,
   operation: ReleaseRequest<string>,
   nowMs: number,
 ): Transition<ReleaseReply> {
   const state = withoutExpired(before, nowMs)
-  if (isNonHash(state)) return withoutWake(state, FOREIGN)
+  if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const { owner, keepMs } = operation
-  const buried = withTombstone(state, operation, nowMs)
+  const tombstoned = withTombstone(state, operation, nowMs)
   const counts = countsOf(state)
-  const rest = minHoldOwnerOf(owner)
+  const placeholder = minHoldOwnerOf(owner)
   const held = counts.has(owner)
-  if (!held && !counts.has(rest)) return withoutWake(buried, absent(state))
-  if (keepMs > 0 && !held) return withoutWake(buried, { outcome: 'released' })
+  if (!held && !counts.has(placeholder)) return withoutWake(tombstoned, notHeldReply(state))
+  if (keepMs > 0 && !held) return withoutWake(tombstoned, { outcome: 'released' })
   if (keepMs > 0) {
-    const kept = { ...withCount(withoutOwners(buried, [owner]), rest, 1), expiresAtMs: nowMs + keepMs }
+    const kept = {
+      ...withCount(withoutOwners(tombstoned, [owner]), placeholder, 1),
+      expiresAtMs: nowMs + keepMs,
+    }
     return { state: kept, reply: { outcome: 'released' }, wake: true }
   }
-  return { state: withoutOwners(buried, [owner, rest]), reply: { outcome: 'released' }, wake: true }
+  return {
+    state: withoutOwners(tombstoned, [owner, placeholder]),
+    reply: { outcome: 'released' },
+    wake: true,
+  }
 }
 
-/** Raises the TTL of one hold. */
+/** Extends the TTL if the owner still holds the lock. */
 export function renew(
   before: KeyState,
   hold: { readonly owner: string; readonly ttlMs: number },
@@ -123,45 +135,45 @@ export function renew(
   return withoutWake(state, state.value === undefined ? 'gone' : 'taken')
 }
 
-/** Reads the holders. */
+/** Reads the holders and the TTL. */
 export function inspect(
   before: KeyState,
   _operation: InspectRequest<string>,
   nowMs: number,
 ): Transition<InspectReply> {
   const state = withoutExpired(before, nowMs)
-  if (foreign(state)) return withoutWake(state, FOREIGN)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const holders = countsOf(state)
   if (holders.size === 0) return withoutWake(state, { outcome: 'free' })
   return withoutWake(state, { outcome: 'held', ttlMs: ttlOf(state, nowMs), holders })
 }
 
-/** Takes the lock from the owners that were seen. */
+/** Force-releases the lock if one of the given owners holds it. */
 export function force(
   before: KeyState,
   operation: ForceRequest<string>,
   nowMs: number,
 ): Transition<ForceReply> {
   const state = withoutExpired(before, nowMs)
-  if (isNonHash(state)) return withoutWake(state, FOREIGN)
+  if (isNonHash(state)) return withoutWake(state, WRONG_TYPE)
   const counts = countsOf(state)
-  const seen = operation.owners.filter((owner) => counts.has(owner))
-  if (seen.length === 0) return withoutWake(state, { outcome: 'none' })
-  return { state: withoutOwners(state, seen), reply: { outcome: 'freed' }, wake: true }
+  const evicted = operation.owners.filter((owner) => counts.has(owner))
+  if (evicted.length === 0) return withoutWake(state, { outcome: 'none' })
+  return { state: withoutOwners(state, evicted), reply: { outcome: 'freed' }, wake: true }
 }
 
-function foreign(state: KeyState): boolean {
+function isWrongType(state: KeyState): boolean {
   return state.value !== undefined && state.value.kind !== 'lock'
 }
 
-/** Owner → hold count; empty for anything but a lock. */
+/** Returns the hold count of each owner. The map is empty unless the value is a re-entrant lock. */
 export function countsOf(state: KeyState): LockValue['counts'] {
   return state.value?.kind === 'lock' ? state.value.counts : NO_COUNTS
 }
 
 const NO_COUNTS: LockValue['counts'] = new Map()
 
-function absent(state: KeyState): { readonly outcome: 'gone' } | { readonly outcome: 'taken' } {
+function notHeldReply(state: KeyState): { readonly outcome: 'gone' } | { readonly outcome: 'taken' } {
   return state.value === undefined ? { outcome: 'gone' } : { outcome: 'taken' }
 }
 
@@ -169,7 +181,7 @@ function withCount(state: KeyState, owner: string, count: number): KeyState {
   return { ...state, value: { kind: 'lock', counts: new Map(countsOf(state)).set(owner, count) } }
 }
 
-/** The state without these owners. */
+/** Removes the owners, and deletes the key if none remains. */
 export function withoutOwners(state: KeyState, owners: readonly string[]): KeyState {
   const counts = new Map(countsOf(state))
   for (const owner of owners) counts.delete(owner)

@@ -1,33 +1,34 @@
 /**
- * Several re-entrant locks at once as a pure state machine: all or nothing, and each of them as the re-entrant
- * lock alone would do it.
+ * The model of an atomic operation on several re-entrant locks. Each lock has the state and rules of
+ * [lock.ts](./lock.ts). An acquire changes either all of the locks or none, and reports the first that refuses. A
+ * release treats each lock separately.
  */
 import type { MultiAcquire, MultiAcquireReply, MultiRelease, MultiReleaseReply } from '../operations.js'
 import * as lock from './lock.js'
 import type { KeyState, Transition } from './state.js'
 
-/** The outcome of one operation on several keys, in the order of the names. */
+/** The result of an operation on several locks. `states` and `wakes` are in the order of the names. */
 export interface MultiTransition<Reply> {
   readonly states: readonly KeyState[]
   readonly reply: Reply
   readonly wakes: readonly Transition<unknown>['wake'][]
 }
 
-/** Takes all of the locks, or none; repeats an attempt. */
+/** Acquires all of the locks or none. A duplicate of a granted attempt is granted again. */
 export function acquire(
   before: readonly KeyState[],
   { owner, leaseMs, waitedMs }: MultiAcquire,
   nowMs: number,
 ): MultiTransition<MultiAcquireReply> {
-  const steps = before.map((state) =>
+  const transitions = before.map((state) =>
     lock.acquire(state, { op: 'lock.acquire', name: '', owner, count: 1, leaseMs, waitedMs }, nowMs),
   )
-  const wakes = steps.map(() => false)
-  for (const [index, { reply }] of steps.entries()) {
+  const wakes = transitions.map(() => false)
+  for (const [index, { reply }] of transitions.entries()) {
     const refused = refusal(reply, index)
     if (refused !== undefined) return { states: before, reply: refused, wakes }
   }
-  return { states: steps.map(({ state }) => state), reply: { outcome: 'granted' }, wakes }
+  return { states: transitions.map(({ state }) => state), reply: { outcome: 'granted' }, wakes }
 }
 
 function refusal(
@@ -43,23 +44,23 @@ function refusal(
     case 'reserved':
       return { outcome: reply.outcome, index }
     default:
-      // A first hold is never lost.
+      // Only `dead` remains: `lost` needs a re-entry, and this model never queues.
       return { outcome: 'dead', index }
   }
 }
 
-/** Ends one owner of all of the locks. */
+/** Releases the owner's hold on each of the locks. */
 export function release(
   before: readonly KeyState[],
   { owner, tombstoneMs }: MultiRelease,
   nowMs: number,
 ): MultiTransition<MultiReleaseReply> {
-  const steps = before.map((state) =>
+  const transitions = before.map((state) =>
     lock.release(state, { op: 'lock.release', name: '', owner, keepMs: 0, tombstoneMs }, nowMs),
   )
   return {
-    states: steps.map(({ state }) => state),
-    reply: { results: steps.map(({ reply }) => reply.outcome) },
-    wakes: steps.map(({ wake }) => wake),
+    states: transitions.map(({ state }) => state),
+    reply: { results: transitions.map(({ reply }) => reply.outcome) },
+    wakes: transitions.map(({ wake }) => wake),
   }
 }

@@ -1,4 +1,12 @@
-/** The plain lock (`SET NX PX` and compare-and-delete) as a pure state machine. */
+/**
+ * The model of the mutex (`SET NX PX` and compare-and-delete). The state is the holder's owner id with a TTL, plus
+ * tombstones.
+ *
+ *     free ──acquire──▶ held(owner) ──release, force, expiry──▶ free
+ *
+ * There is no hold count and no hand-off. Tombstones, reservations, `keepMs` and wake-ups work as for the [re-entrant
+ * lock](./lock.ts).
+ */
 import type {
   AcquireReply,
   ForceRequest,
@@ -24,13 +32,13 @@ import {
   type Transition,
 } from './state.js'
 
-const FOREIGN: WrongTypeReply = { outcome: 'foreign' }
+const WRONG_TYPE: WrongTypeReply = { outcome: 'foreign' }
 
-/** Takes the mutex, or repeats an attempt. */
+/** Acquires the mutex. A duplicate of a granted attempt is granted again. */
 export function acquire(before: KeyState, operation: MutexAcquire, nowMs: number): Transition<AcquireReply> {
   const state = withoutExpired(before, nowMs)
   const { owner, leaseMs } = operation
-  if (foreign(state)) return withoutWake(state, FOREIGN)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const holder = ownerOf(state)
   if (holder === owner) return withoutWake(withMinTtl(state, leaseMs, nowMs), { outcome: 'granted' })
   if (state.tombstones.has(owner)) return withoutWake(state, { outcome: 'dead' })
@@ -42,29 +50,33 @@ export function acquire(before: KeyState, operation: MutexAcquire, nowMs: number
   )
 }
 
-/** Compare and delete. */
+/** Releases the mutex if the owner holds it. A requested tombstone is written even if the owner does not. */
 export function release(
   before: KeyState,
   operation: ReleaseRequest<string>,
   nowMs: number,
 ): Transition<ReleaseReply> {
   const state = withoutExpired(before, nowMs)
-  if (foreign(state)) return withoutWake(state, FOREIGN)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { owner, keepMs } = operation
-  const buried = withTombstone(state, operation, nowMs)
+  const tombstoned = withTombstone(state, operation, nowMs)
   const holder = ownerOf(state)
-  const rest = minHoldOwnerOf(owner)
-  if (holder !== owner && holder !== rest)
-    return withoutWake(buried, { outcome: holder === undefined ? 'gone' : 'taken' })
-  if (keepMs > 0 && holder === rest) return withoutWake(buried, { outcome: 'released' })
+  const placeholder = minHoldOwnerOf(owner)
+  if (holder !== owner && holder !== placeholder)
+    return withoutWake(tombstoned, { outcome: holder === undefined ? 'gone' : 'taken' })
+  if (keepMs > 0 && holder === placeholder) return withoutWake(tombstoned, { outcome: 'released' })
   if (keepMs > 0) {
-    const kept = { ...buried, value: { kind: 'mutex', owner: rest }, expiresAtMs: nowMs + keepMs } as const
+    const kept = {
+      ...tombstoned,
+      value: { kind: 'mutex', owner: placeholder },
+      expiresAtMs: nowMs + keepMs,
+    } as const
     return { state: kept, reply: { outcome: 'released' }, wake: true }
   }
-  return { state: withoutValue(buried), reply: { outcome: 'released' }, wake: true }
+  return { state: withoutValue(tombstoned), reply: { outcome: 'released' }, wake: true }
 }
 
-/** Raises the TTL of one hold. */
+/** Extends the TTL if the owner still holds the mutex. */
 export function renew(
   before: KeyState,
   hold: { readonly owner: string; readonly ttlMs: number },
@@ -75,34 +87,34 @@ export function renew(
   return withoutWake(state, state.value === undefined ? 'gone' : 'taken')
 }
 
-/** Reads the holder. */
+/** Reads the holder and the TTL. */
 export function inspect(
   before: KeyState,
   _operation: InspectRequest<string>,
   nowMs: number,
 ): Transition<InspectReply> {
   const state = withoutExpired(before, nowMs)
-  if (foreign(state)) return withoutWake(state, FOREIGN)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const holder = ownerOf(state)
   if (holder === undefined) return withoutWake(state, { outcome: 'free' })
   return withoutWake(state, { outcome: 'held', ttlMs: ttlOf(state, nowMs), holders: new Map([[holder, 1]]) })
 }
 
-/** Takes the mutex from the owner that was seen. */
+/** Force-releases the mutex if one of the given owners holds it. */
 export function force(
   before: KeyState,
   operation: ForceRequest<string>,
   nowMs: number,
 ): Transition<ForceReply> {
   const state = withoutExpired(before, nowMs)
-  if (foreign(state)) return withoutWake(state, FOREIGN)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const holder = ownerOf(state)
   if (holder === undefined || !operation.owners.includes(holder))
     return withoutWake(state, { outcome: 'none' })
   return { state: withoutValue(state), reply: { outcome: 'freed' }, wake: true }
 }
 
-function foreign(state: KeyState): boolean {
+function isWrongType(state: KeyState): boolean {
   return state.value !== undefined && state.value.kind !== 'mutex'
 }
 

@@ -1,10 +1,15 @@
 /**
- * The semaphore whose permits have ids and leases, as a pure state machine: a number of available permits, and beside
- * it those that are out with their expiry. Together they are all the permits there are, whatever happens to each:
+ * The model of the permit semaphore, whose permits have ids and leases. The state is a counter of available permits
+ * and a map of acquired permits to their expiry, plus tombstones and idempotency records.
  *
- *     available ──acquire──▶ out(id, expiry) ──release, give──▶ available
- *         ▲                        │
- *         └──the next who acquires or counts, once it has expired
+ *     available ──acquire──▶ acquired(id, expiry) ──release, releaseByIds──▶ available
+ *         ▲                          │
+ *         └──────────────────────────┘ reclaimed after expiry, by the next acquire or count
+ *
+ * - Available plus acquired permits equal the total, which only `set`, `trySet` and `add` change once it is
+ *   initialised.
+ * - An expiry counts from the later of the client's and the server's clock, and is checked against the earlier one. So
+ *   a wrong clock on one side cannot take a permit from its holder early.
  */
 import type {
   PermitsAcquire,
@@ -36,9 +41,9 @@ import {
   type WakeMessage,
 } from './state.js'
 
-/** The time of an operation, by three clocks. */
+/** The current time on the three clocks that an operation needs. */
 export interface PermitClocks {
-  /** The clock of keys and their TTLs. */
+  /** The store's clock, which times the TTLs of keys. */
   readonly nowMs: number
   /** The client's wall clock, in epoch milliseconds. */
   readonly clientMs: number
@@ -48,217 +53,223 @@ export interface PermitClocks {
 
 /** The expiry of a permit that never expires: Redisson's "no lease". */
 export const NEVER_EXPIRES_MS = 922_337_203_685_477
-/** How long the note of a change is kept, by which a late copy knows that it was applied. */
-const MARK_MS = 60_000
-/** The largest number that is counted exactly. */
-const MOST = Number.MAX_SAFE_INTEGER
-/** So many expired permits are taken back in one step. */
-const CHUNK = 1_000
+/** How long an idempotency record is kept, so that a late copy of a change is not applied twice. */
+const RECORD_TTL_MS = 60_000
+const MAX_COUNT = Number.MAX_SAFE_INTEGER
+/** How many expired permits one operation reclaims at most, unless it requests more than that. */
+const RECLAIM_BATCH_SIZE = 1_000
 
 const NO_PERMITS: ReadonlyMap<string, number> = new Map()
 
-/** Takes permits, all or none, or repeats an attempt. */
+/** Acquires permits, all or none, after reclaiming expired ones. A duplicate of a granted attempt is granted again. */
 export function acquire(
   before: KeyState,
   operation: PermitsAcquire,
-  moment: PermitClocks,
+  clocks: PermitClocks,
 ): Transition<PermitsAcquireReply> {
-  const state = withoutExpired(before, moment.nowMs)
-  if (foreign(state)) return withoutWake(state, WRONG_TYPE)
+  const state = withoutExpired(before, clocks.nowMs)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const ids = idsOf(operation.owner)
   const held = ids.filter((id) => permitsOf(state).has(id))
-  const taken = raised(state, ids, expiryOf(operation.leaseMs, moment))
+  const taken = extendedExpiries(state, ids, expiryOf(operation.leaseMs, clocks))
   if (held.length === ids.length) {
     const next = withPermits(state, new Map([...permitsOf(state), ...taken]))
     return withoutWake(next, { outcome: 'granted', left: available(state), total: totalOf(state), ttlMs: 0 })
   }
-  if (state.tombstones.has(tombOf(ids))) return withoutWake(state, { outcome: 'dead' })
+  if (state.tombstones.has(tombstoneIdOf(ids))) return withoutWake(state, { outcome: 'dead' })
   const { total } = operation
   if (countOf(state) === undefined && total === undefined)
     return withoutWake(state, { outcome: 'uninitialised' })
   const counted = initialised(state, total ?? 0)
-  const most = Math.max(ids.length, Math.min(ids.length - available(counted), CHUNK))
-  const gone = new Set([...held, ...expired(counted, moment).slice(0, most)])
-  const back = takenBack(counted, [...gone])
-  const told = gone.size > 0 || counted !== state ? available(back) : 0
-  const wake = told > 0 && saying(told)
-  const spare = available(back) - ids.length
-  if (spare >= 0 && isHeldBack(state, operation, { spare, idle: permitsOf(back).size === 0 }))
-    return { state: back, reply: RESERVED, wake }
-  return { ...grantedOrBusy(back, taken, moment), wake }
+  const reclaimLimit = Math.max(ids.length, Math.min(ids.length - available(counted), RECLAIM_BATCH_SIZE))
+  const reclaimable = new Set([...held, ...expired(counted, clocks).slice(0, reclaimLimit)])
+  const reclaimed = reclaim(counted, [...reclaimable])
+  const published = reclaimable.size > 0 || counted !== state ? available(reclaimed) : 0
+  const wake = published > 0 && wakeWithCount(published)
+  const spare = available(reclaimed) - ids.length
+  if (spare >= 0 && isHeldBack(state, operation, { spare, idle: permitsOf(reclaimed).size === 0 }))
+    return { state: reclaimed, reply: RESERVED, wake }
+  return { ...grantedOrBusy(reclaimed, taken, clocks), wake }
 }
 
 function grantedOrBusy(
   state: KeyState,
-  wanted: ReadonlyMap<string, number>,
-  moment: PermitClocks,
+  requested: ReadonlyMap<string, number>,
+  clocks: PermitClocks,
 ): { readonly state: KeyState; readonly reply: PermitsAcquireReply } {
-  const left = available(state) - wanted.size
+  const left = available(state) - requested.size
   if (left < 0) {
     const counted = { available: available(state), total: totalOf(state) }
-    return { state, reply: { outcome: 'busy', ...counted, ttlMs: nextMs(state, moment) } }
+    return { state, reply: { outcome: 'busy', ...counted, ttlMs: nextExpiryInMs(state, clocks) } }
   }
-  const taken = withPermits(withCount(state, left), new Map([...permitsOf(state), ...wanted]))
-  const ttlMs = left > 0 ? 0 : nextMs(taken, moment)
+  const taken = withPermits(withCount(state, left), new Map([...permitsOf(state), ...requested]))
+  const ttlMs = left > 0 ? 0 : nextExpiryInMs(taken, clocks)
   return { state: taken, reply: { outcome: 'granted', left, total: totalOf(taken), ttlMs } }
 }
 
-/** Ends an owner: takes those of its permits back that are still out. */
+/**
+ * Releases those of an owner's permits that have not been reclaimed yet. The reply is `gone` if any of them had been.
+ */
 export function release(
   before: KeyState,
   operation: ReleaseRequest<'permits.release'>,
-  moment: PermitClocks,
+  clocks: PermitClocks,
 ): Transition<ReleaseReply> {
-  const state = withoutExpired(before, moment.nowMs)
-  if (foreign(state)) return withoutWake(state, WRONG_TYPE)
+  const state = withoutExpired(before, clocks.nowMs)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const ids = idsOf(operation.owner)
   const { tombstoneMs } = operation
-  const out = ids.filter((id) => permitsOf(state).has(id))
-  const after = takenBack(withTombstone(state, { owner: tombOf(ids), tombstoneMs }, moment.nowMs), out)
-  const told = ids.length === 1 ? (countOf(after) ?? 1) : out.length
-  const wake = out.length > 0 && saying(told)
-  return { state: after, reply: { outcome: out.length === ids.length ? 'released' : 'gone' }, wake }
+  const held = ids.filter((id) => permitsOf(state).has(id))
+  const after = reclaim(withTombstone(state, { owner: tombstoneIdOf(ids), tombstoneMs }, clocks.nowMs), held)
+  const published = ids.length === 1 ? (countOf(after) ?? 1) : held.length
+  const wake = held.length > 0 && wakeWithCount(published)
+  return { state: after, reply: { outcome: held.length === ids.length ? 'released' : 'gone' }, wake }
 }
 
-/** Gives permits back by their ids. */
+/** Releases unexpired permits by id. */
 export function releaseByIds(
   before: KeyState,
   operation: PermitsReleaseByIds,
-  moment: PermitClocks,
+  clocks: PermitClocks,
 ): Transition<PermitsReleaseByIdsReply> {
-  const state = withoutExpired(before, moment.nowMs)
-  if (foreign(state)) return withoutWake(state, WRONG_TYPE)
+  const state = withoutExpired(before, clocks.nowMs)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { ids, all } = operation
-  const out = ids.filter((id) => isOut(state, id, moment))
-  if (out.length === 0 || (all && out.length < ids.length)) return withoutWake(state, { outcome: 'none' })
-  const after = takenBack(state, out)
-  const told = ids.length === 1 ? (countOf(after) ?? 1) : out.length
-  return { state: after, reply: { outcome: 'released', number: out.length }, wake: saying(told) }
+  const held = ids.filter((id) => isHeld(state, id, clocks))
+  if (held.length === 0 || (all && held.length < ids.length)) return withoutWake(state, { outcome: 'none' })
+  const after = reclaim(state, held)
+  const published = ids.length === 1 ? (countOf(after) ?? 1) : held.length
+  return { state: after, reply: { outcome: 'released', number: held.length }, wake: wakeWithCount(published) }
 }
 
-/** Puts off the expiry of an owner's permits. */
+/** Extends the expiry of an owner's permits, if all of them are still held. */
 export function renew(
   before: KeyState,
   hold: { readonly owner: string; readonly ttlMs: number },
-  moment: PermitClocks,
+  clocks: PermitClocks,
 ): Transition<RenewResult> {
-  const state = withoutExpired(before, moment.nowMs)
+  const state = withoutExpired(before, clocks.nowMs)
   const ids = idsOf(hold.owner)
-  if (!ids.every((id) => isOut(state, id, moment))) return withoutWake(state, 'gone')
-  const later = raised(state, ids, expiryOf(hold.ttlMs, moment))
-  return withoutWake(withPermits(state, new Map([...permitsOf(state), ...later])), 'renewed')
+  if (!ids.every((id) => isHeld(state, id, clocks))) return withoutWake(state, 'gone')
+  const extended = extendedExpiries(state, ids, expiryOf(hold.ttlMs, clocks))
+  return withoutWake(withPermits(state, new Map([...permitsOf(state), ...extended])), 'renewed')
 }
 
-/** Sets the expiry of one permit. */
+/** Sets the expiry of one permit, which may shorten its lease. */
 export function update(
   before: KeyState,
   operation: PermitsUpdate,
-  moment: PermitClocks,
+  clocks: PermitClocks,
 ): Transition<PermitsUpdateReply> {
-  const state = withoutExpired(before, moment.nowMs)
+  const state = withoutExpired(before, clocks.nowMs)
   const { id, leaseMs } = operation
   if (recordedResult(state, operation) !== undefined) return withoutWake(state, { outcome: 'updated' })
-  if (!isOut(state, id, moment)) return withoutWake(state, { outcome: 'gone' })
-  const permits = new Map(permitsOf(state)).set(id, expiryOf(leaseMs, moment))
-  return withoutWake(marked(withPermits(state, permits), operation, { note: 'set', moment }), {
+  if (!isHeld(state, id, clocks)) return withoutWake(state, { outcome: 'gone' })
+  const permits = new Map(permitsOf(state)).set(id, expiryOf(leaseMs, clocks))
+  return withoutWake(recordResult(withPermits(state, permits), operation, { note: 'set', clocks }), {
     outcome: 'updated',
   })
 }
 
-/** Reads how long a permit is still out. */
-export function ttl(before: KeyState, { id }: PermitsTtl, moment: PermitClocks): Transition<PermitsTtlReply> {
-  const state = withoutExpired(before, moment.nowMs)
-  const untilMs = permitsOf(state).get(id)
-  if (untilMs === undefined || untilMs <= behind(moment)) return withoutWake(state, { outcome: 'gone' })
-  const ttlMs = untilMs < NEVER_EXPIRES_MS ? untilMs - behind(moment) : Infinity
+/** Reads the remaining lease time of a permit. */
+export function ttl(before: KeyState, { id }: PermitsTtl, clocks: PermitClocks): Transition<PermitsTtlReply> {
+  const state = withoutExpired(before, clocks.nowMs)
+  const expiryMs = permitsOf(state).get(id)
+  if (expiryMs === undefined || expiryMs <= earlierClockMs(clocks))
+    return withoutWake(state, { outcome: 'gone' })
+  const ttlMs = expiryMs < NEVER_EXPIRES_MS ? expiryMs - earlierClockMs(clocks) : Infinity
   return withoutWake(state, { outcome: 'held', ttlMs })
 }
 
-/** Counts the permits and takes back what has expired. */
+/** Counts the available and the acquired permits, and reclaims expired ones. */
 export function count(
   before: KeyState,
   _operation: PermitsCount,
-  moment: PermitClocks,
+  clocks: PermitClocks,
 ): Transition<PermitsCountReply> {
-  const state = withoutExpired(before, moment.nowMs)
-  if (foreign(state)) return withoutWake(state, WRONG_TYPE)
-  const over = expired(state, moment)
-  const acquired = permitsOf(state).size - over.length
+  const state = withoutExpired(before, clocks.nowMs)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
+  const expiredIds = expired(state, clocks)
+  const acquired = permitsOf(state).size - expiredIds.length
   if (countOf(state) === undefined) return withoutWake(state, { outcome: 'uninitialised', acquired })
-  const after = takenBack(state, over.slice(0, CHUNK))
-  const free = Math.min(available(state) + over.length, MOST)
+  const after = reclaim(state, expiredIds.slice(0, RECLAIM_BATCH_SIZE))
+  const free = Math.min(available(state) + expiredIds.length, MAX_COUNT)
   const reply = { outcome: 'counted', available: free, acquired } as const
-  return { state: after, reply, wake: over.length > 0 && available(after) > 0 && saying(available(after)) }
+  return {
+    state: after,
+    reply,
+    wake: expiredIds.length > 0 && available(after) > 0 && wakeWithCount(available(after)),
+  }
 }
 
-/** Sets how many permits there are in all. */
+/** Sets the total number of permits. Acquired permits count towards it. */
 export function set(
   before: KeyState,
   operation: PermitsSet<'permits.set'>,
-  moment: PermitClocks,
+  clocks: PermitClocks,
 ): Transition<PermitsSetReply> {
-  const state = withoutExpired(before, moment.nowMs)
-  if (foreign(state)) return withoutWake(state, WRONG_TYPE)
+  const state = withoutExpired(before, clocks.nowMs)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { permits } = operation
   if (recordedResult(state, operation) !== undefined) return withoutWake(state, { outcome: 'set' })
-  const next = marked(state, operation, { note: 'set', moment })
-  const wanted = permits - permitsOf(state).size
-  if (countOf(state) === wanted) return withoutWake(next, { outcome: 'set' })
-  return { state: withCount(next, wanted), reply: { outcome: 'set' }, wake: saying(permits) }
+  const next = recordResult(state, operation, { note: 'set', clocks })
+  const requested = permits - permitsOf(state).size
+  if (countOf(state) === requested) return withoutWake(next, { outcome: 'set' })
+  return { state: withCount(next, requested), reply: { outcome: 'set' }, wake: wakeWithCount(permits) }
 }
 
-/** Sets how many permits there are in all, unless somebody has. */
+/** Sets the total number of permits, unless it is already set. */
 export function trySet(
   before: KeyState,
   operation: PermitsSet<'permits.try-set'>,
-  moment: PermitClocks,
+  clocks: PermitClocks,
 ): Transition<PermitsSetReply> {
-  const state = withoutExpired(before, moment.nowMs)
-  if (foreign(state)) return withoutWake(state, WRONG_TYPE)
+  const state = withoutExpired(before, clocks.nowMs)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { permits } = operation
   const note = recordedResult(state, operation)
   if (note !== undefined) return withoutWake(state, { outcome: note === 'exists' ? note : 'set' })
   if (countOf(state) !== undefined)
-    return withoutWake(marked(state, operation, { note: 'exists', moment }), { outcome: 'exists' })
-  const next = marked(initialised(state, permits), operation, { note: 'set', moment })
-  return { state: next, reply: { outcome: 'set' }, wake: saying(permits) }
+    return withoutWake(recordResult(state, operation, { note: 'exists', clocks }), { outcome: 'exists' })
+  const next = recordResult(initialised(state, permits), operation, { note: 'set', clocks })
+  return { state: next, reply: { outcome: 'set' }, wake: wakeWithCount(permits) }
 }
 
-/** Changes by how many permits there are in all. */
+/** Adds to the total number of permits. The amount may be negative. */
 export function add(
   before: KeyState,
   operation: PermitsAdd,
-  moment: PermitClocks,
+  clocks: PermitClocks,
 ): Transition<PermitsAddReply> {
-  const state = withoutExpired(before, moment.nowMs)
-  if (foreign(state)) return withoutWake(state, WRONG_TYPE)
+  const state = withoutExpired(before, clocks.nowMs)
+  if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { permits, total } = operation
   const note = recordedResult(state, operation)
   if (note !== undefined) return withoutWake(state, { outcome: note === 'overflow' ? note : 'set' })
   const sum = available(initialised(state, total ?? 0)) + permits
-  // What is out comes back to it.
-  if (!fits(sum) || sum + permitsOf(state).size > MOST)
-    return withoutWake(marked(state, operation, { note: 'overflow', moment }), { outcome: 'overflow' })
-  const next = marked(withCount(state, sum), operation, { note: 'set', moment })
-  return { state: next, reply: { outcome: 'set' }, wake: permits > 0 && saying(permits) }
+  // Acquired permits return to the counter later, so they must fit as well.
+  if (!fits(sum) || sum + permitsOf(state).size > MAX_COUNT)
+    return withoutWake(recordResult(state, operation, { note: 'overflow', clocks }), { outcome: 'overflow' })
+  const next = recordResult(withCount(state, sum), operation, { note: 'set', clocks })
+  return { state: next, reply: { outcome: 'set' }, wake: permits > 0 && wakeWithCount(permits) }
 }
 
-/** The ids of an owner. */
+/** An owner is the ids of its permits, joined by commas. */
 function idsOf(owner: string): readonly string[] {
   return owner.split(',')
 }
 
-/** Under which of its ids an owner is entombed. */
-function tombOf(ids: readonly string[]): string {
+/** An owner's tombstone is stored under its first permit id. */
+function tombstoneIdOf(ids: readonly string[]): string {
   return ids[0] ?? ''
 }
 
-/** What has expired is judged by the clock that is behind, so that no wrong clock takes a permit from its holder. */
-function behind({ clientMs, serverMs }: PermitClocks): number {
+/** Returns the time to check expiries against: the earlier clock, so that a fast clock cannot expire a permit early. */
+function earlierClockMs({ clientMs, serverMs }: PermitClocks): number {
   return Math.min(clientMs, serverMs)
 }
 
-/** An expiry counts from the clock that is ahead, for the same reason. */
+/** Returns the expiry of a lease. It counts from the later clock, so that a slow clock cannot shorten the lease. */
 function expiryOf(leaseMs: number, { clientMs, serverMs }: PermitClocks): number {
   return Math.min(Math.max(clientMs, serverMs) + leaseMs, NEVER_EXPIRES_MS)
 }
@@ -271,71 +282,75 @@ function available(state: KeyState): number {
   return countOf(state) ?? 0
 }
 
-/** How many permits there are, those that are out included. */
+/** Returns the number of available and acquired permits together. */
 function totalOf(state: KeyState): number {
   return available(state) + permitsOf(state).size
 }
 
-function foreign({ value }: KeyState): boolean {
+function isWrongType({ value }: KeyState): boolean {
   return value !== undefined && !(value.kind === 'count' && fits(value.count))
 }
 
-function isOut(state: KeyState, id: string, moment: PermitClocks): boolean {
-  return (permitsOf(state).get(id) ?? -Infinity) > behind(moment)
+function isHeld(state: KeyState, id: string, clocks: PermitClocks): boolean {
+  return (permitsOf(state).get(id) ?? -Infinity) > earlierClockMs(clocks)
 }
 
-/** Those that have expired, the first to expire first. */
-function expired(state: KeyState, moment: PermitClocks): readonly string[] {
-  const over = [...permitsOf(state)].filter(([, untilMs]) => untilMs <= behind(moment))
-  over.sort(([one, oneMs], [other, otherMs]) => oneMs - otherMs || (one < other ? -1 : 1))
-  return over.map(([id]) => id)
+/** Returns the ids of the expired permits, in order of expiry. */
+function expired(state: KeyState, clocks: PermitClocks): readonly string[] {
+  const expiredIds = [...permitsOf(state)].filter(([, expiryMs]) => expiryMs <= earlierClockMs(clocks))
+  expiredIds.sort(([one, oneMs], [other, otherMs]) => oneMs - otherMs || (one < other ? -1 : 1))
+  return expiredIds.map(([id]) => id)
 }
 
-/** How long the next permit is still out; `Infinity`: none expires. */
-function nextMs(state: KeyState, moment: PermitClocks): number {
+/** Returns the time until the next permit expires, or `Infinity` if none will. */
+function nextExpiryInMs(state: KeyState, clocks: PermitClocks): number {
   let firstMs = Infinity
-  for (const untilMs of permitsOf(state).values()) firstMs = Math.min(firstMs, untilMs)
-  return firstMs < NEVER_EXPIRES_MS ? Math.max(firstMs - behind(moment), 0) : Infinity
+  for (const expiryMs of permitsOf(state).values()) firstMs = Math.min(firstMs, expiryMs)
+  return firstMs < NEVER_EXPIRES_MS ? Math.max(firstMs - earlierClockMs(clocks), 0) : Infinity
 }
 
-/** These permits with an expiry: until then at least, and never sooner than before. */
-function raised(state: KeyState, ids: readonly string[], untilMs: number): ReadonlyMap<string, number> {
-  return new Map(ids.map((id) => [id, Math.max(permitsOf(state).get(id) ?? 0, untilMs)]))
+/** Maps each id to `expiryMs`, or to its current expiry if that is later. */
+function extendedExpiries(
+  state: KeyState,
+  ids: readonly string[],
+  expiryMs: number,
+): ReadonlyMap<string, number> {
+  return new Map(ids.map((id) => [id, Math.max(permitsOf(state).get(id) ?? 0, expiryMs)]))
 }
 
-/** The state with these permits available again. Without a number nothing is counted; one that somebody has set too high stays where it can be. */
-function takenBack(state: KeyState, ids: readonly string[]): KeyState {
+/** Makes the permits available again. A missing counter stays missing, and an existing one is capped at `MAX_COUNT`. */
+function reclaim(state: KeyState, ids: readonly string[]): KeyState {
   if (ids.length === 0) return state
   const permits = new Map(permitsOf(state))
   for (const id of ids) permits.delete(id)
   const after = withPermits(state, permits)
   return countOf(state) === undefined
     ? after
-    : withCount(after, Math.min(available(state) + ids.length, MOST))
+    : withCount(after, Math.min(available(state) + ids.length, MAX_COUNT))
 }
 
-/** The state with a number, if it had none: permits that are out are among the total. */
+/** Creates a missing counter. Permits that are already acquired count towards `total`. */
 function initialised(state: KeyState, total: number): KeyState {
   return countOf(state) === undefined ? withCount(state, total - permitsOf(state).size) : state
 }
 
-function withCount(state: KeyState, number: number): KeyState {
-  return { ...state, value: { kind: 'count', count: number } }
+function withCount(state: KeyState, value: number): KeyState {
+  return { ...state, value: { kind: 'count', count: value } }
 }
 
 function withPermits(state: KeyState, permits: ReadonlyMap<string, number>): KeyState {
   return { ...state, permits }
 }
 
-function marked(
+function recordResult(
   state: KeyState,
   { request }: Pick<RecordedRequest, 'request'>,
-  { note, moment }: { readonly note: string; readonly moment: PermitClocks },
+  { note, clocks }: { readonly note: string; readonly clocks: PermitClocks },
 ): KeyState {
-  return withRecord(state, { request, requestMs: MARK_MS }, { note, nowMs: moment.nowMs })
+  return withRecord(state, { request, requestMs: RECORD_TTL_MS }, { note, nowMs: clocks.nowMs })
 }
 
-/** One waiter goes on; the message names the permits, but never a negative number. */
-function saying(permits: number): WakeMessage {
+/** Wakes one waiter. The payload is a number of permits, never negative because Redisson's listeners fail on that. */
+function wakeWithCount(permits: number): WakeMessage {
   return { hint: 'one', payload: String(Math.max(permits, 0)) }
 }

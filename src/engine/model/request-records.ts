@@ -1,83 +1,85 @@
-/** What became of a request, and until when that is known. */
+/** The idempotency record of one request: its result, and when the record expires. */
 export interface RequestRecord {
-  /** What it added to the number, in decimal; or a word. */
+  /** The result: a decimal number, such as the change to the counter, or a keyword such as `ended`. */
   readonly note: string
   readonly endMs: number
 }
 
-/** Some of the notes, and the end of the one that stays longest. */
-interface Part {
-  readonly notes: ReadonlyMap<string, RequestRecord>
+/** An immutable group of records, with the latest expiry among them. */
+interface Segment {
+  readonly records: ReadonlyMap<string, RequestRecord>
   readonly endMs: number
 }
 
 /**
- * Notes of requests. A value like a map that is copied with each change, at a price that hardly grows with the number
- * of notes: they lie in parts, the oldest and largest first, and a new note is put together with those parts only
- * that are no larger than what it has grown to (the logarithmic method of Bentley and Saxe).
+ * An immutable map from request ids to idempotency records, with amortised logarithmic insertion.
+ *
+ * The records are kept in segments, the oldest and largest first. A new record starts a segment, which is merged with
+ * the preceding ones while they are no larger (the logarithmic method of Bentley and Saxe).
  */
-export class RequestRecords implements Iterable<readonly [request: string, note: RequestRecord]> {
-  readonly #parts: readonly Part[]
-  /** What ends by then is not there any more. */
+export class RequestRecords implements Iterable<readonly [request: string, record: RequestRecord]> {
+  readonly #segments: readonly Segment[]
+  /** Records that expire at or before this time are treated as absent. */
   readonly #nowMs: number
 
-  constructor(parts: readonly Part[] = [], nowMs: number = -Infinity) {
-    this.#parts = parts
+  constructor(segments: readonly Segment[] = [], nowMs: number = -Infinity) {
+    this.#segments = segments
     this.#nowMs = nowMs
   }
 
-  /** Whether there are none. */
+  /** Whether no records are stored. */
   get empty(): boolean {
-    return this.#parts.length === 0
+    return this.#segments.length === 0
   }
 
-  /** The note of a request. */
+  /** Returns the recorded result of a request, or undefined if it has no unexpired record. */
   get(request: string): string | undefined {
-    for (let i = this.#parts.length - 1; i >= 0; i--) {
-      const found = this.#parts[i]?.notes.get(request)
+    for (let i = this.#segments.length - 1; i >= 0; i--) {
+      const found = this.#segments[i]?.records.get(request)
       if (found !== undefined) return found.endMs > this.#nowMs ? found.note : undefined
     }
     return undefined
   }
 
-  /** These and one more, in the place of what the request had before. */
-  with(request: string, note: RequestRecord): RequestRecords {
-    const parts = [...this.#parts]
-    let last: Part = { notes: new Map([[request, note]]), endMs: note.endMs }
-    for (let before = parts.at(-1); before !== undefined; before = parts.at(-1)) {
-      if (before.notes.size > last.notes.size) break
-      parts.pop()
-      // What is due may go where no older part has a note of the same request, which it hides.
-      last = together([before, last], parts.length === 0 ? this.#nowMs : -Infinity)
+  /** Returns a copy with this record, which replaces any earlier record of the request. */
+  with(request: string, record: RequestRecord): RequestRecords {
+    const segments = [...this.#segments]
+    let last: Segment = { records: new Map([[request, record]]), endMs: record.endMs }
+    for (let previous = segments.at(-1); previous !== undefined; previous = segments.at(-1)) {
+      if (previous.records.size > last.records.size) break
+      segments.pop()
+      // Drop expired records only from the oldest segment. Elsewhere they may shadow an older record of the same
+      // request.
+      last = merge([previous, last], segments.length === 0 ? this.#nowMs : -Infinity)
     }
-    return new RequestRecords([...parts, last], this.#nowMs)
+    return new RequestRecords([...segments, last], this.#nowMs)
   }
 
-  /** These without what is due. */
+  /** Returns a copy without the records that have expired by `nowMs`. */
   at(nowMs: number): RequestRecords {
     if (nowMs <= this.#nowMs) return this
-    // A newer part may hide notes of an older one, and goes after it.
-    const kept = this.#parts.findIndex(({ endMs }) => endMs > nowMs)
-    return new RequestRecords(kept < 0 ? [] : this.#parts.slice(kept), nowMs)
+    // Drop only leading segments, because an expired segment may still shadow records in an older one.
+    const firstLive = this.#segments.findIndex(({ endMs }) => endMs > nowMs)
+    return new RequestRecords(firstLive < 0 ? [] : this.#segments.slice(firstLive), nowMs)
   }
 
   *[Symbol.iterator](): Iterator<readonly [string, RequestRecord]> {
     const seen = new Set<string>()
-    for (const { notes } of [...this.#parts].reverse())
-      for (const [request, note] of notes) {
-        if (!seen.has(request) && note.endMs > this.#nowMs) yield [request, note]
+    for (const { records } of [...this.#segments].reverse())
+      for (const [request, record] of records) {
+        if (!seen.has(request) && record.endMs > this.#nowMs) yield [request, record]
         seen.add(request)
       }
   }
 }
 
-/** Two parts in one, the older first, without what is due. */
-function together([older, newer]: readonly [Part, Part], nowMs: number): Part {
-  const notes = new Map<string, RequestRecord>()
-  for (const [request, note] of older.notes)
-    if (note.endMs > nowMs && !newer.notes.has(request)) notes.set(request, note)
-  for (const [request, note] of newer.notes) if (note.endMs > nowMs) notes.set(request, note)
+/** Merges two segments and drops expired records. For the same request, the newer segment wins. */
+function merge([older, newer]: readonly [Segment, Segment], nowMs: number): Segment {
+  const records = new Map<string, RequestRecord>()
+  for (const [request, record] of older.records)
+    if (record.endMs > nowMs && !newer.records.has(request)) records.set(request, record)
+  for (const [request, record] of newer.records) if (record.endMs > nowMs) records.set(request, record)
   let endMs = -Infinity
-  for (const note of notes.values()) endMs = Math.max(endMs, note.endMs)
-  return { notes, endMs }
+  for (const record of records.values()) endMs = Math.max(endMs, record.endMs)
+  return { records, endMs }
 }

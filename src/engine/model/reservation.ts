@@ -1,12 +1,13 @@
 /**
- * The reservation as a pure state machine. A waiter that is being overtaken writes how long it has waited, and
- * callers that have waited less are refused what it needs. Only durations are compared, never two hosts' clocks.
+ * The model of the reservation, which prevents starvation. A waiter that is being overtaken stores how long it has
+ * waited and how many permits it needs. Callers that have waited less are then refused those permits. Only durations
+ * are compared, never the clocks of two hosts.
  *
  *     none ──set──▶ reserved(id) ──set with TTL 0, expiry──▶ none
  *                     │    ▲
- *                     └────┘ set by the same id, by a longer waiter, or by a smaller request while it gives way
+ *                     └────┘ set by the same id, by a longer waiter, or by a smaller request while it yields
  *
- * It is advisory: it can only turn a grant into a refusal, so mutual exclusion never depends on it.
+ * A reservation is advisory: it can only turn a grant into a refusal, so mutual exclusion never depends on it.
  */
 import type { ReservationReplies, ReservationSet, Reservable, ReservedReply } from '../operations.js'
 import {
@@ -18,12 +19,12 @@ import {
   type WakeMessage,
 } from './state.js'
 
-/** The reply to a request that is held back. */
+/** The reply to a request that a reservation blocks. */
 export const RESERVED: ReservedReply = { outcome: 'reserved' }
 
 /** The stored wait is up to one refresh old. Without this margin, two waiters would keep replacing each other. */
 const MARGIN_MS = 300
-/** From this wait on, a reservation may be refreshed only once a second, and needs a wider margin. */
+/** After this wait, a reservation may be refreshed as rarely as once a second, so it needs a wider margin. */
 const LONG_WAIT_MS = 6_000
 const LONG_MARGIN_MS = 1_300
 const WAKE: WakeMessage = { hint: 'one', payload: '0' }
@@ -32,16 +33,16 @@ const WAKE: WakeMessage = { hint: 'one', payload: '0' }
 export interface Availability {
   /** The permits that would remain. */
   readonly spare: number
-  /** Nothing is held now. */
+  /** Whether the lock or semaphore has no holders before the grant. */
   readonly idle: boolean
 }
 
-/** A lock that one caller is about to get for itself. */
+/** The availability of a free exclusive lock: a grant leaves nothing for the waiter. */
 export const FREE_LOCK: Availability = { spare: 0, idle: true }
 
 /**
- * Whether a request that could be granted must wait for a longer waiter. A single attempt is not held back while
- * nothing is held, so that a dead waiter cannot make a job be skipped.
+ * Whether a request that could be granted must yield to a longer waiter. A single attempt does not yield if there are
+ * no holders, so that a dead waiter's reservation cannot cause a job to be skipped.
  */
 export function isHeldBack(
   { reservation }: KeyState,
@@ -54,7 +55,8 @@ export function isHeldBack(
 }
 
 /**
- * While a blocked request gives way, smaller ones may use its reservation until it resumes.
+ * Whether a request takes over another waiter's reservation. Normally the longer waiter wins. While a request yields
+ * (negative `permits`), smaller requests win regardless of their wait.
  */
 function replaces(
   { waitedMs, permits }: Pick<Reservation, 'waitedMs' | 'permits'>,
@@ -65,7 +67,7 @@ function replaces(
   return waitedMs > current.waitedMs + (current.waitedMs < LONG_WAIT_MS ? MARGIN_MS : LONG_MARGIN_MS)
 }
 
-/** Makes, refreshes or ends a reservation. Wakes the waiters if it now holds back fewer of them. */
+/** Creates, refreshes or ends a reservation. Publishes a wake-up if the change may unblock other waiters. */
 export function reserve(
   before: KeyState,
   { id, waitedMs, permits, ttlMs }: ReservationSet,

@@ -1,13 +1,15 @@
 /**
- * The semaphore as a pure state machine: a number of free permits, which may be negative.
+ * The model of the semaphore. The state is a counter of free permits, which may be negative, plus idempotency records.
  *
- * Deleted, it is missing again.
+ *     missing ──set, acquire with an initial value──▶ free(k) ──acquire n ≤ k──▶ free(k − n)
+ *        ▲                                            │     ▲                        │
+ *        └────────────────delete, expiry──────────────┘     └────────end, add────────┘
  *
- *     missing ──set, acquire with an initial number──▶ free(k) ──acquire n ≤ k──▶ free(k − n)
- *                                                        ▲                            │
- *                                                        └────── end, add ────────────┘
- *
- * A request is noted with what it added; ended, it is noted as `ended` or `gone`, and never applied again.
+ * - Each request records the amount that it added, or its outcome, so a duplicate gets the same reply and changes
+ *   nothing.
+ * - `end` reverses the recorded amount once and records `ended` or `gone`. Late copies of that request are then
+ *   rejected.
+ * - A wake-up carries the number of free permits, as in Redisson.
  */
 import type {
   CountReply,
@@ -47,7 +49,7 @@ import {
   type WakeMessage,
 } from './state.js'
 
-/** Takes permits, or repeats an attempt. */
+/** Acquires permits, all or none. A duplicate of a granted attempt is granted again without taking more. */
 export function acquire(
   before: KeyState,
   operation: SemaphoreAcquire,
@@ -63,15 +65,15 @@ export function acquire(
       ? withoutWake(state, ALREADY_ENDED)
       : withoutWake(withRecord(state, operation, { note, nowMs }), { outcome: 'granted', left: count ?? 0 })
   if (count === undefined && initial < 0) return withoutWake(state, { outcome: 'uninitialised' })
-  const found = count ?? initial
-  const left = found - permits
-  const wakeFor = (rest: number): WakeMessage | false =>
-    count === undefined && rest > 0 ? telling(rest) : false
+  const available = count ?? initial
+  const left = available - permits
+  const wakeFor = (free: number): WakeMessage | false =>
+    count === undefined && free > 0 ? wakeWithCount(free) : false
   if (left < 0)
     return {
-      state: count === undefined ? withCounter(state, found) : state,
-      reply: { outcome: 'busy', available: found },
-      wake: wakeFor(found),
+      state: count === undefined ? withCounter(state, available) : state,
+      reply: { outcome: 'busy', available: available },
+      wake: wakeFor(available),
     }
   if (
     count !== undefined &&
@@ -83,32 +85,32 @@ export function acquire(
 }
 
 /**
- * The number does not show whether permits are held. It counts as idle if it has its initial value, if that is
- * unknown, or if the waiter with the reservation could have taken its permits.
+ * Guesses whether no permits are held, which the counter does not show. The semaphore counts as idle if the counter
+ * has its initial value, if that value is unknown, or if the waiter with the reservation could have taken its permits.
  */
 function isIdle({ reservation }: KeyState, count: number, initial: number): boolean {
   return count >= Math.min(initial, reservation?.permits ?? 0)
 }
 
-/** Ends a request, whatever became of it. */
+/** Reverses a request's change to the counter, if it made one, and rejects its late copies. */
 export function end(before: KeyState, operation: SemaphoreEnd, nowMs: number): Transition<SemaphoreEndReply> {
   const state = withoutExpired(before, nowMs)
   const note = recordedResult(state, operation)
   if (note === 'ended') return withoutWake(state, { outcome: 'released' })
   if (note === 'gone') return withoutWake(state, { outcome: 'gone' })
-  const did = note === undefined ? undefined : amountOf(note)
-  const back = did === undefined ? operation.permits : 0 - did
+  const applied = note === undefined ? undefined : amountOf(note)
+  const refund = applied === undefined ? operation.permits : 0 - applied
   const ended = withRecord(state, operation, { note: 'ended', nowMs })
-  if (back === 0) return withoutWake(ended, { outcome: 'marked' })
+  if (refund === 0) return withoutWake(ended, { outcome: 'marked' })
   if (isNonString(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state)
-  if (count === undefined || !fits(count + back))
+  if (count === undefined || !fits(count + refund))
     return withoutWake(withRecord(state, operation, { note: 'gone', nowMs }), { outcome: 'gone' })
-  const wake = back > 0 ? telling(count + back) : false
-  return { state: withCounter(ended, count + back), reply: { outcome: 'released' }, wake }
+  const wake = refund > 0 ? wakeWithCount(count + refund) : false
+  return { state: withCounter(ended, count + refund), reply: { outcome: 'released' }, wake }
 }
 
-/** Adds permits, or takes some off. */
+/** Adds permits, or removes them if the number is negative. */
 export function add(before: KeyState, operation: SemaphoreAdd, nowMs: number): Transition<SemaphoreAddReply> {
   const state = withoutExpired(before, nowMs)
   const { permits, initial } = operation
@@ -124,10 +126,10 @@ export function add(before: KeyState, operation: SemaphoreAdd, nowMs: number): T
   if (!fits(sum))
     return withoutWake(withRecord(state, operation, { note: 'overflow', nowMs }), { outcome: 'overflow' })
   const added = withRecord(withCounter(state, sum), operation, { note: String(permits), nowMs })
-  return { state: added, reply: { outcome: 'added' }, wake: telling(sum) }
+  return { state: added, reply: { outcome: 'added' }, wake: wakeWithCount(sum) }
 }
 
-/** Takes all permits that are free. */
+/** Acquires all free permits. */
 export function drain(
   before: KeyState,
   operation: SemaphoreDrain,
@@ -136,8 +138,11 @@ export function drain(
   const state = withoutExpired(before, nowMs)
   const note = recordedResult(state, operation)
   if (note !== undefined) {
-    const did = amountOf(note)
-    return withoutWake(state, did === undefined ? ALREADY_ENDED : { outcome: 'drained', permits: 0 - did })
+    const applied = amountOf(note)
+    return withoutWake(
+      state,
+      applied === undefined ? ALREADY_ENDED : { outcome: 'drained', permits: 0 - applied },
+    )
   }
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const permits = Math.max(countOf(state) ?? operation.initial, 0)
@@ -146,7 +151,7 @@ export function drain(
   return withoutWake(drained, { outcome: 'drained', permits })
 }
 
-/** Sets the number where it is missing. */
+/** Sets the counter if it does not exist. */
 export function set(before: KeyState, operation: SemaphoreSet, nowMs: number): Transition<SetReply> {
   const state = withoutExpired(before, nowMs)
   const note = recordedResult(state, operation)
@@ -156,12 +161,12 @@ export function set(before: KeyState, operation: SemaphoreSet, nowMs: number): T
   if (countOf(state) !== undefined)
     return withoutWake(withRecord(state, operation, { note: 'kept', nowMs }), { outcome: 'kept' })
   const { permits, ttlMs } = operation
-  const made = withRecord(withCounter(state, permits), operation, { note: 'set', nowMs })
+  const created = withRecord(withCounter(state, permits), operation, { note: 'set', nowMs })
   const expiresAtMs = ttlMs === 0 ? Infinity : nowMs + ttlMs
-  return { state: { ...made, expiresAtMs }, reply: { outcome: 'set' }, wake: telling(permits) }
+  return { state: { ...created, expiresAtMs }, reply: { outcome: 'set' }, wake: wakeWithCount(permits) }
 }
 
-/** Removes the number. */
+/** Deletes the counter. */
 export function remove(
   before: KeyState,
   operation: SemaphoreDelete,
@@ -175,16 +180,16 @@ export function remove(
   if (countOf(state) === undefined)
     return withoutWake(withRecord(state, operation, { note: 'missing', nowMs }), { outcome: 'missing' })
   const deleted = withRecord(withoutValue(state), operation, { note: 'deleted', nowMs })
-  return { state: deleted, reply: { outcome: 'deleted' }, wake: telling(0) }
+  return { state: deleted, reply: { outcome: 'deleted' }, wake: wakeWithCount(0) }
 }
 
-/** Reads the number. */
+/** Reads the number of free permits. */
 export function inspect(before: KeyState, _operation: object, nowMs: number): Transition<CountReply> {
   return counts.inspect(before, nowMs)
 }
 
-// Redisson's listeners break on a negative number.
-function telling(count: number): WakeMessage {
+// Redisson's listeners fail on a negative payload.
+function wakeWithCount(count: number): WakeMessage {
   const payload = String(Math.max(count, 0))
   return { hint: payload === '1' ? 'all' : 'one', payload }
 }

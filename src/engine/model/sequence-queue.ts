@@ -1,28 +1,35 @@
 /**
- * Places in a line. Whoever wants a lock takes a place at its end, and has the lock as soon as nobody before is in the way.
- * Stores that order their entries by themselves need no other rules.
+ * The model of a lock as a queue of sequence-numbered entries, for stores that order entries themselves, such as
+ * ZooKeeper.
+ *
+ * - A caller appends an entry, and holds the lock as soon as no earlier entry blocks it.
+ * - Any earlier entry blocks a `lock` or `write` entry. A `read` entry is blocked only by entries that are not reads.
+ * - Entries with the same sequence number do not block each other. A writer uses this to take the read lock as well.
  */
 
-/** What a place was taken for. */
+/** What a queue entry requests. */
 export type QueueEntryKind = 'lock' | 'read' | 'write' | 'permit' | 'reservation'
 
-/** A place, as a store shows it. */
+/** An entry in the queue of a lock or semaphore. */
 export interface QueueEntry {
-  /** Never used for another place. */
+  /** The entry's unique id, which is never reused. */
   readonly id: string
   readonly kind: QueueEntryKind
   /** The sequence number, a signed 32-bit integer. It gives the order of arrival unless it {@link isExhausted}. */
   readonly sequence: number
 }
 
-/** How a place stands: it is not there, it has the lock, or it waits for another one. */
-export type EntryStatus<P extends QueueEntry> = 'gone' | 'first' | { readonly behind: P }
+/** The status of an entry: it is missing (`gone`), holds the lock (`first`), or waits `behind` another entry. */
+export type EntryStatus<Entry extends QueueEntry> = 'gone' | 'first' | { readonly behind: Entry }
 
-/** Who is in the way of whom: readers wait for writers only. Permits are counted, and nobody stands behind a certain one. */
-const IN_THE_WAY: Readonly<Record<QueueEntryKind, (before: QueueEntryKind) => boolean>> = {
+/**
+ * Whether an earlier entry blocks an entry of each kind. Permits are limited by their count, not by a particular
+ * entry.
+ */
+const IS_BLOCKED_BY: Readonly<Record<QueueEntryKind, (earlier: QueueEntryKind) => boolean>> = {
   lock: () => true,
   write: () => true,
-  read: (before) => before !== 'read',
+  read: (earlier) => earlier !== 'read',
   permit: () => false,
   reservation: () => false,
 }
@@ -31,37 +38,45 @@ const IN_THE_WAY: Readonly<Record<QueueEntryKind, (before: QueueEntryKind) => bo
  * Whether a sequence number was issued after the counter had reached its end, and so says nothing about order. ZooKeeper's
  * counter stays at 2^31 − 1: later nodes repeat that number, or get a negative one if their creation overlaps with another.
  */
-export function isExhausted(number: number): boolean {
-  return number < 0 || number === 2 ** 31 - 1
+export function isExhausted(sequence: number): boolean {
+  return sequence < 0 || sequence === 2 ** 31 - 1
 }
 
-/** Whether one number comes before another. Neither their size nor their text tells that. */
+/** Whether one sequence number precedes another, allowing for 32-bit wraparound. */
 export function isBefore(one: number, other: number): boolean {
   return ((one - other) | 0) < 0
 }
 
-/** How the place with this id stands. Whoever waits watches the nearest one in the way, and nobody else: so each end wakes one. */
-export function entryStatus<P extends QueueEntry>(places: readonly P[], id: string): EntryStatus<P> {
-  const mine = places.find((place) => place.id === id)
-  if (mine === undefined) return 'gone'
-  let behind: P | undefined
-  for (const place of places) {
-    if (!isBefore(place.sequence, mine.sequence) || !IN_THE_WAY[mine.kind](place.kind)) continue
-    if (behind === undefined || isBefore(behind.sequence, place.sequence)) behind = place
+/**
+ * Returns the status of an entry. A waiter watches only the nearest entry that blocks it, which avoids a thundering
+ * herd.
+ */
+export function entryStatus<Entry extends QueueEntry>(
+  entries: readonly Entry[],
+  id: string,
+): EntryStatus<Entry> {
+  const own = entries.find((entry) => entry.id === id)
+  if (own === undefined) return 'gone'
+  let behind: Entry | undefined
+  for (const entry of entries) {
+    if (!isBefore(entry.sequence, own.sequence) || !IS_BLOCKED_BY[own.kind](entry.kind)) continue
+    if (behind === undefined || isBefore(behind.sequence, entry.sequence)) behind = entry
   }
   return behind === undefined ? 'first' : { behind }
 }
 
-/** Whoever has the lock, and the writer of one who also reads. */
-export function firstEntry<P extends QueueEntry>(places: readonly P[]): P | undefined {
-  return places.reduce<P | undefined>(
-    (first, place) => (first === undefined || orderOf(place, first) < 0 ? place : first),
+/**
+ * Returns the earliest entry, which holds the lock. If a writer also holds the read lock, it returns the write entry.
+ */
+export function firstEntry<Entry extends QueueEntry>(entries: readonly Entry[]): Entry | undefined {
+  return entries.reduce<Entry | undefined>(
+    (first, entry) => (first === undefined || compareEntries(entry, first) < 0 ? entry : first),
     undefined,
   )
 }
 
-/** A writer goes before the reader beside it, so that the first says what the lock is held for. */
-function orderOf(one: QueueEntry, other: QueueEntry): number {
+/** Orders by sequence number. On a tie the writer comes first, so that the first entry shows the mode of the lock. */
+function compareEntries(one: QueueEntry, other: QueueEntry): number {
   return (one.sequence - other.sequence) | 0 || Number(isRead(one)) - Number(isRead(other))
 }
 
@@ -69,32 +84,32 @@ function isRead({ kind }: QueueEntry): boolean {
   return kind === 'read'
 }
 
-/** The places in their order: those that have the lock, and those that wait. */
-export function holdersAndWaiters<P extends QueueEntry>(
-  places: readonly P[],
+/** Splits the entries into those that hold the lock and those that wait, each in queue order. */
+export function holdersAndWaiters<Entry extends QueueEntry>(
+  entries: readonly Entry[],
 ): {
-  readonly holding: readonly P[]
-  readonly waiting: readonly P[]
+  readonly holding: readonly Entry[]
+  readonly waiting: readonly Entry[]
 } {
-  const line = [...places].sort(orderOf)
-  const [first] = line
-  const firstAlone = line.find(({ kind }) => kind !== 'read')
-  const holding: P[] = []
-  const waiting: P[] = []
-  for (const place of line) {
-    const before = place.kind === 'read' ? firstAlone : first
-    const waits = before !== undefined && isBefore(before.sequence, place.sequence)
-    ;(waits ? waiting : holding).push(place)
+  const sorted = [...entries].sort(compareEntries)
+  const [first] = sorted
+  const firstExclusive = sorted.find(({ kind }) => kind !== 'read')
+  const holding: Entry[] = []
+  const waiting: Entry[] = []
+  for (const entry of sorted) {
+    const earlier = entry.kind === 'read' ? firstExclusive : first
+    const waits = earlier !== undefined && isBefore(earlier.sequence, entry.sequence)
+    ;(waits ? waiting : holding).push(entry)
   }
   return { holding, waiting }
 }
 
-/** Measures for how long no holder of a shared object has left. */
+/** Measures the time since a holder last released a shared lock or semaphore. */
 export class HolderStallTimer {
   #ids: readonly string[] | undefined
   #sinceMs = 0
 
-  /** Records the current holders, and returns the time since one was last found missing. */
+  /** Records the current holders. Returns the time since a holder was last seen to leave, or since the first call. */
   observe(holders: readonly QueueEntry[], nowMs: number): number {
     const ids = new Set(holders.map(({ id }) => id))
     if (this.#ids?.every((id) => ids.has(id)) !== true) this.#sinceMs = nowMs

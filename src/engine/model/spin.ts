@@ -1,9 +1,12 @@
-/** What a spin lock does differently from a re-entrant lock: its end wakes nobody. */
+/**
+ * The model of the spin lock. Its state and rules are those of the re-entrant lock, except that it never wakes a
+ * waiter.
+ */
 import type { ForceRequest, ForceReply, ReleaseRequest, ReleaseReply } from '../operations.js'
 import * as lock from './lock.js'
 import type { KeyState, Transition } from './state.js'
 
-/** Ends an owner, whatever its count. */
+/** Releases the owner's hold, whatever its count, without a wake-up. */
 export function release(
   before: KeyState,
   operation: ReleaseRequest<string>,
@@ -12,7 +15,7 @@ export function release(
   return { ...lock.release(before, operation, nowMs), wake: false }
 }
 
-/** Takes the lock from the owners that were seen. */
+/** Force-releases the lock from the given owners, without a wake-up. */
 export function force(
   before: KeyState,
   operation: ForceRequest<string>,

@@ -1,75 +1,87 @@
+/**
+ * The state that all models work on. A model is a set of pure functions from a state, an operation and the time to a
+ * {@link Transition}. The models are the specification: the memory and SQL engines run them, and the Redis scripts
+ * must agree with them in replies, state, TTLs and wake-ups.
+ *
+ * A {@link KeyState} mirrors the Redis keys of one name: the main key (`value`) and its auxiliary keys. Each expires
+ * on its own, and is gone from the moment `nowMs` reaches its end.
+ */
 import type { RequestRecords } from './request-records.js'
 
-/** What is stored under one name: the state that the pure models work on. */
+/**
+ * Everything that is stored for one name. Different versions share it through the memory store, so do not rename its
+ * fields.
+ */
 export interface KeyState {
   readonly value: LockValue | MutexValue | CountValue | UnrelatedValue | ReadWriteValue | undefined
   /** When the key expires; `Infinity` for a key without TTL. Meaningless without a value. */
   readonly expiresAtMs: number
-  /** Ended owners whose late acquires are refused, with the end of each tombstone. */
+  /** Maps each released owner whose late acquires must be rejected to the expiry of its tombstone. */
   readonly tombstones: ReadonlyMap<string, number>
-  /** The highest token that a fenced lock gave: a key of its own, that outlives every hold. `foreign`: somebody's data. */
+  /** The highest fencing token issued. It never expires. `foreign` means that the token key holds unrelated data. */
   readonly token?: number | 'foreign'
-  /** The read holds of a read/write lock, each a key of its own: `<owner>:rwlock_timeout:<i>` → its end. */
+  /** The read holds of a read/write lock. Maps `<owner>:rwlock_timeout:<i>` to the expiry of the owner's i-th hold. */
   readonly holds?: ReadonlyMap<string, number>
-  /** The queue of a fair lock: two keys of its own, without a TTL. */
+  /** The queue of a fair lock. It has no TTL. */
   readonly fair?: FairQueue
-  /** What became of requests to a number that knows no owners: a key each, with a TTL. */
+  /** The idempotency records of the requests that changed a counter, each with its own expiry. */
   readonly requests?: RequestRecords
-  /** Which round of a latch it is: a key of its own, with a TTL. */
+  /** The current round of a latch. */
   readonly round?: LatchRound | undefined
-  /** Permits that are out, id → expiry in epoch milliseconds: a key of its own beside their number. */
+  /** Maps the id of each acquired permit to its expiry in epoch milliseconds. */
   readonly permits?: ReadonlyMap<string, number>
-  /** The claim of an overtaken waiter: a key of its own, with a TTL. */
+  /** The reservation of a waiter that is being overtaken. */
   readonly reservation?: Reservation | undefined
 }
 
-/** The claim of an overtaken waiter. See [reservation.ts](./reservation.ts). */
+/** A waiter's protection against being overtaken. See [reservation.ts](./reservation.ts). */
 export interface Reservation {
   readonly id: string
-  /** How long the waiter had waited when this was written. */
+  /** How long the waiter had waited when it last wrote the reservation. */
   readonly waitedMs: number
-  /** How many permits are kept back. */
+  /** How many permits are reserved. It is 0 or negative while the waiter yields to others. */
   readonly permits: number
   readonly endMs: number
 }
 
-/** Which round of a latch it is, as far as that is known, and until when. */
+/** One use of a latch, from being set until it opens. The record expires at `endMs`. */
 export interface LatchRound {
-  /** Of the request that began it, or ended the one before. */
+  /** The id of the request that began this round or ended the previous one; undefined if it is unknown. */
   readonly id: string | undefined
-  /** How many count-downs were taken back in it. */
+  /** How many count-downs were undone in this round. */
   readonly undone: number
   readonly endMs: number
 }
 
-/** Those who wait for a fair lock. */
+/** The waiters for a fair lock. */
 export interface FairQueue {
-  /** In the order of their coming; the first is the head. */
+  /** The owners in order of arrival. The first is the head. */
   readonly owners: readonly string[]
-  /** Until when each one's place is kept, in wall-clock milliseconds. */
+  /** Maps each owner to the expiry of its queue entry, in wall-clock milliseconds. */
   readonly deadlines: ReadonlyMap<string, number>
 }
 
-/** The hash of a re-entrant lock: owner → hold count. */
+/** A re-entrant lock: a hash that maps each owner to its hold count. */
 export interface LockValue {
   readonly kind: 'lock'
   readonly counts: ReadonlyMap<string, number>
 }
 
-/** The string of a plain lock. */
+/** A mutex: a string that names its owner. */
 export interface MutexValue {
   readonly kind: 'mutex'
   readonly owner: string
 }
 
-/** The number of a semaphore or a latch. */
+/** The counter of a semaphore or a latch. */
 export interface CountValue {
   readonly kind: 'count'
   readonly count: number
 }
 
-/** The hash of a read/write lock: its mode, and field → hold count; a writer's field is `<owner>:write`, with the id of a
- * transaction of Redisson behind it if it is inside of one.
+/**
+ * A read/write lock: a hash with a mode and a hold count for each field. A reader's field is its owner. A writer's
+ * field is `<owner>:write`, to which Redisson appends a transaction id inside a transaction.
  */
 export interface ReadWriteValue {
   readonly kind: 'read-write'
@@ -77,58 +89,78 @@ export interface ReadWriteValue {
   readonly counts: ReadonlyMap<string, number>
 }
 
-/** Somebody's data. In a hash owners can be looked for all the same; any other type stops every operation at once. */
+/**
+ * Data that is not a Holdfast object. If it is a hash, lock operations still look for their owner in it. Any other
+ * type fails them at once.
+ */
 export interface UnrelatedValue {
   readonly kind: 'foreign'
   readonly hash: boolean
 }
 
-/** A message to waiters: whom it wakes, and the waiter's owner where each has a channel of its own. */
+/** A wake-up to publish. `hint` says how many waiters it wakes, and `owner` addresses one waiter's own channel. */
 export interface WakeMessage {
   readonly hint: 'one' | 'all'
-  /** What the message says, where that is not the hint alone. */
+  /** The payload that Redis publishes, if the hint alone does not determine it. */
   readonly payload?: string
   readonly owner?: string
 }
 
-/** The outcome of one operation: the next state, the reply, and the message to waiters; `true`: wake one. */
+/**
+ * The result of a model function: the next state, the reply and the wake-up to publish. `wake: true` wakes one waiter.
+ */
 export interface Transition<Reply> {
   readonly state: KeyState
   readonly reply: Reply
   readonly wake: boolean | WakeMessage
 }
 
-/** Nothing stored. */
+/** The state of a name for which nothing is stored. */
 export const FREE: KeyState = { value: undefined, expiresAtMs: Infinity, tombstones: new Map() }
 
-/** Whether nothing at all is stored. */
+/** Whether the state has neither a value nor auxiliary data, so that it need not be stored. */
 export function isEmpty(state: KeyState): boolean {
-  const noted = [state.tombstones, state.permits, state.holds].some((map) => (map?.size ?? 0) > 0)
-  const asked =
+  const hasEntries = [state.tombstones, state.permits, state.holds].some((map) => (map?.size ?? 0) > 0)
+  const hasRecords =
     state.requests?.empty === false || state.round !== undefined || state.reservation !== undefined
   return (
-    state.value === undefined && !noted && !asked && state.token === undefined && state.fair === undefined
+    state.value === undefined &&
+    !hasEntries &&
+    !hasRecords &&
+    state.token === undefined &&
+    state.fair === undefined
   )
 }
 
-/** The state with everything that is due removed: a key lives while `now < expiresAtMs`. */
+/**
+ * Returns the state without the parts that have expired by `nowMs`. Permits and fair queues are left to their models.
+ */
 export function withoutExpired(stored: KeyState, nowMs: number): KeyState {
   const state = withLiveReservation(stored, nowMs)
   const expired = state.value !== undefined && state.expiresAtMs <= nowMs
   const tombstones = state.tombstones
-  const due = [...tombstones].some(([, endMs]) => endMs <= nowMs)
+  const hasExpiredTombstone = [...tombstones].some(([, endMs]) => endMs <= nowMs)
   const requests = state.requests?.at(nowMs)
-  const forgotten = state.round !== undefined && state.round.endMs <= nowMs
+  const roundExpired = state.round !== undefined && state.round.endMs <= nowMs
   const holds = liveHolds(state.holds, nowMs)
-  if (!expired && !due && !forgotten && requests === state.requests && holds === state.holds) return state
+  if (
+    !expired &&
+    !hasExpiredTombstone &&
+    !roundExpired &&
+    requests === state.requests &&
+    holds === state.holds
+  )
+    return state
   return {
     ...state,
-    ...(forgotten ? { round: undefined } : {}),
+    ...(roundExpired ? { round: undefined } : {}),
     ...(requests === undefined ? {} : { requests }),
     ...(holds === undefined ? {} : { holds }),
     value: expired ? undefined : state.value,
     expiresAtMs: expired ? Infinity : state.expiresAtMs,
-    tombstones: due ? new Map([...tombstones].filter(([, endMs]) => endMs > nowMs)) : tombstones,
+    tombstones: hasExpiredTombstone
+      ? new Map([...tombstones].filter(([, endMs]) => endMs > nowMs))
+      : tombstones,
   }
 }
 
@@ -138,16 +170,16 @@ function withLiveReservation(state: KeyState, nowMs: number): KeyState {
 }
 
 function liveHolds(holds: KeyState['holds'], nowMs: number): KeyState['holds'] {
-  if (holds === undefined || !anyDue(holds, nowMs)) return holds
+  if (holds === undefined || !anyExpired(holds, nowMs)) return holds
   return new Map([...holds].filter(([, endMs]) => endMs > nowMs))
 }
 
-function anyDue(ends: ReadonlyMap<string, number>, nowMs: number): boolean {
+function anyExpired(ends: ReadonlyMap<string, number>, nowMs: number): boolean {
   for (const endMs of ends.values()) if (endMs <= nowMs) return true
   return false
 }
 
-/** Whether other data than a hash is under the name, in which no owner can be looked for. */
+/** Whether the name holds a value that is not a hash, on which Redis' hash commands fail with WRONGTYPE. */
 export function isNonHash({ value }: KeyState): boolean {
   switch (value?.kind) {
     case undefined:
@@ -161,19 +193,19 @@ export function isNonHash({ value }: KeyState): boolean {
   }
 }
 
-/** A step that changes nothing. */
+/** Returns a transition to `state` that wakes no waiter. */
 export function withoutWake<Reply>(state: KeyState, reply: Reply): Transition<Reply> {
   return { state, reply, wake: false }
 }
 
-/** The state with a TTL of at least `ttlMs`: never shortened. */
+/** Extends the TTL to at least `ttlMs`. A longer TTL is kept, but a key without a TTL gets this one. */
 export function withMinTtl(state: KeyState, ttlMs: number, nowMs: number): KeyState {
-  const wantedMs = nowMs + ttlMs
-  const endless = state.expiresAtMs === Infinity
-  return endless || state.expiresAtMs < wantedMs ? { ...state, expiresAtMs: wantedMs } : state
+  const minExpiryMs = nowMs + ttlMs
+  const hasNoTtl = state.expiresAtMs === Infinity
+  return hasNoTtl || state.expiresAtMs < minExpiryMs ? { ...state, expiresAtMs: minExpiryMs } : state
 }
 
-/** The state with a tombstone for an owner; `tombstoneMs` 0 leaves it as it is. */
+/** Adds a tombstone for an owner, unless `tombstoneMs` is 0. */
 export function withTombstone(
   state: KeyState,
   { owner, tombstoneMs }: { readonly owner: string; readonly tombstoneMs: number },
@@ -183,17 +215,20 @@ export function withTombstone(
   return { ...state, tombstones: new Map(state.tombstones).set(owner, nowMs + tombstoneMs) }
 }
 
-/** The remaining TTL as Redis tells it: -1 for a key without one. */
+/** Returns the remaining TTL like Redis' PTTL: -1 for a key without one. */
 export function ttlOf(state: KeyState, nowMs: number): number {
   return state.expiresAtMs === Infinity ? -1 : Math.ceil(state.expiresAtMs - nowMs)
 }
 
-/** The state without a value. */
+/** Deletes the main key and keeps the auxiliary data. */
 export function withoutValue(state: KeyState): KeyState {
   return { ...state, value: undefined, expiresAtMs: Infinity }
 }
 
-/** What stands for an ended owner while the rest of its minimum hold lasts. No renewal names it. */
+/**
+ * Returns the placeholder owner that keeps a released lock taken until its minimum hold time ends. It is never
+ * renewed.
+ */
 export function minHoldOwnerOf(owner: string): string {
   return `${owner}:0`
 }

@@ -1,17 +1,17 @@
-/** The operations and replies that several families share. */
+/** The operations and replies that several lock types share. An owner is the unique id of one acquisition. */
 
-/** Ends an owner, whatever its count. */
+/** Releases an owner's hold, whatever its hold count. */
 export interface ReleaseRequest<Op extends string> {
   readonly op: Op
   readonly name: string
   readonly owner: string
-  /** Instead of freeing at once, let the key expire after this time; 0: free at once. */
+  /** The remaining minimum hold time: the lock stays taken and expires after this time. 0 frees it at once. */
   readonly keepMs: number
-  /** Leave a tombstone for this time, so that late copies of the owner's acquire are refused; 0: none. */
+  /** The TTL of a tombstone that rejects late copies of the owner's acquire. 0 writes no tombstone. */
   readonly tombstoneMs: number
 }
 
-/** A request that a reservation can hold back. */
+/** An acquire request that a longer waiter's reservation can block. */
 export interface Reservable {
   /** How long the call has waited, in whole milliseconds; -1 for a single attempt. Undefined ignores reservations. */
   readonly waitedMs?: number | undefined
@@ -22,18 +22,18 @@ export interface ReservedReply {
   readonly outcome: 'reserved'
 }
 
-/** Hands an object from an owner that ends to another one, for a time of its own. */
+/** Hands a lock directly from its holder to another owner, with a new lease. */
 export interface PassRequest<Op extends string> extends Reservable {
   readonly op: Op
   readonly name: string
   /** The owner that holds the object now. */
   readonly owner: string
-  /** The owner that is to hold it next, with a count of 1. */
+  /** The owner that receives the lock, with a hold count of 1. */
   readonly nextOwner: string
   readonly leaseMs: number
 }
 
-/** One owner of one object. */
+/** Identifies a hold by the object's name and the owner. */
 export interface HoldId {
   readonly name: string
   readonly owner: string
@@ -46,110 +46,121 @@ export interface RenewRequest<Op extends string> {
   readonly holds: readonly HoldId[]
 }
 
-/** Reads the holders. */
+/** Reads a lock's holders and TTL. */
 export interface InspectRequest<Op extends string> {
   readonly op: Op
   readonly name: string
 }
 
-/** Takes the lock away from the owners that were seen, and from nobody else. */
+/** Force-releases the lock, but only from `owners`, so that a late copy cannot evict a newer holder. */
 export interface ForceRequest<Op extends string> {
   readonly op: Op
   readonly name: string
   readonly owners: readonly string[]
 }
 
-/** Another kind of value, or somebody's data, is under the name; nothing was changed. */
+/** The name holds another type of object or unrelated data. Nothing was changed. */
 export interface WrongTypeReply {
   readonly outcome: 'foreign'
-  /** What the name holds, in the terms of a store that has no keys. */
+  /** A description of what the name holds, for stores that have no key types. */
   readonly found?: string | undefined
 }
 
 /**
- * The owner stands in a queue of the engine: a fair lock's, or that of any lock where the engine keeps one. What is left of the
- * place when the call gives up is taken back.
+ * The owner is waiting in a queue in the store: that of a fair lock, or of any lock on an engine that queues all
+ * waiters. A call that gives up must remove its queue entry.
  */
 export interface QueuedReply {
   readonly outcome: 'queued'
-  /** The earliest turn that the owner can expect, as Redisson computes it: after the waiter before it, or after the holder. */
+  /**
+   * The estimated wait as Redisson computes it: until the previous waiter's deadline, or until the holder's TTL ends.
+   */
   readonly untilMs: number
   /** The TTL of the lock. It is -1 if the lock has none, and -2 if the lock is free and the head has not taken it yet. */
   readonly ttlMs: number
   /** The owner that holds the lock; empty if the lock is free. */
   readonly holder: string
-  /** The first of the queue. */
+  /** The owner at the head of the queue. */
   readonly head: string
-  /** How long the head's place is kept; 0: the owner is the head. */
+  /** The time until the head's queue entry expires; 0 if the requesting owner is the head. */
   readonly headMs: number
 }
 
-/** The owner holds the lock with the wanted count, and with at least the wanted TTL, or with that of the engine. */
+/**
+ * The owner holds the lock with the requested hold count. The TTL is at least the requested one, unless `grantedTtlMs`
+ * is set.
+ */
 export interface GrantedReply {
   readonly outcome: 'granted'
-  /** The TTL that the engine gave, if it differs from the one requested. */
+  /** The TTL that the engine granted, if it differs from the requested one. */
   readonly grantedTtlMs?: number
 }
 
-/** What an acquire answers. */
+/** The reply to an attempt to acquire a lock. */
 export type AcquireReply =
   | GrantedReply
   | QueuedReply
   | ReservedReply
-  /** Somebody else holds it; a TTL of -1 means that the key has none. `readers`: a writer found it held for reading. */
+  /**
+   * Another owner holds the lock. `ttlMs` is -1 if it never expires. `readers` is set if a writer found it held for
+   * reading.
+   */
   | { readonly outcome: 'busy'; readonly ttlMs: number; readonly holder: string; readonly readers?: true }
-  /** A nested acquire whose owner is not there any more. */
+  /** The attempt was a re-entry, but the owner no longer holds the lock. */
   | { readonly outcome: 'lost' }
-  /** A tombstone lies there: this owner was ended before. */
+  /** The owner has a tombstone: it was already released. */
   | { readonly outcome: 'dead' }
   | WrongTypeReply
 
-/** What handing on answers. */
+/** The reply to a hand-off. */
 export type PassReply =
-  /** It is the next owner who holds the lock. */
+  /** The next owner holds the lock. */
   | GrantedReply
   /** Neither the old nor the next owner holds the lock, and it is free. */
   | { readonly outcome: 'gone' }
-  /** Neither the old nor the next owner holds the lock; somebody else does. */
+  /** A third owner holds the lock. */
   | { readonly outcome: 'taken' }
-  /** The next owner was ended before. */
+  /** The next owner has a tombstone: it was already released. */
   | { readonly outcome: 'dead' }
   | ReservedReply
   | WrongTypeReply
 
-/** What leaving one of several holds answers. */
+/** The reply to lowering a hold count. `kept` means that the owner still holds the lock. */
 export type LeaveReply =
   { readonly outcome: 'kept' } | { readonly outcome: 'gone' } | { readonly outcome: 'taken' } | WrongTypeReply
 
-/** What ending an owner answers. */
+/** The reply to a release. */
 export type ReleaseReply =
   | { readonly outcome: 'released' }
-  /** Released, but the message to the waiters was refused; they find out by polling. */
+  /** The lock was released, but the server refused to publish the wake-up. Waiters find out by polling. */
   | { readonly outcome: 'unannounced' }
-  /** The owner was not there, and nobody else is. */
+  /** The owner did not hold the lock, and the lock is free. */
   | { readonly outcome: 'gone' }
-  /** The owner was not there, but somebody else is. */
+  /** The owner did not hold the lock, and another owner does. */
   | { readonly outcome: 'taken' }
   | WrongTypeReply
 
-/** What became of one hold in a renewal. */
+/**
+ * The result of renewing one hold. If the hold was lost, the lock is either free (`gone`) or has another holder
+ * (`taken`).
+ */
 export type RenewResult = 'renewed' | 'gone' | 'taken'
 
-/** What a renewal answers, in the order of the holds. */
+/** The reply to a renewal, with one result for each hold in the order of the request. */
 export interface RenewReply {
-  /** `deferred`: the hold would have delayed the others and was not renewed. Only for one of several holds. */
+  /** `deferred` means that the hold was skipped because it would have delayed the rest of the batch. */
   readonly results: readonly (RenewResult | 'deferred')[]
-  /** The TTL that the engine gave, if it differs from the one requested. */
+  /** The TTL that the engine granted, if it differs from the requested one. */
   readonly grantedTtlMs?: number
 }
 
-/** What a look at the holders answers. */
+/** The reply to reading a lock. `holders` maps each owner to its hold count. */
 export type InspectReply =
   | { readonly outcome: 'free' }
   | { readonly outcome: 'held'; readonly ttlMs: number; readonly holders: ReadonlyMap<string, number> }
   | WrongTypeReply
 
-/** What a forced release answers. */
+/** The reply to a forced release. `none` means that none of the given owners held the lock. */
 export type ForceReply =
   | { readonly outcome: 'freed' }
   | { readonly outcome: 'unannounced' }

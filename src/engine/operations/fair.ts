@@ -1,38 +1,45 @@
 /**
- * The fair lock: the re-entrant lock with a queue of its waiters beside it. Entering once more, leaving, renewing and
- * looking are the lock's. Its deadlines are wall-clock time, which the engine adds.
+ * The operations of the fair lock: a re-entrant lock with a queue of waiters. Re-entry, `leave`, `renew` and `inspect`
+ * use the `lock.*` operations. Queue deadlines are wall-clock times, and the engine supplies the current time.
  */
 import type { AcquireReply, ForceRequest, ForceReply, ReleaseRequest, ReleaseReply } from './common.js'
 
-/** Takes a fair lock for a new owner, or puts it into the queue, or repeats either. */
+/** Acquires a fair lock for a new owner, or enqueues the owner. Safe to repeat. */
 export interface FairAcquire {
   readonly op: 'fair.acquire'
   readonly name: string
   readonly owner: string
   readonly leaseMs: number
-  /** How long the place in the queue is kept beyond the time at which the owner can come to it; the same for all attempts of an owner. */
+  /**
+   * How long the queue entry is kept after the owner's turn is due. All attempts of an owner must use the same value.
+   */
   readonly waitMs: number
-  /** Stand in the queue if the lock cannot be had at once. */
+  /** Whether to join the queue if the lock is not available at once. */
   readonly join: boolean
-  /** The owner has had a place. If nobody is in the queue any more, it was lost, and all who stood there are told. */
+  /**
+   * Whether the owner was queued before. If so, an empty queue must have been lost, and all waiters are woken to
+   * rejoin it.
+   */
   readonly wasQueued: boolean
-  /** Waiters look by themselves after this time at the latest: a new head that should look earlier is told. */
+  /**
+   * The longest time between a waiter's polls. A new head of the queue is woken only if it must act sooner than that.
+   */
   readonly pollMs: number
 }
 
-/** Ends an owner that was handed to nobody, with what it may have: its place in the queue, or the lock itself. */
+/** Undoes an acquire that was given up: removes the owner's queue entry, or releases the lock if it was granted. */
 export interface FairAbandon {
   readonly op: 'fair.abandon'
   readonly name: string
   readonly owner: string
-  /** How long its acquires wanted its place to be kept. */
+  /** The `waitMs` of the owner's acquire attempts. */
   readonly waitMs: number
   readonly tombstoneMs: number
   readonly pollMs: number
 }
 
 /**
- * Removes a head of the queue that does not take the free lock. If somebody still listens on its channel, it is
+ * Removes the head of the queue if it has not taken the free lock. If its channel still has a subscriber, the head is
  * notified again instead.
  */
 export interface FairSkip {
@@ -41,23 +48,26 @@ export interface FairSkip {
   readonly owner: string
 }
 
-/** What a fair acquire answers. A lock that is kept for the head of its queue is busy with an empty holder and a TTL of -2. */
+/**
+ * The reply to `fair.acquire`. A free lock that is kept for the head of its queue is `busy`, with an empty holder and
+ * a TTL of -2.
+ */
 export type FairAcquireReply = AcquireReply
 
-/** What abandoning an owner answers. */
+/** The reply to `fair.abandon`. `none` means that the owner was neither queued nor holding the lock. */
 export type FairAbandonReply =
   | { readonly outcome: 'left' }
   /** The owner has left, but the message to the next waiter was refused. That waiter finds out by polling. */
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'none' }
 
-/** What skipping a head answers. */
+/** The reply to `fair.skip`. */
 export type FairSkipReply =
   | { readonly outcome: 'skipped' }
   /** The owner seems to be alive, or is not the head of a free lock. */
   | { readonly outcome: 'kept' }
 
-/** The operations of the fair lock that are not the lock's. */
+/** The operations that the fair lock does not share with the re-entrant lock. */
 export type FairOperation =
   FairAcquire | FairAbandon | FairSkip | ReleaseRequest<'fair.release'> | ForceRequest<'fair.force'>
 

@@ -1,7 +1,10 @@
-/** The fenced lock: the re-entrant lock, with a token that grows with every grant. Everything but the acquire is the lock's. */
+/**
+ * The operations of the fenced lock: a re-entrant lock that issues a higher fencing token with every grant. It uses
+ * the `lock.*` operations for everything that involves no token.
+ */
 import type { AcquireReply, GrantedReply, PassRequest, PassReply, Reservable } from './common.js'
 
-/** Takes a fenced lock: `count` 1 for a new owner, k + 1 for one that holds it k times. */
+/** Acquires a fenced lock. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
 export interface FencedAcquire extends Reservable {
   readonly op: 'fenced.acquire'
   readonly name: string
@@ -10,42 +13,45 @@ export interface FencedAcquire extends Reservable {
   readonly leaseMs: number
 }
 
-/** Reads the highest token that was given. */
+/** Reads the highest token issued so far. */
 export interface FencedToken {
   readonly op: 'fenced.token'
   readonly name: string
 }
 
-/** Raises the highest token to that of a store, unless it is as high: the next one will be higher than both. */
+/**
+ * Raises the token counter to at least `floor`, so that the next token is higher than any that a guarded resource has
+ * seen.
+ */
 export interface FencedRaise {
   readonly op: 'fenced.raise'
   readonly name: string
   readonly floor: number
 }
 
-/** Under the token's name is something that is not a token, or one that cannot grow; nothing was changed. */
+/** The token key holds unrelated data, or the counter has reached its maximum. Nothing was changed. */
 export interface BadTokenReply {
   readonly outcome: 'badToken'
   /** The token's key. */
   readonly key: string
 }
 
-/** The owner holds the lock. */
+/** The owner holds the lock and has a new fencing token. */
 export interface FencedGrantedReply extends GrantedReply {
   /** The token is higher than all earlier ones, even for a repeated copy of one attempt. */
   readonly token: number
 }
 
-/** What a fenced acquire answers. */
+/** The reply to `fenced.acquire`. */
 export type FencedAcquireReply = Exclude<AcquireReply, GrantedReply> | FencedGrantedReply | BadTokenReply
 
-/** What handing on a fenced lock answers: the next owner has a token of its own. */
+/** The reply to `fenced.pass`. The next owner gets a new token. */
 export type FencedPassReply = Exclude<PassReply, GrantedReply> | FencedGrantedReply | BadTokenReply
 
-/** The highest token; 0: none was given yet. */
+/** The highest token issued so far, or 0 if there is none. */
 export type FencedTokenReply = { readonly outcome: 'known'; readonly token: number } | BadTokenReply
 
-/** The operations of the fenced lock that are not the lock's. */
+/** The operations that the fenced lock does not share with the re-entrant lock. */
 export type FencedOperation = FencedAcquire | PassRequest<'fenced.pass'> | FencedToken | FencedRaise
 
 /** The reply to each {@link FencedOperation}. */

@@ -1,4 +1,4 @@
-/** The count-down latch, a bare number like the semaphore's; missing and zero are the same: open. */
+/** The operations of the count-down latch. It is stored as a counter, and is open if the counter is missing or zero. */
 import type { WrongTypeReply } from './common.js'
 import type { CountReply, AlreadyEndedReply, IdempotentOperation, SetReply } from './semaphore.js'
 
@@ -9,16 +9,16 @@ export interface LatchSet extends IdempotentOperation<'latch.set'> {
   readonly ttlMs: number
 }
 
-/** Lowers the count by one; at zero the latch is gone, and open. */
+/** Decrements the count. At zero the counter is deleted and the latch is open. */
 export type LatchCountDown = IdempotentOperation<'latch.countDown'>
 
-/** Takes a count-down back, unless it opened the latch or the round is over, and refuses its late copies. */
+/** Undoes a count-down and rejects its late copies. It is not undone if the latch has opened in the meantime. */
 export type LatchCancel = IdempotentOperation<'latch.cancel'>
 
 /** Removes the latch, which opens it. */
 export type LatchDelete = IdempotentOperation<'latch.delete'>
 
-/** Reads the count. */
+/** Reads the latch's remaining count. */
 export interface LatchInspect {
   readonly op: 'latch.inspect'
   readonly name: string
@@ -27,19 +27,19 @@ export interface LatchInspect {
 /** The operations of the latch. */
 export type LatchOperation = LatchSet | LatchCountDown | LatchCancel | LatchDelete | LatchInspect
 
-/** What counting down answers. */
+/** The reply to `latch.countDown`. `left` is the remaining count. */
 export type LatchCountDownReply =
   | { readonly outcome: 'counted'; readonly left: number }
-  /** Zero was reached, but the message to the waiters was refused; they find out by polling. */
+  /** The latch opened, but the server refused to publish the wake-up. Waiters find out by polling. */
   | { readonly outcome: 'unannounced' }
   | AlreadyEndedReply
   | WrongTypeReply
 
-/** What taking a count-down back answers. */
+/** The reply to `latch.cancel`. `marked` means that nothing was undone, but late copies will be rejected. */
 export type LatchCancelReply =
   { readonly outcome: 'undone' } | { readonly outcome: 'marked' } | WrongTypeReply
 
-/** What removing answers. */
+/** The reply to `latch.delete`. */
 export type LatchDeleteReply =
   | { readonly outcome: 'deleted' }
   | { readonly outcome: 'unannounced' }

@@ -1,28 +1,31 @@
-/** What somebody sees who looks at a store from outside. */
+/** The operation behind `holdfast.locks()`, which lists locks without knowing their types in advance. */
 
-/** Looks whether there is a lock under a name, and who has it. */
+/** Reads the type, holders and waiters of the lock under a name, if there is one. */
 export interface DescribeLock {
   readonly op: 'list.describe'
   readonly name: string
 }
 
-/** A lock that is held. */
+/** The type, TTL, holders and waiters of a held lock. */
 export interface LockDescription {
   readonly outcome: 'held'
-  /** The type as far as the data show it. Fenced and spin locks appear as `lock`, and so does a fair lock without waiters. */
+  /**
+   * The type, as far as the stored data shows it. Fenced and spin locks appear as `lock`, as does a fair lock without
+   * waiters.
+   */
   readonly type: 'lock' | 'fair' | 'read' | 'write' | 'mutex' | 'permits'
   /** The TTL of the lock; -1 if it never expires. */
   readonly ttlMs: number
-  /** Owner → hold count. At most 100 permits. */
+  /** Maps each owner to its hold count. For a permit semaphore, it lists the ids of at most 100 permits. */
   readonly holders: ReadonlyMap<string, number>
-  /** The first 100 owners that stand in line for a fair lock, in their order. */
+  /** The first 100 owners in a fair lock's queue, in order. */
   readonly queue: readonly string[]
 }
 
-/** What `survey.look` answers; `none`: no lock is held there. */
+/** The reply to `list.describe`. It is `none` if no lock is held under the name. */
 export type DescribeLockReply = LockDescription | { readonly outcome: 'none' }
 
-/** The operations of looking. */
+/** Any operation that is used to list locks. */
 export type ListLocksOperation = DescribeLock
 
 /** The reply to each {@link ListLocksOperation}. */

@@ -1,4 +1,4 @@
-/** The re-entrant lock. */
+/** The operations of the re-entrant lock, on which the fair, fenced and spin locks build. */
 import type {
   AcquireReply,
   ForceRequest,
@@ -15,7 +15,7 @@ import type {
   Reservable,
 } from './common.js'
 
-/** Takes a re-entrant lock: `count` 1 for a new owner, k + 1 for one that holds it k times. */
+/** Acquires a re-entrant lock. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
 export interface LockAcquire extends Reservable {
   readonly op: 'lock.acquire'
   readonly name: string

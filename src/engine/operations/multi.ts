@@ -1,7 +1,7 @@
-/** Several re-entrant locks at once, where all of their keys share a slot. */
+/** Atomic operations on several re-entrant locks. In a Redis cluster, all their keys must be in one hash slot. */
 import type { WrongTypeReply, GrantedReply, ReleaseReply, Reservable, ReservedReply } from './common.js'
 
-/** Takes all of the locks for a new owner, or none. */
+/** Acquires all of the locks for a new owner, or none of them. */
 export interface MultiAcquire extends Reservable {
   readonly op: 'multi.acquire'
   readonly names: readonly string[]
@@ -9,31 +9,34 @@ export interface MultiAcquire extends Reservable {
   readonly leaseMs: number
 }
 
-/** Ends one owner of several locks at once. */
+/** Releases all of the locks that one owner acquired together. */
 export interface MultiRelease {
   readonly op: 'multi.release'
   readonly names: readonly string[]
   readonly owner: string
-  /** Leave a tombstone for this time beside each lock; 0: none. */
+  /** The TTL of the tombstone to write for each lock. 0 writes none. */
   readonly tombstoneMs: number
 }
 
 /** The operations on several re-entrant locks. */
 export type MultiOperation = MultiAcquire | MultiRelease
 
-/** What taking several locks answers. Only `granted` has changed anything. */
+/**
+ * The reply to `multi.acquire`. Unless it is `granted`, nothing was changed, and `index` is the position in `names` of
+ * the lock that failed.
+ */
 export type MultiAcquireReply =
   | GrantedReply
-  /** Somebody else holds the lock at this place; a TTL of -1 means that its key has none. */
+  /** Another owner holds the lock. `ttlMs` is -1 if it never expires. */
   | { readonly outcome: 'busy'; readonly index: number; readonly ttlMs: number; readonly holder: string }
-  /** A tombstone lies beside the lock at this place: this owner was ended before. */
+  /** The owner has a tombstone on the lock: it was already released. */
   | { readonly outcome: 'dead'; readonly index: number }
-  /** A longer waiter has reserved the lock at this place. */
+  /** A longer waiter has reserved the lock. */
   | (ReservedReply & { readonly index: number })
-  /** Another kind of value, or somebody's data, is under the name at this place. */
+  /** The name holds another type of object or unrelated data. */
   | (WrongTypeReply & { readonly index: number })
 
-/** What ending one owner of several locks answers, in the order of the names. */
+/** The reply to `multi.release`, with one result for each name in the order of the request. */
 export interface MultiReleaseReply {
   readonly results: readonly ReleaseReply['outcome'][]
 }

@@ -1,4 +1,4 @@
-/** The plain lock. */
+/** The operations of the mutex: a lock without re-entry, stored as a string that names its owner. */
 import type {
   AcquireReply,
   ForceRequest,
@@ -12,7 +12,7 @@ import type {
   Reservable,
 } from './common.js'
 
-/** Takes the plain lock. */
+/** Acquires a mutex for a new owner. */
 export interface MutexAcquire extends Reservable {
   readonly op: 'mutex.acquire'
   readonly name: string
@@ -20,7 +20,7 @@ export interface MutexAcquire extends Reservable {
   readonly leaseMs: number
 }
 
-/** The operations of the plain lock. */
+/** Any operation on a mutex. */
 export type MutexOperation =
   | MutexAcquire
   | ReleaseRequest<'mutex.release'>

@@ -1,7 +1,9 @@
 /**
- * The semaphore whose permits have ids and leases. Its owners are the permits of one acquire: their ids, 32 hex
- * characters each, joined by commas. The engine adds its own time: an expiry counts from the later of the client's
- * clock and the server's, and what has expired is judged by the earlier of the two.
+ * The operations of the permit semaphore, whose permits have ids and leases. An owner stands for the permits of one
+ * acquire: it is their ids, 32 hex characters each, joined by commas.
+ *
+ * The engine supplies the current time. A new expiry counts from the later of the client's and the server's clock, and
+ * a permit has expired only when the earlier of the two has passed it.
  */
 import type {
   WrongTypeReply,
@@ -14,26 +16,26 @@ import type {
   ReservedReply,
 } from './common.js'
 
-/** Takes one permit for each id of the owner, all or none. */
+/** Acquires one permit for each id in `owner`, all or none. */
 export interface PermitsAcquire extends Reservable {
   readonly op: 'permits.acquire'
   readonly name: string
   readonly owner: string
-  /** How many permits there are in all, if nobody has said so before; undefined: then the acquire is refused. */
+  /** The total to initialise the semaphore with if it has none. If undefined, the reply is then `uninitialised`. */
   readonly total: number | undefined
   readonly leaseMs: number
 }
 
-/** Gives permits back by their ids, whoever took them. */
+/** Releases permits by id, regardless of which client acquired them. */
 export interface PermitsReleaseByIds {
   readonly op: 'permits.releaseByIds'
   readonly name: string
   readonly ids: readonly string[]
-  /** True: nothing happens unless all are out. False: those that are out are given back. */
+  /** If true, releases nothing unless all of the permits are held. If false, releases those that are held. */
   readonly all: boolean
 }
 
-/** Lets a permit expire in `leaseMs` from now, sooner or later than before. A request is applied once. */
+/** Sets a permit to expire `leaseMs` from now, which may shorten its lease. Each `request` id is applied once. */
 export interface PermitsUpdate {
   readonly op: 'permits.update'
   readonly name: string
@@ -42,20 +44,23 @@ export interface PermitsUpdate {
   readonly request: string
 }
 
-/** Asks how long a permit is still out. */
+/** Reads the remaining lease time of a permit. */
 export interface PermitsTtl {
   readonly op: 'permits.ttl'
   readonly name: string
   readonly id: string
 }
 
-/** Counts the permits. */
+/** Counts the available and the acquired permits. */
 export interface PermitsCount {
   readonly op: 'permits.count'
   readonly name: string
 }
 
-/** Sets how many permits there are in all; `try-set`: only if nobody has said so before. A request is applied once. */
+/**
+ * Sets the total number of permits; `permits.try-set` does so only if it is not set yet. Each `request` id is applied
+ * once.
+ */
 export interface PermitsSet<Op extends 'permits.set' | 'permits.try-set'> {
   readonly op: Op
   readonly name: string
@@ -63,75 +68,75 @@ export interface PermitsSet<Op extends 'permits.set' | 'permits.try-set'> {
   readonly request: string
 }
 
-/** Changes the total number of permits by a difference. A request is applied once. */
+/** Adds to the total number of permits. Each `request` id is applied once. */
 export interface PermitsAdd {
   readonly op: 'permits.add'
   readonly name: string
   /** The difference, which may be negative. */
   readonly permits: number
-  /** What the change starts from if nobody has set a number before. */
+  /** The total to start from if the semaphore has none yet. */
   readonly total: number | undefined
   readonly request: string
 }
 
-/** All permits are ours. */
+/** The owner holds all of the requested permits. */
 export interface PermitsGrantedReply extends GrantedReply {
-  /** How many are still available. */
+  /** The number of permits that remain available. */
   readonly left: number
   /** The total number of permits. */
   readonly total: number
-  /** When the next permit expires, if none is available; `Infinity`: none does. */
+  /** If no permit remains available, the time until the next one expires (`Infinity` if none will). Otherwise 0. */
   readonly ttlMs: number
 }
 
-/** What taking permits answers. `ttlMs`: when the next permit expires; `Infinity`: none does. */
+/** The reply to `permits.acquire`. */
 export type PermitsAcquireReply =
   | PermitsGrantedReply
   | ReservedReply
-  /** Too few are available, of those that there are in all. */
+  /** Too few permits are available. `ttlMs` is the time until the next one expires, or `Infinity` if none will. */
   | { readonly outcome: 'busy'; readonly available: number; readonly total: number; readonly ttlMs: number }
-  /** A tombstone lies there: this owner was ended before. */
+  /** The owner has a tombstone: it was already released. */
   | { readonly outcome: 'dead' }
-  /** Nobody has said how many permits there are. */
+  /** The total number of permits has not been set. */
   | { readonly outcome: 'uninitialised' }
   | WrongTypeReply
 
-/** What giving back by ids answers. */
+/** The reply to `permits.releaseByIds`. `number` is how many permits were released. */
 export type PermitsReleaseByIdsReply =
   | { readonly outcome: 'released'; readonly number: number }
   | { readonly outcome: 'unannounced'; readonly number: number }
   | { readonly outcome: 'none' }
   | WrongTypeReply
 
-/** What a change of a permit's expiry answers. */
+/** The reply to `permits.update`. `gone` means that the permit has expired or was released. */
 export type PermitsUpdateReply =
   { readonly outcome: 'updated' } | { readonly outcome: 'gone' } | WrongTypeReply
 
-/** How long a permit is still out; `Infinity`: it never expires. */
+/** The remaining lease time of a permit; `Infinity` if it never expires. */
 export type PermitsTtlReply =
   { readonly outcome: 'held'; readonly ttlMs: number } | { readonly outcome: 'gone' } | WrongTypeReply
 
-/** What counting answers. Expired permits count as available, even if nobody has taken them back yet. */
+/** The reply to `permits.count`. Expired permits count as available, even if they have not been reclaimed yet. */
 export type PermitsCountReply =
   | { readonly outcome: 'counted'; readonly available: number; readonly acquired: number }
   | { readonly outcome: 'uninitialised'; readonly acquired: number }
   | WrongTypeReply
 
-/** What setting the number of permits answers. */
+/** The reply to `permits.set` and `permits.try-set`. */
 export type PermitsSetReply =
   | { readonly outcome: 'set' }
   | { readonly outcome: 'unannounced' }
-  /** There is a number already. */
+  /** The total was already set, so `permits.try-set` changed nothing. */
   | { readonly outcome: 'exists' }
   | WrongTypeReply
 
-/** What changing the number answers. */
+/** The reply to `permits.add`. */
 export type PermitsAddReply =
   | Exclude<PermitsSetReply, { readonly outcome: 'exists' }>
   /** Nothing was changed, because the total or the available permits would leave the range ±(2^53−1). */
   | { readonly outcome: 'overflow' }
 
-/** The operations of the semaphore with leases. */
+/** Any operation on a permit semaphore. */
 export type PermitsOperation =
   | PermitsAcquire
   | ReleaseRequest<'permits.release'>

@@ -1,42 +1,45 @@
-/** Each process that holds or waits describes itself in a text, which engines store without reading it. */
+/**
+ * The operations on presence records. Each client that holds or waits for a lock stores a record that describes its
+ * process. Engines treat the record as an opaque string.
+ */
 
-/** Stores the description of a process for a limited time. */
+/** Stores or replaces a client's presence record. */
 export interface PresenceWrite {
   readonly op: 'presence.write'
-  /** What the owners of its locks begin with. */
+  /** The client id, which is also the prefix of the client's owner ids. */
   readonly client: string
   readonly record: string
-  /** After this time it is forgotten. */
+  /** How long the record is kept. */
   readonly ttlMs: number
 }
 
-/** What `presence.tell` answers. */
+/** The reply to `presence.write`. */
 export interface PresenceWriteReply {
   readonly outcome: 'written'
 }
 
-/** Reads the description of a process. */
+/** Reads a client's presence record. */
 export interface PresenceRead {
   readonly op: 'presence.read'
   readonly client: string
 }
 
-/** What `presence.ask` answers. */
+/** The reply to `presence.read`. It is `unknown` if the record is missing or has expired. */
 export type PresenceReadReply =
   { readonly outcome: 'known'; readonly record: string } | { readonly outcome: 'unknown' }
 
-/** The process has ended. */
+/** Deletes the presence record of a client that is closing. */
 export interface PresenceDelete {
   readonly op: 'presence.delete'
   readonly client: string
 }
 
-/** What `presence.end` answers. */
+/** The reply to `presence.delete`. */
 export interface PresenceDeleteReply {
   readonly outcome: 'deleted'
 }
 
-/** The operations on processes. */
+/** Any operation on a presence record. */
 export type PresenceOperation = PresenceWrite | PresenceRead | PresenceDelete
 
 /** The reply to each {@link PresenceOperation}. */

@@ -1,4 +1,7 @@
-/** The read/write lock: one object with two sides, each of which is asked for by itself. */
+/**
+ * The operations of the read/write lock. Its read and write sides share one stored object but have separate
+ * operations.
+ */
 import type {
   AcquireReply,
   ForceRequest,
@@ -14,20 +17,26 @@ import type {
 } from './common.js'
 import type { LeaveRequest } from './lock.js'
 
-/** Takes the lock for reading: `count` 1 for a new owner, k + 1 for one that holds it k times. */
+/** Acquires the lock for reading. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
 export interface ReadAcquire extends Reservable {
   readonly op: 'read.acquire'
   readonly name: string
   readonly owner: string
-  /** The owner that may hold the lock for writing and lets this reader in beside itself; empty: none. */
+  /**
+   * The caller's write owner, or empty if it has none. If that owner holds the write lock, the read is granted as
+   * well.
+   */
   readonly writer: string
-  /** The caller reads already, so that it must not wait for a writer that waits for it. Left out where nobody keeps an order. */
+  /**
+   * Set if the caller already holds a read lock. It must not queue behind a writer that is waiting for it, which would
+   * deadlock. Only engines that queue all waiters need this.
+   */
   readonly alreadyReading?: true
   readonly count: number
   readonly leaseMs: number
 }
 
-/** Takes the lock for writing. */
+/** Acquires the lock for writing. `count` is the resulting hold count: 1 for a new owner, more for a re-entry. */
 export interface WriteAcquire extends Reservable {
   readonly op: 'write.acquire'
   readonly name: string
@@ -36,7 +45,7 @@ export interface WriteAcquire extends Reservable {
   readonly leaseMs: number
 }
 
-/** The operations of the read/write lock. Owners are those of the leases, without what marks a writer in Redis. */
+/** Any operation on a read/write lock. Owners are given without the `:write` suffix that a writer has in Redis. */
 export type ReadWriteOperation =
   | ReadAcquire
   | LeaveRequest<'read.leave'>
@@ -57,7 +66,7 @@ export interface ReadWriteReplies {
   'read.leave': LeaveReply
   'read.release': ReleaseReply
   'read.renew': RenewReply
-  /** A reader whose hold has run out is still there, with a count of 0, until somebody leaves. */
+  /** A reader whose lease has expired is still listed, with a hold count of 0, until a release cleans it up. */
   'read.inspect': InspectReply
   'read.force': ForceReply
   'write.acquire': AcquireReply

@@ -6,25 +6,25 @@ export const SINGLE_ATTEMPT = -1
 /** The `permits` of a writer, which needs the read/write lock to itself. */
 export const ALL_PERMITS: number = Number.MAX_SAFE_INTEGER
 
-/** Makes, refreshes or ends a reservation. It neither reads nor changes the object itself. */
+/** Creates, refreshes or ends a reservation. It neither reads nor changes the lock or semaphore itself. */
 export interface ReservationSet {
   readonly op: 'reservation.set'
   readonly family: Topic['family']
   readonly name: string
-  /** Identifies the local queue that reserves. */
+  /** Identifies the in-process queue of waiters that makes the reservation. */
   readonly id: string
   /** How long the first caller of that queue has waited, in whole milliseconds. */
   readonly waitedMs: number
   /**
-   * How many permits to keep back. A lock has one; a read/write lock has one for each reader, without limit.
-   * A request that gives way sends 0, or its negated number to let smaller requests reserve meanwhile.
+   * How many permits to reserve. A lock counts as one permit, and a read/write lock as one per reader, without limit.
+   * A request that temporarily yields sends 0, or its negated number to let smaller requests reserve in the meantime.
    */
   readonly permits: number
-  /** 0 ends the reservation. */
+  /** How long the reservation lasts. 0 ends it. */
   readonly ttlMs: number
 }
 
-/** The reply to each {@link ReservationSet}. `theirs`: another waiter keeps the reservation. */
+/** The reply to {@link ReservationSet}. `theirs` means that another waiter keeps the reservation. */
 export interface ReservationReplies {
   'reservation.set': { readonly outcome: 'ours' | 'theirs' | 'ended' }
 }

@@ -1,56 +1,60 @@
 /**
- * The semaphore, a bare number of free permits. It knows no owners, so every operation that changes it names a
- * request, and what became of the request is noted beside the number: a repeated copy answers the same.
+ * The operations of the semaphore, which is stored as a counter of free permits. The counter has no owners, so each
+ * write carries a request id. The store keeps an idempotency record of the result, and a duplicate gets the same
+ * reply.
  */
 import type { WrongTypeReply, Reservable, ReservedReply } from './common.js'
 
-/** What the operations that change a number have in common. */
+/** The fields of an operation that changes a counter at most once, however often it is delivered. */
 export interface IdempotentOperation<Op extends string> {
   readonly op: Op
   readonly name: string
-  /** The id of the request, which is never used for another one. */
+  /** The unique id of the request. */
   readonly request: string
-  /** How long the note of the request is kept. */
+  /** How long the request's idempotency record is kept. */
   readonly requestMs: number
 }
 
-/** Takes permits. */
+/** Acquires `permits` permits, all or none. */
 export interface SemaphoreAcquire extends IdempotentOperation<'semaphore.acquire'>, Reservable {
   readonly permits: number
-  /** The value that a missing number starts with; -1 leaves it missing. */
+  /** The value to initialise a missing counter with; -1 leaves it missing. */
   readonly initial: number
 }
 
-/** Ends an acquire or another change: gives back what it took, once, and refuses its late copies. */
+/** Releases an acquire, or undoes another change, exactly once. Late copies of that request are then rejected. */
 export interface SemaphoreEnd extends IdempotentOperation<'semaphore.end'> {
-  /** How many permits it surely took; 0: as many as its note says, none if there is no note. */
+  /**
+   * The permits to return if the request has no idempotency record any more; 0 if the request is not known to have
+   * taken any.
+   */
   readonly permits: number
 }
 
-/** Adds permits, or takes some off whether they are there or not. */
+/** Adds permits. A negative number removes permits, and may make the counter negative. */
 export interface SemaphoreAdd extends IdempotentOperation<'semaphore.add'> {
   readonly permits: number
-  /** The value that a missing number starts with; -1 leaves it missing. */
+  /** The value to initialise a missing counter with; -1 leaves it missing. */
   readonly initial: number
 }
 
-/** Takes all permits that are free. */
+/** Acquires all free permits. */
 export interface SemaphoreDrain extends IdempotentOperation<'semaphore.drain'> {
-  /** The value that a missing number starts with; 0 leaves it missing. */
+  /** The value to initialise a missing counter with; 0 leaves it missing. */
   readonly initial: number
 }
 
-/** Sets the number where it is missing. */
+/** Sets the counter if it does not exist. */
 export interface SemaphoreSet extends IdempotentOperation<'semaphore.set'> {
   readonly permits: number
-  /** The TTL of the number; 0 for none. */
+  /** The TTL of the counter; 0 for none. */
   readonly ttlMs: number
 }
 
-/** Removes the number. */
+/** Deletes the semaphore's counter. */
 export type SemaphoreDelete = IdempotentOperation<'semaphore.delete'>
 
-/** Reads the number. */
+/** Reads the number of free permits. */
 export interface SemaphoreInspect {
   readonly op: 'semaphore.inspect'
   readonly name: string
@@ -66,65 +70,65 @@ export type SemaphoreOperation =
   | SemaphoreDelete
   | SemaphoreInspect
 
-/** This request was ended before. */
+/** The request was already released or cancelled, so this late copy was not applied. */
 export interface AlreadyEndedReply {
   readonly outcome: 'dead'
 }
 
-/** What an acquire of permits answers. */
+/** The reply to `semaphore.acquire`. `left` is the number of permits that remain free. */
 export type SemaphoreAcquireReply =
   | { readonly outcome: 'granted'; readonly left: number }
   | { readonly outcome: 'busy'; readonly available: number }
   | ReservedReply
-  /** The number is missing, and the caller knows no initial one. */
+  /** The counter does not exist, and the request has no initial value. */
   | { readonly outcome: 'uninitialised' }
   | AlreadyEndedReply
   | WrongTypeReply
 
-/** What ending a request answers. */
+/** The reply to `semaphore.end`. */
 export type SemaphoreEndReply =
   | { readonly outcome: 'released' }
-  /** Given back, but the message to the waiters was refused; they find out by polling. */
+  /** The permits were returned, but the server refused to publish the wake-up. Waiters find out by polling. */
   | { readonly outcome: 'unannounced' }
-  /** The number is missing, or not one that can take the permits back. */
+  /** The permits were not returned, because the counter is missing, is not a number or would overflow. */
   | { readonly outcome: 'gone' }
   /** The request had taken nothing, and its late copies will be refused. */
   | { readonly outcome: 'marked' }
   | WrongTypeReply
 
-/** What adding answers. */
+/** The reply to `semaphore.add`. */
 export type SemaphoreAddReply =
   | { readonly outcome: 'added' }
   | { readonly outcome: 'unannounced' }
   | { readonly outcome: 'missing' }
-  /** The number would leave the whole numbers that a double holds exactly. */
+  /** The counter would leave the range of safe integers, so it was not changed. */
   | { readonly outcome: 'overflow' }
   | AlreadyEndedReply
   | WrongTypeReply
 
-/** What draining answers. */
+/** The reply to `semaphore.drain`, with the number of permits that it took. */
 export type SemaphoreDrainReply =
   { readonly outcome: 'drained'; readonly permits: number } | AlreadyEndedReply | WrongTypeReply
 
-/** What setting answers. */
+/** The reply to `semaphore.set` and `latch.set`. */
 export type SetReply =
   | { readonly outcome: 'set' }
   | { readonly outcome: 'unannounced' }
-  /** The number existed already and was not changed. */
+  /** The counter already existed and was not changed. */
   | { readonly outcome: 'kept' }
   | AlreadyEndedReply
   | WrongTypeReply
 
-/** What removing the number answers. */
+/** The reply to `semaphore.delete`. */
 export type SemaphoreDeleteReply =
   | { readonly outcome: 'deleted' }
   | { readonly outcome: 'unannounced' }
-  /** The number did not exist. */
+  /** The counter did not exist. */
   | { readonly outcome: 'missing' }
   | AlreadyEndedReply
   | WrongTypeReply
 
-/** What a look at a number answers. */
+/** The reply to `semaphore.inspect` and `latch.inspect`. */
 export type CountReply =
   { readonly outcome: 'counted'; readonly count: number } | { readonly outcome: 'missing' } | WrongTypeReply
 

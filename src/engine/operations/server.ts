@@ -1,15 +1,15 @@
-/** The server itself. */
+/** The operation that identifies a server, used to check that the members of a quorum are independent. */
 
-/** Asks which server, and which data, stand behind a name. */
+/** Identifies the server and the data set that store a name. */
 export interface ServerIdentify {
   readonly op: 'server.identify'
-  /** Decides which node of a cluster is asked. */
+  /** In a cluster, the name selects the node to query. */
   readonly name: string
 }
 
-/** What a server answers; equal ids mean that two servers are not independent. */
+/** The reply to `server.identify`. Two servers that share either id are not independent. */
 export interface ServerIdentifyReply {
-  /** Identifies this run of the server. */
+  /** Identifies the server process, and changes when it restarts. */
   readonly runId: string
   /** Identifies the data: a primary and its replicas have the same id. */
   readonly dataId: string

@@ -1,7 +1,9 @@
-/** The spin lock: the re-entrant lock, whose end nobody is told of. All other operations are the lock's. */
+/**
+ * The operations of the spin lock: a re-entrant lock whose release publishes no wake-up. Otherwise it uses `lock.*`.
+ */
 import type { ForceRequest, ForceReply, ReleaseRequest, ReleaseReply } from './common.js'
 
-/** The operations of the spin lock that are not the lock's. */
+/** The operations that the spin lock does not share with the re-entrant lock. */
 export type SpinOperation = ReleaseRequest<'spin.release'> | ForceRequest<'spin.force'>
 
 /** The reply to each {@link SpinOperation}. */

@@ -1,93 +1,96 @@
-/** Watching data: keys of any type, whoever writes them. */
+/** The operations behind `holdfast.watch()`, which reports changes to keys of any type, by any client. */
 
-/** Asks whether the engine tells of writes. */
+/** Queries whether the server sends keyspace notifications. */
 export interface WatchNotifications {
   readonly op: 'watch.notifications'
 }
 
 /**
- * Which writes the engine notifies of: `all` writes and expiries, `some` kinds, or `none`. It is `unknown` if the
- * server does not say.
+ * Which events the server sends notifications for: `all` writes and expiries, `some` kinds, or `none`. It is `unknown`
+ * if the server does not reveal its configuration.
  */
 export interface WatchNotificationsReply {
   readonly coverage: 'all' | 'some' | 'unknown' | 'none'
 }
 
-/** Looks at keys. */
+/** Takes a snapshot of each of the keys. */
 export interface WatchSnapshot {
   readonly op: 'watch.snapshot'
   /** The keys must all have the same `Engine.batchKey`. */
   readonly keys: readonly string[]
-  /** Values up to this size are read whole. */
+  /** Values up to this size are fingerprinted in full. Larger ones are sampled. */
   readonly exactBytes: number
 }
 
-/** A key at one moment. */
+/** The type, fingerprint and TTL of a key at one point in time. */
 export interface KeySnapshot {
-  /** The type; undefined: there is no such key. */
+  /** The Redis type of the value; undefined if the key does not exist. */
   readonly type: string | undefined
-  /** A fingerprint, which is equal for equal values. */
+  /** A digest of the value. Equal values have equal fingerprints. */
   readonly fingerprint: string
-  /** Whether the mark covers the whole value, and not only a sample. */
+  /** Whether the fingerprint covers the whole value rather than a sample. */
   readonly exact: boolean
-  /** The rest of the key's life; -1: without end. */
+  /** The remaining TTL; -1 if the key has none, and -2 if it does not exist. */
   readonly ttlMs: number
 }
 
-/** One look for each key in turn; fewer, but at least one, where the values were large: ask again for the rest. */
+/**
+ * The snapshots in the order of the keys. If the values are large, only the first keys (at least one) are covered, and
+ * the caller must request the rest again.
+ */
 export interface WatchSnapshotReply {
   readonly snapshots: readonly KeySnapshot[]
 }
 
-/** Takes a step through all keys. */
+/** Fetches one page of the keys that match a pattern, like Redis' SCAN. */
 export interface WatchScan {
   readonly op: 'watch.scan'
-  /** In Redis' glob syntax. */
+  /** A Redis glob pattern. */
   readonly pattern: string
   /** The cursor from the last reply; `0` starts a scan. */
   readonly cursor: string
 }
 
-/** Keys that fit; cursor `0`: that was all. A key may come twice. */
+/** One page of matching keys. A cursor of `0` ends the scan. A key may be returned more than once. */
 export interface WatchScanReply {
   readonly cursor: string
   readonly keys: readonly string[]
 }
 
-/** Reads what was handled. */
+/** Reads a watch's checkpoints, which record the last handled state of each key. */
 export interface WatchReadCheckpoints {
   readonly op: 'watch.readCheckpoints'
   readonly name: string
 }
 
-/** What was handled: a text for each field. */
+/** The stored checkpoints of a watch, by field. */
 export interface WatchReadCheckpointsReply {
   readonly outcome: 'read'
   readonly checkpoints: ReadonlyMap<string, string>
 }
 
-/** Notes what was handled. */
+/** Writes or deletes checkpoints of a watch. */
 export interface WatchWriteCheckpoints {
   readonly op: 'watch.writeCheckpoints'
   readonly name: string
-  /** How long the notes live from now on, at least. */
+  /** The minimum time for which the checkpoints are kept from now on. */
   readonly ttlMs: number
-  /** Field and text in turn; an empty text removes the field. */
+  /** Alternating fields and values. An empty value deletes the field. */
   readonly entries: readonly string[]
 }
 
-/** What `watch.mark` answers. */
+/** The reply to `watch.writeCheckpoints`. */
 export interface WatchWriteCheckpointsReply {
   readonly outcome: 'marked'
 }
 
-/** There is something else under the key of the notes. */
+/** The key for the checkpoints holds unrelated data. */
 export interface WatchWrongTypeReply {
   readonly outcome: 'foreign'
   readonly key: string
 }
 
-/** The operations of watching. */
+/** Any operation that is used to watch keys. */
 export type WatchOperation =
   WatchNotifications | WatchSnapshot | WatchScan | WatchReadCheckpoints | WatchWriteCheckpoints
 

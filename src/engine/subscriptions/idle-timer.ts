@@ -1,61 +1,60 @@
 import type { Clock, Timer } from '../../util/clock.js'
 
-/** What is opened and closed again. */
+/** A resource, such as a connection, that an {@link IdleTimer} closes when it is not in use. */
 export interface IdleResource {
-  /** Whether somebody needs it now. */
   inUse(): boolean
   close(): void
 }
 
-const FIRST_MS = 2_000
-const LONGEST_MS = 60_000
+const INITIAL_TIMEOUT_MS = 2_000
+const MAX_TIMEOUT_MS = 60_000
 
 /**
- * Closes what nobody has used for a while. What is opened again soon after that is kept four times as long the next time, so
- * that regular users need not wait for it.
+ * Closes a resource after an idle timeout. If the resource is reopened within a minute, the timeout is quadrupled, up
+ * to a minute, so that periodic users do not have to reconnect each time.
  */
 export class IdleTimer {
   readonly #clock: Clock
-  readonly #what: IdleResource
-  #allowedMs = FIRST_MS
+  readonly #resource: IdleResource
+  #timeoutMs = INITIAL_TIMEOUT_MS
   #usedAtMs = 0
   #closedAtMs = -Infinity
   #timer: Timer | undefined
 
-  constructor(clock: Clock, what: IdleResource) {
+  constructor(clock: Clock, resource: IdleResource) {
     this.#clock = clock
-    this.#what = what
+    this.#resource = resource
   }
 
-  /** To be called with each opening. */
+  /** Starts the timer. Call it whenever the resource is opened. */
   opened(): void {
-    if (this.#clock.now() - this.#closedAtMs < LONGEST_MS)
-      this.#allowedMs = Math.min(4 * this.#allowedMs, LONGEST_MS)
+    if (this.#clock.now() - this.#closedAtMs < MAX_TIMEOUT_MS)
+      this.#timeoutMs = Math.min(4 * this.#timeoutMs, MAX_TIMEOUT_MS)
     this.used()
-    this.#timer ??= this.#clock.setTimer(this.#look, this.#allowedMs, false)
+    this.#timer ??= this.#clock.setTimer(this.#closeIfIdle, this.#timeoutMs, false)
   }
 
-  /** To be called when a use is over. */
+  /** Restarts the idle period. Call it after each use of the resource. */
   used(): void {
     this.#usedAtMs = this.#clock.now()
   }
 
-  /** To be called when it was closed for another reason. */
+  /** Stops the timer. Call it when the resource was closed for another reason. */
   stop(): void {
     this.#timer?.cancel()
     this.#timer = undefined
   }
 
-  readonly #look = (): void => {
+  readonly #closeIfIdle = (): void => {
     this.#timer = undefined
-    if (this.#what.inUse()) this.used()
+    if (this.#resource.inUse()) this.used()
     const nowMs = this.#clock.now()
-    const leftMs = this.#usedAtMs + this.#allowedMs - nowMs
-    if (leftMs > 0) {
-      this.#timer = this.#clock.setTimer(this.#look, leftMs, false)
+    const remainingMs = this.#usedAtMs + this.#timeoutMs - nowMs
+    if (remainingMs > 0) {
+      this.#timer = this.#clock.setTimer(this.#closeIfIdle, remainingMs, false)
       return
     }
     this.#closedAtMs = nowMs
-    this.#what.close()
+    this.#resource.close()
   }
 }

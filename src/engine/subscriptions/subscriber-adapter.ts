@@ -1,32 +1,36 @@
-/** What the subscriptions of a process need of a link for messages, whatever database it leads to. */
+/** The interface between the shared subscriptions and a store's pub/sub connection. */
 
-/** What a subscriber link reports. */
+/** The events that a {@link SubscriberAdapter} reports. */
 export interface SubscriberEvents {
-  /** A message on a subscribed channel, or on one that fits a subscribed pattern. */
+  /** A message arrived on a subscribed channel, or on one that matches a subscribed pattern. */
   onMessage(channel: string, payload: string, pattern?: string): void
-  /** The link was re-established and every channel, or these, subscribed again: messages may have been missed. */
+  /** The given channels (by default all) were resubscribed after an outage. Messages may have been missed. */
   onResync(channels?: readonly string[]): void
-  /** The link is down or a channel could not be subscribed; waiters, or those of these channels, must rely on polling until `onResync`. */
+  /**
+   * The connection is down, or subscribing failed. Waiters on the given channels (by default all) must poll until
+   * `onResync`.
+   */
   onDown(cause: unknown, channels?: readonly string[]): void
 }
 
-/** What is subscribed: one channel, all whose names fit a glob pattern, or a channel of the slot that its name falls into. */
+/** The kind of subscription: a single channel, a glob pattern of channels, or a shard channel in a Redis cluster. */
 export type ChannelKind = 'channel' | 'pattern' | 'shard'
 
-/** A connection of our own that only subscribes. */
+/** A connection that is used only for subscriptions. */
 export interface SubscriberAdapter {
   /**
-   * Resolves when the server has confirmed; rejects when it refused (ACL) or the link failed. After a
-   * failed link the channel stays wanted until {@link unsubscribe}: the next `onResync` includes it.
+   * Resolves when the server confirms the subscription. Rejects if the server refuses it (ACL) or the connection
+   * fails. After a connection failure the adapter keeps retrying until {@link unsubscribe}, and the next `onResync`
+   * covers the channel.
    */
   subscribe(channel: string, kind?: ChannelKind): Promise<void>
-  /** Best effort; never rejects. */
+  /** Unsubscribes on a best-effort basis. Never rejects. */
   unsubscribe(channel: string, kind?: ChannelKind): Promise<void>
   /**
-   * Asks over the link that this channel is heard on, which may be dead without a word. False: there was no answer, and
-   * another link is opened: `onDown` and `onResync` tell of that. Never rejects.
+   * Pings the connection that carries this channel, in case it has died silently. If there is no reply, resolves to
+   * false and reconnects, which `onDown` and `onResync` report. Never rejects.
    */
   check(channel: string): Promise<boolean>
-  /** Closes the connection, if it is ours. Never rejects. */
+  /** Closes the connection, unless the user supplied it. Never rejects. */
   close(): Promise<void>
 }

@@ -3,85 +3,91 @@ import { isError } from '../../util/errors.js'
 import { backoffMs, withTimeout } from '../../util/timeouts.js'
 import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from './subscriber-adapter.js'
 
-/** What a link tells its subscriber. */
+/** The callbacks through which a connection reports to its {@link Subscriber}. */
 export interface SubscriberConnectionHandlers {
   onMessage(channel: string, payload: string, pattern?: string): void
-  /** The link is gone, once it was ready. It is not used any more. */
+  /** Called when a connection that was ready is lost. The connection is not used again. */
   onDrop(cause: unknown): void
 }
 
-/** One connection for messages, used until it breaks; it neither reconnects nor re-subscribes by itself. */
+/** One pub/sub connection, used until it fails. It neither reconnects nor resubscribes by itself. */
 export interface SubscriberConnection {
   /** Settles when the connection is open, or could not be opened. */
   readonly ready: Promise<unknown>
   subscribe(channel: string, kind: ChannelKind): Promise<unknown>
   unsubscribe(channel: string, kind: ChannelKind): Promise<unknown>
-  /** Settles with any answer. */
+  /** Settles when the server replies, even with an error. */
   ping(): Promise<unknown>
-  /** Also while it is still being opened. Never throws. */
+  /** Closes the connection, even if it is still opening. Never throws. */
   close(): void
 }
 
-/** What the errors of its links mean. */
+/** Classifies and creates the store-specific errors of a {@link Subscriber}. */
 export interface SubscriberErrors {
-  /** The server has answered, and will not have this channel. */
+  /** Whether the server refused the channel, as opposed to the connection failing. */
   isRefusal(error: unknown): boolean
-  /** What `subscribe` rejects with. */
+  /** Converts a connection's error into the error that `subscribe` rejects with. */
   wrap(error: unknown): Error
-  /** What `subscribe` rejects with after the end. */
+  /** Creates the error that `subscribe` rejects with after `close()`. */
   closed(): Error
 }
 
-/** Starts opening a link. */
+/** Starts opening a connection and returns it before it is ready. */
 export type OpenSubscriberConnection = (handlers: SubscriberConnectionHandlers) => SubscriberConnection
 
-interface Wanted {
+interface Channel {
   readonly channel: string
   readonly kind: ChannelKind
 }
 
-const FIRST_PAUSE_MS = 50
-const LONGEST_PAUSE_MS = 2_000
-/** A link that says nothing for so long while something is asked of it is given up: it may never say anything again. */
-const PATIENCE_MS = 3_000
-/** If this process stood still itself, the answer is there and needs a moment to be read. */
+const INITIAL_BACKOFF_MS = 50
+const MAX_BACKOFF_MS = 2_000
+/** A connection that does not reply within this time is replaced, because it may be half-open. */
+const REPLY_TIMEOUT_MS = 3_000
+/** Extra time to read a reply that arrived while this process was blocked or suspended. */
 const GRACE_MS = 100
-/** A link that has answered is not asked again for so long: locks may be held by programs that publish nothing. */
-const TRUST_MS = 1_000
+/**
+ * How long the result of a ping is reused. Holders that publish no wake-ups would otherwise cause a ping on every
+ * poll.
+ */
+const CHECK_CACHE_MS = 1_000
 
-const SILENT = 'The server does not answer the subscriber'
+const NO_REPLY_MESSAGE = 'The server did not reply on the subscriber connection'
 
 /**
- * Keeps channels subscribed over links that come and go. The clients' own re-subscription is not used:
- * it leaves rejections unobserved, or keeps the link away because of a single refused channel.
+ * Keeps channels subscribed across reconnections. The client libraries' own resubscription is not used, because it
+ * causes unhandled rejections, or fails the whole connection when a single channel is refused.
  *
  * ```
- * idle ──subscribe──▶ opening ──▶ up ──drop──▶ down ──pause──▶ restoring ──▶ up + resync
- *                        └──────failed──────────▲ └───────────failed──────────┘
+ * idle ──subscribe──▶ opening ──▶ up ──drop──▶ down ──backoff──▶ restoring ──▶ up + resync
+ *                          └──────failed────────▲ ▲───────failed────────┘
  * ```
  *
- * A channel that the server refuses while restoring stays down alone, and is asked for again after each pause.
+ * If the server refuses a channel while restoring, only that channel stays down, and it is retried with backoff.
  */
 export class Subscriber implements SubscriberAdapter {
-  readonly #openLink: OpenSubscriberConnection
+  readonly #openConnection: OpenSubscriberConnection
   readonly #events: SubscriberEvents
   readonly #errors: SubscriberErrors
-  readonly #wanted = new Map<string, Wanted>()
-  #link: SubscriberConnection | undefined
-  /** The link, or the last one: a user's client that is away keeps its channels. */
-  #latest: SubscriberConnection | undefined
+  readonly #channels = new Map<string, Channel>()
+  #connection: SubscriberConnection | undefined
+  /**
+   * The current or most recent connection. A user's client keeps its channels while disconnected, so it must still be
+   * unsubscribed.
+   */
+  #lastConnection: SubscriberConnection | undefined
   #opening: Promise<SubscriberConnection> | undefined
   #down: { readonly cause: unknown } | undefined
-  /** The channels that are known to be back while others are still refused. */
-  readonly #back = new Set<Wanted>()
-  #pause: Timer | undefined
+  /** The channels that are subscribed again while others are still refused. */
+  readonly #restored = new Set<Channel>()
+  #retryTimer: Timer | undefined
   #failures = 0
-  /** The question that is under way, or was answered just now. */
+  /** The pending ping, or one that has just finished. */
   #check: Promise<boolean> | undefined
   #closed = false
 
-  constructor(openLink: OpenSubscriberConnection, events: SubscriberEvents, errors: SubscriberErrors) {
-    this.#openLink = openLink
+  constructor(openConnection: OpenSubscriberConnection, events: SubscriberEvents, errors: SubscriberErrors) {
+    this.#openConnection = openConnection
     this.#events = events
     this.#errors = errors
   }
@@ -89,79 +95,79 @@ export class Subscriber implements SubscriberAdapter {
   async subscribe(channel: string, kind: ChannelKind = 'channel'): Promise<void> {
     if (this.#closed) throw this.#errors.closed()
     const id = idOf(channel, kind)
-    this.#wanted.set(id, { channel, kind })
-    const link = await this.#current().catch(this.#reject)
-    // Unless it was given back meanwhile.
-    if (!this.#wanted.has(id)) return
+    this.#channels.set(id, { channel, kind })
+    const connection = await this.#connect().catch(this.#reject)
+    // The caller may have unsubscribed while the connection was opening.
+    if (!this.#channels.has(id)) return
     try {
-      await this.#patiently(link, () => link.subscribe(channel, kind))
+      await this.#withTimeout(connection, () => connection.subscribe(channel, kind))
     } catch (error) {
-      // Refused: forget it. After a failed link it stays wanted, and `onResync` tells when it is back.
-      if (this.#errors.isRefusal(error)) this.#wanted.delete(id)
-      else this.#goDown(error)
+      // Forget a refused channel. After a connection failure the channel is retried, and `onResync` reports its return.
+      if (this.#errors.isRefusal(error)) this.#channels.delete(id)
+      else this.#markDown(error)
       return this.#reject(error)
     }
   }
 
   async unsubscribe(channel: string, kind: ChannelKind = 'channel'): Promise<void> {
-    this.#wanted.delete(idOf(channel, kind))
+    this.#channels.delete(idOf(channel, kind))
     try {
-      await this.#latest?.unsubscribe(channel, kind)
+      await this.#lastConnection?.unsubscribe(channel, kind)
     } catch {
-      // The link broke, and the channel with it.
+      // The connection failed, which also ends its subscriptions.
     }
   }
 
   check(): Promise<boolean> {
-    const link = this.#link
-    if (link === undefined) return Promise.resolve(true)
+    const connection = this.#connection
+    if (connection === undefined) return Promise.resolve(true)
     if (this.#check === undefined) {
-      const over = (): void => {
+      const clear = (): void => {
         this.#check = undefined
       }
-      this.#check = this.#answers(link).finally(() => systemClock.setTimer(over, TRUST_MS, false))
+      this.#check = this.#ping(connection).finally(() => systemClock.setTimer(clear, CHECK_CACHE_MS, false))
     }
     return this.#check
   }
 
   close(): Promise<void> {
     this.#closed = true
-    this.#wanted.clear()
-    this.#pause?.cancel()
-    this.#link?.close()
-    this.#link = undefined
+    this.#channels.clear()
+    this.#retryTimer?.cancel()
+    this.#connection?.close()
+    this.#connection = undefined
     return Promise.resolve()
   }
 
-  /** The link, opened if need be; but not while a pause after a failure runs. */
-  #current(): Promise<SubscriberConnection> {
+  /** Returns the connection, opening one if necessary. Rejects during the backoff after a failure. */
+  #connect(): Promise<SubscriberConnection> {
     if (this.#opening !== undefined) return this.#opening
-    if (this.#link !== undefined) return Promise.resolve(this.#link)
-    if (this.#pause !== undefined) return Promise.reject(toError(this.#down?.cause))
+    if (this.#connection !== undefined) return Promise.resolve(this.#connection)
+    if (this.#retryTimer !== undefined) return Promise.reject(toError(this.#down?.cause))
     const opening = this.#open()
-    const over = (): void => {
+    const clear = (): void => {
       this.#opening = undefined
     }
     this.#opening = opening
-    opening.then(over, over)
+    opening.then(clear, clear)
     return opening
   }
 
   async #open(): Promise<SubscriberConnection> {
     try {
-      const link = this.#openLink({
+      const connection = this.#openConnection({
         onMessage: (channel, payload, pattern) => {
           this.#events.onMessage(channel, payload, pattern)
         },
         onDrop: (cause) => {
-          if (this.#link === link) this.#fail(cause)
+          if (this.#connection === connection) this.#fail(cause)
         },
       })
-      this.#link = link
-      this.#latest = link
-      await withTimeout(PATIENCE_MS, link.ready, false)
+      this.#connection = connection
+      this.#lastConnection = connection
+      await withTimeout(REPLY_TIMEOUT_MS, connection.ready, false)
       if (this.#closed) throw this.#errors.closed()
-      return link
+      return connection
     } catch (cause) {
       if (this.#closed) throw this.#errors.closed()
       this.#fail(cause)
@@ -170,106 +176,106 @@ export class Subscriber implements SubscriberAdapter {
   }
 
   #fail(cause: unknown): void {
-    this.#link?.close()
-    this.#link = undefined
-    this.#goDown(cause)
+    this.#connection?.close()
+    this.#connection = undefined
+    this.#markDown(cause)
   }
 
-  /** Tells it once, and tries again later. */
-  #goDown(cause: unknown): void {
+  /** Reports the outage, unless it was already reported, and schedules a retry. */
+  #markDown(cause: unknown): void {
     if (this.#closed) return
-    if (this.#wanted.size === 0) {
-      this.#isUp()
+    if (this.#channels.size === 0) {
+      this.#markUp()
       return
     }
-    const news = this.#down === undefined || this.#back.size > 0
-    this.#back.clear()
+    const changed = this.#down === undefined || this.#restored.size > 0
+    this.#restored.clear()
     this.#down = { cause }
-    if (news) this.#events.onDown(cause)
+    if (changed) this.#events.onDown(cause)
     this.#restoreLater()
   }
 
   #restoreLater(): void {
-    if (this.#pause !== undefined) return
-    const pauseMs = backoffMs(this.#failures, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
+    if (this.#retryTimer !== undefined) return
+    const delayMs = backoffMs(this.#failures, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS)
     this.#failures += 1
     const restore = (): void => {
-      this.#pause = undefined
+      this.#retryTimer = undefined
       void this.#restore()
     }
-    this.#pause = systemClock.setTimer(restore, pauseMs * (1 + Math.random() / 4), false)
+    this.#retryTimer = systemClock.setTimer(restore, delayMs * (1 + Math.random() / 4), false)
   }
 
   async #restore(): Promise<void> {
-    if (this.#wanted.size === 0) {
-      this.#isUp()
+    if (this.#channels.size === 0) {
+      this.#markUp()
       return
     }
-    let answers: readonly (Wanted | 'refused')[]
+    let results: readonly (Channel | 'refused')[]
     try {
-      const link = await this.#current()
-      answers = await this.#patiently(link, () => this.#subscribeAll(link))
-      if (this.#link !== link) return
+      const connection = await this.#connect()
+      results = await this.#withTimeout(connection, () => this.#subscribeAll(connection))
+      if (this.#connection !== connection) return
     } catch (cause) {
-      this.#goDown(cause)
+      this.#markDown(cause)
       return
     }
-    if (answers.includes('refused')) {
-      this.#isPartlyUp(answers.filter((answer) => answer !== 'refused'))
+    if (results.includes('refused')) {
+      this.#markPartlyUp(results.filter((result) => result !== 'refused'))
       return
     }
-    this.#isUp()
+    this.#markUp()
     this.#events.onResync()
   }
 
-  #subscribeAll(link: SubscriberConnection): Promise<readonly (Wanted | 'refused')[]> {
-    const refused = (error: unknown): 'refused' => {
+  #subscribeAll(connection: SubscriberConnection): Promise<readonly (Channel | 'refused')[]> {
+    const onError = (error: unknown): 'refused' => {
       if (!this.#errors.isRefusal(error)) throw error
       return 'refused'
     }
     return Promise.all(
-      Array.from(this.#wanted.values(), (wanted) =>
-        link.subscribe(wanted.channel, wanted.kind).then(() => wanted, refused),
+      Array.from(this.#channels.values(), (entry) =>
+        connection.subscribe(entry.channel, entry.kind).then(() => entry, onError),
       ),
     )
   }
 
-  #isPartlyUp(heard: readonly Wanted[]): void {
-    const news = heard.filter((wanted) => !this.#back.has(wanted))
-    this.#back.clear()
-    for (const wanted of heard) this.#back.add(wanted)
+  #markPartlyUp(restored: readonly Channel[]): void {
+    const added = restored.filter((entry) => !this.#restored.has(entry))
+    this.#restored.clear()
+    for (const entry of restored) this.#restored.add(entry)
     this.#restoreLater()
-    if (news.length > 0) this.#events.onResync(news.map(({ channel }) => channel))
+    if (added.length > 0) this.#events.onResync(added.map(({ channel }) => channel))
   }
 
-  async #answers(link: SubscriberConnection): Promise<boolean> {
-    // A refusal is an answer, too, and a link that breaks tells that by itself.
-    const answer = link.ping().catch(() => undefined)
+  async #ping(connection: SubscriberConnection): Promise<boolean> {
+    // An error reply also shows that the connection is alive, and a broken connection is reported through `onDrop`.
+    const result = connection.ping().catch(() => undefined)
     try {
-      await withTimeout(PATIENCE_MS, answer, false).catch(() => withTimeout(GRACE_MS, answer, false))
+      await withTimeout(REPLY_TIMEOUT_MS, result, false).catch(() => withTimeout(GRACE_MS, result, false))
       return true
     } catch {
-      if (this.#link === link) this.#fail(new Error(SILENT))
+      if (this.#connection === connection) this.#fail(new Error(NO_REPLY_MESSAGE))
       return false
     }
   }
 
-  /** Gives the link up if it does not answer. */
-  async #patiently<T>(link: SubscriberConnection, ask: () => Promise<T>): Promise<T> {
+  /** Runs `send`, and drops the connection if the server does not reply in time. */
+  async #withTimeout<T>(connection: SubscriberConnection, send: () => Promise<T>): Promise<T> {
     const giveUp = (): void => {
-      if (this.#link === link) this.#fail(new Error(SILENT))
+      if (this.#connection === connection) this.#fail(new Error(NO_REPLY_MESSAGE))
     }
-    let silence = systemClock.setTimer(
+    let timer = systemClock.setTimer(
       () => {
-        silence = systemClock.setTimer(giveUp, GRACE_MS, false)
+        timer = systemClock.setTimer(giveUp, GRACE_MS, false)
       },
-      PATIENCE_MS,
+      REPLY_TIMEOUT_MS,
       false,
     )
     try {
-      return await ask()
+      return await send()
     } finally {
-      silence.cancel()
+      timer.cancel()
     }
   }
 
@@ -277,9 +283,9 @@ export class Subscriber implements SubscriberAdapter {
     throw this.#errors.wrap(error)
   }
 
-  #isUp(): void {
+  #markUp(): void {
     this.#down = undefined
-    this.#back.clear()
+    this.#restored.clear()
     this.#failures = 0
   }
 }
@@ -289,5 +295,5 @@ function idOf(channel: string, kind: ChannelKind): string {
 }
 
 function toError(cause: unknown): Error {
-  return isError(cause) ? cause : new Error('The subscriber link is down', { cause })
+  return isError(cause) ? cause : new Error('The subscriber connection is down', { cause })
 }

@@ -3,12 +3,15 @@ import type { WakeHint, Subscription } from '../engine.js'
 import { IdleTimer } from './idle-timer.js'
 import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from './subscriber-adapter.js'
 
-/** How long a channel stays subscribed after its last listener left, so that lively locks do not re-subscribe each time. */
+/**
+ * How long a channel stays subscribed after its last listener has left, so that busy locks do not resubscribe for each
+ * wait.
+ */
 const LINGER_MS = 500
-/** How long a channel that could not be subscribed is left alone. */
+/** The minimum time before a new listener retries a failed subscription. */
 const RETRY_MS = 1_000
 
-/** Gets every hint; and with those that are messages, the message. */
+/** Receives the hints for a channel. `message` is set if the hint comes from a published message. */
 export type ChannelListener = (
   hint: WakeHint,
   message?: { readonly channel: string; readonly payload: string },
@@ -24,29 +27,29 @@ interface Channel {
 }
 
 /**
- * The channels of one process on one subscriber link: shared, reference-counted, opened with the first
- * listener. A channel that cannot be subscribed never fails its listeners; they poll.
+ * Multiplexes an engine's listeners over one subscriber connection. Channels are reference-counted, and the first
+ * listener opens the connection. A failed subscription is not an error for its listeners, which fall back to polling.
  */
 export class Subscriptions {
   readonly #open: (events: SubscriberEvents) => SubscriberAdapter
   readonly #clock: Clock
   readonly #channels = new Map<string, Channel>()
-  /** Open while there are channels, and a little longer: each connection counts at the server. */
-  #port: SubscriberAdapter | undefined
+  /** Closed after an idle timeout without channels, because each connection counts towards the server's limit. */
+  #adapter: SubscriberAdapter | undefined
   readonly #idle: IdleTimer
-  /** How many want to know whether the link is alive. */
-  #tests = 0
+  /** The number of connection checks in progress. */
+  #pendingChecks = 0
   #closed = false
 
   constructor(open: (events: SubscriberEvents) => SubscriberAdapter, clock: Clock) {
     this.#open = open
     this.#clock = clock
     this.#idle = new IdleTimer(clock, {
-      // A link that is closed while it is tested would never be found out.
-      inUse: () => this.#channels.size > 0 || this.#tests > 0,
+      // Closing the connection during a check would hide that it is dead.
+      inUse: () => this.#channels.size > 0 || this.#pendingChecks > 0,
       close: () => {
-        void this.#port?.close()
-        this.#port = undefined
+        void this.#adapter?.close()
+        this.#adapter = undefined
       },
     })
   }
@@ -58,7 +61,7 @@ export class Subscriptions {
 
   /** Adds a listener to a channel. */
   add(name: string, listener: ChannelListener, kind: ChannelKind = 'channel'): Subscription {
-    // Whoever comes too late must not open the link again.
+    // A listener that is added after `close()` must not reopen the connection.
     if (this.#closed) return { live: Promise.resolve(false), close: () => undefined }
     const channel = this.#channels.get(idOf(name, kind)) ?? this.#create(name, kind)
     channel.linger?.cancel()
@@ -71,33 +74,36 @@ export class Subscriptions {
       if (open) this.#remove(channel, listener)
       open = false
     }
-    return { live: channel.live, check: () => this.#test(name), close }
+    return { live: channel.live, check: () => this.#check(name), close }
   }
 
-  /** Adds a listener to a channel of its own, and to one that it shares with others, of which it gets messages alone. */
+  /**
+   * Adds a listener to its own channel and to a shared one. From the shared channel it receives only published
+   * messages.
+   */
   addWithShared(own: string, shared: string, listener: ChannelListener): Subscription {
-    const mine = this.add(own, listener)
-    // One of them tells enough of the link.
-    const all = this.add(shared, (hint, message) => {
+    const primary = this.add(own, listener)
+    // The listener's own channel already reports `down` and `resync`.
+    const broadcast = this.add(shared, (hint, message) => {
       if (message !== undefined) listener(hint, message)
     })
     return {
-      ...mine,
-      live: Promise.all([mine.live, all.live]).then(([live]) => live),
+      ...primary,
+      live: Promise.all([primary.live, broadcast.live]).then(([live]) => live),
       close: () => {
-        mine.close()
-        all.close()
+        primary.close()
+        broadcast.close()
       },
     }
   }
 
-  /** Closes the link. Never rejects. */
+  /** Drops all channels and closes the connection. Never rejects. */
   async close(): Promise<void> {
     this.#closed = true
     for (const channel of this.#channels.values()) channel.linger?.cancel()
     this.#channels.clear()
     this.#idle.stop()
-    await this.#port?.close()
+    await this.#adapter?.close()
   }
 
   #create(name: string, kind: ChannelKind): Channel {
@@ -133,7 +139,7 @@ export class Subscriptions {
     channel.linger = this.#clock.setTimer(
       () => {
         this.#channels.delete(idOf(channel.name, channel.kind))
-        void this.#port?.unsubscribe(channel.name, channel.kind)
+        void this.#adapter?.unsubscribe(channel.name, channel.kind)
         this.#idle.used()
       },
       LINGER_MS,
@@ -141,40 +147,40 @@ export class Subscriptions {
     )
   }
 
-  async #test(name: string): Promise<boolean> {
-    this.#tests += 1
+  async #check(name: string): Promise<boolean> {
+    this.#pendingChecks += 1
     try {
-      return (await this.#port?.check(name)) ?? true
+      return (await this.#adapter?.check(name)) ?? true
     } finally {
-      this.#tests -= 1
+      this.#pendingChecks -= 1
     }
   }
 
   #connect(): SubscriberAdapter {
-    if (this.#port === undefined) {
-      this.#port = this.#openPort()
+    if (this.#adapter === undefined) {
+      this.#adapter = this.#openAdapter()
       this.#idle.opened()
     }
-    return this.#port
+    return this.#adapter
   }
 
-  #openPort(): SubscriberAdapter {
+  #openAdapter(): SubscriberAdapter {
     return this.#open({
       onMessage: (name, payload, pattern) => {
         const id = pattern === undefined ? idOf(name, 'channel') : idOf(pattern, 'pattern')
-        this.#tell(this.#channels.get(id), payload === '1' ? 'all' : 'one', { channel: name, payload })
+        this.#notify(this.#channels.get(id), payload === '1' ? 'all' : 'one', { channel: name, payload })
       },
       onResync: (names) => {
-        this.#resync(this.#of(names))
+        this.#resync(this.#channelsNamed(names))
       },
       onDown: (_cause, names) => {
-        this.#down(this.#of(names))
+        this.#down(this.#channelsNamed(names))
       },
     })
   }
 
-  /** The channels and patterns of these names; without names all. */
-  #of(names: readonly string[] | undefined): readonly Channel[] {
+  /** Returns the channels and patterns with these names, or all of them if `names` is undefined. */
+  #channelsNamed(names: readonly string[] | undefined): readonly Channel[] {
     if (names === undefined) return [...this.#channels.values()]
     const ids = names.flatMap((name) => [idOf(name, 'channel'), idOf(name, 'pattern')])
     return ids.flatMap((id) => this.#channels.get(id) ?? [])
@@ -182,9 +188,9 @@ export class Subscriptions {
 
   #down(channels: readonly Channel[]): void {
     for (const channel of channels) {
-      // For listeners that come meanwhile: a channel may outlive its link.
+      // Listeners that are added during the outage must not see the channel as live.
       channel.live = Promise.resolve(false)
-      this.#tell(channel, 'down')
+      this.#notify(channel, 'down')
     }
   }
 
@@ -192,20 +198,20 @@ export class Subscriptions {
     for (const channel of channels) {
       if (channel.failedAtMs !== undefined) this.#retry(channel)
       else channel.live = Promise.resolve(true)
-      this.#tell(channel, 'resync')
+      this.#notify(channel, 'resync')
     }
   }
 
   #retry(channel: Channel): void {
     this.#subscribe(channel)
     void channel.live.then((live) => {
-      if (live) this.#tell(channel, 'resync')
+      if (live) this.#notify(channel, 'resync')
     })
   }
 
-  #tell(channel: Channel | undefined, ...news: Parameters<ChannelListener>): void {
+  #notify(channel: Channel | undefined, ...args: Parameters<ChannelListener>): void {
     if (channel === undefined) return
-    for (const listener of [...channel.listeners]) listener(...news)
+    for (const listener of [...channel.listeners]) listener(...args)
   }
 }
 

@@ -3,7 +3,10 @@ import { MemoryEngine } from './engine.js'
 import { MemoryStore, sharedStore } from './store.js'
 import { PreparedBackend } from '../../engine/backend.js'
 
-/** A store in this process: without a name a private one. */
+/**
+ * Creates the backend of an in-process store. Backends with the same name share a store; an empty name gives a private
+ * one.
+ */
 export function memoryBackend(name: string, clock: Clock | undefined): PreparedBackend {
   return new PreparedBackend(() => ({
     engine: new MemoryEngine(name === '' ? new MemoryStore(clock) : sharedStore(name, clock)),

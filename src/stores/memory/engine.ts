@@ -19,28 +19,29 @@ const HANDLERS: Handlers<Operation, [MemoryStore], false> = {
   ...presenceHandlers,
   ...watchHandlers,
 }
-/** The handlers without their types, whose product is too large for the compiler. */
-const BY_NAME: Readonly<Record<string, unknown>> = HANDLERS
+/** Indexing the typed table with a generic operation gives a union that is too large for the compiler. */
+const UNTYPED_HANDLERS: Readonly<Record<string, unknown>> = HANDLERS
 
 type Handler<O extends Operation> = (operation: O, store: MemoryStore) => ReplyOf<O>
 
-/** The engine for unit tests and single processes: the models, a map, and a clock that tests can drive. */
+/** Runs the models on an in-process store, for unit tests and single-process programs. */
 export class MemoryEngine implements Engine {
   readonly name = 'memory'
   readonly keyPrefix = ''
   readonly #store: MemoryStore
-  readonly #leave: () => void
+  readonly #detach: () => void
 
   constructor(store: MemoryStore) {
     this.#store = store
-    this.#leave = store.open()
+    this.#detach = store.open()
   }
 
   async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
     recordSend(delivery, this.#store.clock.now())
     recordAtMostOnce(delivery, delivery.sends === 1)
-    // The compiler cannot see that handler and reply belong to this operation; the table pairs them.
-    const handler: unknown = BY_NAME[operation.op]
+    // The type of `HANDLERS` guarantees that the handler matches the operation, but the compiler cannot infer that
+    // here.
+    const handler: unknown = UNTYPED_HANDLERS[operation.op]
     const reply = (handler as Handler<O>)(operation, this.#store)
     return new Promise<ReplyOf<O>>((resolve) => {
       resolve(reply)
@@ -65,9 +66,9 @@ export class MemoryEngine implements Engine {
   }
 
   subscribeToKeys({ kind, name }: KeyTopic, listener: KeyEventListener): Subscription {
-    const fits = kind === 'pattern' ? globMatcher(name) : (key: string): boolean => key === name
-    const close = this.#store.overhear((news) => {
-      if (fits(news.key)) listener(news)
+    const matches = kind === 'pattern' ? globMatcher(name) : (key: string): boolean => key === name
+    const close = this.#store.overhear((event) => {
+      if (matches(event.key)) listener(event)
     })
     return { live: Promise.resolve(true), close }
   }
@@ -89,11 +90,11 @@ export class MemoryEngine implements Engine {
   }
 
   checkWatch(): void {
-    // All keys are here.
+    // Any key or pattern can be watched.
   }
 
   close(): Promise<void> {
-    this.#leave()
+    this.#detach()
     return Promise.resolve()
   }
 }

@@ -11,34 +11,40 @@ import {
   type WakeMessage,
 } from '../../engine/model/state.js'
 
-const ONE: WakeMessage = { hint: 'one' }
-const SWEEP_MS = 10_000
+const WAKE_ONE: WakeMessage = { hint: 'one' }
+const SWEEP_INTERVAL_MS = 10_000
 
-/** Hears of a message; its payload where that says more than the hint. */
-type Listener = (hint: WakeHint, payload?: string) => void
+/** Receives a wake-up, with the payload that Redis would publish if the model specifies one. */
+type WakeListener = (hint: WakeHint, payload?: string) => void
 
-/** The keys of one memory engine, or of several that share a name in one process. */
+/**
+ * The keys of one memory engine, or of all engines in a process that use the same store name.
+ *
+ * Different versions of this package can share one instance (see {@link sharedStore}), so its method names and the
+ * field names of the state in it must not change.
+ */
 export class MemoryStore implements StateStore {
   readonly clock: Clock
   readonly #keys = new Map<string, KeyState>()
-  readonly #listeners = new Map<string, Set<Listener>>()
-  readonly #witnesses = new Set<(news: KeyEvent) => void>()
+  readonly #listeners = new Map<string, Set<WakeListener>>()
+  readonly #keyListeners = new Set<(event: KeyEvent) => void>()
   #sweep: Timer | undefined
-  /** How many engines work on it. */
-  #users = 0
+  #engineCount = 0
 
   constructor(clock: Clock = systemClock) {
     this.clock = clock
   }
 
-  /** An engine works on it from now on. Returns how to leave: no timer outlives the last one. */
+  /**
+   * Attaches an engine, and returns a function that detaches it. The sweep timer stops when the last engine detaches.
+   */
   open(): () => void {
-    this.#users += 1
-    let left = false
+    this.#engineCount += 1
+    let detached = false
     return () => {
-      if (!left) this.#users -= 1
-      left = true
-      if (this.#users > 0) return
+      if (!detached) this.#engineCount -= 1
+      detached = true
+      if (this.#engineCount > 0) return
       this.#sweep?.cancel()
       this.#sweep = undefined
     }
@@ -49,34 +55,34 @@ export class MemoryStore implements StateStore {
     return this.#keys.size
   }
 
-  /** All names under which there is a value. */
+  /** Returns the names that have an unexpired value. */
   names(): string[] {
     return [...this.#keys.keys()].filter((name) => this.read(name).value !== undefined)
   }
 
-  /** The state under a name, with what is due removed. */
+  /** Returns the state of a name, without its expired parts. */
   read(name: string): KeyState {
     return withoutExpired(this.#keys.get(name) ?? FREE, this.clock.now())
   }
 
-  /** Runs one step of a model on the state of a name. */
+  /** Runs a model function on the state of a name, stores the new state and publishes the wake-up, if any. */
   apply<Reply>(topic: Topic, step: (state: KeyState, nowMs: number) => Transition<Reply>): Reply {
     const { state, reply, wake } = step(this.#keys.get(topic.name) ?? FREE, this.clock.now())
     this.write(topic.name, state)
-    if (wake !== false) this.#tell(topic, wake === true ? ONE : wake)
+    if (wake !== false) this.#publish(topic, wake === true ? WAKE_ONE : wake)
     return reply
   }
 
-  /** Replaces the state under a name, as somebody else's program would. */
+  /** Replaces the state of a name. It emits keyspace notifications but wakes no waiters. */
   write(name: string, state: KeyState): void {
-    if (this.#witnesses.size > 0) this.#report(name, state)
+    if (this.#keyListeners.size > 0) this.#emitChanges(name, state)
     if (isEmpty(state)) this.#keys.delete(name)
     else this.#keys.set(name, state)
     this.#sweepLater()
   }
 
-  /** Adds a listener and returns the function that takes it away. */
-  listen(topic: Topic, listener: Listener): () => void {
+  /** Subscribes to the wake-ups of a topic, and returns a function that unsubscribes. */
+  listen(topic: Topic, listener: WakeListener): () => void {
     const key = topicKey(topic)
     const listeners = this.#listeners.get(key) ?? new Set()
     this.#listeners.set(key, listeners.add(listener))
@@ -86,35 +92,35 @@ export class MemoryStore implements StateStore {
     }
   }
 
-  /** How many listen for a topic. */
+  /** Returns the number of subscribers to a topic. */
   audience(topic: Topic): number {
     return this.#listeners.get(topicKey(topic))?.size ?? 0
   }
 
-  /** Adds one who is told of everything that is done to any key, and returns the function that takes it away. */
-  overhear(witness: (news: KeyEvent) => void): () => void {
-    this.#witnesses.add(witness)
-    return () => this.#witnesses.delete(witness)
+  /** Subscribes to the keyspace notifications of all keys, and returns a function that unsubscribes. */
+  overhear(listener: (event: KeyEvent) => void): () => void {
+    this.#keyListeners.add(listener)
+    return () => this.#keyListeners.delete(listener)
   }
 
-  #report(name: string, after: KeyState): void {
+  #emitChanges(name: string, after: KeyState): void {
     const stored = this.#keys.get(name) ?? FREE
     const before = this.read(name)
-    if (stored.value !== undefined && before.value === undefined) this.#witness(name, 'expired')
-    if (before.value !== after.value) this.#witness(name, after.value === undefined ? 'del' : 'set')
+    if (stored.value !== undefined && before.value === undefined) this.#emitKeyEvent(name, 'expired')
+    if (before.value !== after.value) this.#emitKeyEvent(name, after.value === undefined ? 'del' : 'set')
     else if (after.value !== undefined && before.expiresAtMs !== after.expiresAtMs)
-      this.#witness(name, 'expire')
+      this.#emitKeyEvent(name, 'expire')
   }
 
-  #witness(key: string, event: string): void {
-    for (const witness of this.#witnesses) {
+  #emitKeyEvent(key: string, event: string): void {
+    for (const listener of this.#keyListeners) {
       defer(() => {
-        witness({ key, event })
+        listener({ key, event })
       })
     }
   }
 
-  #tell({ family, name }: Topic, { hint, payload, owner }: WakeMessage): void {
+  #publish({ family, name }: Topic, { hint, payload, owner }: WakeMessage): void {
     const topic = owner === undefined ? { family, name } : { family, name, owner }
     for (const listener of this.#listeners.get(topicKey(topic)) ?? []) {
       defer(() => {
@@ -131,7 +137,7 @@ export class MemoryStore implements StateStore {
         for (const [name, state] of this.#keys) this.write(name, withoutExpired(state, this.clock.now()))
         this.#sweepLater()
       },
-      SWEEP_MS,
+      SWEEP_INTERVAL_MS,
       false,
     )
   }
@@ -141,20 +147,29 @@ function topicKey({ family, name, owner }: Topic): string {
   return owner === undefined ? `${family}:${name}` : `${family}:${name}:${owner}`
 }
 
-const SHARED = Symbol.for('holdfast.memory-stores')
+const REGISTRY_KEY = Symbol.for('holdfast.memory-stores')
 
-interface Shared {
+interface RegistryEntry {
   readonly store: MemoryStore
-  /** As it was given: each copy of the package has a clock of the machine of its own. */
+  /**
+   * The `clock` option as it was passed. The default cannot be compared, because each copy of the package has its own.
+   */
   readonly clock: Clock | undefined
 }
 
-/** The stores of `memory:x`, one per name and process, also across two copies of this package. @throws TypeError for a second clock */
+/**
+ * Returns the store for the address `memory:<name>`. There is one per name and process, even with several copies of
+ * this package.
+ *
+ * @throws TypeError if the store already exists with a different clock
+ */
 export function sharedStore(name: string, clock: Clock | undefined): MemoryStore {
-  const registry = globalThis as unknown as Record<symbol, Map<string, Shared> | undefined>
-  const stores = (registry[SHARED] ??= new Map<string, Shared>())
+  const registry = globalThis as unknown as Record<symbol, Map<string, RegistryEntry> | undefined>
+  const stores = (registry[REGISTRY_KEY] ??= new Map<string, RegistryEntry>())
   const existing = stores.get(name) ?? { store: new MemoryStore(clock), clock }
   stores.set(name, existing)
   if (existing.clock === clock) return existing.store
-  throw new TypeError(`The store 'memory:${name}' has another clock: use the same one, or another name`)
+  throw new TypeError(
+    `The store 'memory:${name}' was created with a different clock. Pass the same clock, or use another store name`,
+  )
 }
