@@ -168,7 +168,7 @@ export interface Engine {
    * removes the listener.
    */
   onReconnect?(listener: () => void): () => void
-  /** Calls back when all holds are lost at once, as when their session ends. Returns a function that removes the listener. */
+  /** Calls back when a lost session ends all holds at once. Returns a function that removes the listener. */
   onSessionLost?(listener: () => void): () => void
   /**
    * Checks, inside the user's SQL transaction, that the hold named in `renewal` still exists, and blocks other

@@ -80,7 +80,7 @@ export type ReplyOf<O extends Operation> = O extends { readonly op: infer Op ext
   ? Replies[Op]
   : never
 
-/** An engine's table of handlers for the operations `O` of one family. `A` lists the further arguments of each handler. */
+/** A table with one handler for each operation in `O`. `A` lists the arguments that follow the operation. */
 export type Handlers<O extends Operation, A extends readonly unknown[], Async extends boolean> = {
   readonly [Op in keyof Pick<Replies, O['op']>]: (
     operation: Extract<O, { readonly op: Op }>,

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from 'vitest'
 import {
   AdapterError,
   type SubscriberEvents,
-  type SubscriberPort,
+  type SubscriberAdapter,
 } from '../../src/stores/redis/clients/adapter.js'
 import {
   ShardedSubscriber,
@@ -29,7 +29,7 @@ class Shards implements ShardSource {
     this.refreshes += 1
   }
 
-  open(address: string, events: SubscriberEvents): SubscriberPort {
+  open(address: string, events: SubscriberEvents): SubscriberAdapter {
     const channels = new Set<string>()
     this.heard.set(address, channels)
     this.links.set(address, events)

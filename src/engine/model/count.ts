@@ -53,19 +53,19 @@ export function recordedResult(
 export function withRecord(
   state: KeyState,
   operation: RecordedRequest,
-  entry: { note: string; nowMs: number },
+  entry: { result: string; nowMs: number },
 ): KeyState {
-  const record = { note: entry.note, endMs: entry.nowMs + operation.requestMs }
+  const record = { note: entry.result, endMs: entry.nowMs + operation.requestMs }
   return { ...state, requests: (state.requests ?? new RequestRecords()).with(operation.request, record) }
 }
 
 /** Parses a recorded result as the amount added to the counter. Returns undefined for a keyword such as `ended`. */
-export function amountOf(note: string | undefined): number | undefined {
-  return note !== undefined && /^-?\d+$/.test(note) ? Number(note) : undefined
+export function amountOf(result: string | undefined): number | undefined {
+  return result !== undefined && /^-?\d+$/.test(result) ? Number(result) : undefined
 }
 
 /** Whether a value is within the range of a counter: the safe integers. */
-export function fits(count: number): boolean {
+export function isCounterValue(count: number): boolean {
   return Number.isSafeInteger(count)
 }
 

@@ -8,8 +8,8 @@
  * - A free lock is granted only to the head, or to any owner if the queue is empty.
  * - An entry is dropped only when it is the head and its deadline has passed.
  * - When a waiter leaves, its `waitMs` is subtracted from all later deadlines.
- * - Whenever the head polls, acquires or gives up, all deadlines move forward by as much as the head's lags behind the
- *   formula above. Otherwise a queue that never empties would fall behind the clock and drop live waiters.
+ * - Whenever the head polls, acquires or gives up, any lag of its deadline behind this formula is added to all
+ *   deadlines. Otherwise a queue that never empties would fall behind the clock and drop live waiters.
  * - A head that does not take the free lock can be skipped before its deadline if its channel has no subscriber.
  */
 import type {
@@ -56,7 +56,7 @@ export function acquire(
   operation: FairAcquire,
   clocks: FairClocks,
 ): Transition<FairAcquireReply> {
-  const { owner, leaseMs, join, pollMs: pollMs } = operation
+  const { owner, leaseMs, join, pollMs } = operation
   const state = withoutExpired(before, clocks.nowMs)
   // The re-entrant lock decides everything that does not depend on the queue.
   const attempt = lock.acquire(state, { ...operation, op: 'lock.acquire', count: 1 }, clocks.nowMs)
@@ -80,7 +80,7 @@ export function acquire(
     : { next: queue }
   const wake =
     queueLost || (changed && head !== owner && wakeForNewHead(queue, lockStatus.ttlMs, { clocks, pollMs }))
-  const transition = { state: withQueue(state, next), wake: wake }
+  const transition = { state: withQueue(state, next), wake }
   if (untilMs === undefined)
     return { ...transition, reply: { outcome: 'busy', ttlMs: lockStatus.ttlMs, holder: lockStatus.holder } }
   const headMs = head === undefined || head === owner ? 0 : entryTtlOf(queue, head, clocks)
@@ -128,7 +128,7 @@ export function abandon(
   operation: FairAbandon,
   clocks: FairClocks,
 ): Transition<FairAbandonReply> {
-  const { owner, pollMs: pollMs } = operation
+  const { owner, pollMs } = operation
   const state = withTombstone(withoutExpired(before, clocks.nowMs), operation, clocks.nowMs)
   const wasHolder = lock.countsOf(state).has(owner)
   const queue = repairQueue(queueOf(state))

@@ -24,7 +24,7 @@ import {
   countOf,
   withCounter,
   ALREADY_ENDED,
-  fits,
+  isCounterValue,
   WRONG_TYPE,
   isWrongType,
   isNonString,
@@ -48,13 +48,13 @@ const WAKE_CLOSED: WakeMessage = { hint: 'all', payload: '1' }
 /** Sets the count if the latch is open. */
 export function set(before: KeyState, operation: LatchSet, nowMs: number): Transition<SetReply> {
   const state = withoutExpired(before, nowMs)
-  const note = recordedResult(state, operation)
-  if (note === 'set' || note === 'kept') return withoutWake(state, { outcome: note })
-  if (note !== undefined) return withoutWake(state, ALREADY_ENDED)
+  const result = recordedResult(state, operation)
+  if (result === 'set' || result === 'kept') return withoutWake(state, { outcome: result })
+  if (result !== undefined) return withoutWake(state, ALREADY_ENDED)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   if ((countOf(state) ?? 0) > 0)
-    return withoutWake(withRecord(state, operation, { note: 'kept', nowMs }), { outcome: 'kept' })
-  const open = withRecord(withoutValue(state), operation, { note: 'set', nowMs })
+    return withoutWake(withRecord(state, operation, { result: 'kept', nowMs }), { outcome: 'kept' })
+  const open = withRecord(withoutValue(state), operation, { result: 'set', nowMs })
   // Store no key for a count of 0: the latch is open anyway, and a key would block setting the next round.
   if (operation.count === 0) return withoutWake(open, { outcome: 'set' })
   const { count, ttlMs } = operation
@@ -70,22 +70,22 @@ export function countDown(
   nowMs: number,
 ): Transition<LatchCountDownReply> {
   const state = withoutExpired(before, nowMs)
-  const note = recordedResult(state, operation)
-  if (note === 'ended') return withoutWake(state, ALREADY_ENDED)
-  if (note !== undefined)
-    return withoutWake(state, { outcome: 'counted', left: parseCountDown(note)?.left ?? 0 })
+  const result = recordedResult(state, operation)
+  if (result === 'ended') return withoutWake(state, ALREADY_ENDED)
+  if (result !== undefined)
+    return withoutWake(state, { outcome: 'counted', left: parseCountDown(result)?.left ?? 0 })
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state) ?? 0
   if (count > 1) {
     const left = count - 1
     const id = state.round?.id
     const lowered = withRecord(withCounter(state, left), operation, {
-      note: id === undefined ? String(left) : `${String(left)} ${id}`,
+      result: id === undefined ? String(left) : `${String(left)} ${id}`,
       nowMs,
     })
     return withoutWake(lowered, { outcome: 'counted', left })
   }
-  const cleared = withRecord(withoutValue(state), operation, { note: 'open', nowMs })
+  const cleared = withRecord(withoutValue(state), operation, { result: 'open', nowMs })
   const opened = count === 1 ? withNewRound(cleared, operation, nowMs) : cleared
   return { state: opened, reply: { outcome: 'counted', left: 0 }, wake: count === 1 ? WAKE_OPENED : false }
 }
@@ -97,7 +97,7 @@ export function cancel(
   nowMs: number,
 ): Transition<LatchCancelReply> {
   const state = withoutExpired(before, nowMs)
-  const ended = withRecord(state, operation, { note: 'ended', nowMs })
+  const ended = withRecord(state, operation, { result: 'ended', nowMs })
   const applied = parseCountDown(recordedResult(state, operation))
   if (applied === undefined) return withoutWake(ended, { outcome: 'marked' })
   if (isNonString(state)) return withoutWake(state, WRONG_TYPE)
@@ -106,7 +106,7 @@ export function cancel(
   const isOtherRound = id !== undefined && id !== applied.id
   // Within a round, only undone count-downs raise the count. A higher count means that a client that does not record
   // rounds, such as Redisson, has set the latch again.
-  const wasResetExternally = count > applied.left + undone || !fits(count + 1)
+  const wasResetExternally = count > applied.left + undone || !isCounterValue(count + 1)
   if (count < 1 || isOtherRound || wasResetExternally) return withoutWake(ended, { outcome: 'marked' })
   const round: LatchRound = { id, undone: undone + 1, endMs: nowMs + operation.requestMs }
   return withoutWake({ ...withCounter(ended, count + 1), round }, { outcome: 'undone' })
@@ -119,13 +119,13 @@ export function remove(
   nowMs: number,
 ): Transition<LatchDeleteReply> {
   const state = withoutExpired(before, nowMs)
-  const note = recordedResult(state, operation)
-  if (note === 'deleted' || note === 'missing') return withoutWake(state, { outcome: note })
-  if (note !== undefined) return withoutWake(state, ALREADY_ENDED)
+  const result = recordedResult(state, operation)
+  if (result === 'deleted' || result === 'missing') return withoutWake(state, { outcome: result })
+  if (result !== undefined) return withoutWake(state, ALREADY_ENDED)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   if (countOf(state) === undefined)
-    return withoutWake(withRecord(state, operation, { note: 'missing', nowMs }), { outcome: 'missing' })
-  const deleted = withRecord(withoutValue(state), operation, { note: 'deleted', nowMs })
+    return withoutWake(withRecord(state, operation, { result: 'missing', nowMs }), { outcome: 'missing' })
+  const deleted = withRecord(withoutValue(state), operation, { result: 'deleted', nowMs })
   return { state: withNewRound(deleted, operation, nowMs), reply: { outcome: 'deleted' }, wake: WAKE_OPENED }
 }
 
@@ -142,8 +142,8 @@ function withNewRound(state: KeyState, { request, requestMs }: RecordedRequest, 
 
 /** Parses the record of a count-down that did not open the latch: the remaining count and the round id. */
 function parseCountDown(
-  note: string | undefined,
+  result: string | undefined,
 ): { readonly left: number; readonly id: string } | undefined {
-  const [, left, id = ''] = /^(\d+) ?(.*)$/s.exec(note ?? '') ?? []
+  const [, left, id = ''] = /^(\d+) ?(.*)$/s.exec(result ?? '') ?? []
   return left === undefined ? undefined : { left: Number(left), id }
 }

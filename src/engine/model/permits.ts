@@ -30,7 +30,14 @@ import type {
   ReleaseReply,
   RenewResult,
 } from '../operations.js'
-import { countOf, fits, WRONG_TYPE, withRecord, recordedResult, type RecordedRequest } from './count.js'
+import {
+  countOf,
+  isCounterValue,
+  WRONG_TYPE,
+  withRecord,
+  recordedResult,
+  type RecordedRequest,
+} from './count.js'
 import { isHeldBack, RESERVED } from './reservation.js'
 import {
   withoutExpired,
@@ -166,7 +173,7 @@ export function update(
   if (recordedResult(state, operation) !== undefined) return withoutWake(state, { outcome: 'updated' })
   if (!isHeld(state, id, clocks)) return withoutWake(state, { outcome: 'gone' })
   const permits = new Map(permitsOf(state)).set(id, expiryOf(leaseMs, clocks))
-  return withoutWake(recordResult(withPermits(state, permits), operation, { note: 'set', clocks }), {
+  return withoutWake(recordResult(withPermits(state, permits), operation, { result: 'set', clocks }), {
     outcome: 'updated',
   })
 }
@@ -212,7 +219,7 @@ export function set(
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { permits } = operation
   if (recordedResult(state, operation) !== undefined) return withoutWake(state, { outcome: 'set' })
-  const next = recordResult(state, operation, { note: 'set', clocks })
+  const next = recordResult(state, operation, { result: 'set', clocks })
   const requested = permits - permitsOf(state).size
   if (countOf(state) === requested) return withoutWake(next, { outcome: 'set' })
   return { state: withCount(next, requested), reply: { outcome: 'set' }, wake: wakeWithCount(permits) }
@@ -227,11 +234,11 @@ export function trySet(
   const state = withoutExpired(before, clocks.nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { permits } = operation
-  const note = recordedResult(state, operation)
-  if (note !== undefined) return withoutWake(state, { outcome: note === 'exists' ? note : 'set' })
+  const result = recordedResult(state, operation)
+  if (result !== undefined) return withoutWake(state, { outcome: result === 'exists' ? result : 'set' })
   if (countOf(state) !== undefined)
-    return withoutWake(recordResult(state, operation, { note: 'exists', clocks }), { outcome: 'exists' })
-  const next = recordResult(initialised(state, permits), operation, { note: 'set', clocks })
+    return withoutWake(recordResult(state, operation, { result: 'exists', clocks }), { outcome: 'exists' })
+  const next = recordResult(initialised(state, permits), operation, { result: 'set', clocks })
   return { state: next, reply: { outcome: 'set' }, wake: wakeWithCount(permits) }
 }
 
@@ -244,13 +251,15 @@ export function add(
   const state = withoutExpired(before, clocks.nowMs)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { permits, total } = operation
-  const note = recordedResult(state, operation)
-  if (note !== undefined) return withoutWake(state, { outcome: note === 'overflow' ? note : 'set' })
+  const result = recordedResult(state, operation)
+  if (result !== undefined) return withoutWake(state, { outcome: result === 'overflow' ? result : 'set' })
   const sum = available(initialised(state, total ?? 0)) + permits
   // Acquired permits return to the counter later, so they must fit as well.
-  if (!fits(sum) || sum + permitsOf(state).size > MAX_COUNT)
-    return withoutWake(recordResult(state, operation, { note: 'overflow', clocks }), { outcome: 'overflow' })
-  const next = recordResult(withCount(state, sum), operation, { note: 'set', clocks })
+  if (!isCounterValue(sum) || sum + permitsOf(state).size > MAX_COUNT)
+    return withoutWake(recordResult(state, operation, { result: 'overflow', clocks }), {
+      outcome: 'overflow',
+    })
+  const next = recordResult(withCount(state, sum), operation, { result: 'set', clocks })
   return { state: next, reply: { outcome: 'set' }, wake: permits > 0 && wakeWithCount(permits) }
 }
 
@@ -288,7 +297,7 @@ function totalOf(state: KeyState): number {
 }
 
 function isWrongType({ value }: KeyState): boolean {
-  return value !== undefined && !(value.kind === 'count' && fits(value.count))
+  return value !== undefined && !(value.kind === 'count' && isCounterValue(value.count))
 }
 
 function isHeld(state: KeyState, id: string, clocks: PermitClocks): boolean {
@@ -345,9 +354,9 @@ function withPermits(state: KeyState, permits: ReadonlyMap<string, number>): Key
 function recordResult(
   state: KeyState,
   { request }: Pick<RecordedRequest, 'request'>,
-  { note, clocks }: { readonly note: string; readonly clocks: PermitClocks },
+  { result, clocks }: { readonly result: string; readonly clocks: PermitClocks },
 ): KeyState {
-  return withRecord(state, { request, requestMs: RECORD_TTL_MS }, { note, nowMs: clocks.nowMs })
+  return withRecord(state, { request, requestMs: RECORD_TTL_MS }, { result, nowMs: clocks.nowMs })
 }
 
 /** Wakes one waiter. The payload is a number of permits, never negative because Redisson's listeners fail on that. */

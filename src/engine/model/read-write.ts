@@ -11,7 +11,8 @@
  *   alive.
  * - When a reader leaves in read mode, the hash's TTL is cut to the longest remaining hold. With more than four other
  *   readers, the Redis scripts may leave a longer TTL, but never a shorter one.
- * - A writer's release wakes all waiters. A reader's release wakes one, if the lock is or will soon be free.
+ * - A writer's release wakes all waiters. A reader's release wakes one if the lock is or will soon be free, or if it
+ *   leaves a placeholder for `keepMs`.
  */
 import type {
   AcquireReply,

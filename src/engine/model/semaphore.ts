@@ -32,7 +32,7 @@ import {
   countOf,
   withCounter,
   ALREADY_ENDED,
-  fits,
+  isCounterValue,
   WRONG_TYPE,
   isWrongType,
   isNonString,
@@ -59,11 +59,11 @@ export function acquire(
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const { permits, initial } = operation
   const count = countOf(state)
-  const note = recordedResult(state, operation)
-  if (note !== undefined)
-    return amountOf(note) === undefined
+  const result = recordedResult(state, operation)
+  if (result !== undefined)
+    return amountOf(result) === undefined
       ? withoutWake(state, ALREADY_ENDED)
-      : withoutWake(withRecord(state, operation, { note, nowMs }), { outcome: 'granted', left: count ?? 0 })
+      : withoutWake(withRecord(state, operation, { result, nowMs }), { outcome: 'granted', left: count ?? 0 })
   if (count === undefined && initial < 0) return withoutWake(state, { outcome: 'uninitialised' })
   const available = count ?? initial
   const left = available - permits
@@ -72,7 +72,7 @@ export function acquire(
   if (left < 0)
     return {
       state: count === undefined ? withCounter(state, available) : state,
-      reply: { outcome: 'busy', available: available },
+      reply: { outcome: 'busy', available },
       wake: wakeFor(available),
     }
   if (
@@ -80,7 +80,7 @@ export function acquire(
     isHeldBack(state, operation, { spare: left, idle: isIdle(state, count, initial) })
   )
     return withoutWake(state, RESERVED)
-  const taken = withRecord(withCounter(state, left), operation, { note: String(-permits), nowMs })
+  const taken = withRecord(withCounter(state, left), operation, { result: String(-permits), nowMs })
   return { state: taken, reply: { outcome: 'granted', left }, wake: wakeFor(left) }
 }
 
@@ -95,17 +95,17 @@ function isIdle({ reservation }: KeyState, count: number, initial: number): bool
 /** Reverses a request's change to the counter, if it made one, and rejects its late copies. */
 export function end(before: KeyState, operation: SemaphoreEnd, nowMs: number): Transition<SemaphoreEndReply> {
   const state = withoutExpired(before, nowMs)
-  const note = recordedResult(state, operation)
-  if (note === 'ended') return withoutWake(state, { outcome: 'released' })
-  if (note === 'gone') return withoutWake(state, { outcome: 'gone' })
-  const applied = note === undefined ? undefined : amountOf(note)
+  const result = recordedResult(state, operation)
+  if (result === 'ended') return withoutWake(state, { outcome: 'released' })
+  if (result === 'gone') return withoutWake(state, { outcome: 'gone' })
+  const applied = result === undefined ? undefined : amountOf(result)
   const refund = applied === undefined ? operation.permits : 0 - applied
-  const ended = withRecord(state, operation, { note: 'ended', nowMs })
+  const ended = withRecord(state, operation, { result: 'ended', nowMs })
   if (refund === 0) return withoutWake(ended, { outcome: 'marked' })
   if (isNonString(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state)
-  if (count === undefined || !fits(count + refund))
-    return withoutWake(withRecord(state, operation, { note: 'gone', nowMs }), { outcome: 'gone' })
+  if (count === undefined || !isCounterValue(count + refund))
+    return withoutWake(withRecord(state, operation, { result: 'gone', nowMs }), { outcome: 'gone' })
   const wake = refund > 0 ? wakeWithCount(count + refund) : false
   return { state: withCounter(ended, count + refund), reply: { outcome: 'released' }, wake }
 }
@@ -114,18 +114,18 @@ export function end(before: KeyState, operation: SemaphoreEnd, nowMs: number): T
 export function add(before: KeyState, operation: SemaphoreAdd, nowMs: number): Transition<SemaphoreAddReply> {
   const state = withoutExpired(before, nowMs)
   const { permits, initial } = operation
-  const note = recordedResult(state, operation)
-  if (note === 'missing' || note === 'overflow') return withoutWake(state, { outcome: note })
-  if (note !== undefined)
-    return withoutWake(state, amountOf(note) === undefined ? ALREADY_ENDED : { outcome: 'added' })
+  const result = recordedResult(state, operation)
+  if (result === 'missing' || result === 'overflow') return withoutWake(state, { outcome: result })
+  if (result !== undefined)
+    return withoutWake(state, amountOf(result) === undefined ? ALREADY_ENDED : { outcome: 'added' })
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const count = countOf(state)
   if (count === undefined && initial < 0)
-    return withoutWake(withRecord(state, operation, { note: 'missing', nowMs }), { outcome: 'missing' })
+    return withoutWake(withRecord(state, operation, { result: 'missing', nowMs }), { outcome: 'missing' })
   const sum = (count ?? initial) + permits
-  if (!fits(sum))
-    return withoutWake(withRecord(state, operation, { note: 'overflow', nowMs }), { outcome: 'overflow' })
-  const added = withRecord(withCounter(state, sum), operation, { note: String(permits), nowMs })
+  if (!isCounterValue(sum))
+    return withoutWake(withRecord(state, operation, { result: 'overflow', nowMs }), { outcome: 'overflow' })
+  const added = withRecord(withCounter(state, sum), operation, { result: String(permits), nowMs })
   return { state: added, reply: { outcome: 'added' }, wake: wakeWithCount(sum) }
 }
 
@@ -136,9 +136,9 @@ export function drain(
   nowMs: number,
 ): Transition<SemaphoreDrainReply> {
   const state = withoutExpired(before, nowMs)
-  const note = recordedResult(state, operation)
-  if (note !== undefined) {
-    const applied = amountOf(note)
+  const result = recordedResult(state, operation)
+  if (result !== undefined) {
+    const applied = amountOf(result)
     return withoutWake(
       state,
       applied === undefined ? ALREADY_ENDED : { outcome: 'drained', permits: 0 - applied },
@@ -147,21 +147,21 @@ export function drain(
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   const permits = Math.max(countOf(state) ?? operation.initial, 0)
   const next = permits > 0 ? withCounter(state, 0) : state
-  const drained = withRecord(next, operation, { note: String(0 - permits), nowMs })
+  const drained = withRecord(next, operation, { result: String(0 - permits), nowMs })
   return withoutWake(drained, { outcome: 'drained', permits })
 }
 
 /** Sets the counter if it does not exist. */
 export function set(before: KeyState, operation: SemaphoreSet, nowMs: number): Transition<SetReply> {
   const state = withoutExpired(before, nowMs)
-  const note = recordedResult(state, operation)
-  if (note === 'set' || note === 'kept') return withoutWake(state, { outcome: note })
-  if (note !== undefined) return withoutWake(state, ALREADY_ENDED)
+  const result = recordedResult(state, operation)
+  if (result === 'set' || result === 'kept') return withoutWake(state, { outcome: result })
+  if (result !== undefined) return withoutWake(state, ALREADY_ENDED)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   if (countOf(state) !== undefined)
-    return withoutWake(withRecord(state, operation, { note: 'kept', nowMs }), { outcome: 'kept' })
+    return withoutWake(withRecord(state, operation, { result: 'kept', nowMs }), { outcome: 'kept' })
   const { permits, ttlMs } = operation
-  const created = withRecord(withCounter(state, permits), operation, { note: 'set', nowMs })
+  const created = withRecord(withCounter(state, permits), operation, { result: 'set', nowMs })
   const expiresAtMs = ttlMs === 0 ? Infinity : nowMs + ttlMs
   return { state: { ...created, expiresAtMs }, reply: { outcome: 'set' }, wake: wakeWithCount(permits) }
 }
@@ -173,13 +173,13 @@ export function remove(
   nowMs: number,
 ): Transition<SemaphoreDeleteReply> {
   const state = withoutExpired(before, nowMs)
-  const note = recordedResult(state, operation)
-  if (note === 'deleted' || note === 'missing') return withoutWake(state, { outcome: note })
-  if (note !== undefined) return withoutWake(state, ALREADY_ENDED)
+  const result = recordedResult(state, operation)
+  if (result === 'deleted' || result === 'missing') return withoutWake(state, { outcome: result })
+  if (result !== undefined) return withoutWake(state, ALREADY_ENDED)
   if (isWrongType(state)) return withoutWake(state, WRONG_TYPE)
   if (countOf(state) === undefined)
-    return withoutWake(withRecord(state, operation, { note: 'missing', nowMs }), { outcome: 'missing' })
-  const deleted = withRecord(withoutValue(state), operation, { note: 'deleted', nowMs })
+    return withoutWake(withRecord(state, operation, { result: 'missing', nowMs }), { outcome: 'missing' })
+  const deleted = withRecord(withoutValue(state), operation, { result: 'deleted', nowMs })
   return { state: deleted, reply: { outcome: 'deleted' }, wake: wakeWithCount(0) }
 }
 

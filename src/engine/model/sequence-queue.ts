@@ -35,8 +35,9 @@ const IS_BLOCKED_BY: Readonly<Record<QueueEntryKind, (earlier: QueueEntryKind) =
 }
 
 /**
- * Whether a sequence number was issued after the counter had reached its end, and so says nothing about order. ZooKeeper's
- * counter stays at 2^31 − 1: later nodes repeat that number, or get a negative one if their creation overlaps with another.
+ * Whether a sequence number was issued after the counter had reached its maximum, and so says nothing about order.
+ * ZooKeeper's counter stays at 2^31 − 1: later nodes repeat that number, or get a negative one if their creation
+ * overlaps with another.
  */
 export function isExhausted(sequence: number): boolean {
   return sequence < 0 || sequence === 2 ** 31 - 1

@@ -4,7 +4,7 @@
  * must agree with them in replies, state, TTLs and wake-ups.
  *
  * A {@link KeyState} mirrors the Redis keys of one name: the main key (`value`) and its auxiliary keys. Each expires
- * on its own, and is gone from the moment `nowMs` reaches its end.
+ * on its own, and is gone as soon as `nowMs` reaches its expiry.
  */
 import type { RequestRecords } from './request-records.js'
 

@@ -76,7 +76,7 @@ export interface QueuedReply {
    * The estimated wait as Redisson computes it: until the previous waiter's deadline, or until the holder's TTL ends.
    */
   readonly untilMs: number
-  /** The TTL of the lock. It is -1 if the lock has none, and -2 if the lock is free and the head has not taken it yet. */
+  /** The TTL of the lock: -1 if it has none, and -2 if it is free and the head has not taken it yet. */
   readonly ttlMs: number
   /** The owner that holds the lock; empty if the lock is free. */
   readonly holder: string

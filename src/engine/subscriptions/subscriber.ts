@@ -35,7 +35,7 @@ export interface SubscriberErrors {
 /** Starts opening a connection and returns it before it is ready. */
 export type OpenSubscriberConnection = (handlers: SubscriberConnectionHandlers) => SubscriberConnection
 
-interface Channel {
+interface ChannelSpec {
   readonly channel: string
   readonly kind: ChannelKind
 }
@@ -60,7 +60,7 @@ const NO_REPLY_MESSAGE = 'The server did not reply on the subscriber connection'
  *
  * ```
  * idle ──subscribe──▶ opening ──▶ up ──drop──▶ down ──backoff──▶ restoring ──▶ up + resync
- *                          └──────failed────────▲ ▲───────failed────────┘
+ *                        └───────failed────────▲ ▲──────failed───────┘
  * ```
  *
  * If the server refuses a channel while restoring, only that channel stays down, and it is retried with backoff.
@@ -69,7 +69,7 @@ export class Subscriber implements SubscriberAdapter {
   readonly #openConnection: OpenSubscriberConnection
   readonly #events: SubscriberEvents
   readonly #errors: SubscriberErrors
-  readonly #channels = new Map<string, Channel>()
+  readonly #channels = new Map<string, ChannelSpec>()
   #connection: SubscriberConnection | undefined
   /**
    * The current or most recent connection. A user's client keeps its channels while disconnected, so it must still be
@@ -79,7 +79,7 @@ export class Subscriber implements SubscriberAdapter {
   #opening: Promise<SubscriberConnection> | undefined
   #down: { readonly cause: unknown } | undefined
   /** The channels that are subscribed again while others are still refused. */
-  readonly #restored = new Set<Channel>()
+  readonly #restored = new Set<ChannelSpec>()
   #retryTimer: Timer | undefined
   #failures = 0
   /** The pending ping, or one that has just finished. */
@@ -211,7 +211,7 @@ export class Subscriber implements SubscriberAdapter {
       this.#markUp()
       return
     }
-    let results: readonly (Channel | 'refused')[]
+    let results: readonly (ChannelSpec | 'refused')[]
     try {
       const connection = await this.#connect()
       results = await this.#withTimeout(connection, () => this.#subscribeAll(connection))
@@ -228,7 +228,7 @@ export class Subscriber implements SubscriberAdapter {
     this.#events.onResync()
   }
 
-  #subscribeAll(connection: SubscriberConnection): Promise<readonly (Channel | 'refused')[]> {
+  #subscribeAll(connection: SubscriberConnection): Promise<readonly (ChannelSpec | 'refused')[]> {
     const onError = (error: unknown): 'refused' => {
       if (!this.#errors.isRefusal(error)) throw error
       return 'refused'
@@ -240,7 +240,7 @@ export class Subscriber implements SubscriberAdapter {
     )
   }
 
-  #markPartlyUp(restored: readonly Channel[]): void {
+  #markPartlyUp(restored: readonly ChannelSpec[]): void {
     const added = restored.filter((entry) => !this.#restored.has(entry))
     this.#restored.clear()
     for (const entry of restored) this.#restored.add(entry)

@@ -35,11 +35,11 @@ export const serverHandlers: Handlers<ServerOperation, [MemoryStore], false> = {
 
 /** Keeps the presence records of the `Holdfast` instances that share a store. */
 export const presenceHandlers: Handlers<PresenceOperation, [MemoryStore], false> = {
-  'presence.write': ({ client, record: card, ttlMs }, store) => {
+  'presence.write': ({ client, record, ttlMs }, store) => {
     const { presence } = metadataOf(store)
     const nowMs = store.clock.now()
     for (const [other, { expiresAtMs }] of presence) if (expiresAtMs <= nowMs) presence.delete(other)
-    presence.set(client, { record: card, expiresAtMs: nowMs + ttlMs })
+    presence.set(client, { record, expiresAtMs: nowMs + ttlMs })
     return { outcome: 'written' }
   },
   'presence.read': ({ client }, store) => {
@@ -67,11 +67,11 @@ export const watchHandlers: Handlers<WatchOperation, [MemoryStore], false> = {
     outcome: 'read',
     checkpoints: new Map(metadataOf(store).checkpoints.get(name)),
   }),
-  'watch.writeCheckpoints': ({ name, entries: notes }, store) => {
+  'watch.writeCheckpoints': ({ name, entries }, store) => {
     const { checkpoints } = metadataOf(store)
     const fields = checkpoints.get(name) ?? new Map<string, string>()
-    for (let i = 0; i + 1 < notes.length; i += 2) {
-      const [field = '', value = ''] = notes.slice(i, i + 2)
+    for (let i = 0; i + 1 < entries.length; i += 2) {
+      const [field = '', value = ''] = entries.slice(i, i + 2)
       if (value === '') fields.delete(field)
       else fields.set(field, value)
     }

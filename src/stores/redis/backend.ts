@@ -1,5 +1,5 @@
 import { createAdapter, subscriberFrom } from './clients/detect.js'
-import type { ClientAdapter, SubscriberEvents, SubscriberPort } from './clients/adapter.js'
+import type { ClientAdapter, SubscriberEvents, SubscriberAdapter } from './clients/adapter.js'
 import { RedisEngine } from './engine.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'
 import type { Backend } from '../../engine/backend.js'
@@ -39,7 +39,7 @@ function subscriberFactory(
   client: unknown,
   adapter: ClientAdapter,
   { subscriber }: ResolvedHoldfastOptions,
-): ((events: SubscriberEvents, sharded: boolean) => SubscriberPort) | undefined {
+): ((events: SubscriberEvents, sharded: boolean) => SubscriberAdapter) | undefined {
   if (subscriber === 'off') return undefined
   if (subscriber === 'auto') return (events, sharded) => adapter.createSubscriber(events, sharded)
   if (subscriber === client)

@@ -14,7 +14,7 @@ import type { RedisFacts, FactsRequest } from '../../engine/facts.js'
 import { needsReplicas } from '../../engine/grants.js'
 import type { Handlers, Operation, ReplyOf } from '../../engine/operations.js'
 import { AdapterError, type ClientAdapter } from './clients/adapter.js'
-import type { RawReply, SubscriberEvents, SubscriberPort } from './clients/adapter.js'
+import type { RawReply, SubscriberEvents, SubscriberAdapter } from './clients/adapter.js'
 import { ReplicatedGrants } from './replicated-grants.js'
 import { collectFacts } from './doctor/collect-facts.js'
 import { withReplyTimeout } from './errors.js'
@@ -51,7 +51,7 @@ type Handler<O extends Operation> = (
 export interface RedisEngineOptions {
   readonly clock: Clock
   /** Opens the subscriber connection. If undefined, waiters poll. */
-  readonly subscriber: ((events: SubscriberEvents, sharded: boolean) => SubscriberPort) | undefined
+  readonly subscriber: ((events: SubscriberEvents, sharded: boolean) => SubscriberAdapter) | undefined
   /** Whether to use sharded pub/sub (SPUBLISH) in a cluster. `'auto'` uses it if the servers support it. */
   readonly shardedPubSub?: 'auto' | 'on' | 'off' | undefined
   /**

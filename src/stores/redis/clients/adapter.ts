@@ -9,11 +9,11 @@ import type { HarmfulClientSetting } from '../../../engine/facts.js'
 import type { SubscriberEvents, SubscriberAdapter } from '../../../engine/subscriptions/subscriber-adapter.js'
 
 export type { Delivery } from '../../../engine/delivery.js'
-export type { HarmfulClientSetting as ClientSetting } from '../../../engine/facts.js'
+export type { HarmfulClientSetting } from '../../../engine/facts.js'
 export type {
   ChannelKind,
   SubscriberEvents,
-  SubscriberAdapter as SubscriberPort,
+  SubscriberAdapter,
 } from '../../../engine/subscriptions/subscriber-adapter.js'
 
 /** A Lua script. It is sent by its SHA, or by its source if the server has not cached it. */

@@ -8,7 +8,7 @@ import { isNodeRedis, isNodeRedis4, isSingle, type AnyNodeRedis } from './node-r
 import { describeMultiDbClient, isMultiDbClient } from './node-redis/multi-db.js'
 import { nodeRedisSubscriberFrom } from './node-redis/subscriber.js'
 import { NodeRedisAdapter } from './node-redis/adapter.js'
-import type { ClientAdapter, SubscriberEvents, SubscriberPort } from './adapter.js'
+import type { ClientAdapter, SubscriberEvents, SubscriberAdapter } from './adapter.js'
 
 const EXPECTED =
   'a client of ioredis 5 or 6, of node-redis (the package redis) 5 or 6, of valkey-glide 2, iovalkey or @redis/client, or a pool of pg, postgres or mysql2'
@@ -47,7 +47,7 @@ export function isRedisClient(client: unknown): boolean {
  *
  * @throws TypeError if `client` cannot be used as a subscriber
  */
-export function subscriberFrom(client: unknown, events: SubscriberEvents): SubscriberPort {
+export function subscriberFrom(client: unknown, events: SubscriberEvents): SubscriberAdapter {
   if (isObject(client)) {
     if (isIoredis(client)) return ioredisSubscriberFrom(client, events)
     if (isSupportedNodeRedis(client) && isSingle(client)) return nodeRedisSubscriberFrom(client, events)

@@ -3,7 +3,7 @@ import type { Clock } from '../../../util/clock.js'
 import { isError } from '../../../util/errors.js'
 import type { ProbeResult, RedisFacts, FactsRequest, UnavailableServer } from '../../../engine/facts.js'
 import { AdapterError, type ChannelKind, type ClientAdapter } from '../clients/adapter.js'
-import type { SubscriberEvents, SubscriberPort } from '../clients/adapter.js'
+import type { SubscriberEvents, SubscriberAdapter } from '../clients/adapter.js'
 import { withTimeout } from '../../../util/timeouts.js'
 import { withReplyTimeout } from '../errors.js'
 import { SHARDED_PUBSUB_PROBE } from '../topology.js'
@@ -16,7 +16,7 @@ export interface CollectFactsDependencies {
   readonly adapter: ClientAdapter
   readonly clock: Clock
   readonly shardedPubSub: 'auto' | 'on' | 'off'
-  readonly subscriber: ((events: SubscriberEvents, sharded: boolean) => SubscriberPort) | undefined
+  readonly subscriber: ((events: SubscriberEvents, sharded: boolean) => SubscriberAdapter) | undefined
 }
 
 /** How many candidate names to try when searching for one in the slots of each primary. */

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { Holdfast } from '../../../../src/index.js'
 import { createAdapter } from '../../../../src/stores/redis/clients/detect.js'
 import type { GlideConfig } from '../../../../src/stores/redis/clients/glide/client.js'
-import type { SubscriberPort } from '../../../../src/stores/redis/clients/adapter.js'
+import type { SubscriberAdapter } from '../../../../src/stores/redis/clients/adapter.js'
 import { countOf, startReplicated, type Replicated } from '../replication/stage.js'
 import { makeCertificates, type Certificates } from '../../../support/access.js'
 import { GlideClient, NodeDiscoveryMode } from '../../../support/glide.js'
@@ -31,7 +31,7 @@ afterAll(async () => {
 })
 
 /** A subscriber with these settings, whatever the client itself is connected to. */
-function subscriberWith(config: GlideConfig): SubscriberPort {
+function subscriberWith(config: GlideConfig): SubscriberAdapter {
   const view = Object.create(client.raw as object, { config: { value: config } }) as object
   const subscriber = createAdapter(view).createSubscriber(NO_EVENTS, false)
   clean.push(() => subscriber.close())

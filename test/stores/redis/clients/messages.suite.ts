@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { createAdapter, subscriberFrom } from '../../../../src/stores/redis/clients/detect.js'
-import type { SubscriberEvents, SubscriberPort } from '../../../../src/stores/redis/clients/adapter.js'
+import type { SubscriberEvents, SubscriberAdapter } from '../../../../src/stores/redis/clients/adapter.js'
 import { eventually } from '../../../support/eventually.js'
 import { freePort } from '../../../support/ports.js'
 import { startProxy, type Proxy } from '../../../support/proxy.js'
@@ -43,7 +43,7 @@ export function describeMessages(variant: Variant): void {
     let proxy: Proxy
     let client: OpenClient
     let diary: Diary
-    let subscriber: SubscriberPort
+    let subscriber: SubscriberAdapter
     const clean: (() => unknown)[] = []
 
     beforeAll(async () => {

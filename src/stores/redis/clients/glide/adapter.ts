@@ -24,7 +24,7 @@ import { LastErrorTracker } from '../shared/last-error.js'
 import { AdapterError } from '../adapter.js'
 import type {
   ClientAdapter,
-  ClientSetting,
+  HarmfulClientSetting,
   AckRequirement,
   Delivery,
   PrimaryLocator,
@@ -33,7 +33,7 @@ import type {
   ScriptRun,
   ScriptCall,
 } from '../adapter.js'
-import type { ServerConnection, SubscriberEvents, SubscriberPort, ReplicatedReply } from '../adapter.js'
+import type { ServerConnection, SubscriberEvents, SubscriberAdapter, ReplicatedReply } from '../adapter.js'
 import { proberOf, type CommandProber } from '../shared/probes.js'
 import { ReconnectLimiter } from '../shared/reconnect-limiter.js'
 import { ReadyWatcher } from '../shared/ready-watcher.js'
@@ -204,7 +204,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
   }
 
   /** Returns nothing: the client always times out commands, has no offline queue, and always reconnects. */
-  harmfulSettings(): readonly ClientSetting[] {
+  harmfulSettings(): readonly HarmfulClientSetting[] {
     return []
   }
 
@@ -258,9 +258,9 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     )
   }
 
-  createSubscriber(events: SubscriberEvents, sharded: boolean): SubscriberPort {
+  createSubscriber(events: SubscriberEvents, sharded: boolean): SubscriberAdapter {
     if (!sharded) return this.#openSubscriber(events)
-    const open = (address: string, nodeEvents: SubscriberEvents): SubscriberPort =>
+    const open = (address: string, nodeEvents: SubscriberEvents): SubscriberAdapter =>
       this.#openSubscriber(nodeEvents, address)
     return new ShardedSubscriber({ ...this.#primaryLocator(), open }, events)
   }
@@ -371,7 +371,7 @@ export class GlideAdapter implements ClientAdapter, CommandConnection {
     return new GlideConnection(() => this.#resolveTarget(address), { onDrop: () => undefined })
   }
 
-  #openSubscriber(events: SubscriberEvents, address = ''): SubscriberPort {
+  #openSubscriber(events: SubscriberEvents, address = ''): SubscriberAdapter {
     const open: OpenSubscriberConnection = (handlers) =>
       new GlideSubscriberConnection(() => this.#resolveTarget(address), handlers)
     return redisSubscriber(this.cluster ? open : withHangUpDetection(this.#client, open), events)

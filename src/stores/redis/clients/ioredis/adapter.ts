@@ -24,7 +24,7 @@ import { ConnectionGeneration, reconnectCount } from '../shared/connection-gener
 import { onClientEvents } from '../shared/client-events.js'
 import type {
   ClientAdapter,
-  ClientSetting,
+  HarmfulClientSetting,
   AckRequirement,
   Delivery,
   RawReply,
@@ -32,7 +32,7 @@ import type {
   ScriptRun,
   ScriptCall,
 } from '../adapter.js'
-import type { ServerConnection, SubscriberEvents, SubscriberPort, ReplicatedReply } from '../adapter.js'
+import type { ServerConnection, SubscriberEvents, SubscriberAdapter, ReplicatedReply } from '../adapter.js'
 import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
 import { proberOf, type CommandProber } from '../shared/probes.js'
 import { ReconnectLimiter } from '../shared/reconnect-limiter.js'
@@ -184,7 +184,7 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     return openIoredisConnection(this.#client, address, this.now)
   }
 
-  harmfulSettings(): readonly ClientSetting[] {
+  harmfulSettings(): readonly HarmfulClientSetting[] {
     return harmfulIoredisSettings(this.#client)
   }
 
@@ -290,10 +290,10 @@ export class IoredisAdapter implements ClientAdapter, CommandConnection {
     if (this.#reconnectLimiter.tryBegin()) this.#sender?.disconnect(true)
   }
 
-  createSubscriber(events: SubscriberEvents, sharded: boolean): SubscriberPort {
+  createSubscriber(events: SubscriberEvents, sharded: boolean): SubscriberAdapter {
     const client = this.#client
     if (!sharded) return ioredisSubscriber(client, events)
-    const open = (address: string, nodeEvents: SubscriberEvents): SubscriberPort =>
+    const open = (address: string, nodeEvents: SubscriberEvents): SubscriberAdapter =>
       ioredisSubscriber(client, nodeEvents, address)
     return new ShardedSubscriber({ ...ioredisPrimaryLocator(client), open }, events)
   }

@@ -1,5 +1,5 @@
 import type { IoredisClient } from './client.js'
-import type { ClientSetting } from '../adapter.js'
+import type { HarmfulClientSetting } from '../adapter.js'
 
 /** The ioredis options that are checked here, most of which `IoredisOptions` omits. */
 interface IoredisSettings {
@@ -15,11 +15,11 @@ interface IoredisSettings {
 /**
  * Returns the settings of an ioredis `Redis` or `Cluster` client that are risky for work done under a lock.
  */
-export function harmfulIoredisSettings(client: IoredisClient): readonly ClientSetting[] {
+export function harmfulIoredisSettings(client: IoredisClient): readonly HarmfulClientSetting[] {
   const cluster = client.isCluster === true
   const options: IoredisSettings = client.options
   const node: IoredisSettings = cluster ? (client.options.redisOptions ?? {}) : options
-  const found: ClientSetting[] = []
+  const found: HarmfulClientSetting[] = []
   if (options.enableOfflineQueue !== false)
     found.push(harmful('offline-queue', 'enableOfflineQueue: true', 'enableOfflineQueue: false'))
   if (typeof node.commandTimeout !== 'number')
@@ -35,7 +35,11 @@ export function harmfulIoredisSettings(client: IoredisClient): readonly ClientSe
   return found
 }
 
-function harmful(kind: ClientSetting['problem'], setting: string, better: string): ClientSetting {
+function harmful(
+  kind: HarmfulClientSetting['problem'],
+  setting: string,
+  better: string,
+): HarmfulClientSetting {
   return { problem: kind, setting, recommended: better }
 }
 

@@ -1,6 +1,6 @@
 import type { IoredisClient } from './client.js'
 import { duplicateTo, NO_RECONNECT_OPTIONS, connectDedicated } from './dedicated-connection.js'
-import type { ChannelKind, SubscriberEvents, SubscriberPort } from '../adapter.js'
+import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from '../adapter.js'
 import { untilState } from '../shared/ready-watcher.js'
 import type {
   SubscriberConnectionHandlers,
@@ -17,7 +17,7 @@ export function ioredisSubscriber(
   client: IoredisClient,
   events: SubscriberEvents,
   address?: string,
-): SubscriberPort {
+): SubscriberAdapter {
   const open = (): IoredisClient =>
     address === undefined
       ? clientToDuplicate(client).duplicate(NO_RECONNECT_OPTIONS)
@@ -31,7 +31,7 @@ export function ioredisSubscriber(
 }
 
 /** Creates a subscriber on a client that the user has set aside for pub/sub. It never closes the client. */
-export function ioredisSubscriberFrom(client: IoredisClient, events: SubscriberEvents): SubscriberPort {
+export function ioredisSubscriberFrom(client: IoredisClient, events: SubscriberEvents): SubscriberAdapter {
   return redisSubscriber((handlers) => new IoredisUserSubscriber(client, handlers), events)
 }
 

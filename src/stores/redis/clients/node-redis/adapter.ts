@@ -21,7 +21,7 @@ import { harmfulNodeRedisSettings } from './settings.js'
 import { nodeRedisSubscriber } from './subscriber.js'
 import type {
   ClientAdapter,
-  ClientSetting,
+  HarmfulClientSetting,
   AckRequirement,
   Delivery,
   RawReply,
@@ -29,7 +29,7 @@ import type {
   ScriptRun,
   ScriptCall,
 } from '../adapter.js'
-import type { ServerConnection, SubscriberEvents, SubscriberPort, ReplicatedReply } from '../adapter.js'
+import type { ServerConnection, SubscriberEvents, SubscriberAdapter, ReplicatedReply } from '../adapter.js'
 import { unsentCommandsOf } from './unsent-commands.js'
 import { ShardedSubscriber } from '../shared/sharded-subscriber.js'
 import { proberOf, type CommandProber } from '../shared/probes.js'
@@ -191,7 +191,7 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     return openNodeRedisConnection(this.#client, address, this.now)
   }
 
-  harmfulSettings(): readonly ClientSetting[] {
+  harmfulSettings(): readonly HarmfulClientSetting[] {
     return harmfulNodeRedisSettings(this.#client, this.keyPrefix)
   }
 
@@ -226,10 +226,10 @@ export class NodeRedisAdapter implements ClientAdapter, CommandConnection {
     this.#reconnecting = false
   }
 
-  createSubscriber(events: SubscriberEvents, sharded: boolean): SubscriberPort {
+  createSubscriber(events: SubscriberEvents, sharded: boolean): SubscriberAdapter {
     const client = this.#client
     if (!sharded) return nodeRedisSubscriber(client, events)
-    const open = (address: string, nodeEvents: SubscriberEvents): SubscriberPort =>
+    const open = (address: string, nodeEvents: SubscriberEvents): SubscriberAdapter =>
       nodeRedisSubscriber(client, nodeEvents, address)
     return new ShardedSubscriber({ ...nodeRedisPrimaryLocator(client), open }, events)
   }

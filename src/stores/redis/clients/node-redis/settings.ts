@@ -1,5 +1,5 @@
 import { isCluster, isPool, isSentinel, type AnyNodeRedis } from './client.js'
-import type { ClientSetting } from '../adapter.js'
+import type { HarmfulClientSetting } from '../adapter.js'
 
 /** The node-redis options that are checked here. A cluster has those of its nodes in `defaults`. */
 interface NodeRedisSettings {
@@ -13,8 +13,11 @@ interface NodeRedisSettings {
  * Returns the settings of a node-redis client that are risky for work done under a lock. Pools and Sentinel
  * clients do not expose theirs, which is reported instead.
  */
-export function harmfulNodeRedisSettings(client: AnyNodeRedis, keyPrefix: string): readonly ClientSetting[] {
-  const found: ClientSetting[] = []
+export function harmfulNodeRedisSettings(
+  client: AnyNodeRedis,
+  keyPrefix: string,
+): readonly HarmfulClientSetting[] {
+  const found: HarmfulClientSetting[] = []
   const prefixed = { problem: 'key-prefix', setting: `keyPrefix: ${keyPrefix}` } as const
   if (keyPrefix !== '') found.push({ ...prefixed, recommended: "Holdfast's own keyPrefix" })
   const settings = settingsOf(client)
@@ -26,23 +29,23 @@ export function harmfulNodeRedisSettings(client: AnyNodeRedis, keyPrefix: string
   return found
 }
 
-const OFFLINE_QUEUE: ClientSetting = {
+const OFFLINE_QUEUE: HarmfulClientSetting = {
   problem: 'offline-queue',
   setting: 'disableOfflineQueue: false',
   recommended: 'disableOfflineQueue: true',
 }
-const NO_TIMEOUT: ClientSetting = {
+const NO_TIMEOUT: HarmfulClientSetting = {
   problem: 'no-timeout',
   setting: 'commandOptions.timeout: none',
   recommended: 'commandOptions: { timeout: 5000 }',
 }
-const NO_RECONNECT: ClientSetting = {
+const NO_RECONNECT: HarmfulClientSetting = {
   problem: 'no-reconnect',
   setting: 'socket.reconnectStrategy: false',
   recommended: 'the default socket.reconnectStrategy',
 }
 
-const UNKNOWN_SETTINGS: ClientSetting = {
+const UNKNOWN_SETTINGS: HarmfulClientSetting = {
   problem: 'untold',
   setting: 'settings that cannot be read, because it is a pool or a Sentinel client',
   recommended:

@@ -2,7 +2,7 @@ import * as diagnostics from 'node:diagnostics_channel'
 import { errorMonitor } from 'node:events'
 import { isCluster, type AnyNodeRedis, type MessageListener, type NodeRedisClient } from './client.js'
 import { duplicateClient } from './dedicated-connection.js'
-import type { ChannelKind, SubscriberEvents, SubscriberPort } from '../adapter.js'
+import type { ChannelKind, SubscriberEvents, SubscriberAdapter } from '../adapter.js'
 import { untilState } from '../shared/ready-watcher.js'
 import type {
   SubscriberConnectionHandlers,
@@ -21,14 +21,17 @@ export function nodeRedisSubscriber(
   client: AnyNodeRedis,
   events: SubscriberEvents,
   address?: string,
-): SubscriberPort {
+): SubscriberAdapter {
   const open: OpenSubscriberConnection = (handlers) =>
     new NodeRedisDedicatedSubscriber(client, handlers, address)
   return redisSubscriber(isCluster(client) ? open : withHangUpDetection(client, open), events)
 }
 
 /** Creates a subscriber on a client that the user has set aside for pub/sub. It never closes the client. */
-export function nodeRedisSubscriberFrom(client: NodeRedisClient, events: SubscriberEvents): SubscriberPort {
+export function nodeRedisSubscriberFrom(
+  client: NodeRedisClient,
+  events: SubscriberEvents,
+): SubscriberAdapter {
   const relay = new MessageRelay()
   return redisSubscriber((handlers) => new NodeRedisUserSubscriber(client, relay, handlers), events)
 }

@@ -1,10 +1,15 @@
 import { systemClock, type Timer } from '../../../../util/clock.js'
-import { AdapterError, type PrimaryLocator, type SubscriberEvents, type SubscriberPort } from '../adapter.js'
+import {
+  AdapterError,
+  type PrimaryLocator,
+  type SubscriberEvents,
+  type SubscriberAdapter,
+} from '../adapter.js'
 
 /** What a {@link ShardedSubscriber} needs from an adapter. */
 export interface ShardSource extends PrimaryLocator {
   /** Opens a subscriber to a primary. */
-  open(address: string, events: SubscriberEvents): SubscriberPort
+  open(address: string, events: SubscriberEvents): SubscriberAdapter
 }
 
 /** How often to check whether slots have moved. */
@@ -15,7 +20,7 @@ const FAST_SLOT_POLL_MS = 250
 /** A primary, with its subscriber and the channels assigned to it. */
 interface ShardNode {
   readonly address: string
-  readonly subscriber: SubscriberPort
+  readonly subscriber: SubscriberAdapter
   readonly channels: Set<string>
   down: boolean
 }
@@ -24,7 +29,7 @@ interface ShardNode {
  * Subscribes to each sharded channel on the primary that serves its slot. A subscription ends when its slot
  * moves or its primary fails, so the slot map is polled and channels are resubscribed on their new primary.
  */
-export class ShardedSubscriber implements SubscriberPort {
+export class ShardedSubscriber implements SubscriberAdapter {
   readonly #source: ShardSource
   readonly #events: SubscriberEvents
   readonly #primaries = new Map<string, ShardNode>()

@@ -2,7 +2,7 @@ import type { Delivery } from '../../../../engine/engine.js'
 import {
   countOf,
   withCounter,
-  fits,
+  isCounterValue,
   WRONG_TYPE,
   isWrongType,
   withRecord,
@@ -67,7 +67,8 @@ export function addToTotal(
   delivery: Delivery,
 ): Promise<PermitsAddReply> {
   const { permits, total = 0 } = operation
-  const next = (count = total): number | undefined => (fits(count + permits) ? count + permits : undefined)
+  const next = (count = total): number | undefined =>
+    isCounterValue(count + permits) ? count + permits : undefined
   return changeTotal(counters, { ...operation, next, refusal: 'overflow' }, delivery)
 }
 
@@ -104,7 +105,7 @@ function changeTotal<Refusal extends string>(
     if (recorded !== undefined) return withoutWake(state, { outcome: recorded === refusal ? refusal : 'set' })
     const total = next(countOf(state))
     const outcome = total === undefined ? refusal : 'set'
-    const updated = withRecord(state, { request, requestMs }, { note: outcome, nowMs })
+    const updated = withRecord(state, { request, requestMs }, { result: outcome, nowMs })
     return withoutWake(total === undefined ? updated : withCounter(updated, total), { outcome })
   }
   return counters.apply({ name, kind, step }, delivery)
