@@ -107,7 +107,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'stores/redis/handlers/lock.ts',
-        from: `return orBusy(runner.send(scripts.lockAcquire, args, delivery), runner, {`,
+        from: `return withBusyFallback(runner.send(scripts.lockAcquire, args, delivery), runner, {`,
         to: `const asked = ((globalThis as any).asked ??= new Set())
     if (asked.has(owner)) {
       const at = performance.now()
@@ -115,7 +115,7 @@ export const MUTANTS: readonly Mutant[] = [
       return Promise.resolve({ outcome: 'granted' as const })
     }
     asked.add(owner)
-    return orBusy(runner.send(scripts.lockAcquire, args, delivery), runner, {`,
+    return withBusyFallback(runner.send(scripts.lockAcquire, args, delivery), runner, {`,
       },
     ],
     faults: [],
