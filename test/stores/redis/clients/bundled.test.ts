@@ -49,7 +49,7 @@ test('connect() says what to do in a bundle without a client', async () => {
   await using server = await startRedis()
   const native = '@valkey/valkey-glide'
   expect(await printed(server.url, [native, 'ioredis', 'redis', 'iovalkey', '@redis/client'])).toMatch(
-    /^TypeError: .*If this is a bundle, /,
+    /^TypeError: .*If your program is bundled, /,
   )
 })
 
