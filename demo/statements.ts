@@ -10,7 +10,7 @@ const CONNECT_WITHIN_MS = 5_000
 
 export async function openStatements(url: string): Promise<Statements> {
   const driver = await openSql(url, CONNECT_WITHIN_MS)
-  const limits = { most: 1, patienceMs: CONNECT_WITHIN_MS, clock: systemClock }
+  const limits = { maxConnections: 1, timeoutMs: CONNECT_WITHIN_MS, clock: systemClock }
   const connections = new Connections(driver, limits)
   return {
     run: (text, values) => connections.run({ text, values }),

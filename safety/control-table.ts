@@ -7,7 +7,13 @@ import { decode, encode } from '../src/stores/sql/rows/codec.js'
 import { Connections } from '../src/stores/sql/connections/connections.js'
 import type { Dialect, Query, RowId } from '../src/stores/sql/dialects/dialect.js'
 import { mysqlDialect } from '../src/stores/sql/dialects/mysql.js'
-import { nameShown, newVersion, reservationOf, rowOf, shownName } from '../src/stores/sql/dialects/names.js'
+import {
+  unescapeName,
+  newVersion,
+  reservationIdOf,
+  rowIdOf,
+  escapeName,
+} from '../src/stores/sql/dialects/names.js'
 import { postgresDialect } from '../src/stores/sql/dialects/postgres.js'
 import { Table } from '../src/stores/sql/table.js'
 import { writeRow } from '../test/support/databases/write-row.js'
@@ -52,7 +58,11 @@ export class TableControl implements Overseer {
 
   constructor(driver: SqlDriver) {
     this.#kind = driver.dialect
-    this.#connections = new Connections(driver, { most: 1, patienceMs: LOOK_WITHIN_MS, clock: systemClock })
+    this.#connections = new Connections(driver, {
+      maxConnections: 1,
+      timeoutMs: LOOK_WITHIN_MS,
+      clock: systemClock,
+    })
     this.#dialect =
       driver.dialect === 'postgres' ? postgresDialect('"holdfast_locks"') : mysqlDialect('`holdfast_locks`')
     // The workers make it.
@@ -90,8 +100,8 @@ export class TableControl implements Overseer {
         for (const { field } of holdersIn(state, nowMs)) fields.add(field)
         if (version === undefined) return [...fields]
         const row = {
-          id: rowOf(name),
-          name: shownName(name),
+          id: rowIdOf(name),
+          name: escapeName(name),
           version: newVersion(),
           ...encode(robbed(state)),
         }
@@ -117,7 +127,7 @@ export class TableControl implements Overseer {
     const { rows } = await insist(() => this.#connections.run({ text: ALL_NAMES, values: [] }))
     const found: RemainingKey[] = []
     for (const shown of new Set(rows.map(([name]) => String(name)))) {
-      const name = nameShown(shown) ?? shown
+      const name = unescapeName(shown) ?? shown
       const row = await insist(() => this.#find(name))
       found.push(...keysOf(name, { ...row, isMutex: kinds.get(name) === 'mutex' }))
     }
@@ -135,11 +145,11 @@ export class TableControl implements Overseer {
   }
 
   async #find(name: string): Promise<Found> {
-    const id = rowOf(name)
-    const { nowMs, rows } = await this.#run(this.#dialect.look([id, reservationOf(id)]))
+    const id = rowIdOf(name)
+    const { nowMs, rows } = await this.#run(this.#dialect.read([id, reservationIdOf(id)]))
     const stateOf = (row: RowId): KeyState =>
-      withoutExpired(decode(rows.get(row) ?? { untilMs: 0, text: '' }), nowMs)
-    const { reservation } = stateOf(reservationOf(id))
+      withoutExpired(decode(rows.get(row) ?? { untilMs: 0, doc: '' }), nowMs)
+    const { reservation } = stateOf(reservationIdOf(id))
     return { nowMs, version: rows.get(id)?.version, state: stateOf(id), reservation }
   }
 

@@ -29,7 +29,7 @@ export async function open({ url }) {
       id: randomBytes(32).toString('hex'),
       name: 'bench',
       version: 1,
-      text: 'owner',
+      doc: 'owner',
       leaseMs: LEASE_MS,
     }
     const { text, values } = take([row])

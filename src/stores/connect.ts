@@ -12,7 +12,7 @@ import { isError } from '../util/errors.js'
 import type { ResolvedHoldfastOptions } from '../options/options.js'
 import { PreparedBackend, type Backend, type ConnectedBackend } from '../engine/backend.js'
 import { memoryBackend } from './memory/backend.js'
-import { onDatabase } from './sql/backend.js'
+import { createSqlBackend } from './sql/backend.js'
 import { createRedisBackend } from './redis/backend.js'
 import { connectZooKeeper } from './zookeeper/backend.js'
 import { rejectInapplicableOptions } from '../options/store-options.js'
@@ -27,7 +27,9 @@ const noop = (): Promise<void> => Promise.resolve()
 export function backendForClient(client: unknown, settings: ResolvedHoldfastOptions): Backend {
   const driver = isRedisClient(client) ? undefined : sqlDriverOf(client)
   rejectInapplicableOptions(settings, driver === undefined ? 'redis' : 'database')
-  return driver === undefined ? createRedisBackend(client, settings) : onDatabase(driver, settings, true)
+  return driver === undefined
+    ? createRedisBackend(client, settings)
+    : createSqlBackend(driver, settings, true)
 }
 
 /**
@@ -73,7 +75,7 @@ async function openStore(
       rejectInapplicableOptions(settings, 'database')
       const driver = await openSql(url, timeoutMs, createPackageLoader(settings.resolveFrom))
       return {
-        backend: new PreparedBackend((resolved) => onDatabase(driver, resolved, false)),
+        backend: new PreparedBackend((resolved) => createSqlBackend(driver, resolved, false)),
         abandon: noop,
       }
     }

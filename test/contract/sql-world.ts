@@ -9,7 +9,7 @@ import { decode, encode } from '../../src/stores/sql/rows/codec.js'
 import { Connections } from '../../src/stores/sql/connections/connections.js'
 import { FOREVER_MS, type Dialect, type Query } from '../../src/stores/sql/dialects/dialect.js'
 import { mysqlDialect } from '../../src/stores/sql/dialects/mysql.js'
-import { newVersion, rowOf, shownName } from '../../src/stores/sql/dialects/names.js'
+import { newVersion, rowIdOf, escapeName } from '../../src/stores/sql/dialects/names.js'
 import { postgresDialect } from '../../src/stores/sql/dialects/postgres.js'
 import { SqlEngine } from '../../src/stores/sql/engine.js'
 import { Table } from '../../src/stores/sql/table.js'
@@ -59,7 +59,7 @@ export async function sqlWorld(
       return stored(state, nowMs)
     },
     storeData: (name, type) =>
-      view.store(name, () => ({ untilMs: FOREVER_MS, goneMs: FOREVER_MS, text: THEIRS[type] })),
+      view.store(name, () => ({ untilMs: FOREVER_MS, goneMs: FOREVER_MS, doc: THEIRS[type] })),
     take: (name, owner, { kind, ttlMs }) =>
       view.change(name, (nowMs) => ({ value: taken(kind, owner), expiresAtMs: nowMs + ttlMs })),
     remove: (name) => view.change(name, () => ({ value: undefined, expiresAtMs: Infinity })),
@@ -84,7 +84,7 @@ class View {
   constructor({ pool, end }: ReturnType<SqlDeployment['openPool']>) {
     const driver = sqlDriverOf(pool)
     if (driver === undefined) throw new Error('no pool')
-    this.#connections = new Connections(driver, { most: 1, patienceMs: 10_000, clock: systemClock })
+    this.#connections = new Connections(driver, { maxConnections: 1, timeoutMs: 10_000, clock: systemClock })
     this.#dialect =
       driver.dialect === 'postgres' ? postgresDialect('"holdfast_locks"') : mysqlDialect('`holdfast_locks`')
     this.#table = new Table(this.#connections, driver, {
@@ -95,11 +95,11 @@ class View {
   }
 
   async read(name: string): Promise<{ state: KeyState; text: string; nowMs: number }> {
-    const { rows, nowMs } = await this.#run(this.#dialect.look([rowOf(name)]))
-    const row = rows.get(rowOf(name)) ?? { untilMs: 0, text: '' }
+    const { rows, nowMs } = await this.#run(this.#dialect.read([rowIdOf(name)]))
+    const row = rows.get(rowIdOf(name)) ?? { untilMs: 0, doc: '' }
     const alive = row.untilMs > nowMs || row.untilMs === 0
     const state = decode(row)
-    return { state: alive ? state : { ...state, value: undefined }, text: row.text, nowMs }
+    return { state: alive ? state : { ...state, value: undefined }, text: row.doc, nowMs }
   }
 
   change(name: string, part: (nowMs: number) => Partial<KeyState>): Promise<void> {
@@ -108,10 +108,10 @@ class View {
 
   async store(name: string, cells: (state: KeyState, nowMs: number) => Cells): Promise<void> {
     for (;;) {
-      const { rows, nowMs } = await this.#run(this.#dialect.look([rowOf(name)]))
-      const before = rows.get(rowOf(name))
-      const after = cells(decode(before ?? { untilMs: 0, text: '' }), nowMs)
-      const row = { id: rowOf(name), name: shownName(name), version: newVersion(), ...after }
+      const { rows, nowMs } = await this.#run(this.#dialect.read([rowIdOf(name)]))
+      const before = rows.get(rowIdOf(name))
+      const after = cells(decode(before ?? { untilMs: 0, doc: '' }), nowMs)
+      const row = { id: rowIdOf(name), name: escapeName(name), version: newVersion(), ...after }
       if (await writeRow(this.#table, row, before?.version)) return
     }
   }

@@ -5,7 +5,7 @@ import type { SqlDriver } from '../../src/stores/sql/connections/driver.js'
 import { sqlDriverOf } from '../../src/stores/sql/clients/detect.js'
 import { decode, encode } from '../../src/stores/sql/rows/codec.js'
 import { Connections } from '../../src/stores/sql/connections/connections.js'
-import { newVersion, rowOf, shownName } from '../../src/stores/sql/dialects/names.js'
+import { newVersion, rowIdOf, escapeName } from '../../src/stores/sql/dialects/names.js'
 import { SqlEngine } from '../../src/stores/sql/engine.js'
 import { Table } from '../../src/stores/sql/table.js'
 import type { Operation } from '../../src/engine/operations.js'
@@ -38,7 +38,7 @@ export class DatabaseSides implements AsyncDisposable {
   private constructor(server: DatabaseServer, users: SqlDriver) {
     this.#server = server
     const [driver, clock] = [this.#time.on(users), this.#time.clock]
-    const limits = { clock, patienceMs: PATIENCE_MS }
+    const limits = { clock, timeoutMs: PATIENCE_MS }
     this.#lasting = lasting(driver)
     const open = (over = driver) =>
       new SqlEngine(over, {
@@ -50,7 +50,7 @@ export class DatabaseSides implements AsyncDisposable {
       })
     this.#engines = [open(), open()]
     this.#open = () => open(this.#lasting.driver)
-    this.#connections = new Connections(driver, { ...limits, most: 1 })
+    this.#connections = new Connections(driver, { ...limits, maxConnections: 1 })
     this.#table = new Table(this.#connections, driver, { table: { name: TABLE }, createTable: true })
   }
 
@@ -166,7 +166,7 @@ export class DatabaseSides implements AsyncDisposable {
 
   async #change(name: string, part: (nowMs: number) => Partial<KeyState>): Promise<null> {
     const { state, nowMs, version } = await this.#read(name)
-    const row = { id: rowOf(name), name: shownName(name), version: newVersion() }
+    const row = { id: rowIdOf(name), name: escapeName(name), version: newVersion() }
     const cells = encode({ ...state, ...part(nowMs) })
     const isWritten = await writeRow(this.#table, { ...row, ...cells }, version)
     if (!isWritten) throw new Error('somebody else has written the row')
@@ -174,8 +174,8 @@ export class DatabaseSides implements AsyncDisposable {
   }
 
   async #read(name: string): Promise<{ state: KeyState; nowMs: number; version: number | undefined }> {
-    const { nowMs, rows } = await this.#table.rows([rowOf(name)])
-    const row = rows.get(rowOf(name))
+    const { nowMs, rows } = await this.#table.readRows([rowIdOf(name)])
+    const row = rows.get(rowIdOf(name))
     return {
       state: row === undefined ? FREE : withoutExpired(decode(row), nowMs),
       nowMs,

@@ -2,11 +2,11 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { ManualClock } from '../../src/util/clock.js'
 import { abandon, newDelivery } from '../../src/engine/engine.js'
-import type { SqlAnswer, SqlConnection, SqlDriver } from '../../src/stores/sql/connections/driver.js'
+import type { StatementResult, SqlConnection, SqlDriver } from '../../src/stores/sql/connections/driver.js'
 import { Connections } from '../../src/stores/sql/connections/connections.js'
 
 const PATIENCE_MS = 5_000
-const DONE: SqlAnswer = { rows: [], count: 1 }
+const DONE: StatementResult = { rows: [], count: 1 }
 
 interface Asked {
   readonly text: string
@@ -25,7 +25,7 @@ class FakeConnection implements SqlConnection {
     this.#answers = answers
   }
 
-  run(text: string): Promise<SqlAnswer> {
+  run(text: string): Promise<StatementResult> {
     return new Promise((resolve, reject) => {
       const asked = { text, answer: () => resolve(DONE), fail: reject }
       this.asked.push(asked)
@@ -98,7 +98,7 @@ beforeEach(() => {
   driver = new FakeDriver(clock)
   isSilent = false
   driver.answers.push((text) => (isSilent || text === 'later' ? 'later' : undefined))
-  connections = new Connections(driver, { most: 3, patienceMs: PATIENCE_MS, clock })
+  connections = new Connections(driver, { maxConnections: 3, timeoutMs: PATIENCE_MS, clock })
 })
 
 /** How a promise has ended, as far as it has. */
@@ -149,7 +149,7 @@ describe('connections', () => {
   })
 
   it('serve urgent errands first, and the others in their order', async () => {
-    connections = new Connections(driver, { most: 1, patienceMs: PATIENCE_MS, clock })
+    connections = new Connections(driver, { maxConnections: 1, timeoutMs: PATIENCE_MS, clock })
     ask('later')
     await clock.advance(0)
     for (const text of ['a', 'b']) ask(text)
@@ -160,7 +160,7 @@ describe('connections', () => {
   })
 
   it('never send what was abandoned before', async () => {
-    connections = new Connections(driver, { most: 1, patienceMs: PATIENCE_MS, clock })
+    connections = new Connections(driver, { maxConnections: 1, timeoutMs: PATIENCE_MS, clock })
     ask('later')
     await clock.advance(0)
     const onSend = vi.fn()
@@ -184,16 +184,16 @@ describe('connections', () => {
     await clock.advance(1)
     expect(lost.end).toMatchObject({ kind: 'unavailable', outcome: 'unknown' })
     expect((lost.end as Error).message).toMatch(/not answered within 5000 ms/)
-    expect(connections.trouble?.message).toMatch(/not answered/)
+    expect(connections.lastError?.message).toMatch(/not answered/)
     expect(driver.open).toHaveLength(0)
     const next = ask('next')
     await clock.advance(0)
     expect([next.end, driver.made.length]).toEqual(['answered', 2])
-    expect(connections.trouble).toBeUndefined()
+    expect(connections.lastError).toBeUndefined()
   })
 
   it('that are all busy keep nobody waiting for ever', async () => {
-    connections = new Connections(driver, { most: 1, patienceMs: PATIENCE_MS, clock })
+    connections = new Connections(driver, { maxConnections: 1, timeoutMs: PATIENCE_MS, clock })
     const twice = connections.transaction(async (run) => [await run('later', []), await run('later', [])], {})
     const waiting = ask('waiting')
     await clock.advance(PATIENCE_MS - 1)
@@ -225,15 +225,15 @@ describe('a server that cannot be reached', () => {
 
   it('serves those who still wait when it is back, and tells so', async () => {
     const back = vi.fn()
-    const stop = connections.onLinkChange(back)
+    const stop = connections.onReconnect(back)
     driver.refusal = refused
     const waiting = ask('one')
     await clock.advance(100)
-    expect([connections.connected, connections.trouble]).toEqual([false, refused])
+    expect([connections.connected, connections.lastError]).toEqual([false, refused])
     driver.refusal = undefined
     await clock.advance(100)
     expect(waiting.end).toBe('answered')
-    expect([connections.connected, connections.trouble]).toEqual([true, undefined])
+    expect([connections.connected, connections.lastError]).toEqual([true, undefined])
     expect(back).toHaveBeenCalledOnce()
     stop()
     for (const connection of driver.open) connection.destroy()
@@ -323,7 +323,7 @@ describe('the lifetime of a connection', () => {
 
   it('does not interrupt a statement, after which the replacement takes over', async () => {
     Object.assign(driver, { poolLifetimeMs: () => 2_000 })
-    connections = new Connections(driver, { most: 1, patienceMs: PATIENCE_MS, clock })
+    connections = new Connections(driver, { maxConnections: 1, timeoutMs: PATIENCE_MS, clock })
     const running = ask('later')
     await clock.advance(2_000)
     driver.made[0]?.asked[0]?.answer()
@@ -360,7 +360,7 @@ describe('a transaction', () => {
     await clock.advance(0)
     driver.made[0]?.asked[2]?.fail(Object.assign(new Error('x'), { code: '40001', severity: 'ERROR' }))
     await clock.advance(0)
-    expect(work.end).toMatchObject({ name: 'SqlConflict', reason: 'quicker' })
+    expect(work.end).toMatchObject({ name: 'SqlConflict', reason: 'write-conflict' })
     expect(driver.texts).toEqual([...BEGUN, 'later', 'ROLLBACK'])
   })
 
@@ -388,7 +388,7 @@ describe('a transaction', () => {
 
 describe('closing', () => {
   it('lets those at work finish, and refuses the others', async () => {
-    connections = new Connections(driver, { most: 1, patienceMs: PATIENCE_MS, clock })
+    connections = new Connections(driver, { maxConnections: 1, timeoutMs: PATIENCE_MS, clock })
     const [working, waiting] = [ask('later'), ask('waiting')]
     await clock.advance(0)
     const closed = watched(connections.close())

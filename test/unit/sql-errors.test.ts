@@ -13,7 +13,7 @@ function inMysql(errno: number): Error {
 }
 
 function judged(error: unknown, dialect: Dialect, harmless = false): string {
-  const found = toEngineError({ error, dialect, harmless })
+  const found = toEngineError({ error, dialect, uncommitted: harmless })
   const words = found instanceof SqlConflict ? [found.reason] : [found.kind, found.outcome]
   return [found.name, ...words].join(' ')
 }
@@ -80,6 +80,8 @@ describe('an error that is not the database’s', () => {
 
   it('has a message, also where only a code tells what happened', () => {
     const nameless = Object.assign(new AggregateError([]), { code: 'ECONNREFUSED' })
-    expect(toEngineError({ error: nameless, dialect: 'mysql', harmless: true }).message).toBe('ECONNREFUSED')
+    expect(toEngineError({ error: nameless, dialect: 'mysql', uncommitted: true }).message).toBe(
+      'ECONNREFUSED',
+    )
   })
 })

@@ -5,22 +5,26 @@ import type { ResolvedHoldfastOptions } from '../../options/options.js'
 import type { Backend } from '../../engine/backend.js'
 
 /** An engine on a database, with connections of its own. */
-export function onDatabase(driver: SqlDriver, settings: ResolvedHoldfastOptions, lent: boolean): Backend {
+export function createSqlBackend(
+  driver: SqlDriver,
+  settings: ResolvedHoldfastOptions,
+  userSupplied: boolean,
+): Backend {
   const { clock, commandTimeout, database } = settings
   const engine = new SqlEngine(driver, {
     clock,
     table: database.table,
     createTable: database.createTable,
     connections: database.connections,
-    patienceMs: commandTimeout,
-    listener: listenerOf(driver, settings),
+    timeoutMs: commandTimeout,
+    listener: listenerDriver(driver, settings),
   })
   // As long as a pool of the user's is open, work that ends late can still release.
-  return { engine, userSupplied: lent, close: () => (lent ? Promise.resolve() : engine.end()) }
+  return { engine, userSupplied, close: () => (userSupplied ? Promise.resolve() : engine.end()) }
 }
 
 /** With the settings of another pool where a pooler stands before this one, which would take the messages. */
-function listenerOf(driver: SqlDriver, { subscriber }: ResolvedHoldfastOptions): SqlDriver | undefined {
+function listenerDriver(driver: SqlDriver, { subscriber }: ResolvedHoldfastOptions): SqlDriver | undefined {
   if (subscriber === 'off') return undefined
   if (subscriber === 'auto') return driver
   const listener = sqlDriverOf(subscriber)

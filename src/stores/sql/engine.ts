@@ -25,16 +25,16 @@ import type { SqlDriver } from './connections/driver.js'
 import { decode } from './rows/codec.js'
 import { confirm } from './confirm/confirm.js'
 import { Connections } from './connections/connections.js'
-import { examine, type ExaminedDatabase } from './doctor/collect-facts.js'
+import { collectFacts, type FactsDependencies } from './doctor/collect-facts.js'
 import { LocalListeners, type Listeners } from './notifications/listeners.js'
-import { Moment } from './rows/snapshot-store.js'
-import { nameShown, rowOf } from './dialects/names.js'
+import { SnapshotStore } from './rows/snapshot-store.js'
+import { unescapeName, rowIdOf } from './dialects/names.js'
 import { PostgresListeners } from './notifications/postgres-listeners.js'
-import { Processes } from './metadata-rows.js'
+import { MetadataRows } from './metadata-rows.js'
 import type { Prepare } from './rows/request.js'
 import { Rows } from './rows/rows.js'
-import type { SeenRow } from './dialects/dialect.js'
-import { SignsOfLife } from './notifications/heartbeat.js'
+import type { RowSnapshot } from './dialects/dialect.js'
+import { Heartbeat } from './notifications/heartbeat.js'
 import { Sweeper } from './sweeper.js'
 import { Table, type TableOptions } from './table.js'
 
@@ -44,7 +44,7 @@ export interface SqlEngineOptions extends TableOptions {
   /** How many connections there may be for statements. */
   readonly connections: number
   /** How long a statement may be without an answer. */
-  readonly patienceMs: number
+  readonly timeoutMs: number
   /** Who listens for messages, where the database has them; undefined: waiters ask again and again. */
   readonly listener: SqlDriver | undefined
 }
@@ -65,45 +65,54 @@ export class SqlEngine implements Engine {
   readonly #connections: Connections
   readonly #table: Table
   readonly #rows: Rows
-  readonly #processes: Processes
+  readonly #metadata: MetadataRows
   readonly #listeners: Listeners
-  readonly #life: SignsOfLife
+  readonly #heartbeat: Heartbeat
   readonly #sweeper: Sweeper
   readonly #requests = new AnsweredRequests()
   readonly #clock: Clock
-  readonly #examined: ExaminedDatabase
+  readonly #factsDependencies: FactsDependencies
   #closed = false
 
   constructor(driver: SqlDriver, options: SqlEngineOptions) {
-    const { clock, createTable, patienceMs, listener } = options
+    const { clock, createTable, timeoutMs, listener } = options
     const postgres = driver.dialect === 'postgres'
     this.name = `${postgres ? 'postgresql' : 'mysql'} (${driver.name})`
     this.#clock = clock
-    this.#connections = new Connections(driver, { most: options.connections, patienceMs, clock })
+    this.#connections = new Connections(driver, {
+      maxConnections: options.connections,
+      timeoutMs,
+      clock,
+    })
     this.#table = new Table(this.#connections, driver, options)
-    const { messages } = this.#table
+    const { notifications } = this.#table
     const shared = { clock, table: this.#table }
     this.#rows = new Rows({
       ...shared,
       answered: this.#requests,
       connections: options.connections,
-      patienceMs,
-      onNews: (news) => {
-        this.#listeners.told(news)
+      timeoutMs,
+      onWakeUp: (wakeUp) => {
+        this.#listeners.onLocalWakeUp(wakeUp)
       },
     })
-    const onNews = (name: string): void => {
+    const onNotification = (name: string): void => {
       this.#rows.presumeFree(name)
     }
     this.#listeners =
-      messages === undefined || listener === undefined
+      notifications === undefined || listener === undefined
         ? new LocalListeners()
-        : new PostgresListeners({ ...shared, driver: listener, messages, onNews })
-    this.#processes = new Processes(this.#table)
-    this.#life = new SignsOfLife(clock, this.#table)
+        : new PostgresListeners({
+            ...shared,
+            driver: listener,
+            notifications,
+            onNotification,
+          })
+    this.#metadata = new MetadataRows(this.#table)
+    this.#heartbeat = new Heartbeat(clock, this.#table)
     this.#sweeper = new Sweeper(clock, this.#table)
     const connections = this.#connections
-    this.#examined = { driver, connections, ...shared, createTable, listener }
+    this.#factsDependencies = { driver, connections, ...shared, createTable, listener }
   }
 
   get connected(): boolean {
@@ -115,7 +124,7 @@ export class SqlEngine implements Engine {
   }
 
   get endpoint(): { readonly address: string; readonly lastError: Error | undefined } {
-    return { address: this.#examined.driver.address, lastError: this.#connections.trouble }
+    return { address: this.#factsDependencies.driver.address, lastError: this.#connections.lastError }
   }
 
   reopen(): void {
@@ -127,28 +136,28 @@ export class SqlEngine implements Engine {
   }
 
   onReconnect(listener: () => void): () => void {
-    return this.#connections.onLinkChange(listener)
+    return this.#connections.onReconnect(listener)
   }
 
   async execute<O extends Operation>(operation: O, delivery: Delivery): Promise<ReplyOf<O>> {
-    const first = delivery.sends === 0
-    this.#sweeper.passBy()
-    const answered = 'request' in operation ? this.#requests.begin(operation, this.#clock.now()) : undefined
+    const isFirstAttempt = delivery.sends === 0
+    this.#sweeper.sweepIfDue()
+    const onAnswered = 'request' in operation ? this.#requests.begin(operation, this.#clock.now()) : undefined
     const reply = await this.#execute(operation, delivery)
-    if (!delivery.abandoned) answered?.()
+    if (!delivery.abandoned) onAnswered?.()
     // Neither driver sends a statement twice, and one that failed has surely not been executed.
-    recordReply(delivery, first)
+    recordReply(delivery, isFirstAttempt)
     return reply as ReplyOf<O>
   }
 
   confirm(renewal: RenewRequest<string>, query: SqlQuery): Promise<boolean> {
-    return confirm(renewal, query, { table: this.#table, dialect: this.#examined.driver.dialect })
+    return confirm(renewal, query, { table: this.#table, dialect: this.#factsDependencies.driver.dialect })
   }
 
   subscribe(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     const subscription = this.#listeners.add(topic, listener)
     if (topic.owner === undefined) return subscription
-    const stop = this.#life.giveFor(topic.owner)
+    const stop = this.#heartbeat.keepAlive(topic.owner)
     const close = (): void => {
       stop()
       subscription.close()
@@ -161,20 +170,20 @@ export class SqlEngine implements Engine {
   }
 
   async *scanNames(pattern: string): AsyncGenerator<readonly string[], void, undefined> {
-    const fits = globMatcher(pattern)
+    const matches = globMatcher(pattern)
     for (let after = ZERO_ID; ;) {
-      const page = await this.#table.page(after)
+      const page = await this.#table.listNames(after)
       const last = page.at(-1)
       if (last === undefined) return
-      const names = page.flatMap(({ name }) => (name === undefined ? [] : (nameShown(name) ?? [])))
-      yield names.filter((name) => fits(name))
+      const names = page.flatMap(({ name }) => (name === undefined ? [] : (unescapeName(name) ?? [])))
+      yield names.filter((name) => matches(name))
       after = last.id
     }
   }
 
   async *scanClients(): AsyncGenerator<readonly string[], void, undefined> {
-    for await (const names of this.scanNames(this.#processes.pattern))
-      yield names.map((name) => this.#processes.clientIn(name))
+    for await (const names of this.scanNames(this.#metadata.presencePattern))
+      yield names.map((name) => this.#metadata.clientIdOf(name))
   }
 
   /** The renewal of many holds may fail for one of them, whose row somebody else has locked. */
@@ -194,14 +203,14 @@ export class SqlEngine implements Engine {
     return this.#table.describe()
   }
 
-  collectFacts({ timeoutMs: limitMs }: FactsRequest): Promise<SqlFacts> {
-    return examine(this.#examined, limitMs)
+  collectFacts({ timeoutMs }: FactsRequest): Promise<SqlFacts> {
+    return collectFacts(this.#factsDependencies, timeoutMs)
   }
 
   async close(): Promise<void> {
-    this.#life.close()
+    this.#heartbeat.close()
     await this.#listeners.close()
-    await this.#connections.rest()
+    await this.#connections.drain()
   }
 
   /** Nothing can be released any more either. */
@@ -215,11 +224,11 @@ export class SqlEngine implements Engine {
       case 'presence.write':
       case 'presence.read':
       case 'presence.delete':
-        return this.#processes.execute(operation, delivery)
+        return this.#metadata.execute(operation, delivery)
       case 'list.describe':
-        return this.#survey(operation)
+        return this.#describeLock(operation)
       case 'server.identify':
-        return this.#processes.identify(delivery)
+        return this.#metadata.identify(delivery)
       case 'watch.snapshot':
       case 'watch.writeCheckpoints':
       case 'watch.readCheckpoints':
@@ -235,19 +244,19 @@ export class SqlEngine implements Engine {
   }
 
   /** It changes nothing, so it need not wait in the row's queue. */
-  async #survey(operation: ListLocksOperation): Promise<DescribeLockReply> {
+  async #describeLock(operation: ListLocksOperation): Promise<DescribeLockReply> {
     const { name } = operation
-    return objectHandlers[operation.op](operation, momentOf(name, await this.#table.row(rowOf(name))))
+    return objectHandlers[operation.op](operation, storeOf(name, await this.#table.readRow(rowIdOf(name))))
   }
 
   /** A fair waiter writes its process's heartbeat before it joins the queue, and is skipped only if that has expired. */
   #preparationOf(operation: ObjectOperation): Prepare | undefined {
-    if (operation.op === 'fair.skip') return () => this.#life.has(operation.owner)
+    if (operation.op === 'fair.skip') return () => this.#heartbeat.isAlive(operation.owner)
     if (operation.op !== 'fair.acquire' || !operation.join) return undefined
-    return () => this.#life.give(operation.owner).then(() => true)
+    return () => this.#heartbeat.write(operation.owner).then(() => true)
   }
 }
 
-function momentOf(name: string, { nowMs, row }: SeenRow): Moment {
-  return new Moment(nowMs, new Map([[name, row === undefined ? FREE : decode(row)]]))
+function storeOf(name: string, { nowMs, row }: RowSnapshot): SnapshotStore {
+  return new SnapshotStore(nowMs, new Map([[name, row === undefined ? FREE : decode(row)]]))
 }

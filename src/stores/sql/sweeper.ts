@@ -1,29 +1,29 @@
 import type { Clock } from '../../util/clock.js'
 import { isContended } from './connections/errors.js'
-import { PAGE, type RowVersion } from './dialects/dialect.js'
+import { PAGE_SIZE, type RowVersion } from './dialects/dialect.js'
 import type { Table } from './table.js'
 
 /** Every process that works with locks sweeps about so often. */
-const PERIOD_MS = 900_000
+const SWEEP_INTERVAL_MS = 900_000
 
 /** Deletes rows that have been empty for an hour. Operations trigger it, so it needs no timer. */
 export class Sweeper {
   readonly #clock: Clock
   readonly #table: Table
   /** Processes that begin together do not sweep together. */
-  #dueMs: number
+  #dueAtMs: number
 
   constructor(clock: Clock, table: Table) {
     this.#clock = clock
     this.#table = table
-    this.#dueMs = clock.now() + PERIOD_MS * Math.random()
+    this.#dueAtMs = clock.now() + SWEEP_INTERVAL_MS * Math.random()
   }
 
   /** To be called with each operation. */
-  passBy(): void {
+  sweepIfDue(): void {
     const nowMs = this.#clock.now()
-    if (nowMs < this.#dueMs) return
-    this.#dueMs = nowMs + PERIOD_MS
+    if (nowMs < this.#dueAtMs) return
+    this.#dueAtMs = nowMs + SWEEP_INTERVAL_MS
     // The next sweep deletes what this one leaves.
     this.sweep().catch(() => undefined)
   }
@@ -31,11 +31,11 @@ export class Sweeper {
   /** Reads the table once, a page at a time in the order of the ids. */
   async sweep(): Promise<void> {
     for (let after = ''; ;) {
-      const rows = await this.#table.look((dialect) => dialect.stale(after))
+      const rows = await this.#table.runRead((dialect) => dialect.listStale(after))
       const last = rows.at(-1)
       if (last === undefined) return
       await this.#remove(rows)
-      if (rows.length < PAGE) return
+      if (rows.length < PAGE_SIZE) return
       after = last.id
     }
   }

@@ -1,7 +1,7 @@
 import { warn } from '../../diagnostics.js'
 import { formatTableName, type TableName } from '../../options/database-options.js'
 import { EngineError } from '../../engine/engine.js'
-import { unlessQuicker, codeOf, unapplied } from './connections/errors.js'
+import { ignoreWriteConflict, codeOf, asNotApplied } from './connections/errors.js'
 import type { Connections } from './connections/connections.js'
 import type { SqlDriver } from './connections/driver.js'
 import type { Dialect, Query } from './dialects/dialect.js'
@@ -10,7 +10,7 @@ import {
   locateOnPostgres,
   POSTGRES_DATABASE,
   TEMPORARY_SCHEMA,
-  type Resolution,
+  type SchemaResolution,
 } from './dialects/locate.js'
 import { mysqlDialect } from './dialects/mysql.js'
 import { postgresDialect } from './dialects/postgres.js'
@@ -24,7 +24,7 @@ export interface TableLocation {
   /** Whether the catalog lists the table. Only checked on PostgreSQL, for a name without a schema. */
   readonly listed: boolean
   /** Tables of the same name in other schemas. Empty if the option `table` names a schema. */
-  readonly namesakes: readonly string[]
+  readonly sameNameTables: readonly string[]
   /** Pool hooks that could have selected another schema. Empty if the option `table` names a schema. */
   readonly skippedHooks: readonly string[]
 }
@@ -32,7 +32,7 @@ export interface TableLocation {
 /** What the locator uses of a driver. */
 export type LocatorDriver = Pick<SqlDriver, 'dialect' | 'skippedHooks'>
 
-const KINDS = {
+const DIALECTS = {
   postgres: { quote: '"', dialectFor: postgresDialect, locate: locateOnPostgres },
   mysql: { quote: '`', dialectFor: mysqlDialect, locate: locateOnMysql },
 }
@@ -85,14 +85,14 @@ export class TableLocator {
       schema: first,
       candidates,
       database,
-    } = await this.#query(KINDS[this.#driver.dialect].locate(name))
+    } = await this.#query(DIALECTS[this.#driver.dialect].locate(name))
     const schema = candidates.find((candidate) => candidate === this.#location?.table.schema) ?? first
     const others = candidates.filter((candidate) => candidate !== schema)
     return {
       ...this.#locationOf({ schema, name }),
       database,
       listed: others.length < candidates.length,
-      namesakes: others.map((other) => formatTableName({ schema: other, name })),
+      sameNameTables: others.map((other) => formatTableName({ schema: other, name })),
       skippedHooks: this.#driver.skippedHooks?.() ?? [],
     }
   }
@@ -102,30 +102,36 @@ export class TableLocator {
     return { ...this.#locationOf(this.#configured), database }
   }
 
-  async #query({ text, values, read }: Query<Resolution>): Promise<Resolution> {
+  async #query({ text, values, parse }: Query<SchemaResolution>): Promise<SchemaResolution> {
     for (;;) {
       const attempt = { sent: false }
       try {
-        return read(await this.#connections.run({ text, values, onSend: () => (attempt.sent = true) }))
+        return parse(await this.#connections.run({ text, values, onSend: () => (attempt.sent = true) }))
       } catch (error) {
         // Some shared servers hide their catalogs. Locks still work there, by the unqualified name.
         if (attempt.sent && codeOf(error) === INSUFFICIENT_PRIVILEGE)
           return { schema: undefined, candidates: [] }
-        if (error instanceof EngineError) throw unapplied(error)
-        unlessQuicker(error)
+        if (error instanceof EngineError) throw asNotApplied(error)
+        ignoreWriteConflict(error)
       }
     }
   }
 
   #locationOf(table: TableName): TableLocation {
-    const { quote, dialectFor } = KINDS[this.#driver.dialect]
+    const { quote, dialectFor } = DIALECTS[this.#driver.dialect]
     const parts = table.schema === undefined ? [table.name] : [table.schema, table.name]
     const quoted = parts.map((part) => quote + part.replaceAll(quote, quote + quote) + quote)
-    return { table, dialect: dialectFor(quoted.join('.')), listed: false, namesakes: [], skippedHooks: [] }
+    return {
+      table,
+      dialect: dialectFor(quoted.join('.')),
+      listed: false,
+      sameNameTables: [],
+      skippedHooks: [],
+    }
   }
 
-  #warnAbout({ table, namesakes, skippedHooks }: TableLocation): void {
-    const own = formatTableName(table)
+  #warnAbout({ table, sameNameTables, skippedHooks }: TableLocation): void {
+    const tableName = formatTableName(table)
     if (table.schema === TEMPORARY_SCHEMA && this.#driver.dialect === 'postgres')
       this.#warnOnce(
         'HOLDFAST_AMBIGUOUS_TABLE',
@@ -134,14 +140,15 @@ export class TableLocator {
     if (table.schema === undefined && this.#driver.dialect === 'postgres')
       this.#warnOnce(
         'HOLDFAST_AMBIGUOUS_TABLE',
-        `The schema of the lock table ${own} cannot be determined, so each statement follows search_path. Name the schema, as in table: 'public.${table.name}'.`,
+        `The schema of the lock table ${tableName} cannot be determined, so each statement follows search_path. Name the schema, as in table: 'public.${table.name}'.`,
       )
-    else if (namesakes.length > 0) this.#warnOnce('HOLDFAST_AMBIGUOUS_TABLE', ambiguous(own, namesakes))
+    else if (sameNameTables.length > 0)
+      this.#warnOnce('HOLDFAST_AMBIGUOUS_TABLE', ambiguousTableMessage(tableName, sameNameTables))
     if (skippedHooks.length > 0)
       this.#warnOnce(
         'HOLDFAST_POOL_HOOK',
-        `Holdfast opens its own connections and does not run the pool's hooks (${skippedHooks.join(', ')}), so it uses the lock table ${own} even if a hook selects another schema or database. ` +
-          `To keep this table, set table: '${own}'; to use another one, name it with its schema.`,
+        `Holdfast opens its own connections and does not run the pool's hooks (${skippedHooks.join(', ')}), so it uses the lock table ${tableName} even if a hook selects another schema or database. ` +
+          `To keep this table, set table: '${tableName}'; to use another one, name it with its schema.`,
       )
   }
 
@@ -151,12 +158,12 @@ export class TableLocator {
   }
 }
 
-function ambiguous(own: string, namesakes: readonly string[]): string {
-  const more = namesakes.length - MAX_LISTED
-  const listed = namesakes.slice(0, MAX_LISTED).join(', ') + (more > 0 ? ` and ${String(more)} more` : '')
+function ambiguousTableMessage(tableName: string, others: readonly string[]): string {
+  const more = others.length - MAX_LISTED
+  const listed = others.slice(0, MAX_LISTED).join(', ') + (more > 0 ? ` and ${String(more)} more` : '')
   return (
-    `This program uses the lock table ${own}, but the database also has ${listed}. Programs with different tables do not exclude each other. ` +
-    `To share one table, stop the programs that must move, grant them access, and give all the same qualified name, such as table: '${namesakes[0] ?? own}'. ` +
-    `To keep the tables apart, set table: '${own}' here.`
+    `This program uses the lock table ${tableName}, but the database also has ${listed}. Programs with different tables do not exclude each other. ` +
+    `To share one table, stop the programs that must move, grant them access, and give all the same qualified name, such as table: '${others[0] ?? tableName}'. ` +
+    `To keep the tables apart, set table: '${tableName}' here.`
   )
 }

@@ -1,24 +1,24 @@
 import { formatTableName, type TableName } from '../../options/database-options.js'
 import { EngineError, type LockTable } from '../../engine/engine.js'
-import { isTableMissing, SqlConflict, unlessQuicker, unapplied } from './connections/errors.js'
-import type { Connections, Errand } from './connections/connections.js'
+import { isTableMissing, SqlConflict, ignoreWriteConflict, asNotApplied } from './connections/errors.js'
+import type { Connections, StatementRequest } from './connections/connections.js'
 import type {
-  CachedText,
+  CachedDoc,
   Dialect,
-  Look,
-  Messages,
+  RowsSnapshot,
+  NotificationStatements,
   NamedRow,
   Query,
   RowId,
   Statement,
-  SeenRow,
+  RowSnapshot,
 } from './dialects/dialect.js'
-import { rowOf } from './dialects/names.js'
-import { POSTGRES_MESSAGES } from './dialects/postgres.js'
+import { rowIdOf } from './dialects/names.js'
+import { POSTGRES_NOTIFICATIONS } from './dialects/postgres.js'
 import { TableLocator, type LocatorDriver, type TableLocation } from './table-locator.js'
 
 /** How a statement is sent. */
-export type Manner = Omit<Errand, 'text' | 'values'>
+export type StatementOptions = Omit<StatementRequest, 'text' | 'values'>
 
 /** Runs a statement inside a transaction. */
 export type RunStatement = <R>(statement: Statement<R>) => Promise<R>
@@ -32,15 +32,15 @@ export interface TableOptions {
 /** The lock table. Runs statements with its qualified name, and creates it on demand. */
 export class Table {
   /** Undefined if the database has no notifications. */
-  readonly messages: Messages | undefined
+  readonly notifications: NotificationStatements | undefined
   readonly #connections: Connections
   readonly #locator: TableLocator
   readonly #createTable: boolean
-  readonly #looks = new SharedLooks((ids) => this.rows(ids))
+  readonly #coalescer = new ReadCoalescer((ids) => this.readRows(ids))
   #recovering: Promise<TableLocation> | undefined
 
   constructor(connections: Connections, driver: LocatorDriver, { table, createTable }: TableOptions) {
-    this.messages = driver.dialect === 'postgres' ? POSTGRES_MESSAGES : undefined
+    this.notifications = driver.dialect === 'postgres' ? POSTGRES_NOTIFICATIONS : undefined
     this.#connections = connections
     this.#locator = new TableLocator(connections, driver, table)
     this.#createTable = createTable
@@ -66,7 +66,7 @@ export class Table {
     const { table, dialect } = await this.inspect()
     const name = formatTableName(table)
     try {
-      await this.#send(dialect.look([rowOf('')]), {})
+      await this.#send(dialect.read([rowIdOf('')]), {})
       return { name, exists: true }
     } catch (error) {
       if (!isTableMissing(error)) throw error
@@ -75,69 +75,77 @@ export class Table {
   }
 
   /** Sends one statement. @throws SqlConflict after a write conflict; EngineError */
-  run<R>(statement: Statement<R>, manner: Manner = {}): Promise<R> {
-    return this.#withTable((dialect) => this.#send(statement(dialect), manner))
+  run<R>(statement: Statement<R>, options: StatementOptions = {}): Promise<R> {
+    return this.#withTable((dialect) => this.#send(statement(dialect), options))
   }
 
   /** Runs a statement that only reads, so a failure has changed nothing. */
-  look<R>(statement: Statement<R>, manner: Manner = {}): Promise<R> {
-    return retryRead(() => this.run(statement, manner))
+  runRead<R>(statement: Statement<R>, options: StatementOptions = {}): Promise<R> {
+    return retryRead(() => this.run(statement, options))
   }
 
   /** Reads rows and the database's time. With `createTable: false`, a missing table has no rows. */
-  rows(ids: readonly RowId[], manner: Manner = {}, cached?: ReadonlyMap<RowId, CachedText>): Promise<Look> {
-    return this.#lookOr(
-      (dialect) => dialect.look(ids, cached),
-      (dialect) => this.#send(dialect.time(), manner),
-      manner,
+  readRows(
+    ids: readonly RowId[],
+    options: StatementOptions = {},
+    cached?: ReadonlyMap<RowId, CachedDoc>,
+  ): Promise<RowsSnapshot> {
+    return this.#readOr(
+      (dialect) => dialect.read(ids, cached),
+      (dialect) => this.#send(dialect.readTime(), options),
+      options,
     )
   }
 
   /** Lists the next rows. With `createTable: false`, a missing table has none. */
-  page(after: RowId): Promise<readonly NamedRow[]> {
-    return this.#lookOr(
-      (dialect) => dialect.page(after),
+  listNames(after: RowId): Promise<readonly NamedRow[]> {
+    return this.#readOr(
+      (dialect) => dialect.listNames(after),
       () => Promise.resolve([]),
       {},
     )
   }
 
   /** Writes a row that belongs to this process, retrying after write conflicts. */
-  async put(row: Parameters<Dialect['put']>[0], lastsMs: number, manner: Manner = {}): Promise<void> {
+  async upsert(
+    row: Parameters<Dialect['upsert']>[0],
+    ttlMs: number,
+    options: StatementOptions = {},
+  ): Promise<void> {
     for (;;)
       try {
-        await this.run((dialect) => dialect.put(row, lastsMs), manner)
+        await this.run((dialect) => dialect.upsert(row, ttlMs), options)
         return
       } catch (error) {
-        unlessQuicker(error)
+        ignoreWriteConflict(error)
       }
   }
 
   /** Reads one row. All rows requested in one turn of the event loop share a statement. */
-  row(id: RowId): Promise<SeenRow> {
-    return this.#looks.at(id)
+  readRow(id: RowId): Promise<RowSnapshot> {
+    return this.#coalescer.read(id)
   }
 
   /** Runs `work` in one transaction, which is rolled back if it rejects. @throws SqlConflict after a write conflict; EngineError */
-  transaction<T>(work: (run: RunStatement) => Promise<T>, manner: Manner): Promise<T> {
+  transaction<T>(work: (run: RunStatement) => Promise<T>, options: StatementOptions): Promise<T> {
     return this.#withTable((dialect) =>
       this.#connections.transaction(
         (run) =>
           work(async (statement) => {
-            const { text, values, read } = statement(dialect)
-            return read(await run(text, values))
+            const { text, values, parse } = statement(dialect)
+            return parse(await run(text, values))
           }),
-        manner,
+        options,
       ),
     )
   }
 
-  async #send<R>({ text, values, read }: Query<R>, manner: Manner): Promise<R> {
-    return read(await this.#connections.run({ ...manner, text, values }))
+  async #send<R>({ text, values, parse }: Query<R>, options: StatementOptions): Promise<R> {
+    return parse(await this.#connections.run({ ...options, text, values }))
   }
 
-  #lookOr<R>(statement: Statement<R>, ifMissing: Work<R>, manner: Manner): Promise<R> {
-    const work: Work<R> = (dialect) => this.#send(statement(dialect), manner)
+  #readOr<R>(statement: Statement<R>, ifMissing: Work<R>, options: StatementOptions): Promise<R> {
+    const work: Work<R> = (dialect) => this.#send(statement(dialect), options)
     return retryRead(() => this.#withTable(work, this.#createTable ? undefined : ifMissing))
   }
 
@@ -157,7 +165,7 @@ export class Table {
       return await work(current)
     } catch (error) {
       if (!isTableMissing(error)) throw error
-      if (ifMissing === undefined) throw missing(current, error)
+      if (ifMissing === undefined) throw missingTableError(current, error)
       return ifMissing(current)
     }
   }
@@ -178,37 +186,37 @@ export class Table {
       // Concurrent CREATE statements can conflict in spite of IF NOT EXISTS. The table then exists.
       if (error instanceof SqlConflict) return
       throw error instanceof EngineError && error.kind === 'refused'
-        ? missing(dialect, error, `\nCreating it was refused: ${error.message}`)
+        ? missingTableError(dialect, error, `\nCreating it was refused: ${error.message}`)
         : error
     }
   }
 }
 
 /** Looks together at what is asked for in one turn of the event loop: whoever lists locks asks for a page of them at once. */
-class SharedLooks {
-  readonly #look: (ids: readonly RowId[]) => Promise<Look>
+class ReadCoalescer {
+  readonly #readRows: (ids: readonly RowId[]) => Promise<RowsSnapshot>
   readonly #ids = new Set<RowId>()
-  #next: Promise<Look> | undefined
+  #next: Promise<RowsSnapshot> | undefined
 
-  constructor(look: (ids: readonly RowId[]) => Promise<Look>) {
-    this.#look = look
+  constructor(readRows: (ids: readonly RowId[]) => Promise<RowsSnapshot>) {
+    this.#readRows = readRows
   }
 
-  async at(id: RowId): Promise<SeenRow> {
+  async read(id: RowId): Promise<RowSnapshot> {
     this.#ids.add(id)
-    this.#next ??= this.#together()
+    this.#next ??= this.#flush()
     const { nowMs, rows } = await this.#next
     return { nowMs, row: rows.get(id) }
   }
 
-  async #together(): Promise<Look> {
+  async #flush(): Promise<RowsSnapshot> {
     await new Promise((resolve) => {
       process.nextTick(resolve)
     })
     const ids = [...this.#ids]
     this.#ids.clear()
     this.#next = undefined
-    return this.#look(ids)
+    return this.#readRows(ids)
   }
 }
 
@@ -220,12 +228,12 @@ async function retryRead<R>(attempt: () => Promise<R>): Promise<R> {
       return await attempt()
     } catch (error) {
       if (error instanceof SqlConflict) continue
-      throw error instanceof EngineError ? unapplied(error) : error
+      throw error instanceof EngineError ? asNotApplied(error) : error
     }
   }
 }
 
-function missing({ create }: Dialect, cause: unknown, why = ''): EngineError {
-  const message = `The lock table does not exist. Create it with:\n${create}${why}`
+function missingTableError({ create }: Dialect, cause: unknown, detail = ''): EngineError {
+  const message = `The lock table does not exist. Create it with:\n${create}${detail}`
   return new EngineError(message, { kind: 'refused', outcome: 'not-applied', cause })
 }

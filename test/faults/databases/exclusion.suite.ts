@@ -1,7 +1,7 @@
 /** Two must never be in at once, whatever comes between the statements of one. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { systemClock } from '../../../src/util/clock.js'
-import { rowOf } from '../../../src/stores/sql/dialects/names.js'
+import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import { eventually } from '../../support/eventually.js'
 import { type Brand, openScene, type Scene } from './scene.js'
 
@@ -106,7 +106,7 @@ export function exclusionFaults(brand: Brand): void {
       await console.query(`SELECT 1 FROM holdfast_locks ${scene.where('S13')} FOR UPDATE`)
       const { cable, url } = await scene.cable()
       const acquiring = scene.holdfast({}, url).lock('S13').acquire()
-      await eventually(() => cable.count(new RegExp(rowOf('S13'))) > 3, 'it has found the row locked')
+      await eventually(() => cable.count(new RegExp(rowIdOf('S13'))) > 3, 'it has found the row locked')
       const [beforeMs, before] = [await scene.now(), performance.now()]
       await eventually(() => performance.now() > before + 300, 'some time has passed')
       const freeMs = await scene.now()
@@ -125,6 +125,6 @@ export function exclusionFaults(brand: Brand): void {
 /** What removes rows that have said nothing for long. */
 async function sweep(scene: Scene): Promise<void> {
   const { dialect } = scene.brand
-  const stale = await scene.ask(dialect.stale(''))
+  const stale = await scene.ask(dialect.listStale(''))
   if (stale.length > 0) await scene.ask(dialect.remove(stale))
 }

@@ -1,7 +1,7 @@
 /** What happens on MySQL and MariaDB only. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { newDelivery } from '../../../src/engine/engine.js'
-import { rowOf } from '../../../src/stores/sql/dialects/names.js'
+import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import { eventually } from '../../support/eventually.js'
 import { hear } from './hear.js'
 import { Room } from './room.js'
@@ -21,7 +21,7 @@ export function innodbFaults(brand: Brand): void {
   describe(`on ${brand.name}`, () => {
     test('S10: in the hour that the end of summer time repeats, time goes on', async () => {
       const times = ['2026-10-25T00:30:00Z', '2026-10-25T01:30:00Z'].map((text) => Date.parse(text))
-      const look = brand.dialect.look([rowOf('first')]).text.replace('(?)', "('')")
+      const look = brand.dialect.read([rowIdOf('first')]).text.replace('(?)', "('')")
       const [seen, local]: [number[], unknown[]] = [[], []]
       for (const ms of times) {
         await scene.query(`SET timestamp = ${ms / 1_000}`)
@@ -52,11 +52,11 @@ export function innodbFaults(brand: Brand): void {
     })
 
     test('S15: two locks that are taken together are tried again after a deadlock', async () => {
-      const names = ['S15 a', 'S15 b'].sort((one, other) => (rowOf(one) < rowOf(other) ? -1 : 1))
+      const names = ['S15 a', 'S15 b'].sort((one, other) => (rowIdOf(one) < rowIdOf(other) ? -1 : 1))
       const holdfast = scene.holdfast()
       const locks = names.map((name) => holdfast.lock(name))
       const [first = '', second = ''] = names.map(
-        (name) => `INSERT INTO holdfast_locks VALUES (${brand.bytes(rowOf(name))}, '', 1, 0, 0, '')`,
+        (name) => `INSERT INTO holdfast_locks VALUES (${brand.bytes(rowIdOf(name))}, '', 1, 0, 0, '')`,
       )
       const refusals = () => scene.number(brand.refusals ?? '')
       const before = await refusals()
@@ -92,7 +92,7 @@ export function innodbFaults(brand: Brand): void {
       const { results } = await engine.execute({ op: 'lock.renew', holds, ttlMs: 60_000 }, newDelivery())
       expect(new Set(results)).toEqual(new Set(['renewed']))
       const rows = names.map(async (name) => ({
-        id: rowOf(name),
+        id: rowIdOf(name),
         version: (await scene.row(name))?.version ?? 0,
       }))
       await scene.ask(brand.dialect.remove(await Promise.all(rows)))

@@ -5,14 +5,14 @@ import pg from 'pg'
 import { Holdfast, type HoldfastOptions } from '../../../src/index.js'
 import type { Engine } from '../../../src/engine/engine.js'
 import { PreparedBackend } from '../../../src/engine/backend.js'
-import { onDatabase } from '../../../src/stores/sql/backend.js'
+import { createSqlBackend } from '../../../src/stores/sql/backend.js'
 import { systemClock } from '../../../src/util/clock.js'
 import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
 import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
 import { Connections } from '../../../src/stores/sql/connections/connections.js'
 import type { Dialect, Query } from '../../../src/stores/sql/dialects/dialect.js'
 import { mysqlDialect } from '../../../src/stores/sql/dialects/mysql.js'
-import { rowOf } from '../../../src/stores/sql/dialects/names.js'
+import { rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import { postgresDialect } from '../../../src/stores/sql/dialects/postgres.js'
 import { type Cable, layCable } from '../../support/databases/cable.js'
 import { startMariadb, startMysql } from '../../support/databases/mysql.js'
@@ -258,7 +258,7 @@ export class Scene implements AsyncDisposable {
     const driver = driverOf(this.openPool(url))
     let engine: Engine | undefined
     const backing = new PreparedBackend((settings) => {
-      const made = onDatabase(driver, settings, true)
+      const made = createSqlBackend(driver, settings, true)
       engine = made.engine
       return made
     })
@@ -294,12 +294,12 @@ export class Scene implements AsyncDisposable {
   /** A statement of ours, as Holdfast sends it. */
   async ask<R>(query: Query<R>): Promise<R> {
     const connections = new Connections(driverOf(this.openPool()), {
-      most: 1,
-      patienceMs: 10_000,
+      maxConnections: 1,
+      timeoutMs: 10_000,
       clock: systemClock,
     })
     try {
-      return query.read(await connections.run(query))
+      return query.parse(await connections.run(query))
     } finally {
       await connections.close()
     }
@@ -322,7 +322,7 @@ export class Scene implements AsyncDisposable {
 
   /** How a statement says which row. */
   where(name: string): string {
-    return `WHERE id = ${this.brand.bytes(rowOf(name))}`
+    return `WHERE id = ${this.brand.bytes(rowIdOf(name))}`
   }
 
   async row(name: string): Promise<Cells | undefined> {
@@ -335,7 +335,7 @@ export class Scene implements AsyncDisposable {
 
   /** The server's time, as our statements ask for it. */
   async now(): Promise<number> {
-    return (await this.ask(this.brand.dialect.look([rowOf('first')]))).nowMs
+    return (await this.ask(this.brand.dialect.read([rowIdOf('first')]))).nowMs
   }
 
   atEnd(ending: () => unknown): void {

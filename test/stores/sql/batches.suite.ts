@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { abandon, newDelivery, type Engine } from '../../../src/engine/engine.js'
 import type { Operation } from '../../../src/engine/operations.js'
-import { reservationOf, rowOf } from '../../../src/stores/sql/dialects/names.js'
+import { reservationIdOf, rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import type { Holdfast } from '../../../src/index.js'
 import { hear } from '../../faults/databases/hear.js'
 import { type Brand, openScene, type Scene } from '../../faults/databases/scene.js'
@@ -324,7 +324,7 @@ export function batchesOn(brand: Brand): void {
       expect(await reserve(HOUR_MS)).toEqual([{ outcome: 'ours' }])
       await commit()
       expect(await scene.row(name)).toEqual(before)
-      const companion = `SELECT until_ms FROM holdfast_locks WHERE id = ${brand.bytes(reservationOf(rowOf(name)))}`
+      const companion = `SELECT until_ms FROM holdfast_locks WHERE id = ${brand.bytes(reservationIdOf(rowIdOf(name)))}`
       expect(await scene.number(companion)).toBe(0)
       const newcomer = { ...acquire(name), waitedMs: 0 }
       expect(await all(engine, [newcomer])).toEqual([{ outcome: 'reserved' }])

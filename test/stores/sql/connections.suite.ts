@@ -62,7 +62,7 @@ export function connectionsOn(database: Database): () => DatabaseServer {
   ) => {
     const client = await clients[name]?.(url)
     if (client === undefined) throw new Error(`no ${name}`)
-    const connections = new Connections(client.driver, { most: 3, patienceMs, clock })
+    const connections = new Connections(client.driver, { maxConnections: 3, timeoutMs: patienceMs, clock })
     ends.push(() => connections.close(), client.end)
     return connections
   }
@@ -113,7 +113,7 @@ export function connectionsOn(database: Database): () => DatabaseServer {
       const connections = await open(name, server.url)
       const into = 'INSERT INTO thing VALUES (1, NULL, 1)'
       await ask(connections, into)
-      await expect(ask(connections, into)).rejects.toMatchObject({ reason: 'quicker' })
+      await expect(ask(connections, into)).rejects.toMatchObject({ reason: 'write-conflict' })
       await expect(ask(connections, 'SELECT 1 FROM nothing')).rejects.toMatchObject({ reason: 'no-table' })
       const refused = { kind: 'refused', outcome: 'not-applied' }
       await expect(ask(connections, 'SELECT 1; SELECT 2')).rejects.toMatchObject(refused)
@@ -160,7 +160,7 @@ export function connectionsOn(database: Database): () => DatabaseServer {
         await run('UPDATE thing SET number = 7', [])
         await run('INSERT INTO thing VALUES (1, NULL, 1)', [])
       }, {})
-      await expect(failed).rejects.toMatchObject({ reason: 'quicker' })
+      await expect(failed).rejects.toMatchObject({ reason: 'write-conflict' })
       const { rows } = await ask(connections, 'SELECT number FROM thing')
       expect(rows.map(([number]) => Number(number))).toEqual([1, 1])
     })
@@ -210,7 +210,7 @@ export function connectionsOn(database: Database): () => DatabaseServer {
     const failed = results.flatMap((result) =>
       result.status === 'rejected' ? [result.reason as unknown] : [],
     )
-    expect(failed).toMatchObject([{ reason: 'quicker' }])
+    expect(failed).toMatchObject([{ reason: 'write-conflict' }])
     const { rows } = await ask(connections, 'SELECT number FROM thing')
     expect(rows.map(([number]) => Number(number))).toEqual([1, 1])
   })
@@ -233,7 +233,7 @@ export function connectionsOn(database: Database): () => DatabaseServer {
     const make = 'CREATE TABLE IF NOT EXISTS made (id int PRIMARY KEY)'
     const ways = twelve.map((connections) => ask(connections, make).catch((error: unknown) => error))
     for (const way of await Promise.all(ways)) {
-      if (way instanceof Error) expect(way).toMatchObject({ reason: 'quicker' })
+      if (way instanceof Error) expect(way).toMatchObject({ reason: 'write-conflict' })
     }
     await expect(ask(await open(usual, server.url), 'SELECT id FROM made')).resolves.toBeDefined()
     await (await other(server.url)).query('DROP TABLE made')
@@ -245,7 +245,7 @@ export function connectionsOn(database: Database): () => DatabaseServer {
     await server.kill()
     await eventually(() => !connections.connected, 'the connection is over')
     const waiting = ask(connections, 'SELECT 1')
-    await eventually(() => connections.trouble !== undefined, 'tried in vain')
+    await eventually(() => connections.lastError !== undefined, 'tried in vain')
     await server.start()
     await expect(waiting).resolves.toMatchObject({ count: 1 })
   })

@@ -5,7 +5,7 @@ import type { Holdfast } from '../../../src/index.js'
 import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
 import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
 import { PreparedBackend } from '../../../src/engine/backend.js'
-import { onDatabase } from '../../../src/stores/sql/backend.js'
+import { createSqlBackend } from '../../../src/stores/sql/backend.js'
 import { type Brand, openScene, type Scene } from '../../faults/databases/scene.js'
 
 const nothing = () => undefined
@@ -39,7 +39,9 @@ export function costsOn(brand: Brand, { together }: { readonly together: number 
     const driver = counted(scene.openPool().pool, () => {
       sent += 1
     })
-    const holdfast = scene.holdfastOn(new PreparedBackend((settings) => onDatabase(driver, settings, true)))
+    const holdfast = scene.holdfastOn(
+      new PreparedBackend((settings) => createSqlBackend(driver, settings, true)),
+    )
     // The first time makes the row. Of the others one may meet the removal of old rows.
     await use(holdfast)
     const counts: number[] = []
@@ -56,7 +58,7 @@ export function costsOn(brand: Brand, { together }: { readonly together: number 
     const driver = counted(scene.openPool().pool, () => {
       sent += 1
     })
-    const backing = new PreparedBackend((settings) => onDatabase(driver, settings, true))
+    const backing = new PreparedBackend((settings) => createSqlBackend(driver, settings, true))
     const holdfast = scene.holdfastOn(backing, { lockWatchdogTimeout: 6_000 })
     const { read } = holdfast.readWriteLock('many')
     const leases = await Promise.all(Array.from({ length: 30 }, () => read.acquire()))

@@ -6,7 +6,7 @@ import { Holdfast } from '../../../src/index.js'
 import { openSql } from '../../../src/stores/sql/clients/connect.js'
 import { PACKAGES } from '../../../src/stores/sql/clients/packages.js'
 import { PreparedBackend } from '../../../src/engine/backend.js'
-import { onDatabase } from '../../../src/stores/sql/backend.js'
+import { createSqlBackend } from '../../../src/stores/sql/backend.js'
 import { collectWarnings } from './warnings.js'
 
 export function mysqlTableSuite(url: () => string): void {
@@ -22,7 +22,9 @@ export function mysqlTableSuite(url: () => string): void {
         const driver = await openSql(address, 10_000, async (name) =>
           name === library ? PACKAGES[name]() : undefined,
         )
-        const holdfast = new Holdfast(new PreparedBackend((settings) => onDatabase(driver, settings, false)))
+        const holdfast = new Holdfast(
+          new PreparedBackend((settings) => createSqlBackend(driver, settings, false)),
+        )
         onTestFinished(() => holdfast.close({ drain: 0 }))
         const lease = await holdfast.lock('job').acquire()
         await user.query('BEGIN')

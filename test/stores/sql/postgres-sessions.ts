@@ -57,7 +57,11 @@ export function postgresSessionTests({ adminUrl, url, defaults, reconnect }: Rou
   describe.each(LIBRARIES)('over %s', (library) => {
     const open = async (assignment: string) => {
       const driver = await driverAt(await impose(assignment), library)
-      const connections = new Connections(driver, { most: 1, patienceMs: 20_000, clock: systemClock })
+      const connections = new Connections(driver, {
+        maxConnections: 1,
+        timeoutMs: 20_000,
+        clock: systemClock,
+      })
       onTestFinished(() => connections.close())
       return connections
     }

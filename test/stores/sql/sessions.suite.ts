@@ -4,7 +4,7 @@ import { openSql } from '../../../src/stores/sql/clients/connect.js'
 import type { SqlDriver } from '../../../src/stores/sql/connections/driver.js'
 import { Holdfast } from '../../../src/index.js'
 import { PreparedBackend } from '../../../src/engine/backend.js'
-import { onDatabase } from '../../../src/stores/sql/backend.js'
+import { createSqlBackend } from '../../../src/stores/sql/backend.js'
 import { only } from '../../support/addresses.js'
 
 /** An assignment for new sessions, an expression, and what that must give on Holdfast's connections. */
@@ -28,7 +28,7 @@ export function driverAt(url: string, library: string): Promise<SqlDriver> {
 
 /** A Holdfast that is closed when the test ends. */
 export function holdfastOver(driver: SqlDriver, table: string): Holdfast {
-  const backing = new PreparedBackend((settings) => onDatabase(driver, settings, false))
+  const backing = new PreparedBackend((settings) => createSqlBackend(driver, settings, false))
   const holdfast = new Holdfast(backing, { table, subscriber: 'off', commandTimeout: LIMIT_MS })
   onTestFinished(() => holdfast.close({ drain: 0 }))
   return holdfast

@@ -6,7 +6,7 @@ import { newDelivery } from '../../../src/engine/engine.js'
 import { sqlDriverOf } from '../../../src/stores/sql/clients/detect.js'
 import { Connections } from '../../../src/stores/sql/connections/connections.js'
 import { mysqlDialect } from '../../../src/stores/sql/dialects/mysql.js'
-import { newVersion, rowOf } from '../../../src/stores/sql/dialects/names.js'
+import { newVersion, rowIdOf } from '../../../src/stores/sql/dialects/names.js'
 import { postgresDialect } from '../../../src/stores/sql/dialects/postgres.js'
 import { Sweeper } from '../../../src/stores/sql/sweeper.js'
 import { Table } from '../../../src/stores/sql/table.js'
@@ -32,7 +32,7 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       const driver = sqlDriverOf(pool)
       if (driver === undefined) throw new Error('no pool')
       const dialect = driver.dialect === 'postgres' ? postgresDialect(table) : mysqlDialect(table)
-      const connections = new Connections(driver, { most: 1, patienceMs: 5_000, clock: systemClock })
+      const connections = new Connections(driver, { maxConnections: 1, timeoutMs: 5_000, clock: systemClock })
       const close = async () => {
         await connections.close()
         await end()
@@ -94,24 +94,24 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
       const { connections, driver, end } = directly()
       const table = new Table(connections, driver, { table: { name: 'holdfast_locks' }, createTable: false })
       const manner = { delivery: newDelivery() }
-      const { nowMs } = await table.rows([rowOf('held')], manner)
+      const { nowMs } = await table.readRows([rowIdOf('held')], manner)
       const ages = { old: HOUR_MS + 10_000, young: HOUR_MS - 60_000 }
       for (const [name, ageMs] of Object.entries(ages)) {
-        const cells = { untilMs: 0, goneMs: nowMs - ageMs, text: '' }
-        await writeRow(table, { id: rowOf(name), name, version: newVersion(), ...cells })
+        const cells = { untilMs: 0, goneMs: nowMs - ageMs, doc: '' }
+        await writeRow(table, { id: rowIdOf(name), name, version: newVersion(), ...cells })
       }
       await new Sweeper(systemClock, table).sweep()
       const kept = ['young', 'held', 'released', 'left']
-      const { rows } = await table.rows(['old', ...kept].map(rowOf), manner)
-      expect([...rows.keys()].sort()).toEqual(kept.map(rowOf).sort())
+      const { rows } = await table.readRows(['old', ...kept].map(rowIdOf), manner)
+      expect([...rows.keys()].sort()).toEqual(kept.map(rowIdOf).sort())
       await end()
     })
 
     test('is swept page after page, also past a page with a locked row', async () => {
       const { connections, driver, end } = directly()
       const table = new Table(connections, driver, { table: { name: 'swept' }, createTable: true })
-      const ids = Array.from({ length: 1_100 }, (_, i) => rowOf(String(i))).sort()
-      const rows = ids.map((id) => ({ id, name: '', version: newVersion(), untilMs: 0, goneMs: 0, text: '' }))
+      const ids = Array.from({ length: 1_100 }, (_, i) => rowIdOf(String(i))).sort()
+      const rows = ids.map((id) => ({ id, name: '', version: newVersion(), untilMs: 0, goneMs: 0, doc: '' }))
       await table.run((dialect) => dialect.insert(rows))
       const other = directly('swept')
       await other.connections.transaction(async (run) => {
@@ -119,8 +119,8 @@ export function tableSuite(start: () => Promise<DatabaseServer>, library: keyof 
         await run(text, values)
         await new Sweeper(systemClock, table).sweep()
       }, {})
-      expect((await table.rows(ids.slice(0, 1))).rows.size).toBe(1)
-      expect((await table.rows(ids.slice(500))).rows.size).toBe(0)
+      expect((await table.readRows(ids.slice(0, 1))).rows.size).toBe(1)
+      expect((await table.readRows(ids.slice(500))).rows.size).toBe(0)
       await Promise.all([end(), other.end()])
     })
 

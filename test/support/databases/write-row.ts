@@ -6,7 +6,9 @@ import type { Table } from '../../../src/stores/sql/table.js'
 export async function writeRow(table: Table, row: NewRow, expected?: number): Promise<boolean> {
   try {
     const written = await table.run((dialect) =>
-      expected === undefined ? dialect.insert([row]) : dialect.update([{ ...row, expected, messages: [] }]),
+      expected === undefined
+        ? dialect.insert([row])
+        : dialect.update([{ ...row, expected, notifications: [] }]),
     )
     return written.size === 1
   } catch (error) {

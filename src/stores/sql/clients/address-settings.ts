@@ -2,10 +2,10 @@
 import type { MysqlAddress, PostgresAddress } from '../../address/sql.js'
 import { withLibpqSemantics, tlsOptions } from '../../address/tls-options.js'
 import type { Tls } from '../../address/tls.js'
-import type { Unknown } from './client-settings.js'
+import type { UnknownObject } from './client-settings.js'
 
 /** For pg, which checks the certificate and the host name in `prefer`, `require` and `verify-ca` too, unlike libpq. */
-export function pgSettings(address: PostgresAddress): Unknown {
+export function pgSettings(address: PostgresAddress): UnknownObject {
   const { url, channelBinding, sslNegotiation } = address
   const tls = pgTls(address)
   return {
@@ -24,7 +24,7 @@ function pgTls({ tls, libpqCompatible, verifiedByPg }: PostgresAddress): Tls | u
 }
 
 /** For postgres.js, in addition to the URL. It reads the modes as libpq does. */
-export function postgresSettings({ tls, channelBinding, sslNegotiation }: PostgresAddress): Unknown {
+export function postgresSettings({ tls, channelBinding, sslNegotiation }: PostgresAddress): UnknownObject {
   const mayFallBack = tls?.mode === 'prefer' || tls?.mode === 'allow'
   return {
     ssl: mayFallBack ? tls.mode : (tlsOptions(withLibpqSemantics(tls)) ?? false),
@@ -34,7 +34,7 @@ export function postgresSettings({ tls, channelBinding, sslNegotiation }: Postgr
 }
 
 /** For mysql2, which checks the host name in a certificate only with `verifyIdentity`. */
-export function mysql2Settings(address: MysqlAddress): Unknown {
+export function mysql2Settings(address: MysqlAddress): UnknownObject {
   const { tls, tlsProfile } = address
   return {
     ...mysqlSettings(address),
@@ -48,7 +48,7 @@ export function mysql2Settings(address: MysqlAddress): Unknown {
 }
 
 /** For the package mariadb. Without `host`, Node compares the certificate of an IP address with "localhost". */
-export function mariadbSettings(address: MysqlAddress): Unknown {
+export function mariadbSettings(address: MysqlAddress): UnknownObject {
   const { tls, host } = address
   return {
     ...mysqlSettings(address),
@@ -56,14 +56,14 @@ export function mariadbSettings(address: MysqlAddress): Unknown {
   }
 }
 
-function mysqlSettings({ host, port, user, password, database, parameters }: MysqlAddress): Unknown {
-  const others = Object.fromEntries(parameters.map(({ name, value }) => [name, jsonOrText(value)]))
+function mysqlSettings({ host, port, user, password, database, parameters }: MysqlAddress): UnknownObject {
+  const others = Object.fromEntries(parameters.map(({ name, value }) => [name, parseJsonOrKeep(value)]))
   const target = host?.startsWith('/') ? { socketPath: host } : { host, port }
   return { ...others, ...target, user, password, database }
 }
 
 /** As mysql2 reads the value of a parameter. */
-function jsonOrText(text: string): unknown {
+function parseJsonOrKeep(text: string): unknown {
   try {
     return JSON.parse(text) as unknown
   } catch {

@@ -1,42 +1,42 @@
 import { withTimeout } from '../../../util/timeouts.js'
-import type { SqlAnswer, SqlConnection, SqlValue } from '../connections/driver.js'
+import type { StatementResult, SqlConnection, SqlValue } from '../connections/driver.js'
 
 /** What an adapter does with the connection of its library. */
 export interface RawConnection {
-  send(text: string, values: readonly SqlValue[]): Promise<SqlAnswer>
+  send(text: string, values: readonly SqlValue[]): Promise<StatementResult>
   /** Says goodbye, when nothing is under way. */
   quit(): Promise<unknown>
   /** Asks the server to cancel the running statement, which would otherwise outlive the connection. */
   cancel?(): Promise<unknown>
   /** Destroys the connection, even during its handshake, and that of a cancel request. */
-  cut(): void
+  destroy(): void
   /** Whether the link keeps the process alive. */
   keepAlive(on: boolean): void
 }
 
 /** How long a goodbye or a cancel request may take. */
-export const GOODBYE_MS = 1_000
+export const CLOSE_TIMEOUT_MS = 1_000
 
 /** The server gives up a statement this much later than the client. */
 export const SERVER_MARGIN_MS = 1_000
 
 /** The largest time limit that every server accepts. */
-const MAX_SERVER_LIMIT_MS = 2 ** 31 - 1
+const MAX_SERVER_TIMEOUT_MS = 2 ** 31 - 1
 
 /** The server's time limit for a statement whose reply the client awaits for `limitMs`. */
-export function serverLimitMs(limitMs: number): number {
-  return Math.min(Math.ceil(limitMs) + SERVER_MARGIN_MS, MAX_SERVER_LIMIT_MS)
+export function serverTimeoutMs(timeoutMs: number): number {
+  return Math.min(Math.ceil(timeoutMs) + SERVER_MARGIN_MS, MAX_SERVER_TIMEOUT_MS)
 }
 
 /** The arguments of `SqlDriver.connect`. */
-export interface Opening {
-  readonly limitMs: number
+export interface ConnectOptions {
+  readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
 }
 
 /** What the connections of all libraries have in common. */
-export class OwnConnection implements SqlConnection {
-  readonly #line: RawConnection
+export class BaseConnection implements SqlConnection {
+  readonly #raw: RawConnection
   readonly #pending = new Set<(error: unknown) => void>()
   readonly #listeners: (() => void)[] = []
   #closed = false
@@ -44,25 +44,25 @@ export class OwnConnection implements SqlConnection {
   /** Answers come in the order of the statements. */
   #last: Promise<unknown> = Promise.resolve()
 
-  constructor(line: RawConnection) {
-    this.#line = line
+  constructor(raw: RawConnection) {
+    this.#raw = raw
   }
 
-  run(text: string, values: readonly SqlValue[]): Promise<SqlAnswer> {
+  run(text: string, values: readonly SqlValue[]): Promise<StatementResult> {
     if (this.#closed) return Promise.reject(new Error('The connection is closed'))
-    const answer = new Promise<SqlAnswer>((resolve, reject) => {
+    const result = new Promise<StatementResult>((resolve, reject) => {
       this.#pending.add(reject)
-      this.#line.keepAlive(true)
-      this.#line
+      this.#raw.keepAlive(true)
+      this.#raw
         .send(text, values)
         .finally(() => {
           this.#pending.delete(reject)
-          if (this.#pending.size === 0) this.#line.keepAlive(false)
+          if (this.#pending.size === 0) this.#raw.keepAlive(false)
         })
         .then(resolve, reject)
     })
-    this.#last = answer
-    return answer
+    this.#last = result
+    return result
   }
 
   onClosed(listener: () => void): void {
@@ -71,7 +71,7 @@ export class OwnConnection implements SqlConnection {
   }
 
   /** For the adapter: the link is over. Not every library tells those who wait for an answer. */
-  over(error: unknown = new Error('The connection was closed')): void {
+  markClosed(error: unknown = new Error('The connection was closed')): void {
     if (this.#closed) return
     this.#closed = true
     for (const reject of this.#pending) reject(error)
@@ -81,28 +81,28 @@ export class OwnConnection implements SqlConnection {
   async end(): Promise<void> {
     await this.#last.catch(() => undefined)
     // Whoever waits for this may have nothing else that keeps the process alive.
-    if (!this.#closed) await withTimeout(GOODBYE_MS, this.#line.quit(), true).catch(() => undefined)
+    if (!this.#closed) await withTimeout(CLOSE_TIMEOUT_MS, this.#raw.quit(), true).catch(() => undefined)
     this.destroy()
   }
 
   destroy(): void {
     // A second call must not cut the cancel request short.
     if (this.#cancelling) return
-    const cancelled = this.#pending.size > 0 && !this.#closed ? this.#line.cancel?.() : undefined
+    const cancelled = this.#pending.size > 0 && !this.#closed ? this.#raw.cancel?.() : undefined
     this.#cancelling = cancelled !== undefined
-    this.over()
-    if (cancelled === undefined) this.#line.cut()
-    else void this.#cutAfter(cancelled)
+    this.markClosed()
+    if (cancelled === undefined) this.#raw.destroy()
+    else void this.#destroyAfter(cancelled)
   }
 
   /** A pooler knows whose statement is to be cancelled only while the link is there. */
-  async #cutAfter(cancelled: Promise<unknown>): Promise<void> {
-    await withTimeout(GOODBYE_MS, cancelled, false).catch(() => undefined)
-    this.#line.cut()
+  async #destroyAfter(cancelled: Promise<unknown>): Promise<void> {
+    await withTimeout(CLOSE_TIMEOUT_MS, cancelled, false).catch(() => undefined)
+    this.#raw.destroy()
   }
 
   /** For the adapter: awaits the handshake, and destroys the connection if that fails, times out or is aborted. */
-  async opened(handshake: Promise<unknown>, { limitMs, signal }: Opening): Promise<this> {
+  async awaitHandshake(handshake: Promise<unknown>, { timeoutMs, signal }: ConnectOptions): Promise<this> {
     let abort = (): void => undefined
     const aborted = new Promise<never>((_resolve, reject) => {
       abort = () => reject(new Error('The connection is no longer needed'))
@@ -110,8 +110,8 @@ export class OwnConnection implements SqlConnection {
     if (signal?.aborted) abort()
     signal?.addEventListener('abort', abort)
     try {
-      await withTimeout(limitMs, Promise.race([handshake, aborted]), false)
-      if (this.#pending.size === 0) this.#line.keepAlive(false)
+      await withTimeout(timeoutMs, Promise.race([handshake, aborted]), false)
+      if (this.#pending.size === 0) this.#raw.keepAlive(false)
       return this
     } catch (error) {
       this.destroy()

@@ -14,25 +14,30 @@ import { postgresDriver, type PostgresModule } from './postgres-js.js'
 import { mariadbSettings, mysql2Settings, pgSettings, postgresSettings } from './address-settings.js'
 
 /** Finds a package; undefined: it is not installed. */
-export type Find = (name: keyof typeof PACKAGES) => Promise<unknown>
+export type LoadPackage = (name: keyof typeof PACKAGES) => Promise<unknown>
 
 interface Library<Address> {
   readonly name: keyof typeof PACKAGES
-  readonly open: (library: never, to: Address) => SqlDriver
+  readonly open: (library: never, address: Address) => SqlDriver
 }
 
 /** In the order of preference. */
 const POSTGRES: readonly Library<PostgresAddress>[] = [
   {
     name: 'pg',
-    open: ({ Client }: PgModule, to) =>
-      pgDriver(to.channelBinding === 'require' ? requiringChannelBinding(Client) : Client, pgSettings(to)),
+    open: ({ Client }: PgModule, address) =>
+      pgDriver(
+        address.channelBinding === 'require' ? requiringChannelBinding(Client) : Client,
+        pgSettings(address),
+      ),
   },
   {
     name: 'postgres',
-    open: (library: PostgresModule, to) =>
-      postgresDriver(to, () =>
-        Promise.resolve((ours) => library.default(to.url, { ...postgresSettings(to), ...ours })),
+    open: (library: PostgresModule, address) =>
+      postgresDriver(address, () =>
+        Promise.resolve((overrides) =>
+          library.default(address.url, { ...postgresSettings(address), ...overrides }),
+        ),
       ),
   },
 ]
@@ -41,11 +46,13 @@ const POSTGRES: readonly Library<PostgresAddress>[] = [
 const MYSQL: readonly Library<MysqlAddress>[] = [
   {
     name: 'mysql2',
-    open: (library: Mysql2Module, to) => mysql2Driver(() => Promise.resolve(library), mysql2Settings(to)),
+    open: (library: Mysql2Module, address) =>
+      mysql2Driver(() => Promise.resolve(library), mysql2Settings(address)),
   },
   {
     name: 'mariadb',
-    open: (library: MariadbModule, to) => mariadbDriver(library, to, () => mariadbSettings(to)),
+    open: (library: MariadbModule, address) =>
+      mariadbDriver(library, address, () => mariadbSettings(address)),
   },
 ]
 
@@ -54,31 +61,35 @@ const MYSQL: readonly Library<MysqlAddress>[] = [
  * server has answered; tries again, if need be, until `limitMs` are over, unless the server refuses who comes.
  * @throws TypeError for an address that is none, and if no library is installed; EngineError if there is no answer
  */
-export async function openSql(url: string, limitMs: number, find: Find = installed): Promise<SqlDriver> {
+export async function openSql(
+  url: string,
+  timeoutMs: number,
+  load: LoadPackage = loadInstalled,
+): Promise<SqlDriver> {
   const address = parseAddressOf(url, 'postgres', 'mysql')
   checkCertificates(address.tls)
   const driver = await (address.store === 'postgres'
-    ? driverFor(POSTGRES, address, find)
-    : driverFor(MYSQL, address, find))
-  const connections = new Connections(driver, { most: 1, patienceMs: limitMs, clock: systemClock })
+    ? driverFor(POSTGRES, address, load)
+    : driverFor(MYSQL, address, load))
+  const connections = new Connections(driver, { maxConnections: 1, timeoutMs, clock: systemClock })
   // Between two attempts nothing else may keep the process alive.
-  const alive = systemClock.setTimer(() => undefined, 2 * limitMs, true)
+  const keepAlive = systemClock.setTimer(() => undefined, 2 * timeoutMs, true)
   try {
     await connections.run({ text: 'SELECT 1', values: [] })
     return driver
   } finally {
     await connections.close()
-    alive.cancel()
+    keepAlive.cancel()
   }
 }
 
 async function driverFor<Address>(
   libraries: readonly Library<Address>[],
   address: Address,
-  find: Find,
+  load: LoadPackage,
 ): Promise<SqlDriver> {
   for (const { name, open } of libraries) {
-    const library = await find(name).catch((error: unknown) => {
+    const library = await load(name).catch((error: unknown) => {
       throw loadFailure(name, error)
     })
     if (library !== undefined) return open(library as never, address)
@@ -90,6 +101,6 @@ async function driverFor<Address>(
   )
 }
 
-async function installed(name: keyof typeof PACKAGES): Promise<unknown> {
+async function loadInstalled(name: keyof typeof PACKAGES): Promise<unknown> {
   return PACKAGES[name]().catch((error: unknown) => importOutsideJest(name, error))
 }

@@ -3,7 +3,7 @@ import { mysql2DriverOf } from './mysql2.js'
 import { pgDriverOf } from './pg.js'
 import type { SqlDriver } from '../connections/driver.js'
 import { postgresDriverOf } from './postgres-js.js'
-import { isObject, type Unknown } from './client-settings.js'
+import { isObject, type UnknownObject } from './client-settings.js'
 import { EventEmitter } from 'node:events'
 import { fieldOf } from '../../../util/sql-query.js'
 
@@ -23,7 +23,7 @@ export function sqlDriverOf(client: unknown): SqlDriver | undefined {
  * Lists the hooks with which a pool prepares its connections, as in `SET search_path` or `USE`. Holdfast does not run
  * them, because that would move the locks of programs that are already deployed. postgres.js has no such hook.
  */
-function poolHooks(client: Unknown, library: SqlDriver['name']): readonly string[] {
+function poolHooks(client: UnknownObject, library: SqlDriver['name']): readonly string[] {
   // The promise wrapper of mysql2 forwards its listeners to the pool that it wraps.
   if (library === 'mysql2') return listeners(client['pool'] ?? client, ['connection', 'acquire'])
   if (library !== 'pg' || client['options'] === undefined) return []

@@ -1,13 +1,13 @@
 import { connect, type Socket } from 'node:net'
 import type { MysqlAddress } from '../../address/sql.js'
 import { configureSession, rejectingLateReplies } from './mysql-session.js'
-import { OwnConnection, type Opening } from './base-connection.js'
-import type { SqlAnswer, SqlConnection, SqlDriver } from '../connections/driver.js'
-import { OPENING_MS, type Unknown, written } from './client-settings.js'
+import { BaseConnection, type ConnectOptions } from './base-connection.js'
+import type { StatementResult, SqlConnection, SqlDriver } from '../connections/driver.js'
+import { CONNECT_TIMEOUT_MS, type UnknownObject, formatAddress } from './client-settings.js'
 import { hasMethods } from '../../../util/objects.js'
 
 /** What is used of a connection of the package mariadb. */
-interface Connection {
+interface MariadbConnection {
   on(event: 'error' | 'end', listener: (error?: unknown) => void): unknown
   query(query: object, values: readonly unknown[]): Promise<unknown>
   end(): Promise<void>
@@ -15,39 +15,39 @@ interface Connection {
 
 /** What is used of the package mariadb. */
 export interface MariadbModule {
-  createConnection(settings: object): Promise<Connection>
+  createConnection(settings: object): Promise<MariadbConnection>
 }
 
-const HIDDEN =
+const UNSUPPORTED_POOL =
   'A pool or connection of the package mariadb keeps its settings to itself: give Holdfast the address (Holdfast.connect), or a pool of mysql2'
 
 /** @throws TypeError for a pool or a connection of the package mariadb */
-export function refuseMariadb(client: Unknown): void {
-  if (hasMethods(client, ['query', 'batch', 'importFile', 'escapeId'])) throw new TypeError(HIDDEN)
+export function refuseMariadb(client: UnknownObject): void {
+  if (hasMethods(client, ['query', 'batch', 'importFile', 'escapeId'])) throw new TypeError(UNSUPPORTED_POOL)
 }
 
 /** A driver for an address. `settings` is called for each connection. */
 export function mariadbDriver(
   library: MariadbModule,
   address: MysqlAddress,
-  settings: () => Unknown,
+  settings: () => UnknownObject,
 ): SqlDriver {
   const { host = 'localhost', port = 3_306 } = address
   return {
     name: 'mariadb',
     dialect: 'mysql',
-    address: written('mysql', address),
-    connect: async (limitMs = OPENING_MS, signal) => {
-      const given = settings()
+    address: formatAddress('mysql', address),
+    connect: async (timeoutMs = CONNECT_TIMEOUT_MS, signal) => {
+      const userSettings = settings()
       const socket = host.startsWith('/') ? connect(host) : connect({ host, port, noDelay: true })
-      const connecting = library.createConnection({ ...given, ...oursOver(socket, limitMs) })
-      return open(connecting, socket, { limitMs, signal })
+      const connecting = library.createConnection({ ...userSettings, ...overridesFor(socket, timeoutMs) })
+      return open(connecting, socket, { timeoutMs, signal })
     },
   }
 }
 
 /** Over a socket of our own, since the library gives nobody its own: only so it can be cut, and lets the process end. */
-function oursOver(socket: Socket, limitMs: number): object {
+function overridesFor(socket: Socket, timeoutMs: number): object {
   const statements = {
     rowsAsArray: true,
     nestTables: false,
@@ -58,34 +58,34 @@ function oursOver(socket: Socket, limitMs: number): object {
     ...statements,
     socketPath: undefined,
     stream: () => socket,
-    connectTimeout: limitMs,
+    connectTimeout: timeoutMs,
     logParam: false,
   }
 }
 
 async function open(
-  connecting: Promise<Connection>,
+  connecting: Promise<MariadbConnection>,
   socket: Socket,
-  opening: Opening,
+  options: ConnectOptions,
 ): Promise<SqlConnection> {
-  const { limitMs } = opening
-  const connection = new OwnConnection({
+  const { timeoutMs } = options
+  const connection = new BaseConnection({
     send: rejectingLateReplies(
-      async (sql, values) => answerOf(await (await connecting).query({ sql }, values)),
-      limitMs,
+      async (sql, values) => toResult(await (await connecting).query({ sql }, values)),
+      timeoutMs,
     ),
     quit: async () => (await connecting).end(),
-    cut: () => socket.destroy(),
+    destroy: () => socket.destroy(),
     keepAlive: (on) => (on ? socket.ref() : socket.unref()),
   })
-  const ready = connecting.then((line) => {
-    for (const event of ['error', 'end'] as const) line.on(event, (error) => connection.over(error))
-    return configureSession(connection, limitMs)
+  const ready = connecting.then((client) => {
+    for (const event of ['error', 'end'] as const) client.on(event, (error) => connection.markClosed(error))
+    return configureSession(connection, timeoutMs)
   })
-  return connection.opened(ready, opening)
+  return connection.awaitHandshake(ready, options)
 }
 
-function answerOf(answer: unknown): SqlAnswer {
-  if (Array.isArray(answer)) return { rows: answer, count: answer.length }
-  return { rows: [], count: (answer as { affectedRows: number }).affectedRows }
+function toResult(result: unknown): StatementResult {
+  if (Array.isArray(result)) return { rows: result, count: result.length }
+  return { rows: [], count: (result as { affectedRows: number }).affectedRows }
 }

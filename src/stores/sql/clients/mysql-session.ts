@@ -1,7 +1,7 @@
 import { systemClock } from '../../../util/clock.js'
-import { meaningOf } from '../connections/errors.js'
+import { categoryOf } from '../connections/errors.js'
 import type { SqlConnection } from '../connections/driver.js'
-import { SERVER_MARGIN_MS, serverLimitMs, type RawConnection } from './base-connection.js'
+import { SERVER_MARGIN_MS, serverTimeoutMs, type RawConnection } from './base-connection.js'
 
 /**
  * Overrides the global variables and whatever `init_connect` has set. A read-only default is left alone, because
@@ -21,8 +21,8 @@ const VARIABLES = [
 ].join(', ')
 
 /** Makes a new session independent of the server's defaults. `limitMs` is how long the client waits for a reply. */
-export async function configureSession(connection: SqlConnection, limitMs: number): Promise<void> {
-  const ms = serverLimitMs(limitMs)
+export async function configureSession(connection: SqlConnection, timeoutMs: number): Promise<void> {
+  const ms = serverTimeoutMs(timeoutMs)
   // Each server executes one of these comments and skips the other.
   const mysql = `/*!50708 , max_execution_time = ${String(ms)} */`
   const mariadb = `/*M! , max_statement_time = ${String(ms / 1_000)}, idle_transaction_timeout = 0,
@@ -34,7 +34,7 @@ export async function configureSession(connection: SqlConnection, limitMs: numbe
   await connection.run('ROLLBACK', [])
   // A fixed timestamp stops the session's clock. Where the server forbids setting it, `init_connect` cannot have either.
   await connection.run('SET SESSION timestamp = DEFAULT', []).catch((error: unknown) => {
-    if (meaningOf(error, 'mysql') === undefined) throw error
+    if (categoryOf(error, 'mysql') === undefined) throw error
   })
 }
 
@@ -43,12 +43,12 @@ export async function configureSession(connection: SqlConnection, limitMs: numbe
  * timer fires. If MariaDB interrupts a wait for a semi-synchronous replica, it reports success without a warning.
  * For the same reason, a statement that we gave up is never ended with KILL.
  */
-export function rejectingLateReplies(send: RawConnection['send'], limitMs: number): RawConnection['send'] {
-  const trustedMs = serverLimitMs(limitMs) - SERVER_MARGIN_MS / 2
+export function rejectingLateReplies(send: RawConnection['send'], timeoutMs: number): RawConnection['send'] {
+  const trustedMs = serverTimeoutMs(timeoutMs) - SERVER_MARGIN_MS / 2
   return async (text, values) => {
     const sentAtMs = systemClock.now()
-    const answer = await send(text, values)
-    if (systemClock.now() - sentAtMs < trustedMs) return answer
-    throw new Error(`The database has not answered within ${String(limitMs)} ms`)
+    const result = await send(text, values)
+    if (systemClock.now() - sentAtMs < trustedMs) return result
+    throw new Error(`The database has not answered within ${String(timeoutMs)} ms`)
   }
 }

@@ -1,14 +1,15 @@
 import type { PgModule } from './pg.js'
 
 /** What is used of the connection of a client of pg. Its events are the server's messages. */
-interface Protocol {
+interface PgProtocolConnection {
   on(event: string, listener: (message: { readonly mechanisms?: readonly string[] }) => void): unknown
   emit(event: 'error', error: Error): unknown
   readonly stream: { destroy(): void }
 }
 
-const OLD = 'channel_binding=require needs pg 8.14 or newer'
-const UNBOUND = 'channel_binding=require, but the server does not authenticate with SCRAM-SHA-256-PLUS'
+const PG_TOO_OLD = 'channel_binding=require needs pg 8.14 or newer'
+const BINDING_NOT_USED =
+  'channel_binding=require, but the server does not authenticate with SCRAM-SHA-256-PLUS'
 
 /**
  * A client class that enforces `channel_binding=require`. pg's `enableChannelBinding` only prefers it, so an impostor
@@ -18,19 +19,19 @@ export function requiringChannelBinding(Client: PgModule['Client']): PgModule['C
   return class extends Client {
     constructor(settings: object) {
       super(settings)
-      if (Reflect.get(this, 'enableChannelBinding') !== true) throw new TypeError(OLD)
-      enforce(this.connection as unknown as Protocol)
+      if (Reflect.get(this, 'enableChannelBinding') !== true) throw new TypeError(PG_TOO_OLD)
+      enforce(this.connection as unknown as PgProtocolConnection)
     }
   }
 }
 
 /** These listeners run before pg's own, which it adds when it connects. */
-function enforce(connection: Protocol): void {
+function enforce(connection: PgProtocolConnection): void {
   let isBound = false
   const refuse = (): void => {
     connection.stream.destroy()
     // A TypeError is not retried.
-    connection.emit('error', new TypeError(UNBOUND))
+    connection.emit('error', new TypeError(BINDING_NOT_USED))
   }
   connection.on('authenticationCleartextPassword', refuse)
   connection.on('authenticationMD5Password', refuse)

@@ -1,9 +1,16 @@
 import { Socket } from 'node:net'
-import { OwnConnection, type Opening } from './base-connection.js'
+import { BaseConnection, type ConnectOptions } from './base-connection.js'
 import { PreparedStatements } from './pg-statements.js'
-import type { SqlAnswer, SqlDriver, SqlValue } from '../connections/driver.js'
+import type { StatementResult, SqlDriver, SqlValue } from '../connections/driver.js'
 import { PostgresSession, type Notice, type PostgresWire } from './postgres-session.js'
-import { isObject, limitInMs, OPENING_MS, type Unknown, word, written } from './client-settings.js'
+import {
+  isObject,
+  secondsToLimitMs,
+  CONNECT_TIMEOUT_MS,
+  type UnknownObject,
+  settingToString,
+  formatAddress,
+} from './client-settings.js'
 import { hasMethods } from '../../../util/objects.js'
 import { fieldOf } from '../../../util/sql-query.js'
 
@@ -34,14 +41,15 @@ export interface PgModule {
   readonly Client: ClientClass
 }
 
-const NATIVE = 'pg.native cannot be used for locks: give Holdfast a pool of pg itself, or an address'
-const STREAM =
+const UNSUPPORTED_NATIVE =
+  'pg.native cannot be used for locks: give Holdfast a pool of pg itself, or an address'
+const UNSUPPORTED_STREAM =
   'Holdfast opens its own connections and cannot reuse the custom stream of this pg client. Pass a pg.Pool whose option stream is a function'
-const BOOL = 16
-const BYTEA = 17
+const BOOL_OID = 16
+const BYTEA_OID = 17
 
 /** What the user's settings must not change, whatever they are for the user's own statements. */
-const OURS = {
+const OVERRIDES = {
   types: undefined,
   binary: false,
   pipeline: false,
@@ -50,18 +58,20 @@ const OURS = {
 }
 
 /** A driver with the settings of a pool or a client of pg; undefined: it is something else. No I/O. */
-export function pgDriverOf(client: Unknown): SqlDriver | undefined {
+export function pgDriverOf(client: UnknownObject): SqlDriver | undefined {
   const { Client, options, connectionParameters, constructor } = client
   if (!hasMethods(client, ['connect', 'query', 'end'])) return undefined
   if (typeof Client === 'function' && isObject(options)) {
-    if (isObject(options['stream']) && typeof options['stream'] !== 'function') throw new TypeError(STREAM)
+    if (isObject(options['stream']) && typeof options['stream'] !== 'function')
+      throw new TypeError(UNSUPPORTED_STREAM)
     return pgDriver(Client as ClientClass, options)
   }
   if (!isObject(connectionParameters)) return undefined
-  const Own = constructor as ClientClass
+  const Constructor = constructor as ClientClass
   // A subclass may supply the stream itself, and then does so for our connections too.
-  if (hasCustomStream(client) && !hasCustomStream(new Own(connectionParameters))) throw new TypeError(STREAM)
-  return pgDriver(Own, connectionParameters)
+  if (hasCustomStream(client) && !hasCustomStream(new Constructor(connectionParameters)))
+    throw new TypeError(UNSUPPORTED_STREAM)
+  return pgDriver(Constructor, connectionParameters)
 }
 
 /**
@@ -77,68 +87,69 @@ function hasCustomStream(client: unknown): boolean {
 }
 
 /** A driver with settings as pg knows them. They are read anew for each connection, as a pool does it. */
-export function pgDriver(Client: ClientClass, settings: Unknown): SqlDriver {
+export function pgDriver(Client: ClientClass, settings: UnknownObject): SqlDriver {
   const statements = new PreparedStatements()
   return {
     name: 'pg',
     dialect: 'postgres',
     address: addressOf(settings),
-    poolLifetimeMs: () => limitInMs(settings['maxLifetimeSeconds']),
-    connect: (limitMs = OPENING_MS, signal) => {
+    poolLifetimeMs: () => secondsToLimitMs(settings['maxLifetimeSeconds']),
+    connect: (timeoutMs = CONNECT_TIMEOUT_MS, signal) => {
       // A pool hides its password from the spread operator.
-      const make = (): Client => new Client({ ...settings, password: settings['password'], ...OURS })
-      return new PgConnection(make, statements).open({ limitMs, signal })
+      const createClient = (): Client =>
+        new Client({ ...settings, password: settings['password'], ...OVERRIDES })
+      return new PgConnection(createClient, statements).open({ timeoutMs, signal })
     },
   }
 }
 
 /** A statement that waits for a locked row or a standby keeps its backend, even after its client has gone. */
-function cancel({ processID, secretKey }: Client, messenger: Client): Promise<void> {
+function cancel({ processID, secretKey }: Client, cancelClient: Client): Promise<void> {
   const query = {}
-  const { connection } = messenger
+  const { connection } = cancelClient
   return new Promise((resolve) => {
     for (const event of ['error', 'end'] as const) connection.on(event, resolve)
-    messenger.cancel({ activeQuery: query, processID, secretKey }, query)
+    cancelClient.cancel({ activeQuery: query, processID, secretKey }, query)
   })
 }
 
-class PgConnection extends OwnConnection {
+class PgConnection extends BaseConnection {
   readonly #client: Client
   readonly #session: PostgresSession
 
-  constructor(make: () => Client, statements: PreparedStatements) {
-    const client = make()
-    if (!isObject(client.connection)) throw new TypeError(NATIVE)
+  constructor(createClient: () => Client, statements: PreparedStatements) {
+    const client = createClient()
+    if (!isObject(client.connection)) throw new TypeError(UNSUPPORTED_NATIVE)
     const session = new PostgresSession(wireOf(client, statements))
-    let messenger: Client | undefined
+    let cancelClient: Client | undefined
     super({
       send: session.send,
       quit: () => client.end(),
-      cancel: () => cancel(client, (messenger = make())),
-      cut: () => {
-        for (const each of [client, messenger]) each?.connection.stream.destroy()
+      cancel: () => cancel(client, (cancelClient = createClient())),
+      destroy: () => {
+        for (const each of [client, cancelClient]) each?.connection.stream.destroy()
       },
       keepAlive: (on) => (on ? client.ref() : client.unref()),
     })
     this.#client = client
     this.#session = session
     client.on('notice', session.onNotice)
-    for (const event of ['error', 'end'] as const) client.on(event, (error) => this.over(error))
+    for (const event of ['error', 'end'] as const) client.on(event, (error) => this.markClosed(error))
   }
 
-  open(opening: Opening): Promise<this> {
-    const ready = this.#client.connect().then(() => this.#session.configure(opening.limitMs))
-    return this.opened(ready, opening)
+  open(options: ConnectOptions): Promise<this> {
+    const ready = this.#client.connect().then(() => this.#session.configure(options.timeoutMs))
+    return this.awaitHandshake(ready, options)
   }
 
-  onMessage(listener: (channel: string, payload: string) => void): void {
+  onNotification(listener: (channel: string, payload: string) => void): void {
     this.#client.on('notification', ({ channel, payload = '' }) => listener(channel, payload))
   }
 }
 
 /** Prepares statements where it can, because planning takes the server longer than executing them. */
 function wireOf(client: Client, statements: PreparedStatements): PostgresWire {
-  const send = async (text: string, values: readonly SqlValue[], name?: string): Promise<SqlAnswer> => {
+  const send = async (text: string, values: readonly SqlValue[], name?: string): Promise<StatementResult> => {
     const { rows, rowCount } = await client.query({
       ...{ name, text, values, rowMode: 'array', queryMode: 'extended' },
       types: { getTypeParser },
@@ -152,7 +163,7 @@ function wireOf(client: Client, statements: PreparedStatements): PostgresWire {
       try {
         return await send(text, values, name)
       } catch (error) {
-        if (name === undefined || !statements.areLost(error)) throw error
+        if (name === undefined || !statements.disableIfLost(error)) throw error
         return send(text, values)
       }
     },
@@ -163,23 +174,23 @@ function wireOf(client: Client, statements: PreparedStatements): PostgresWire {
 
 /** Programs may change how pg reads a type everywhere. Numbers stay as they are written. */
 function getTypeParser(type: number): (text: string) => unknown {
-  if (type === BOOL) return (text) => text === 't'
-  return type === BYTEA ? bytes : (text) => text
+  if (type === BOOL_OID) return (text) => text === 't'
+  return type === BYTEA_OID ? parseBytea : (text) => text
 }
 
 /** Only in the form that servers use by default. */
-function bytes(text: string): unknown {
+function parseBytea(text: string): unknown {
   return text.startsWith('\\x') ? Buffer.from(text.slice(2), 'hex') : text
 }
 
 /** As pg finds it, the environment included. */
-function addressOf({ connectionString, ...settings }: Unknown): string {
+function addressOf({ connectionString, ...settings }: UnknownObject): string {
   const isUrl = typeof connectionString === 'string' && URL.canParse(connectionString)
   const url = isUrl ? new URL(connectionString) : undefined
   const { PGHOST, PGPORT, PGDATABASE } = process.env
-  return written('postgres', {
-    host: word(url?.hostname) ?? word(settings['host']) ?? PGHOST,
-    port: word(url?.port) ?? word(settings['port']) ?? PGPORT,
-    database: word(url?.pathname.slice(1)) ?? word(settings['database']) ?? PGDATABASE,
+  return formatAddress('postgres', {
+    host: settingToString(url?.hostname) ?? settingToString(settings['host']) ?? PGHOST,
+    port: settingToString(url?.port) ?? settingToString(settings['port']) ?? PGPORT,
+    database: settingToString(url?.pathname.slice(1)) ?? settingToString(settings['database']) ?? PGDATABASE,
   })
 }

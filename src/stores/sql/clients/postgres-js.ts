@@ -1,22 +1,22 @@
-import { GOODBYE_MS, OwnConnection, type Opening } from './base-connection.js'
+import { CLOSE_TIMEOUT_MS, BaseConnection, type ConnectOptions } from './base-connection.js'
 import { PACKAGES } from './packages.js'
-import type { SqlAnswer, SqlDriver, SqlValue } from '../connections/driver.js'
+import type { StatementResult, SqlDriver, SqlValue } from '../connections/driver.js'
 import { PostgresSession } from './postgres-session.js'
 import {
   isObject,
-  limitInMs,
-  OPENING_MS,
-  type Unknown,
-  type Whereabouts,
-  word,
-  written,
+  secondsToLimitMs,
+  CONNECT_TIMEOUT_MS,
+  type UnknownObject,
+  type SqlEndpoint,
+  settingToString,
+  formatAddress,
 } from './client-settings.js'
 import { hasMethods } from '../../../util/objects.js'
 
-type Rows = readonly unknown[][] & { readonly count: number | null }
+type PostgresJsRows = readonly unknown[][] & { readonly count: number | null }
 
-interface Query {
-  values(): Promise<Rows>
+interface PostgresJsQuery {
+  values(): Promise<PostgresJsRows>
   cancel(): Promise<unknown>
   /** The backend's key data, once the query is sent. */
   readonly state?: { readonly pid: number } | null
@@ -25,13 +25,13 @@ interface Query {
 }
 
 /** One connection of postgres.js. */
-interface Reserved {
-  unsafe(text: string, values: readonly SqlValue[], options: object): Query
+interface ReservedConnection {
+  unsafe(text: string, values: readonly SqlValue[], options: object): PostgresJsQuery
 }
 
 /** What is used of an instance of postgres.js. */
 interface Sql {
-  reserve(): Promise<Reserved>
+  reserve(): Promise<ReservedConnection>
   end(options: { readonly timeout: number }): Promise<void>
 }
 
@@ -41,87 +41,95 @@ export interface PostgresModule {
 }
 
 /** Makes an instance with the user's settings, and ours over them. */
-type Make = (ours: object) => Sql
+type CreateInstance = (overrides: object) => Sql
 
 /** What decides where a connection goes and who is there. */
-const TAKEN = [
+const COPIED_SETTINGS = [
   ...['host', 'port', 'path', 'database', 'user', 'pass', 'ssl', 'sslnegotiation', 'socket', 'connection'],
   ...['target_session_attrs', 'channel_binding', 'require_auth', 'keep_alive'],
 ]
 
 /** One connection, that never ends by itself, for statements without names. The socket lets the process end. */
-const OURS = {
+const OVERRIDES = {
   ...{ max: 1, idle_timeout: 0, max_lifetime: 0, unref_sockets: true, query_timeout: 0, queue_timeout: 0 },
-  ...{ prepare: false, fetch_types: false, cancel_timeout: GOODBYE_MS / 1_000 },
+  ...{ prepare: false, fetch_types: false, cancel_timeout: CLOSE_TIMEOUT_MS / 1_000 },
 }
 
-const OLD =
+const VERSION_TOO_OLD =
   'Up to version 3 postgres.js answers before a statement is surely kept: install version 4 of the package postgres'
-const MISSING =
+const PACKAGE_MISSING =
   "The package 'postgres' cannot be found from where Holdfast is installed: install it there, too"
 
 /**
  * A driver with the settings of an instance of postgres.js; undefined: it is something else. No I/O.
  * @throws TypeError for version 3
  */
-export function postgresDriverOf(client: Unknown): SqlDriver | undefined {
+export function postgresDriverOf(client: UnknownObject): SqlDriver | undefined {
   const { options } = client
   if (!isObject(options) || !hasMethods(client, ['unsafe', 'reserve', 'listen'])) return undefined
-  if (!('scheduler' in options)) throw new TypeError(OLD)
-  const taken: Unknown = Object.fromEntries(TAKEN.map((name) => [name, options[name]]))
+  if (!('scheduler' in options)) throw new TypeError(VERSION_TOO_OLD)
+  const copied: UnknownObject = Object.fromEntries(COPIED_SETTINGS.map((name) => [name, options[name]]))
   const { path, host, port, database } = options
-  const whereabouts = { host: first(path) ?? first(host), port: first(port), database: first(database) }
-  const driver = postgresDriver(whereabouts, async () => {
-    const library = await installed()
-    return (ours) => library.default({ ...taken, ...ours })
+  const endpoint = {
+    host: firstSetting(path) ?? firstSetting(host),
+    port: firstSetting(port),
+    database: firstSetting(database),
+  }
+  const driver = postgresDriver(endpoint, async () => {
+    const library = await loadPostgres()
+    return (overrides) => library.default({ ...copied, ...overrides })
   })
   const lifetime = options['max_lifetime']
   const poolLifetimeMs = (): number | undefined =>
-    limitInMs(typeof lifetime === 'function' ? Reflect.apply(lifetime, options, []) : lifetime)
+    secondsToLimitMs(typeof lifetime === 'function' ? Reflect.apply(lifetime, options, []) : lifetime)
   return { ...driver, poolLifetimeMs }
 }
 
 /** A driver for where `make` connects to. */
-export function postgresDriver(whereabouts: Whereabouts, make: () => Promise<Make>): SqlDriver {
+export function postgresDriver(endpoint: SqlEndpoint, create: () => Promise<CreateInstance>): SqlDriver {
   return {
     name: 'postgres',
     dialect: 'postgres',
-    address: written('postgres', whereabouts),
-    connect: async (limitMs = OPENING_MS, signal) =>
-      new PostgresJsConnection(await make()).open({ limitMs, signal }),
+    address: formatAddress('postgres', endpoint),
+    connect: async (timeoutMs = CONNECT_TIMEOUT_MS, signal) =>
+      new PostgresJsConnection(await create()).open({ timeoutMs, signal }),
   }
 }
 
-async function installed(): Promise<PostgresModule> {
+async function loadPostgres(): Promise<PostgresModule> {
   const library = await PACKAGES.postgres()
-  if (library === undefined) throw new TypeError(MISSING)
+  if (library === undefined) throw new TypeError(PACKAGE_MISSING)
   return library as PostgresModule
 }
 
 /** Of several servers the first one. */
-function first(value: unknown): string | undefined {
-  return word(Array.isArray(value) ? value[0] : value)
+function firstSetting(value: unknown): string | undefined {
+  return settingToString(Array.isArray(value) ? value[0] : value)
 }
 
-class PostgresJsConnection extends OwnConnection {
+class PostgresJsConnection extends BaseConnection {
   readonly #session: PostgresSession
   readonly #listeners: ((channel: string, payload: string) => void)[] = []
 
-  constructor(make: Make) {
-    let last: Query | undefined
-    const query = async (text: string, values: readonly SqlValue[], simple: boolean): Promise<Rows> => {
+  constructor(create: CreateInstance) {
+    let last: PostgresJsQuery | undefined
+    const query = async (
+      text: string,
+      values: readonly SqlValue[],
+      simple: boolean,
+    ): Promise<PostgresJsRows> => {
       last = (await reserved).unsafe(text, values, { simple })
       return last.values()
     }
     const session = new PostgresSession({
-      send: async (text, values) => answerOf(await query(text, values, false)),
+      send: async (text, values) => toResult(await query(text, values, false)),
       sendScript: (text) => query(text, [], true),
       processId: () => last?.state?.pid,
     })
-    const sql = make({
-      ...OURS,
+    const sql = create({
+      ...OVERRIDES,
       onnotice: session.onNotice,
-      onclose: (_id: number, error: unknown) => this.over(error),
+      onclose: (_id: number, error: unknown) => this.markClosed(error),
       onnotify: (channel: string, payload: string) => {
         for (const listener of this.#listeners) listener(channel, payload)
       },
@@ -132,21 +140,21 @@ class PostgresJsConnection extends OwnConnection {
       send: session.send,
       quit: end,
       cancel: () => last?.cancel() ?? end(),
-      cut: () => void end(),
+      destroy: () => void end(),
       keepAlive: (on) => on || last?.connection?.unref?.(),
     })
     this.#session = session
   }
 
-  open(opening: Opening): Promise<this> {
-    return this.opened(this.#session.configure(opening.limitMs), opening)
+  open(options: ConnectOptions): Promise<this> {
+    return this.awaitHandshake(this.#session.configure(options.timeoutMs), options)
   }
 
-  onMessage(listener: (channel: string, payload: string) => void): void {
+  onNotification(listener: (channel: string, payload: string) => void): void {
     this.#listeners.push(listener)
   }
 }
 
-function answerOf(rows: Rows): SqlAnswer {
+function toResult(rows: PostgresJsRows): StatementResult {
   return { rows, count: rows.count ?? 0 }
 }

@@ -1,10 +1,10 @@
-import { IDLE_IN_TRANSACTION_MS, type SqlAnswer, type SqlValue } from '../connections/driver.js'
-import { serverLimitMs } from './base-connection.js'
+import { IDLE_IN_TRANSACTION_MS, type StatementResult, type SqlValue } from '../connections/driver.js'
+import { serverTimeoutMs } from './base-connection.js'
 
 /** What a session needs of a connection of pg or postgres.js. */
 export interface PostgresWire {
   /** Sends one statement with the extended protocol. */
-  send(text: string, values: readonly SqlValue[], inTransaction: boolean): Promise<SqlAnswer>
+  send(text: string, values: readonly SqlValue[], inTransaction: boolean): Promise<StatementResult>
   /** Sends several statements in one round trip. */
   sendScript(text: string): Promise<unknown>
   /** The process id from the handshake. A pooler makes one up. */
@@ -19,11 +19,11 @@ export interface Notice {
 }
 
 /** A parameter that changes what our statements mean. */
-interface Parameter {
+interface SessionParameter {
   readonly name: string
   readonly value: string
   /** Matches the values that must be overridden, as `current_setting` shows them. */
-  readonly unfit: RegExp
+  readonly unsuitable: RegExp
   /** Not set behind a pooler: it concerns the time between transactions, or is not worth two more round trips. */
   readonly directOnly?: true
 }
@@ -31,33 +31,33 @@ interface Parameter {
 const BELOW_A_SECOND = /^\d{1,3}ms$/
 
 /** `default_transaction_read_only` is left alone, because operators use it to fence a demoted primary. */
-const PARAMETERS: readonly Parameter[] = [
-  { name: 'synchronous_commit', value: 'on', unfit: /^(off|local)$/ },
+const PARAMETERS: readonly SessionParameter[] = [
+  { name: 'synchronous_commit', value: 'on', unsuitable: /^(off|local)$/ },
   // A warning is the only sign that a commit has stopped waiting for its standby.
-  { name: 'client_min_messages', value: 'warning', unfit: /^error$/ },
+  { name: 'client_min_messages', value: 'warning', unsuitable: /^error$/ },
   {
     name: 'default_transaction_isolation',
     value: 'read committed',
-    unfit: /^(repeatable read|serializable)$/,
+    unsuitable: /^(repeatable read|serializable)$/,
   },
-  { name: 'client_encoding', value: 'UTF8', unfit: /^(?!UTF8$)/ },
-  { name: 'array_nulls', value: 'on', unfit: /^off$/ },
-  { name: 'exit_on_error', value: 'off', unfit: /^on$/ },
-  { name: 'statement_timeout', value: '0', unfit: BELOW_A_SECOND },
-  { name: 'lock_timeout', value: '0', unfit: BELOW_A_SECOND },
-  { name: 'transaction_timeout', value: '0', unfit: BELOW_A_SECOND },
-  { name: 'idle_in_transaction_session_timeout', value: '0', unfit: BELOW_A_SECOND },
-  { name: 'idle_session_timeout', value: '0', unfit: /^(?!0$)/, directOnly: true },
+  { name: 'client_encoding', value: 'UTF8', unsuitable: /^(?!UTF8$)/ },
+  { name: 'array_nulls', value: 'on', unsuitable: /^off$/ },
+  { name: 'exit_on_error', value: 'off', unsuitable: /^on$/ },
+  { name: 'statement_timeout', value: '0', unsuitable: BELOW_A_SECOND },
+  { name: 'lock_timeout', value: '0', unsuitable: BELOW_A_SECOND },
+  { name: 'transaction_timeout', value: '0', unsuitable: BELOW_A_SECOND },
+  { name: 'idle_in_transaction_session_timeout', value: '0', unsuitable: BELOW_A_SECOND },
+  { name: 'idle_session_timeout', value: '0', unsuitable: /^(?!0$)/, directOnly: true },
   // A plan that was prepared for a small table would keep scanning it, until the next automatic ANALYZE.
-  { name: 'enable_seqscan', value: 'off', unfit: /^on$/, directOnly: true },
+  { name: 'enable_seqscan', value: 'off', unsuitable: /^on$/, directOnly: true },
   // An unavoidable scan then has an estimated cost that would trigger JIT compilation.
-  { name: 'jit', value: 'off', unfit: /^on$/, directOnly: true },
+  { name: 'jit', value: 'off', unsuitable: /^on$/, directOnly: true },
 ]
 
 /** A parameter that the server's version lacks is NULL. */
 const READ_PARAMETERS = `SELECT pg_backend_pid(), ${PARAMETERS.map(({ name }) => `current_setting('${name}', true)`).join(', ')}`
 
-const DONE: SqlAnswer = { rows: [], count: 0 }
+const EMPTY_RESULT: StatementResult = { rows: [], count: 0 }
 
 /**
  * Runs statements independently of the server's defaults, and rejects those that raise a warning.
@@ -77,24 +77,24 @@ export class PostgresSession {
   }
 
   /** Must finish before the first statement. `limitMs` is how long the client waits for a reply. */
-  async configure(limitMs: number): Promise<void> {
+  async configure(timeoutMs: number): Promise<void> {
     const { rows } = await this.#wire.send(READ_PARAMETERS, [], false)
     const [processId, ...current] = rows[0] ?? []
-    const parameters = PARAMETERS.flatMap(({ name, value, unfit, directOnly }, i) => {
+    const parameters = PARAMETERS.flatMap(({ name, value, unsuitable, directOnly }, i) => {
       const found = current[i]
       if (typeof found !== 'string') return []
-      const isUnfit = unfit.test(found)
-      return [{ assignment: `${name} = '${isUnfit ? value : found}'`, isUnfit, directOnly }]
+      const isUnsuitable = unsuitable.test(found)
+      return [{ assignment: `${name} = '${isUnsuitable ? value : found}'`, isUnsuitable, directOnly }]
     })
     // This ends a statement that we gave up if our cancel request is lost.
-    const timeout = `statement_timeout = ${String(serverLimitMs(limitMs))}`
+    const timeout = `statement_timeout = ${String(serverTimeoutMs(timeoutMs))}`
     if (Number(processId) === this.#wire.processId()) {
       // Fit values are set too, so that a reload of the server's configuration cannot change them.
       await this.#wire.sendScript(script('SET', [...parameters.map(({ assignment }) => assignment), timeout]))
       return
     }
-    const overrides = parameters.flatMap(({ assignment, isUnfit, directOnly }) =>
-      isUnfit && !directOnly ? assignment : [],
+    const overrides = parameters.flatMap(({ assignment, isUnsuitable, directOnly }) =>
+      isUnsuitable && !directOnly ? assignment : [],
     )
     const idle = `idle_in_transaction_session_timeout = ${String(IDLE_IN_TRANSACTION_MS)}`
     if (overrides.length > 0)
@@ -111,12 +111,12 @@ export class PostgresSession {
    * Sends a statement. If a commit's wait for the standby is cancelled, PostgreSQL warns and then reports success.
    * That warning has no code of its own and may be translated, so any warning makes the outcome unknown.
    */
-  readonly send = async (text: string, values: readonly SqlValue[]): Promise<SqlAnswer> => {
+  readonly send = async (text: string, values: readonly SqlValue[]): Promise<StatementResult> => {
     this.#takeWarning()
-    const answer = await this.#send(text, values)
+    const result = await this.#send(text, values)
     const warning = this.#takeWarning()
     // After a failed COMMIT, ROLLBACK warns that there is no transaction.
-    if (warning === undefined || text === 'ROLLBACK') return answer
+    if (warning === undefined || text === 'ROLLBACK') return result
     throw new Error(`A write may not be durable, because the database warned: ${warning.message ?? ''}`)
   }
 
@@ -126,19 +126,21 @@ export class PostgresSession {
     return warning
   }
 
-  #send(text: string, values: readonly SqlValue[]): Promise<SqlAnswer> {
+  #send(text: string, values: readonly SqlValue[]): Promise<StatementResult> {
     const [begin, wasInTransaction] = [this.#begin, this.#inTransaction]
     this.#inTransaction = text === 'BEGIN' || (wasInTransaction && text !== 'COMMIT' && text !== 'ROLLBACK')
     if (begin === undefined || wasInTransaction) return this.#wire.send(text, values, wasInTransaction)
-    return text === 'BEGIN' ? this.#wire.sendScript(begin).then(() => DONE) : this.#wrap(begin, text, values)
+    return text === 'BEGIN'
+      ? this.#wire.sendScript(begin).then(() => EMPTY_RESULT)
+      : this.#wrap(begin, text, values)
   }
 
-  async #wrap(begin: string, text: string, values: readonly SqlValue[]): Promise<SqlAnswer> {
+  async #wrap(begin: string, text: string, values: readonly SqlValue[]): Promise<StatementResult> {
     try {
       await this.#wire.sendScript(begin)
-      const answer = await this.#wire.send(text, values, true)
+      const result = await this.#wire.send(text, values, true)
       await this.#wire.send('COMMIT', [], true)
-      return answer
+      return result
     } catch (error) {
       // This fails only on a broken connection, which the first error describes better.
       await this.#wire.send('ROLLBACK', [], true).catch(() => undefined)

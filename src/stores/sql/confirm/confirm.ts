@@ -3,10 +3,10 @@ import { objectHandlers } from '../../../engine/model-handlers.js'
 import { FREE } from '../../../engine/model/state.js'
 import type { RenewRequest, RenewReply } from '../../../engine/operations.js'
 import type { SqlDriver } from '../connections/driver.js'
-import { rowOf } from '../dialects/names.js'
+import { rowIdOf } from '../dialects/names.js'
 import { decode } from '../rows/codec.js'
-import { Moment } from '../rows/snapshot-store.js'
-import type { SeenRow } from '../dialects/dialect.js'
+import { SnapshotStore } from '../rows/snapshot-store.js'
+import type { RowSnapshot } from '../dialects/dialect.js'
 import type { Table } from '../table.js'
 import { LOCK_ROW } from './lock-row.js'
 
@@ -16,12 +16,12 @@ export interface ConfirmTarget {
   readonly dialect: SqlDriver['dialect']
 }
 
-type RenewHandler = (renewal: RenewRequest<string>, states: Moment) => RenewReply
+type RenewHandler = (renewal: RenewRequest<string>, states: SnapshotStore) => RenewReply
 
 const HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
-const OUTSIDE =
+const NO_TRANSACTION =
   'confirm needs the connection of the transaction that writes, after its BEGIN: here no transaction is open, as with a query that goes to the pool'
-const INVISIBLE =
+const ROW_INVISIBLE =
   "confirm cannot see the lock's row in this transaction. At REPEATABLE READ or SERIALIZABLE, acquire the lock before BEGIN; under row-level security, give the transaction's role access to all rows of the lock table"
 
 /**
@@ -38,19 +38,19 @@ export async function confirm(
   if (hold === undefined) return false
   // The grant has located the table, so this sends nothing.
   const { table: name } = await table.dialect()
-  const locked = await LOCK_ROW[dialect](query, name, rowOf(hold.name))
-  if (locked === undefined) throw new TypeError(OUTSIDE)
+  const locked = await LOCK_ROW[dialect](query, name, rowIdOf(hold.name))
+  if (locked === undefined) throw new TypeError(NO_TRANSACTION)
   const { database } = table
   if (database !== undefined && locked.database !== database)
     throw new TypeError(
       `confirm needs a transaction on the database that has the locks, ${JSON.stringify(database)}, but this one is on ${JSON.stringify(locked.database)}`,
     )
-  if (locked.row === undefined && locked.filtered === true) throw new TypeError(INVISIBLE)
+  if (locked.row === undefined && locked.filtered === true) throw new TypeError(ROW_INVISIBLE)
   return isHeld(renewal, hold.name, locked)
 }
 
 /** Whether the model would renew the hold in this row. */
-function isHeld(renewal: RenewRequest<string>, name: string, { nowMs, row }: SeenRow): boolean {
-  const states = new Moment(nowMs, new Map([[name, row === undefined ? FREE : decode(row)]]))
+function isHeld(renewal: RenewRequest<string>, name: string, { nowMs, row }: RowSnapshot): boolean {
+  const states = new SnapshotStore(nowMs, new Map([[name, row === undefined ? FREE : decode(row)]]))
   return (HANDLERS[renewal.op] as RenewHandler)(renewal, states).results[0] === 'renewed'
 }

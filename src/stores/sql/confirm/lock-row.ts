@@ -5,10 +5,10 @@
 import { describeValue } from '../../../options/option-checks.js'
 import { isInMysqlTransaction, singleValue, type SqlQuery } from '../../../util/sql-query.js'
 import type { SqlDriver } from '../connections/driver.js'
-import type { RowId, SeenRow } from '../dialects/dialect.js'
+import type { RowId, RowSnapshot } from '../dialects/dialect.js'
 
 /** A row as the caller's transaction sees it. */
-export interface LockedRow extends SeenRow {
+export interface LockedRow extends RowSnapshot {
   /** PostgreSQL: the transaction's database. */
   readonly database?: string
   /** PostgreSQL: whether the transaction's snapshot or row-level security could hide an existing row. */
@@ -64,8 +64,8 @@ async function select(query: SqlQuery, expressions: readonly string[]): Promise<
   )
 }
 
-function parseRow([nowMs, untilMs, doc = '']: readonly string[]): SeenRow {
-  const row = untilMs === undefined ? undefined : { untilMs: Number(untilMs), text: fromHex(doc) }
+function parseRow([nowMs, untilMs, doc = '']: readonly string[]): RowSnapshot {
+  const row = untilMs === undefined ? undefined : { untilMs: Number(untilMs), doc: fromHex(doc) }
   return { nowMs: Number(nowMs), row }
 }
 

@@ -1,20 +1,20 @@
 import type { Clock, Timer } from '../../../util/clock.js'
 import { EngineError } from '../../../engine/engine.js'
-import { lifetimeOf, REPLACE_RETRY_MS, type SqlConnection, type SqlDriver } from './driver.js'
-import { ConnectionQueue, type Wish } from './connection-queue.js'
-import { loginRefusal, reasonOf } from './errors.js'
+import { connectionLifetimeMs, REPLACE_RETRY_MS, type SqlConnection, type SqlDriver } from './driver.js'
+import { ConnectionQueue, type ConnectionRequest } from './connection-queue.js'
+import { loginRefusal, toReadableError } from './errors.js'
 import { backoffMs } from '../../../util/timeouts.js'
 
-const IDLE_MS = 10_000
-const FIRST_PAUSE_MS = 50
-const LONGEST_PAUSE_MS = 1_000
+const IDLE_TIMEOUT_MS = 10_000
+const MIN_BACKOFF_MS = 50
+const MAX_BACKOFF_MS = 1_000
 
 /** How the connections are used. */
-export interface ConnectionLimits {
+export interface PoolOptions {
   /** How many there may be. */
-  readonly most: number
+  readonly maxConnections: number
   /** A connection is given up if a statement is not answered within this time, or none could be opened. */
-  readonly patienceMs: number
+  readonly timeoutMs: number
   readonly clock: Clock
 }
 
@@ -27,7 +27,7 @@ type Ping = (connection: SqlConnection) => Promise<unknown>
  */
 export class ConnectionPool {
   readonly #driver: SqlDriver
-  readonly #limits: ConnectionLimits
+  readonly #options: PoolOptions
   readonly #ping: Ping
   /** Each with the timer of its lifetime. */
   readonly #open = new Map<SqlConnection, Timer>()
@@ -39,37 +39,37 @@ export class ConnectionPool {
   readonly #opening = new Set<AbortController>()
   #isNeeded = (): boolean => false
   #reconnectedAtMs = -Infinity
-  #pauses = 0
-  #pause: Timer | undefined
-  #resting = false
-  #state: 'new' | 'linked' | 'lost' | 'closed' = 'new'
-  #trouble: Error | undefined
+  #failedAttempts = 0
+  #backoffTimer: Timer | undefined
+  #draining = false
+  #state: 'new' | 'connected' | 'lost' | 'closed' = 'new'
+  #lastError: Error | undefined
 
-  constructor(driver: SqlDriver, limits: ConnectionLimits, ping: Ping) {
+  constructor(driver: SqlDriver, options: PoolOptions, ping: Ping) {
     this.#ping = ping
     this.#driver = driver
-    this.#limits = limits
-    this.#queue = new ConnectionQueue({ ...limits, late: () => this.#noneFree() })
+    this.#options = options
+    this.#queue = new ConnectionQueue({ ...options, timeoutError: () => this.#acquireTimeoutError() })
   }
 
   /** Whether the last way to the server was a good one; connections that ended because nobody needed them do not count. */
   get connected(): boolean {
-    return this.#state === 'linked'
+    return this.#state === 'connected'
   }
 
   /** What went wrong last on the way to the server; undefined: nothing since it has answered. */
-  get trouble(): Error | undefined {
-    return this.#trouble
+  get lastError(): Error | undefined {
+    return this.#lastError
   }
 
   /** The server has answered over one of the connections. */
-  answered(): void {
-    this.#trouble = undefined
+  clearLastError(): void {
+    this.#lastError = undefined
   }
 
   /** A connection is of no use any more: ends it. */
   discard(connection: SqlConnection, error: unknown): void {
-    this.#trouble = reasonOf(error)
+    this.#lastError = toReadableError(error)
     connection.destroy()
   }
 
@@ -78,22 +78,22 @@ export class ConnectionPool {
     this.#isNeeded = isNeeded
   }
 
-  onLinkChange(listener: () => void): () => void {
+  onReconnect(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
 
   /** Begins `work` in the same turn if a connection is free, and else as soon as one is. */
-  use<T>(wish: Wish, work: (connection: SqlConnection) => Promise<T>): Promise<T> {
-    if (this.#state === 'closed') return Promise.reject(closed())
+  use<T>(request: ConnectionRequest, work: (connection: SqlConnection) => Promise<T>): Promise<T> {
+    if (this.#state === 'closed') return Promise.reject(closedError())
     return new Promise((resolve, reject) => {
       const take = (connection: SqlConnection): void => {
         work(connection)
-          .finally(() => this.#giveBack(connection))
+          .finally(() => this.#release(connection))
           .then(resolve, reject)
       }
-      this.#queue.add(wish, { take, refuse: reject })
-      this.#serve()
+      this.#queue.add(request, { take, reject })
+      this.#dispatch()
     })
   }
 
@@ -105,22 +105,24 @@ export class ConnectionPool {
   /** Resolves when the last one has ended; those at work do their work first. */
   async close(): Promise<void> {
     this.#state = 'closed'
-    this.#pause?.cancel()
-    this.#queue.refuseAll(closed())
-    await this.rest()
+    this.#backoffTimer?.cancel()
+    this.#queue.rejectAll(closedError())
+    await this.drain()
   }
 
   /** Closes the connections. Whoever comes later still gets one, which is closed behind it. */
-  async rest(): Promise<void> {
-    this.#resting = true
+  async drain(): Promise<void> {
+    this.#draining = true
     // A handshake with a silent server would keep the process alive.
     if (this.#queue.size === 0) for (const attempt of this.#opening) attempt.abort()
-    const ends = [...this.#open.keys()].map((open) => new Promise<void>((resolve) => open.onClosed(resolve)))
+    const closures = [...this.#open.keys()].map(
+      (open) => new Promise<void>((resolve) => open.onClosed(resolve)),
+    )
     for (const connection of this.#idle.keys()) this.#retire(connection)
-    await Promise.all(ends)
+    await Promise.all(closures)
   }
 
-  #serve(): void {
+  #dispatch(): void {
     for (let { next } = this.#queue; next !== undefined; next = this.#queue.next) {
       const connection = this.#takeIdle()
       if (connection === undefined) {
@@ -140,60 +142,60 @@ export class ConnectionPool {
 
   /** As many as are waited for; after a failure one attempt at a time, with growing pauses. */
   #grow(): void {
-    if (this.#pause !== undefined) return
-    const wanted = this.#pauses > 0 ? 1 : this.#queue.size
-    const most = Math.min(wanted, this.#limits.most - this.#open.size)
+    if (this.#backoffTimer !== undefined) return
+    const demand = this.#failedAttempts > 0 ? 1 : this.#queue.size
+    const maxOpening = Math.min(demand, this.#options.maxConnections - this.#open.size)
     // A driver may refuse its settings in the same turn.
-    for (let count = this.#opening.size; count < most; count++) void this.#openOne()
+    for (let count = this.#opening.size; count < maxOpening; count++) void this.#openOne()
   }
 
   async #openOne(): Promise<void> {
     const attempt = new AbortController()
     this.#opening.add(attempt)
     try {
-      const connection = await this.#driver.connect(this.#limits.patienceMs, attempt.signal)
+      const connection = await this.#driver.connect(this.#options.timeoutMs, attempt.signal)
       this.#opening.delete(attempt)
-      this.#welcome(connection)
+      this.#onOpened(connection)
     } catch (error) {
       this.#opening.delete(attempt)
-      if (attempt.signal.aborted) this.#serve()
-      else this.#failed(error)
+      if (attempt.signal.aborted) this.#dispatch()
+      else this.#onConnectFailed(error)
     }
   }
 
   /** Opens a connection that no caller waits for. Until the expired ones are closed, it may exceed the limit. */
   #openReplacement(): void {
-    if (this.#opening.size === 0 && !this.#resting) void this.#openOne()
+    if (this.#opening.size === 0 && !this.#draining) void this.#openOne()
   }
 
-  #welcome(connection: SqlConnection): void {
+  #onOpened(connection: SqlConnection): void {
     if (this.#state === 'closed') {
       void connection.end()
       return
     }
-    const isBack = this.#state === 'lost'
-    this.#state = 'linked'
-    this.#trouble = undefined
-    this.#pauses = 0
-    this.#expireIn(lifetimeOf(this.#driver), connection)
+    const isReconnect = this.#state === 'lost'
+    this.#state = 'connected'
+    this.#lastError = undefined
+    this.#failedAttempts = 0
+    this.#expireIn(connectionLifetimeMs(this.#driver), connection)
     for (const expired of this.#expired) if (this.#idle.has(expired)) this.#retire(expired)
-    connection.onClosed(() => this.#forget(connection))
-    this.#giveBack(connection)
-    if (isBack) for (const listener of [...this.#listeners]) listener()
+    connection.onClosed(() => this.#onClosed(connection))
+    this.#release(connection)
+    if (isReconnect) for (const listener of [...this.#listeners]) listener()
   }
 
-  #giveBack(connection: SqlConnection): void {
+  #release(connection: SqlConnection): void {
     if (this.#state === 'closed') {
       void connection.end()
       return
     }
     if (this.#expired.has(connection) && this.#open.size > 1) this.#retire(connection)
     if (this.#open.has(connection)) {
-      const timer = this.#limits.clock.setTimer(() => this.#onIdle(connection), IDLE_MS, false)
+      const timer = this.#options.clock.setTimer(() => this.#onIdle(connection), IDLE_TIMEOUT_MS, false)
       this.#idle.set(connection, timer)
     }
-    this.#serve()
-    if (this.#resting) for (const idle of this.#idle.keys()) this.#retire(idle)
+    this.#dispatch()
+    if (this.#draining) for (const idle of this.#idle.keys()) this.#retire(idle)
   }
 
   /** Whether the only open connection must stay. */
@@ -207,7 +209,7 @@ export class ConnectionPool {
   }
 
   #expireIn(ms: number, connection: SqlConnection): void {
-    const timer = this.#limits.clock.setTimer(() => this.#onExpired(connection), ms, false)
+    const timer = this.#options.clock.setTimer(() => this.#onExpired(connection), ms, false)
     this.#open.set(connection, timer)
   }
 
@@ -235,52 +237,52 @@ export class ConnectionPool {
   }
 
   /** Somebody else has ended it, or it was of no use any more. */
-  #forget(connection: SqlConnection): void {
+  #onClosed(connection: SqlConnection): void {
     if (!this.#open.has(connection)) return
     this.#drop(connection)
-    if (this.#open.size > 0 || this.#state !== 'linked') return
+    if (this.#open.size > 0 || this.#state !== 'connected') return
     this.#state = 'lost'
     // Rate-limited, because a server may close every connection at once. The next renewal connects in any case.
-    const nowMs = this.#limits.clock.now()
-    if (nowMs - this.#reconnectedAtMs < LONGEST_PAUSE_MS || !this.#isNeeded()) return
+    const nowMs = this.#options.clock.now()
+    if (nowMs - this.#reconnectedAtMs < MAX_BACKOFF_MS || !this.#isNeeded()) return
     this.#reconnectedAtMs = nowMs
     this.#openReplacement()
   }
 
-  #failed(error: unknown): void {
+  #onConnectFailed(error: unknown): void {
     if (this.#state === 'closed') return
-    this.#trouble = reasonOf(error)
+    this.#lastError = toReadableError(error)
     if (this.#open.size === 0) {
       this.#state = 'lost'
       const refusal = loginRefusal(error, this.#driver.dialect)
       if (refusal !== undefined) {
-        this.#queue.refuseAll(refusal)
+        this.#queue.rejectAll(refusal)
         return
       }
     }
-    if (this.#pause !== undefined) return
-    const pauseMs = backoffMs(this.#pauses++, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
-    const again = (): void => {
-      this.#pause = undefined
-      this.#serve()
+    if (this.#backoffTimer !== undefined) return
+    const pauseMs = backoffMs(this.#failedAttempts++, MIN_BACKOFF_MS, MAX_BACKOFF_MS)
+    const retry = (): void => {
+      this.#backoffTimer = undefined
+      this.#dispatch()
     }
-    this.#pause = this.#limits.clock.setTimer(again, pauseMs, false)
+    this.#backoffTimer = this.#options.clock.setTimer(retry, pauseMs, false)
   }
 
-  #noneFree(): EngineError {
-    const silent = 'whoever listens there does not answer as such a database does'
-    const why = this.#trouble?.message ?? (this.#open.size === 0 ? silent : 'all connections were busy')
+  #acquireTimeoutError(): EngineError {
+    const silent = 'whoever listens there does not result as such a database does'
+    const reason = this.#lastError?.message ?? (this.#open.size === 0 ? silent : 'all connections were busy')
     return new EngineError(
-      `No connection to the database within ${String(this.#limits.patienceMs)} ms: ${why}`,
+      `No connection to the database within ${String(this.#options.timeoutMs)} ms: ${reason}`,
       {
         kind: 'unavailable',
         outcome: 'not-applied',
-        cause: this.#trouble,
+        cause: this.#lastError,
       },
     )
   }
 }
 
-function closed(): EngineError {
+function closedError(): EngineError {
   return new EngineError('The connections are closed', { kind: 'closed', outcome: 'not-applied' })
 }

@@ -4,32 +4,32 @@ import { abandonedError } from '../../../engine/engine.js'
 import type { SqlConnection } from './driver.js'
 
 /** Who wants a connection. */
-export interface Wish {
+export interface ConnectionRequest {
   readonly delivery?: Delivery | undefined
   readonly urgent?: boolean | undefined
 }
 
 /** How a wish ends. */
-export interface Waiting {
+export interface ConnectionWaiter {
   readonly take: (connection: SqlConnection) => void
-  readonly refuse: (error: Error) => void
+  readonly reject: (error: Error) => void
 }
 
 /** How long somebody waits, and what he is told then. */
-export interface Patience {
+export interface QueueOptions {
   readonly clock: Clock
-  readonly patienceMs: number
-  readonly late: () => Error
+  readonly timeoutMs: number
+  readonly timeoutError: () => Error
 }
 
 /** Those who wait for a connection: the urgent ones first, and nobody who has given up. */
 export class ConnectionQueue {
-  readonly #patience: Patience
-  readonly #urgent = new Set<Waiting>()
-  readonly #others = new Set<Waiting>()
+  readonly #options: QueueOptions
+  readonly #urgent = new Set<ConnectionWaiter>()
+  readonly #others = new Set<ConnectionWaiter>()
 
-  constructor(patience: Patience) {
-    this.#patience = patience
+  constructor(options: QueueOptions) {
+    this.#options = options
   }
 
   get size(): number {
@@ -37,36 +37,36 @@ export class ConnectionQueue {
   }
 
   /** Whose turn it is; `take` and `refuse` remove him. */
-  get next(): Waiting | undefined {
+  get next(): ConnectionWaiter | undefined {
     const [next] = this.#urgent.size > 0 ? this.#urgent : this.#others
     return next
   }
 
-  add({ delivery, urgent }: Wish, { take, refuse }: Waiting): void {
+  add({ delivery, urgent }: ConnectionRequest, { take, reject }: ConnectionWaiter): void {
     const queue = urgent ? this.#urgent : this.#others
     const leave = (): void => {
-      queue.delete(waiting)
+      queue.delete(waiter)
       timer.cancel()
       if (delivery) setAbandonListener(delivery, undefined)
     }
-    const waiting: Waiting = {
+    const waiter: ConnectionWaiter = {
       take(connection) {
         leave()
         take(connection)
       },
-      refuse(error) {
+      reject(error) {
         leave()
-        refuse(error)
+        reject(error)
       },
     }
-    const { clock, patienceMs, late } = this.#patience
-    const timer = clock.setTimer(() => waiting.refuse(late()), patienceMs, false)
-    queue.add(waiting)
-    if (delivery) setAbandonListener(delivery, () => waiting.refuse(abandonedError()))
-    if (delivery?.abandoned) waiting.refuse(abandonedError())
+    const { clock, timeoutMs, timeoutError } = this.#options
+    const timer = clock.setTimer(() => waiter.reject(timeoutError()), timeoutMs, false)
+    queue.add(waiter)
+    if (delivery) setAbandonListener(delivery, () => waiter.reject(abandonedError()))
+    if (delivery?.abandoned) waiter.reject(abandonedError())
   }
 
-  refuseAll(error: Error): void {
-    for (const waiting of [...this.#urgent, ...this.#others]) waiting.refuse(error)
+  rejectAll(error: Error): void {
+    for (const waiter of [...this.#urgent, ...this.#others]) waiter.reject(error)
   }
 }

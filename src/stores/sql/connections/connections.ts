@@ -1,16 +1,16 @@
 import { abandonedError, type Delivery } from '../../../engine/engine.js'
 import {
   IDLE_IN_TRANSACTION_MS,
-  type SqlAnswer,
+  type StatementResult,
   type SqlConnection,
   type SqlDriver,
   type SqlValue,
 } from './driver.js'
-import { ConnectionPool, type ConnectionLimits } from './connection-pool.js'
+import { ConnectionPool, type PoolOptions } from './connection-pool.js'
 import { isUsableAfter, toEngineError } from './errors.js'
 
 /** A statement on its way. */
-export interface Errand {
+export interface StatementRequest {
   readonly text: string
   readonly values: readonly SqlValue[]
   /** Whoever waits for it; abandoned before it was sent, it is never sent. */
@@ -22,15 +22,15 @@ export interface Errand {
 }
 
 /** Runs a statement within a transaction. */
-export type RunInside = (text: string, values: readonly SqlValue[]) => Promise<SqlAnswer>
+export type RunInTransaction = (text: string, values: readonly SqlValue[]) => Promise<StatementResult>
 
 /** Set per transaction, because a pooler would pass a session's setting on to other clients. MySQL has `wait_timeout`. */
-const ENDS_IF_SILENT = `SET LOCAL idle_in_transaction_session_timeout = ${String(IDLE_IN_TRANSACTION_MS)}`
+const SET_IDLE_TIMEOUT = `SET LOCAL idle_in_transaction_session_timeout = ${String(IDLE_IN_TRANSACTION_MS)}`
 
-interface Question {
+interface OutgoingStatement {
   readonly text: string
   readonly values: readonly SqlValue[]
-  readonly harmless?: boolean
+  readonly uncommitted?: boolean
 }
 
 /**
@@ -40,14 +40,14 @@ interface Question {
 export class Connections {
   readonly #pool: ConnectionPool
   readonly #dialect: SqlDriver['dialect']
-  readonly #limits: ConnectionLimits
+  readonly #options: PoolOptions
 
-  constructor(driver: SqlDriver, limits: ConnectionLimits) {
-    this.#pool = new ConnectionPool(driver, limits, (connection) =>
-      this.#ask(connection, { text: 'SELECT 1', values: [] }),
+  constructor(driver: SqlDriver, options: PoolOptions) {
+    this.#pool = new ConnectionPool(driver, options, (connection) =>
+      this.#send(connection, { text: 'SELECT 1', values: [] }),
     )
     this.#dialect = driver.dialect
-    this.#limits = limits
+    this.#options = options
   }
 
   /** Whether one is open and answers, as far as that is known. */
@@ -56,49 +56,49 @@ export class Connections {
   }
 
   /** What went wrong last on the way to the server; undefined: nothing since it has answered. */
-  get trouble(): Error | undefined {
-    return this.#pool.trouble
+  get lastError(): Error | undefined {
+    return this.#pool.lastError
   }
 
-  run(errand: Errand): Promise<SqlAnswer> {
-    return this.#pool.use(errand, async (connection) => {
-      errand.onSend?.()
-      return this.#ask(connection, errand)
+  run(request: StatementRequest): Promise<StatementResult> {
+    return this.#pool.use(request, async (connection) => {
+      request.onSend?.()
+      return this.#send(connection, request)
     })
   }
 
   /** Runs `work` in one transaction and commits it. What rejects in it rolls everything back, and is passed on. */
   transaction<T>(
-    work: (run: RunInside) => Promise<T>,
-    { onSend, ...wish }: Pick<Errand, 'delivery' | 'urgent' | 'onSend'>,
+    work: (run: RunInTransaction) => Promise<T>,
+    { onSend, ...request }: Pick<StatementRequest, 'delivery' | 'urgent' | 'onSend'>,
   ): Promise<T> {
-    return this.#pool.use(wish, async (connection) => {
+    return this.#pool.use(request, async (connection) => {
       const failures: unknown[] = []
-      const run: RunInside = (text, values) =>
-        this.#ask(connection, { text, values, harmless: true }).catch((error: unknown) => {
+      const run: RunInTransaction = (text, values) =>
+        this.#send(connection, { text, values, uncommitted: true }).catch((error: unknown) => {
           failures.push(error)
           throw error
         })
       onSend?.()
       try {
         await run('BEGIN', [])
-        if (this.#dialect === 'postgres') await run(ENDS_IF_SILENT, [])
+        if (this.#dialect === 'postgres') await run(SET_IDLE_TIMEOUT, [])
         const result = await work(run)
         // PostgreSQL answers the COMMIT of what has failed as if all was well.
         if (failures.length > 0) throw failures[0]
-        if (wish.delivery?.abandoned) throw abandonedError()
-        await this.#ask(connection, { text: 'COMMIT', values: [] })
+        if (request.delivery?.abandoned) throw abandonedError()
+        await this.#send(connection, { text: 'COMMIT', values: [] })
         return result
       } catch (error) {
-        await this.#ask(connection, { text: 'ROLLBACK', values: [] }).catch(() => connection.destroy())
+        await this.#send(connection, { text: 'ROLLBACK', values: [] }).catch(() => connection.destroy())
         throw error
       }
     })
   }
 
   /** Calls back when a connection is back after all were lost. Returns how to stop. */
-  onLinkChange(listener: () => void): () => void {
-    return this.#pool.onLinkChange(listener)
+  onReconnect(listener: () => void): () => void {
+    return this.#pool.onReconnect(listener)
   }
 
   /** Keeps one connection open whenever `isNeeded` returns true, because a full server would not give it back. */
@@ -112,8 +112,8 @@ export class Connections {
   }
 
   /** Closes them all. Work that outlives this may still release what it holds, over a connection that is closed behind it. */
-  rest(): Promise<void> {
-    return this.#pool.rest()
+  drain(): Promise<void> {
+    return this.#pool.drain()
   }
 
   /** Closes them for good. */
@@ -122,28 +122,31 @@ export class Connections {
   }
 
   /** `harmless`: nothing of it lasts without a COMMIT. */
-  async #ask(connection: SqlConnection, { text, values, harmless = false }: Question): Promise<SqlAnswer> {
-    const { clock, patienceMs } = this.#limits
-    let late: Error | undefined
-    const giveUp = (): void => {
-      late = new Error(`The database has not answered within ${String(patienceMs)} ms`)
+  async #send(
+    connection: SqlConnection,
+    { text, values, uncommitted = false }: OutgoingStatement,
+  ): Promise<StatementResult> {
+    const { clock, timeoutMs } = this.#options
+    let timeoutError: Error | undefined
+    const onTimeout = (): void => {
+      timeoutError = new Error(`The database has not answered within ${String(timeoutMs)} ms`)
       connection.destroy()
     }
-    const timer = clock.setTimer(giveUp, patienceMs, false)
+    const timer = clock.setTimer(onTimeout, timeoutMs, false)
     try {
-      const answer = await connection.run(text, values)
-      this.#pool.answered()
-      return answer
+      const result = await connection.run(text, values)
+      this.#pool.clearLastError()
+      return result
     } catch (error) {
-      throw this.#judged(connection, late ?? error, harmless)
+      throw this.#handleFailure(connection, timeoutError ?? error, uncommitted)
     } finally {
       timer.cancel()
     }
   }
 
-  #judged(connection: SqlConnection, error: unknown, harmless: boolean): Error {
+  #handleFailure(connection: SqlConnection, error: unknown, uncommitted: boolean): Error {
     const dialect = this.#dialect
     if (!isUsableAfter(error, dialect)) this.#pool.discard(connection, error)
-    return toEngineError({ error, dialect, harmless })
+    return toEngineError({ error, dialect, uncommitted })
   }
 }

@@ -7,7 +7,7 @@ export const IDLE_IN_TRANSACTION_MS = 5_000
 export type SqlValue = string | number | Buffer | null
 
 /** What a statement answers. */
-export interface SqlAnswer {
+export interface StatementResult {
   /** The columns in their order. Numbers come as number, string or bigint, by driver and setting. */
   readonly rows: readonly (readonly unknown[])[]
   /** How many rows it has written. */
@@ -17,11 +17,11 @@ export interface SqlAnswer {
 /** One connection of our own. */
 export interface SqlConnection {
   /** Sends one statement in the same turn, and never a second time. Rejects with the driver's error. */
-  run(text: string, values: readonly SqlValue[]): Promise<SqlAnswer>
+  run(text: string, values: readonly SqlValue[]): Promise<StatementResult>
   /** Calls back, once, when the connection is over, whoever ended it. */
   onClosed(listener: () => void): void
   /** Hears what PostgreSQL tells those who have sent LISTEN; undefined: this database tells nothing. */
-  onMessage?(listener: (channel: string, payload: string) => void): void
+  onNotification?(listener: (channel: string, payload: string) => void): void
   /** Ends it politely when its statements are answered. Never rejects. */
   end(): Promise<void>
   /** Cuts it. What is under way rejects. */
@@ -44,7 +44,7 @@ export interface SqlDriver {
    * Opens and configures a connection. `limitMs` (10 s) is how long the caller waits for it, and later for each reply.
    * Rejects with the driver's error, at the limit or when `signal` aborts, and leaves nothing open then.
    */
-  connect(limitMs?: number, signal?: AbortSignal): Promise<SqlConnection>
+  connect(timeoutMs?: number, signal?: AbortSignal): Promise<SqlConnection>
 }
 
 const MAX_LIFETIME_MS = 60_000
@@ -57,6 +57,6 @@ export const REPLACE_RETRY_MS = 5_000
  * How long a new connection is used before it is replaced. After a failover, only a new connection follows the address
  * to the new primary, and the old primary may still accept writes.
  */
-export function lifetimeOf({ poolLifetimeMs }: SqlDriver): number {
+export function connectionLifetimeMs({ poolLifetimeMs }: SqlDriver): number {
   return Math.max(MIN_LIFETIME_MS, Math.min(MAX_LIFETIME_MS, poolLifetimeMs?.() ?? Infinity))
 }

@@ -1,10 +1,10 @@
-import type { SqlAnswer, SqlValue } from '../connections/driver.js'
+import type { StatementResult, SqlValue } from '../connections/driver.js'
 
 /** A statement, and what its answer means. */
 export interface Query<R> {
   readonly text: string
   readonly values: readonly SqlValue[]
-  readonly read: (answer: SqlAnswer) => R
+  readonly parse: (result: StatementResult) => R
 }
 
 /** Which row: the SHA-256 of the name, in hexadecimal digits. */
@@ -15,32 +15,32 @@ export interface Row {
   /** Another number after each write. */
   readonly version: number
   readonly untilMs: number
-  readonly text: string
+  readonly doc: string
 }
 
 /** Rows at one moment, by the database's clock. Those that are not there are missing. */
-export interface Look {
+export interface RowsSnapshot {
   readonly nowMs: number
   readonly rows: ReadonlyMap<RowId, Row>
 }
 
 /** What a row says at one moment. */
-export interface SeenRow extends Pick<Look, 'nowMs'> {
+export interface RowSnapshot extends Pick<RowsSnapshot, 'nowMs'> {
   /** Undefined: it is not there. */
   readonly row: Omit<Row, 'version'> | undefined
 }
 
 /** What the columns of a row say. */
-export interface Cells {
+export interface RowColumns {
   /** The end of the value; 0: there is none. */
   readonly untilMs: number
   /** From then on the row says nothing any more. */
   readonly goneMs: number
-  readonly text: string
+  readonly doc: string
 }
 
 /** A row as it is to be written. */
-export interface NewRow extends Cells {
+export interface NewRow extends RowColumns {
   readonly id: RowId
   /** For people who look at the table. */
   readonly name: string
@@ -48,7 +48,7 @@ export interface NewRow extends Cells {
 }
 
 /** A notification for the waiters of a row. */
-export interface Message {
+export interface Notification {
   readonly channel: string
   readonly payload: string
 }
@@ -65,13 +65,13 @@ export interface Grant extends Omit<NewRow, 'untilMs' | 'goneMs'> {
 }
 
 /** A compare-and-set: the row gets `version` only if it still has the version `expected`. */
-export interface Swap extends RowVersion {
+export interface CompareAndSet extends RowVersion {
   readonly expected: number
 }
 
 /** New contents for a row. The messages are sent with the commit if the row is marked as awaited. */
-export interface Update extends Swap, Cells {
-  readonly messages: readonly Message[]
+export interface Update extends CompareAndSet, RowColumns {
+  readonly notifications: readonly Notification[]
 }
 
 /** The end of a row's lease. */
@@ -81,7 +81,7 @@ export interface Release extends Omit<Update, 'untilMs'> {
 }
 
 /** Extends a row's lease to at least `leaseMs` from now. */
-export interface Renewal extends Swap {
+export interface Renewal extends CompareAndSet {
   readonly leaseMs: number
 }
 
@@ -106,11 +106,11 @@ export interface Dialect {
   /** Creates the table if it does not exist. */
   readonly create: string
   /** Reads rows and the time. The text of a row that still has its cached version is not transferred. */
-  look(ids: readonly RowId[], cached?: ReadonlyMap<RowId, CachedText>): Query<Look>
+  read(ids: readonly RowId[], cached?: ReadonlyMap<RowId, CachedDoc>): Query<RowsSnapshot>
   /** Reads only the time, which needs no table. */
-  time(): Query<Look>
+  readTime(): Query<RowsSnapshot>
   /** Reads rows and locks them, in the order of their ids, until the transaction ends. Fails after waiting `waitMs` for one. */
-  lock(ids: readonly RowId[], waitMs: number): Query<Look>
+  lock(ids: readonly RowId[], waitMs: number): Query<RowsSnapshot>
   /** Adds rows that do not exist. */
   readonly insert: Write<NewRow>
   readonly update: Write<Update>
@@ -121,60 +121,66 @@ export interface Dialect {
   /** Extends leases that have not expired. */
   readonly renew: Write<Renewal>
   /** Writes a row, whatever is in it. */
-  put(row: Omit<NewRow, 'untilMs' | 'goneMs'>, ttlMs: number): Query<void>
+  upsert(row: Omit<NewRow, 'untilMs' | 'goneMs'>, ttlMs: number): Query<void>
   /** The next rows in the order of their ids. Rows without a value count too, so that no statement scans the whole table. */
-  page(after: RowId): Query<readonly NamedRow[]>
+  listNames(after: RowId): Query<readonly NamedRow[]>
   /** The next rows that have been empty for an hour, in the order of their ids. */
-  stale(after: RowId): Query<readonly RowVersion[]>
+  listStale(after: RowId): Query<readonly RowVersion[]>
   /** Deletes rows that still have these versions. Treats locked rows as a {@link Write} does. */
   remove(rows: readonly RowVersion[]): Query<void>
 }
 
 /** The text that a row had at one version. */
-export type CachedText = Pick<Row, 'version' | 'text'>
+export type CachedDoc = Pick<Row, 'version' | 'doc'>
 
 /** A statement that is built when it is sent, because only then is the table's schema known. */
 export type Statement<R> = (dialect: Dialect) => Query<R>
 
 /** The statements of a database that has notifications. */
-export interface Messages {
+export interface NotificationStatements {
   /** Marks a row as awaited for the next minute, so that its writers notify. Returns false if the row is locked. */
-  await(row: Pick<NewRow, 'id' | 'name' | 'version'>): Statement<boolean>
-  tell(message: Message): Query<void>
+  markAwaited(row: Pick<NewRow, 'id' | 'name' | 'version'>): Statement<boolean>
+  notify(notification: Notification): Query<void>
 }
 
 /** How many rows are listed or removed at a time. */
-export const PAGE = 500
+export const PAGE_SIZE = 500
 /** The table keeps an emptied row for so long, since most locks are taken again. */
-export const KEPT_MS = 3_600_000
+export const EMPTY_ROW_RETENTION_MS = 3_600_000
 /** Where somebody waits, the row says so for this long. */
-export const AWAITED_MS = 60_000
+export const AWAITED_MARK_MS = 60_000
 
 /** The end of a value that never expires. */
 export const FOREVER_MS: number = Number.MAX_SAFE_INTEGER
 /** The latest end of a lease. A longer lease is cut to this, so that it is not read back as one without expiry. */
-export const LATEST_MS: number = FOREVER_MS - 1
+export const MAX_EXPIRY_MS: number = FOREVER_MS - 1
 
 /** Parses the columns time, id, version, end and text. Drivers return numbers as number, string or bigint. */
-export function lookIn({ rows }: SqlAnswer, cached?: ReadonlyMap<RowId, CachedText>): Look {
+export function parseSnapshot(
+  { rows }: StatementResult,
+  cached?: ReadonlyMap<RowId, CachedDoc>,
+): RowsSnapshot {
   const found = new Map<RowId, Row>()
   let nowMs = Infinity
-  for (const [time, hex, version, untilMs, doc] of rows) {
+  for (const [time, hex, version, untilMs, docCell] of rows) {
     nowMs = Math.min(nowMs, Number(time))
     if (hex === null) continue
-    const id = textIn(hex)
-    const text = (doc === null ? cached?.get(id)?.text : undefined) ?? textIn(doc)
-    found.set(id, { version: Number(version), untilMs: Number(untilMs), text })
+    const id = cellToString(hex)
+    const doc = (docCell === null ? cached?.get(id)?.doc : undefined) ?? cellToString(docCell)
+    found.set(id, { version: Number(version), untilMs: Number(untilMs), doc })
   }
   return { nowMs, rows: found }
 }
 
 /** Parses the columns id and name. */
-export function namesIn({ rows }: SqlAnswer): readonly NamedRow[] {
-  return rows.map(([id, name]) => ({ id: textIn(id), name: name === null ? undefined : textIn(name) }))
+export function parseNames({ rows }: StatementResult): readonly NamedRow[] {
+  return rows.map(([id, name]) => ({
+    id: cellToString(id),
+    name: name === null ? undefined : cellToString(name),
+  }))
 }
 
 /** Drivers return a column as text or as UTF-8 bytes. */
-function textIn(cell: unknown): string {
+function cellToString(cell: unknown): string {
   return Buffer.isBuffer(cell) ? cell.toString() : String(cell)
 }

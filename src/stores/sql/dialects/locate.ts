@@ -1,7 +1,7 @@
 import type { Query } from './dialect.js'
 
 /** Where the server looks for a table whose name has no schema. On MySQL and MariaDB, a schema is a database. */
-export interface Resolution {
+export interface SchemaResolution {
   /** The schema that has the table or would get it; undefined if the session has no default schema. */
   readonly schema: string | undefined
   /** PostgreSQL: all schemas with a table of that name, including those that the user cannot access. */
@@ -18,7 +18,7 @@ export const TEMPORARY_SCHEMA = 'pg_temp'
  * `current_schemas(false)` omits schemas without USAGE. Unlike `to_regclass`, it also omits the implicit temporary
  * schema, in which another client of a pooler may have left a table.
  */
-export function locateOnPostgres(name: string): Query<Resolution> {
+export function locateOnPostgres(name: string): Query<SchemaResolution> {
   return {
     text: `WITH named AS (
           SELECT n.nspname, c.relpersistence, array_position(current_schemas(false), n.nspname) AS rank
@@ -28,31 +28,31 @@ export function locateOnPostgres(name: string): Query<Resolution> {
         FROM (SELECT coalesce((SELECT nspname FROM named WHERE rank > 0 ORDER BY rank LIMIT 1), current_schema())) AS own (nspname)
         LEFT JOIN named ON named.relpersistence <> 't' ORDER BY named.nspname`,
     values: [name],
-    read: ({ rows }) => ({
-      schema: nameIn(rows[0]?.[0])?.replace(/^pg_temp_\d+$/, TEMPORARY_SCHEMA),
-      candidates: rows.flatMap(([, schema]) => nameIn(schema) ?? []),
-      database: nameIn(rows[0]?.[2]),
+    parse: ({ rows }) => ({
+      schema: parseName(rows[0]?.[0])?.replace(/^pg_temp_\d+$/, TEMPORARY_SCHEMA),
+      candidates: rows.flatMap(([, schema]) => parseName(schema) ?? []),
+      database: parseName(rows[0]?.[2]),
     }),
   }
 }
 
 /** For a name with a schema, only PostgreSQL's database is left to determine. */
-export const POSTGRES_DATABASE: Query<Resolution> = {
+export const POSTGRES_DATABASE: Query<SchemaResolution> = {
   text: 'SELECT current_database()::text',
   values: [],
-  read: ({ rows }) => ({ schema: undefined, candidates: [], database: nameIn(rows[0]?.[0]) }),
+  parse: ({ rows }) => ({ schema: undefined, candidates: [], database: parseName(rows[0]?.[0]) }),
 }
 
 /** MySQL and MariaDB have no search path. The name is read as bytes, because the server may convert text. */
-export function locateOnMysql(): Query<Resolution> {
+export function locateOnMysql(): Query<SchemaResolution> {
   return {
     text: 'SELECT CAST(DATABASE() AS BINARY)',
     values: [],
-    read: ({ rows }) => ({ schema: nameIn(rows[0]?.[0]), candidates: [] }),
+    parse: ({ rows }) => ({ schema: parseName(rows[0]?.[0]), candidates: [] }),
   }
 }
 
-function nameIn(cell: unknown): string | undefined {
+function parseName(cell: unknown): string | undefined {
   if (Buffer.isBuffer(cell)) return cell.toString()
   return typeof cell === 'string' ? cell : undefined
 }

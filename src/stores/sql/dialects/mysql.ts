@@ -1,18 +1,18 @@
 import { SqlConflict } from '../connections/errors.js'
 import type { SqlValue } from '../connections/driver.js'
 import {
-  KEPT_MS,
-  LATEST_MS,
-  lookIn,
-  namesIn,
-  PAGE,
+  EMPTY_ROW_RETENTION_MS,
+  MAX_EXPIRY_MS,
+  parseSnapshot,
+  parseNames,
+  PAGE_SIZE,
   type Dialect,
   type Query,
   type RowId,
   type RowVersion,
-  type Swap,
+  type CompareAndSet,
 } from './dialect.js'
-import { reservationOf } from './names.js'
+import { reservationIdOf } from './names.js'
 
 /** Universal time, unlike UNIX_TIMESTAMP(NOW(3)), which jumps where summer time ends. It is that of the statement's beginning. */
 const NOW = `(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000)`
@@ -44,30 +44,34 @@ class MysqlDialect implements Dialect {
 
   // A row is read before it is added. Without a primary key, two programs could add the same row and both hold the lock.
   // The server refuses the hint if the table has none.
-  readonly look: Dialect['look'] = (ids, cached = new Map()) => {
-    const versions = Array.from(cached, ([id, { version }]) => sql`(${[bytes(id), version]})`)
+  readonly read: Dialect['read'] = (ids, cached = new Map()) => {
+    const versions = Array.from(cached, ([id, { version }]) => sql`(${[idBytes(id), version]})`)
     const doc = versions.length === 0 ? 'doc' : sql`IF((id, version) IN (${versions}), NULL, doc)`
-    return { ...this.#select(ids, doc), read: (answer) => lookIn(answer, cached) }
+    return { ...this.#select(ids, doc), parse: (result) => parseSnapshot(result, cached) }
   }
 
-  readonly time: Dialect['time'] = () => ({ text: `SELECT ${NOW}, NULL`, values: [], read: lookIn })
+  readonly readTime: Dialect['readTime'] = () => ({
+    text: `SELECT ${NOW}, NULL`,
+    values: [],
+    parse: parseSnapshot,
+  })
 
   // `innodb_lock_wait_timeout` counts whole seconds, so the wait is limited as a statement timeout, which each server
   // spells in its own way. MySQL cannot raise the former for one statement, and so waits for a second at most.
   readonly lock: Dialect['lock'] = (ids, waitMs) => {
     const { text, values } = this.#select(ids, 'doc')
-    if (waitMs === 0) return { text: `${text} ${NOWAIT}`, values, read: lookIn }
+    if (waitMs === 0) return { text: `${text} ${NOWAIT}`, values, parse: parseSnapshot }
     const seconds = waitMs / 1_000
     const limited = `/*M!100102 SET STATEMENT max_statement_time = ${String(seconds)},
           innodb_lock_wait_timeout = ${String(Math.ceil(seconds))} FOR */
         SELECT /*+ MAX_EXECUTION_TIME(${String(waitMs)}) */`
-    return { text: `${text.replace('SELECT', limited)} FOR UPDATE`, values, read: lookIn }
+    return { text: `${text.replace('SELECT', limited)} FOR UPDATE`, values, parse: parseSnapshot }
   }
 
   readonly insert: Dialect['insert'] = (rows) => {
     const tuples = rows.map(
-      ({ id, name, version, untilMs, goneMs, text }) =>
-        sql`(${[bytes(id), Buffer.from(name), version, untilMs, goneMs, Buffer.from(text)]})`,
+      ({ id, name, version, untilMs, goneMs, doc }) =>
+        sql`(${[idBytes(id), Buffer.from(name), version, untilMs, goneMs, Buffer.from(doc)]})`,
     )
     return allOrNone(
       rows,
@@ -84,7 +88,7 @@ class MysqlDialect implements Dialect {
 
   // It adds no rows: a lock without one is granted by `insert`.
   readonly take: Dialect['take'] = (rows) => {
-    const reservations = rows.map(({ id }) => bytes(reservationOf(id)))
+    const reservations = rows.map(({ id }) => idBytes(reservationIdOf(id)))
     return this.#updateAll(rows, {
       set: sql`until_ms = ${leaseEnds(rows)}, gone_ms = ${leaseEnds(rows)}, doc = ${docs(rows)}`,
       where: sql`id IN (${idsOf(rows)}) AND gone_ms <= ${NOW}`,
@@ -105,46 +109,46 @@ class MysqlDialect implements Dialect {
       where: sql`${unchanged(rows)} AND until_ms > ${NOW}`,
     })
 
-  readonly put: Dialect['put'] = ({ id, name, version, text }, ttlMs) => ({
+  readonly upsert: Dialect['upsert'] = ({ id, name, version, doc }, ttlMs) => ({
     text: `INSERT INTO ${this.table} (id, name, version, until_ms, gone_ms, doc)
         VALUES (?, ?, ?, ${NOW} + ?, ${NOW} + ?, ?)
         ON DUPLICATE KEY UPDATE version = VALUES(version), until_ms = VALUES(until_ms), gone_ms = VALUES(gone_ms),
           doc = VALUES(doc)`,
-    values: [bytes(id), Buffer.from(name), version, ttlMs, ttlMs, Buffer.from(text)],
-    read: () => undefined,
+    values: [idBytes(id), Buffer.from(name), version, ttlMs, ttlMs, Buffer.from(doc)],
+    parse: () => undefined,
   })
 
-  readonly page: Dialect['page'] = (after) => ({
+  readonly listNames: Dialect['listNames'] = (after) => ({
     text: `SELECT LOWER(HEX(id)), IF(until_ms > ${NOW}, CAST(name AS BINARY), NULL) FROM ${this.table}
-        WHERE id > ? ORDER BY id LIMIT ${String(PAGE)}`,
-    values: [bytes(after)],
-    read: namesIn,
+        WHERE id > ? ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
+    values: [idBytes(after)],
+    parse: parseNames,
   })
 
-  readonly stale: Dialect['stale'] = (after) => ({
+  readonly listStale: Dialect['listStale'] = (after) => ({
     text: `SELECT LOWER(HEX(id)), version FROM ${this.table}
-        WHERE id > ? AND gone_ms < ${NOW} - ${String(KEPT_MS)} ORDER BY id LIMIT ${String(PAGE)}`,
-    values: [bytes(after)],
-    read: ({ rows }) => rows.map(([id, version]) => ({ id: String(id), version: Number(version) })),
+        WHERE id > ? AND gone_ms < ${NOW} - ${String(EMPTY_ROW_RETENTION_MS)} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
+    values: [idBytes(after)],
+    parse: ({ rows }) => rows.map(([id, version]) => ({ id: String(id), version: Number(version) })),
   })
 
   // Only this form of DELETE takes an index hint.
   readonly remove: Dialect['remove'] = (rows) => {
     const where = sql`id IN (${idsOf(rows)}) AND version IN (${rows.map(({ version }) => version)})`
     const statement = sql`DELETE t FROM ${this.table} AS t FORCE INDEX (PRIMARY) WHERE ${where} AND ${this.#lockedCount(where)} > 0`
-    return { ...statement, read: () => undefined }
+    return { ...statement, parse: () => undefined }
   }
 
-  #select(ids: readonly RowId[], doc: Sql | string): Sql {
+  #select(ids: readonly RowId[], doc: Fragment | string): Fragment {
     return sql`SELECT ${NOW}, LOWER(HEX(id)), version, until_ms, ${doc}
-        FROM (SELECT 1) AS one LEFT JOIN ${this.table} FORCE INDEX (PRIMARY) ON id IN (${ids.map(bytes)})`
+        FROM (SELECT 1) AS one LEFT JOIN ${this.table} FORCE INDEX (PRIMARY) ON id IN (${ids.map(idBytes)})`
   }
 
   /**
    * An UPDATE returns only a count, and another program may overwrite a row before we could read it back. So the
    * statement first locks and counts the matching rows, and writes all of them or none.
    */
-  #updateAll(rows: readonly RowVersion[], { set, where, unless }: Clauses): Query<ReadonlySet<RowId>> {
+  #updateAll(rows: readonly RowVersion[], { set, where, unless }: UpdateClauses): Query<ReadonlySet<RowId>> {
     const veto = unless === undefined ? '' : sql`AND ${this.#lockedCount(unless)} = 0`
     return allOrNone(
       rows,
@@ -157,35 +161,35 @@ class MysqlDialect implements Dialect {
    * Locks and counts rows before the outer statement reads any. MySQL allows a subquery on the updated table only as a
    * derived table. Without the index hint, the server may scan and lock other rows.
    */
-  #lockedCount(where: Sql): Sql {
+  #lockedCount(where: Fragment): Fragment {
     return sql`(SELECT n FROM (SELECT COUNT(*) AS n FROM ${this.table} FORCE INDEX (PRIMARY) WHERE ${where} ${NOWAIT}) AS locked)`
   }
 }
 
 /** Part of a statement, with the values of its placeholders. */
-interface Sql {
+interface Fragment {
   readonly text: string
   readonly values: readonly SqlValue[]
 }
 
-interface Clauses {
-  readonly set: Sql
-  readonly where: Sql
+interface UpdateClauses {
+  readonly set: Fragment
+  readonly where: Fragment
   /** No row is written if any row matches this. */
-  readonly unless?: Sql
+  readonly unless?: Fragment
 }
 
 /** Joins SQL text and fragments. An array becomes a comma-separated list, in which numbers and bytes are placeholders. */
 function sql(
   literals: TemplateStringsArray,
-  ...parts: readonly (string | Sql | readonly (number | Buffer | Sql)[])[]
-): Sql {
+  ...parts: readonly (string | Fragment | readonly (number | Buffer | Fragment)[])[]
+): Fragment {
   const values: SqlValue[] = []
-  const render = (part: string | number | Buffer | Sql): string => {
+  const render = (part: string | number | Buffer | Fragment): string => {
     if (typeof part === 'string') return part
-    const { text, values: own } =
+    const { text, values: partValues } =
       typeof part === 'number' || Buffer.isBuffer(part) ? { text: '?', values: [part] } : part
-    values.push(...own)
+    values.push(...partValues)
     return text
   }
   const texts = parts.map((part) =>
@@ -194,11 +198,11 @@ function sql(
   return { text: String.raw({ raw: literals }, ...texts), values }
 }
 
-function allOrNone(rows: readonly RowVersion[], statement: Sql): Query<ReadonlySet<RowId>> {
+function allOrNone(rows: readonly RowVersion[], statement: Fragment): Query<ReadonlySet<RowId>> {
   return {
     ...statement,
-    read: ({ count }) => {
-      if (count === 0) throw new SqlConflict('quicker', undefined)
+    parse: ({ count }) => {
+      if (count === 0) throw new SqlConflict('write-conflict', undefined)
       if (count !== rows.length)
         throw new Error(`The database wrote ${String(count)} of ${String(rows.length)} rows`)
       return new Set(rows.map(({ id }) => id))
@@ -207,7 +211,7 @@ function allOrNone(rows: readonly RowVersion[], statement: Sql): Query<ReadonlyS
 }
 
 /** An expression with each row's own value. */
-function byId<R extends RowVersion>(rows: readonly R[], valueOf: (row: R) => number | string): Sql {
+function byId<R extends RowVersion>(rows: readonly R[], valueOf: (row: R) => number | string): Fragment {
   const cell = (row: R): SqlValue => {
     const value = valueOf(row)
     return typeof value === 'string' ? Buffer.from(value) : value
@@ -217,26 +221,26 @@ function byId<R extends RowVersion>(rows: readonly R[], valueOf: (row: R) => num
     return { text: '?', values: [cell(first)] }
   return {
     text: `CASE id ${'WHEN ? THEN ? '.repeat(rows.length)}END`,
-    values: rows.flatMap((row) => [bytes(row.id), cell(row)]),
+    values: rows.flatMap((row) => [idBytes(row.id), cell(row)]),
   }
 }
 
-function unchanged(rows: readonly Swap[]): Sql {
+function unchanged(rows: readonly CompareAndSet[]): Fragment {
   return sql`id IN (${idsOf(rows)}) AND version = ${byId(rows, (row) => row.expected)}`
 }
 
-function leaseEnds(rows: readonly (RowVersion & { readonly leaseMs: number })[]): Sql {
-  return sql`LEAST(${NOW} + ${byId(rows, (row) => row.leaseMs)}, ${String(LATEST_MS)})`
+function leaseEnds(rows: readonly (RowVersion & { readonly leaseMs: number })[]): Fragment {
+  return sql`LEAST(${NOW} + ${byId(rows, (row) => row.leaseMs)}, ${String(MAX_EXPIRY_MS)})`
 }
 
-function docs(rows: readonly (RowVersion & { readonly text: string })[]): Sql {
-  return byId(rows, (row) => row.text)
+function docs(rows: readonly (RowVersion & { readonly doc: string })[]): Fragment {
+  return byId(rows, (row) => row.doc)
 }
 
 function idsOf(rows: readonly RowVersion[]): readonly Buffer[] {
-  return rows.map(({ id }) => bytes(id))
+  return rows.map(({ id }) => idBytes(id))
 }
 
-function bytes(id: RowId): Buffer {
+function idBytes(id: RowId): Buffer {
   return Buffer.from(id, 'hex')
 }

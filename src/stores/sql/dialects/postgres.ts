@@ -1,32 +1,32 @@
-import type { SqlAnswer } from '../connections/driver.js'
+import type { StatementResult } from '../connections/driver.js'
 import {
-  AWAITED_MS,
-  KEPT_MS,
-  LATEST_MS,
-  lookIn,
-  namesIn,
-  PAGE,
+  AWAITED_MARK_MS,
+  EMPTY_ROW_RETENTION_MS,
+  MAX_EXPIRY_MS,
+  parseSnapshot,
+  parseNames,
+  PAGE_SIZE,
   type Dialect,
   type Grant,
-  type Messages,
+  type NotificationStatements,
   type NewRow,
   type Query,
   type Release,
   type Renewal,
   type RowId,
   type RowVersion,
-  type Swap,
+  type CompareAndSet,
   type Update,
   type Write,
 } from './dialect.js'
-import { reservationOf } from './names.js'
+import { reservationIdOf } from './names.js'
 
 /** The current time, not that of the transaction's start. Rounded down, so that nothing expires early. */
 const NOW = "floor(date_part('epoch', clock_timestamp()) * 1000)::bigint"
 /** Values are sent as text and cast here, so that no driver has to know their types. */
 const ID = "decode($1::text, 'hex')"
 const ROW_ID = "decode(v.id, 'hex')"
-const LEASE_END = `least(${NOW} + v.lease_ms, ${String(LATEST_MS)})`
+const LEASE_END = `least(${NOW} + v.lease_ms, ${String(MAX_EXPIRY_MS)})`
 /** Applies to this statement's transaction only. */
 const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)"
 /** Overrides, for this transaction, what another client of a pooler may have left in the session. */
@@ -71,23 +71,30 @@ const KEY = {
   id: ['text', ({ id }: { readonly id: RowId }) => id],
   version: ['bigint', ({ version }: { readonly version: number }) => version],
 } as const
-const SWAP = { ...KEY, expected: ['bigint', ({ expected }: Swap) => expected] } as const
+const COMPARE_AND_SET = { ...KEY, expected: ['bigint', ({ expected }: CompareAndSet) => expected] } as const
 const NAME = ['text', ({ name }: { readonly name: string }) => name] as const
-const DOC = ['text', ({ text }: { readonly text: string }) => text] as const
+const DOC = ['text', ({ doc }: { readonly doc: string }) => doc] as const
 const UNTIL = ['bigint', ({ untilMs }: { readonly untilMs: number }) => untilMs] as const
 const GONE = ['bigint', ({ goneMs }: { readonly goneMs: number }) => goneMs] as const
 const LEASE = ['bigint', ({ leaseMs }: { readonly leaseMs: number }) => leaseMs] as const
-const MESSAGES = [
+const NOTIFICATIONS = [
   'text',
-  ({ messages }: Pick<Update, 'messages'>) => messages.map((m) => m.channel + m.payload).join(' '),
+  ({ notifications }: Pick<Update, 'notifications'>) =>
+    notifications.map(({ channel, payload }) => channel + payload).join(' '),
 ] as const
-const RESERVATION = ['text', ({ id }: { readonly id: RowId }) => reservationOf(id)] as const
+const RESERVATION = ['text', ({ id }: { readonly id: RowId }) => reservationIdOf(id)] as const
 
 const INSERTS: Columns<NewRow> = { ...KEY, name: NAME, until_ms: UNTIL, gone_ms: GONE, doc: DOC }
-const UPDATES: Columns<Update> = { ...SWAP, until_ms: UNTIL, gone_ms: GONE, doc: DOC, messages: MESSAGES }
+const UPDATES: Columns<Update> = {
+  ...COMPARE_AND_SET,
+  until_ms: UNTIL,
+  gone_ms: GONE,
+  doc: DOC,
+  messages: NOTIFICATIONS,
+}
 const GRANTS: Columns<Grant> = { ...KEY, name: NAME, lease_ms: LEASE, doc: DOC, reservation: RESERVATION }
-const RELEASES: Columns<Release> = { ...SWAP, gone_ms: GONE, doc: DOC, messages: MESSAGES }
-const RENEWALS: Columns<Renewal> = { ...SWAP, lease_ms: LEASE }
+const RELEASES: Columns<Release> = { ...COMPARE_AND_SET, gone_ms: GONE, doc: DOC, messages: NOTIFICATIONS }
+const RENEWALS: Columns<Renewal> = { ...COMPARE_AND_SET, lease_ms: LEASE }
 
 /** The statements of PostgreSQL. */
 export function postgresDialect(table: string): Dialect {
@@ -101,19 +108,19 @@ class PostgresDialect implements Dialect {
   readonly take: Dialect['take']
   readonly release: Dialect['release']
   readonly renew: Dialect['renew']
-  readonly #look: Template<RowVersion>
+  readonly #read: Template<RowVersion>
   readonly #remove: Template<RowVersion>
 
   constructor(table: string) {
     this.table = table
-    this.insert = writer(INSERTS, (v) => `${insertText(table, v)}, ${SYNC_COMMIT}`)
-    this.update = writer(UPDATES, (v) => `${updateText(table, v)}, ${SYNC_COMMIT}`)
-    this.take = writer(GRANTS, (v) => `${takeText(table, v)}, ${SYNC_COMMIT}`)
-    this.renew = writer(RENEWALS, (v) => `${renewText(table, v)}, ${SYNC_COMMIT}`)
-    const durably = writer(RELEASES, (v) => `${releaseText(table, v)}, ${SYNC_COMMIT}`)
-    const lazily = writer(RELEASES, (v) => `${releaseText(table, v)}, ${ASYNC_COMMIT}`)
+    this.insert = writeStatement(INSERTS, (v) => `${insertText(table, v)}, ${SYNC_COMMIT}`)
+    this.update = writeStatement(UPDATES, (v) => `${updateText(table, v)}, ${SYNC_COMMIT}`)
+    this.take = writeStatement(GRANTS, (v) => `${takeText(table, v)}, ${SYNC_COMMIT}`)
+    this.renew = writeStatement(RENEWALS, (v) => `${renewText(table, v)}, ${SYNC_COMMIT}`)
+    const durably = writeStatement(RELEASES, (v) => `${releaseText(table, v)}, ${SYNC_COMMIT}`)
+    const lazily = writeStatement(RELEASES, (v) => `${releaseText(table, v)}, ${ASYNC_COMMIT}`)
     this.release = (rows) => (rows.some(({ durable }) => durable) ? durably(rows) : lazily(rows))
-    this.#look = template<RowVersion>(KEY, (v) => lookText(table, v))
+    this.#read = template<RowVersion>(KEY, (v) => readText(table, v))
     this.#remove = template<RowVersion>(KEY, (v) => removeText(table, v))
   }
 
@@ -129,12 +136,16 @@ class PostgresDialect implements Dialect {
 ) WITH (fillfactor = 50, autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000)`
   }
 
-  readonly look: Dialect['look'] = (ids, cached) => ({
-    ...this.#look(ids.map((id) => ({ id, version: cached?.get(id)?.version ?? -1 }))),
-    read: (answer) => lookIn(answer, cached),
+  readonly read: Dialect['read'] = (ids, cached) => ({
+    ...this.#read(ids.map((id) => ({ id, version: cached?.get(id)?.version ?? -1 }))),
+    parse: (result) => parseSnapshot(result, cached),
   })
 
-  readonly time: Dialect['time'] = () => ({ text: `SELECT ${NOW}, NULL`, values: [], read: lookIn })
+  readonly readTime: Dialect['readTime'] = () => ({
+    text: `SELECT ${NOW}, NULL`,
+    values: [],
+    parse: parseSnapshot,
+  })
 
   // The reference to `timeout` makes the server apply the setting before it locks. A timeout of 0 would mean none.
   readonly lock: Dialect['lock'] = (ids, waitMs) => ({
@@ -143,36 +154,36 @@ class PostgresDialect implements Dialect {
           SELECT * FROM ${this.table} WHERE timeout IS NOT NULL
             AND id = ANY (ARRAY(SELECT decode(unnest($1::text::text[]), 'hex'))) ORDER BY id FOR UPDATE) AS t ON true`,
     values: [arrayOf(ids), String(Math.max(1, waitMs))],
-    read: lookIn,
+    parse: parseSnapshot,
   })
 
-  readonly put: Dialect['put'] = ({ id, name, version, text }, ttlMs) => ({
+  readonly upsert: Dialect['upsert'] = ({ id, name, version, doc }, ttlMs) => ({
     text: `INSERT INTO ${this.table} AS t (id, name, version, until_ms, gone_ms, doc)
         VALUES (${ID}, $2::text, $3::bigint, ${NOW} + $4::bigint, ${NOW} + $4::bigint, $5::text)
         ON CONFLICT (id) DO UPDATE SET version = excluded.version,
           until_ms = excluded.until_ms, gone_ms = excluded.gone_ms, doc = excluded.doc`,
-    values: [id, name, version, ttlMs, text],
-    read: () => undefined,
+    values: [id, name, version, ttlMs, doc],
+    parse: () => undefined,
   })
 
-  readonly page: Dialect['page'] = (after) => ({
+  readonly listNames: Dialect['listNames'] = (after) => ({
     text: `SELECT encode(id, 'hex'), CASE WHEN until_ms > ${NOW} THEN name END FROM ${this.table}
-        WHERE id > ${ID} ORDER BY id LIMIT ${String(PAGE)}`,
+        WHERE id > ${ID} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
     values: [after],
-    read: namesIn,
+    parse: parseNames,
   })
 
-  readonly stale: Dialect['stale'] = (after) => ({
+  readonly listStale: Dialect['listStale'] = (after) => ({
     text: `SELECT encode(id, 'hex'), version FROM ${this.table}
-        WHERE id > ${ID} AND gone_ms < ${NOW} - ${String(KEPT_MS)} AND wait_ms < ${NOW} ORDER BY id LIMIT ${String(PAGE)}`,
+        WHERE id > ${ID} AND gone_ms < ${NOW} - ${String(EMPTY_ROW_RETENTION_MS)} AND wait_ms < ${NOW} ORDER BY id LIMIT ${String(PAGE_SIZE)}`,
     values: [after],
-    read: ({ rows }) => rows.map(([id, version]) => ({ id: String(id), version: Number(version) })),
+    parse: ({ rows }) => rows.map(([id, version]) => ({ id: String(id), version: Number(version) })),
   })
 
-  readonly remove: Dialect['remove'] = (rows) => ({ ...this.#remove(rows), read: () => undefined })
+  readonly remove: Dialect['remove'] = (rows) => ({ ...this.#remove(rows), parse: () => undefined })
 }
 
-function lookText(table: string, v: string): string {
+function readText(table: string, v: string): string {
   return `SELECT ${NOW}, v.id, t.version, t.until_ms, CASE WHEN t.version = v.version THEN NULL ELSE t.doc END
       FROM (SELECT 1) AS one LEFT JOIN (${v} JOIN ${table} AS t ON t.id = ${ROW_ID}) ON true`
 }
@@ -226,39 +237,39 @@ function renewText(table: string, v: string): string {
       WHERE t.id = locked.id RETURNING v.id`
 }
 
-function writer<R>(columns: Columns<R>, textFor: (v: string) => string): Write<R> {
+function writeStatement<R>(columns: Columns<R>, textFor: (v: string) => string): Write<R> {
   const build = template(columns, textFor)
   return (rows) => {
     const { text, values } = build(rows)
-    return { text, values, read: idsIn }
+    return { text, values, parse: parseIds }
   }
 }
 
-function idsIn({ rows }: SqlAnswer): ReadonlySet<RowId> {
+function parseIds({ rows }: StatementResult): ReadonlySet<RowId> {
   return new Set(rows.map(([id]) => String(id)))
 }
 
 /** The statements for LISTEN and NOTIFY. Channels do not depend on the table. */
-export const POSTGRES_MESSAGES: Messages = {
+export const POSTGRES_NOTIFICATIONS: NotificationStatements = {
   // The mark need not be durable: a listener sets it again after each reconnect.
-  await:
+  markAwaited:
     ({ id, name, version }) =>
     ({ table }) => ({
-      text: `WITH seen AS (SELECT wait_ms > ${NOW} + ${String(AWAITED_MS / 2)} AS fresh FROM ${table} WHERE id = ${ID}),
+      text: `WITH seen AS (SELECT wait_ms > ${NOW} + ${String(AWAITED_MARK_MS / 2)} AS fresh FROM ${table} WHERE id = ${ID}),
           marked AS (
             INSERT INTO ${table} (id, name, version, until_ms, gone_ms, wait_ms, doc)
-            SELECT ${ID}, $2::text, $3::bigint, 0, 0, ${NOW} + ${String(AWAITED_MS)}, ''
+            SELECT ${ID}, $2::text, $3::bigint, 0, 0, ${NOW} + ${String(AWAITED_MARK_MS)}, ''
             WHERE CASE (SELECT fresh FROM seen) WHEN true THEN false
               WHEN false THEN EXISTS (SELECT 1 FROM ${table} WHERE id = ${ID} FOR UPDATE SKIP LOCKED) ELSE true END
             ON CONFLICT (id) DO UPDATE SET wait_ms = excluded.wait_ms RETURNING ${ASYNC_COMMIT})
           SELECT 1 FROM seen WHERE fresh UNION ALL SELECT 1 FROM marked`,
       values: [id, name, version],
-      read: ({ rows }) => rows.length > 0,
+      parse: ({ rows }) => rows.length > 0,
     }),
-  tell: ({ channel, payload }) => ({
+  notify: ({ channel, payload }) => ({
     text: 'SELECT pg_notify($1::text, $2::text)',
     values: [channel, payload],
-    read: () => undefined,
+    parse: () => undefined,
   }),
 }
 

@@ -5,14 +5,14 @@ import type { SqlFacts, DatabaseFacts, TableFacts } from '../../../engine/facts.
 import type { SqlDriver } from '../connections/driver.js'
 import type { Connections } from '../connections/connections.js'
 import type { Table } from '../table.js'
-import { tryAccess } from './table-access.js'
-import { asked, asking, whyOf, type Ask } from './query.js'
-import { readClock, sendMessage } from './probes.js'
-import { MYSQL_QUESTIONS } from './mysql-facts.js'
-import { POSTGRES_QUESTIONS } from './postgres-facts.js'
+import { probeAccess } from './table-access.js'
+import { toProbeResult, queryRunner, errorMessageOf, type RunQuery } from './query.js'
+import { readClock, probeNotifications } from './probes.js'
+import { MYSQL_FACT_QUERIES } from './mysql-facts.js'
+import { POSTGRES_FACT_QUERIES } from './postgres-facts.js'
 
 /** Of the engine that asks. */
-export interface ExaminedDatabase {
+export interface FactsDependencies {
   readonly driver: SqlDriver
   readonly connections: Connections
   readonly clock: Clock
@@ -21,29 +21,31 @@ export interface ExaminedDatabase {
   readonly listener: SqlDriver | undefined
 }
 
-const QUESTIONS = { postgres: POSTGRES_QUESTIONS, mysql: MYSQL_QUESTIONS }
+const FACT_QUERIES = { postgres: POSTGRES_FACT_QUERIES, mysql: MYSQL_FACT_QUERIES }
 
 /** Asks; never rejects. A database that does not answer the first question is asked no other. */
-export async function examine(of: ExaminedDatabase, limitMs: number): Promise<SqlFacts> {
-  const { driver, connections, clock, listener } = of
+export async function collectFacts(deps: FactsDependencies, timeoutMs: number): Promise<SqlFacts> {
+  const { driver, connections, clock, listener } = deps
   const separateSubscriber = listener !== undefined && listener !== driver
   const { address, dialect } = driver
-  const questions = QUESTIONS[dialect]
-  const ask = asking(connections)
+  const queries = FACT_QUERIES[dialect]
+  const query = queryRunner(connections)
   try {
-    const about = await questions.about(ask)
-    const reading = await asked(readClock(connections, clock, questions.time))
-    const settings = await asked(questions.settings(ask))
-    const known = 'value' in settings ? settings.value : new Map<string, string>()
+    const serverInfo = await queries.serverInfo(query)
+    const reading = await toProbeResult(readClock(connections, clock, queries.time))
+    const settings = await toProbeResult(queries.settings(query))
+    const knownSettings = 'value' in settings ? settings.value : new Map<string, string>()
     const [identity, replicaOf, replicas, table, oldestTransactionMs, notificationReceived] =
       await Promise.all([
-        asked(questions.identity(ask)),
-        asked(questions.follows(ask)),
-        asked(questions.followers(ask, known)),
+        toProbeResult(queries.identity(query)),
+        toProbeResult(queries.replicaOf(query)),
+        toProbeResult(queries.replicas(query, knownSettings)),
         // There the whole cluster would stand still for the trial, though it makes nothing.
-        asked(examineTable({ ...of, tries: known.get('wsrep_on') !== 'ON' }, ask)),
-        asked(questions.oldestTransactionMs(ask)),
-        examineMessages(of, limitMs),
+        toProbeResult(
+          collectTableFacts({ ...deps, probesCreate: knownSettings.get('wsrep_on') !== 'ON' }, query),
+        ),
+        toProbeResult(queries.oldestTransactionMs(query)),
+        checkNotifications(deps, timeoutMs),
       ])
     const facts = {
       identity,
@@ -54,38 +56,41 @@ export async function examine(of: ExaminedDatabase, limitMs: number): Promise<Sq
       notificationReceived,
       separateSubscriber,
     }
-    return { database: { address, dialect, ...about, clock: reading, settings, ...facts } }
+    return { database: { address, dialect, ...serverInfo, clock: reading, settings, ...facts } }
   } catch (error) {
-    return { database: { address, down: whyOf(error) } }
+    return { database: { address, down: errorMessageOf(error) } }
   }
 }
 
-async function examineTable(
-  { table, createTable, driver, tries }: ExaminedDatabase & { readonly tries: boolean },
-  ask: Ask,
+async function collectTableFacts(
+  { table, createTable, driver, probesCreate }: FactsDependencies & { readonly probesCreate: boolean },
+  query: RunQuery,
 ): Promise<TableFacts> {
-  const { table: located, dialect, namesakes, skippedHooks } = await table.inspect()
+  const { table: located, dialect, sameNameTables, skippedHooks } = await table.inspect()
   const { schema = '', name } = located
-  const access = await tryAccess(ask, { dialect, createTable, tries })
+  const access = await probeAccess(query, { dialect, createTable, probesCreate })
   const storage =
     access.state === 'exists'
-      ? await asked(QUESTIONS[driver.dialect].storage(ask, { table: dialect.table, schema, name }))
+      ? await toProbeResult(
+          FACT_QUERIES[driver.dialect].storage(query, { table: dialect.table, schema, name }),
+        )
       : undefined
   return {
     name: formatTableName(located),
     createStatement: dialect.create,
     ...access,
     storage,
-    sameNameTables: namesakes,
+    sameNameTables,
     skippedHooks,
   }
 }
 
-async function examineMessages(
-  { listener, connections, table: { messages } }: ExaminedDatabase,
-  limitMs: number,
+async function checkNotifications(
+  { listener, connections, table: { notifications } }: FactsDependencies,
+  timeoutMs: number,
 ): Promise<DatabaseFacts['notificationReceived']> {
-  if (listener === undefined || messages === undefined) return undefined
-  const tell = (channel: string): Promise<unknown> => connections.run(messages.tell({ channel, payload: '' }))
-  return asked(sendMessage({ listener, tell, limitMs }))
+  if (listener === undefined || notifications === undefined) return undefined
+  const notify = (channel: string): Promise<unknown> =>
+    connections.run(notifications.notify({ channel, payload: '' }))
+  return toProbeResult(probeNotifications({ listener, notify, timeoutMs }))
 }

@@ -1,5 +1,5 @@
 import { codeOf } from '../connections/errors.js'
-import { first, type Ask, type Rows, type Questions } from './query.js'
+import { firstRow, type RunQuery, type TextRows, type FactQueries } from './query.js'
 
 const VARIABLES = [
   ...['read_only', 'super_read_only', 'innodb_read_only'],
@@ -8,9 +8,9 @@ const VARIABLES = [
   ...['rpl_semi_sync_master_timeout', 'rpl_semi_sync_master_wait_no_slave'],
   ...['wsrep_on', 'group_replication_group_name', 'group_replication_single_primary_mode'],
 ]
-const IDENTITY = ['server_uuid', 'hostname', 'port', 'datadir', 'group_replication_group_name']
+const IDENTITY_VARIABLES = ['server_uuid', 'hostname', 'port', 'datadir', 'group_replication_group_name']
 /** The older names are those of MariaDB, too. */
-const STATES = [
+const STATUS_VARIABLES = [
   'wsrep_cluster_size',
   'slaves_connected',
   ...['rpl_semi_sync_master_status', 'rpl_semi_sync_master_clients'],
@@ -26,88 +26,88 @@ const REQUIRED_COLUMNS = `SELECT COLUMN_NAME FROM information_schema.COLUMNS
   ORDER BY ORDINAL_POSITION`
 
 /** What MySQL and MariaDB are asked. */
-export const MYSQL_QUESTIONS: Questions = {
+export const MYSQL_FACT_QUERIES: FactQueries = {
   time: `SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) / 1000`,
 
-  about: async (ask) => {
-    const [version = '', database = '', user = ''] = first(
-      await ask('SELECT VERSION(), DATABASE(), CURRENT_USER()'),
+  serverInfo: async (query) => {
+    const [version = '', database = '', user = ''] = firstRow(
+      await query('SELECT VERSION(), DATABASE(), CURRENT_USER()'),
     )
     const [number, ...isMariadb] = version.split(/-mariadb/i)
     const product = isMariadb.length > 0 ? `MariaDB ${number ?? ''}` : `MySQL ${version}`
     return { product, database, user }
   },
 
-  settings: async (ask) => {
+  settings: async (query) => {
     const rows = [
-      ...(await ask(`SHOW GLOBAL VARIABLES WHERE ${named(VARIABLES)}`)),
-      ...(await ask(`SHOW GLOBAL STATUS WHERE ${named(STATES)}`)),
+      ...(await query(`SHOW GLOBAL VARIABLES WHERE ${variableNameIn(VARIABLES)}`)),
+      ...(await query(`SHOW GLOBAL STATUS WHERE ${variableNameIn(STATUS_VARIABLES)}`)),
     ]
     return new Map(rows.map(([name = '', value = '']) => [name.toLowerCase(), value]))
   },
 
-  identity: async (ask) => {
-    const rows = await ask(`SHOW GLOBAL VARIABLES WHERE ${named(IDENTITY)}`)
-    const has = new Map(rows.map(([name = '', value = '']) => [name, value]))
-    const installation = ['hostname', 'port', 'datadir'].map((name) => has.get(name)).join(' ')
+  identity: async (query) => {
+    const rows = await query(`SHOW GLOBAL VARIABLES WHERE ${variableNameIn(IDENTITY_VARIABLES)}`)
+    const variables = new Map(rows.map(([name = '', value = '']) => [name, value]))
+    const installation = ['hostname', 'port', 'datadir'].map((name) => variables.get(name)).join(' ')
     return {
-      server: has.get('server_uuid') ?? installation,
-      data: has.get('group_replication_group_name') ?? '',
+      server: variables.get('server_uuid') ?? installation,
+      data: variables.get('group_replication_group_name') ?? '',
     }
   },
 
   // Group Replication has a row of its own, without a server.
-  follows: async (ask) => {
-    const sources = (await either(ask, 'SHOW REPLICA STATUS', 'SHOW SLAVE STATUS'))
+  replicaOf: async (query) => {
+    const sources = (await queryWithFallback(query, 'SHOW REPLICA STATUS', 'SHOW SLAVE STATUS'))
       .filter(([, host]) => host !== '' && host !== '<NULL>')
       .map(([, host = '', , port = '']) => `${host}:${port}`)
     return sources.join(', ')
   },
 
-  followers: async (ask, settings) => {
-    const known = settings.get('slaves_connected')
-    const count = known ?? (await either(ask, 'SHOW REPLICAS', 'SHOW SLAVE HOSTS')).length
-    const inStep =
+  replicas: async (query, settings) => {
+    const connected = settings.get('slaves_connected')
+    const count = connected ?? (await queryWithFallback(query, 'SHOW REPLICAS', 'SHOW SLAVE HOSTS')).length
+    const semiSyncClients =
       settings.get('rpl_semi_sync_source_clients') ?? settings.get('rpl_semi_sync_master_clients')
-    return { count: Number(count), synchronous: Number(inStep ?? 0) }
+    return { count: Number(count), synchronous: Number(semiSyncClients ?? 0) }
   },
 
-  storage: async (ask, { schema, name }) => {
-    const [kind = '', rows, bytes] = first(
-      await ask(
+  storage: async (query, { schema, name }) => {
+    const [kind = '', rows, bytes] = firstRow(
+      await query(
         `SELECT ENGINE, TABLE_ROWS, DATA_LENGTH + INDEX_LENGTH FROM information_schema.TABLES
           WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?`,
         [schema, name],
       ),
     )
-    const required = await ask(REQUIRED_COLUMNS, [schema, name, schema, name])
+    const required = await query(REQUIRED_COLUMNS, [schema, name, schema, name])
     // Column names are case-insensitive.
     const requiredColumns = required.flat().map((column) => column.toLowerCase())
     return { kind, bytes: Number(bytes), rows: Number(rows), requiredColumns, rowSecurity: false }
   },
 
   // The times of this table are in the time zone of the machine.
-  oldestTransactionMs: async (ask) => {
-    const [seconds] = first(
-      await ask(`SELECT MAX(TIMESTAMPDIFF(SECOND, trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')))
+  oldestTransactionMs: async (query) => {
+    const [seconds] = firstRow(
+      await query(`SELECT MAX(TIMESTAMPDIFF(SECOND, trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')))
         FROM information_schema.INNODB_TRX`),
     )
     return Number(seconds) * 1_000
   },
 }
 
-const SYNTAX = '1064'
+const SYNTAX_ERROR = '1064'
 
 /** Newer servers have the first words, and older ones the others. */
-async function either(ask: Ask, newer: string, older: string): Promise<Rows> {
+async function queryWithFallback(query: RunQuery, newer: string, older: string): Promise<TextRows> {
   try {
-    return await ask(newer)
+    return await query(newer)
   } catch (error) {
-    if (codeOf(error) !== SYNTAX) throw error
-    return ask(older)
+    if (codeOf(error) !== SYNTAX_ERROR) throw error
+    return query(older)
   }
 }
 
-function named(names: readonly string[]): string {
+function variableNameIn(names: readonly string[]): string {
   return `Variable_name IN (${names.map((name) => `'${name}'`).join(', ')})`
 }

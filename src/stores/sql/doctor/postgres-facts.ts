@@ -1,4 +1,4 @@
-import { first, type Questions } from './query.js'
+import { firstRow, type FactQueries } from './query.js'
 
 const SETTINGS = ['fsync', 'synchronous_standby_names', 'default_transaction_read_only']
 
@@ -20,47 +20,49 @@ const REQUIRED_COLUMNS = `SELECT a.attname::text FROM pg_attribute AS a JOIN pg_
   ORDER BY a.attnum`
 
 /** What PostgreSQL is asked. */
-export const POSTGRES_QUESTIONS: Questions = {
+export const POSTGRES_FACT_QUERIES: FactQueries = {
   time: 'SELECT extract(epoch FROM clock_timestamp()) * 1000',
 
-  about: async (ask) => {
-    const [version = '', database = '', user = ''] = first(
-      await ask('SELECT version(), current_database(), current_user::text'),
+  serverInfo: async (query) => {
+    const [version = '', database = '', user = ''] = firstRow(
+      await query('SELECT version(), current_database(), current_user::text'),
     )
     // What follows is the package, the machine and the compiler.
     const [product = ''] = version.split(/ \(| on |, /)
     return { product, database, user }
   },
 
-  settings: async (ask) => {
+  settings: async (query) => {
     const names = SETTINGS.map((name) => `'${name}'`).join(', ')
-    const rows = await ask(`SELECT name, setting FROM pg_settings WHERE name IN (${names})
+    const rows = await query(`SELECT name, setting FROM pg_settings WHERE name IN (${names})
       UNION ALL SELECT 'pg_is_in_recovery', pg_is_in_recovery()::text`)
     return new Map(rows.map(([name = '', value = '']) => [name, value]))
   },
 
-  identity: async (ask) => {
-    const [data = '', begun = ''] = first(
-      await ask('SELECT system_identifier::text, pg_postmaster_start_time()::text FROM pg_control_system()'),
+  identity: async (query) => {
+    const [data = '', startedAt = ''] = firstRow(
+      await query(
+        'SELECT system_identifier::text, pg_postmaster_start_time()::text FROM pg_control_system()',
+      ),
     )
-    return { server: `${data} ${begun}`, data }
+    return { server: `${data} ${startedAt}`, data }
   },
 
-  follows: () => Promise.resolve(''),
+  replicaOf: () => Promise.resolve(''),
 
   // Logical replication copies data to a database of its own, and a backup comes to an end.
-  followers: async (ask) => {
-    const rows = await ask(`SELECT sync_state FROM pg_stat_replication AS r
+  replicas: async (query) => {
+    const rows = await query(`SELECT sync_state FROM pg_stat_replication AS r
       WHERE state IS DISTINCT FROM 'backup' AND NOT EXISTS (
         SELECT 1 FROM pg_replication_slots AS s WHERE s.active_pid = r.pid AND s.slot_type = 'logical')`)
     // Who may not see it is told nothing.
-    const inStep = rows.filter(([state = '']) => ['', 'sync', 'quorum'].includes(state))
-    return { count: rows.length, synchronous: inStep.length }
+    const synchronous = rows.filter(([state = '']) => ['', 'sync', 'quorum'].includes(state))
+    return { count: rows.length, synchronous: synchronous.length }
   },
 
-  storage: async (ask, { table }) => {
-    const [persistence, bytes, rows, rowSecurity] = first(
-      await ask(
+  storage: async (query, { table }) => {
+    const [persistence, bytes, rows, rowSecurity] = firstRow(
+      await query(
         `SELECT c.relpersistence::text, pg_total_relation_size(c.oid), pg_stat_get_live_tuples(c.oid),
             (${ROW_SECURITY})::text
           FROM pg_class AS c WHERE c.oid = to_regclass($1::text)`,
@@ -68,7 +70,7 @@ export const POSTGRES_QUESTIONS: Questions = {
       ),
     )
     const kind = persistence === 'u' ? 'unlogged' : 'logged'
-    const requiredColumns = (await ask(REQUIRED_COLUMNS, [table])).flat()
+    const requiredColumns = (await query(REQUIRED_COLUMNS, [table])).flat()
     return {
       kind,
       bytes: Number(bytes),
@@ -78,9 +80,9 @@ export const POSTGRES_QUESTIONS: Questions = {
     }
   },
 
-  oldestTransactionMs: async (ask) => {
-    const [seconds, seesAll] = first(
-      await ask(`SELECT max(extract(epoch FROM clock_timestamp() - since)), pg_has_role('pg_read_all_stats', 'USAGE')::text
+  oldestTransactionMs: async (query) => {
+    const [seconds, seesAll] = firstRow(
+      await query(`SELECT max(extract(epoch FROM clock_timestamp() - since)), pg_has_role('pg_read_all_stats', 'USAGE')::text
         FROM (
           SELECT xact_start FROM pg_stat_activity WHERE backend_xid IS NOT NULL OR backend_xmin IS NOT NULL
           UNION ALL SELECT prepared FROM pg_prepared_xacts) AS open (since)`),

@@ -4,9 +4,14 @@ import type { Connections } from '../connections/connections.js'
 import { randomUUID } from 'node:crypto'
 import { withTimeout } from '../../../util/timeouts.js'
 import type { SqlDriver } from '../connections/driver.js'
-import { LINK_ERRORS, PostgresLink, PROOF_MS, type Tell } from '../notifications/listen-connection.js'
+import {
+  LISTEN_ERRORS,
+  ListenConnection,
+  PROBE_TIMEOUT_MS,
+  type SendProbe,
+} from '../notifications/listen-connection.js'
 
-const READINGS = 3
+const CLOCK_READINGS = 3
 
 /** Compares the database's clock with ours, and takes the reading that is the surest. `statement` gives its milliseconds since 1970. */
 export async function readClock(
@@ -15,48 +20,52 @@ export async function readClock(
   statement: string,
 ): Promise<ClockReading> {
   const readings: ClockReading[] = []
-  while (readings.length < READINGS) readings.push(await readOnce(connections, clock, statement))
+  while (readings.length < CLOCK_READINGS) readings.push(await readOnce(connections, clock, statement))
   return readings.reduce((best, one) => (one.uncertaintyMs < best.uncertaintyMs ? one : best))
 }
 
 async function readOnce(connections: Connections, clock: Clock, text: string): Promise<ClockReading> {
-  let [sentMs, wallMs] = [0, 0]
+  let [sentAtMs, wallMs] = [0, 0]
   // The time for which a connection was waited for says nothing.
   const onSend = (): void => {
-    sentMs = clock.now()
+    sentAtMs = clock.now()
     wallMs = clock.wall()
   }
   const { rows } = await connections.run({ text, values: [], onSend })
-  const halfMs = (clock.now() - sentMs) / 2
+  const halfRoundTripMs = (clock.now() - sentAtMs) / 2
   const databaseMs = Number(rows[0]?.[0])
-  if (Number.isNaN(databaseMs)) throw new Error('an answer that is no time')
-  return { offsetMs: databaseMs - (wallMs + halfMs), uncertaintyMs: halfMs }
+  if (Number.isNaN(databaseMs)) throw new Error('an result that is no time')
+  return { offsetMs: databaseMs - (wallMs + halfRoundTripMs), uncertaintyMs: halfRoundTripMs }
 }
 
 /** How the message is sent. */
-export interface Messenger {
+export interface NotificationProbe {
   /** Who listens for all waiters. */
   readonly listener: SqlDriver
   /** Sends an empty message over a connection for statements, as a release does. */
-  readonly tell: Tell
-  readonly limitMs: number
+  readonly notify: SendProbe
+  readonly timeoutMs: number
 }
 
 /** Listens for a moment, as waiters do, which a message to itself has to prove. Answers whether that arrived; rejects if it cannot listen. */
-export async function sendMessage({ listener, tell, limitMs }: Messenger): Promise<boolean> {
+export async function probeNotifications({
+  listener,
+  notify,
+  timeoutMs,
+}: NotificationProbe): Promise<boolean> {
   const channel = `hf_${randomUUID().replaceAll('-', '')}`
-  const nothing = (): void => undefined
-  const link = new PostgresLink(listener, { onMessage: nothing, onDrop: nothing }, tell)
+  const ignore = (): void => undefined
+  const connection = new ListenConnection(listener, { onMessage: ignore, onDrop: ignore }, notify)
   try {
-    await withTimeout(limitMs, link.ready, true)
-    await withTimeout(limitMs + PROOF_MS, link.subscribe(channel), true)
+    await withTimeout(timeoutMs, connection.ready, true)
+    await withTimeout(timeoutMs + PROBE_TIMEOUT_MS, connection.subscribe(channel), true)
     return true
   } catch (error) {
-    if (LINK_ERRORS.isRefusal(error)) return false
+    if (LISTEN_ERRORS.isRefusal(error)) return false
     throw error
   } finally {
     // A pooler keeps the connection, and what it listens to, for others.
-    await withTimeout(limitMs, link.unsubscribe(channel), true).catch(nothing)
-    link.close()
+    await withTimeout(timeoutMs, connection.unsubscribe(channel), true).catch(ignore)
+    connection.close()
   }
 }

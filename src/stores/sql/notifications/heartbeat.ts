@@ -1,23 +1,23 @@
 import type { Clock, Timer } from '../../../util/clock.js'
-import { newVersion, rowOf } from '../dialects/names.js'
+import { newVersion, rowIdOf } from '../dialects/names.js'
 import type { Table } from '../table.js'
 
-const PREFIX = 'holdfast_waits:'
+const HEARTBEAT_PREFIX = 'holdfast_waits:'
 /** A process that was killed keeps a fair lock from those behind it for so long. */
-const LASTS_MS = 30_000
-const EVERY_MS = LASTS_MS / 3
+const HEARTBEAT_TTL_MS = 30_000
+const HEARTBEAT_INTERVAL_MS = HEARTBEAT_TTL_MS / 3
 
 /**
  * A process that stands in the queue of a fair lock says again and again that it lives, by a row of its own: no database tells who
  * listens. Whoever stands behind one that says nothing any more may skip it.
  */
-export class SignsOfLife {
+export class Heartbeat {
   readonly #clock: Clock
   readonly #table: Table
-  #givenAtMs = -Infinity
-  #giving: Promise<void> | undefined
+  #writtenAtMs = -Infinity
+  #writing: Promise<void> | undefined
   /** How many wait in queues. */
-  #standing = 0
+  #waiters = 0
   #timer: Timer | undefined
 
   constructor(clock: Clock, table: Table) {
@@ -26,31 +26,31 @@ export class SignsOfLife {
   }
 
   /** Before a place is taken, so that nobody ever finds one whose owner seems to be dead. */
-  async give(owner: string): Promise<void> {
+  async write(owner: string): Promise<void> {
     const nowMs = this.#clock.now()
-    if (nowMs - this.#givenAtMs < EVERY_MS) return
-    const name = nameFor(owner)
-    const row = { id: rowOf(name), name, version: newVersion(), text: '{}' }
-    this.#giving ??= this.#table.put(row, LASTS_MS).finally(() => {
-      this.#giving = undefined
+    if (nowMs - this.#writtenAtMs < HEARTBEAT_INTERVAL_MS) return
+    const name = heartbeatName(owner)
+    const row = { id: rowIdOf(name), name, version: newVersion(), doc: '{}' }
+    this.#writing ??= this.#table.upsert(row, HEARTBEAT_TTL_MS).finally(() => {
+      this.#writing = undefined
     })
-    await this.#giving
-    this.#givenAtMs = nowMs
+    await this.#writing
+    this.#writtenAtMs = nowMs
   }
 
   /** Gives them while an owner waits. Returns how to stop. */
-  giveFor(owner: string): () => void {
-    this.#standing += 1
-    this.#later(owner)
+  keepAlive(owner: string): () => void {
+    this.#waiters += 1
+    this.#schedule(owner)
     let open = true
     return () => {
-      if (open) this.#standing -= 1
+      if (open) this.#waiters -= 1
       open = false
     }
   }
 
-  async has(owner: string): Promise<boolean> {
-    const { nowMs, row } = await this.#table.row(rowOf(nameFor(owner)))
+  async isAlive(owner: string): Promise<boolean> {
+    const { nowMs, row } = await this.#table.readRow(rowIdOf(heartbeatName(owner)))
     return row !== undefined && row.untilMs > nowMs
   }
 
@@ -58,21 +58,21 @@ export class SignsOfLife {
     this.#timer?.cancel()
   }
 
-  #later(owner: string): void {
+  #schedule(owner: string): void {
     this.#timer ??= this.#clock.setTimer(
       () => {
         this.#timer = undefined
-        if (this.#standing === 0) return
-        this.give(owner).catch(() => undefined)
-        this.#later(owner)
+        if (this.#waiters === 0) return
+        this.write(owner).catch(() => undefined)
+        this.#schedule(owner)
       },
-      EVERY_MS,
+      HEARTBEAT_INTERVAL_MS,
       false,
     )
   }
 }
 
 /** Of its process: an owner begins with that. */
-function nameFor(owner: string): string {
-  return PREFIX + (owner.split(':', 1)[0] ?? '')
+function heartbeatName(owner: string): string {
+  return HEARTBEAT_PREFIX + (owner.split(':', 1)[0] ?? '')
 }

@@ -7,36 +7,41 @@ import type {
   SubscriberConnection,
 } from '../../../engine/subscriptions/subscriber.js'
 import { withTimeout } from '../../../util/timeouts.js'
-import { lifetimeOf, REPLACE_RETRY_MS, type SqlConnection, type SqlDriver } from '../connections/driver.js'
+import {
+  connectionLifetimeMs,
+  REPLACE_RETRY_MS,
+  type SqlConnection,
+  type SqlDriver,
+} from '../connections/driver.js'
 
 /** Sends a message over another connection than that which listens. */
-export type Tell = (channel: string) => Promise<unknown>
+export type SendProbe = (channel: string) => Promise<unknown>
 
 /** A message to oneself is back within this time, or never. */
-export const PROOF_MS = 1_000
+export const PROBE_TIMEOUT_MS = 1_000
 
 /** A pooler has taken the LISTEN, and messages go to whoever has that connection next. */
-class DeafError extends Error {
+class NoNotificationsError extends Error {
   override readonly name: string = 'DeafError'
 }
 
 /** What goes wrong on such links. */
-export const LINK_ERRORS: SubscriberErrors = {
-  isRefusal: (error) => error instanceof DeafError,
+export const LISTEN_ERRORS: SubscriberErrors = {
+  isRefusal: (error) => error instanceof NoNotificationsError,
   wrap: (error) => (isError(error) ? error : new Error(String(error))),
   closed: () => new Error('The listener is closed'),
 }
 
 /** How long a successor may take to subscribe to one channel. */
-const LISTEN_MS = 3_000
+const LISTEN_TIMEOUT_MS = 3_000
 
 /** A connection that only listens. At the end of its lifetime a successor takes over, without a gap. */
-export class PostgresLink implements SubscriberConnection {
+export class ListenConnection implements SubscriberConnection {
   readonly ready: Promise<unknown>
   readonly #driver: SqlDriver
   readonly #handlers: SubscriberConnectionHandlers
-  readonly #tell: Tell
-  readonly #probe = `hf_${randomUUID().replaceAll('-', '')}`
+  readonly #sendProbe: SendProbe
+  readonly #probeChannel = `hf_${randomUUID().replaceAll('-', '')}`
   readonly #channels = new Set<string>()
   /** The current connection, and during a replacement its successor or predecessor. */
   readonly #connections = new Set<SqlConnection>()
@@ -45,21 +50,23 @@ export class PostgresLink implements SubscriberConnection {
   #expiry: Timer | undefined
   /** The newest statement: pg wants them one after the other. */
   #last: Promise<unknown> = Promise.resolve()
-  #heard: (() => void) | undefined
-  #hears: Promise<boolean> | undefined
+  #onProbe: (() => void) | undefined
+  #probeResult: Promise<boolean> | undefined
 
-  constructor(driver: SqlDriver, handlers: SubscriberConnectionHandlers, tell: Tell) {
+  constructor(driver: SqlDriver, handlers: SubscriberConnectionHandlers, sendProbe: SendProbe) {
     this.#driver = driver
     this.#handlers = handlers
-    this.#tell = tell
+    this.#sendProbe = sendProbe
     this.ready = this.#open().then((connection) => this.#adopt(connection))
   }
 
   async subscribe(channel: string): Promise<void> {
     await this.#listen(channel)
-    this.#hears ??= this.#prove()
-    if (await this.#hears) return
-    throw new DeafError('No message comes back over this connection: a pooler may stand in between')
+    this.#probeResult ??= this.#probeDelivery()
+    if (await this.#probeResult) return
+    throw new NoNotificationsError(
+      'No message comes back over this connection: a pooler may stand in between',
+    )
   }
 
   unsubscribe(channel: string): Promise<unknown> {
@@ -68,7 +75,7 @@ export class PostgresLink implements SubscriberConnection {
   }
 
   async ping(): Promise<void> {
-    if (!(await this.#prove())) throw new DeafError('No message comes back')
+    if (!(await this.#probeDelivery())) throw new NoNotificationsError('No message comes back')
   }
 
   close(): void {
@@ -82,8 +89,8 @@ export class PostgresLink implements SubscriberConnection {
     const connection = await this.#driver.connect(undefined, signal)
     this.#connections.add(connection)
     if (signal.aborted) connection.destroy()
-    connection.onMessage?.((channel, payload) => {
-      if (channel === this.#probe) this.#heard?.()
+    connection.onNotification?.((channel, payload) => {
+      if (channel === this.#probeChannel) this.#onProbe?.()
       else this.#handlers.onMessage(channel, payload)
     })
     connection.onClosed(() => this.#connections.delete(connection))
@@ -92,7 +99,7 @@ export class PostgresLink implements SubscriberConnection {
 
   #adopt(connection: SqlConnection): void {
     this.#connection = connection
-    this.#replaceIn(lifetimeOf(this.#driver))
+    this.#replaceIn(connectionLifetimeMs(this.#driver))
     connection.onClosed(() => {
       if (this.#connection === connection)
         this.#handlers.onDrop(new Error('The connection for messages was closed'))
@@ -112,10 +119,10 @@ export class PostgresLink implements SubscriberConnection {
       next = await this.#open()
       // The iteration also visits channels that are added meanwhile.
       for (const channel of this.#channels)
-        await withTimeout(LISTEN_MS, next.run(`LISTEN ${channel}`, []), false)
+        await withTimeout(LISTEN_TIMEOUT_MS, next.run(`LISTEN ${channel}`, []), false)
       this.#adopt(next)
       // Notifications from before the successor's LISTEN may still be on their way.
-      systemClock.setTimer(() => void previous?.end(), PROOF_MS, false)
+      systemClock.setTimer(() => void previous?.end(), PROBE_TIMEOUT_MS, false)
     } catch {
       next?.destroy()
       this.#replaceIn(REPLACE_RETRY_MS)
@@ -127,14 +134,14 @@ export class PostgresLink implements SubscriberConnection {
     return this.#run(`LISTEN ${channel}`)
   }
 
-  async #prove(): Promise<boolean> {
-    const heard = new Promise<void>((resolve) => {
-      this.#heard = resolve
+  async #probeDelivery(): Promise<boolean> {
+    const received = new Promise<void>((resolve) => {
+      this.#onProbe = resolve
     })
-    await this.#listen(this.#probe)
+    await this.#listen(this.#probeChannel)
     // Over this connection a pooler might hand it to the same process of the server, which would answer with the message.
-    await this.#tell(this.#probe)
-    return withTimeout(PROOF_MS, heard, false).then(
+    await this.#sendProbe(this.#probeChannel)
+    return withTimeout(PROBE_TIMEOUT_MS, received, false).then(
       () => true,
       () => false,
     )
@@ -143,8 +150,8 @@ export class PostgresLink implements SubscriberConnection {
   #run(text: string): Promise<unknown> {
     const connection = this.#connection
     if (connection === undefined) return Promise.reject(new Error('The connection for messages is not open'))
-    const answer = this.#last.then(() => connection.run(text, []))
-    this.#last = answer.catch(() => undefined)
-    return answer
+    const result = this.#last.then(() => connection.run(text, []))
+    this.#last = result.catch(() => undefined)
+    return result
   }
 }

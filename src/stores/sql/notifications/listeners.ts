@@ -1,12 +1,12 @@
 import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
-import type { News } from '../rows/snapshot-store.js'
+import type { WakeUp } from '../rows/snapshot-store.js'
 import { channelOf } from '../dialects/names.js'
 
 /** Those of this process who wait for news of names. */
 export interface Listeners {
   add(topic: Topic, listener: (hint: WakeHint) => void): Subscription
   /** This process has made news. */
-  told(news: News): void
+  onLocalWakeUp(wakeUp: WakeUp): void
   close(): Promise<void>
 }
 
@@ -28,7 +28,7 @@ export class LocalListeners implements Listeners {
     return { live: Promise.resolve(false), silent: true, close }
   }
 
-  told({ topic, wake: { hint, owner } }: News): void {
+  onLocalWakeUp({ topic, wake: { hint, owner } }: WakeUp): void {
     const channel = channelOf(owner === undefined ? topic : { ...topic, owner })
     for (const listener of [...(this.#channels.get(channel) ?? [])]) {
       listener(hint)

@@ -1,21 +1,21 @@
 import { afterTurns } from '../../../util/defer.js'
 import { EngineError, abandonedError } from '../../../engine/engine.js'
 import { isContended } from '../connections/errors.js'
-import type { Manner } from '../table.js'
-import type { Senders } from './send-tracker.js'
+import type { StatementOptions } from '../table.js'
+import type { StatementTracker } from './send-tracker.js'
 
 /** A statement that serves several items at once. */
 export interface SharedStatement<Item, Result> {
-  send(items: readonly Item[], manner: Manner): Promise<Result>
+  send(items: readonly Item[], options: StatementOptions): Promise<Result>
   /** The approximate size of an item in bytes. */
   sizeOf(item: Item): number
   /** Whether a batch that fails because of contention is retried in halves, to isolate the contended rows. */
-  readonly splits: boolean
+  readonly splitsOnContention: boolean
 }
 
 interface Job {
   readonly item: unknown
-  readonly senders: Senders
+  readonly tracker: StatementTracker
   readonly resolve: (result: unknown) => void
   readonly reject: (error: unknown) => void
 }
@@ -29,7 +29,7 @@ interface Batch {
 
 const MAX_ITEMS = 100
 /** While connections are spare, a batch of this size is sent at once, so the database works while the next one fills. */
-const EARLY_ITEMS = 32
+const EARLY_DISPATCH_ITEMS = 32
 /** A single larger item gets a statement of its own. */
 const MAX_BYTES = 128 * 1_024
 
@@ -53,14 +53,14 @@ export class Batcher {
   submit<Item, Result>(
     statement: SharedStatement<Item, Result>,
     item: Item,
-    senders: Senders,
+    tracker: StatementTracker,
   ): Promise<Result | undefined> {
     const batch = this.#batchFor(statement, statement.sizeOf(item))
-    batch.urgent ||= senders.urgent
+    batch.urgent ||= tracker.urgent
     const result = new Promise<Result | undefined>((resolve, reject) => {
-      batch.jobs.push({ item, senders, resolve: resolve as Job['resolve'], reject })
+      batch.jobs.push({ item, tracker, resolve: resolve as Job['resolve'], reject })
     })
-    if (batch.jobs.length === EARLY_ITEMS && this.#freeSlots > 1 && !batch.urgent) this.#dispatch()
+    if (batch.jobs.length === EARLY_DISPATCH_ITEMS && this.#freeSlots > 1 && !batch.urgent) this.#dispatch()
     else this.#schedule()
     return result
   }
@@ -100,8 +100,8 @@ export class Batcher {
     if (jobs.length === 0) return
     const onSend = (): void => {
       // The statement was built before it waited for a connection.
-      if (jobs.some(({ senders }) => senders.abandoned)) throw abandonedError()
-      for (const { senders } of jobs) senders.sending()
+      if (jobs.some(({ tracker }) => tracker.abandoned)) throw abandonedError()
+      for (const { tracker } of jobs) tracker.recordSend()
     }
     this.#freeSlots--
     try {
@@ -119,9 +119,9 @@ export class Batcher {
     const { jobs, statement } = batch
     const contended = isContended(error)
     const kind = error instanceof EngineError && error.outcome === 'not-applied' ? error.kind : undefined
-    if (contended || kind !== undefined) for (const { senders } of jobs) senders.wroteNothing()
+    if (contended || kind !== undefined) for (const { tracker } of jobs) tracker.recordNoWrite()
     // A refusal may be caused by one item, such as a name that the database's encoding cannot store.
-    const splits = jobs.length > 1 && (contended ? statement.splits : kind === 'refused')
+    const splits = jobs.length > 1 && (contended ? statement.splitsOnContention : kind === 'refused')
     if (kind === 'abandoned') this.#waiting.unshift(batch)
     else if (splits) this.#waiting.unshift(...halvesOf(batch))
     else if (contended) for (const { resolve } of jobs) resolve(undefined)
@@ -131,7 +131,7 @@ export class Batcher {
 
 /** Resolves the abandoned jobs, and returns the others. */
 function withoutAbandoned(jobs: readonly Job[]): Job[] {
-  return jobs.filter(({ senders: { abandoned }, resolve }) => {
+  return jobs.filter(({ tracker: { abandoned }, resolve }) => {
     if (abandoned) resolve(undefined)
     return !abandoned
   })

@@ -4,7 +4,7 @@
  */
 import { RequestRecords } from '../../../engine/model/request-records.js'
 import { FREE, isEmpty, type FairQueue, type KeyState, type LatchRound } from '../../../engine/model/state.js'
-import { FOREVER_MS, LATEST_MS, type Cells } from '../dialects/dialect.js'
+import { FOREVER_MS, MAX_EXPIRY_MS, type RowColumns } from '../dialects/dialect.js'
 
 type Pairs<T> = readonly (readonly [string, T])[]
 
@@ -38,63 +38,68 @@ interface Doc {
 }
 
 /** Somebody else's text, or that of a later layout: nobody writes over it. */
-const FOREIGN: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
+const UNRELATED_DATA: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
 
 /** The columns for a state. */
-export function encode(state: KeyState): Cells {
+export function encode(state: KeyState): RowColumns {
   const { value, expiresAtMs } = state
-  if (isEmpty(state)) return { untilMs: 0, goneMs: 0, text: '' }
-  const untilMs = value === undefined ? 0 : columnOf(expiresAtMs)
-  return { untilMs, goneMs: Math.max(untilMs, endOfRest(state)), text: JSON.stringify(docOf(state)) }
+  if (isEmpty(state)) return { untilMs: 0, goneMs: 0, doc: '' }
+  const untilMs = value === undefined ? 0 : toColumnMs(expiresAtMs)
+  return {
+    untilMs,
+    goneMs: Math.max(untilMs, latestAuxiliaryExpiry(state)),
+    doc: JSON.stringify(toDoc(state)),
+  }
 }
 
 /** The state that a row says. */
-export function decode({ untilMs, text }: Omit<Cells, 'goneMs'>): KeyState {
+export function decode({ untilMs, doc: text }: Omit<RowColumns, 'goneMs'>): KeyState {
   if (text === '') return FREE
-  const doc = docIn(text)
-  if (doc === undefined) return FOREIGN
-  const value = valueIn(doc)
+  const doc = parseDoc(text)
+  if (doc === undefined) return UNRELATED_DATA
+  const value = decodeValue(doc)
   return {
     value,
-    expiresAtMs: value === undefined || isEndless(untilMs, doc) ? Infinity : Math.min(untilMs, LATEST_MS),
+    expiresAtMs:
+      value === undefined || neverExpires(untilMs, doc) ? Infinity : Math.min(untilMs, MAX_EXPIRY_MS),
     tombstones: new Map(doc.t),
     ...(doc.f === undefined ? {} : { token: doc.f }),
     ...(doc.h === undefined ? {} : { holds: new Map(doc.h) }),
     ...(doc.q === undefined ? {} : { fair: { owners: doc.q[0], deadlines: new Map(doc.q[1]) } }),
-    ...(doc.n === undefined ? {} : { requests: notesIn(doc.n) }),
+    ...(doc.n === undefined ? {} : { requests: decodeRequests(doc.n) }),
     ...(doc.o === undefined
       ? {}
       : { round: { id: doc.o[0] ?? undefined, undone: doc.o[1], endMs: doc.o[2] } }),
     ...(doc.p === undefined ? {} : { permits: new Map(doc.p) }),
-    ...(doc.v === undefined ? {} : { reservation: reservationIn(doc.v) }),
+    ...(doc.v === undefined ? {} : { reservation: decodeReservation(doc.v) }),
   }
 }
 
 /** Release c80bc81 writes the longest lease as `FOREVER_MS`. A reader's own end shows that, and other readers must not shorten it. */
-function isEndless(untilMs: number, { h: holds = [] }: Doc): boolean {
+function neverExpires(untilMs: number, { h: holds = [] }: Doc): boolean {
   return untilMs === FOREVER_MS && holds.every(([, endMs]) => endMs < FOREVER_MS)
 }
 
-function columnOf(endMs: number): number {
-  return endMs === Infinity ? FOREVER_MS : Math.min(LATEST_MS, Math.ceil(endMs))
+function toColumnMs(endMs: number): number {
+  return endMs === Infinity ? FOREVER_MS : Math.min(MAX_EXPIRY_MS, Math.ceil(endMs))
 }
 
-function reservationIn([id, waitedMs, permits, endMs]: NonNullable<Doc['v']>): KeyState['reservation'] {
+function decodeReservation([id, waitedMs, permits, endMs]: NonNullable<Doc['v']>): KeyState['reservation'] {
   return { id, waitedMs, permits, endMs }
 }
 
-function endOfRest(state: KeyState): number {
+function latestAuxiliaryExpiry(state: KeyState): number {
   const { tombstones, token, holds, fair, requests, round, permits, reservation } = state
   if (token !== undefined || fair !== undefined || (permits?.size ?? 0) > 0) return FOREVER_MS
   let latestMs = Math.max(round?.endMs ?? 0, reservation?.endMs ?? 0)
   for (const endMs of tombstones.values()) latestMs = Math.max(latestMs, endMs)
   for (const endMs of holds?.values() ?? []) latestMs = Math.max(latestMs, endMs)
   for (const [, { endMs }] of requests ?? []) latestMs = Math.max(latestMs, endMs)
-  return columnOf(latestMs)
+  return toColumnMs(latestMs)
 }
 
 /** `JSON.stringify` omits the parts that are undefined. */
-function docOf(state: KeyState): Record<keyof Doc, unknown> {
+function toDoc(state: KeyState): Record<keyof Doc, unknown> {
   const { value, tombstones, token, holds, fair, requests, round, permits, reservation } = state
   const mode = value?.kind === 'read-write' ? value.mode : undefined
   const counts = value !== undefined && 'counts' in value ? [...value.counts] : undefined
@@ -107,11 +112,11 @@ function docOf(state: KeyState): Record<keyof Doc, unknown> {
     t: pairsOf(tombstones),
     f: typeof token === 'number' ? token : undefined,
     h: pairsOf(holds),
-    q: fair && queueParts(fair),
-    n: requests && noteParts(requests),
-    o: round && roundParts(round),
+    q: fair && encodeQueue(fair),
+    n: requests && encodeRequests(requests),
+    o: round && encodeRound(round),
     p: pairsOf(permits),
-    v: reservation && reservationParts(reservation),
+    v: reservation && encodeReservation(reservation),
   }
 }
 
@@ -119,16 +124,16 @@ function pairsOf(map: ReadonlyMap<string, number> | undefined): Pairs<number> | 
   return map === undefined || map.size === 0 ? undefined : [...map]
 }
 
-function noteParts(requests: RequestRecords): Doc['n'] {
-  const noted = Array.from(requests, ([request, { note, endMs }]) => [request, [note, endMs]] as const)
-  return noted.length === 0 ? undefined : noted
+function encodeRequests(requests: RequestRecords): Doc['n'] {
+  const entries = Array.from(requests, ([request, { note, endMs }]) => [request, [note, endMs]] as const)
+  return entries.length === 0 ? undefined : entries
 }
 
-function reservationParts({ id, waitedMs, permits, endMs }: NonNullable<KeyState['reservation']>): Doc['v'] {
+function encodeReservation({ id, waitedMs, permits, endMs }: NonNullable<KeyState['reservation']>): Doc['v'] {
   return [id, waitedMs, permits, endMs]
 }
 
-function valueIn({ l, m, c, r, w }: Doc): KeyState['value'] {
+function decodeValue({ l, m, c, r, w }: Doc): KeyState['value'] {
   if (l !== undefined) return { kind: 'lock', counts: new Map(l) }
   if (m !== undefined) return { kind: 'mutex', owner: m }
   if (c !== undefined) return { kind: 'count', count: c }
@@ -136,23 +141,23 @@ function valueIn({ l, m, c, r, w }: Doc): KeyState['value'] {
   return w === undefined ? undefined : { kind: 'read-write', mode: 'write', counts: new Map(w) }
 }
 
-function queueParts({ owners, deadlines }: FairQueue): NonNullable<Doc['q']> {
+function encodeQueue({ owners, deadlines }: FairQueue): NonNullable<Doc['q']> {
   return [owners, [...deadlines]]
 }
 
-function roundParts({ id, undone, endMs }: LatchRound): NonNullable<Doc['o']> {
+function encodeRound({ id, undone, endMs }: LatchRound): NonNullable<Doc['o']> {
   return [id ?? null, undone, endMs]
 }
 
-function notesIn(noted: NonNullable<Doc['n']>): RequestRecords {
-  return noted.reduce(
-    (notes, [request, [note, endMs]]) => notes.with(request, { note, endMs }),
+function decodeRequests(entries: NonNullable<Doc['n']>): RequestRecords {
+  return entries.reduce(
+    (records, [request, [note, endMs]]) => records.with(request, { note, endMs }),
     new RequestRecords(),
   )
 }
 
 /** Every text of ours is an object; its parts are what this file has written. */
-function docIn(text: string): Doc | undefined {
+function parseDoc(text: string): Doc | undefined {
   try {
     const doc: unknown = JSON.parse(text)
     return typeof doc === 'object' && doc !== null && !Array.isArray(doc) ? doc : undefined

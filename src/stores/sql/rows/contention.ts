@@ -1,8 +1,8 @@
 import { backoffMs } from '../../../util/timeouts.js'
 import type { Decision } from './decision.js'
 
-const FIRST_PAUSE_MS = 1
-const LONGEST_PAUSE_MS = 100
+const MIN_BACKOFF_MS = 1
+const MAX_BACKOFF_MS = 100
 
 /**
  * The failed writes of one group of requests. A write fails for one of two reasons, which the next read tells apart:
@@ -27,11 +27,11 @@ export class Contention {
   }
 
   /** Records a failed write. Returns how long to pause before the next attempt. */
-  failed({ outcomes }: Decision, nowMs: number): number {
+  recordFailure({ outcomes }: Decision, nowMs: number): number {
     const versions = outcomes.map(({ row }) => row?.version).join()
     if (versions === this.#versions) {
       this.#lockedSinceMs = Math.min(this.#lockedSinceMs, nowMs)
-      return backoffMs(this.#pauses++, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
+      return backoffMs(this.#pauses++, MIN_BACKOFF_MS, MAX_BACKOFF_MS)
     }
     this.#versions = versions
     this.#conflicts++

@@ -2,17 +2,17 @@
 import { EngineError } from '../../../engine/engine.js'
 import { isGrant } from '../../../engine/grants.js'
 import { withoutExpired, FREE, type KeyState } from '../../../engine/model/state.js'
-import type { Look, Row, RowId } from '../dialects/dialect.js'
-import { reservationOf } from '../dialects/names.js'
+import type { RowsSnapshot, Row, RowId } from '../dialects/dialect.js'
+import { reservationIdOf } from '../dialects/names.js'
 import { decode, encode } from './codec.js'
-import { Moment, type Change, type News } from './snapshot-store.js'
-import type { Request, RowKey } from './request.js'
+import { SnapshotStore, type StateChange, type WakeUp } from './snapshot-store.js'
+import type { RowRequest, RowKey } from './request.js'
 
 /** What the model replied to one request. */
-export interface Answer {
-  readonly request: Request
+export interface RequestResult {
+  readonly request: RowRequest
   readonly reply: object
-  readonly news: readonly News[]
+  readonly wakeUps: readonly WakeUp[]
   /** The request may have changed a row, or its reply needs a write. */
   readonly writes: boolean
 }
@@ -31,7 +31,7 @@ export interface RowOutcome {
 export interface Decision {
   /** The database's time of the read. */
   readonly nowMs: number
-  readonly answers: readonly Answer[]
+  readonly results: readonly RequestResult[]
   readonly outcomes: readonly RowOutcome[]
 }
 
@@ -41,36 +41,36 @@ export const MAX_ENTRIES = 10_000
 /** Decides. A request that fails is rejected at once and leaves no trace, so the others go on. */
 export function decide(
   keys: readonly RowKey[],
-  requests: readonly Request[],
-  { nowMs, rows }: Look,
+  requests: readonly RowRequest[],
+  { nowMs, rows }: RowsSnapshot,
 ): Decision {
   const before = new Map(keys.map(({ name, id }) => [name, withoutExpired(stateOf(rows, id), nowMs)]))
   const states = new Map(keys.map((key) => [key.name, withReservation(before, key, { nowMs, rows })]))
-  const answers: Answer[] = []
+  const results: RequestResult[] = []
   let forced = false
   for (const request of requests) {
     try {
-      const moment = new Moment(nowMs, states, request.alive)
-      const reply = request.run(moment)
-      const { changes } = moment
-      if (isGrant(request.operation)) changes.forEach(checkEntries)
+      const store = new SnapshotStore(nowMs, states, request.waiterAlive)
+      const reply = request.run(store)
+      const { changes } = store
+      if (isGrant(request.operation)) changes.forEach(checkEntryLimit)
       for (const { name, after } of changes) states.set(name, after)
       const mustWrite = request.mustWrite(reply)
       forced ||= mustWrite
-      const news = changes.flatMap((change) => change.news ?? [])
-      answers.push({ request, reply, news, writes: mustWrite || changes.some(mayDiffer) })
+      const wakeUps = changes.flatMap((change) => change.wakeUp ?? [])
+      results.push({ request, reply, wakeUps, writes: mustWrite || changes.some(mayDiffer) })
     } catch (error) {
       request.reject(error)
     }
   }
-  const touched = answers.some(({ writes }) => writes)
+  const touched = results.some(({ writes }) => writes)
   const outcomes = keys.map((key) => {
     const state = states.get(key.name) ?? FREE
     const after = key.isReservation ? state : { ...state, reservation: undefined }
     const outcome = { key, row: rows.get(key.id), before: before.get(key.name) ?? FREE, after }
     return { ...outcome, isWritten: touched && needsWrite(outcome, forced) }
   })
-  return { nowMs, answers, outcomes }
+  return { nowMs, results, outcomes }
 }
 
 /**
@@ -93,16 +93,16 @@ function stateOf(rows: ReadonlyMap<RowId, Row>, id: RowId): KeyState {
 function withReservation(
   states: ReadonlyMap<string, KeyState>,
   key: RowKey,
-  { nowMs, rows }: Look,
+  { nowMs, rows }: RowsSnapshot,
 ): KeyState {
   const state = states.get(key.name) ?? FREE
   if (key.isReservation) return state
-  const { reservation } = withoutExpired(stateOf(rows, reservationOf(key.id)), nowMs)
+  const { reservation } = withoutExpired(stateOf(rows, reservationIdOf(key.id)), nowMs)
   return reservation === undefined ? state : { ...state, reservation }
 }
 
 /** A cheap test: states are immutable, so identical parts are unchanged. */
-function mayDiffer({ before, after }: Change): boolean {
+function mayDiffer({ before, after }: StateChange): boolean {
   if (before === after) return false
   const parts = Object.keys({ ...before, ...after }) as (keyof KeyState)[]
   return parts.some((part) => before[part] !== after[part])
@@ -112,19 +112,19 @@ function needsWrite({ before, after }: Pick<RowOutcome, 'before' | 'after'>, for
   if (before.value?.kind === 'foreign') return false
   if (forced) return true
   const [old, next] = [encode(before), encode(after)]
-  return old.text !== next.text || old.untilMs !== next.untilMs
+  return old.doc !== next.doc || old.untilMs !== next.untilMs
 }
 
-function checkEntries({ before, after }: Change): void {
-  const entries = entriesOf(after)
-  if (entries <= MAX_ENTRIES || entries <= entriesOf(before)) return
+function checkEntryLimit({ before, after }: StateChange): void {
+  const entries = countEntries(after)
+  if (entries <= MAX_ENTRIES || entries <= countEntries(before)) return
   throw new EngineError(
     `On a database, one name can have at most ${String(MAX_ENTRIES)} readers, permits in use or fair waiters. Spread them over several names`,
     { kind: 'refused', outcome: 'not-applied' },
   )
 }
 
-function entriesOf({ value, permits, fair }: KeyState): number {
+function countEntries({ value, permits, fair }: KeyState): number {
   const readers = value?.kind === 'read-write' ? value.counts.size : 0
   return readers + (permits?.size ?? 0) + (fair?.owners.length ?? 0)
 }

@@ -6,118 +6,136 @@
  */
 import type { Clock } from '../../../util/clock.js'
 import { FREE, type KeyState } from '../../../engine/model/state.js'
-import { FOREVER_MS, type Cells } from '../dialects/dialect.js'
-import { newVersion, shownName } from '../dialects/names.js'
+import { FOREVER_MS, type RowColumns } from '../dialects/dialect.js'
+import { newVersion, escapeName } from '../dialects/names.js'
 import { encode } from './codec.js'
-import type { KnownRow, KnownRows } from './row-cache.js'
-import { messagesOf, Moment, type News } from './snapshot-store.js'
-import type { Request, RowKey } from './request.js'
-import { Senders } from './send-tracker.js'
+import type { CachedRow, RowCache } from './row-cache.js'
+import { notificationsFor, SnapshotStore, type WakeUp } from './snapshot-store.js'
+import type { RowRequest, RowKey } from './request.js'
+import { StatementTracker } from './send-tracker.js'
 import type { RowStatements } from './statements.js'
 
 /** What the shortcuts work with. */
-export interface ShortcutParts {
+export interface FastPathDependencies {
   readonly clock: Clock
-  readonly known: KnownRows
+  readonly cache: RowCache
   readonly statements: RowStatements
   /** Called for each message, for the waiters in this process. */
-  readonly onNews: (news: News) => void
+  readonly onWakeUp: (wakeUp: WakeUp) => void
 }
 
 /** The outcome of an operation on a presumed state. */
 interface DryRun {
-  readonly request: Request
+  readonly request: RowRequest
   readonly key: RowKey
   readonly reply: object
   readonly state: KeyState
-  readonly cells: Cells
-  readonly news: News | undefined
+  readonly columns: RowColumns
+  readonly wakeUp: WakeUp | undefined
 }
 
 /** A release need not wait for the disk if a crash that undoes it would block the lock for at most this long. */
-const MAX_UNDONE_MS = 30_000
+const MAX_ASYNC_RELEASE_MS = 30_000
 
 /** Tries to serve a request with a single statement. */
-export class Shortcuts {
-  readonly #parts: ShortcutParts
+export class FastPaths {
+  readonly #deps: FastPathDependencies
 
-  constructor(parts: ShortcutParts) {
-    this.#parts = parts
+  constructor(deps: FastPathDependencies) {
+    this.#deps = deps
   }
 
   /** Resolves the request if the statement succeeds. Returns undefined if no shortcut applies. */
-  try(request: Request, key: RowKey): Promise<void> | undefined {
-    const { known, clock } = this.#parts
-    const row = known.get(key.id, clock.now())
+  try(request: RowRequest, key: RowKey): Promise<void> | undefined {
+    const { cache, clock } = this.#deps
+    const row = cache.get(key.id, clock.now())
     if (row === undefined) {
       const run = dryRun(request, key, FREE)
       return run !== undefined && isPlainGrant(run) ? this.#take(run) : undefined
     }
-    if (row.state.value === undefined || row.expiresMs === Infinity) return undefined
+    if (row.state.value === undefined || row.expiresAtMs === Infinity) return undefined
     // The statement checks that the lease has not expired, so any end after time 0 stands for the real one.
     const run = dryRun(request, key, { ...row.state, expiresAtMs: Number.MIN_VALUE })
     if (run === undefined) return undefined
-    if (run.cells.untilMs === 0) return this.#release(run, row)
-    const isRenewed = request.isRenewal && request.mustWrite(run.reply) && run.cells.text === row.text
+    if (run.columns.untilMs === 0) return this.#release(run, row)
+    const isRenewed = request.isRenewal && request.mustWrite(run.reply) && run.columns.doc === row.doc
     return isRenewed ? this.#renew(run, row) : undefined
   }
 
   async #take(run: DryRun): Promise<void> {
-    const { request, key, cells } = run
+    const { request, key, columns } = run
     const version = newVersion()
-    const row = { id: key.id, name: shownName(key.name), version, leaseMs: cells.untilMs, text: cells.text }
-    if (await this.#parts.statements.write('take', row, new Senders([request], 'both')))
-      this.#leased(run, version)
+    const row = {
+      id: key.id,
+      name: escapeName(key.name),
+      version,
+      leaseMs: columns.untilMs,
+      doc: columns.doc,
+    }
+    if (await this.#deps.statements.write('take', row, new StatementTracker([request], 'both')))
+      this.#finishLease(run, version)
   }
 
-  async #renew(run: DryRun, before: KnownRow): Promise<void> {
-    const { request, key, cells } = run
-    const row = { id: key.id, expected: before.version, version: newVersion(), leaseMs: cells.untilMs }
-    if (await this.#parts.statements.write('renew', row, new Senders([request], 'both')))
-      this.#leased(run, row.version, before.expiresMs)
+  async #renew(run: DryRun, before: CachedRow): Promise<void> {
+    const { request, key, columns } = run
+    const row = { id: key.id, expected: before.version, version: newVersion(), leaseMs: columns.untilMs }
+    if (await this.#deps.statements.write('renew', row, new StatementTracker([request], 'both')))
+      this.#finishLease(run, row.version, before.expiresAtMs)
   }
 
-  async #release({ request, key: { id }, reply, cells, news }: DryRun, before: KnownRow): Promise<void> {
-    const { statements, known, clock, onNews } = this.#parts
-    known.forget(id)
+  async #release({ request, key: { id }, reply, columns, wakeUp }: DryRun, before: CachedRow): Promise<void> {
+    const { statements, cache, clock, onWakeUp } = this.#deps
+    cache.delete(id)
     const row = {
       id,
       expected: before.version,
       version: newVersion(),
-      goneMs: cells.goneMs,
-      text: cells.text,
-      messages: news !== undefined && statements.notifies ? messagesOf([news]) : [],
-      durable: before.expiresMs > clock.now() + MAX_UNDONE_MS,
+      goneMs: columns.goneMs,
+      doc: columns.doc,
+      notifications: wakeUp !== undefined && statements.notifies ? notificationsFor([wakeUp]) : [],
+      durable: before.expiresAtMs > clock.now() + MAX_ASYNC_RELEASE_MS,
     }
-    if (!(await statements.write('release', row, new Senders([request], 'both')))) return
-    if (news !== undefined) onNews(news)
+    if (!(await statements.write('release', row, new StatementTracker([request], 'both')))) return
+    if (wakeUp !== undefined) onWakeUp(wakeUp)
     request.resolve(reply)
   }
 
-  #leased({ request, key, reply, state, cells }: DryRun, version: number, earliestMs = -Infinity): void {
-    const { known, clock } = this.#parts
+  #finishLease(
+    { request, key, reply, state, columns }: DryRun,
+    version: number,
+    earliestMs = -Infinity,
+  ): void {
+    const { cache, clock } = this.#deps
     const nowMs = clock.now()
-    const expiresMs = Math.max(earliestMs, nowMs + cells.untilMs)
-    known.set(key.id, { version, text: cells.text, state, expiresMs, keptUntilMs: expiresMs }, nowMs)
+    const expiresAtMs = Math.max(earliestMs, nowMs + columns.untilMs)
+    cache.set(key.id, { version, doc: columns.doc, state, expiresAtMs, cachedUntilMs: expiresAtMs }, nowMs)
     request.resolve(reply)
   }
 }
 
-function dryRun(request: Request, key: RowKey, presumed: KeyState): DryRun | undefined {
-  if (!isTimeless(presumed)) return undefined
-  const moment = new Moment(0, new Map([[key.name, presumed]]))
-  const reply = request.run(moment)
-  const [change] = moment.changes
-  if (change === undefined || !isTimeless(change.after)) return undefined
-  return { request, key, reply, state: change.after, cells: encode(change.after), news: change.news }
+function dryRun(request: RowRequest, key: RowKey, presumed: KeyState): DryRun | undefined {
+  if (!hasNoTimestamps(presumed)) return undefined
+  const store = new SnapshotStore(0, new Map([[key.name, presumed]]))
+  const reply = request.run(store)
+  const [change] = store.changes
+  if (change === undefined || !hasNoTimestamps(change.after)) return undefined
+  return { request, key, reply, state: change.after, columns: encode(change.after), wakeUp: change.wakeUp }
 }
 
 /** Whether the result is a lease and nothing more: no token, no number without expiry, and no message. */
-function isPlainGrant({ cells, news }: DryRun): boolean {
-  return cells.untilMs > 0 && cells.goneMs < FOREVER_MS && news === undefined
+function isPlainGrant({ columns, wakeUp }: DryRun): boolean {
+  return columns.untilMs > 0 && columns.goneMs < FOREVER_MS && wakeUp === undefined
 }
 
-function isTimeless({ tombstones, holds, fair, requests, round, permits, reservation }: KeyState): boolean {
+function hasNoTimestamps({
+  tombstones,
+  holds,
+  fair,
+  requests,
+  round,
+  permits,
+  reservation,
+}: KeyState): boolean {
   const entries = tombstones.size + (holds?.size ?? 0) + (permits?.size ?? 0)
   return entries === 0 && (fair ?? round ?? reservation) === undefined && requests?.empty !== false
 }

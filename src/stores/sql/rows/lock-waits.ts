@@ -2,7 +2,7 @@ import type { Clock } from '../../../util/clock.js'
 import type { RowId } from '../dialects/dialect.js'
 
 /** A group that wants to wait for its row. */
-export interface Applicant {
+export interface WaitCandidate {
   readonly id: RowId
   readonly isRenewal: boolean
   /** The row has several holders, whose transactions are likely to overlap. */
@@ -11,10 +11,10 @@ export interface Applicant {
 
 const MAX_WAIT_MS = 5_000
 /** With a single connection, a wait delays everything else. So it is short, and followed by a long rest. */
-const SINGLE_WAIT_MS = 200
-const SINGLE_REST_MS = 2_000
+const SINGLE_CONNECTION_WAIT_MS = 200
+const SINGLE_CONNECTION_COOLDOWN_MS = 2_000
 /** A refused applicant keeps its priority this long, which covers the pause before its operation is retried. */
-const CLAIM_MS = 1_500
+const PRIORITY_MS = 1_500
 /** How long a row counts as stalled after a wait for it has failed. */
 const STALLED_MS = 60_000
 
@@ -27,17 +27,19 @@ export class LockWaits {
   /** How long one wait may last. */
   readonly waitMs: number
   readonly #clock: Clock
-  readonly #restMs: number
+  readonly #cooldownMs: number
   /** When each stalled row may be waited for again. */
   readonly #stalled = new Map<RowId, number>()
   #current: RowId | undefined
   #freeFromMs = -Infinity
-  #claim = { rank: 0, untilMs: -Infinity }
+  #priority = { rank: 0, untilMs: -Infinity }
 
-  constructor({ clock, connections, patienceMs }: { clock: Clock; connections: number; patienceMs: number }) {
+  constructor({ clock, connections, timeoutMs }: { clock: Clock; connections: number; timeoutMs: number }) {
     this.#clock = clock
-    this.waitMs = Math.ceil(Math.min(patienceMs / 2, connections > 1 ? MAX_WAIT_MS : SINGLE_WAIT_MS))
-    this.#restMs = connections > 1 ? 0 : SINGLE_REST_MS
+    this.waitMs = Math.ceil(
+      Math.min(timeoutMs / 2, connections > 1 ? MAX_WAIT_MS : SINGLE_CONNECTION_WAIT_MS),
+    )
+    this.#cooldownMs = connections > 1 ? 0 : SINGLE_CONNECTION_COOLDOWN_MS
   }
 
   isWaitingFor(id: RowId): boolean {
@@ -45,21 +47,24 @@ export class LockWaits {
   }
 
   /** Runs `wait` if it is the applicant's turn, and otherwise returns undefined. `wait` resolves to undefined if it failed. */
-  tryWait<T>(applicant: Applicant, wait: () => Promise<T | undefined>): Promise<T | undefined> | undefined {
+  tryWait<T>(
+    candidate: WaitCandidate,
+    wait: () => Promise<T | undefined>,
+  ): Promise<T | undefined> | undefined {
     const nowMs = this.#clock.now()
     for (const [id, fromMs] of this.#stalled) if (fromMs + STALLED_MS < nowMs) this.#stalled.delete(id)
-    const { id, isRenewal, isShared } = applicant
+    const { id, isRenewal, isShared } = candidate
     const fromMs = this.#stalled.get(id)
     if (fromMs !== undefined && nowMs < fromMs) return undefined
     const rank = (fromMs === undefined ? 4 : 0) + (isShared ? 2 : 0) + (isRenewal ? 1 : 0)
-    if (rank < this.#claim.rank && nowMs < this.#claim.untilMs) return undefined
+    if (rank < this.#priority.rank && nowMs < this.#priority.untilMs) return undefined
     const isFree = this.#current === undefined && nowMs >= this.#freeFromMs
-    this.#claim = { rank, untilMs: isFree ? -Infinity : nowMs + CLAIM_MS }
+    this.#priority = { rank, untilMs: isFree ? -Infinity : nowMs + PRIORITY_MS }
     return isFree ? this.#run(id, wait) : undefined
   }
 
   async #run<T>(id: RowId, wait: () => Promise<T | undefined>): Promise<T | undefined> {
-    const startedMs = this.#clock.now()
+    const startedAtMs = this.#clock.now()
     this.#current = id
     let result: T | undefined
     try {
@@ -69,8 +74,8 @@ export class LockWaits {
       const nowMs = this.#clock.now()
       this.#current = undefined
       if (result === undefined) {
-        this.#stalled.set(id, nowMs + (nowMs - startedMs))
-        this.#freeFromMs = nowMs + this.#restMs
+        this.#stalled.set(id, nowMs + (nowMs - startedAtMs))
+        this.#freeFromMs = nowMs + this.#cooldownMs
       } else this.#stalled.delete(id)
     }
   }

@@ -1,6 +1,6 @@
 import { objectHandlers, type ObjectOperation, type StateStore } from '../../../engine/model-handlers.js'
 import type { RowId } from '../dialects/dialect.js'
-import { reservationOf, rowOf } from '../dialects/names.js'
+import { reservationIdOf, rowIdOf } from '../dialects/names.js'
 import type { SendTracker } from './send-tracker.js'
 
 /** A row that an operation works on. */
@@ -20,7 +20,8 @@ type Handler = (operation: ObjectOperation, states: StateStore) => object
 const HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
 
 /** Operations that only report a state. Of the reservation, which is advisory, nothing has to be durable. */
-const UNCONFIRMED = /\.inspect$|^(fenced\.token|permits\.(count|rest)|fair\.skip|reservation\.set)$/
+const NEEDS_NO_DURABLE_WRITE =
+  /\.inspect$|^(fenced\.token|permits\.(count|rest)|fair\.skip|reservation\.set)$/
 /** Replies that grant nothing and confirm no change. */
 const REFUSALS: ReadonlySet<unknown> = new Set([
   ...['busy', 'queued', 'reserved', 'lost', 'dead', 'gone', 'taken', 'none'],
@@ -28,13 +29,13 @@ const REFUSALS: ReadonlySet<unknown> = new Set([
 ])
 
 /** One operation on its way to its rows. A renewal of several holds is one request for each. */
-export class Request {
+export class RowRequest {
   readonly operation: ObjectOperation
   readonly rows: readonly RowKey[]
   readonly tracker: SendTracker
   readonly reply: Promise<unknown>
   #prepare: Prepare | undefined
-  #alive = true
+  #waiterAlive = true
   #settled = false
   #resolve: (reply: unknown) => void = () => undefined
   #reject: (error: unknown) => void = () => undefined
@@ -59,8 +60,8 @@ export class Request {
   }
 
   /** The result of {@link Prepare}. */
-  get alive(): boolean {
-    return this.#alive
+  get waiterAlive(): boolean {
+    return this.#waiterAlive
   }
 
   get needsPreparation(): boolean {
@@ -72,7 +73,7 @@ export class Request {
     const prepare = this.#prepare
     this.#prepare = undefined
     try {
-      if (prepare !== undefined) this.#alive = await prepare()
+      if (prepare !== undefined) this.#waiterAlive = await prepare()
     } catch (error) {
       this.reject(error)
     }
@@ -89,7 +90,7 @@ export class Request {
    */
   mustWrite(reply: object): boolean {
     const { op } = this.operation
-    if (UNCONFIRMED.test(op)) return false
+    if (NEEDS_NO_DURABLE_WRITE.test(op)) return false
     const outcomes: unknown[] =
       'results' in reply && Array.isArray(reply.results)
         ? reply.results
@@ -115,10 +116,12 @@ function rowsOf(operation: ObjectOperation): readonly RowKey[] {
   if ('names' in operation) return Array.from(new Set(operation.names), keyOf)
   const { name, op } = operation
   return [
-    op === 'reservation.set' ? { name, id: reservationOf(rowOf(name)), isReservation: true } : keyOf(name),
+    op === 'reservation.set'
+      ? { name, id: reservationIdOf(rowIdOf(name)), isReservation: true }
+      : keyOf(name),
   ]
 }
 
 function keyOf(name: string): RowKey {
-  return { name, id: rowOf(name), isReservation: false }
+  return { name, id: rowIdOf(name), isReservation: false }
 }

@@ -2,18 +2,18 @@ import type { Clock, Timer } from '../../../util/clock.js'
 import { abandonedError } from '../../../engine/engine.js'
 import type { RowId } from '../dialects/dialect.js'
 import { Contention } from './contention.js'
-import type { Request, RowKey } from './request.js'
+import type { RowRequest, RowKey } from './request.js'
 
 /** The models take time in proportion to a row's size, so this bounds how long one group blocks the event loop. */
-const MAX_GROUP = 1_000
+const MAX_GROUP_SIZE = 1_000
 
 /** Requests for the same rows, which are decided on one read and applied in one write. */
-export class Group {
+export class RequestGroup {
   readonly rows: readonly RowKey[]
-  #requests: Request[]
+  #requests: RowRequest[]
   #contention: Contention | undefined
 
-  constructor(rows: readonly RowKey[], requests: Request[]) {
+  constructor(rows: readonly RowKey[], requests: RowRequest[]) {
     this.rows = rows
     this.#requests = requests
   }
@@ -31,18 +31,18 @@ export class Group {
     return this.#contention !== undefined && this.#contention.conflicts > 0
   }
 
-  add(request: Request): void {
+  add(request: RowRequest): void {
     this.#requests.push(request)
   }
 
   /** Puts the requests of an earlier group in front, and continues its retries. */
-  resume(earlier: Group): void {
+  resume(earlier: RequestGroup): void {
     this.#requests = [...earlier.#requests, ...this.#requests]
     this.#contention = earlier.#contention
   }
 
   /** Rejects the requests that were abandoned, and returns those that still need a reply. */
-  pending(): readonly Request[] {
+  pending(): readonly RowRequest[] {
     for (const request of this.#requests)
       if (request.tracker.abandoned && !request.settled) request.reject(abandonedError())
     this.#requests = this.#requests.filter(({ settled }) => !settled)
@@ -51,7 +51,7 @@ export class Group {
 }
 
 /** Serves a group. Resolves to a pause if its rows are locked and requests remain. Never rejects. */
-export type Serve = (group: Group) => Promise<number | undefined>
+export type ServeGroup = (group: RequestGroup) => Promise<number | undefined>
 
 /**
  * A FIFO queue for each row. Only one group works on a row at a time, because statements on different connections would
@@ -61,25 +61,25 @@ export type Serve = (group: Group) => Promise<number | undefined>
  */
 export class RowQueues {
   readonly #clock: Clock
-  readonly #serve: Serve
-  readonly #queues = new Map<RowId, Group[]>()
-  readonly #running = new Set<Group>()
+  readonly #serve: ServeGroup
+  readonly #queues = new Map<RowId, RequestGroup[]>()
+  readonly #running = new Set<RequestGroup>()
   /** Paused groups of one row. The row's next group takes over their requests, which keeps the order. */
-  readonly #paused = new Map<RowId, { readonly group: Group; readonly timer: Timer }>()
+  readonly #paused = new Map<RowId, { readonly group: RequestGroup; readonly timer: Timer }>()
 
-  constructor(clock: Clock, serve: Serve) {
+  constructor(clock: Clock, serve: ServeGroup) {
     this.#clock = clock
     this.#serve = serve
   }
 
-  add(request: Request): void {
+  add(request: RowRequest): void {
     const id = onlyRowOf(request)
     const last = id === undefined ? undefined : this.#queues.get(id)?.at(-1)
-    if (last?.rows.length === 1 && last.size < MAX_GROUP && !this.#running.has(last)) last.add(request)
-    else this.#enqueue(new Group(request.rows, [request]))
+    if (last?.rows.length === 1 && last.size < MAX_GROUP_SIZE && !this.#running.has(last)) last.add(request)
+    else this.#enqueue(new RequestGroup(request.rows, [request]))
   }
 
-  #enqueue(group: Group): void {
+  #enqueue(group: RequestGroup): void {
     for (const { id } of group.rows) {
       const queue = this.#queues.get(id)
       if (queue === undefined) this.#queues.set(id, [group])
@@ -88,7 +88,7 @@ export class RowQueues {
     this.#startIfFirst(group)
   }
 
-  #startIfFirst(group: Group): void {
+  #startIfFirst(group: RequestGroup): void {
     if (this.#running.has(group) || group.rows.some(({ id }) => this.#queues.get(id)?.[0] !== group)) return
     this.#running.add(group)
     const id = onlyRowOf(group)
@@ -104,7 +104,7 @@ export class RowQueues {
     })
   }
 
-  #leave(group: Group): void {
+  #leave(group: RequestGroup): void {
     this.#running.delete(group)
     for (const { id } of group.rows) {
       const queue = this.#queues.get(id)
@@ -115,10 +115,10 @@ export class RowQueues {
     }
   }
 
-  #pause(group: Group, pauseMs: number): void {
+  #pause(group: RequestGroup, pauseMs: number): void {
     const id = onlyRowOf(group)
     const retry = (): void => {
-      this.#enqueue(id === undefined ? group : new Group(group.rows, []))
+      this.#enqueue(id === undefined ? group : new RequestGroup(group.rows, []))
     }
     const timer = this.#clock.setTimer(retry, pauseMs, false)
     if (id !== undefined) this.#paused.set(id, { group, timer })

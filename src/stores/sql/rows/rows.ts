@@ -13,33 +13,33 @@ import type { Clock } from '../../../util/clock.js'
 import type { ObjectOperation } from '../../../engine/model-handlers.js'
 import { EngineError, type Delivery } from '../../../engine/engine.js'
 import type { RenewRequest, RenewReply } from '../../../engine/operations.js'
-import { unapplied } from '../connections/errors.js'
-import { FOREVER_MS, type Look } from '../dialects/dialect.js'
-import { reservationOf, rowOf } from '../dialects/names.js'
+import { asNotApplied } from '../connections/errors.js'
+import { FOREVER_MS, type RowsSnapshot } from '../dialects/dialect.js'
+import { reservationIdOf, rowIdOf } from '../dialects/names.js'
 import type { Table } from '../table.js'
 import type { AnsweredRequests } from './answered-requests.js'
 import { encode } from './codec.js'
 import { decide, type Decision } from './decision.js'
-import { isLarge, KnownRows, LARGE_KEPT_MS, worthUntil } from './row-cache.js'
+import { isLarge, RowCache, LARGE_DOC_TTL_MS, cacheExpiryMs } from './row-cache.js'
 import { LockWaits } from './lock-waits.js'
-import { messagesOf, type News } from './snapshot-store.js'
-import { Request, type Prepare } from './request.js'
-import { RowQueues, type Group } from './row-queues.js'
-import { Senders, SendTracker } from './send-tracker.js'
-import { Shortcuts } from './fast-paths.js'
+import { notificationsFor, type WakeUp } from './snapshot-store.js'
+import { RowRequest, type Prepare } from './request.js'
+import { RowQueues, type RequestGroup } from './row-queues.js'
+import { StatementTracker, SendTracker } from './send-tracker.js'
+import { FastPaths } from './fast-paths.js'
 import { RowStatements, type RowRead } from './statements.js'
-import { Writer, type Commit } from './writer.js'
+import { RowWriter, type Commit } from './writer.js'
 
 /** What the rows need. */
-export interface RowsParts {
+export interface RowsDependencies {
   readonly clock: Clock
   readonly table: Table
   readonly answered: AnsweredRequests
   readonly connections: number
   /** How long a statement may go unanswered. */
-  readonly patienceMs: number
+  readonly timeoutMs: number
   /** Called for each message, for the waiters in this process. */
-  readonly onNews: (news: News) => void
+  readonly onWakeUp: (wakeUp: WakeUp) => void
 }
 
 /** How long a request retries a locked row before it fails. */
@@ -52,35 +52,35 @@ const ROW_LOCKED =
 
 /** The rows of the lock table. */
 export class Rows {
-  readonly #parts: RowsParts
-  readonly #known = new KnownRows()
+  readonly #deps: RowsDependencies
+  readonly #cache = new RowCache()
   readonly #statements: RowStatements
   readonly #queues: RowQueues
-  readonly #shortcuts: Shortcuts
+  readonly #fastPaths: FastPaths
   readonly #waits: LockWaits
-  readonly #writer: Writer
+  readonly #writer: RowWriter
 
-  constructor(parts: RowsParts) {
-    const { table, clock, connections } = parts
+  constructor(deps: RowsDependencies) {
+    const { table, clock, connections } = deps
     const statements = new RowStatements(table, clock, connections)
-    this.#parts = parts
+    this.#deps = deps
     this.#statements = statements
     this.#queues = new RowQueues(clock, (group) => this.#serve(group))
-    this.#shortcuts = new Shortcuts({ ...parts, statements, known: this.#known })
-    this.#waits = new LockWaits(parts)
-    this.#writer = new Writer({ ...parts, statements, waits: this.#waits })
+    this.#fastPaths = new FastPaths({ ...deps, statements, cache: this.#cache })
+    this.#waits = new LockWaits(deps)
+    this.#writer = new RowWriter({ ...deps, statements, waits: this.#waits })
   }
 
   /** A lock is probably free now, so the next grant should try its shortcut. A large text stays cached. */
   presumeFree(name: string): void {
-    const id = rowOf(name)
-    const known = this.#known.get(id, this.#parts.clock.now())
-    if (known !== undefined && !isLarge(known)) this.#known.forget(id)
+    const id = rowIdOf(name)
+    const cached = this.#cache.get(id, this.#deps.clock.now())
+    if (cached !== undefined && !isLarge(cached)) this.#cache.delete(id)
   }
 
   /** Applies an operation after those that are queued for its rows. */
   apply(operation: ObjectOperation, delivery: Delivery, prepare?: Prepare): Promise<unknown> {
-    return this.#submit(new Request(operation, new SendTracker(delivery, this.#parts.clock), prepare))
+    return this.#submit(new RowRequest(operation, new SendTracker(delivery, this.#deps.clock), prepare))
   }
 
   /** Renews each hold independently of the others. */
@@ -88,9 +88,9 @@ export class Rows {
     operation: Extract<ObjectOperation, RenewRequest<string>>,
     delivery: Delivery,
   ): Promise<RenewReply> {
-    const tracker = new SendTracker(delivery, this.#parts.clock, operation.holds.length)
+    const tracker = new SendTracker(delivery, this.#deps.clock, operation.holds.length)
     const renewals = operation.holds.map((hold) => {
-      const request = new Request({ ...operation, holds: [hold] }, tracker)
+      const request = new RowRequest({ ...operation, holds: [hold] }, tracker)
       const isLocked = tracker.isBatch && request.rows.some(({ id }) => this.#waits.isWaitingFor(id))
       return isLocked ? Promise.resolve(DEFERRED) : (this.#submit(request) as Promise<RenewReply>)
     })
@@ -103,18 +103,18 @@ export class Rows {
     }
   }
 
-  #submit(request: Request): Promise<unknown> {
+  #submit(request: RowRequest): Promise<unknown> {
     this.#queues.add(request)
     return request.reply
   }
 
-  async #serve(group: Group): Promise<number | undefined> {
+  async #serve(group: RequestGroup): Promise<number | undefined> {
     try {
       const unprepared = group.pending().filter(({ needsPreparation }) => needsPreparation)
       if (unprepared.length > 0) await Promise.all(unprepared.map((request) => request.prepare()))
       if (group.isRetry && group.contention.lockedSinceMs < Infinity)
         for (const request of group.pending()) if (request.tracker.isBatch) request.resolve(DEFERRED)
-      await this.#tryShortcut(group)
+      await this.#tryFastPath(group)
       while (group.pending().length > 0) {
         const pauseMs = await this.#attempt(group)
         if (pauseMs > 0) return pauseMs
@@ -125,18 +125,21 @@ export class Rows {
     return undefined
   }
 
-  #tryShortcut(group: Group): Promise<void> | undefined {
+  #tryFastPath(group: RequestGroup): Promise<void> | undefined {
     const [request, another] = group.pending()
     const [key, anotherKey] = group.rows
     if (request === undefined || key === undefined || (another ?? anotherKey) !== undefined) return undefined
-    return group.isRetry || !request.alive ? undefined : this.#shortcuts.try(request, key)
+    return group.isRetry || !request.waiterAlive ? undefined : this.#fastPaths.try(request, key)
   }
 
   /** Reads, decides and writes once. Resolves to the pause before the next attempt. */
-  async #attempt(group: Group): Promise<number> {
-    const read = await this.#statements.read(this.#readsOf(group), new Senders(group.pending(), 'read'))
+  async #attempt(group: RequestGroup): Promise<number> {
+    const read = await this.#statements.read(
+      this.#readsOf(group),
+      new StatementTracker(group.pending(), 'read'),
+    )
     // A read waits for no row. If it was abandoned, no request is left to get this error.
-    if (read === undefined) throw locked(TABLE_LOCKED)
+    if (read === undefined) throw lockedError(TABLE_LOCKED)
     // Renewals go last, so that one that waits for a confirmed row does not hold up requests that only read.
     const requests = [...group.pending()].sort(
       (one, other) => Number(one.isRenewal) - Number(other.isRenewal),
@@ -147,63 +150,63 @@ export class Rows {
       return 0
     }
     // These replies depend on no change, so they need not wait for the write.
-    const first = decision.answers.findIndex(({ writes, news }) => writes || news.length > 0)
-    for (const { request, reply } of decision.answers.slice(0, first)) request.resolve(reply)
+    const first = decision.results.findIndex(({ writes, wakeUps }) => writes || wakeUps.length > 0)
+    for (const { request, reply } of decision.results.slice(0, first)) request.resolve(reply)
     const commit = await this.#write(group, decision, read)
     if (commit !== undefined) await this.#finish(commit)
-    const abandoned = decision.answers.some(({ request, writes }) => writes && request.tracker.abandoned)
+    const abandoned = decision.results.some(({ request, writes }) => writes && request.tracker.abandoned)
     return commit !== undefined || abandoned ? 0 : this.#backOff(group, decision)
   }
 
-  #readsOf({ rows }: Group): readonly RowRead[] {
-    const nowMs = this.#parts.clock.now()
+  #readsOf({ rows }: RequestGroup): readonly RowRead[] {
+    const nowMs = this.#deps.clock.now()
     return rows.flatMap(({ id, isReservation }) => {
-      const known = this.#known.get(id, nowMs)
-      const row = { id, cached: known !== undefined && isLarge(known) ? known : undefined }
-      return isReservation ? [row] : [row, { id: reservationOf(id) }]
+      const cached = this.#cache.get(id, nowMs)
+      const row = { id, cached: cached !== undefined && isLarge(cached) ? cached : undefined }
+      return isReservation ? [row] : [row, { id: reservationIdOf(id) }]
     })
   }
 
-  async #write(group: Group, decision: Decision, read: Look): Promise<Commit | undefined> {
+  async #write(group: RequestGroup, decision: Decision, read: RowsSnapshot): Promise<Commit | undefined> {
     try {
       return await this.#writer.write(group, decision, read)
     } catch (error) {
       // A request that was not counted as sent has no part in the write.
       if (error instanceof EngineError)
         for (const request of group.pending())
-          if (!request.tracker.hasWritten) request.reject(unapplied(error))
+          if (!request.tracker.hasWritten) request.reject(asNotApplied(error))
       throw error
     }
   }
 
   /** Fails the writing requests that have retried a locked row for too long, and returns the pause for the rest. */
-  #backOff({ contention }: Group, decision: Decision): number {
-    const { clock, patienceMs } = this.#parts
+  #backOff({ contention }: RequestGroup, decision: Decision): number {
+    const { clock, timeoutMs } = this.#deps
     const nowMs = clock.now()
-    const pauseMs = contention.failed(decision, nowMs)
-    const limitMs = Math.min(MAX_LOCKED_MS, patienceMs / 2)
-    for (const { request, writes } of decision.answers) {
-      const { isBatch, startedMs } = request.tracker
-      if (writes && !isBatch && nowMs - Math.max(contention.lockedSinceMs, startedMs) >= limitMs)
-        request.reject(locked(ROW_LOCKED))
+    const pauseMs = contention.recordFailure(decision, nowMs)
+    const limitMs = Math.min(MAX_LOCKED_MS, timeoutMs / 2)
+    for (const { request, writes } of decision.results) {
+      const { isBatch, startedAtMs } = request.tracker
+      if (writes && !isBatch && nowMs - Math.max(contention.lockedSinceMs, startedAtMs) >= limitMs)
+        request.reject(lockedError(ROW_LOCKED))
     }
     return pauseMs
   }
 
   /** Remembers the rows, wakes the waiters, and replies. */
   async #finish(commit: Commit): Promise<void> {
-    const { answers } = commit.decision
-    this.#remember(commit)
-    const news = answers.flatMap((answer) => answer.news)
-    news.forEach(this.#parts.onNews)
-    const unsent = news.filter((item) => !isSentWithWrite(item, commit))
+    const { results } = commit.decision
+    this.#updateCache(commit)
+    const wakeUps = results.flatMap((result) => result.wakeUps)
+    wakeUps.forEach(this.#deps.onWakeUp)
+    const unsent = wakeUps.filter((item) => !isSentWithWrite(item, commit))
     if (unsent.length > 0)
-      await Promise.all(messagesOf(unsent).map((message) => this.#statements.notify(message)))
-    for (const { request, reply } of answers) request.resolve(reply)
+      await Promise.all(notificationsFor(unsent).map((message) => this.#statements.notify(message)))
+    for (const { request, reply } of results) request.resolve(reply)
   }
 
-  #remember({ decision, rows }: Commit): void {
-    const { clock, answered } = this.#parts
+  #updateCache({ decision, rows }: Commit): void {
+    const { clock, answered } = this.#deps
     const nowMs = clock.now()
     const localMs = (databaseMs: number): number => nowMs + (databaseMs - decision.nowMs)
     for (const { key, row: read, after: state } of decision.outcomes) {
@@ -212,24 +215,26 @@ export class Rows {
       if (written !== undefined) answered.forget(key.name)
       const row = written ?? read
       if (row === undefined) {
-        this.#known.forget(key.id)
+        this.#cache.delete(key.id)
         continue
       }
-      const { version, text, untilMs } = row
-      const expiresMs = untilMs === FOREVER_MS ? Infinity : localMs(untilMs)
-      const keptUntilMs = isLarge(row) ? nowMs + LARGE_KEPT_MS : localMs(worthUntil(written ?? encode(state)))
-      this.#known.set(key.id, { version, text, state, expiresMs, keptUntilMs }, nowMs)
+      const { version, doc, untilMs } = row
+      const expiresAtMs = untilMs === FOREVER_MS ? Infinity : localMs(untilMs)
+      const cachedUntilMs = isLarge(row)
+        ? nowMs + LARGE_DOC_TTL_MS
+        : localMs(cacheExpiryMs(written ?? encode(state)))
+      this.#cache.set(key.id, { version, doc, state, expiresAtMs, cachedUntilMs }, nowMs)
     }
   }
 }
 
 /** With a cause, so that a call whose last attempt is cut short by its deadline still reports it. */
-function locked(message: string): EngineError {
+function lockedError(message: string): EngineError {
   return new EngineError(message, { kind: 'unavailable', outcome: 'not-applied', cause: new Error(message) })
 }
 
 /** Waiters mark the object's row, so only a write of that row can carry their message. */
-function isSentWithWrite({ topic }: News, { decision }: Commit): boolean {
+function isSentWithWrite({ topic }: WakeUp, { decision }: Commit): boolean {
   return decision.outcomes.some(
     ({ key, isWritten }) => isWritten && !key.isReservation && key.name === topic.name,
   )

@@ -12,7 +12,7 @@ export class SendTracker {
   readonly urgent: boolean
   /** The operation renews several holds, which share one reply. */
   readonly isBatch: boolean
-  readonly startedMs: number
+  readonly startedAtMs: number
   readonly #delivery: Delivery
   readonly #clock: Clock
   #timed = false
@@ -25,7 +25,7 @@ export class SendTracker {
     this.isRepeat = delivery.sends > 0
     this.urgent = holds > 0
     this.isBatch = holds > 1
-    this.startedMs = clock.now()
+    this.startedAtMs = clock.now()
   }
 
   get abandoned(): boolean {
@@ -41,7 +41,7 @@ export class SendTracker {
    * A statement that reads the database's clock is being sent. Leases end relative to that reading, so the holder's
    * deadline counts from here. The holds of a batch may be decided by different statements, so it keeps the earliest.
    */
-  readsClock(): void {
+  recordClockRead(): void {
     const nowMs = this.#clock.now()
     const keep = this.isRepeat || (this.isBatch && this.#timed)
     recordSendTimes(this.#delivery, keep ? this.#delivery.firstSentAtMs : nowMs, nowMs)
@@ -49,12 +49,12 @@ export class SendTracker {
   }
 
   /** A write is being sent. */
-  writes(): void {
+  recordWrite(): void {
     if (this.#writes++ === 0) addSends(this.#delivery, 1)
   }
 
   /** A write that was sent has certainly had no effect. */
-  wroteNothing(): void {
+  recordNoWrite(): void {
     if (--this.#writes === 0) addSends(this.#delivery, -1)
   }
 }
@@ -63,7 +63,7 @@ export class SendTracker {
 export type StatementRole = 'read' | 'write' | 'both'
 
 /** The operations for which one row is put into one statement. */
-export class Senders {
+export class StatementTracker {
   readonly #trackers: readonly SendTracker[]
   readonly #role: StatementRole
   #counted = false
@@ -84,16 +84,16 @@ export class Senders {
   }
 
   /** Called right before the statement is sent. */
-  sending(): void {
-    if (this.#role !== 'write') for (const tracker of this.#trackers) tracker.readsClock()
+  recordSend(): void {
+    if (this.#role !== 'write') for (const tracker of this.#trackers) tracker.recordClockRead()
     if (this.#role === 'read' || this.#counted) return
     this.#counted = true
-    for (const tracker of this.#trackers) tracker.writes()
+    for (const tracker of this.#trackers) tracker.recordWrite()
   }
 
   /** Called when the statement has certainly not written the row. */
-  wroteNothing(): void {
-    if (this.#counted) for (const tracker of this.#trackers) tracker.wroteNothing()
+  recordNoWrite(): void {
+    if (this.#counted) for (const tracker of this.#trackers) tracker.recordNoWrite()
     this.#counted = false
   }
 }

@@ -7,36 +7,36 @@ import {
   type Transition,
   type WakeMessage,
 } from '../../../engine/model/state.js'
-import type { Message } from '../dialects/dialect.js'
+import type { Notification } from '../dialects/dialect.js'
 import { channelOf } from '../dialects/names.js'
 
 /** What an operation leaves of one name. */
-export interface Change {
+export interface StateChange {
   readonly name: string
   readonly before: KeyState
   readonly after: KeyState
-  readonly news: News | undefined
+  readonly wakeUp: WakeUp | undefined
 }
 
 /** A message to waiters. */
-export interface News {
+export interface WakeUp {
   readonly topic: Topic
   readonly wake: WakeMessage
 }
 
-const ONE: WakeMessage = { hint: 'one' }
+const WAKE_ONE: WakeMessage = { hint: 'one' }
 
 /** The states of some names at one time of the database's clock. One operation runs on them, and leaves its changes here. */
-export class Moment implements StateStore {
+export class SnapshotStore implements StateStore {
   readonly clock: { now(): number; wall(): number }
   readonly #before: ReadonlyMap<string, KeyState>
   readonly #after = new Map<string, KeyState>()
-  readonly #news = new Map<string, News>()
+  readonly #wakeUps = new Map<string, WakeUp>()
   readonly #nowMs: number
-  readonly #alive: boolean
+  readonly #waiterAlive: boolean
 
-  constructor(nowMs: number, states: ReadonlyMap<string, KeyState>, alive = true) {
-    this.#alive = alive
+  constructor(nowMs: number, states: ReadonlyMap<string, KeyState>, waiterAlive = true) {
+    this.#waiterAlive = waiterAlive
     this.#nowMs = nowMs
     this.#before = states
     this.clock = { now: () => nowMs, wall: () => nowMs }
@@ -49,33 +49,33 @@ export class Moment implements StateStore {
   apply<Reply>(topic: Topic, step: (state: KeyState, nowMs: number) => Transition<Reply>): Reply {
     const { state, reply, wake } = step(this.read(topic.name), this.#nowMs)
     this.#after.set(topic.name, state)
-    if (wake !== false) this.#news.set(topic.name, { topic, wake: wake === true ? ONE : wake })
+    if (wake !== false) this.#wakeUps.set(topic.name, { topic, wake: wake === true ? WAKE_ONE : wake })
     return reply
   }
 
   /** The database does not know who listens, so a waiter counts as listening while its process is alive. */
   audience(): number {
-    return this.#alive ? 1 : 0
+    return this.#waiterAlive ? 1 : 0
   }
 
   /** What has become of each name. */
-  get changes(): readonly Change[] {
+  get changes(): readonly StateChange[] {
     return [...this.#after].map(([name, after]) => ({
       name,
       before: withoutExpired(this.#before.get(name) ?? FREE, this.#nowMs),
       after,
-      news: this.#news.get(name),
+      wakeUp: this.#wakeUps.get(name),
     }))
   }
 }
 
 /** The notifications for some news, without duplicates. */
-export function messagesOf(news: readonly News[]): readonly Message[] {
-  const messages = new Map<string, Message>()
-  for (const { topic, wake } of news) {
+export function notificationsFor(wakeUps: readonly WakeUp[]): readonly Notification[] {
+  const notifications = new Map<string, Notification>()
+  for (const { topic, wake } of wakeUps) {
     const channel = channelOf(wake.owner === undefined ? topic : { ...topic, owner: wake.owner })
     const payload = wake.hint === 'all' ? '1' : '0'
-    messages.set(channel + payload, { channel, payload })
+    notifications.set(channel + payload, { channel, payload })
   }
-  return [...messages.values()]
+  return [...notifications.values()]
 }

@@ -1,9 +1,17 @@
 import type { Clock } from '../../../util/clock.js'
 import { SqlConflict, codeOf } from '../connections/errors.js'
-import type { CachedText, Dialect, Look, Message, RowId, RowVersion, Write } from '../dialects/dialect.js'
+import type {
+  CachedDoc,
+  Dialect,
+  RowsSnapshot,
+  Notification,
+  RowId,
+  RowVersion,
+  Write,
+} from '../dialects/dialect.js'
 import type { Table } from '../table.js'
 import { Batcher, type SharedStatement } from './batcher.js'
-import type { Senders } from './send-tracker.js'
+import type { StatementTracker } from './send-tracker.js'
 
 /** The rows that each write statement takes. */
 export type WriteRows = {
@@ -13,7 +21,7 @@ export type WriteRows = {
 /** A row to read, with its text if that is cached. */
 export interface RowRead {
   readonly id: RowId
-  readonly cached?: CachedText | undefined
+  readonly cached?: CachedDoc | undefined
 }
 
 type Writes = { readonly [Kind in keyof WriteRows]: Write<WriteRows[Kind]> }
@@ -30,7 +38,7 @@ export class RowStatements {
   readonly #table: Table
   readonly #clock: Clock
   readonly #batcher: Batcher
-  readonly #read: SharedStatement<readonly RowRead[], Look>
+  readonly #read: SharedStatement<readonly RowRead[], RowsSnapshot>
   readonly #writes: { readonly [Kind in keyof WriteRows]: SharedWrite<WriteRows[Kind]> }
   #mutedUntilMs = -Infinity
 
@@ -39,15 +47,13 @@ export class RowStatements {
     this.#clock = clock
     this.#batcher = new Batcher(connections)
     this.#read = {
-      send: (items, manner) => {
+      send: (items, options) => {
         const rows = items.flat()
-        const cached = rows.flatMap(({ id, cached: text }) =>
-          text === undefined ? [] : [[id, text] as const],
-        )
-        return table.rows([...new Set(rows.map(({ id }) => id))], manner, new Map(cached))
+        const cached = rows.flatMap(({ id, cached: doc }) => (doc === undefined ? [] : [[id, doc] as const]))
+        return table.readRows([...new Set(rows.map(({ id }) => id))], options, new Map(cached))
       },
       sizeOf: (rows) => rows.length * ROW_BYTES,
-      splits: false,
+      splitsOnContention: false,
     }
     // A shortcut that fails is followed by a shared read, which sorts out the rows faster than splitting would.
     this.#writes = {
@@ -60,30 +66,31 @@ export class RowStatements {
   }
 
   /** Reads rows at one moment. The result may contain other rows too. Undefined: nothing was read. */
-  read(rows: readonly RowRead[], senders: Senders): Promise<Look | undefined> {
-    return this.#batcher.submit(this.#read, rows, senders)
+  read(rows: readonly RowRead[], tracker: StatementTracker): Promise<RowsSnapshot | undefined> {
+    return this.#batcher.submit(this.#read, rows, tracker)
   }
 
   /** Resolves to whether the row was written. */
   async write<Kind extends keyof WriteRows>(
     kind: Kind,
     row: WriteRows[Kind],
-    senders: Senders,
+    tracker: StatementTracker,
   ): Promise<boolean> {
-    const written = (await this.#batcher.submit(this.#writes[kind], row, senders))?.has(row.id) === true
-    if (!written) senders.wroteNothing()
+    const written = (await this.#batcher.submit(this.#writes[kind], row, tracker))?.has(row.id) === true
+    if (!written) tracker.recordNoWrite()
     return written
   }
 
   /** Sends a message about a row that was not written. It may be lost, since waiters also poll. */
-  async notify(message: Message): Promise<void> {
-    const { messages } = this.#table
-    if (messages !== undefined) await this.#table.run(() => messages.tell(message)).catch(() => undefined)
+  async notify(notification: Notification): Promise<void> {
+    const { notifications } = this.#table
+    if (notifications !== undefined)
+      await this.#table.run(() => notifications.notify(notification)).catch(() => undefined)
   }
 
   /** Whether writes should carry messages. */
   get notifies(): boolean {
-    return this.#table.messages !== undefined && this.#clock.now() >= this.#mutedUntilMs
+    return this.#table.notifications !== undefined && this.#clock.now() >= this.#mutedUntilMs
   }
 
   /**
@@ -92,22 +99,25 @@ export class RowStatements {
    */
   rethrow(error: unknown, rows: readonly object[]): never {
     const notified = rows.some(
-      (row) => 'messages' in row && Array.isArray(row.messages) && row.messages.length > 0,
+      (row) => 'notifications' in row && Array.isArray(row.notifications) && row.notifications.length > 0,
     )
     if (!notified || codeOf(error) !== QUEUE_FULL) throw error
     this.#mutedUntilMs = this.#clock.now() + MUTED_MS
-    throw new SqlConflict('quicker', error)
+    throw new SqlConflict('write-conflict', error)
   }
 
-  #shared<Kind extends keyof WriteRows>(kind: Kind, splits: boolean): SharedWrite<WriteRows[Kind]> {
+  #shared<Kind extends keyof WriteRows>(
+    kind: Kind,
+    splitsOnContention: boolean,
+  ): SharedWrite<WriteRows[Kind]> {
     return {
-      send: (rows, manner) =>
+      send: (rows, options) =>
         this.#table
-          .run((dialect: Writes) => dialect[kind](inLockOrder(rows)), manner)
+          .run((dialect: Writes) => dialect[kind](inLockOrder(rows)), options)
           .catch((error: unknown) => this.rethrow(error, rows)),
       sizeOf: (row) =>
-        ROW_BYTES + ('text' in row ? row.text.length : 0) + ('name' in row ? row.name.length : 0),
-      splits,
+        ROW_BYTES + ('doc' in row ? row.doc.length : 0) + ('name' in row ? row.name.length : 0),
+      splitsOnContention,
     }
   }
 }

@@ -1,20 +1,20 @@
 import type { Clock } from '../../../util/clock.js'
 import { EngineError, abandonedError } from '../../../engine/engine.js'
 import { SqlConflict, isContended } from '../connections/errors.js'
-import type { Look, NewRow, Update } from '../dialects/dialect.js'
-import { newVersion, shownName } from '../dialects/names.js'
+import type { RowsSnapshot, NewRow, Update } from '../dialects/dialect.js'
+import { newVersion, escapeName } from '../dialects/names.js'
 import type { RunStatement, Table } from '../table.js'
 import type { AnsweredRequests } from './answered-requests.js'
 import { encode } from './codec.js'
 import { decide, isShared, type Decision, type RowOutcome } from './decision.js'
 import type { LockWaits } from './lock-waits.js'
-import { messagesOf } from './snapshot-store.js'
-import type { Group } from './row-queues.js'
-import { Senders } from './send-tracker.js'
+import { notificationsFor } from './snapshot-store.js'
+import type { RequestGroup } from './row-queues.js'
+import { StatementTracker } from './send-tracker.js'
 import { inLockOrder, type RowStatements } from './statements.js'
 
 /** What the writer works with. */
-export interface WriterParts {
+export interface WriterDependencies {
   readonly clock: Clock
   readonly table: Table
   readonly statements: RowStatements
@@ -34,35 +34,39 @@ const MAX_CONFLICTS = 3
 const QUEUE_AFTER_MS = 50
 
 /** Writes decisions: by compare-and-set in a shared statement if possible, otherwise in a transaction. */
-export class Writer {
-  readonly #parts: WriterParts
+export class RowWriter {
+  readonly #deps: WriterDependencies
 
-  constructor(parts: WriterParts) {
-    this.#parts = parts
+  constructor(deps: WriterDependencies) {
+    this.#deps = deps
   }
 
   /** Resolves to undefined if nothing was written, because of contention or an abandoned request. */
-  async write(group: Group, decision: Decision, read: Look): Promise<Commit | undefined> {
-    const { clock, statements } = this.#parts
+  async write(group: RequestGroup, decision: Decision, read: RowsSnapshot): Promise<Commit | undefined> {
+    const { clock, statements } = this.#deps
     const { conflicts, lockedSinceMs } = group.contention
     const isLocked = clock.now() - lockedSinceMs >= QUEUE_AFTER_MS
-    const isOutrun = conflicts >= MAX_CONFLICTS && decision.outcomes.some(isShared)
-    const waiting = isLocked || isOutrun ? this.#waitAndWrite(group, decision, read) : undefined
+    const keepsLosing = conflicts >= MAX_CONFLICTS && decision.outcomes.some(isShared)
+    const waiting = isLocked || keepsLosing ? this.#waitAndWrite(group, decision, read) : undefined
     if (waiting !== undefined) return waiting
-    if (isOutrun && !isLocked) return this.#lockAndWrite(group, read, 0)
+    if (keepsLosing && !isLocked) return this.#lockAndWrite(group, read, 0)
     const rows = this.#rowsOf(decision)
     const [row] = rows
     if (row === undefined || rows.length > 1) return this.#transaction(group, () => Promise.resolve(decision))
-    const senders = writersOf(decision)
+    const tracker = writersOf(decision)
     const written = await ('expected' in row
-      ? statements.write('update', row, senders)
-      : statements.write('insert', row, senders))
+      ? statements.write('update', row, tracker)
+      : statements.write('insert', row, tracker))
     return written ? { decision, rows } : undefined
   }
 
   /** Joins the server's queue for the rows, if that can help and is allowed now. */
-  #waitAndWrite(group: Group, { outcomes }: Decision, read: Look): Promise<Commit | undefined> | undefined {
-    const { waits } = this.#parts
+  #waitAndWrite(
+    group: RequestGroup,
+    { outcomes }: Decision,
+    read: RowsSnapshot,
+  ): Promise<Commit | undefined> | undefined {
+    const { waits } = this.#deps
     // Only a holder can confirm, so no new transactions join the queue of a row without one.
     const held = outcomes.find(({ before }) => before.value !== undefined || before.fair !== undefined)
     if (held === undefined) return undefined
@@ -73,10 +77,10 @@ export class Writer {
   }
 
   /** Locks the rows and decides again, so that no other writer can come between the read and the write. */
-  #lockAndWrite(group: Group, read: Look, waitMs: number): Promise<Commit | undefined> {
+  #lockAndWrite(group: RequestGroup, read: RowsSnapshot, waitMs: number): Promise<Commit | undefined> {
     const ids = inLockOrder(group.rows).map(({ id }) => id)
     return this.#transaction(group, async (run) => {
-      new Senders(group.pending(), 'read').sending()
+      new StatementTracker(group.pending(), 'read').recordSend()
       const locked = await run((dialect) => dialect.lock(ids, waitMs))
       // Reservations are advisory, so those of the earlier read will do.
       const others = [...read.rows].filter(([id]) => !ids.includes(id))
@@ -85,66 +89,68 @@ export class Writer {
   }
 
   async #transaction(
-    group: Group,
+    group: RequestGroup,
     decideIn: (run: RunStatement) => Promise<Decision>,
   ): Promise<Commit | undefined> {
-    const { table, statements } = this.#parts
-    const everybody = new Senders(group.pending(), 'read')
-    let senders = everybody
+    const { table, statements } = this.#deps
+    const allRequests = new StatementTracker(group.pending(), 'read')
+    let tracker = allRequests
     let rows: Commit['rows'] = []
     const work = async (run: RunStatement): Promise<Commit> => {
       const decision = await decideIn(run)
-      senders = writersOf(decision)
+      tracker = writersOf(decision)
       rows = this.#rowsOf(decision)
-      checkWanted(senders)
+      throwIfAbandoned(tracker)
       await writeAll(rows, run)
-      checkWanted(senders)
+      throwIfAbandoned(tracker)
       // Only the COMMIT can make the writes take effect.
-      senders.sending()
+      tracker.recordSend()
       return { decision, rows }
     }
     try {
-      const onSend = (): void => checkWanted(everybody)
+      const onSend = (): void => throwIfAbandoned(allRequests)
       return await table
-        .transaction(work, { urgent: everybody.urgent, onSend })
+        .transaction(work, { urgent: allRequests.urgent, onSend })
         .catch((error: unknown) => statements.rethrow(error, rows))
     } catch (error) {
       if (error instanceof EngineError && error.outcome === 'unknown') throw error
-      senders.wroteNothing()
-      if (isContended(error) || senders.abandoned) return undefined
+      tracker.recordNoWrite()
+      if (isContended(error) || tracker.abandoned) return undefined
       throw error
     }
   }
 
-  #rowsOf({ nowMs, answers, outcomes }: Decision): Commit['rows'] {
-    const { answered, statements } = this.#parts
-    const news = statements.notifies ? answers.flatMap((answer) => answer.news) : []
-    const rowOf = ({ key: { id, name, isReservation }, row, after }: RowOutcome): Commit['rows'][number] => {
-      const cells = encode(answered.tidied(name, after))
+  #rowsOf({ nowMs, results, outcomes }: Decision): Commit['rows'] {
+    const { answered, statements } = this.#deps
+    const wakeUps = statements.notifies ? results.flatMap((result) => result.wakeUps) : []
+    const toRow = ({ key: { id, name, isReservation }, row, after }: RowOutcome): Commit['rows'][number] => {
+      const columns = encode(answered.prune(name, after))
       // An emptied row is kept for an hour from now, since most locks are taken again.
       const next = {
         id,
-        name: shownName(name),
+        name: escapeName(name),
         version: newVersion(),
-        ...cells,
-        goneMs: Math.max(cells.goneMs, nowMs),
+        ...columns,
+        goneMs: Math.max(columns.goneMs, nowMs),
       }
       if (row === undefined) return next
-      const messages = isReservation ? [] : messagesOf(news.filter(({ topic }) => topic.name === name))
-      return { ...next, expected: row.version, messages }
+      const notifications = isReservation
+        ? []
+        : notificationsFor(wakeUps.filter(({ topic }) => topic.name === name))
+      return { ...next, expected: row.version, notifications }
     }
-    return inLockOrder(outcomes.filter(({ isWritten }) => isWritten).map(rowOf))
+    return inLockOrder(outcomes.filter(({ isWritten }) => isWritten).map(toRow))
   }
 }
 
-function writersOf({ answers }: Decision): Senders {
-  return new Senders(
-    answers.filter(({ writes }) => writes).map(({ request }) => request),
+function writersOf({ results }: Decision): StatementTracker {
+  return new StatementTracker(
+    results.filter(({ writes }) => writes).map(({ request }) => request),
     'write',
   )
 }
 
-function checkWanted({ abandoned }: Senders): void {
+function throwIfAbandoned({ abandoned }: StatementTracker): void {
   if (abandoned) throw abandonedError()
 }
 
@@ -156,5 +162,5 @@ async function writeAll(rows: Commit['rows'], run: RunStatement): Promise<void> 
   const inserted =
     updated &&
     (inserts.length === 0 || (await run((dialect) => dialect.insert(inserts))).size === inserts.length)
-  if (!inserted) throw new SqlConflict('quicker', undefined)
+  if (!inserted) throw new SqlConflict('write-conflict', undefined)
 }

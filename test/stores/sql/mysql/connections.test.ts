@@ -25,7 +25,7 @@ describe('connections to MySQL', () => {
   afterAll(() => server.stop())
 
   const over = (driver: SqlDriver) =>
-    new Connections(driver, { most: 3, patienceMs: LIMIT_MS, clock: systemClock })
+    new Connections(driver, { maxConnections: 3, timeoutMs: LIMIT_MS, clock: systemClock })
   const ask = (connections: Connections, text: string) => connections.run({ text, values: [] })
 
   it('keep nothing to themselves where autocommit is off (S22)', async () => {

@@ -69,7 +69,7 @@ describe('connections to PostgreSQL', () => {
   afterAll(() => server.stop())
 
   const over = (driver: SqlDriver) =>
-    new Connections(driver, { most: 3, patienceMs: LIMIT_MS, clock: systemClock })
+    new Connections(driver, { maxConnections: 3, timeoutMs: LIMIT_MS, clock: systemClock })
 
   it('ask for the password each time, as the pool does', async () => {
     const { hostname: host, port, username: user, password } = new URL(server.url)
@@ -97,7 +97,7 @@ describe('connections to PostgreSQL', () => {
     const connections = over(driverOf(new pg.Pool({ connectionString: server.url })))
     const waiting = connections.run({ text: 'SELECT 1', values: [] })
     await vi.waitFor(() =>
-      expect(connections.trouble?.message).toMatch(/too many clients|remaining connection/),
+      expect(connections.lastError?.message).toMatch(/too many clients|remaining connection/),
     )
     for (const client of others) await client.end()
     await expect(waiting).resolves.toMatchObject({ count: 1 })
@@ -126,7 +126,7 @@ describe('connections to PostgreSQL', () => {
       await connections.run({ text: 'UPDATE n SET v = 1', values: [] })
       await run('UPDATE n SET v = 2', [])
     }, {})
-    await expect(late).rejects.toMatchObject({ reason: 'quicker' })
+    await expect(late).rejects.toMatchObject({ reason: 'write-conflict' })
     await connections.close()
   })
 
@@ -134,7 +134,7 @@ describe('connections to PostgreSQL', () => {
     const find = (name: string) => (name === library ? import(library) : Promise.resolve(undefined))
     const driver = await openSql(server.url, LIMIT_MS, find)
     const connection = await driver.connect()
-    const heard = new Promise((resolve) => connection.onMessage?.((...message) => resolve(message)))
+    const heard = new Promise((resolve) => connection.onNotification?.((...message) => resolve(message)))
     await connection.run('LISTEN news', [])
     await connection.run("SELECT pg_notify('news', 'hello')", [])
     await expect(heard).resolves.toEqual(['news', 'hello'])

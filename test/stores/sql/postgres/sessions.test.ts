@@ -3,7 +3,7 @@ import postgres from 'postgres'
 import { afterAll, beforeAll, describe, test } from 'vitest'
 import { systemClock } from '../../../../src/util/clock.js'
 import { Connections } from '../../../../src/stores/sql/connections/connections.js'
-import { PostgresLink } from '../../../../src/stores/sql/notifications/listen-connection.js'
+import { ListenConnection } from '../../../../src/stores/sql/notifications/listen-connection.js'
 import { driverOf } from '../mysql-connections.js'
 import { LIBRARIES, POSTGRES_DEFAULTS, postgresSessionTests } from '../postgres-sessions.js'
 import { driverAt, holdfastOver } from '../sessions.suite.js'
@@ -39,7 +39,7 @@ describe.concurrent('connections', () => {
     async (library, { expect }) => {
       using cable = await layCable(server.port)
       const driver = await driverAt(server.url.replace(`:${server.port}/`, `:${cable.port}/`), library)
-      const connections = new Connections(driver, { most: 1, patienceMs: 1_500, clock: systemClock })
+      const connections = new Connections(driver, { maxConnections: 1, timeoutMs: 1_500, clock: systemClock })
       const cancel = cable.holdRequest(CANCEL_REQUEST)
       const text = `SELECT pg_sleep(600) AS ${library}`
       await expect(connections.run({ text, values: [] })).rejects.toMatchObject({ outcome: 'unknown' })
@@ -58,7 +58,7 @@ describe.concurrent('connections', () => {
   }
 
   test.for(Object.entries(pools))("over %s are replaced at the pool's lifetime", async ([, open]) => {
-    const limits = { most: 1, patienceMs: 20_000, clock: systemClock }
+    const limits = { maxConnections: 1, timeoutMs: 20_000, clock: systemClock }
     const connections = new Connections(driverOf(open(server.url)), limits)
     const backend = async () =>
       (await connections.run({ text: 'SELECT pg_backend_pid()', values: [] })).rows[0]?.[0]
@@ -81,7 +81,7 @@ describe.concurrent('connections', () => {
       const notify = (channel: string, payload = '') =>
         sender.query('SELECT pg_notify($1, $2)', [channel, payload])
       const driver = driverOf(open(`${server.url}?application_name=listens_${name}`))
-      const link = new PostgresLink(driver, handlers, notify)
+      const link = new ListenConnection(driver, handlers, notify)
       try {
         await link.ready
         const listeners = () => backends(`application_name = 'listens_${name}'`)

@@ -14,7 +14,7 @@ function noted(...requests: readonly string[]): KeyState {
 }
 
 function left(requests: AnsweredRequests, state: KeyState): readonly string[] {
-  return Array.from(requests.tidied(NAME, state).requests ?? [], ([request]) => request).sort()
+  return Array.from(requests.prune(NAME, state).requests ?? [], ([request]) => request).sort()
 }
 
 describe('notes of requests in a row', () => {

@@ -83,11 +83,11 @@ describe('a state in a row', () => {
 
   test("reads the longest lease of c80bc81's reader as finite", () => {
     const text = JSON.stringify({ r: [['me', 1]], h: [['me:rwlock_timeout:1', Date.now() + FOREVER_MS]] })
-    expect(decode({ untilMs: FOREVER_MS, text }).expiresAtMs).toBe(FOREVER_MS - 1)
+    expect(decode({ untilMs: FOREVER_MS, doc: text }).expiresAtMs).toBe(FOREVER_MS - 1)
   })
 
   test('that somebody else has written is no lock, and not free', () => {
     for (const theirs of ['x', '[]', '2', 'null', '"lock"'])
-      expect(decode({ untilMs: FOREVER_MS, text: theirs }).value).toEqual({ kind: 'foreign', hash: false })
+      expect(decode({ untilMs: FOREVER_MS, doc: theirs }).value).toEqual({ kind: 'foreign', hash: false })
   })
 })

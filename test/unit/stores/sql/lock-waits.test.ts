@@ -4,7 +4,7 @@ import { LockWaits } from '../../../../src/stores/sql/rows/lock-waits.js'
 
 function open(connections = 3) {
   const clock = new ManualClock()
-  const waits = new LockWaits({ clock, connections, patienceMs: 3_000 })
+  const waits = new LockWaits({ clock, connections, timeoutMs: 3_000 })
   /** Starts a wait if that is allowed, and returns a function that lets it fail after `ms`. */
   const start = (id: string, isRenewal = false) => {
     let fail: (result: undefined) => void = () => undefined

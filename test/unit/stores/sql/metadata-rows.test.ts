@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { EngineError, newDelivery } from '../../../../src/engine/engine.js'
-import { Processes } from '../../../../src/stores/sql/metadata-rows.js'
+import { MetadataRows } from '../../../../src/stores/sql/metadata-rows.js'
 import { Table } from '../../../../src/stores/sql/table.js'
 import { SqlConflict } from '../../../../src/stores/sql/connections/errors.js'
 import type { Connections } from '../../../../src/stores/sql/connections/connections.js'
@@ -9,7 +9,7 @@ test('who may not write is told so, and does not ask again and again which data 
   const refusal = new EngineError('permission denied', { kind: 'refused', outcome: 'not-applied' })
   let looks = 0
   const table = {
-    rows: () => {
+    readRows: () => {
       looks += 1
       return looks > 3
         ? Promise.reject(new Error('asked again'))
@@ -17,7 +17,7 @@ test('who may not write is told so, and does not ask again and again which data 
     },
     run: () => Promise.reject(refusal),
   }
-  const processes = new Processes(table as unknown as Table)
+  const processes = new MetadataRows(table as unknown as Table)
   await expect(processes.identify(newDelivery())).rejects.toBe(refusal)
   expect(looks).toBe(1)
 })
@@ -27,7 +27,7 @@ test('a row of its own is written although others are quicker at first', async (
   const connections: Partial<Connections> = {
     run: () =>
       ++sent < 3
-        ? Promise.reject(new SqlConflict('quicker', undefined))
+        ? Promise.reject(new SqlConflict('write-conflict', undefined))
         : Promise.resolve({ rows: [], count: 1 }),
   }
   const table = new Table(
@@ -35,6 +35,6 @@ test('a row of its own is written although others are quicker at first', async (
     { dialect: 'mysql' },
     { table: { schema: 'public', name: 'locks' }, createTable: false },
   )
-  await table.put({ id: 'a', name: 'a', version: 1, text: '{}' }, 1_000)
+  await table.upsert({ id: 'a', name: 'a', version: 1, doc: '{}' }, 1_000)
   expect(sent).toBe(3)
 })

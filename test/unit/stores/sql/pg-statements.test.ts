@@ -14,10 +14,10 @@ it('one name stands for one statement, in all processes', () => {
 it('once names were lost, as behind some poolers, there are none', () => {
   const statements = new PreparedStatements()
   for (const error of [refusal('40001'), new Error('cut'), undefined])
-    expect(statements.areLost(error)).toBe(false)
+    expect(statements.disableIfLost(error)).toBe(false)
   expect(statements.nameOf('SELECT 1')).toBeDefined()
-  expect(statements.areLost(refusal('26000'))).toBe(true)
+  expect(statements.disableIfLost(refusal('26000'))).toBe(true)
   expect(statements.nameOf('SELECT 1')).toBeUndefined()
   // Others were under way with a name at that time.
-  expect(statements.areLost(refusal('42P05'))).toBe(true)
+  expect(statements.disableIfLost(refusal('42P05'))).toBe(true)
 })

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { FREE, type KeyState } from '../../../../src/engine/model/state.js'
 import { encode } from '../../../../src/stores/sql/rows/codec.js'
-import { worthUntil } from '../../../../src/stores/sql/rows/row-cache.js'
+import { cacheExpiryMs } from '../../../../src/stores/sql/rows/row-cache.js'
 
 const HELD: KeyState = { ...FREE, value: { kind: 'lock', counts: new Map([['me', 1]]) }, expiresAtMs: 30_000 }
 
@@ -12,5 +12,5 @@ test.each<[string, KeyState, number]>([
   ['nor is the token of a free one', { ...FREE, token: 7 }, 0],
   ['nor a number of permits', { ...FREE, value: { kind: 'count', count: 2 } }, 0],
 ])('%s', (_title, state, untilMs) => {
-  expect(worthUntil(encode(state))).toBe(untilMs)
+  expect(cacheExpiryMs(encode(state))).toBe(untilMs)
 })
