@@ -47,6 +47,13 @@ describe.concurrent('a reservation', () => {
     await scene.untilPlaces('longest/locks', 0)
   })
 
+  test('that is suspended passes only to a smaller request', async () => {
+    const [one, two] = [await scene.holdfast(), await scene.holdfast()]
+    expect(await reserve(one, 'suspended', { permits: -3 })).toBe('ours')
+    expect(await reserve(two, 'suspended', { id: 'two:1', waitedMs: 2_000, permits: 3 })).toBe('theirs')
+    expect(await reserve(two, 'suspended', { id: 'two:1', waitedMs: 2_000, permits: 2 })).toBe('ours')
+  })
+
   test('leaves the other permits to later callers', async () => {
     const semaphore = (await scene.holdfast()).permitSemaphore('spare', { permits: 4 })
     await semaphore.acquire()

@@ -17,7 +17,8 @@ import { nodePathPrefix, encodeName, parseQueueNode } from './layout.js'
 const LAST_SUFFIX = 'last'
 const LAST_NUMBER = 2 ** 31 - 1
 const RESERVATION_NAME = /^_c_([\da-f-]{36})-reserved-lock-(-?\d+|last)$/
-const RESERVATION_DATA = /^(\S+) (\d+) (\d+) (\d+)$/
+/** `permits` is negative while the reservation is suspended. */
+const RESERVATION_DATA = /^(\S+) (\d+) (-?\d+) (\d+)$/
 
 /**
  * Stores reservations as nodes below `locks`, the mutex that Curator's semaphore takes for each permit. A
