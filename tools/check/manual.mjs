@@ -8,7 +8,7 @@ const README_LINES = 180
 const WORDS = 35_000
 const CELL_CHARACTERS = 150
 /** What is no page of ours. */
-const LEFT_OUT = /^(\..*|node_modules|dist|build|coverage)$/
+const LEFT_OUT = /^(\..*|node_modules|dist|coverage)$/
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const read = (page) => readFileSync(join(root, page), 'utf8')

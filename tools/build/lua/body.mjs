@@ -136,6 +136,7 @@ export function checkChunk(chunk, header, report) {
   checkIndices(chunk, 'ARGV', header.args, report)
   checkReturns(chunk, header, report)
   for (const { type, raw, loc } of nodesOf(chunk)) {
-    if (type === 'StringLiteral' && raw.includes('\n')) report('a string literal must not span lines', loc.start.line)
+    if (type === 'StringLiteral' && raw.includes('\n'))
+      report('a string literal must not span lines', loc.start.line)
   }
 }

@@ -13,7 +13,9 @@ const HELPERS = [
 
 /** Returns the source of scripts.ts. */
 export function emit(scripts) {
-  const withoutFields = scripts.flatMap(({ outcomes }) => outcomes.filter(({ fields }) => fields.length === 0))
+  const withoutFields = scripts.flatMap(({ outcomes }) =>
+    outcomes.filter(({ fields }) => fields.length === 0),
+  )
   const names = [...new Set(withoutFields.map(({ outcome }) => outcome))].sort()
   const body = scripts.map(emitScript).join('\n')
   const used = HELPERS.filter((helper) => body.includes(`${helper}(`))
