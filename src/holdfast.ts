@@ -32,13 +32,13 @@ import {
 } from './synchronizers/permit-semaphore/permit-semaphore.js'
 import { SemaphoreImpl, type Semaphore, type SemaphoreOptions } from './synchronizers/semaphore/semaphore.js'
 import {
+  checkDuration,
+  checkInteger,
   checkMappedName,
   checkName,
-  describeValue,
-  checkDuration,
   rejectUnknownKeys,
-  checkInteger,
 } from './options/option-checks.js'
+import { describeValue } from './util/errors.js'
 import {
   nestingOption,
   resolveHoldfastOptions,

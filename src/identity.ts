@@ -1,5 +1,6 @@
 import { hostname } from 'node:os'
-import { describeValue, rejectUnknownKeys } from './options/option-checks.js'
+import { describeValue } from './util/errors.js'
+import { rejectUnknownKeys } from './options/option-checks.js'
 
 /**
  * What a `Holdfast` publishes about its process. Every store keeps exactly these fields, so manually created

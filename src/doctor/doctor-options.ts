@@ -1,11 +1,6 @@
 import { OBJECT_KINDS, type ObjectKind } from '../engine/facts.js'
-import {
-  checkName,
-  describeValue,
-  checkDuration,
-  MAX_DURATION_MS,
-  rejectUnknownKeys,
-} from '../options/option-checks.js'
+import { checkDuration, checkName, MAX_DURATION_MS, rejectUnknownKeys } from '../options/option-checks.js'
+import { describeValue } from '../util/errors.js'
 
 /** What the doctor checks, and how. */
 export interface ExaminationOptions {

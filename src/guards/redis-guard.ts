@@ -4,7 +4,8 @@ import { createAdapter } from '../stores/redis/clients/detect.js'
 import { type ClientAdapter, passThroughRun, AdapterError } from '../stores/redis/clients/adapter.js'
 import { guardAccess, type GuardAccessReply } from '../stores/redis/scripts.js'
 import { StaleTokenError, UnavailableError, WrongTypeError } from '../errors.js'
-import { describeValue, checkDuration, rejectUnknownKeys } from '../options/option-checks.js'
+import { describeValue } from '../util/errors.js'
+import { checkDuration, rejectUnknownKeys } from '../options/option-checks.js'
 import { checkResource, checkToken } from './token-floor.js'
 
 /** Settings of a `RedisGuard`. */

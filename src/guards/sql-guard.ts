@@ -1,5 +1,6 @@
 import { StaleTokenError } from '../errors.js'
-import { describeValue, rejectUnknownKeys } from '../options/option-checks.js'
+import { describeValue } from '../util/errors.js'
+import { rejectUnknownKeys } from '../options/option-checks.js'
 import { hasErrorCode, isInMysqlTransaction, singleValue, type SqlQuery } from '../util/sql-query.js'
 import { checkResource, checkToken } from './token-floor.js'
 

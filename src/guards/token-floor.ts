@@ -1,5 +1,5 @@
 import { StaleTokenError } from '../errors.js'
-import { describeValue } from '../options/option-checks.js'
+import { describeValue } from '../util/errors.js'
 
 /**
  * The idea of fencing in its smallest form, for whatever one process alone writes: a floor under the tokens, that

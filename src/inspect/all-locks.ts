@@ -7,7 +7,8 @@ import { MAX_LIST_ENTRIES, type PresenceRecord } from '../lease/targets/presence
 import { engineError, isRefusal, unavailable } from '../lease/commands/failures.js'
 import { LOCK_TYPES } from '../lease/targets/lock-type-table.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
-import { describeValue, rejectUnknownKeys } from '../options/option-checks.js'
+import { describeValue } from '../util/errors.js'
+import { rejectUnknownKeys } from '../options/option-checks.js'
 import { toHolder, type Holder } from '../locks/holder.js'
 
 /** Options of `holdfast.locks()`. */
@@ -83,7 +84,8 @@ export async function* allLocks(
     return undefined
   })
   // A literal name needs no scan.
-  const names = literalName === undefined ? runtime.commands.engine.scanNames(pattern) : singlePage(literalName)
+  const names =
+    literalName === undefined ? runtime.commands.engine.scanNames(pattern) : singlePage(literalName)
   for await (const page of withPublicErrors(runtime, names, subject)) {
     const fresh = [...new Set(page)].filter((name) => !yielded.has(name))
     const replies = await Promise.all(

@@ -2,7 +2,7 @@ import { isAsyncFunction } from 'node:util/types'
 import { ClosedError, LeaseLostError, type LossReason } from '../errors.js'
 import type { CallSite } from '../lease/commands/call-sites.js'
 import type { CallbackTraits } from '../lease/hold/lease.js'
-import { describeValue } from '../options/option-checks.js'
+import { describeValue } from '../util/errors.js'
 import type { AcquireOptions, ResolvedHoldfastOptions } from '../options/options.js'
 import { checkLazyResult } from './lazy-result.js'
 

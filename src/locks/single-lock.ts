@@ -8,7 +8,7 @@ import type { GroupMember } from '../lease/groups/member.js'
 import { findReenterableLease, findBlockingLease } from '../lease/acquire/nesting.js'
 import { findMemberLease } from '../lease/groups/group-lease.js'
 import { typeOf, type Target } from '../lease/targets/target.js'
-import { describeValue } from '../options/option-checks.js'
+import { describeValue } from '../util/errors.js'
 import {
   resolveAcquireOptions,
   waitTimeOf,

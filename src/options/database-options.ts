@@ -1,4 +1,5 @@
-import { describeValue, checkRange } from './option-checks.js'
+import { describeValue } from '../util/errors.js'
+import { checkRange } from './option-checks.js'
 
 /** Options for PostgreSQL, MySQL and MariaDB. */
 export interface DatabaseOptions {

@@ -1,4 +1,4 @@
-import { isError } from '../util/errors.js'
+import { describeValue, isError } from '../util/errors.js'
 
 /** Bounds of a number, both inclusive. */
 export interface Range {
@@ -62,25 +62,6 @@ export function rejectUnknownKeys(options: object, known: ReadonlySet<string>, l
   for (const key of Object.keys(options)) {
     if (!known.has(key))
       throw new TypeError(`Unknown key '${key}' in ${label}; known are ${[...known].join(', ')}`)
-  }
-}
-
-/** Describes a value for an error message. */
-export function describeValue(value: unknown): string {
-  if (value === null) return 'null'
-  switch (typeof value) {
-    case 'string':
-      return `the string ${JSON.stringify(value)}`
-    case 'number':
-    case 'boolean':
-    case 'bigint':
-    case 'undefined':
-      return String(value)
-    case 'object':
-      if (value instanceof Promise) return 'a promise'
-      return Array.isArray(value) ? 'an array' : 'an object'
-    default:
-      return `a ${typeof value}`
   }
 }
 

@@ -8,13 +8,13 @@ import { systemClock, type Clock } from '../util/clock.js'
 import { identityOption, type IdentityOptions, type ProcessIdentity } from '../identity.js'
 import {
   checkAbortSignal,
-  describeValue,
   checkDuration,
   checkRange,
   MAX_DURATION_MS,
   rejectUnknownKeys,
   type Range,
 } from './option-checks.js'
+import { describeValue } from '../util/errors.js'
 import {
   resolveReplication,
   type ReplicationOptions,

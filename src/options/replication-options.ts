@@ -1,10 +1,5 @@
-import {
-  describeValue,
-  checkDuration,
-  MAX_DURATION_MS,
-  rejectUnknownKeys,
-  checkInteger,
-} from './option-checks.js'
+import { describeValue } from '../util/errors.js'
+import { checkDuration, checkInteger, MAX_DURATION_MS, rejectUnknownKeys } from './option-checks.js'
 
 /** How a grant waits for the server's replicas. */
 export interface ReplicationOptions {

@@ -1,4 +1,5 @@
-import { describeValue, rejectUnknownKeys, checkInteger } from './option-checks.js'
+import { describeValue } from '../util/errors.js'
+import { checkInteger, rejectUnknownKeys } from './option-checks.js'
 
 /** PEM data, as text or bytes. */
 export type Pem = string | Uint8Array

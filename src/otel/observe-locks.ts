@@ -1,5 +1,6 @@
 import { metrics, trace, type Meter, type Tracer } from '@opentelemetry/api'
-import { describeValue, rejectUnknownKeys } from '../options/option-checks.js'
+import { describeValue } from '../util/errors.js'
+import { rejectUnknownKeys } from '../options/option-checks.js'
 import { attributesBy, type Naming } from './attributes.js'
 import { listen } from './channels.js'
 import { LockMetrics } from './lock-metrics.js'

@@ -1,4 +1,5 @@
-import { describeValue, checkDuration, rejectUnknownKeys, checkInteger } from '../options/option-checks.js'
+import { describeValue } from '../util/errors.js'
+import { checkDuration, checkInteger, rejectUnknownKeys } from '../options/option-checks.js'
 
 /** The parsed arguments of `acquire`. */
 export interface PermitArguments<O extends object> {

@@ -138,7 +138,7 @@ export class CountDownLatchImpl implements CountDownLatch {
     const waiter = this.#newWaiter(options, false)
     if (await this.#wait(waiter)) return
     const { waitTimeMs } = waiter.options
-    const left = waiter.count === undefined ? '' : ` with a count of ${String(waiter.count)}`
+    const left = waiter.count === undefined ? '' : `, with ${String(waiter.count)} to go,`
     throw new WaitTimeoutError(this.name, waitTimeMs, `Latch '${this.name}' is still closed${left}`)
   }
 

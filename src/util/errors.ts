@@ -23,3 +23,22 @@ export function withoutSecrets(text: string): string {
     .replace(/^[^/]*@|\/\/.*@/s, (secret) => (secret.startsWith('//') ? '//…@' : '…@'))
     .replace(/([?&][^=&]*=|password=)[^&]*/gi, '$1…')
 }
+
+/** Describes a value for an error message. */
+export function describeValue(value: unknown): string {
+  if (value === null) return 'null'
+  switch (typeof value) {
+    case 'string':
+      return `the string ${JSON.stringify(value)}`
+    case 'number':
+    case 'boolean':
+    case 'bigint':
+    case 'undefined':
+      return String(value)
+    case 'object':
+      if (value instanceof Promise) return 'a promise'
+      return Array.isArray(value) ? 'an array' : 'an object'
+    default:
+      return `a ${typeof value}`
+  }
+}

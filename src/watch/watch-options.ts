@@ -1,11 +1,7 @@
 import { findGlobMistake } from '../util/glob.js'
 import type { ExclusiveLock } from '../locks/lock.js'
-import {
-  checkAbortSignal,
-  describeValue,
-  checkDuration,
-  rejectUnknownKeys,
-} from '../options/option-checks.js'
+import { checkAbortSignal, checkDuration, rejectUnknownKeys } from '../options/option-checks.js'
+import { describeValue } from '../util/errors.js'
 import type { WatchCallback, WatchErrorCallback } from './change.js'
 
 /** What to watch: a key, several, or all that fit a pattern in Redis' glob syntax. */

@@ -86,7 +86,7 @@ export function names({ stage, kind, lock }: KindStage): void {
     const maps = [() => '', () => 'x'.repeat(1_025), () => 7 as unknown as string]
     for (const nameMapper of maps)
       await expect(lock('orders', { nameMapper })).rejects.toThrow(
-        /A lock's name must.* what nameMapper returns for 'orders'/,
+        /A lock's name must.* \(returned by nameMapper for 'orders'\)/,
       )
   })
 

@@ -80,7 +80,7 @@ test.each(Object.entries(OBJECTS))('under %s, two places with the same words are
     (object: unknown, given: typeof next) => Promise<unknown>
   >
   for (const place of ['pay', 'ship', 'pay', 'ship'] as const) await places[place](make(holdfast), next)
-  expect(warned.map((text) => text.slice(text.indexOf('The callback')))).toEqual([
+  expect(warned.map((text) => text.slice(text.indexOf('The callback:')))).toEqual([
     expect.stringMatching(/^The callback: \(\) => next\.handle\(\), at .*pay .*program.*:2:/) as string,
     expect.stringMatching(/^The callback: \(\) => next\.handle\(\), at .*ship .*program.*:3:/) as string,
   ])

@@ -2,12 +2,8 @@ import { hostname } from 'node:os'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { systemClock } from '../../src/util/clock.js'
-import {
-  checkName,
-  describeValue as inWords,
-  checkDuration,
-  rejectUnknownKeys,
-} from '../../src/options/option-checks.js'
+import { checkDuration, checkName, rejectUnknownKeys } from '../../src/options/option-checks.js'
+import { describeValue as inWords } from '../../src/util/errors.js'
 import { resolveAcquireOptions, resolveHoldfastOptions } from '../../src/options/options.js'
 
 describe('the settings of a Holdfast', () => {
@@ -42,7 +38,7 @@ describe('the settings of a Holdfast', () => {
         maxEphemeralBytes: undefined,
         createRoot: true,
       },
-      given: new Set(),
+      explicitKeys: new Set(),
     })
     expect(settings.nameMapper('a name')).toBe('a name')
     expect(Object.isFrozen(settings)).toBe(true)

@@ -1,4 +1,5 @@
-import { describeValue, checkDuration, rejectUnknownKeys } from '../../options/option-checks.js'
+import { describeValue } from '../../util/errors.js'
+import { checkDuration, rejectUnknownKeys } from '../../options/option-checks.js'
 
 /**
  * Decides how long the waiter of a spin lock sleeps between attempts. Any number of locks can share one

@@ -1,5 +1,5 @@
 // The parser for the addresses of all stores. It does no I/O.
-import { describeValue } from '../../options/option-checks.js'
+import { describeValue } from '../../util/errors.js'
 import type { AddressWarning } from './parameters.js'
 import { parseRedisAddress, type RedisAddress } from './redis.js'
 import { parseMysqlAddress, parsePostgresAddress, type MysqlAddress, type PostgresAddress } from './sql.js'

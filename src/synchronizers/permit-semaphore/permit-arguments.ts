@@ -1,4 +1,5 @@
-import { describeValue, rejectUnknownKeys } from '../../options/option-checks.js'
+import { describeValue } from '../../util/errors.js'
+import { rejectUnknownKeys } from '../../options/option-checks.js'
 import { type AcquireOptions } from '../../options/options.js'
 import type { PermitArguments } from '../call-arguments.js'
 

@@ -1,7 +1,7 @@
 import { reportIfUnannounced } from '../../lease/commands/call-events.js'
 import type { LockRuntime } from '../../lease/waiting/lock-runtime.js'
 import type { TryUsingResult } from '../../locks/lock.js'
-import { rejectUnknownKeys, checkInteger } from '../../options/option-checks.js'
+import { checkInteger, rejectUnknownKeys } from '../../options/option-checks.js'
 import { resolveWaitOptions, type WaitOptions } from '../../options/options.js'
 import { releaseCommand, type HeldPermits, type SemaphoreGrant } from './held-permits.js'
 import { acquirePermits } from './acquire-permits.js'

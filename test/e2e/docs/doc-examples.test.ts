@@ -9,11 +9,11 @@ const ROOT = fileURLToPath(new URL('../../../', import.meta.url))
 const ENTRY_POINTS = { holdfast: 'src/index.ts', 'holdfast/otel': 'src/otel/index.ts' }
 
 /** What an example may use without declaring it, besides the package's exports. */
-const PLACEHOLDERS = `
+const PREAMBLE = `declare global {
   const holdfast: import('holdfast').Holdfast
   function doWork(signal?: AbortSignal): Promise<void>
   function buildReport(signal?: AbortSignal): Promise<string>
-`
+}`
 
 interface Example {
   /** The file and line of the `@example` tag. */
@@ -34,23 +34,25 @@ function examplesIn(file: string): readonly Example[] {
   }))
 }
 
-/** Declares the placeholders and the exported values as globals, so that an example may shadow or import them. */
-function preamble(): string {
-  const globals = Object.entries(ENTRY_POINTS).flatMap(([module, file]) =>
-    exportedValues(parse(file)).map((name) => `const ${name}: typeof import('${module}').${name}`),
-  )
-  return `export {}\ndeclare global {\n${globals.join('\n')}${PLACEHOLDERS}}`
+/** The names that each entry point exports, types included. */
+const EXPORTS = Object.entries(ENTRY_POINTS).flatMap(([module, file]) =>
+  parse(file)
+    .statements.flatMap(exportedNames)
+    .map((name) => ({ module, name })),
+)
+
+function exportedNames(statement: ts.Statement): readonly string[] {
+  if (ts.isFunctionDeclaration(statement) || ts.isInterfaceDeclaration(statement))
+    return hasModifier(statement, ts.ModifierFlags.Export) && statement.name ? [statement.name.text] : []
+  const clause = ts.isExportDeclaration(statement) ? statement.exportClause : undefined
+  return clause !== undefined && ts.isNamedExports(clause) ? clause.elements.map(({ name }) => name.text) : []
 }
 
-function exportedValues({ statements }: ts.SourceFile): readonly string[] {
-  return statements.flatMap((statement) => {
-    if (ts.isFunctionDeclaration(statement))
-      return hasModifier(statement, ts.ModifierFlags.Export) ? (statement.name?.text ?? []) : []
-    if (!ts.isExportDeclaration(statement) || statement.isTypeOnly) return []
-    const { exportClause } = statement
-    if (exportClause === undefined || !ts.isNamedExports(exportClause)) return []
-    return exportClause.elements.filter(({ isTypeOnly }) => !isTypeOnly).map(({ name }) => name.text)
-  })
+/** Prepends an import of each export of the package that the example does not import itself. */
+function withImports(code: string): string {
+  const imported = new Set(code.match(/^import [^']*/gm)?.flatMap((clause) => clause.split(/\W+/)))
+  const missing = EXPORTS.filter(({ name }) => !imported.has(name))
+  return missing.map(({ module, name }) => `import { ${name} } from '${module}'\n`).join('') + code
 }
 
 function hasModifier(declaration: ts.Declaration, flags: ts.ModifierFlags): boolean {
@@ -60,7 +62,7 @@ function hasModifier(declaration: ts.Declaration, flags: ts.ModifierFlags): bool
 /** Compiles each example as its own module, all in one program, and returns the errors. */
 function typeErrors(examples: readonly Example[]): readonly string[] {
   const modules = new Map(
-    [{ location: 'preamble', code: preamble() }, ...examples].map((example, i) => [
+    [{ location: 'preamble', code: PREAMBLE }, ...examples].map((example, i) => [
       join(ROOT, `doc-example-${String(i)}.ts`),
       example,
     ]),
@@ -77,7 +79,10 @@ function typeErrors(examples: readonly Example[]): readonly string[] {
     paths: Object.fromEntries(Object.entries(ENTRY_POINTS).map(([name, file]) => [name, [join(ROOT, file)]])),
   }
   const host = ts.createCompilerHost(options)
-  host.readFile = (file) => modules.get(file)?.code ?? ts.sys.readFile(file)
+  host.readFile = (file) => {
+    const code = modules.get(file)?.code
+    return code === undefined ? ts.sys.readFile(file) : withImports(code)
+  }
   const program = ts.createProgram([...modules.keys()], options, host)
   return [...modules].flatMap(([file, { location }]) => {
     const source = program.getSourceFile(file)

@@ -2,7 +2,7 @@
  * Locks and reads a row in the caller's transaction. Each statement returns one text value, which no column-name mapping or
  * type parser changes, and has no placeholders, whose syntax differs by library.
  */
-import { describeValue } from '../../../options/option-checks.js'
+import { describeValue } from '../../../util/errors.js'
 import { isInMysqlTransaction, singleValue, type SqlQuery } from '../../../util/sql-query.js'
 import type { SqlDriver } from '../connections/driver.js'
 import type { RowId, RowSnapshot } from '../dialects/dialect.js'
