@@ -4,7 +4,9 @@ import { SqlEngine } from './engine.js'
 import type { ResolvedHoldfastOptions } from '../../options/options.js'
 import type { Backend } from '../../engine/backend.js'
 
-/** An engine on a database, with connections of its own. */
+/**
+ * Creates the backend for a SQL database. `userSupplied` is true if the driver copies the settings of a user's pool.
+ */
 export function createSqlBackend(
   driver: SqlDriver,
   settings: ResolvedHoldfastOptions,
@@ -19,15 +21,20 @@ export function createSqlBackend(
     timeoutMs: commandTimeout,
     listener: listenerDriver(driver, settings),
   })
-  // As long as a pool of the user's is open, work that ends late can still release.
+  // With a user's pool the engine is never ended, so work that finishes after close() can still release its locks.
   return { engine, userSupplied, close: () => (userSupplied ? Promise.resolve() : engine.end()) }
 }
 
-/** With the settings of another pool where a pooler stands before this one, which would take the messages. */
+/**
+ * Returns the driver for the LISTEN connection. The `subscriber` option can name another pool, to bypass a pooler
+ * that does not deliver notifications.
+ */
 function listenerDriver(driver: SqlDriver, { subscriber }: ResolvedHoldfastOptions): SqlDriver | undefined {
   if (subscriber === 'off') return undefined
   if (subscriber === 'auto') return driver
   const listener = sqlDriverOf(subscriber)
   if (listener?.dialect === 'postgres' && driver.dialect === 'postgres') return listener
-  throw new TypeError("subscriber must be 'auto', 'off' or a pool for PostgreSQL: only that has messages")
+  throw new TypeError(
+    "subscriber must be 'auto', 'off' or a PostgreSQL pool. A pool is allowed only if the locks are on PostgreSQL too, because MySQL and MariaDB have no notifications",
+  )
 }

@@ -38,29 +38,30 @@ import { Heartbeat } from './notifications/heartbeat.js'
 import { Sweeper } from './sweeper.js'
 import { Table, type TableOptions } from './table.js'
 
-/** How the engine is set up. */
+/** Options of the SQL engine. */
 export interface SqlEngineOptions extends TableOptions {
   readonly clock: Clock
-  /** How many connections there may be for statements. */
+  /** The maximum number of connections for statements. */
   readonly connections: number
-  /** How long a statement may be without an answer. */
+  /** How long to wait for a connection, and for the result of a statement. */
   readonly timeoutMs: number
-  /** Who listens for messages, where the database has them; undefined: waiters ask again and again. */
+  /** The driver for PostgreSQL's LISTEN connection. If undefined, waiters poll. */
   readonly listener: SqlDriver | undefined
 }
 
 const ZERO_ID = '0'.repeat(64)
 
 /**
- * The engine on a table of PostgreSQL, MySQL or MariaDB. A lock is a row with a lease on the database's clock. The models decide
- * what becomes of it, and the database compares: a row is written only if it is still the one that was read.
+ * Stores locks in a table of PostgreSQL, MySQL or MariaDB. A lock is a row whose lease expires by the database's
+ * clock. The shared model computes each new state in this process, and the database writes it only if the row's
+ * version is unchanged. See docs/design/sql.md.
  */
 export class SqlEngine implements Engine {
   readonly name: string
   readonly keyPrefix = ''
   readonly remote = true
   readonly unrefsConnections = true
-  /** Bounds the statements of a transaction, and how many rows it keeps locked. */
+  /** Limits the size of a multi-lock's transaction, and the number of rows that it locks. */
   readonly maxNames = 100
   readonly #connections: Connections
   readonly #table: Table
@@ -145,7 +146,7 @@ export class SqlEngine implements Engine {
     const onAnswered = 'request' in operation ? this.#requests.begin(operation, this.#clock.now()) : undefined
     const reply = await this.#execute(operation, delivery)
     if (!delivery.abandoned) onAnswered?.()
-    // Neither driver sends a statement twice, and one that failed has surely not been executed.
+    // No driver resends a statement that may have run, so the reply to a first attempt is not that of a duplicate.
     recordReply(delivery, isFirstAttempt)
     return reply as ReplyOf<O>
   }
@@ -186,17 +187,17 @@ export class SqlEngine implements Engine {
       yield names.map((name) => this.#metadata.clientIdOf(name))
   }
 
-  /** The renewal of many holds may fail for one of them, whose row somebody else has locked. */
+  /** All names are in one table, so any holds can be renewed in one batch. */
   batchKey(): string {
     return 'table'
   }
 
   checkName(): void {
-    // The row's key is a digest: any name is safe.
+    // Every name is valid, because the primary key is its hash.
   }
 
   checkWatch(): void {
-    throw new TypeError('watch() tells of writes to Redis or Valkey; a database has other means for that')
+    throw new TypeError('watch() requires Redis or Valkey, but this Holdfast uses a SQL database')
   }
 
   lockTable(): Promise<LockTable> {
@@ -213,7 +214,7 @@ export class SqlEngine implements Engine {
     await this.#connections.drain()
   }
 
-  /** Nothing can be released any more either. */
+  /** Closes the engine permanently. Unlike after `close()`, locks can no longer be released. */
   async end(): Promise<void> {
     this.#closed = true
     await this.#connections.close()
@@ -235,7 +236,10 @@ export class SqlEngine implements Engine {
       case 'watch.notifications':
       case 'watch.scan':
         return Promise.reject(
-          new EngineError('a database is not watched', { kind: 'refused', outcome: 'not-applied' }),
+          new EngineError('Keys cannot be watched on a SQL database', {
+            kind: 'refused',
+            outcome: 'not-applied',
+          }),
         )
       default:
         if ('holds' in operation) return this.#rows.renew(operation, delivery)
@@ -243,7 +247,7 @@ export class SqlEngine implements Engine {
     }
   }
 
-  /** It changes nothing, so it need not wait in the row's queue. */
+  /** Bypasses the row's queue, because the operation only reads. */
   async #describeLock(operation: ListLocksOperation): Promise<DescribeLockReply> {
     const { name } = operation
     return objectHandlers[operation.op](operation, storeOf(name, await this.#table.readRow(rowIdOf(name))))

@@ -6,14 +6,14 @@ import type { RowId } from './dialects/dialect.js'
 import { newVersion, rowIdOf, escapeName } from './dialects/names.js'
 import type { Table } from './table.js'
 
-/** As on Redis. */
+/** The same prefix as that of the presence keys on Redis. */
 const PRESENCE_PREFIX = 'holdfast_process:'
-/** The row that says which data these are; no name has such a digest. */
+/** The row that stores the table's random id. No name is known to hash to this value. */
 const IDENTITY_ROW_ID: RowId = '0'.repeat(64)
 
-/** What processes tell of themselves, and what the table tells of itself: rows of their own, whose texts nobody else reads. */
+/** Reads and writes the rows that are not locks: the presence records of processes, and the table's id. */
 export class MetadataRows {
-  /** Finds the names of their rows. */
+  /** A glob pattern that matches the names of all presence rows. */
   readonly presencePattern: string = `${PRESENCE_PREFIX}*`
   readonly #table: Table
 
@@ -38,7 +38,9 @@ export class MetadataRows {
     return { outcome: operation.op === 'presence.write' ? 'written' : 'deleted' }
   }
 
-  /** Equal ids mean that two addresses lead to the same data: they are drawn when somebody first asks. */
+  /**
+   * Returns the table's random id, creating it on first use. Equal ids show that two addresses lead to the same data.
+   */
   async identify(delivery: Delivery): Promise<ServerIdentifyReply> {
     for (;;) {
       const found = (await this.#table.readRows([IDENTITY_ROW_ID], { delivery })).rows.get(IDENTITY_ROW_ID)

@@ -3,14 +3,17 @@ import { isContended } from './connections/errors.js'
 import { PAGE_SIZE, type RowVersion } from './dialects/dialect.js'
 import type { Table } from './table.js'
 
-/** Every process that works with locks sweeps about so often. */
+/** The minimum time between two sweeps by one process. */
 const SWEEP_INTERVAL_MS = 900_000
 
 /** Deletes rows that have been empty for an hour. Operations trigger it, so it needs no timer. */
 export class Sweeper {
   readonly #clock: Clock
   readonly #table: Table
-  /** Processes that begin together do not sweep together. */
+  /**
+   * When the next sweep is due. The first time is random, so that processes that start together do not sweep
+   * together.
+   */
   #dueAtMs: number
 
   constructor(clock: Clock, table: Table) {
@@ -19,16 +22,16 @@ export class Sweeper {
     this.#dueAtMs = clock.now() + SWEEP_INTERVAL_MS * Math.random()
   }
 
-  /** To be called with each operation. */
+  /** Starts a background sweep if one is due. The engine calls this for each operation. */
   sweepIfDue(): void {
     const nowMs = this.#clock.now()
     if (nowMs < this.#dueAtMs) return
     this.#dueAtMs = nowMs + SWEEP_INTERVAL_MS
-    // The next sweep deletes what this one leaves.
+    // A failure is ignored: the next sweep deletes the remaining rows.
     this.sweep().catch(() => undefined)
   }
 
-  /** Reads the table once, a page at a time in the order of the ids. */
+  /** Scans the table once in id order, and deletes the stale rows a page at a time. */
   async sweep(): Promise<void> {
     for (let after = ''; ;) {
       const rows = await this.#table.runRead((dialect) => dialect.listStale(after))

@@ -15,7 +15,7 @@ import {
 import { mysqlDialect } from './dialects/mysql.js'
 import { postgresDialect } from './dialects/postgres.js'
 
-/** The lock table, with the statements that name it. */
+/** The resolved name of the lock table, and the statements built for that name. */
 export interface TableLocation {
   readonly table: TableName
   readonly dialect: Dialect
@@ -29,7 +29,7 @@ export interface TableLocation {
   readonly skippedHooks: readonly string[]
 }
 
-/** What the locator uses of a driver. */
+/** The part of a driver that the locator needs. */
 export type LocatorDriver = Pick<SqlDriver, 'dialect' | 'skippedHooks'>
 
 const DIALECTS = {
@@ -40,8 +40,8 @@ const INSUFFICIENT_PRIVILEGE = '42501'
 const MAX_LISTED = 3
 
 /**
- * Finds the schema of the lock table and keeps it, so that neither a pooler's nor a transaction's search path can move
- * the locks. The table is the one that the server would choose for the unqualified name.
+ * Resolves the schema of the lock table and pins it, so that neither a pooler's nor a transaction's search path can
+ * redirect statements to another table. It picks the table that the server would choose for the unqualified name.
  */
 export class TableLocator {
   readonly #connections: Connections
@@ -135,7 +135,7 @@ export class TableLocator {
     if (table.schema === TEMPORARY_SCHEMA && this.#driver.dialect === 'postgres')
       this.#warnOnce(
         'HOLDFAST_AMBIGUOUS_TABLE',
-        `search_path begins with pg_temp, so each connection gets its own temporary lock table, and no lock excludes anybody. Name a schema: table: 'public.${table.name}'.`,
+        `search_path begins with pg_temp, so each connection gets its own temporary lock table, and locks are not mutually exclusive. Name a schema: table: 'public.${table.name}'.`,
       )
     if (table.schema === undefined && this.#driver.dialect === 'postgres')
       this.#warnOnce(

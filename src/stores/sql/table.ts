@@ -17,7 +17,7 @@ import { rowIdOf } from './dialects/names.js'
 import { POSTGRES_NOTIFICATIONS } from './dialects/postgres.js'
 import { TableLocator, type LocatorDriver, type TableLocation } from './table-locator.js'
 
-/** How a statement is sent. */
+/** Options for sending a statement: its delivery, priority and `onSend` callback. */
 export type StatementOptions = Omit<StatementRequest, 'text' | 'values'>
 
 /** Runs a statement inside a transaction. */
@@ -46,7 +46,7 @@ export class Table {
     this.#createTable = createTable
   }
 
-  /** The statements for the table in use. @throws EngineError */
+  /** Returns the statement builder for the table in use, locating the table first if necessary. @throws EngineError */
   async dialect(): Promise<Dialect> {
     return (this.#locator.location ?? (await this.#locator.resolve())).dialect
   }
@@ -79,7 +79,7 @@ export class Table {
     return this.#withTable((dialect) => this.#send(statement(dialect), options))
   }
 
-  /** Runs a statement that only reads, so a failure has changed nothing. */
+  /** Runs a read-only statement. Conflicts are retried, and any other failure is reported as not applied. */
   runRead<R>(statement: Statement<R>, options: StatementOptions = {}): Promise<R> {
     return retryRead(() => this.run(statement, options))
   }
@@ -97,7 +97,7 @@ export class Table {
     )
   }
 
-  /** Lists the next rows. With `createTable: false`, a missing table has none. */
+  /** Lists one page of the rows whose ids follow `after`. With `createTable: false`, a missing table has none. */
   listNames(after: RowId): Promise<readonly NamedRow[]> {
     return this.#readOr(
       (dialect) => dialect.listNames(after),
@@ -149,7 +149,9 @@ export class Table {
     return retryRead(() => this.#withTable(work, this.#createTable ? undefined : ifMissing))
   }
 
-  /** Runs `work`, in the same turn if the table is located, and once more after recovering from a missing table. */
+  /**
+   * Runs `work`, synchronously if the table is already located. If the table is missing, recovers and runs it again.
+   */
   async #withTable<R>(work: Work<R>, ifMissing?: Work<R>): Promise<R> {
     const { dialect } = this.#locator.location ?? (await this.#locator.resolve())
     try {
@@ -170,12 +172,12 @@ export class Table {
     }
   }
 
-  /** Finds or creates the table as a program that starts now would, so that both use the same one. */
+  /** Finds or creates the table just as a newly started program would, so that both use the same one. */
   async #recover(): Promise<TableLocation> {
     const location = await this.#locator.resolve()
     if (!this.#createTable || location.listed) return location
     await this.#create(location.dialect)
-    // Of two programs that create tables in different schemas at once, at least one now sees the other's.
+    // If two programs create the table in different schemas at once, at least one of them now sees both and warns.
     return this.#locator.resolve()
   }
 
@@ -192,7 +194,10 @@ export class Table {
   }
 }
 
-/** Looks together at what is asked for in one turn of the event loop: whoever lists locks asks for a page of them at once. */
+/**
+ * Combines the single-row reads of one event loop tick into one statement. Listing locks reads a page of rows at
+ * once.
+ */
 class ReadCoalescer {
   readonly #readRows: (ids: readonly RowId[]) => Promise<RowsSnapshot>
   readonly #ids = new Set<RowId>()

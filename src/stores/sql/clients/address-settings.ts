@@ -1,10 +1,14 @@
-// An address as the settings of each driver. Where `ssl` is a getter, each connection reads the certificate files.
+// Converts a parsed address to each library's settings. Where `ssl` is a getter, each connection rereads the
+// certificate files.
 import type { MysqlAddress, PostgresAddress } from '../../address/sql.js'
 import { withLibpqSemantics, tlsOptions } from '../../address/tls-options.js'
 import type { Tls } from '../../address/tls.js'
 import type { UnknownObject } from './client-settings.js'
 
-/** For pg, which checks the certificate and the host name in `prefer`, `require` and `verify-ca` too, unlike libpq. */
+/**
+ * Returns the settings for pg. Unlike libpq, pg also verifies the certificate and host name in `prefer`, `require`
+ * and `verify-ca`.
+ */
 export function pgSettings(address: PostgresAddress): UnknownObject {
   const { url, channelBinding, sslNegotiation } = address
   const tls = pgTls(address)
@@ -23,7 +27,7 @@ function pgTls({ tls, libpqCompatible, verifiedByPg }: PostgresAddress): Tls | u
   return tls && (verifiedByPg || tls.mode === 'verify-ca') ? { ...tls, mode: 'verify-full' } : tls
 }
 
-/** For postgres.js, in addition to the URL. It reads the modes as libpq does. */
+/** Returns the settings that postgres.js needs besides the URL. TLS modes have the same meaning as in libpq. */
 export function postgresSettings({ tls, channelBinding, sslNegotiation }: PostgresAddress): UnknownObject {
   const mayFallBack = tls?.mode === 'prefer' || tls?.mode === 'allow'
   return {
@@ -33,7 +37,7 @@ export function postgresSettings({ tls, channelBinding, sslNegotiation }: Postgr
   }
 }
 
-/** For mysql2, which checks the host name in a certificate only with `verifyIdentity`. */
+/** Returns the settings for mysql2, which checks the host name in a certificate only with `verifyIdentity`. */
 export function mysql2Settings(address: MysqlAddress): UnknownObject {
   const { tls, tlsProfile } = address
   return {
@@ -47,7 +51,10 @@ export function mysql2Settings(address: MysqlAddress): UnknownObject {
   }
 }
 
-/** For the package mariadb. Without `host`, Node compares the certificate of an IP address with "localhost". */
+/**
+ * Returns the settings for the mariadb package. Without `ssl.host`, Node checks an IP address's certificate against
+ * "localhost".
+ */
 export function mariadbSettings(address: MysqlAddress): UnknownObject {
   const { tls, host } = address
   return {
@@ -62,7 +69,7 @@ function mysqlSettings({ host, port, user, password, database, parameters }: Mys
   return { ...others, ...target, user, password, database }
 }
 
-/** As mysql2 reads the value of a parameter. */
+/** Parses the value of a URL parameter as mysql2 does: as JSON if possible, otherwise as a string. */
 function parseJsonOrKeep(text: string): unknown {
   try {
     return JSON.parse(text) as unknown

@@ -1,29 +1,29 @@
 import { withTimeout } from '../../../util/timeouts.js'
 import type { StatementResult, SqlConnection, SqlValue } from '../connections/driver.js'
 
-/** What an adapter does with the connection of its library. */
+/** The operations on a library's connection that each adapter provides. */
 export interface RawConnection {
   send(text: string, values: readonly SqlValue[]): Promise<StatementResult>
-  /** Says goodbye, when nothing is under way. */
+  /** Closes the connection gracefully. Called only when no statement is in flight. */
   quit(): Promise<unknown>
   /** Asks the server to cancel the running statement, which would otherwise outlive the connection. */
   cancel?(): Promise<unknown>
   /** Destroys the connection, even during its handshake, and that of a cancel request. */
   destroy(): void
-  /** Whether the link keeps the process alive. */
+  /** Sets whether the connection keeps the event loop alive. */
   keepAlive(on: boolean): void
 }
 
-/** How long a goodbye or a cancel request may take. */
+/** How long a graceful close or a cancel request may take. */
 export const CLOSE_TIMEOUT_MS = 1_000
 
-/** The server gives up a statement this much later than the client. */
+/** The server's statement timeout is this much longer than the client's. */
 export const SERVER_MARGIN_MS = 1_000
 
 /** The largest time limit that every server accepts. */
 const MAX_SERVER_TIMEOUT_MS = 2 ** 31 - 1
 
-/** The server's time limit for a statement whose reply the client awaits for `limitMs`. */
+/** Returns the server-side timeout for a statement whose reply the client awaits for `timeoutMs`. */
 export function serverTimeoutMs(timeoutMs: number): number {
   return Math.min(Math.ceil(timeoutMs) + SERVER_MARGIN_MS, MAX_SERVER_TIMEOUT_MS)
 }
@@ -34,14 +34,17 @@ export interface ConnectOptions {
   readonly signal: AbortSignal | undefined
 }
 
-/** What the connections of all libraries have in common. */
+/**
+ * The connection lifecycle that all libraries share: handshake timeout, statements in flight, cancellation and
+ * closing.
+ */
 export class BaseConnection implements SqlConnection {
   readonly #raw: RawConnection
   readonly #pending = new Set<(error: unknown) => void>()
   readonly #listeners: (() => void)[] = []
   #closed = false
   #cancelling = false
-  /** Answers come in the order of the statements. */
+  /** The last statement sent. Results arrive in order, so all statements have finished when it settles. */
   #last: Promise<unknown> = Promise.resolve()
 
   constructor(raw: RawConnection) {
@@ -70,7 +73,10 @@ export class BaseConnection implements SqlConnection {
     else this.#listeners.push(listener)
   }
 
-  /** For the adapter: the link is over. Not every library tells those who wait for an answer. */
+  /**
+   * Called by the adapter when the connection has closed. Rejects the statements in flight, which not every library
+   * does.
+   */
   markClosed(error: unknown = new Error('The connection was closed')): void {
     if (this.#closed) return
     this.#closed = true
@@ -80,7 +86,7 @@ export class BaseConnection implements SqlConnection {
 
   async end(): Promise<void> {
     await this.#last.catch(() => undefined)
-    // Whoever waits for this may have nothing else that keeps the process alive.
+    // Keep the event loop alive until the connection has closed.
     if (!this.#closed) await withTimeout(CLOSE_TIMEOUT_MS, this.#raw.quit(), true).catch(() => undefined)
     this.destroy()
   }
@@ -95,13 +101,13 @@ export class BaseConnection implements SqlConnection {
     else void this.#destroyAfter(cancelled)
   }
 
-  /** A pooler knows whose statement is to be cancelled only while the link is there. */
+  /** Waits for the cancel request first, because a pooler can route it only while the original connection is open. */
   async #destroyAfter(cancelled: Promise<unknown>): Promise<void> {
     await withTimeout(CLOSE_TIMEOUT_MS, cancelled, false).catch(() => undefined)
     this.#raw.destroy()
   }
 
-  /** For the adapter: awaits the handshake, and destroys the connection if that fails, times out or is aborted. */
+  /** Awaits the adapter's handshake, and destroys the connection if that fails, times out or is aborted. */
   async awaitHandshake(handshake: Promise<unknown>, { timeoutMs, signal }: ConnectOptions): Promise<this> {
     let abort = (): void => undefined
     const aborted = new Promise<never>((_resolve, reject) => {

@@ -1,15 +1,15 @@
-/** What is looked at before it is known what it is. */
+/** An object of unknown type, such as a user's pool or its settings. */
 export type UnknownObject = Readonly<Record<string, unknown>>
 
-/** How long a connection may take to be made, unless somebody waits for a shorter time. */
+/** The default timeout for opening a connection. */
 export const CONNECT_TIMEOUT_MS = 10_000
 
-/** Whether it is an object, or a function that may have methods as well. */
+/** Whether the value can have properties: an object or a function. */
 export function isObject(value: unknown): value is UnknownObject {
   return (typeof value === 'object' && value !== null) || typeof value === 'function'
 }
 
-/** What a setting says; undefined: nothing. */
+/** Returns a number or a non-empty string as a string, and undefined for any other value. */
 export function settingToString(value: unknown): string | undefined {
   return typeof value === 'number' || (typeof value === 'string' && value !== '') ? String(value) : undefined
 }
@@ -20,7 +20,7 @@ export function secondsToLimitMs(seconds: unknown): number | undefined {
   return ms > 0 ? ms : undefined
 }
 
-/** Where a server is, as far as it is said. */
+/** The host, port and database of a server. Missing parts have defaults. */
 export interface SqlEndpoint {
   readonly host?: string | undefined
   readonly port?: string | number | undefined
@@ -29,11 +29,11 @@ export interface SqlEndpoint {
 
 const DEFAULT_PORTS = { postgres: 5_432, mysql: 3_306 }
 
-/** An address as a user would write it. */
+/** Formats an endpoint as a URL without credentials. */
 export function formatAddress(dialect: keyof typeof DEFAULT_PORTS, endpoint: SqlEndpoint): string {
   const { host = 'localhost', port = DEFAULT_PORTS[dialect], database = '' } = endpoint
   const name = host.includes(':') ? `[${host}]` : host
-  // The path of a socket has no port.
+  // A Unix socket path has no port.
   const authority = host.startsWith('/') ? encodeURIComponent(host) : `${name}:${String(port)}`
   return `${dialect}://${authority}/${database}`
 }

@@ -13,7 +13,7 @@ import type { SqlDriver } from '../connections/driver.js'
 import { postgresDriver, type PostgresModule } from './postgres-js.js'
 import { mariadbSettings, mysql2Settings, pgSettings, postgresSettings } from './address-settings.js'
 
-/** Finds a package; undefined: it is not installed. */
+/** Loads a client library. Resolves to undefined if it is not installed. */
 export type LoadPackage = (name: keyof typeof PACKAGES) => Promise<unknown>
 
 interface Library<Address> {
@@ -57,9 +57,9 @@ const MYSQL: readonly Library<MysqlAddress>[] = [
 ]
 
 /**
- * A driver for `postgres://`, `postgresql://`, `mysql://` or `mariadb://`, with the first library that is installed. Resolves when the
- * server has answered; tries again, if need be, until `limitMs` are over, unless the server refuses who comes.
- * @throws TypeError for an address that is none, and if no library is installed; EngineError if there is no answer
+ * Creates a driver for a `postgres://`, `postgresql://`, `mysql://` or `mariadb://` URL, using the first installed
+ * library. Resolves once the server responds. Retries for up to `timeoutMs`, unless the server rejects the login.
+ * @throws TypeError if the address is invalid or no library is installed; EngineError if connecting fails
  */
 export async function openSql(
   url: string,
@@ -72,7 +72,7 @@ export async function openSql(
     ? driverFor(POSTGRES, address, load)
     : driverFor(MYSQL, address, load))
   const connections = new Connections(driver, { maxConnections: 1, timeoutMs, clock: systemClock })
-  // Between two attempts nothing else may keep the process alive.
+  // Keep the event loop alive between connection attempts.
   const keepAlive = systemClock.setTimer(() => undefined, 2 * timeoutMs, true)
   try {
     await connections.run({ text: 'SELECT 1', values: [] })
@@ -96,8 +96,8 @@ async function driverFor<Address>(
   }
   const names = libraries.map(({ name }) => `'${name}'`).join(' or ')
   throw new TypeError(
-    `Holdfast.connect() needs the package ${names} for this address, and does not find it: install it. ` +
-      'If this is a bundle, build it where the package is installed, or make the pool yourself: new Holdfast(pool)',
+    `Holdfast.connect() needs the package ${names} for this address, but cannot find it. Install it. ` +
+      'In a bundled app, build with the package installed, or pass your own pool: new Holdfast(pool)',
   )
 }
 

@@ -8,9 +8,9 @@ import { EventEmitter } from 'node:events'
 import { fieldOf } from '../../../util/sql-query.js'
 
 /**
- * Recognises a pool or a client of a library for PostgreSQL, MySQL or MariaDB by its shape, and makes a driver with its settings;
- * undefined: it is something else. No I/O, and nothing is ever asked of the pool itself.
- * @throws TypeError for what is known, and cannot be used
+ * Recognises a pool or client of pg, postgres.js or mysql2 by its shape, and creates a driver with its settings.
+ * Returns undefined for anything else. Does no I/O, and never uses the pool's connections.
+ * @throws TypeError for a client that is recognised but unsupported
  */
 export function sqlDriverOf(client: unknown): SqlDriver | undefined {
   if (!isObject(client)) return undefined

@@ -6,27 +6,27 @@ import type { StatementResult, SqlConnection, SqlDriver } from '../connections/d
 import { CONNECT_TIMEOUT_MS, type UnknownObject, formatAddress } from './client-settings.js'
 import { hasMethods } from '../../../util/objects.js'
 
-/** What is used of a connection of the package mariadb. */
+/** The part of a mariadb connection that Holdfast uses. */
 interface MariadbConnection {
   on(event: 'error' | 'end', listener: (error?: unknown) => void): unknown
   query(query: object, values: readonly unknown[]): Promise<unknown>
   end(): Promise<void>
 }
 
-/** What is used of the package mariadb. */
+/** The part of the mariadb package that Holdfast uses. */
 export interface MariadbModule {
   createConnection(settings: object): Promise<MariadbConnection>
 }
 
 const UNSUPPORTED_POOL =
-  'A pool or connection of the package mariadb keeps its settings to itself: give Holdfast the address (Holdfast.connect), or a pool of mysql2'
+  'Holdfast cannot read the settings of a pool or connection from the package mariadb. Pass the address to Holdfast.connect(), or use a mysql2 pool'
 
-/** @throws TypeError for a pool or a connection of the package mariadb */
+/** Throws a TypeError for a pool or connection of the mariadb package, whose settings cannot be read. */
 export function refuseMariadb(client: UnknownObject): void {
   if (hasMethods(client, ['query', 'batch', 'importFile', 'escapeId'])) throw new TypeError(UNSUPPORTED_POOL)
 }
 
-/** A driver for an address. `settings` is called for each connection. */
+/** Creates a mariadb driver for an address. `settings` is called for each connection. */
 export function mariadbDriver(
   library: MariadbModule,
   address: MysqlAddress,
@@ -46,7 +46,10 @@ export function mariadbDriver(
   }
 }
 
-/** Over a socket of our own, since the library gives nobody its own: only so it can be cut, and lets the process end. */
+/**
+ * Returns the settings that Holdfast overrides. The library hides its socket, so we supply one that we can destroy
+ * and unref.
+ */
 function overridesFor(socket: Socket, timeoutMs: number): object {
   const statements = {
     rowsAsArray: true,

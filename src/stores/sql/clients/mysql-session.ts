@@ -20,7 +20,7 @@ const VARIABLES = [
   'wait_timeout = 15',
 ].join(', ')
 
-/** Makes a new session independent of the server's defaults. `limitMs` is how long the client waits for a reply. */
+/** Makes a new session independent of the server's defaults. `timeoutMs` is how long the client waits for a reply. */
 export async function configureSession(connection: SqlConnection, timeoutMs: number): Promise<void> {
   const ms = serverTimeoutMs(timeoutMs)
   // Each server executes one of these comments and skips the other.
@@ -32,7 +32,8 @@ export async function configureSession(connection: SqlConnection, timeoutMs: num
   await connection.run('SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ', [])
   // Autocommit does not apply inside a transaction that `init_connect` has begun.
   await connection.run('ROLLBACK', [])
-  // A fixed timestamp stops the session's clock. Where the server forbids setting it, `init_connect` cannot have either.
+  // A fixed timestamp would stop the session's clock. If the server forbids this SET, `init_connect` cannot have set
+  // one either.
   await connection.run('SET SESSION timestamp = DEFAULT', []).catch((error: unknown) => {
     if (categoryOf(error, 'mysql') === undefined) throw error
   })

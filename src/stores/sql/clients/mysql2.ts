@@ -11,7 +11,7 @@ import {
 } from './client-settings.js'
 import { hasMethods } from '../../../util/objects.js'
 
-/** What is used of a connection of mysql2. */
+/** The part of a mysql2 connection that Holdfast uses. */
 interface Mysql2Connection {
   on(event: 'error' | 'end', listener: (error?: unknown) => void): unknown
   connect(callback: (error: Error | null) => void): void
@@ -20,12 +20,15 @@ interface Mysql2Connection {
   readonly stream: { destroy(): void; ref(): void; unref(): void }
 }
 
-/** What is used of the package mysql2. */
+/** The part of the mysql2 package that Holdfast uses. */
 export interface Mysql2Module {
   createConnection(settings: object): Mysql2Connection
 }
 
-/** What decides where a connection goes and who is there. The rest would change how statements are read and answered. */
+/**
+ * The user's settings for the endpoint and authentication. The others could change how statements and results are
+ * interpreted.
+ */
 const COPIED_SETTINGS = [
   ...[
     'host',
@@ -44,15 +47,16 @@ const COPIED_SETTINGS = [
 ]
 
 const UNSUPPORTED_CLUSTER =
-  'A PoolCluster of mysql2 has several servers, and a lock is in one place: give Holdfast a pool of the primary, or its address'
+  'A mysql2 PoolCluster spans several servers, but locks must be stored on one. Pass a pool for the primary, or use its address'
 const UNSUPPORTED_STREAM =
-  'A connection of mysql2 over a stream of its own cannot be opened a second time: give Holdfast a function that makes streams, or an address'
+  'Holdfast opens its own connections and cannot reuse the custom stream of this mysql2 client. Set its option stream to a function that creates streams, or use an address'
 const PACKAGE_MISSING =
-  "The package 'mysql2' cannot be found from where Holdfast is installed: install it there, too"
+  "The package 'mysql2' cannot be resolved from Holdfast's location. Install it alongside Holdfast"
 
 /**
- * A driver with the settings of a pool or a connection of mysql2, for callbacks or promises; undefined: it is something else. No I/O.
- * @throws TypeError for a PoolCluster
+ * Creates a driver with the settings of a mysql2 pool or connection, in its callback or promise form. Returns
+ * undefined for anything else. Does no I/O.
+ * @throws TypeError for a PoolCluster, or if the `stream` setting is an object rather than a function
  */
 export function mysql2DriverOf(client: UnknownObject): SqlDriver | undefined {
   if (hasMethods(client, ['getConnection', 'of', 'add']) || isObject(client['_cluster']))
@@ -67,7 +71,7 @@ export function mysql2DriverOf(client: UnknownObject): SqlDriver | undefined {
   return mysql2Driver(loadMysql2, connectionConfig)
 }
 
-/** A driver with settings as mysql2 knows them. They are read anew for each connection, as a pool does it. */
+/** Creates a driver from mysql2 settings. Like a pool, it rereads them for each connection. */
 export function mysql2Driver(library: () => Promise<Mysql2Module>, settings: UnknownObject): SqlDriver {
   const { socketPath, host, port, database } = settings
   return {
@@ -114,7 +118,7 @@ function open(
   )
 }
 
-/** What a pool's owner may have set otherwise is said with each statement. */
+/** Sends a statement with explicit result options, so that the user's settings cannot change the result's shape. */
 function send(client: Mysql2Connection, sql: string, values: readonly SqlValue[]): Promise<StatementResult> {
   const settings = { rowsAsArray: true, nestTables: false, namedPlaceholders: false, typeCast: true }
   return new Promise((resolve, reject) => {
@@ -126,7 +130,7 @@ function send(client: Mysql2Connection, sql: string, values: readonly SqlValue[]
   })
 }
 
-/** Text in a form that no setting of the server reads otherwise, as a backslash with NO_BACKSLASH_ESCAPES. */
+/** Encodes a string as a hex literal, whose meaning does not depend on server settings such as NO_BACKSLASH_ESCAPES. */
 function literal(value: SqlValue): unknown {
   if (typeof value !== 'string') return value
   const text = `_utf8mb4 X'${Buffer.from(value).toString('hex')}'`

@@ -1,6 +1,6 @@
 import type { PgModule } from './pg.js'
 
-/** What is used of the connection of a client of pg. Its events are the server's messages. */
+/** The part of pg's protocol-level connection that Holdfast uses. It emits an event for each server message. */
 interface PgProtocolConnection {
   on(event: string, listener: (message: { readonly mechanisms?: readonly string[] }) => void): unknown
   emit(event: 'error', error: Error): unknown
@@ -12,8 +12,8 @@ const BINDING_NOT_USED =
   'channel_binding=require, but the server does not authenticate with SCRAM-SHA-256-PLUS'
 
 /**
- * A client class that enforces `channel_binding=require`. pg's `enableChannelBinding` only prefers it, so an impostor
- * could ask for the password, or accept the login without one.
+ * Returns a client class that enforces `channel_binding=require`. pg's `enableChannelBinding` only prefers it, so an
+ * impostor could ask for the password, or accept the login without one.
  */
 export function requiringChannelBinding(Client: PgModule['Client']): PgModule['Client'] {
   return class extends Client {

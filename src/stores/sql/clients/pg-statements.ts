@@ -1,12 +1,17 @@
 import { createHash } from 'node:crypto'
 import { isError } from '../../../util/errors.js'
 
-/** What is known of the way to one server: whether it keeps prepared statements apart for each of its clients. */
+/**
+ * Names the prepared statements for one server, until it turns out that they do not persist, as behind some poolers.
+ */
 export class PreparedStatements {
   readonly #names = new Map<string, string>()
   #enabled = true
 
-  /** The name for a statement; undefined: it has to be planned anew each time. One name never stands for two statements. */
+  /**
+   * Returns the prepared statement's name, or undefined if preparing is disabled. The name is a hash of the SQL, so
+   * it never refers to two different statements.
+   */
   nameOf(text: string): string | undefined {
     if (!this.#enabled) return undefined
     const known = this.#names.get(text)
@@ -17,8 +22,9 @@ export class PreparedStatements {
   }
 
   /**
-   * Whether a statement failed only since its name was not there, or was there already: behind a pooler the next one may go to another
-   * server process. Then it was surely not executed, and none has a name from now on.
+   * Disables preparing and returns true if the error shows that a prepared statement is unknown, duplicated or
+   * outdated. Behind a pooler, consecutive statements may reach different server processes. The failed statement has
+   * not run.
    */
   disableIfLost(error: unknown): boolean {
     const code: unknown = isError(error) ? Reflect.get(error, 'code') : undefined
@@ -30,5 +36,5 @@ export class PreparedStatements {
 
 const UNKNOWN_STATEMENT = '26000'
 const DUPLICATE_STATEMENT = '42P05'
-/** The table was changed, and the server does not plan anew under that name. */
+/** The table was altered, and the server cannot replan the prepared statement. */
 const PLAN_OUTDATED = '0A000'

@@ -14,7 +14,7 @@ import {
 import { hasMethods } from '../../../util/objects.js'
 import { fieldOf } from '../../../util/sql-query.js'
 
-/** What is used of a client of pg. */
+/** The part of a pg client that Holdfast uses. */
 interface Client {
   on(event: 'error' | 'end', listener: (error?: unknown) => void): unknown
   on(event: 'notification', listener: (message: { channel: string; payload?: string }) => void): unknown
@@ -24,7 +24,7 @@ interface Client {
   end(): Promise<void>
   ref(): void
   unref(): void
-  /** Sends nothing but the wish, over a link of its own. */
+  /** Opens this client's connection only to send a cancel request for another client's query. */
   cancel(client: object, query: object): void
   readonly processID: number
   readonly secretKey: number
@@ -36,19 +36,19 @@ interface Client {
 
 type ClientClass = new (settings: object) => Client
 
-/** What is used of the package pg. */
+/** The part of the pg package that Holdfast uses. */
 export interface PgModule {
   readonly Client: ClientClass
 }
 
 const UNSUPPORTED_NATIVE =
-  'pg.native cannot be used for locks: give Holdfast a pool of pg itself, or an address'
+  'pg.native cannot be used for locks. Pass a pool from the JavaScript pg client, or use an address'
 const UNSUPPORTED_STREAM =
   'Holdfast opens its own connections and cannot reuse the custom stream of this pg client. Pass a pg.Pool whose option stream is a function'
 const BOOL_OID = 16
 const BYTEA_OID = 17
 
-/** What the user's settings must not change, whatever they are for the user's own statements. */
+/** Settings that are forced on Holdfast's connections, whatever the user's pool specifies. */
 const OVERRIDES = {
   types: undefined,
   binary: false,
@@ -57,7 +57,7 @@ const OVERRIDES = {
   Promise: undefined,
 }
 
-/** A driver with the settings of a pool or a client of pg; undefined: it is something else. No I/O. */
+/** Creates a driver with the settings of a pg pool or client. Returns undefined for anything else. Does no I/O. */
 export function pgDriverOf(client: UnknownObject): SqlDriver | undefined {
   const { Client, options, connectionParameters, constructor } = client
   if (!hasMethods(client, ['connect', 'query', 'end'])) return undefined
@@ -86,7 +86,7 @@ function hasCustomStream(client: unknown): boolean {
   return layers.some((layer) => layer['connect'] !== fieldOf(Socket.prototype, 'connect'))
 }
 
-/** A driver with settings as pg knows them. They are read anew for each connection, as a pool does it. */
+/** Creates a driver from pg settings. Like a pool, it rereads them for each connection. */
 export function pgDriver(Client: ClientClass, settings: UnknownObject): SqlDriver {
   const statements = new PreparedStatements()
   return {
@@ -103,7 +103,10 @@ export function pgDriver(Client: ClientClass, settings: UnknownObject): SqlDrive
   }
 }
 
-/** A statement that waits for a locked row or a standby keeps its backend, even after its client has gone. */
+/**
+ * Cancels the running statement. One that waits for a row lock or a standby keeps its backend even after its client
+ * has gone.
+ */
 function cancel({ processID, secretKey }: Client, cancelClient: Client): Promise<void> {
   const query = {}
   const { connection } = cancelClient
@@ -172,18 +175,18 @@ function wireOf(client: Client, statements: PreparedStatements): PostgresWire {
   }
 }
 
-/** Programs may change how pg reads a type everywhere. Numbers stay as they are written. */
+/** Bypasses pg's global type parsers, which the application may have changed. Numbers stay strings. */
 function getTypeParser(type: number): (text: string) => unknown {
   if (type === BOOL_OID) return (text) => text === 't'
   return type === BYTEA_OID ? parseBytea : (text) => text
 }
 
-/** Only in the form that servers use by default. */
+/** Decodes a bytea in hex format, the server's default. Any other format is returned unchanged. */
 function parseBytea(text: string): unknown {
   return text.startsWith('\\x') ? Buffer.from(text.slice(2), 'hex') : text
 }
 
-/** As pg finds it, the environment included. */
+/** Returns the address that pg will connect to, taking the PG* environment variables into account. */
 function addressOf({ connectionString, ...settings }: UnknownObject): string {
   const isUrl = typeof connectionString === 'string' && URL.canParse(connectionString)
   const url = isUrl ? new URL(connectionString) : undefined

@@ -20,49 +20,52 @@ interface PostgresJsQuery {
   cancel(): Promise<unknown>
   /** The backend's key data, once the query is sent. */
   readonly state?: { readonly pid: number } | null
-  /** Once it is sent. The library itself lets the process end only where a connection is not reserved. */
+  /** Set once the query is sent. The library does not unref a reserved connection, so we do. */
   readonly connection?: { unref?(): void }
 }
 
-/** One connection of postgres.js. */
+/** A connection reserved with `sql.reserve()`. */
 interface ReservedConnection {
   unsafe(text: string, values: readonly SqlValue[], options: object): PostgresJsQuery
 }
 
-/** What is used of an instance of postgres.js. */
+/** The part of a postgres.js instance that Holdfast uses. */
 interface Sql {
   reserve(): Promise<ReservedConnection>
   end(options: { readonly timeout: number }): Promise<void>
 }
 
-/** What is used of the package postgres. */
+/** The part of the postgres package that Holdfast uses. */
 export interface PostgresModule {
   readonly default: (address: string | object, settings?: object) => Sql
 }
 
-/** Makes an instance with the user's settings, and ours over them. */
+/** Creates a postgres.js instance with the user's settings and the given overrides. */
 type CreateInstance = (overrides: object) => Sql
 
-/** What decides where a connection goes and who is there. */
+/** The user's settings for the endpoint and authentication. */
 const COPIED_SETTINGS = [
   ...['host', 'port', 'path', 'database', 'user', 'pass', 'ssl', 'sslnegotiation', 'socket', 'connection'],
   ...['target_session_attrs', 'channel_binding', 'require_auth', 'keep_alive'],
 ]
 
-/** One connection, that never ends by itself, for statements without names. The socket lets the process end. */
+/**
+ * Each instance gets one connection with no timeouts and no prepared statements. Its socket does not keep the process
+ * alive.
+ */
 const OVERRIDES = {
   ...{ max: 1, idle_timeout: 0, max_lifetime: 0, unref_sockets: true, query_timeout: 0, queue_timeout: 0 },
   ...{ prepare: false, fetch_types: false, cancel_timeout: CLOSE_TIMEOUT_MS / 1_000 },
 }
 
 const VERSION_TOO_OLD =
-  'Up to version 3 postgres.js answers before a statement is surely kept: install version 4 of the package postgres'
+  'postgres.js 3 and older can report success before a statement is committed. Install version 4 of the package postgres'
 const PACKAGE_MISSING =
-  "The package 'postgres' cannot be found from where Holdfast is installed: install it there, too"
+  "The package 'postgres' cannot be resolved from Holdfast's location. Install it alongside Holdfast"
 
 /**
- * A driver with the settings of an instance of postgres.js; undefined: it is something else. No I/O.
- * @throws TypeError for version 3
+ * Creates a driver with the settings of a postgres.js instance. Returns undefined for anything else. Does no I/O.
+ * @throws TypeError for postgres.js 3 or older
  */
 export function postgresDriverOf(client: UnknownObject): SqlDriver | undefined {
   const { options } = client
@@ -85,7 +88,10 @@ export function postgresDriverOf(client: UnknownObject): SqlDriver | undefined {
   return { ...driver, poolLifetimeMs }
 }
 
-/** A driver for where `make` connects to. */
+/**
+ * Creates a driver that uses one postgres.js instance for each connection. `endpoint` serves only to format the
+ * address.
+ */
 export function postgresDriver(endpoint: SqlEndpoint, create: () => Promise<CreateInstance>): SqlDriver {
   return {
     name: 'postgres',
@@ -102,7 +108,7 @@ async function loadPostgres(): Promise<PostgresModule> {
   return library as PostgresModule
 }
 
-/** Of several servers the first one. */
+/** Returns a setting as a string. If it lists several servers, returns the first. */
 function firstSetting(value: unknown): string | undefined {
   return settingToString(Array.isArray(value) ? value[0] : value)
 }

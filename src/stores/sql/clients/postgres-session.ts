@@ -1,13 +1,13 @@
 import { IDLE_IN_TRANSACTION_MS, type StatementResult, type SqlValue } from '../connections/driver.js'
 import { serverTimeoutMs } from './base-connection.js'
 
-/** What a session needs of a connection of pg or postgres.js. */
+/** The operations that a session needs from a pg or postgres.js connection. */
 export interface PostgresWire {
   /** Sends one statement with the extended protocol. */
   send(text: string, values: readonly SqlValue[], inTransaction: boolean): Promise<StatementResult>
   /** Sends several statements in one round trip. */
   sendScript(text: string): Promise<unknown>
-  /** The process id from the handshake. A pooler makes one up. */
+  /** The backend process id from the handshake. A pooler reports a fake one, which is how it is detected. */
   processId(): number | undefined
 }
 
@@ -18,7 +18,7 @@ export interface Notice {
   readonly message?: string | undefined
 }
 
-/** A parameter that changes what our statements mean. */
+/** A server parameter that affects the behaviour of our statements. */
 interface SessionParameter {
   readonly name: string
   readonly value: string
@@ -63,7 +63,7 @@ const EMPTY_RESULT: StatementResult = { rows: [], count: 0 }
  * Runs statements independently of the server's defaults, and rejects those that raise a warning.
  *
  * A direct connection sets its parameters once. Behind a pooler they would reach other clients and miss our own later
- * statements, so there each statement gets a transaction with `SET LOCAL`, but only if a default is unfit.
+ * statements, so there each statement gets a transaction with `SET LOCAL`, but only if a default is unsuitable.
  */
 export class PostgresSession {
   readonly #wire: PostgresWire
@@ -76,7 +76,10 @@ export class PostgresSession {
     this.#wire = wire
   }
 
-  /** Must finish before the first statement. `limitMs` is how long the client waits for a reply. */
+  /**
+   * Reads and overrides the server's parameters. Must finish before the first statement. `timeoutMs` is how long the
+   * client waits for a reply.
+   */
   async configure(timeoutMs: number): Promise<void> {
     const { rows } = await this.#wire.send(READ_PARAMETERS, [], false)
     const [processId, ...current] = rows[0] ?? []
@@ -86,10 +89,10 @@ export class PostgresSession {
       const isUnsuitable = unsuitable.test(found)
       return [{ assignment: `${name} = '${isUnsuitable ? value : found}'`, isUnsuitable, directOnly }]
     })
-    // This ends a statement that we gave up if our cancel request is lost.
+    // Ends a timed-out statement on the server if our cancel request is lost.
     const timeout = `statement_timeout = ${String(serverTimeoutMs(timeoutMs))}`
     if (Number(processId) === this.#wire.processId()) {
-      // Fit values are set too, so that a reload of the server's configuration cannot change them.
+      // Suitable values are set too, so that a reload of the server's configuration cannot change them.
       await this.#wire.sendScript(script('SET', [...parameters.map(({ assignment }) => assignment), timeout]))
       return
     }

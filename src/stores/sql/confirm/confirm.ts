@@ -20,14 +20,15 @@ type RenewHandler = (renewal: RenewRequest<string>, states: SnapshotStore) => Re
 
 const HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
 const NO_TRANSACTION =
-  'confirm needs the connection of the transaction that writes, after its BEGIN: here no transaction is open, as with a query that goes to the pool'
+  "confirm must run inside the transaction that it protects, but here no transaction is open. Call it after BEGIN, and query the transaction's connection instead of the pool"
 const ROW_INVISIBLE =
   "confirm cannot see the lock's row in this transaction. At REPEATABLE READ or SERIALIZABLE, acquire the lock before BEGIN; under row-level security, give the transaction's role access to all rows of the lock table"
 
 /**
- * Locks the row of a hold in the caller's transaction, and resolves to whether the hold exists. Uses no connection of
- * the engine's: those may be waiting for that transaction, or for its place in a pooler.
- * @throws TypeError if the transaction cannot prove either answer; what the query rejects with
+ * Locks the row of a hold in the caller's transaction, and resolves to whether the hold exists. Uses none of the
+ * engine's connections, which may be waiting for that transaction or for its server connection in a pooler.
+ * @throws TypeError if no transaction is open, it is on another database, or the row may be hidden from it. Errors
+ * from `query` are passed on.
  */
 export async function confirm(
   renewal: RenewRequest<string>,

@@ -24,7 +24,7 @@ export const LOCK_ROW: Readonly<Record<SqlDriver['dialect'], LockRow>> = {
   mysql: lockOnMysql,
 }
 
-/** The column's name, and the first word of its value. */
+/** The name of the result column. Its value starts with the same word, which identifies it as our result. */
 const MARKER = 'holdfast'
 
 /** Both statements have the same transaction id only if one transaction spans them, whatever pool or pooler is in between. */
@@ -53,7 +53,7 @@ async function lockOnMysql(query: SqlQuery, table: string, id: RowId): Promise<L
   )
 }
 
-/** Evaluates expressions and returns the words of their values. NULL has none. */
+/** Evaluates the expressions in one statement and returns their values, split at spaces. NULL values are omitted. */
 async function select(query: SqlQuery, expressions: readonly string[]): Promise<readonly string[]> {
   const text = `SELECT concat_ws(' ', '${MARKER}', ${expressions.join(', ')}) AS ${MARKER}`
   const value = singleValue(await query(text, []), MARKER)

@@ -9,30 +9,33 @@ const IDLE_TIMEOUT_MS = 10_000
 const MIN_BACKOFF_MS = 50
 const MAX_BACKOFF_MS = 1_000
 
-/** How the connections are used. */
+/** Options of the connection pool. */
 export interface PoolOptions {
-  /** How many there may be. */
   readonly maxConnections: number
-  /** A connection is given up if a statement is not answered within this time, or none could be opened. */
+  /** How long to wait for a connection, and for the result of a statement. */
   readonly timeoutMs: number
   readonly clock: Clock
 }
 
-/** Sends a statement that does nothing, so that the server does not take the connection for idle. */
+/** Sends a no-op statement, so that the server does not close the connection as idle. */
 type Ping = (connection: SqlConnection) => Promise<unknown>
 
 /**
  * Opens connections on demand, and closes them when they are idle or expired. The last one is closed only after its
- * replacement is open, unless it is idle and no lease is being renewed: a full server would not give another.
+ * replacement is open, unless it is idle and no lease is being renewed: a server at its connection limit might not
+ * accept another.
  */
 export class ConnectionPool {
   readonly #driver: SqlDriver
   readonly #options: PoolOptions
   readonly #ping: Ping
-  /** Each with the timer of its lifetime. */
+  /** All open connections, each with the timer that ends its lifetime. */
   readonly #open = new Map<SqlConnection, Timer>()
   readonly #expired = new Set<SqlConnection>()
-  /** The one that was used last is the last one, and the first to be used again; so the others may end. */
+  /**
+   * The idle connections with their idle timers. The most recently used is reused first, so that the others can time
+   * out.
+   */
   readonly #idle = new Map<SqlConnection, Timer>()
   readonly #queue: ConnectionQueue
   readonly #listeners = new Set<() => void>()
@@ -52,22 +55,22 @@ export class ConnectionPool {
     this.#queue = new ConnectionQueue({ ...options, timeoutError: () => this.#acquireTimeoutError() })
   }
 
-  /** Whether the last way to the server was a good one; connections that ended because nobody needed them do not count. */
+  /** Whether the server was reachable when last contacted. Closing idle connections does not change this. */
   get connected(): boolean {
     return this.#state === 'connected'
   }
 
-  /** What went wrong last on the way to the server; undefined: nothing since it has answered. */
+  /** The last connection error, or undefined if the server has responded since. */
   get lastError(): Error | undefined {
     return this.#lastError
   }
 
-  /** The server has answered over one of the connections. */
+  /** Called when the server has responded on any connection. */
   clearLastError(): void {
     this.#lastError = undefined
   }
 
-  /** A connection is of no use any more: ends it. */
+  /** Destroys a connection that `error` has made unusable. */
   discard(connection: SqlConnection, error: unknown): void {
     this.#lastError = toReadableError(error)
     connection.destroy()
@@ -83,7 +86,7 @@ export class ConnectionPool {
     return () => this.#listeners.delete(listener)
   }
 
-  /** Begins `work` in the same turn if a connection is free, and else as soon as one is. */
+  /** Runs `work` on a connection: synchronously if one is idle, and otherwise as soon as one is available. */
   use<T>(request: ConnectionRequest, work: (connection: SqlConnection) => Promise<T>): Promise<T> {
     if (this.#state === 'closed') return Promise.reject(closedError())
     return new Promise((resolve, reject) => {
@@ -97,12 +100,12 @@ export class ConnectionPool {
     })
   }
 
-  /** Cuts all connections. Those who wait for an answer hear that it is lost. */
+  /** Destroys all connections. Statements in flight reject, and later ones open new connections. */
   reopen(): void {
     for (const connection of this.#open.keys()) connection.destroy()
   }
 
-  /** Resolves when the last one has ended; those at work do their work first. */
+  /** Closes the pool permanently. Resolves when statements in flight have finished and all connections are closed. */
   async close(): Promise<void> {
     this.#state = 'closed'
     this.#backoffTimer?.cancel()
@@ -110,10 +113,10 @@ export class ConnectionPool {
     await this.drain()
   }
 
-  /** Closes the connections. Whoever comes later still gets one, which is closed behind it. */
+  /** Closes all connections. A later caller still gets one, which is closed right after use. */
   async drain(): Promise<void> {
     this.#draining = true
-    // A handshake with a silent server would keep the process alive.
+    // A handshake with an unresponsive server would keep the process alive.
     if (this.#queue.size === 0) for (const attempt of this.#opening) attempt.abort()
     const closures = [...this.#open.keys()].map(
       (open) => new Promise<void>((resolve) => open.onClosed(resolve)),
@@ -140,12 +143,14 @@ export class ConnectionPool {
     return connection
   }
 
-  /** As many as are waited for; after a failure one attempt at a time, with growing pauses. */
+  /**
+   * Opens a connection for each waiter, up to the limit. After a failure, makes one attempt at a time, with backoff.
+   */
   #grow(): void {
     if (this.#backoffTimer !== undefined) return
     const demand = this.#failedAttempts > 0 ? 1 : this.#queue.size
     const maxOpening = Math.min(demand, this.#options.maxConnections - this.#open.size)
-    // A driver may refuse its settings in the same turn.
+    // Count attempts here instead of testing `#opening.size`, because a driver may reject its settings synchronously.
     for (let count = this.#opening.size; count < maxOpening; count++) void this.#openOne()
   }
 
@@ -198,7 +203,7 @@ export class ConnectionPool {
     if (this.#draining) for (const idle of this.#idle.keys()) this.#retire(idle)
   }
 
-  /** Whether the only open connection must stay. */
+  /** Whether there is only one open connection, and it must stay open. */
   get #keepsLast(): boolean {
     return this.#open.size === 1 && this.#isNeeded()
   }
@@ -236,7 +241,7 @@ export class ConnectionPool {
     this.#expired.delete(connection)
   }
 
-  /** Somebody else has ended it, or it was of no use any more. */
+  /** Handles a connection that the pool did not retire: the server closed it, or it was destroyed after an error. */
   #onClosed(connection: SqlConnection): void {
     if (!this.#open.has(connection)) return
     this.#drop(connection)
@@ -270,7 +275,7 @@ export class ConnectionPool {
   }
 
   #acquireTimeoutError(): EngineError {
-    const silent = 'whoever listens there does not result as such a database does'
+    const silent = "the server does not respond, or does not speak this database's protocol"
     const reason = this.#lastError?.message ?? (this.#open.size === 0 ? silent : 'all connections were busy')
     return new EngineError(
       `No connection to the database within ${String(this.#options.timeoutMs)} ms: ${reason}`,
@@ -284,5 +289,5 @@ export class ConnectionPool {
 }
 
 function closedError(): EngineError {
-  return new EngineError('The connections are closed', { kind: 'closed', outcome: 'not-applied' })
+  return new EngineError('The database connections are closed', { kind: 'closed', outcome: 'not-applied' })
 }

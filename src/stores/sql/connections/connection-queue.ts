@@ -3,26 +3,26 @@ import { setAbandonListener, type Delivery } from '../../../engine/delivery.js'
 import { abandonedError } from '../../../engine/engine.js'
 import type { SqlConnection } from './driver.js'
 
-/** Who wants a connection. */
+/** A request for a connection, with its priority and the delivery that can abandon it. */
 export interface ConnectionRequest {
   readonly delivery?: Delivery | undefined
   readonly urgent?: boolean | undefined
 }
 
-/** How a wish ends. */
+/** The callbacks that settle a request for a connection. */
 export interface ConnectionWaiter {
   readonly take: (connection: SqlConnection) => void
   readonly reject: (error: Error) => void
 }
 
-/** How long somebody waits, and what he is told then. */
+/** How long a request may wait, and the error that it then gets. */
 export interface QueueOptions {
   readonly clock: Clock
   readonly timeoutMs: number
   readonly timeoutError: () => Error
 }
 
-/** Those who wait for a connection: the urgent ones first, and nobody who has given up. */
+/** The requests that wait for a connection, urgent ones first. A request leaves when it times out or is abandoned. */
 export class ConnectionQueue {
   readonly #options: QueueOptions
   readonly #urgent = new Set<ConnectionWaiter>()
@@ -36,7 +36,7 @@ export class ConnectionQueue {
     return this.#urgent.size + this.#others.size
   }
 
-  /** Whose turn it is; `take` and `refuse` remove him. */
+  /** The first waiter. Calling its `take` or `reject` removes it from the queue. */
   get next(): ConnectionWaiter | undefined {
     const [next] = this.#urgent.size > 0 ? this.#urgent : this.#others
     return next

@@ -9,15 +9,15 @@ import {
 import { ConnectionPool, type PoolOptions } from './connection-pool.js'
 import { isUsableAfter, toEngineError } from './errors.js'
 
-/** A statement on its way. */
+/** A statement to send, with its options. */
 export interface StatementRequest {
   readonly text: string
   readonly values: readonly SqlValue[]
-  /** Whoever waits for it; abandoned before it was sent, it is never sent. */
+  /** If this delivery is abandoned while the statement waits for a connection, the statement is never sent. */
   readonly delivery?: Delivery | undefined
-  /** Renewals go before everything else that waits for a connection. */
+  /** Set for renewals, which have priority when waiting for a connection. */
   readonly urgent?: boolean | undefined
-  /** Called right before it leaves. */
+  /** Called right before the statement is sent. */
   readonly onSend?: (() => void) | undefined
 }
 
@@ -30,12 +30,13 @@ const SET_IDLE_TIMEOUT = `SET LOCAL idle_in_transaction_session_timeout = ${Stri
 interface OutgoingStatement {
   readonly text: string
   readonly values: readonly SqlValue[]
+  /** Whether the statement is inside a transaction, and so has no effect without a later COMMIT. */
   readonly uncommitted?: boolean
 }
 
 /**
- * Our own connections for statements: opened when they are needed, closed when idle. What goes wrong is an `EngineError`, or a
- * `SqlConflict` where the engine can do something about it.
+ * Runs statements and transactions on Holdfast's own connection pool. A failure becomes an `EngineError`, or a
+ * `SqlConflict` if the engine can recover from it.
  */
 export class Connections {
   readonly #pool: ConnectionPool
@@ -50,12 +51,12 @@ export class Connections {
     this.#options = options
   }
 
-  /** Whether one is open and answers, as far as that is known. */
+  /** Whether the server was reachable when last contacted. */
   get connected(): boolean {
     return this.#pool.connected
   }
 
-  /** What went wrong last on the way to the server; undefined: nothing since it has answered. */
+  /** The last connection error, or undefined if the server has responded since. */
   get lastError(): Error | undefined {
     return this.#pool.lastError
   }
@@ -67,7 +68,7 @@ export class Connections {
     })
   }
 
-  /** Runs `work` in one transaction and commits it. What rejects in it rolls everything back, and is passed on. */
+  /** Runs `work` in one transaction and commits it. If `work` or any statement fails, rolls back and rethrows. */
   transaction<T>(
     work: (run: RunInTransaction) => Promise<T>,
     { onSend, ...request }: Pick<StatementRequest, 'delivery' | 'urgent' | 'onSend'>,
@@ -84,7 +85,7 @@ export class Connections {
         await run('BEGIN', [])
         if (this.#dialect === 'postgres') await run(SET_IDLE_TIMEOUT, [])
         const result = await work(run)
-        // PostgreSQL answers the COMMIT of what has failed as if all was well.
+        // PostgreSQL turns the COMMIT of a failed transaction into a rollback without reporting an error.
         if (failures.length > 0) throw failures[0]
         if (request.delivery?.abandoned) throw abandonedError()
         await this.#send(connection, { text: 'COMMIT', values: [] })
@@ -96,32 +97,37 @@ export class Connections {
     })
   }
 
-  /** Calls back when a connection is back after all were lost. Returns how to stop. */
+  /** Calls `listener` when a connection opens after all were lost. Returns a function that removes the listener. */
   onReconnect(listener: () => void): () => void {
     return this.#pool.onReconnect(listener)
   }
 
-  /** Keeps one connection open whenever `isNeeded` returns true, because a full server would not give it back. */
+  /**
+   * Keeps one connection open while `isNeeded` returns true, because a server at its limit might not accept another.
+   */
   stayConnectedWhile(isNeeded: () => boolean): void {
     this.#pool.stayConnectedWhile(isNeeded)
   }
 
-  /** Answers went missing: opens connections anew. */
+  /** Destroys all connections so that new ones are opened. Used when replies have stopped arriving. */
   reopen(): void {
     this.#pool.reopen()
   }
 
-  /** Closes them all. Work that outlives this may still release what it holds, over a connection that is closed behind it. */
+  /**
+   * Closes all connections. Work that finishes later can still release its locks, over a connection that is closed
+   * after use.
+   */
   drain(): Promise<void> {
     return this.#pool.drain()
   }
 
-  /** Closes them for good. */
+  /** Closes all connections permanently. */
   close(): Promise<void> {
     return this.#pool.close()
   }
 
-  /** `harmless`: nothing of it lasts without a COMMIT. */
+  /** Sends a statement, and destroys the connection if no result arrives within the timeout. */
   async #send(
     connection: SqlConnection,
     { text, values, uncommitted = false }: OutgoingStatement,

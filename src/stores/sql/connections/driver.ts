@@ -1,48 +1,54 @@
-/** What the engine needs of a driver. Everything else about a library for PostgreSQL or MySQL stays behind this port. */
+/** The interface between the engine and a client library. Only the adapters in `clients/` know the libraries. */
 
-/** PostgreSQL ends a transaction of ours after this much silence, so that a dead connection does not keep rows locked. */
+/**
+ * PostgreSQL ends our transaction after it has been idle this long, so that a dead connection does not keep rows
+ * locked.
+ */
 export const IDLE_IN_TRANSACTION_MS = 5_000
 
-/** What a driver sends as it is: text and numbers, and bytes where they must not be taken for text. */
+/** A statement parameter. A Buffer is sent as bytes, without character set conversion. */
 export type SqlValue = string | number | Buffer | null
 
-/** What a statement answers. */
+/** The rows and the row count that a statement returns. */
 export interface StatementResult {
-  /** The columns in their order. Numbers come as number, string or bigint, by driver and setting. */
+  /**
+   * Each row is an array of columns. Numbers arrive as number, string or bigint, depending on the library and its
+   * settings.
+   */
   readonly rows: readonly (readonly unknown[])[]
-  /** How many rows it has written. */
+  /** The number of rows written. */
   readonly count: number
 }
 
-/** One connection of our own. */
+/** A database connection that Holdfast has opened for itself. */
 export interface SqlConnection {
-  /** Sends one statement in the same turn, and never a second time. Rejects with the driver's error. */
+  /** Sends one statement immediately, and never resends one that may have run. Rejects with the library's error. */
   run(text: string, values: readonly SqlValue[]): Promise<StatementResult>
-  /** Calls back, once, when the connection is over, whoever ended it. */
+  /** Calls `listener` once when the connection has closed, for any reason. */
   onClosed(listener: () => void): void
-  /** Hears what PostgreSQL tells those who have sent LISTEN; undefined: this database tells nothing. */
+  /** Registers a listener for the channels subscribed with LISTEN. Undefined if the database has no notifications. */
   onNotification?(listener: (channel: string, payload: string) => void): void
-  /** Ends it politely when its statements are answered. Never rejects. */
+  /** Closes the connection gracefully once its statements have finished. Never rejects. */
   end(): Promise<void>
-  /** Cuts it. What is under way rejects. */
+  /** Closes the connection immediately. Statements in flight reject. */
   destroy(): void
 }
 
-/** A driver with the settings of a user's pool or address. */
+/** Opens connections with the settings of a user's pool or address. */
 export interface SqlDriver {
-  /** The library, for messages. */
+  /** The name of the client library. */
   readonly name: 'pg' | 'postgres' | 'mysql2' | 'mariadb'
-  /** Which statements the server understands; MariaDB understands those of MySQL. */
+  /** The SQL dialect. MariaDB uses `mysql`. */
   readonly dialect: 'postgres' | 'mysql'
-  /** Where the server is, as a user would write it, without secrets. */
+  /** The server's address as a URL without credentials. */
   readonly address: string
   /** Lists the connection hooks that the user's pool has now. Holdfast's own connections do not run them. */
   readonly skippedHooks?: () => readonly string[]
   /** The lifetime that the user's pool gives a new connection; undefined if it has no limit. */
   readonly poolLifetimeMs?: () => number | undefined
   /**
-   * Opens and configures a connection. `limitMs` (10 s) is how long the caller waits for it, and later for each reply.
-   * Rejects with the driver's error, at the limit or when `signal` aborts, and leaves nothing open then.
+   * Opens and configures a connection. `timeoutMs` (default 10 s) is how long the caller waits for it, and later for
+   * each result. On an error, a timeout or an abort, rejects and leaves nothing open.
    */
   connect(timeoutMs?: number, signal?: AbortSignal): Promise<SqlConnection>
 }

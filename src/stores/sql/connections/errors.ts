@@ -3,20 +3,20 @@ import { fieldOf } from '../../../util/sql-query.js'
 import { EngineError, type EngineErrorKind, type EngineErrorDetails } from '../../../engine/engine.js'
 import type { SqlDriver } from './driver.js'
 
-/** Why a statement did nothing, where the engine can go on by itself. */
+/** A cause of failure from which the engine can recover. */
 export type ConflictReason =
-  /** Somebody else was quicker: a deadlock, a serialization failure, a duplicate key. */
+  /** A concurrent transaction won: a deadlock, a serialization failure or a duplicate key. */
   | 'write-conflict'
-  /** The table is not there. */
+  /** The lock table does not exist. */
   | 'no-table'
 
-/** The database refused a statement, and surely did not execute it; the engine knows what to do. */
+/** A statement certainly had no effect, and the engine can recover by retrying or by creating the table. */
 export class SqlConflict extends Error {
   override readonly name: string = 'SqlConflict'
   readonly reason: ConflictReason
 
   constructor(reason: ConflictReason, cause: unknown) {
-    super(`the database refused a statement: ${reason}`, { cause })
+    super(`The database rejected a statement: ${reason}`, { cause })
     this.reason = reason
   }
 }
@@ -26,28 +26,28 @@ export function isTableMissing(error: unknown): boolean {
   return error instanceof SqlConflict && error.reason === 'no-table'
 }
 
-/** A statement that was refused since somebody was quicker has done nothing. @throws anything else */
+/** Swallows a write conflict, so that the caller can retry. Rethrows any other error. */
 export function ignoreWriteConflict(error: unknown): undefined {
   if (!(error instanceof SqlConflict) || error.reason !== 'write-conflict') throw error
 }
 
-/** What an error of a database means. */
+/** What a database error implies for the statement and its connection. */
 export type ErrorCategory =
   | ConflictReason
-  /** It cannot now, and has not done it. */
+  /** A temporary failure. The statement had no effect. */
   | 'unavailable'
-  /** It has not done it, and this connection will be of no use later on either. */
+  /** The statement had no effect, and the connection must be replaced, for example because the server is read-only. */
   | 'reconnect'
-  /** It says nothing of what became of the statement. */
+  /** The statement may or may not have taken effect. */
   | 'unknown'
-  /** It refuses, and will refuse again. */
+  /** A permanent failure: a retry would fail too. */
   | 'refused'
 
-/** SQLSTATE, or the class in its first two digits. https://www.postgresql.org/docs/current/errcodes-appendix.html */
+/** Keyed by SQLSTATE or a prefix of one. https://www.postgresql.org/docs/current/errcodes-appendix.html */
 const POSTGRES: Readonly<Record<string, ErrorCategory>> = {
   '40001': 'write-conflict', // serialization_failure
   '40P01': 'write-conflict', // deadlock_detected
-  // Of several who make the table at a time all but one may get these, in spite of IF NOT EXISTS.
+  // Concurrent CREATE TABLE statements can fail with these, in spite of IF NOT EXISTS.
   '23505': 'write-conflict', // unique_violation
   '42P07': 'write-conflict', // duplicate_table
   '42710': 'write-conflict', // duplicate_object
@@ -72,7 +72,7 @@ const POSTGRES: Readonly<Record<string, ErrorCategory>> = {
 
 /** https://dev.mysql.com/doc/mysql-errors/8.4/en/server-error-reference.html, https://mariadb.com/kb/en/mariadb-error-code-reference/ */
 const MYSQL: Readonly<Record<string, ErrorCategory>> = {
-  1213: 'write-conflict', // ER_LOCK_DEADLOCK; Galera says so at the commit
+  1213: 'write-conflict', // ER_LOCK_DEADLOCK; also Galera's conflict at commit
   1062: 'write-conflict', // ER_DUP_ENTRY
   1020: 'write-conflict', // ER_CHECKREAD: MariaDB, for a row that was changed since the transaction began
   3101: 'write-conflict', // ER_TRANSACTION_ROLLBACK_DURING_COMMIT: Group Replication
@@ -81,7 +81,7 @@ const MYSQL: Readonly<Record<string, ErrorCategory>> = {
   1792: 'reconnect', // ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION
   1836: 'reconnect', // ER_READ_ONLY_MODE
   4031: 'reconnect', // ER_CLIENT_INTERACTION_TIMEOUT
-  1047: 'reconnect', // ER_UNKNOWN_COM_ERROR: a node of Galera that is not in step
+  1047: 'reconnect', // ER_UNKNOWN_COM_ERROR: a Galera node that is not synced
   1040: 'unavailable', // ER_CON_COUNT_ERROR
   1203: 'unavailable', // ER_TOO_MANY_USER_CONNECTIONS
   1226: 'unavailable', // ER_USER_LIMIT_REACHED
@@ -97,7 +97,7 @@ const MYSQL: Readonly<Record<string, ErrorCategory>> = {
   1180: 'unknown', // ER_ERROR_DURING_COMMIT
   1598: 'unknown', // ER_BINLOG_LOGGING_IMPOSSIBLE
   3100: 'unknown', // ER_RUN_HOOK_ERROR: a replication plugin has failed
-  // What a proxy says of a server behind it.
+  // A proxy reports problems with its backend server with these.
   2006: 'unknown', // CR_SERVER_GONE_ERROR
   2013: 'unknown', // CR_SERVER_LOST
   9001: 'unavailable', // ProxySQL: no connection in time
@@ -106,11 +106,16 @@ const MYSQL: Readonly<Record<string, ErrorCategory>> = {
 /** A lock wait failed or timed out: PostgreSQL's code, then those of NOWAIT and of statement timeouts on MySQL and MariaDB. */
 const ROW_LOCKED: ReadonlySet<string> = new Set(['55P03', '1205', '3572', '3024', '1969'])
 
-/** The numbers of servers and proxies; what lies outside is a library's or the system's own. */
+/**
+ * The range of error numbers that servers and proxies use. Others come from the client library or the operating
+ * system.
+ */
 const MIN_SERVER_ERRNO = 1_000
 const MAX_SERVER_ERRNO = 9_999
 
-/** What an error means; undefined: it is not the database's, and nobody knows what became of the statement. */
+/**
+ * Classifies a database error. Returns undefined for any other error, after which the statement's outcome is unknown.
+ */
 export function categoryOf(error: unknown, dialect: SqlDriver['dialect']): ErrorCategory | undefined {
   if (typeof error !== 'object' || error === null) return undefined
   const { code, severity, errno } = error as { code?: unknown; severity?: unknown; errno?: unknown }
@@ -118,20 +123,25 @@ export function categoryOf(error: unknown, dialect: SqlDriver['dialect']): Error
     const isFromServer = typeof errno === 'number' && errno >= MIN_SERVER_ERRNO && errno <= MAX_SERVER_ERRNO
     return isFromServer ? (MYSQL[errno] ?? 'refused') : undefined
   }
-  // Without the severity it may be one of the system's, such as EPIPE.
+  // Without a severity, the code may be that of a system error, such as EPIPE.
   if (typeof code !== 'string' || severity === undefined) return undefined
   return POSTGRES[code] ?? POSTGRES[code.slice(0, 3)] ?? POSTGRES[code.slice(0, 2)] ?? 'refused'
 }
 
-/** What is known of a statement that failed. */
+/** The error of a failed statement, and the context needed to classify it. */
 export interface StatementFailure {
   readonly error: unknown
   readonly dialect: SqlDriver['dialect']
-  /** Nothing lasts of what was sent so far: there was no connection, or its transaction is not committed. */
+  /**
+   * Whether nothing can have been committed: no connection was open, or the statement's transaction has not reached
+   * COMMIT.
+   */
   readonly uncommitted: boolean
 }
 
-/** The error that the engine knows what to do with. */
+/**
+ * Converts a driver's error to a `SqlConflict` if the engine can recover from it, and otherwise to an `EngineError`.
+ */
 export function toEngineError({ error, dialect, uncommitted }: StatementFailure): EngineError | SqlConflict {
   if (error instanceof EngineError || error instanceof SqlConflict) return error
   const category = categoryOf(error, dialect)
@@ -146,7 +156,7 @@ export function isContended(error: unknown): boolean {
   return error instanceof EngineError && error.outcome === 'not-applied' && ROW_LOCKED.has(codeOf(error))
 }
 
-/** The error for a failed connection attempt if another attempt would fail too, as with a wrong password. */
+/** Returns the error for a failed connection attempt if a retry would fail too, as with a wrong password. */
 export function loginRefusal(error: unknown, dialect: SqlDriver['dialect']): EngineError | undefined {
   // Poolers also use internal_error for an unknown user or tenant.
   if (fieldOf(error, 'code') === 'XX000') return engineError('refused', 'not-applied', error)
@@ -154,7 +164,7 @@ export function loginRefusal(error: unknown, dialect: SqlDriver['dialect']): Eng
   return failure instanceof EngineError && failure.kind === 'refused' ? failure : undefined
 }
 
-/** The code of the database's error; '': it has none. */
+/** Returns the database's error code from the cause of a wrapped error, or '' if there is none. */
 export function codeOf(error: unknown): string {
   const cause = isError(error) ? error.cause : undefined
   const [errno, name] = [fieldOf(cause, 'errno'), fieldOf(cause, 'code')]
@@ -162,18 +172,18 @@ export function codeOf(error: unknown): string {
   return typeof code === 'string' || typeof code === 'number' ? String(code) : ''
 }
 
-/** The same error for a statement that only reads, whose outcome is therefore known. */
+/** Copies an error with the outcome `not-applied`, for an operation that is known to have written nothing. */
 export function asNotApplied({ kind, cause, message }: EngineError): EngineError {
   return new EngineError(message, { kind, outcome: 'not-applied', cause })
 }
 
-/** Whether a connection may be used after this. */
+/** Whether a connection can be reused after this error. */
 export function isUsableAfter(error: unknown, dialect: SqlDriver['dialect']): boolean {
   const category = categoryOf(error, dialect)
   return category !== undefined && category !== 'reconnect' && category !== 'unknown'
 }
 
-/** A TypeError is a library's: it does not take what was given. */
+/** A TypeError means that the client library rejected its input, so a retry would fail too. */
 function kindOf(category: ErrorCategory | undefined, error: unknown): EngineErrorKind {
   return category === 'refused' || error instanceof TypeError ? 'refused' : 'unavailable'
 }
@@ -186,11 +196,11 @@ function engineError(
   return new EngineError(toReadableError(error).message, { kind, outcome, cause: error })
 }
 
-/** Why something failed, in words: of several addresses that were tried in vain there is a code only. */
+/** Returns an error with a useful message. If connecting failed for several addresses, Node's error has only a code. */
 export function toReadableError(error: unknown): Error {
-  if (!isError(error)) return new Error('the driver does not say why', { cause: error })
+  if (!isError(error)) return new Error('the driver gave no reason', { cause: error })
   const { message, sqlMessage, code } = error as { message: string; sqlMessage?: unknown; code?: unknown }
-  // The package mariadb puts the whole statement into the message.
+  // `sqlMessage` comes first, because the mariadb package puts the whole statement into `message`.
   const candidates = [sqlMessage, message, code].filter((text) => typeof text === 'string')
   const description = candidates.find((text) => text !== '') ?? error.name
   return description === message ? error : new Error(description, { cause: error })

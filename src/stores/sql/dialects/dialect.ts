@@ -1,48 +1,48 @@
 import type { StatementResult, SqlValue } from '../connections/driver.js'
 
-/** A statement, and what its answer means. */
+/** A SQL statement with its parameters and the parser for its result. */
 export interface Query<R> {
   readonly text: string
   readonly values: readonly SqlValue[]
   readonly parse: (result: StatementResult) => R
 }
 
-/** Which row: the SHA-256 of the name, in hexadecimal digits. */
+/** The primary key of a row: the SHA-256 of its name, in hexadecimal. */
 export type RowId = string
 
-/** A row as it was read. */
+/** The columns that a read returns for a row. */
 export interface Row {
-  /** Another number after each write. */
+  /** A random number that is replaced whenever the row's state is written. */
   readonly version: number
   readonly untilMs: number
   readonly doc: string
 }
 
-/** Rows at one moment, by the database's clock. Those that are not there are missing. */
+/** The rows that one statement read, and the database's time of the read. Rows that do not exist are omitted. */
 export interface RowsSnapshot {
   readonly nowMs: number
   readonly rows: ReadonlyMap<RowId, Row>
 }
 
-/** What a row says at one moment. */
+/** One row, and the database's time at which it was read. */
 export interface RowSnapshot extends Pick<RowsSnapshot, 'nowMs'> {
-  /** Undefined: it is not there. */
+  /** Undefined if the row does not exist. */
   readonly row: Omit<Row, 'version'> | undefined
 }
 
-/** What the columns of a row say. */
+/** The columns that encode a lock's state. */
 export interface RowColumns {
-  /** The end of the value; 0: there is none. */
+  /** When the lease or counter expires; 0 if the row has neither. */
   readonly untilMs: number
-  /** From then on the row says nothing any more. */
+  /** When everything in the row has expired, including tombstones and idempotency records. */
   readonly goneMs: number
   readonly doc: string
 }
 
-/** A row as it is to be written. */
+/** The columns of a row to insert. */
 export interface NewRow extends RowColumns {
   readonly id: RowId
-  /** For people who look at the table. */
+  /** The escaped name, for listing locks and for people who inspect the table. */
   readonly name: string
   readonly version: number
 }
@@ -53,13 +53,13 @@ export interface Notification {
   readonly payload: string
 }
 
-/** One version of a row. */
+/** Identifies a row at a specific version. */
 export interface RowVersion {
   readonly id: RowId
   readonly version: number
 }
 
-/** The grant of a lock that is presumed to be free. */
+/** The row to write when granting a lock that is presumed to be free. */
 export interface Grant extends Omit<NewRow, 'untilMs' | 'goneMs'> {
   readonly leaseMs: number
 }
@@ -69,14 +69,14 @@ export interface CompareAndSet extends RowVersion {
   readonly expected: number
 }
 
-/** New contents for a row. The messages are sent with the commit if the row is marked as awaited. */
+/** New contents for a row. The notifications are sent with the commit if the row is marked as awaited. */
 export interface Update extends CompareAndSet, RowColumns {
   readonly notifications: readonly Notification[]
 }
 
-/** The end of a row's lease. */
+/** The row to write when releasing a lock. */
 export interface Release extends Omit<Update, 'untilMs'> {
-  /** False lets the commit return before it is on disk. */
+  /** If false, PostgreSQL may acknowledge the commit before it is on disk. */
   readonly durable: boolean
 }
 
@@ -92,20 +92,20 @@ export interface Renewal extends CompareAndSet {
  */
 export type Write<R> = (rows: readonly R[]) => Query<ReadonlySet<RowId>>
 
-/** A row that another program may want to list. */
+/** A row as returned when listing the table. */
 export interface NamedRow {
   readonly id: RowId
   /** Undefined if the row has no value, like that of a free fenced lock. */
   readonly name: string | undefined
 }
 
-/** The statements of one kind of database. Each statement is atomic. */
+/** Builds the statements for one kind of database. Each statement is atomic. */
 export interface Dialect {
-  /** The table's quoted name, as the statements have it. */
+  /** The table's quoted name, as used in the statements. */
   readonly table: string
   /** Creates the table if it does not exist. */
   readonly create: string
-  /** Reads rows and the time. The text of a row that still has its cached version is not transferred. */
+  /** Reads rows and the database's time. The `doc` of a row that still has its cached version is not transferred. */
   read(ids: readonly RowId[], cached?: ReadonlyMap<RowId, CachedDoc>): Query<RowsSnapshot>
   /** Reads only the time, which needs no table. */
   readTime(): Query<RowsSnapshot>
@@ -114,29 +114,32 @@ export interface Dialect {
   /** Adds rows that do not exist. */
   readonly insert: Write<NewRow>
   readonly update: Write<Update>
-  /** Grants locks whose rows hold nothing any more and have no reservation. */
+  /** Grants locks whose rows have fully expired and have no live reservation. */
   readonly take: Write<Grant>
   /** Ends leases that have not expired. */
   readonly release: Write<Release>
   /** Extends leases that have not expired. */
   readonly renew: Write<Renewal>
-  /** Writes a row, whatever is in it. */
+  /** Inserts or overwrites a row without comparing versions. */
   upsert(row: Omit<NewRow, 'untilMs' | 'goneMs'>, ttlMs: number): Query<void>
-  /** The next rows in the order of their ids. Rows without a value count too, so that no statement scans the whole table. */
+  /**
+   * Lists the next page of rows in id order. Rows without a value are included, so that no statement scans the whole
+   * table.
+   */
   listNames(after: RowId): Query<readonly NamedRow[]>
-  /** The next rows that have been empty for an hour, in the order of their ids. */
+  /** Lists the next page of rows that have been empty for an hour, in id order. */
   listStale(after: RowId): Query<readonly RowVersion[]>
   /** Deletes rows that still have these versions. Treats locked rows as a {@link Write} does. */
   remove(rows: readonly RowVersion[]): Query<void>
 }
 
-/** The text that a row had at one version. */
+/** The `doc` column of a row at a known version. */
 export type CachedDoc = Pick<Row, 'version' | 'doc'>
 
 /** A statement that is built when it is sent, because only then is the table's schema known. */
 export type Statement<R> = (dialect: Dialect) => Query<R>
 
-/** The statements of a database that has notifications. */
+/** The statements for a database that supports notifications. */
 export interface NotificationStatements {
   /** Marks a row as awaited for the next minute, so that its writers notify. Returns false if the row is locked. */
   markAwaited(row: Pick<NewRow, 'id' | 'name' | 'version'>): Statement<boolean>
@@ -145,17 +148,17 @@ export interface NotificationStatements {
 
 /** How many rows are listed or removed at a time. */
 export const PAGE_SIZE = 500
-/** The table keeps an emptied row for so long, since most locks are taken again. */
+/** How long an empty row is kept before it is swept, since most locks are acquired again. */
 export const EMPTY_ROW_RETENTION_MS = 3_600_000
-/** Where somebody waits, the row says so for this long. */
+/** How long a row stays marked as awaited (`wait_ms`) unless a waiter refreshes the mark. */
 export const AWAITED_MARK_MS = 60_000
 
-/** The end of a value that never expires. */
+/** The expiry time stored for a value that never expires. */
 export const FOREVER_MS: number = Number.MAX_SAFE_INTEGER
-/** The latest end of a lease. A longer lease is cut to this, so that it is not read back as one without expiry. */
+/** The latest expiry of a lease. A longer lease is capped, so that it is not read back as one that never expires. */
 export const MAX_EXPIRY_MS: number = FOREVER_MS - 1
 
-/** Parses the columns time, id, version, end and text. Drivers return numbers as number, string or bigint. */
+/** Parses the columns time, id, version, until_ms and doc. Drivers return numbers as number, string or bigint. */
 export function parseSnapshot(
   { rows }: StatementResult,
   cached?: ReadonlyMap<RowId, CachedDoc>,

@@ -1,6 +1,6 @@
 import type { Query } from './dialect.js'
 
-/** Where the server looks for a table whose name has no schema. On MySQL and MariaDB, a schema is a database. */
+/** How the server resolves a table name that has no schema. On MySQL and MariaDB, a schema is a database. */
 export interface SchemaResolution {
   /** The schema that has the table or would get it; undefined if the session has no default schema. */
   readonly schema: string | undefined
@@ -10,7 +10,7 @@ export interface SchemaResolution {
   readonly database?: string | undefined
 }
 
-/** Names each session's own temporary schema, whose real name has a number that differs by session. */
+/** PostgreSQL's alias for the session's temporary schema, whose real name has a number that differs by session. */
 export const TEMPORARY_SCHEMA = 'pg_temp'
 
 /**
@@ -36,14 +36,17 @@ export function locateOnPostgres(name: string): Query<SchemaResolution> {
   }
 }
 
-/** For a name with a schema, only PostgreSQL's database is left to determine. */
+/** Reads the name of the current PostgreSQL database. A schema-qualified table name needs no other lookup. */
 export const POSTGRES_DATABASE: Query<SchemaResolution> = {
   text: 'SELECT current_database()::text',
   values: [],
   parse: ({ rows }) => ({ schema: undefined, candidates: [], database: parseName(rows[0]?.[0]) }),
 }
 
-/** MySQL and MariaDB have no search path. The name is read as bytes, because the server may convert text. */
+/**
+ * Reads the current database, since MySQL and MariaDB have no search path. The name is read as bytes to avoid
+ * character set conversion.
+ */
 export function locateOnMysql(): Query<SchemaResolution> {
   return {
     text: 'SELECT CAST(DATABASE() AS BINARY)',

@@ -14,12 +14,18 @@ import {
 } from './dialect.js'
 import { reservationIdOf } from './names.js'
 
-/** Universal time, unlike UNIX_TIMESTAMP(NOW(3)), which jumps where summer time ends. It is that of the statement's beginning. */
+/**
+ * The statement's start time in epoch milliseconds. Computed in UTC, because UNIX_TIMESTAMP(NOW(3)) jumps when
+ * daylight saving time ends.
+ */
 const NOW = `(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000)`
 /** Servers that are too old for NOWAIT skip both comments, and wait for `innodb_lock_wait_timeout`. */
 const NOWAIT = 'FOR UPDATE /*!80001 NOWAIT */ /*M!100300 NOWAIT */'
 
-/** The statements of MySQL and MariaDB. Ids and texts go as bytes, which every `sql_mode` reads alike. */
+/**
+ * Returns the statement builder for MySQL and MariaDB. Ids and strings are sent as bytes, which no `sql_mode`
+ * reinterprets.
+ */
 export function mysqlDialect(table: string): Dialect {
   return new MysqlDialect(table)
 }
@@ -42,8 +48,8 @@ class MysqlDialect implements Dialect {
 ) ENGINE = InnoDB`
   }
 
-  // A row is read before it is added. Without a primary key, two programs could add the same row and both hold the lock.
-  // The server refuses the hint if the table has none.
+  // Every insert follows this read, whose index hint fails if the table has no primary key. Without that key, two
+  // programs could insert the same row and both hold the lock.
   readonly read: Dialect['read'] = (ids, cached = new Map()) => {
     const versions = Array.from(cached, ([id, { version }]) => sql`(${[idBytes(id), version]})`)
     const doc = versions.length === 0 ? 'doc' : sql`IF((id, version) IN (${versions}), NULL, doc)`
@@ -86,7 +92,7 @@ class MysqlDialect implements Dialect {
       where: unchanged(rows),
     })
 
-  // It adds no rows: a lock without one is granted by `insert`.
+  // Only updates existing rows. A lock that has no row yet is granted by `insert`.
   readonly take: Dialect['take'] = (rows) => {
     const reservations = rows.map(({ id }) => idBytes(reservationIdOf(id)))
     return this.#updateAll(rows, {
@@ -210,7 +216,9 @@ function allOrNone(rows: readonly RowVersion[], statement: Fragment): Query<Read
   }
 }
 
-/** An expression with each row's own value. */
+/**
+ * Builds an expression that evaluates to each row's own value: a CASE on the id, or one placeholder if all are equal.
+ */
 function byId<R extends RowVersion>(rows: readonly R[], valueOf: (row: R) => number | string): Fragment {
   const cell = (row: R): SqlValue => {
     const value = valueOf(row)

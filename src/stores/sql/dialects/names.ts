@@ -3,25 +3,25 @@ import type { Topic } from '../../../engine/engine.js'
 import type { RowId } from './dialect.js'
 
 const VERSION_LIMIT = 2 ** 48 - 1
-/** PostgreSQL cuts the names of channels after 63 bytes. */
+/** PostgreSQL truncates channel names to 63 bytes. */
 const CHANNEL_DIGITS = 40
 
-/** The row of a name: of any length and characters, and no two names have the same. */
+/** Returns the row id for a name. Hashing makes the id independent of the name's length and characters. */
 export function rowIdOf(name: string): RowId {
   return hash('sha256', name)
 }
 
-/** The row that holds the reservation of a row: its id with the last bit flipped. */
+/** Returns the id of the companion row that stores a row's reservation: the same id with the last bit flipped. */
 export function reservationIdOf(id: RowId): RowId {
   return id.slice(0, -1) + (Number.parseInt(id.slice(-1), 16) ^ 1).toString(16)
 }
 
-/** The name as the table shows it: control characters are written out, and so are quotes and backslashes. */
+/** Escapes a name for the `name` column, as in a JSON string: control characters, quotes and backslashes. */
 export function escapeName(name: string): string {
   return JSON.stringify(name).slice(1, -1)
 }
 
-/** The name that was shown so; undefined: somebody has written something else. */
+/** Reverses {@link escapeName}. Returns undefined if the column is not a validly escaped name. */
 export function unescapeName(escaped: string): string | undefined {
   try {
     return String(JSON.parse(`"${escaped}"`))
@@ -30,12 +30,15 @@ export function unescapeName(escaped: string): string | undefined {
   }
 }
 
-/** Where the waiters of a topic are told. */
+/** Returns the notification channel for the waiters of a topic. */
 export function channelOf({ family, name, owner = '' }: Topic): string {
   return `hf_${rowIdOf(`${family}:${name}:${owner}`).slice(0, CHANNEL_DIGITS)}`
 }
 
-/** Never the same as one that the row has had, so that a late write does not hit what was deleted and made anew. */
+/**
+ * Returns a random row version. A counter would restart when a row is deleted and recreated, and a delayed write
+ * could then match the new row.
+ */
 export function newVersion(): number {
   return randomInt(1, VERSION_LIMIT)
 }

@@ -27,13 +27,19 @@ const NOW = "floor(date_part('epoch', clock_timestamp()) * 1000)::bigint"
 const ID = "decode($1::text, 'hex')"
 const ROW_ID = "decode(v.id, 'hex')"
 const LEASE_END = `least(${NOW} + v.lease_ms, ${String(MAX_EXPIRY_MS)})`
-/** Applies to this statement's transaction only. */
+/** Lets the commit return before it is on disk. Applies to this statement's transaction only. */
 const ASYNC_COMMIT = "set_config('synchronous_commit', 'off', true)"
-/** Overrides, for this transaction, what another client of a pooler may have left in the session. */
+/**
+ * Forces a durable commit and visible warnings, in case another client of a pooler has changed the session's
+ * settings.
+ */
 const SYNC_COMMIT = `CASE WHEN current_setting('synchronous_commit') IN ('off', 'local')
     THEN set_config('synchronous_commit', 'on', true) END,
   CASE WHEN current_setting('client_min_messages') = 'error' THEN set_config('client_min_messages', 'warning', true) END`
-/** Each message is a channel followed by a one-character payload. */
+/**
+ * Sends the notifications if the row is marked as awaited. Each is a channel name followed by a one-character
+ * payload.
+ */
 const NOTIFY = `CASE WHEN t.wait_ms > ${NOW} THEN
   (SELECT count(pg_notify(left(m, -1), right(m, 1))) FROM unnest(string_to_array(v.messages, ' ')) AS m) END`
 
@@ -44,8 +50,9 @@ type Columns<R> = Readonly<Record<string, readonly ['text' | 'bigint', (row: R) 
 type Template<R> = (rows: readonly R[]) => Pick<Query<unknown>, 'text' | 'values'>
 
 /**
- * A statement that reads its rows from the relation `v`, which `textFor` receives. Each column is sent as one array, so
- * that one prepared statement serves any number of rows. A single row is sent as plain values, which is cheaper.
+ * Builds a statement that takes its input rows from the relation `v`, whose SQL `textFor` receives. Each column is
+ * sent as one array, so that one prepared statement serves any number of rows. A single row is sent as plain values,
+ * which is cheaper.
  *
  * The LIMIT removes nothing. It makes the generic plan expect one row, and so use the primary key even if the table
  * was still small when the statement was prepared.
@@ -96,7 +103,7 @@ const GRANTS: Columns<Grant> = { ...KEY, name: NAME, lease_ms: LEASE, doc: DOC, 
 const RELEASES: Columns<Release> = { ...COMPARE_AND_SET, gone_ms: GONE, doc: DOC, messages: NOTIFICATIONS }
 const RENEWALS: Columns<Renewal> = { ...COMPARE_AND_SET, lease_ms: LEASE }
 
-/** The statements of PostgreSQL. */
+/** Returns the statement builder for PostgreSQL. */
 export function postgresDialect(table: string): Dialect {
   return new PostgresDialect(table)
 }
@@ -193,12 +200,18 @@ function removeText(table: string, v: string): string {
       WHERE t.id = locked.id`
 }
 
-/** Locks the row of `v` if it meets the condition. A row that a transaction has confirmed is skipped, not waited for. */
+/**
+ * Locks the row of `v` if it meets the condition. A row that another transaction has locked is skipped, not waited
+ * for.
+ */
 function lockedIf(table: string, condition: string): string {
   return `LATERAL (SELECT id FROM ${table} WHERE id = ${ROW_ID} AND ${condition} FOR UPDATE SKIP LOCKED) AS locked`
 }
 
-/** Returns `wait_ms`, as `take` does, so that a table without that column grants nothing that could not be released. */
+/**
+ * Returns `wait_ms`, as `take` does, so that a table without that column fails here instead of granting a lock that
+ * cannot be released.
+ */
 function insertText(table: string, v: string): string {
   return `INSERT INTO ${table} (id, name, version, until_ms, gone_ms, doc)
       SELECT ${ROW_ID}, v.name, v.version, v.until_ms, v.gone_ms, v.doc FROM ${v}
@@ -211,7 +224,10 @@ function updateText(table: string, v: string): string {
       WHERE t.id = locked.id RETURNING v.id, ${NOTIFY}`
 }
 
-/** ON CONFLICT would wait for a locked row, so only rows that this statement has locked, or that are missing, get there. */
+/**
+ * ON CONFLICT would wait for a locked row, so the WHERE clause admits only rows that are missing or that this
+ * statement has locked.
+ */
 function takeText(table: string, v: string): string {
   return `INSERT INTO ${table} AS t (id, name, version, until_ms, gone_ms, doc)
       SELECT ${ROW_ID}, v.name, v.version, ${LEASE_END}, ${LEASE_END}, v.doc FROM ${v}
@@ -274,8 +290,8 @@ export const POSTGRES_NOTIFICATIONS: NotificationStatements = {
 }
 
 /**
- * An array literal. JSON quotes a string as PostgreSQL does unless it has control characters, and these have none: names
- * and row texts are JSON-escaped already.
+ * Formats a PostgreSQL array literal. JSON quotes a string as PostgreSQL does unless it has control characters, and
+ * these have none: names and docs are already JSON-escaped.
  */
 function arrayOf(values: readonly (string | number)[]): string {
   return `{${JSON.stringify(values).slice(1, -1)}}`

@@ -1,4 +1,4 @@
-/** Asks a database what there is to know of it. */
+/** Collects the facts about a SQL database that the doctor evaluates. */
 import type { Clock } from '../../../util/clock.js'
 import { formatTableName } from '../../../options/database-options.js'
 import type { SqlFacts, DatabaseFacts, TableFacts } from '../../../engine/facts.js'
@@ -11,7 +11,7 @@ import { readClock, probeNotifications } from './probes.js'
 import { MYSQL_FACT_QUERIES } from './mysql-facts.js'
 import { POSTGRES_FACT_QUERIES } from './postgres-facts.js'
 
-/** Of the engine that asks. */
+/** The parts of the engine that {@link collectFacts} uses. */
 export interface FactsDependencies {
   readonly driver: SqlDriver
   readonly connections: Connections
@@ -23,7 +23,7 @@ export interface FactsDependencies {
 
 const FACT_QUERIES = { postgres: POSTGRES_FACT_QUERIES, mysql: MYSQL_FACT_QUERIES }
 
-/** Asks; never rejects. A database that does not answer the first question is asked no other. */
+/** Queries the database for all facts. If the first query fails, reports the database as down. Never rejects. */
 export async function collectFacts(deps: FactsDependencies, timeoutMs: number): Promise<SqlFacts> {
   const { driver, connections, clock, listener } = deps
   const separateSubscriber = listener !== undefined && listener !== driver
@@ -40,7 +40,7 @@ export async function collectFacts(deps: FactsDependencies, timeoutMs: number): 
         toProbeResult(queries.identity(query)),
         toProbeResult(queries.replicaOf(query)),
         toProbeResult(queries.replicas(query, knownSettings)),
-        // There the whole cluster would stand still for the trial, though it makes nothing.
+        // Skip the CREATE TABLE probe on Galera, where even a failing DDL statement blocks the whole cluster.
         toProbeResult(
           collectTableFacts({ ...deps, probesCreate: knownSettings.get('wsrep_on') !== 'ON' }, query),
         ),

@@ -9,7 +9,7 @@ const VARIABLES = [
   ...['wsrep_on', 'group_replication_group_name', 'group_replication_single_primary_mode'],
 ]
 const IDENTITY_VARIABLES = ['server_uuid', 'hostname', 'port', 'datadir', 'group_replication_group_name']
-/** The older names are those of MariaDB, too. */
+/** MariaDB and older MySQL versions use the names with `master` and `slave`. */
 const STATUS_VARIABLES = [
   'wsrep_cluster_size',
   'slaves_connected',
@@ -17,7 +17,7 @@ const STATUS_VARIABLES = [
   ...['rpl_semi_sync_source_status', 'rpl_semi_sync_source_clients'],
 ]
 
-/** The first value of an ENUM is its implicit default. */
+/** Lists the columns that an INSERT must supply. An ENUM is exempt, because its first value is its implicit default. */
 const REQUIRED_COLUMNS = `SELECT COLUMN_NAME FROM information_schema.COLUMNS
   WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND IS_NULLABLE = 'NO' AND COLUMN_DEFAULT IS NULL
     AND DATA_TYPE <> 'enum' AND LOWER(EXTRA) NOT REGEXP 'auto_increment|generated'
@@ -25,7 +25,7 @@ const REQUIRED_COLUMNS = `SELECT COLUMN_NAME FROM information_schema.COLUMNS
       AND EVENT_MANIPULATION = 'INSERT' AND ACTION_TIMING = 'BEFORE')
   ORDER BY ORDINAL_POSITION`
 
-/** What MySQL and MariaDB are asked. */
+/** The doctor's queries for MySQL and MariaDB. */
 export const MYSQL_FACT_QUERIES: FactQueries = {
   time: `SELECT TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) / 1000`,
 
@@ -56,7 +56,7 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
     }
   },
 
-  // Group Replication has a row of its own, without a server.
+  // Group Replication adds a row without a source host, which is skipped.
   replicaOf: async (query) => {
     const sources = (await queryWithFallback(query, 'SHOW REPLICA STATUS', 'SHOW SLAVE STATUS'))
       .filter(([, host]) => host !== '' && host !== '<NULL>')
@@ -86,7 +86,7 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
     return { kind, bytes: Number(bytes), rows: Number(rows), requiredColumns, rowSecurity: false }
   },
 
-  // The times of this table are in the time zone of the machine.
+  // INNODB_TRX reports times in the server's system time zone.
   oldestTransactionMs: async (query) => {
     const [seconds] = firstRow(
       await query(`SELECT MAX(TIMESTAMPDIFF(SECOND, trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')))
@@ -98,7 +98,7 @@ export const MYSQL_FACT_QUERIES: FactQueries = {
 
 const SYNTAX_ERROR = '1064'
 
-/** Newer servers have the first words, and older ones the others. */
+/** Runs the `newer` statement, and falls back to the `older` one after a syntax error. */
 async function queryWithFallback(query: RunQuery, newer: string, older: string): Promise<TextRows> {
   try {
     return await query(newer)

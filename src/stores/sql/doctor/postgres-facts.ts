@@ -12,14 +12,14 @@ const ROW_SECURITY = `row_security_active(c.oid) AND (
   OR EXISTS (SELECT FROM unnest(ARRAY['r', 'a', 'w', 'd']) AS command WHERE NOT EXISTS (
     ${POLICIES} AND p.polpermissive AND p.polcmd::text IN ('*', command) AND ${UNCONDITIONAL}
       AND (p.polqual IS NOT NULL OR command = 'a'))))`
-/** The low three bits of `tgtype` mean BEFORE INSERT FOR EACH ROW. */
+/** Lists the columns that an INSERT must supply. The low three bits of `tgtype` mean BEFORE INSERT FOR EACH ROW. */
 const REQUIRED_COLUMNS = `SELECT a.attname::text FROM pg_attribute AS a JOIN pg_type AS t ON t.oid = a.atttypid
   WHERE a.attrelid = to_regclass($1::text) AND a.attnum > 0 AND NOT a.attisdropped
     AND (a.attnotnull OR t.typnotnull) AND NOT a.atthasdef AND t.typdefault IS NULL AND a.attidentity = ''
     AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = a.attrelid AND tgtype & 7 = 7)
   ORDER BY a.attnum`
 
-/** What PostgreSQL is asked. */
+/** The doctor's queries for PostgreSQL. */
 export const POSTGRES_FACT_QUERIES: FactQueries = {
   time: 'SELECT extract(epoch FROM clock_timestamp()) * 1000',
 
@@ -27,7 +27,7 @@ export const POSTGRES_FACT_QUERIES: FactQueries = {
     const [version = '', database = '', user = ''] = firstRow(
       await query('SELECT version(), current_database(), current_user::text'),
     )
-    // What follows is the package, the machine and the compiler.
+    // Drop the package, platform and compiler details that follow the version.
     const [product = ''] = version.split(/ \(| on |, /)
     return { product, database, user }
   },
@@ -50,12 +50,12 @@ export const POSTGRES_FACT_QUERIES: FactQueries = {
 
   replicaOf: () => Promise.resolve(''),
 
-  // Logical replication copies data to a database of its own, and a backup comes to an end.
+  // Logical replication and base backups are excluded, because neither is a standby.
   replicas: async (query) => {
     const rows = await query(`SELECT sync_state FROM pg_stat_replication AS r
       WHERE state IS DISTINCT FROM 'backup' AND NOT EXISTS (
         SELECT 1 FROM pg_replication_slots AS s WHERE s.active_pid = r.pid AND s.slot_type = 'logical')`)
-    // Who may not see it is told nothing.
+    // `sync_state` is NULL for a user who lacks the privilege to see it. Such a standby is presumed synchronous.
     const synchronous = rows.filter(([state = '']) => ['', 'sync', 'quorum'].includes(state))
     return { count: rows.length, synchronous: synchronous.length }
   },
@@ -87,7 +87,8 @@ export const POSTGRES_FACT_QUERIES: FactQueries = {
           SELECT xact_start FROM pg_stat_activity WHERE backend_xid IS NOT NULL OR backend_xmin IS NOT NULL
           UNION ALL SELECT prepared FROM pg_prepared_xacts) AS open (since)`),
     )
-    if (seesAll !== 'true') throw new Error('only a member of pg_read_all_stats sees those of others')
+    if (seesAll !== 'true')
+      throw new Error('only members of pg_read_all_stats can see the transactions of other users')
     return Number(seconds) * 1_000
   },
 }

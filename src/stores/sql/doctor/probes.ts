@@ -13,7 +13,10 @@ import {
 
 const CLOCK_READINGS = 3
 
-/** Compares the database's clock with ours, and takes the reading that is the surest. `statement` gives its milliseconds since 1970. */
+/**
+ * Measures the offset of the database's clock from ours, and returns the reading with the shortest round trip.
+ * `statement` must return epoch milliseconds.
+ */
 export async function readClock(
   connections: Connections,
   clock: Clock,
@@ -26,7 +29,7 @@ export async function readClock(
 
 async function readOnce(connections: Connections, clock: Clock, text: string): Promise<ClockReading> {
   let [sentAtMs, wallMs] = [0, 0]
-  // The time for which a connection was waited for says nothing.
+  // Measured from the send, so that waiting for a connection does not count as round-trip time.
   const onSend = (): void => {
     sentAtMs = clock.now()
     wallMs = clock.wall()
@@ -34,20 +37,23 @@ async function readOnce(connections: Connections, clock: Clock, text: string): P
   const { rows } = await connections.run({ text, values: [], onSend })
   const halfRoundTripMs = (clock.now() - sentAtMs) / 2
   const databaseMs = Number(rows[0]?.[0])
-  if (Number.isNaN(databaseMs)) throw new Error('an result that is no time')
+  if (Number.isNaN(databaseMs)) throw new Error('the database did not return a valid time')
   return { offsetMs: databaseMs - (wallMs + halfRoundTripMs), uncertaintyMs: halfRoundTripMs }
 }
 
-/** How the message is sent. */
+/** What {@link probeNotifications} needs to send and receive a test notification. */
 export interface NotificationProbe {
-  /** Who listens for all waiters. */
+  /** The driver that opens the waiters' LISTEN connection. */
   readonly listener: SqlDriver
-  /** Sends an empty message over a connection for statements, as a release does. */
+  /** Sends an empty notification over a statement connection, the route that a release uses. */
   readonly notify: SendProbe
   readonly timeoutMs: number
 }
 
-/** Listens for a moment, as waiters do, which a message to itself has to prove. Answers whether that arrived; rejects if it cannot listen. */
+/**
+ * Opens a LISTEN connection as waiters do, and resolves to whether a test notification arrives. Rejects if it cannot
+ * listen.
+ */
 export async function probeNotifications({
   listener,
   notify,
@@ -64,7 +70,7 @@ export async function probeNotifications({
     if (LISTEN_ERRORS.isRefusal(error)) return false
     throw error
   } finally {
-    // A pooler keeps the connection, and what it listens to, for others.
+    // A pooler would hand the server connection, with its subscriptions, to other clients.
     await withTimeout(timeoutMs, connection.unsubscribe(channel), true).catch(ignore)
     connection.close()
   }

@@ -10,13 +10,13 @@ import type { SqlValue } from '../connections/driver.js'
 import { SqlConflict, toReadableError } from '../connections/errors.js'
 import type { Connections } from '../connections/connections.js'
 
-/** What a question gives: columns in their order, as text, which is empty for NULL. */
+/** Result rows with every column converted to a string. NULL becomes the empty string. */
 export type TextRows = readonly (readonly string[])[]
 
-/** Sends one statement that changes nothing. Rejects with what the database says. */
+/** Runs one statement that changes nothing. Rejects with the database's error. */
 export type RunQuery = (text: string, values?: readonly SqlValue[]) => Promise<TextRows>
 
-/** Asks over the engine's own connections, which bound the time of each statement. */
+/** Returns a query function that uses the engine's connections, which apply a timeout to each statement. */
 export function queryRunner(connections: Connections): RunQuery {
   return async (text, values = []) => {
     const { rows } = await connections.run({ text, values })
@@ -29,7 +29,7 @@ function textOf(cell: unknown): string {
   return cell === null ? '' : text
 }
 
-/** The answer, or why there is none. Never rejects. */
+/** Resolves to the value of `work`, or to the reason why it failed. Never rejects. */
 export async function toProbeResult<T>(work: Promise<T>): Promise<ProbeResult<T>> {
   try {
     return { value: await work }
@@ -38,26 +38,26 @@ export async function toProbeResult<T>(work: Promise<T>): Promise<ProbeResult<T>
   }
 }
 
-/** The database's own words, where it has said any. */
+/** Returns the database's own error message, if there is one. */
 export function errorMessageOf(error: unknown): string {
   return toReadableError(error instanceof SqlConflict ? error.cause : error).message
 }
 
-/** The first row. */
+/** Returns the first row, or an empty row if there is none. */
 export function firstRow([row = []]: TextRows): readonly string[] {
   return row
 }
 
-/** Where the table is looked for. */
+/** The lock table's quoted name (`table`), and its unquoted schema and name for catalog lookups. */
 export interface TableIdentifier {
   readonly table: string
   readonly schema: string
   readonly name: string
 }
 
-/** What one kind of database is asked, and how. Each may reject with a refusal. */
+/** The queries that collect facts from one kind of database. Each may reject, for example for lack of privileges. */
 export interface FactQueries {
-  /** Gives milliseconds since 1970. */
+  /** A statement that returns the database's time in epoch milliseconds. */
   readonly time: string
   serverInfo(query: RunQuery): Promise<Pick<DatabaseFacts, 'product' | 'database' | 'user'>>
   settings(query: RunQuery): Promise<InfoFields>

@@ -6,27 +6,29 @@ import type { Dialect } from '../dialects/dialect.js'
 import { newVersion, rowIdOf } from '../dialects/names.js'
 import { errorMessageOf, type RunQuery } from './query.js'
 
-/** PostgreSQL; a table, a column, a database, and a right for the whole server on MySQL and MariaDB. */
+/**
+ * Permission errors: PostgreSQL's code, then those of MySQL and MariaDB for a table, column, database and global
+ * privilege.
+ */
 const PERMISSION_DENIED: ReadonlySet<string> = new Set(['42501', '1142', '1143', '1044', '1227'])
-/** A column that is named twice, which the database sees when it has looked at the rights. */
+/** Duplicate column errors, which the server reports only after it has checked privileges. */
 const DUPLICATE_COLUMN: ReadonlySet<string> = new Set(['42701', '1060'])
 
-/** MySQL and MariaDB, if the client has not said which one. */
+/** The error of MySQL and MariaDB if the client has not selected a database. */
 const NO_DATABASE = '1046'
 
-/** The table as it is tried. */
+/** The table to probe, and how to probe it. */
 export interface TableProbe {
-  /** Makes the statements of locks. */
   readonly dialect: Dialect
-  /** Whether the engine makes it when it is missed. */
+  /** Whether the engine creates the table if it is missing. */
   readonly createTable: boolean
-  /** Whether it may be tried if a missing table can be made. */
+  /** Whether the probe may send a CREATE TABLE to test that privilege. */
   readonly probesCreate: boolean
 }
 
 /**
- * Tries what the user may do with the table. Nothing is done: a statement that is only explained needs the same rights, and would hit
- * no row; and no table has two columns of one name.
+ * Probes the user's privileges on the table without changing anything. EXPLAIN needs the same privileges as the
+ * statement that it explains, and the CREATE TABLE probe always fails because it names a column twice.
  */
 export async function probeAccess(
   query: RunQuery,
@@ -54,7 +56,10 @@ export async function probeAccess(
   }
 }
 
-/** Whether locks could look for a row and add it: somebody may have made the table with other columns, or without its key. */
+/**
+ * Returns why the engine could not read or insert a row, such as wrong columns or a missing primary key; '' if it
+ * could.
+ */
 async function probeSchema(query: RunQuery, dialect: Dialect): Promise<string> {
   const row = { id: rowIdOf(''), name: '', version: newVersion(), untilMs: 0, goneMs: 0, doc: '' }
   for (const { text, values } of [dialect.read([row.id]), dialect.insert([row])]) {
@@ -78,7 +83,7 @@ async function probeCreate(
   return DUPLICATE_COLUMN.has(codeOf(error)) ? 'creatable' : { missing: errorMessageOf(error) }
 }
 
-/** What a statement is refused with; undefined: it is not. */
+/** Runs a statement and returns its error, or undefined if it succeeds. */
 async function errorFrom(query: RunQuery, statement: string, values?: readonly SqlValue[]): Promise<unknown> {
   try {
     await query(statement, values)

@@ -3,20 +3,20 @@ import { newVersion, rowIdOf } from '../dialects/names.js'
 import type { Table } from '../table.js'
 
 const HEARTBEAT_PREFIX = 'holdfast_waits:'
-/** A process that was killed keeps a fair lock from those behind it for so long. */
+/** A killed process blocks the waiters queued after it for at most this long. */
 const HEARTBEAT_TTL_MS = 30_000
 const HEARTBEAT_INTERVAL_MS = HEARTBEAT_TTL_MS / 3
 
 /**
- * A process that stands in the queue of a fair lock says again and again that it lives, by a row of its own: no database tells who
- * listens. Whoever stands behind one that says nothing any more may skip it.
+ * Refreshes a heartbeat row while this process waits for a fair lock. A database cannot report who is subscribed, so
+ * other waiters use this row to detect a dead process and skip its queue entries.
  */
 export class Heartbeat {
   readonly #clock: Clock
   readonly #table: Table
   #writtenAtMs = -Infinity
   #writing: Promise<void> | undefined
-  /** How many wait in queues. */
+  /** The number of this process's waiters in fair queues. */
   #waiters = 0
   #timer: Timer | undefined
 
@@ -25,7 +25,10 @@ export class Heartbeat {
     this.#table = table
   }
 
-  /** Before a place is taken, so that nobody ever finds one whose owner seems to be dead. */
+  /**
+   * Writes the heartbeat unless it is recent. Called before joining a queue, so that a new entry never appears to be
+   * dead.
+   */
   async write(owner: string): Promise<void> {
     const nowMs = this.#clock.now()
     if (nowMs - this.#writtenAtMs < HEARTBEAT_INTERVAL_MS) return
@@ -38,7 +41,7 @@ export class Heartbeat {
     this.#writtenAtMs = nowMs
   }
 
-  /** Gives them while an owner waits. Returns how to stop. */
+  /** Refreshes the heartbeat periodically until the returned function is called. */
   keepAlive(owner: string): () => void {
     this.#waiters += 1
     this.#schedule(owner)
@@ -72,7 +75,7 @@ export class Heartbeat {
   }
 }
 
-/** Of its process: an owner begins with that. */
+/** Returns the name of the heartbeat row of an owner's process. An owner id starts with the client id. */
 function heartbeatName(owner: string): string {
   return HEARTBEAT_PREFIX + (owner.split(':', 1)[0] ?? '')
 }

@@ -14,28 +14,34 @@ import {
   type SqlDriver,
 } from '../connections/driver.js'
 
-/** Sends a message over another connection than that which listens. */
+/** Sends a test notification to a channel, over a connection other than the listening one. */
 export type SendProbe = (channel: string) => Promise<unknown>
 
-/** A message to oneself is back within this time, or never. */
+/** A test notification that has not arrived within this time counts as lost. */
 export const PROBE_TIMEOUT_MS = 1_000
 
-/** A pooler has taken the LISTEN, and messages go to whoever has that connection next. */
+/**
+ * LISTEN succeeded but notifications do not arrive, typically because a pooler gave the server connection to another
+ * client.
+ */
 class NoNotificationsError extends Error {
-  override readonly name: string = 'DeafError'
+  override readonly name: string = 'NoNotificationsError'
 }
 
-/** What goes wrong on such links. */
+/** Classifies and creates the errors of a LISTEN connection for the shared subscriber. */
 export const LISTEN_ERRORS: SubscriberErrors = {
   isRefusal: (error) => error instanceof NoNotificationsError,
   wrap: (error) => (isError(error) ? error : new Error(String(error))),
-  closed: () => new Error('The listener is closed'),
+  closed: () => new Error('The LISTEN connection is closed'),
 }
 
-/** How long a successor may take to subscribe to one channel. */
+/** How long a replacement connection may take to subscribe to one channel. */
 const LISTEN_TIMEOUT_MS = 3_000
 
-/** A connection that only listens. At the end of its lifetime a successor takes over, without a gap. */
+/**
+ * A connection used only for LISTEN. At the end of its lifetime it is replaced, with an overlap so that no
+ * notification is lost.
+ */
 export class ListenConnection implements SubscriberConnection {
   readonly ready: Promise<unknown>
   readonly #driver: SqlDriver
@@ -48,7 +54,7 @@ export class ListenConnection implements SubscriberConnection {
   readonly #closing = new AbortController()
   #connection: SqlConnection | undefined
   #expiry: Timer | undefined
-  /** The newest statement: pg wants them one after the other. */
+  /** The last statement sent. Statements are chained, because pg expects one at a time. */
   #last: Promise<unknown> = Promise.resolve()
   #onProbe: (() => void) | undefined
   #probeResult: Promise<boolean> | undefined
@@ -65,7 +71,7 @@ export class ListenConnection implements SubscriberConnection {
     this.#probeResult ??= this.#probeDelivery()
     if (await this.#probeResult) return
     throw new NoNotificationsError(
-      'No message comes back over this connection: a pooler may stand in between',
+      'A test notification did not arrive on the LISTEN connection, which may go through a transaction pooler',
     )
   }
 
@@ -75,7 +81,8 @@ export class ListenConnection implements SubscriberConnection {
   }
 
   async ping(): Promise<void> {
-    if (!(await this.#probeDelivery())) throw new NoNotificationsError('No message comes back')
+    if (!(await this.#probeDelivery()))
+      throw new NoNotificationsError('A test notification did not arrive on the LISTEN connection')
   }
 
   close(): void {
@@ -102,7 +109,7 @@ export class ListenConnection implements SubscriberConnection {
     this.#replaceIn(connectionLifetimeMs(this.#driver))
     connection.onClosed(() => {
       if (this.#connection === connection)
-        this.#handlers.onDrop(new Error('The connection for messages was closed'))
+        this.#handlers.onDrop(new Error('The LISTEN connection was closed'))
     })
   }
 
@@ -139,7 +146,8 @@ export class ListenConnection implements SubscriberConnection {
       this.#onProbe = resolve
     })
     await this.#listen(this.#probeChannel)
-    // Over this connection a pooler might hand it to the same process of the server, which would answer with the message.
+    // Sent over another connection: on this one, a pooler might pick the same server process, and the test would pass
+    // falsely.
     await this.#sendProbe(this.#probeChannel)
     return withTimeout(PROBE_TIMEOUT_MS, received, false).then(
       () => true,
@@ -149,7 +157,7 @@ export class ListenConnection implements SubscriberConnection {
 
   #run(text: string): Promise<unknown> {
     const connection = this.#connection
-    if (connection === undefined) return Promise.reject(new Error('The connection for messages is not open'))
+    if (connection === undefined) return Promise.reject(new Error('The LISTEN connection is not open'))
     const result = this.#last.then(() => connection.run(text, []))
     this.#last = result.catch(() => undefined)
     return result

@@ -2,17 +2,17 @@ import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
 import type { WakeUp } from '../rows/snapshot-store.js'
 import { channelOf } from '../dialects/names.js'
 
-/** Those of this process who wait for news of names. */
+/** Delivers wake-ups to the waiters in this process. */
 export interface Listeners {
   add(topic: Topic, listener: (hint: WakeHint) => void): Subscription
-  /** This process has made news. */
+  /** Called when an operation of this process has produced a wake-up. */
   onLocalWakeUp(wakeUp: WakeUp): void
   close(): Promise<void>
 }
 
 /**
- * Where the database has no messages: waiters ask again and again, but of what this process does itself they hear at once. `down`
- * behind each hint has them go on asking.
+ * Used when there are no database notifications. Waiters poll, but this engine's own operations wake them at once.
+ * Each wake-up is followed by `down`, so that they keep polling.
  */
 export class LocalListeners implements Listeners {
   readonly #channels = new Map<string, Set<(hint: WakeHint) => void>>()

@@ -13,24 +13,25 @@ import type { Table } from '../table.js'
 const MIN_BACKOFF_MS = 2
 const MAX_BACKOFF_MS = 250
 
-/** What they need. */
+/** The dependencies of {@link PostgresListeners}. */
 export interface PostgresListenersDependencies {
   readonly clock: Clock
   readonly driver: SqlDriver
   readonly table: Table
   readonly notifications: NotificationStatements
-  /** Somebody else has told of a name: what is known of its row is over. */
+  /** Called when a notification arrives for a name, whose cached row is then probably stale. */
   readonly onNotification: (name: string) => void
 }
 
 /**
- * Hears by LISTEN, over one connection for all. A message makes PostgreSQL commit one transaction after the other, so none is sent
- * unless the row says that somebody waits: that has to be said again while it is so.
+ * Receives wake-ups over one shared LISTEN connection. NOTIFY makes PostgreSQL serialise commits, so writers send it
+ * only if the row is marked as awaited (`wait_ms`). This class sets that mark, and refreshes it while there are
+ * waiters.
  */
 export class PostgresListeners implements Listeners {
   readonly #deps: PostgresListenersDependencies
   readonly #subscriptions: Subscriptions
-  /** How many listen for each name. */
+  /** The number of subscriptions for each name. */
   readonly #awaited = new Map<string, number>()
   readonly #marking = new Map<string, Promise<boolean>>()
   #timer: Timer | undefined
@@ -55,7 +56,7 @@ export class PostgresListeners implements Listeners {
     const { family, name, owner } = topic
     let open = true
     let connected = true
-    // The row may not say that we wait: the link was down from the start, or for longer than the mark lasts.
+    // The mark may be missing: the connection was down from the start, or for longer than the mark lasts.
     const resync = async (): Promise<void> => {
       const marked = await this.#markAwaited(name)
       if (open && connected) listener('resync')
@@ -83,9 +84,8 @@ export class PostgresListeners implements Listeners {
     return { ...subscription, live, close }
   }
 
-  /** The database tells this process, too. */
   onLocalWakeUp(): void {
-    // Nothing to do.
+    // PostgreSQL delivers this process's own notifications too.
   }
 
   async close(): Promise<void> {

@@ -1,27 +1,28 @@
 import { RequestRecords } from '../../../engine/model/request-records.js'
 import type { KeyState } from '../../../engine/model/state.js'
 
-/** What an operation says that names a request. */
+/** An operation that carries a request id for deduplication. */
 interface IdempotentRequest {
   readonly name: string
   readonly request: string
 }
 
-/** Requests without an answer are remembered for so long: as long as their notes. */
+/** How long an unanswered request is tracked. This matches the lifetime of its idempotency record. */
 const UNANSWERED_RETENTION_MS = 60_000
 const MAX_NAMES = 1_000
 
 /**
- * A number without owners keeps a note of each request, by which a second copy of it is known. In a row every note is written again
- * with each change, so those are left out that nobody needs any more: the request was sent once, and its answer has come.
+ * Tracks which idempotency records can be dropped. Semaphores and latches store a record for each request to detect
+ * duplicates, and every write of the row rewrites all records. A record is no longer needed if its request was sent
+ * only once and has been answered.
  */
 export class AnsweredRequests {
-  /** By name. */
+  /** The ids of the answered requests, by object name. */
   readonly #answered = new Map<string, Set<string>>()
-  /** Without an answer so far, and since when: another copy may be sent, or on its way. */
+  /** When each unanswered request was last sent. Such a request may be retried, or still be in flight. */
   readonly #unanswered = new Map<string, number>()
 
-  /** A request is about to be sent. Returns what to call when its answer has come. */
+  /** Registers a request that is about to be sent. Returns the function to call when its reply arrives. */
   begin({ name, request }: IdempotentRequest, nowMs: number): () => void {
     const isRetry = this.#unanswered.has(request)
     for (const [other, atMs] of this.#unanswered) {
@@ -29,9 +30,9 @@ export class AnsweredRequests {
       this.#unanswered.delete(other)
     }
     this.#unanswered.set(request, nowMs)
-    // Of names that are never written again: their notes end by themselves.
+    // Bounds the memory used for names that are never written again. Their records expire anyway.
     if (this.#answered.size > MAX_NAMES) this.#answered.clear()
-    // What ends a request has its name, and a note of its own.
+    // An operation that undoes a request reuses its id and writes a new record, which must not be pruned yet.
     this.#answered.get(name)?.delete(request)
     return () => {
       if (isRetry) return
@@ -40,7 +41,7 @@ export class AnsweredRequests {
     }
   }
 
-  /** The state without the notes of answered requests. */
+  /** Returns the state without the idempotency records of answered requests. */
   prune(name: string, state: KeyState): KeyState {
     const answered = this.#answered.get(name)
     if (answered === undefined || state.requests === undefined) return state
@@ -54,7 +55,7 @@ export class AnsweredRequests {
     }
   }
 
-  /** A tidied state was written. */
+  /** Forgets the answered requests of a name after its pruned state has been written. */
   forget(name: string): void {
     this.#answered.delete(name)
   }

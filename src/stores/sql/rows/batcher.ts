@@ -129,7 +129,7 @@ export class Batcher {
   }
 }
 
-/** Resolves the abandoned jobs, and returns the others. */
+/** Resolves the abandoned jobs with undefined, and returns the others. */
 function withoutAbandoned(jobs: readonly Job[]): Job[] {
   return jobs.filter(({ tracker: { abandoned }, resolve }) => {
     if (abandoned) resolve(undefined)

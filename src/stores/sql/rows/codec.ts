@@ -1,6 +1,8 @@
 /**
- * A state as it stands in a row. The value's own end is a column and not part of the text, so that a renewal need not touch that.
- * Tokens, numbers, permits and queues have no end. Times are milliseconds on the database's clock.
+ * Converts between the model's state and the columns of a row. The value's expiry is a column rather than part of
+ * `doc`, so that a renewal need not rewrite `doc`. Times are epoch milliseconds on the database's clock.
+ *
+ * Processes of different versions share this format: see "SQL row format 1" in docs/design/sql.md.
  */
 import { RequestRecords } from '../../../engine/model/request-records.js'
 import { FREE, isEmpty, type FairQueue, type KeyState, type LatchRound } from '../../../engine/model/state.js'
@@ -8,39 +10,44 @@ import { FOREVER_MS, MAX_EXPIRY_MS, type RowColumns } from '../dialects/dialect.
 
 type Pairs<T> = readonly (readonly [string, T])[]
 
-/** The text, with short keys since each grant writes it. A second layout would begin with its number. */
+/**
+ * The JSON in the `doc` column. Keys are short because every grant writes them. A later format would have to start
+ * with its version number, so that this one does not parse it as an object.
+ */
 interface Doc {
-  /** Lock: owner → count. */
+  /** Reentrant lock: the hold count of each owner. */
   readonly l?: Pairs<number>
   /** Mutex: its owner. */
   readonly m?: string
-  /** Semaphore or latch: the number. */
+  /** Semaphore or latch: the counter. */
   readonly c?: number
-  /** Read/write lock: held for reading, or for writing. */
+  /** Read/write lock: the hold count of each owner, under `r` in read mode and under `w` in write mode. */
   readonly r?: Pairs<number>
   readonly w?: Pairs<number>
-  /** Tombstones. */
+  /** The expiry of each owner's tombstone. */
   readonly t?: Pairs<number>
   /** The highest fencing token. */
   readonly f?: number
-  /** The holds of readers. */
+  /** Read/write lock: the expiry of each read hold. */
   readonly h?: Pairs<number>
   /** A fair lock's queue: its owners, and their deadlines. */
   readonly q?: readonly [readonly string[], Pairs<number>]
-  /** Requests: note and end. */
+  /** Idempotency records: the result and expiry for each request id. */
   readonly n?: Pairs<readonly [string, number]>
-  /** The round of a latch. */
+  /** The round of a latch: its id, the number of undone count-downs, and its expiry. */
   readonly o?: readonly [string | null, number, number]
-  /** Permits that are out. */
+  /** The expiry of each leased permit, by permit id. */
   readonly p?: Pairs<number>
-  /** A reservation, which has a row of its own: id, time waited, permits and end. */
+  /** A reservation: id, time waited, permits and expiry. It appears only in a reservation row. */
   readonly v?: readonly [string, number, number, number]
 }
 
-/** Somebody else's text, or that of a later layout: nobody writes over it. */
+/**
+ * The state of a row whose `doc` is unrelated data or has a later format. The row is left alone until its `gone_ms`.
+ */
 const UNRELATED_DATA: KeyState = { ...FREE, value: { kind: 'foreign', hash: false } }
 
-/** The columns for a state. */
+/** Encodes a state as the columns of a row. */
 export function encode(state: KeyState): RowColumns {
   const { value, expiresAtMs } = state
   if (isEmpty(state)) return { untilMs: 0, goneMs: 0, doc: '' }
@@ -52,7 +59,7 @@ export function encode(state: KeyState): RowColumns {
   }
 }
 
-/** The state that a row says. */
+/** Decodes the columns of a row. Expired entries are not removed. */
 export function decode({ untilMs, doc: text }: Omit<RowColumns, 'goneMs'>): KeyState {
   if (text === '') return FREE
   const doc = parseDoc(text)
@@ -75,7 +82,10 @@ export function decode({ untilMs, doc: text }: Omit<RowColumns, 'goneMs'>): KeyS
   }
 }
 
-/** Release c80bc81 writes the longest lease as `FOREVER_MS`. A reader's own end shows that, and other readers must not shorten it. */
+/**
+ * Whether the value has no expiry. Release c80bc81 also writes `FOREVER_MS` for the longest possible lease. A read
+ * hold that ends that late reveals this case, in which other readers must not shorten the lease.
+ */
 function neverExpires(untilMs: number, { h: holds = [] }: Doc): boolean {
   return untilMs === FOREVER_MS && holds.every(([, endMs]) => endMs < FOREVER_MS)
 }
@@ -98,7 +108,7 @@ function latestAuxiliaryExpiry(state: KeyState): number {
   return toColumnMs(latestMs)
 }
 
-/** `JSON.stringify` omits the parts that are undefined. */
+/** Absent fields are undefined, so `JSON.stringify` omits them. */
 function toDoc(state: KeyState): Record<keyof Doc, unknown> {
   const { value, tombstones, token, holds, fair, requests, round, permits, reservation } = state
   const mode = value?.kind === 'read-write' ? value.mode : undefined
@@ -156,7 +166,7 @@ function decodeRequests(entries: NonNullable<Doc['n']>): RequestRecords {
   )
 }
 
-/** Every text of ours is an object; its parts are what this file has written. */
+/** Returns undefined unless the text is a JSON object. The fields of an object are trusted without validation. */
 function parseDoc(text: string): Doc | undefined {
   try {
     const doc: unknown = JSON.parse(text)

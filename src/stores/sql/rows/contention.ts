@@ -5,10 +5,11 @@ const MIN_BACKOFF_MS = 1
 const MAX_BACKOFF_MS = 100
 
 /**
- * The failed writes of one group of requests. A write fails for one of two reasons, which the next read tells apart:
+ * Tracks the failed writes of one request group. A write fails for one of two reasons, which the next read
+ * distinguishes:
  *
  * - The version has changed: a write conflict. Another writer made progress, and the group retries at once.
- * - The version is the same: another transaction has locked the row. The group retries on a timer.
+ * - The version is the same: another transaction has locked the row. The group retries with backoff.
  */
 export class Contention {
   #versions: string | undefined

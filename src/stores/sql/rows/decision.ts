@@ -1,4 +1,4 @@
-/** Runs a group of requests, one after the other, on rows that were read, and works out what has to be written. */
+/** Runs a group of requests in order on the rows that were read, and determines which rows must be written. */
 import { EngineError } from '../../../engine/engine.js'
 import { isGrant } from '../../../engine/grants.js'
 import { withoutExpired, FREE, type KeyState } from '../../../engine/model/state.js'
@@ -8,12 +8,12 @@ import { decode, encode } from './codec.js'
 import { SnapshotStore, type StateChange, type WakeUp } from './snapshot-store.js'
 import type { RowRequest, RowKey } from './request.js'
 
-/** What the model replied to one request. */
+/** The model's result for one request. */
 export interface RequestResult {
   readonly request: RowRequest
   readonly reply: object
   readonly wakeUps: readonly WakeUp[]
-  /** The request may have changed a row, or its reply needs a write. */
+  /** Whether the request may have changed a row, or its reply requires a write. */
   readonly writes: boolean
 }
 
@@ -27,7 +27,7 @@ export interface RowOutcome {
   readonly isWritten: boolean
 }
 
-/** The replies to a group of requests, and the rows that they leave. */
+/** The replies to a group of requests, and the resulting row states. */
 export interface Decision {
   /** The database's time of the read. */
   readonly nowMs: number
@@ -35,10 +35,13 @@ export interface Decision {
   readonly outcomes: readonly RowOutcome[]
 }
 
-/** The most holders, permits and waiters that one name may have. Every write sends all of them. */
+/** The maximum number of readers, permits and waiters for one name. Every write transfers all of them. */
 export const MAX_ENTRIES = 10_000
 
-/** Decides. A request that fails is rejected at once and leaves no trace, so the others go on. */
+/**
+ * Applies the requests to a snapshot in memory. A request that throws is rejected without effect, and the others
+ * continue.
+ */
 export function decide(
   keys: readonly RowKey[],
   requests: readonly RowRequest[],
@@ -89,7 +92,10 @@ function stateOf(rows: ReadonlyMap<RowId, Row>, id: RowId): KeyState {
   return row === undefined ? FREE : decode(row)
 }
 
-/** The model expects the reservation in the object's state. Here it has a row of its own, which grants only read. */
+/**
+ * Adds the reservation to the object's state, where the model expects it. It is stored in a companion row, which
+ * grants read but never write.
+ */
 function withReservation(
   states: ReadonlyMap<string, KeyState>,
   key: RowKey,

@@ -1,8 +1,10 @@
 /**
- * The three common operations that need no read: taking a free lock, and releasing or renewing a known one.
+ * Fast paths for three common operations that need no read: acquiring a free lock, and releasing or renewing a cached
+ * one.
  *
  * The operation's model is run on the presumed state at time 0. If neither that state nor the result contains a time
- * other than the lease's end, the outcome is the same at any time. One statement then checks the presumption and writes.
+ * other than the lease's end, the outcome is the same at any time. One statement then checks the presumption and
+ * writes.
  */
 import type { Clock } from '../../../util/clock.js'
 import { FREE, type KeyState } from '../../../engine/model/state.js'
@@ -15,12 +17,12 @@ import type { RowRequest, RowKey } from './request.js'
 import { StatementTracker } from './send-tracker.js'
 import type { RowStatements } from './statements.js'
 
-/** What the shortcuts work with. */
+/** The dependencies of {@link FastPaths}. */
 export interface FastPathDependencies {
   readonly clock: Clock
   readonly cache: RowCache
   readonly statements: RowStatements
-  /** Called for each message, for the waiters in this process. */
+  /** Delivers a wake-up to the waiters in this process. */
   readonly onWakeUp: (wakeUp: WakeUp) => void
 }
 
@@ -45,7 +47,7 @@ export class FastPaths {
     this.#deps = deps
   }
 
-  /** Resolves the request if the statement succeeds. Returns undefined if no shortcut applies. */
+  /** Resolves the request if the statement succeeds. Returns undefined if no fast path applies. */
   try(request: RowRequest, key: RowKey): Promise<void> | undefined {
     const { cache, clock } = this.#deps
     const row = cache.get(key.id, clock.now())
@@ -122,7 +124,7 @@ function dryRun(request: RowRequest, key: RowKey, presumed: KeyState): DryRun | 
   return { request, key, reply, state: change.after, columns: encode(change.after), wakeUp: change.wakeUp }
 }
 
-/** Whether the result is a lease and nothing more: no token, no number without expiry, and no message. */
+/** Whether the result is only a lease: no fencing token, no counter without expiry, and no wake-up. */
 function isPlainGrant({ columns, wakeUp }: DryRun): boolean {
   return columns.untilMs > 0 && columns.goneMs < FOREVER_MS && wakeUp === undefined
 }

@@ -1,27 +1,28 @@
 import type { Clock } from '../../../util/clock.js'
 import type { RowId } from '../dialects/dialect.js'
 
-/** A group that wants to wait for its row. */
+/** A request group that wants to wait on the server for a row lock. */
 export interface WaitCandidate {
   readonly id: RowId
   readonly isRenewal: boolean
-  /** The row has several holders, whose transactions are likely to overlap. */
+  /** Whether the row has several holders, whose transactions are likely to overlap. */
   readonly isShared: boolean
 }
 
 const MAX_WAIT_MS = 5_000
-/** With a single connection, a wait delays everything else. So it is short, and followed by a long rest. */
+/** With a single connection, a wait delays everything else. So it is short, and a long cooldown follows a failure. */
 const SINGLE_CONNECTION_WAIT_MS = 200
 const SINGLE_CONNECTION_COOLDOWN_MS = 2_000
-/** A refused applicant keeps its priority this long, which covers the pause before its operation is retried. */
+/** How long a refused candidate keeps its priority. This covers the pause before its operation is retried. */
 const PRIORITY_MS = 1_500
 /** How long a row counts as stalled after a wait for it has failed. */
 const STALLED_MS = 60_000
 
 /**
- * Decides who may wait in the server's queue for a locked row. Transactions that confirm one after the other can keep a
- * row locked without a gap, and only a writer in that queue gets a turn. A wait occupies a connection, so there is one at
- * a time. Rows that were waited for in vain are probably stalled: they back off, and yield to all others.
+ * Decides which request group may wait in the server's queue for a row lock. Back-to-back `confirm()` transactions
+ * can keep a row locked without a gap, and then only a writer in that queue gets the lock. A wait occupies a
+ * connection, so only one runs at a time. A row whose wait has failed counts as stalled: it backs off and gets the
+ * lowest priority.
  */
 export class LockWaits {
   /** How long one wait may last. */
@@ -46,7 +47,10 @@ export class LockWaits {
     return this.#current === id
   }
 
-  /** Runs `wait` if it is the applicant's turn, and otherwise returns undefined. `wait` resolves to undefined if it failed. */
+  /**
+   * Runs `wait` if the candidate may wait now, and otherwise returns undefined. `wait` resolves to undefined if it
+   * failed.
+   */
   tryWait<T>(
     candidate: WaitCandidate,
     wait: () => Promise<T | undefined>,

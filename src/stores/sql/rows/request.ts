@@ -7,19 +7,22 @@ import type { SendTracker } from './send-tracker.js'
 export interface RowKey {
   readonly name: string
   readonly id: RowId
-  /** The row holds the reservation of the name instead of the object itself. */
+  /** Whether this is the name's reservation row rather than the row of the object itself. */
   readonly isReservation: boolean
 }
 
-/** Runs when the operation's turn comes. Resolves to whether the process of the waiter that it asks about is alive. */
+/**
+ * Runs when the request reaches the front of its row's queue. Resolves to false if the fair waiter that the operation
+ * names has no live heartbeat.
+ */
 export type Prepare = () => Promise<boolean>
 
 type Handler = (operation: ObjectOperation, states: StateStore) => object
 
-/** The handlers without their types, whose product is too large for the compiler. */
+/** The model's handlers, untyped: the union of all their signatures is too large for the compiler. */
 const HANDLERS: Readonly<Record<string, unknown>> = objectHandlers
 
-/** Operations that only report a state. Of the reservation, which is advisory, nothing has to be durable. */
+/** Operations whose replies never force a write: reads, skipping a dead waiter, and the advisory reservation. */
 const NEEDS_NO_DURABLE_WRITE =
   /\.inspect$|^(fenced\.token|permits\.(count|rest)|fair\.skip|reservation\.set)$/
 /** Replies that grant nothing and confirm no change. */
@@ -28,7 +31,7 @@ const REFUSALS: ReadonlySet<unknown> = new Set([
   ...['foreign', 'badToken', 'uninitialised'],
 ])
 
-/** One operation on its way to its rows. A renewal of several holds is one request for each. */
+/** One pending operation and its eventual reply. A renewal of several holds becomes one request for each hold. */
 export class RowRequest {
   readonly operation: ObjectOperation
   readonly rows: readonly RowKey[]
@@ -95,7 +98,7 @@ export class RowRequest {
       'results' in reply && Array.isArray(reply.results)
         ? reply.results
         : ['outcome' in reply && reply.outcome]
-    // A first release changes the state anyway. The caller takes a repeated one that finds nothing for a success.
+    // A first release changes the state anyway. A retry that finds nothing counts as a success, so it must write too.
     if (op.endsWith('.release')) return this.tracker.isRepeat && !outcomes.includes('taken')
     return !outcomes.every((outcome) => REFUSALS.has(outcome))
   }

@@ -11,26 +11,26 @@ export interface CachedRow extends CachedDoc {
 }
 
 const MIN_PRUNE_SIZE = 1_000
-/** A text from this length on is worth comparing versions on the server, instead of reading it again. */
+/** From this length on, a read compares versions on the server instead of transferring `doc` again. */
 const LARGE_DOC_LENGTH = 1_000
-/** How long a large text is kept at least. */
+/** How long a row with a large `doc` stays cached. */
 export const LARGE_DOC_TTL_MS = 10_000
 
-/** Whether a row's text is large enough to be cached. */
+/** Whether a row's `doc` is large enough that reads should use the cached copy. */
 export function isLarge({ doc }: Pick<RowColumns, 'doc'>): boolean {
   return doc.length >= LARGE_DOC_LENGTH
 }
 
 /**
- * Until when a row is worth remembering, by the database's clock. Parts that never expire, such as a token, do not count:
- * they would keep an entry for every name that was ever used.
+ * Returns until when a row is worth caching, by the database's clock. Parts that never expire, such as a fencing
+ * token, are ignored: they would keep an entry for every name that was ever used.
  */
 export function cacheExpiryMs({ untilMs, goneMs }: Pick<RowColumns, 'untilMs' | 'goneMs'>): number {
   if (goneMs < FOREVER_MS) return goneMs
   return untilMs < FOREVER_MS ? untilMs : 0
 }
 
-/** A cache of rows that are in use. A statement that relies on an entry has the database compare its version. */
+/** A cache of the rows in use. A stale entry is safe, because every statement that relies on one checks its version. */
 export class RowCache {
   readonly #rows = new Map<RowId, CachedRow>()
   #pruneAtSize = MIN_PRUNE_SIZE

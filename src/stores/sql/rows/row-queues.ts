@@ -35,7 +35,7 @@ export class RequestGroup {
     this.#requests.push(request)
   }
 
-  /** Puts the requests of an earlier group in front, and continues its retries. */
+  /** Prepends the requests of a paused group, and takes over its contention state. */
   resume(earlier: RequestGroup): void {
     this.#requests = [...earlier.#requests, ...this.#requests]
     this.#contention = earlier.#contention
@@ -50,7 +50,10 @@ export class RequestGroup {
   }
 }
 
-/** Serves a group. Resolves to a pause if its rows are locked and requests remain. Never rejects. */
+/**
+ * Processes a group. If its rows are locked and requests remain, resolves to the delay in ms before a retry. Never
+ * rejects.
+ */
 export type ServeGroup = (group: RequestGroup) => Promise<number | undefined>
 
 /**

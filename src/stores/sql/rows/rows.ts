@@ -1,7 +1,7 @@
 /**
  * Applies operations to rows with optimistic concurrency:
  *
- *     queue per row ──▶ shortcut ──────────────────────────────────▶ reply
+ *     queue per row ──▶ fast path ─────────────────────────────────▶ reply
  *                          └──▶ read ──▶ decide ──▶ compare-and-set ──▶ replies
  *                                ▲                        │
  *                                └── conflict, or locked ──┘
@@ -30,15 +30,15 @@ import { FastPaths } from './fast-paths.js'
 import { RowStatements, type RowRead } from './statements.js'
 import { RowWriter, type Commit } from './writer.js'
 
-/** What the rows need. */
+/** The dependencies of {@link Rows}. */
 export interface RowsDependencies {
   readonly clock: Clock
   readonly table: Table
   readonly answered: AnsweredRequests
   readonly connections: number
-  /** How long a statement may go unanswered. */
+  /** How long to wait for the result of a statement. */
   readonly timeoutMs: number
-  /** Called for each message, for the waiters in this process. */
+  /** Delivers a wake-up to the waiters in this process. */
   readonly onWakeUp: (wakeUp: WakeUp) => void
 }
 
@@ -50,7 +50,7 @@ const TABLE_LOCKED = 'Another session keeps the whole lock table locked'
 const ROW_LOCKED =
   'Another transaction keeps the row in the lock table locked, as one does from confirm() until its COMMIT'
 
-/** The rows of the lock table. */
+/** Queues, decides and writes the operations on the lock table's rows. */
 export class Rows {
   readonly #deps: RowsDependencies
   readonly #cache = new RowCache()
@@ -71,7 +71,9 @@ export class Rows {
     this.#writer = new RowWriter({ ...deps, statements, waits: this.#waits })
   }
 
-  /** A lock is probably free now, so the next grant should try its shortcut. A large text stays cached. */
+  /**
+   * Evicts a lock that was probably released, so that the next grant tries the fast path. A large `doc` stays cached.
+   */
   presumeFree(name: string): void {
     const id = rowIdOf(name)
     const cached = this.#cache.get(id, this.#deps.clock.now())
@@ -138,9 +140,10 @@ export class Rows {
       this.#readsOf(group),
       new StatementTracker(group.pending(), 'read'),
     )
-    // A read waits for no row. If it was abandoned, no request is left to get this error.
+    // A read never waits for a row lock, so contention means a table lock. If it was abandoned, no request gets this
+    // error.
     if (read === undefined) throw lockedError(TABLE_LOCKED)
-    // Renewals go last, so that one that waits for a confirmed row does not hold up requests that only read.
+    // Renewals go last, so that one that waits for a row locked by confirm() does not delay read-only requests.
     const requests = [...group.pending()].sort(
       (one, other) => Number(one.isRenewal) - Number(other.isRenewal),
     )
@@ -171,7 +174,7 @@ export class Rows {
     try {
       return await this.#writer.write(group, decision, read)
     } catch (error) {
-      // A request that was not counted as sent has no part in the write.
+      // A request that was not part of the failed write has certainly not been applied.
       if (error instanceof EngineError)
         for (const request of group.pending())
           if (!request.tracker.hasWritten) request.reject(asNotApplied(error))
@@ -193,7 +196,7 @@ export class Rows {
     return pauseMs
   }
 
-  /** Remembers the rows, wakes the waiters, and replies. */
+  /** Caches the rows, wakes the waiters, and resolves the requests. */
   async #finish(commit: Commit): Promise<void> {
     const { results } = commit.decision
     this.#updateCache(commit)
@@ -228,12 +231,12 @@ export class Rows {
   }
 }
 
-/** With a cause, so that a call whose last attempt is cut short by its deadline still reports it. */
+/** The error has a cause, so that a call whose last attempt is cut short by its deadline still reports the reason. */
 function lockedError(message: string): EngineError {
   return new EngineError(message, { kind: 'unavailable', outcome: 'not-applied', cause: new Error(message) })
 }
 
-/** Waiters mark the object's row, so only a write of that row can carry their message. */
+/** Whether the write itself sent the notification. Waiters mark the object's row, so only a write of that row can. */
 function isSentWithWrite({ topic }: WakeUp, { decision }: Commit): boolean {
   return decision.outcomes.some(
     ({ key, isWritten }) => isWritten && !key.isReservation && key.name === topic.name,

@@ -2,15 +2,15 @@ import type { Clock } from '../../../util/clock.js'
 import { addSends, recordSendTimes, type Delivery } from '../../../engine/delivery.js'
 
 /**
- * Keeps the delivery of one operation truthful while its statements are shared and retried. The operation counts as
- * sent while a write of it is in flight or may have taken effect.
+ * Keeps the delivery record of one operation accurate while its statements are shared and retried. The operation
+ * counts as sent while one of its writes is in flight or may have taken effect.
  */
 export class SendTracker {
-  /** An earlier attempt with this delivery may have taken effect. */
+  /** Whether an earlier attempt with this delivery may have taken effect. */
   readonly isRepeat: boolean
-  /** The operation renews holds, and goes before others that wait for a connection. */
+  /** Whether the operation is a renewal, which has priority when waiting for a connection. */
   readonly urgent: boolean
-  /** The operation renews several holds, which share one reply. */
+  /** Whether the operation renews several holds, which share one reply. */
   readonly isBatch: boolean
   readonly startedAtMs: number
   readonly #delivery: Delivery
@@ -38,8 +38,9 @@ export class SendTracker {
   }
 
   /**
-   * A statement that reads the database's clock is being sent. Leases end relative to that reading, so the holder's
-   * deadline counts from here. The holds of a batch may be decided by different statements, so it keeps the earliest.
+   * Records that a statement that reads the database's clock is being sent. Leases expire relative to that reading,
+   * so the holder's deadline counts from here. A batch may be decided by several statements, so it keeps the earliest
+   * time.
    */
   recordClockRead(): void {
     const nowMs = this.#clock.now()
@@ -48,12 +49,12 @@ export class SendTracker {
     this.#timed = true
   }
 
-  /** A write is being sent. */
+  /** Records that a write is being sent. */
   recordWrite(): void {
     if (this.#writes++ === 0) addSends(this.#delivery, 1)
   }
 
-  /** A write that was sent has certainly had no effect. */
+  /** Records that a write that was sent has certainly had no effect. */
   recordNoWrite(): void {
     if (--this.#writes === 0) addSends(this.#delivery, -1)
   }
@@ -62,7 +63,7 @@ export class SendTracker {
 /** What a statement does: read the rows and the clock, write what was decided from such a read, or both at once. */
 export type StatementRole = 'read' | 'write' | 'both'
 
-/** The operations for which one row is put into one statement. */
+/** Updates the send trackers of all operations that share one row of one statement. */
 export class StatementTracker {
   readonly #trackers: readonly SendTracker[]
   readonly #role: StatementRole

@@ -10,7 +10,7 @@ import {
 import type { Notification } from '../dialects/dialect.js'
 import { channelOf } from '../dialects/names.js'
 
-/** What an operation leaves of one name. */
+/** The state of one name before and after an operation. */
 export interface StateChange {
   readonly name: string
   readonly before: KeyState
@@ -18,7 +18,7 @@ export interface StateChange {
   readonly wakeUp: WakeUp | undefined
 }
 
-/** A message to waiters. */
+/** A wake-up message, and the topic whose waiters should receive it. */
 export interface WakeUp {
   readonly topic: Topic
   readonly wake: WakeMessage
@@ -26,7 +26,10 @@ export interface WakeUp {
 
 const WAKE_ONE: WakeMessage = { hint: 'one' }
 
-/** The states of some names at one time of the database's clock. One operation runs on them, and leaves its changes here. */
+/**
+ * An in-memory copy of some states at one reading of the database's clock. One operation runs on it, and it records
+ * the changes.
+ */
 export class SnapshotStore implements StateStore {
   readonly clock: { now(): number; wall(): number }
   readonly #before: ReadonlyMap<string, KeyState>
@@ -58,7 +61,7 @@ export class SnapshotStore implements StateStore {
     return this.#waiterAlive ? 1 : 0
   }
 
-  /** What has become of each name. */
+  /** The changes made to each name that the operation touched. */
   get changes(): readonly StateChange[] {
     return [...this.#after].map(([name, after]) => ({
       name,
@@ -69,7 +72,7 @@ export class SnapshotStore implements StateStore {
   }
 }
 
-/** The notifications for some news, without duplicates. */
+/** Converts wake-ups to notifications, without duplicates. */
 export function notificationsFor(wakeUps: readonly WakeUp[]): readonly Notification[] {
   const notifications = new Map<string, Notification>()
   for (const { topic, wake } of wakeUps) {

@@ -13,12 +13,12 @@ import type { Table } from '../table.js'
 import { Batcher, type SharedStatement } from './batcher.js'
 import type { StatementTracker } from './send-tracker.js'
 
-/** The rows that each write statement takes. */
+/** The row type that each kind of write statement takes. */
 export type WriteRows = {
   readonly [Kind in 'insert' | 'update' | 'take' | 'release' | 'renew']: Parameters<Dialect[Kind]>[0][number]
 }
 
-/** A row to read, with its text if that is cached. */
+/** A row to read, with its `doc` if that is cached. */
 export interface RowRead {
   readonly id: RowId
   readonly cached?: CachedDoc | undefined
@@ -27,10 +27,11 @@ export interface RowRead {
 type Writes = { readonly [Kind in keyof WriteRows]: Write<WriteRows[Kind]> }
 type SharedWrite<Row> = SharedStatement<Row, ReadonlySet<RowId>>
 
-/** An id and a few numbers. */
+/** The estimated size of a row in a statement, without its name and `doc`. */
 const ROW_BYTES = 200
 /** PostgreSQL's `program_limit_exceeded`, which fails a commit whose NOTIFY does not fit into the queue. */
 const QUEUE_FULL = '54000'
+/** How long writes omit notifications after the queue was full. */
 const MUTED_MS = 5_000
 
 /** Reads and writes single rows through statements that they share with other rows. */
@@ -55,7 +56,7 @@ export class RowStatements {
       sizeOf: (rows) => rows.length * ROW_BYTES,
       splitsOnContention: false,
     }
-    // A shortcut that fails is followed by a shared read, which sorts out the rows faster than splitting would.
+    // A failed fast path falls back to a shared read, which finds the contended rows faster than splitting would.
     this.#writes = {
       insert: this.#shared('insert', true),
       update: this.#shared('update', true),
@@ -65,7 +66,10 @@ export class RowStatements {
     }
   }
 
-  /** Reads rows at one moment. The result may contain other rows too. Undefined: nothing was read. */
+  /**
+   * Reads rows in one snapshot, which may contain other rows too. Resolves to undefined after contention or
+   * abandonment.
+   */
   read(rows: readonly RowRead[], tracker: StatementTracker): Promise<RowsSnapshot | undefined> {
     return this.#batcher.submit(this.#read, rows, tracker)
   }
@@ -81,21 +85,21 @@ export class RowStatements {
     return written
   }
 
-  /** Sends a message about a row that was not written. It may be lost, since waiters also poll. */
+  /** Sends a notification for a row that was not written. Failures are ignored, since waiters also poll. */
   async notify(notification: Notification): Promise<void> {
     const { notifications } = this.#table
     if (notifications !== undefined)
       await this.#table.run(() => notifications.notify(notification)).catch(() => undefined)
   }
 
-  /** Whether writes should carry messages. */
+  /** Whether writes should carry notifications. */
   get notifies(): boolean {
     return this.#table.notifications !== undefined && this.#clock.now() >= this.#mutedUntilMs
   }
 
   /**
-   * Turns the failure of a write whose messages did not fit into the server's queue into a write conflict. The write is
-   * then retried, without messages. @throws always
+   * Rethrows the error of a write. If the server's notification queue was full, throws a write conflict instead, so
+   * that the write is retried without notifications.
    */
   rethrow(error: unknown, rows: readonly object[]): never {
     const notified = rows.some(

@@ -13,7 +13,7 @@ import type { RequestGroup } from './row-queues.js'
 import { StatementTracker } from './send-tracker.js'
 import { inLockOrder, type RowStatements } from './statements.js'
 
-/** What the writer works with. */
+/** The dependencies of {@link RowWriter}. */
 export interface WriterDependencies {
   readonly clock: Clock
   readonly table: Table
@@ -28,9 +28,15 @@ export interface Commit {
   readonly rows: readonly (NewRow | (NewRow & Update))[]
 }
 
-/** After this many write conflicts, a shared row is locked. Nearer processes could otherwise win every time. */
+/**
+ * After this many write conflicts, the writer locks a shared row. Processes with lower latency could otherwise always
+ * win.
+ */
 const MAX_CONFLICTS = 3
-/** After this long, a locked row is waited for. Overlapping transactions could otherwise keep it locked for ever. */
+/**
+ * After this long, the writer waits on the server for a locked row. Overlapping transactions could otherwise starve
+ * it.
+ */
 const QUEUE_AFTER_MS = 50
 
 /** Writes decisions: by compare-and-set in a shared statement if possible, otherwise in a transaction. */
@@ -60,7 +66,10 @@ export class RowWriter {
     return written ? { decision, rows } : undefined
   }
 
-  /** Joins the server's queue for the rows, if that can help and is allowed now. */
+  /**
+   * Waits on the server for the row locks and then writes. Returns undefined if waiting cannot help or is not allowed
+   * now.
+   */
   #waitAndWrite(
     group: RequestGroup,
     { outcomes }: Decision,
@@ -82,7 +91,7 @@ export class RowWriter {
     return this.#transaction(group, async (run) => {
       new StatementTracker(group.pending(), 'read').recordSend()
       const locked = await run((dialect) => dialect.lock(ids, waitMs))
-      // Reservations are advisory, so those of the earlier read will do.
+      // Reservations are advisory, so the earlier read of them is recent enough.
       const others = [...read.rows].filter(([id]) => !ids.includes(id))
       return decide(group.rows, group.pending(), { ...locked, rows: new Map([...others, ...locked.rows]) })
     })
