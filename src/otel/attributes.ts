@@ -1,6 +1,6 @@
 import type { Attributes } from '@opentelemetry/api'
 import type { ObjectEvent } from '../diagnostics.js'
-import { shielded } from './shielded.js'
+import { shielded } from './channels.js'
 
 /** Whether to report lock names, or a function mapping them to labels. */
 export type Naming = boolean | ((name: string) => string | undefined)

@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { diag } from '@opentelemetry/api'
 import type { HoldfastEvents } from '../diagnostics.js'
-import { shielded } from './shielded.js'
 
 /** Event listeners by channel name. */
 export type Listeners = {
@@ -38,5 +38,26 @@ function hear(channel: string, listener: Listener): () => void {
   subscribe(channel, onMessage)
   return () => {
     unsubscribe(channel, onMessage)
+  }
+}
+
+/**
+ * Runs `work`; on error, logs it and returns undefined. An error thrown by a channel subscriber would crash
+ * the process.
+ */
+export function shielded<T>(work: () => T): T | undefined {
+  try {
+    return work()
+  } catch (error) {
+    tell(error)
+    return undefined
+  }
+}
+
+function tell(error: unknown): void {
+  try {
+    diag.error('holdfast: observing locks failed', error)
+  } catch {
+    // The application's logger threw, so there is nowhere left to report to.
   }
 }

@@ -1,5 +1,4 @@
-import type { Counter, Histogram, Meter, Observable, UpDownCounter } from '@opentelemetry/api'
-import { SummedCounter } from './summed-counter.js'
+import type { Attributes, Counter, Histogram, Meter, Observable, UpDownCounter } from '@opentelemetry/api'
 
 /** Buckets in seconds. Wait and hold times range from under a millisecond to minutes. */
 const TIMES = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300]
@@ -48,5 +47,26 @@ export function createInstruments(meter: Meter): Instruments {
     waiting: gauge('waiting', '{call}', 'Calls of this process that wait for others'),
     wakeups: counter('wakeups', '{wakeup}', 'Waiters that tried again'),
     look: meter.createObservableGauge('holdfast.lock.look'),
+  }
+}
+
+/** Batches increments, because a counter looks up the series for its attributes on every `add`. */
+class SummedCounter {
+  readonly #counter: Counter | UpDownCounter
+  readonly #sums = new Map<Attributes, number>()
+
+  constructor(counter: Counter | UpDownCounter) {
+    this.#counter = counter
+  }
+
+  /** Like `Counter.add`. Attributes are compared by identity. */
+  add(value: number, attributes: Attributes): void {
+    this.#sums.set(attributes, (this.#sums.get(attributes) ?? 0) + value)
+  }
+
+  /** Writes the sums to the counter. */
+  flush(): void {
+    for (const [attributes, sum] of this.#sums) this.#counter.add(sum, attributes)
+    this.#sums.clear()
   }
 }

@@ -9,10 +9,9 @@ import type {
 } from '../diagnostics.js'
 import type { LossReason } from '../errors.js'
 import { errorAttributes, type AttributesOf } from './attributes.js'
-import { Backlog } from './backlog.js'
+import { Backlog } from './batch-queue.js'
 import type { Listeners, Observer } from './channels.js'
-import { endOfHold } from './end-of-hold.js'
-import { Holders } from './holders.js'
+import { endOfHold, Holders } from './holders.js'
 import { createInstruments, type Instruments } from './instruments.js'
 
 /** Why a hold may be lost. */

@@ -15,8 +15,7 @@ import type {
 } from '../diagnostics.js'
 import { errorAttributes, type AttributesOf } from './attributes.js'
 import type { Listeners, Observer } from './channels.js'
-import { endOfHold } from './end-of-hold.js'
-import { Holders } from './holders.js'
+import { endOfHold, Holders } from './holders.js'
 
 interface Acquiring {
   readonly span: Span

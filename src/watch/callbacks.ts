@@ -3,7 +3,7 @@ import { printable } from '../identity.js'
 import { isError } from '../util/errors.js'
 import { awaitingFunctionNames } from '../lease/acquire/awaiting.js'
 import { returnFrame, takeFrame, type HolderFrame } from '../lease/hold/holder-frame.js'
-import { Backlog, type Parcel } from './backlog.js'
+import { Backlog, type Parcel } from './change-buffer.js'
 import type { Change, WatchCallback, WatchErrorCallback, WatchEvent } from './change.js'
 import type { ResolvedWatchOptions } from './watch-options.js'
 

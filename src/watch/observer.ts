@@ -1,5 +1,5 @@
 import type { Timer } from '../util/clock.js'
-import { diagnose } from '../diagnostics.js'
+import { diagnose, warn } from '../diagnostics.js'
 import { EngineError, newDelivery, type KeyTopic, type KeyEvent } from '../engine/engine.js'
 import type { KeySnapshot, Operation, ReplyOf, WatchNotificationsReply } from '../engine/operations.js'
 import { printable } from '../identity.js'
@@ -16,8 +16,7 @@ import {
   type Heard,
   type Seen,
 } from './compare.js'
-import { Ear } from './ear.js'
-import { tellOfMeantPatterns } from './meant-pattern.js'
+import { Ear } from './keyspace-listener.js'
 
 /** How the observer learns of changes: the server tells, or it looks from time to time. */
 export type ObserverMode = 'notifications' | 'polling'
@@ -386,5 +385,21 @@ export class Observer {
     const news = this.#heard.size > 0 || this.#lookAllAtOnce ? soonMs : Infinity
     const due = Math.max(this.#due.first?.dueAtMs ?? Infinity, soonMs)
     return Math.max(Math.min(this.#allAtMs, this.#askAtMs, news, due), this.#retryAtMs)
+  }
+}
+
+const told = new Set<string>()
+
+/** Tells, once for each name, of a key that is not there and is called like a pattern: most likely all that fit were meant. */
+function tellOfMeantPatterns(prefix: string, looks: Iterable<readonly [string, Seen]>): void {
+  for (const [key, { look }] of looks) {
+    const name = key.slice(prefix.length)
+    if (look.type !== undefined || !name.includes('*') || told.has(name)) continue
+    told.add(name)
+    const message =
+      `watch('${name}') watches the one key of that very name, which does not exist. ` +
+      `For all keys that fit: watch({ pattern: '${name}' })`
+    diagnose(`'${name}'`, 'watch-pattern', message)
+    warn('HOLDFAST_WATCH', message, name)
   }
 }

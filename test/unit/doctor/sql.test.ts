@@ -1,9 +1,8 @@
 /** The judgement of databases, without servers: what cannot be brought about on one of the tests, or not soon. */
 import { describe, expect, it, test } from 'vitest'
 import type { Finding, FindingCode, FindingSeverity } from 'holdfast'
-import { judgeDatabase, type DatabaseStandard } from '../../../src/doctor/sql/judge-database.js'
-import { asMember } from '../../../src/doctor/sql/judge-members.js'
-import { judgeMembers } from '../../../src/doctor/judge-members.js'
+import { judgeDatabase, type DatabaseStandard } from '../../../src/doctor/sql/check-database.js'
+import { asMember, judgeMembers } from '../../../src/doctor/check-members.js'
 import type { DatabaseFacts, TableFacts, TableStorage } from '../../../src/engine/facts.js'
 
 /** What a test says of the database otherwise. */

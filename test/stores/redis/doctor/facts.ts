@@ -1,6 +1,6 @@
 /** Facts of a server in good order, for tests of the judgement: each test changes one. */
 import type { PrimaryFacts } from '../../../../src/engine/facts.js'
-import { judgePrimary, type Standard } from '../../../../src/doctor/judge-primary.js'
+import { judgePrimary, type Standard } from '../../../../src/doctor/redis/check-primary.js'
 import type { Finding } from 'holdfast'
 
 /** INFO of a primary with two replicas in step that keeps everything. */

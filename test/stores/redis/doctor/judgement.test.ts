@@ -1,9 +1,9 @@
 /** The judgement, without servers: each finding is there where it belongs, and only there. */
 import { describe, expect, it, test } from 'vitest'
 import type { FindingCode, FindingSeverity } from 'holdfast'
-import { judgeClient } from '../../../../src/doctor/judge-client.js'
-import { judgeMembers } from '../../../../src/doctor/judge-members.js'
-import { judgeSubscriber } from '../../../../src/doctor/judge-messages.js'
+import { judgeClient } from '../../../../src/doctor/redis/check-client.js'
+import { judgeMembers } from '../../../../src/doctor/check-members.js'
+import { judgeSubscriber } from '../../../../src/doctor/redis/check-pubsub.js'
 import { reportOf } from '../../../../src/doctor/report.js'
 import { findingsOf } from '../../../../src/doctor/finding.js'
 import type {

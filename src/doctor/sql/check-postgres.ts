@@ -1,7 +1,7 @@
 /** Checks crash and failover safety on PostgreSQL. */
 import type { DatabaseFacts, InfoFields } from '../../engine/facts.js'
 import type { Find, Finding } from '../finding.js'
-import { asyncReplication, noReplica } from './judge-replicas.js'
+import { asyncReplication, noReplica } from './replica-findings.js'
 
 /** Judges the server. */
 export function judgePostgres(

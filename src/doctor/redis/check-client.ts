@@ -1,5 +1,5 @@
-import type { ClientProblem, HarmfulClientSetting } from '../engine/facts.js'
-import { findingsOf, type Finding, type FindingSeverity } from './finding.js'
+import type { ClientProblem, HarmfulClientSetting } from '../../engine/facts.js'
+import { findingsOf, type Finding, type FindingSeverity } from '../finding.js'
 
 const MEANINGS: Readonly<Record<ClientProblem, readonly [FindingSeverity, consequence: string]>> = {
   'offline-queue': [

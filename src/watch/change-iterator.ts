@@ -1,4 +1,4 @@
-import { Backlog } from './backlog.js'
+import { Backlog } from './change-buffer.js'
 import type { Change } from './change.js'
 
 interface Asking {

@@ -1,5 +1,5 @@
-import type { ClockReading, PrimaryFacts, ReplicaFacts } from '../engine/facts.js'
-import { whole, type Find, type Finding } from './finding.js'
+import type { ClockReading, PrimaryFacts, ReplicaFacts } from '../../engine/facts.js'
+import { whole, type Find, type Finding } from '../finding.js'
 
 /** Checks the replicas' clocks, which apply after a failover. */
 export function judgeReplicaClocks(

@@ -1,7 +1,7 @@
 /** Checks crash and failover safety on MySQL and MariaDB. */
 import type { DatabaseFacts, InfoFields } from '../../engine/facts.js'
 import type { Find, Finding } from '../finding.js'
-import { asyncReplication, noReplica } from './judge-replicas.js'
+import { asyncReplication, noReplica } from './replica-findings.js'
 
 const READ_ONLY = ['super_read_only', 'read_only', 'innodb_read_only']
 /** The names of semi-synchronous replication's variables: MySQL's, then those of MariaDB and older MySQL. */

@@ -1,5 +1,5 @@
 import { context, ROOT_CONTEXT } from '@opentelemetry/api'
-import { shielded } from './shielded.js'
+import { shielded } from './channels.js'
 
 /** The most events to buffer; each keeps its payload in memory. */
 const MOST = 100

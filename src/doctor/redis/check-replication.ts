@@ -1,8 +1,8 @@
 /** Replicas, and how many of them a grant waits for. */
-import type { ProbeResult, InfoFields } from '../engine/facts.js'
-import { listedReplicas, type ListedReplicas } from '../engine/replicas.js'
-import type { ResolvedReplication } from '../options/replication-options.js'
-import type { Find, Finding } from './finding.js'
+import type { ProbeResult, InfoFields } from '../../engine/facts.js'
+import { listedReplicas, type ListedReplicas } from '../../engine/replicas.js'
+import type { ResolvedReplication } from '../../options/replication-options.js'
+import type { Find, Finding } from '../finding.js'
 
 /** A server's replication state and settings. */
 export interface ReplicationFacts {

@@ -6,8 +6,8 @@ import type {
   UnavailableServer,
 } from '../../engine/facts.js'
 import { findingsOf, type Find, type Finding } from '../finding.js'
-import { judgePath, judgeTrial } from './judge-path.js'
-import { judgeSession } from './judge-session.js'
+import { judgePath, judgeTrial } from './check-path.js'
+import { judgeSession } from './check-session.js'
 
 type Ensemble = ZooKeeperFacts['ensemble']
 

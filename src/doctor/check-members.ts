@@ -1,5 +1,11 @@
 /** Checks the number and independence of a red lock's members. */
-import type { InfoFields, PrimaryFacts, UnavailableServer } from '../engine/facts.js'
+import type {
+  DatabaseFacts,
+  InfoFields,
+  PrimaryFacts,
+  StoreFacts,
+  UnavailableServer,
+} from '../engine/facts.js'
 import { findingsOf, type Finding } from './finding.js'
 
 /** The facts needed to compare members. */
@@ -116,4 +122,33 @@ function title({ member, address }: Identity): string {
 
 function hostOf(address: string): string {
   return address.slice(0, Math.max(address.lastIndexOf(':'), 0))
+}
+
+/** Maps a member's identity to the field names of Redis' INFO. */
+export function asMember(examination: StoreFacts | undefined): Member | undefined {
+  // Red locks do not support ZooKeeper, which has its own quorum.
+  if (examination === undefined || 'ensemble' in examination) return undefined
+  if (!('database' in examination)) return examination
+  const { database } = examination
+  // A database that is down or does not identify itself is checked alone, not compared.
+  if ('down' in database || 'why' in database.identity) return { cluster: false, primaries: [] }
+  const { server, data } = database.identity.value
+  const info = new Map([['run_id', server], ['master_replid', data], ...sourceOf(database)])
+  return { cluster: false, primaries: [{ address: hostAndPortOf(database.address), info: { value: info } }] }
+}
+
+function sourceOf({ replicaOf: follows }: DatabaseFacts): readonly (readonly [string, string])[] {
+  const [, host = '', port = ''] = ('value' in follows && /^([^,]*):(\d+)$/.exec(follows.value)) || []
+  return host === ''
+    ? []
+    : [
+        ['role', 'slave'],
+        ['master_host', host],
+        ['master_port', port],
+      ]
+}
+
+/** Strips the scheme and the database name from a database URL. */
+function hostAndPortOf(address: string): string {
+  return address.replace(/^\w+:\/\//, '').replace(/\/[^/]*$/, '')
 }

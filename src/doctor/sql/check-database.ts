@@ -1,10 +1,10 @@
 /** Judges a database that keeps the locks. */
 import type { ProbeResult, DatabaseFacts, UnavailableServer } from '../../engine/facts.js'
 import { findingsOf, titleOf, type Find, type Finding } from '../finding.js'
-import { judgeDatabaseClock, judgeMessage } from './judge-client.js'
-import { judgeMysql } from './judge-mysql.js'
-import { judgePostgres } from './judge-postgres.js'
-import { judgeTable, judgeTransactions } from './judge-table.js'
+import { judgeDatabaseClock, judgeMessage } from './check-client.js'
+import { judgeMysql } from './check-mysql.js'
+import { judgePostgres } from './check-postgres.js'
+import { judgeTable, judgeTransactions } from './check-table.js'
 
 /** The settings a database is checked against. */
 export interface DatabaseStandard {

@@ -1,6 +1,6 @@
 /** Checks that release messages reach waiters. */
-import type { RedisFacts, PrimaryFacts } from '../engine/facts.js'
-import { findingsOf, type Find, type Finding } from './finding.js'
+import type { RedisFacts, PrimaryFacts } from '../../engine/facts.js'
+import { findingsOf, type Find, type Finding } from '../finding.js'
 
 /** Judges the subscriber connection. */
 export function judgeSubscriber({ subscriber }: RedisFacts, off: boolean): readonly Finding[] {

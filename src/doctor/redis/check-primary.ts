@@ -1,13 +1,18 @@
-import type { ProbeResult, RedisFacts, ObjectKind, PrimaryFacts, UnavailableServer } from '../engine/facts.js'
-import type { ResolvedReplication } from '../options/replication-options.js'
-import { findingsOf, titleOf, type Find, type Finding } from './finding.js'
-import { judgeClock } from './judge-clock.js'
-import { judgeMemory } from './judge-memory.js'
-import { judgeEvents, judgeSharding } from './judge-messages.js'
-import { judgePersistence } from './judge-persistence.js'
-import { judgePriorities, judgeReplicaClocks } from './judge-replicas.js'
-import { judgeReplication } from './judge-replication.js'
-import { judgeCommands, judgeRights } from './judge-rights.js'
+import type {
+  ProbeResult,
+  RedisFacts,
+  ObjectKind,
+  PrimaryFacts,
+  UnavailableServer,
+} from '../../engine/facts.js'
+import type { ResolvedReplication } from '../../options/replication-options.js'
+import { findingsOf, titleOf, whole, type Find, type Finding } from '../finding.js'
+import { judgeMemory } from './check-memory.js'
+import { judgeEvents, judgeSharding } from './check-pubsub.js'
+import { judgePersistence } from './check-persistence.js'
+import { judgePriorities, judgeReplicaClocks } from './check-replicas.js'
+import { judgeReplication } from './check-replication.js'
+import { judgeCommands, judgeRights } from './check-permissions.js'
 
 /** The settings servers are checked against. */
 export interface Standard {
@@ -136,4 +141,20 @@ function judgeAnswers(
 
 function firstRefused(settings: PrimaryFacts['settings']): ProbeResult<string> | undefined {
   return [...settings.values()].find((answer) => 'why' in answer)
+}
+
+/** Checks the clock offset between server and client, allowing for measurement error. */
+function judgeClock({ clock }: PrimaryFacts, toleranceMs: number, find: Find): readonly Finding[] {
+  if ('why' in clock) return []
+  const { offsetMs, uncertaintyMs } = clock.value
+  if (Math.abs(offsetMs) - uncertaintyMs <= toleranceMs) return []
+  const side = offsetMs > 0 ? 'ahead of' : 'behind'
+  return [
+    find('warning', 'clock-offset', {
+      what: `The server's clock is ${whole(Math.abs(offsetMs))} ms ${side} this process's (to within ${whole(uncertaintyMs)} ms); ${whole(toleranceMs)} ms are tolerated.`,
+      consequence:
+        'semaphore permits and entries in the queue of a fair lock expire at a time set by clients: with clock skew they expire early, while still held, or late. Other locks do not use client clocks.',
+      remedy: 'use NTP or chrony to sync the clocks of servers and clients.',
+    }),
+  ]
 }

@@ -1,6 +1,6 @@
 /** Eviction and a full memory. */
-import type { InfoFields } from '../engine/facts.js'
-import type { Find, Finding } from './finding.js'
+import type { InfoFields } from '../../engine/facts.js'
+import type { Find, Finding } from '../finding.js'
 
 const NEARLY_FULL = 0.9
 

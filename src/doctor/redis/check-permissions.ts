@@ -1,6 +1,6 @@
 /** Checks for missing permissions and commands. */
-import type { MissingPermissions, PrimaryFacts } from '../engine/facts.js'
-import type { Find, Finding } from './finding.js'
+import type { MissingPermissions, PrimaryFacts } from '../../engine/facts.js'
+import type { Find, Finding } from '../finding.js'
 
 /** Checks ACL permissions. `named`: the caller listed the objects, so they are known to be in use. */
 export function judgeRights(primary: PrimaryFacts, named: boolean, find: Find): readonly Finding[] {

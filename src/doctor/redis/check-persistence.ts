@@ -1,6 +1,6 @@
 /** Checks what a restart would lose. */
-import type { ProbeResult, InfoFields } from '../engine/facts.js'
-import type { Find, Finding } from './finding.js'
+import type { ProbeResult, InfoFields } from '../../engine/facts.js'
+import type { Find, Finding } from '../finding.js'
 
 /** A server's persistence state and settings. */
 export interface PersistenceFacts {
