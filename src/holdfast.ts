@@ -1,5 +1,5 @@
 import { resolveDoctorOptions, type ExaminationOptions } from './doctor/doctor-options.js'
-import { examineAll, reportOnEnsemble, reportUnreachable, type Patient } from './doctor/doctor.js'
+import { runDoctor, reportOnEnsemble, reportUnreachable, type DoctorTarget } from './doctor/doctor.js'
 import type { DoctorReport } from './doctor/report.js'
 import type { LockTable, Topic } from './engine/engine.js'
 import { ClosedError, UnavailableError } from './errors.js'
@@ -450,7 +450,7 @@ export class Holdfast implements AsyncDisposable {
     const members = options.members === undefined ? [] : Holdfast.#checkMembers(options.members)
     const memberTargets = members.map((member) => member.#doctorTarget())
     if (this.#runtime.closing || members.some((member) => member.#runtime.closing)) throw new ClosedError()
-    return examineAll(this.#doctorTarget(), memberTargets, resolved)
+    return runDoctor(this.#doctorTarget(), memberTargets, resolved)
   }
 
   /**
@@ -581,10 +581,10 @@ export class Holdfast implements AsyncDisposable {
     })
   }
 
-  #doctorTarget(): Patient {
+  #doctorTarget(): DoctorTarget {
     const nameOf = (name: string): string => this.#storedName(name)
-    const { engine, userSupplied: lent } = this.#backend
-    return { engine, lent, settings: this.#settings, nameOf }
+    const { engine, userSupplied } = this.#backend
+    return { engine, userSupplied, settings: this.#settings, nameOf }
   }
 
   #target(type: Target['type'], displayName: string): Target {

@@ -6,42 +6,42 @@ import type {
   StoreFacts,
   UnavailableServer,
 } from '../engine/facts.js'
-import { findingsOf, type Finding } from './finding.js'
+import { findingFactory, type Finding } from './finding.js'
 
 /** The facts needed to compare members. */
-export interface Member {
+export interface MemberFacts {
   readonly cluster: boolean
   readonly primaries: readonly (Pick<PrimaryFacts, 'address' | 'info'> | UnavailableServer)[]
 }
 
-interface Identity {
+interface MemberServer {
   readonly member: number
   readonly address: string
   readonly info: InfoFields | undefined
 }
 
 /** Compares the identities that the members' servers report. In-memory members are undefined. */
-export function judgeMembers(members: readonly (Member | undefined)[]): readonly Finding[] {
+export function checkMembers(members: readonly (MemberFacts | undefined)[]): readonly Finding[] {
   const all = members.flatMap((member, i) =>
-    (member?.primaries ?? []).map((primary) => identityOf(i, primary)),
+    (member?.primaries ?? []).map((primary) => toMemberServer(i, primary)),
   )
   const unknown = all.filter(({ info }) => info?.get('run_id') === undefined)
-  const known = all.filter((one) => !unknown.includes(one))
-  const pairs = known.flatMap((one, i) => known.slice(i + 1).map((other) => [one, other] as const))
+  const known = all.filter((server) => !unknown.includes(server))
+  const pairs = known.flatMap((server, i) => known.slice(i + 1).map((other) => [server, other] as const))
   return [
-    ...judgeCount(members.length),
-    ...unknown.map(silent),
+    ...checkMemberCount(members.length),
+    ...unknown.map(unidentified),
     // A whole cluster, reached through a cluster client, is a valid member.
     ...known
       .filter(({ member, info }) => info?.get('cluster_enabled') === '1' && members[member]?.cluster !== true)
-      .map(inCluster),
+      .map(clusterNode),
     ...pairs
-      .filter(([one, other]) => one.member !== other.member)
-      .flatMap(([one, other]) => judgePair(one, other)),
+      .filter(([server, other]) => server.member !== other.member)
+      .flatMap(([server, other]) => checkIndependence(server, other)),
   ]
 }
 
-function identityOf(member: number, primary: Member['primaries'][number]): Identity {
+function toMemberServer(member: number, primary: MemberFacts['primaries'][number]): MemberServer {
   const info = 'down' in primary ? undefined : infoOf(primary)
   return { member, address: primary.address, info }
 }
@@ -50,10 +50,10 @@ function infoOf({ info }: Pick<PrimaryFacts, 'info'>): InfoFields | undefined {
   return 'value' in info ? info.value : undefined
 }
 
-function judgeCount(count: number): readonly Finding[] {
+function checkMemberCount(count: number): readonly Finding[] {
   if (count > 1 && count % 2 === 1) return []
   return [
-    findingsOf('members')('warning', 'member-count', {
+    findingFactory('members')('warning', 'member-count', {
       what: `The red lock has ${String(count)} ${count === 1 ? 'member' : 'members'}.`,
       consequence:
         count === 1
@@ -64,59 +64,61 @@ function judgeCount(count: number): readonly Finding[] {
   ]
 }
 
-function inCluster(one: Identity): Finding {
-  return findingsOf(`member ${title(one)}`)('error', 'member-in-cluster', {
+function clusterNode(server: MemberServer): Finding {
+  return findingFactory(`member ${formatServer(server)}`)('error', 'member-in-cluster', {
     what: 'It is a node of a cluster.',
     consequence: 'it answers for its own slots only (MOVED): for most names there is never a majority.',
     remedy: 'give each member a server of its own, outside any cluster.',
   })
 }
 
-function silent({ member, address }: Identity): Finding {
-  return findingsOf(`member ${String(member)} (${address})`)('note', 'member-unknown', {
+function unidentified({ member, address }: MemberServer): Finding {
+  return findingFactory(`member ${String(member)} (${address})`)('note', 'member-unknown', {
     what: 'It did not identify itself (INFO).',
     consequence: 'whether it is independent of the other members is not known.',
     remedy: 'allow the user +info, or check that it is neither another member’s server nor a replica of one.',
   })
 }
 
-function judgePair(one: Identity, other: Identity): readonly Finding[] {
-  const find = findingsOf(`members ${title(one)} and ${title(other)}`)
+function checkIndependence(server: MemberServer, other: MemberServer): readonly Finding[] {
+  const finding = findingFactory(`members ${formatServer(server)} and ${formatServer(other)}`)
   const same = (field: string): boolean => {
-    const value = one.info?.get(field)
+    const value = server.info?.get(field)
     return value !== undefined && value !== '' && value === other.info?.get(field)
   }
   const consequence = 'a majority of the members proves nothing: one failure loses several votes.'
   const remedy = 'give each member a server of its own that is not a replica.'
   if (same('run_id'))
-    return [find('error', 'member-same-server', { what: 'They are the same server.', consequence, remedy })]
-  // Before its first sync a replica has a different replication id, so compare addresses too.
-  if (same('master_replid') || follows(one, other) || follows(other, one))
     return [
-      find('error', 'member-same-data', {
+      finding('error', 'member-same-server', { what: 'They are the same server.', consequence, remedy }),
+    ]
+  // Before its first sync a replica has a different replication id, so compare addresses too.
+  if (same('master_replid') || isReplicaOf(server, other) || isReplicaOf(other, server))
+    return [
+      finding('error', 'member-same-data', {
         what: 'They have the same data (a primary and its replica, or two replicas).',
         consequence,
         remedy,
       }),
     ]
-  if (hostOf(one.address) === '' || hostOf(one.address) !== hostOf(other.address)) return []
+  if (hostOf(server.address) === '' || hostOf(server.address) !== hostOf(other.address)) return []
   return [
-    find('warning', 'member-same-host', {
-      what: `Both are on ${hostOf(one.address)}.`,
+    finding('warning', 'member-same-host', {
+      what: `Both are on ${hostOf(server.address)}.`,
       consequence: 'if that machine fails, two votes are lost.',
       remedy: 'put each member on a machine of its own.',
     }),
   ]
 }
 
-function follows({ info }: Identity, { address }: Identity): boolean {
+function isReplicaOf({ info }: MemberServer, { address }: MemberServer): boolean {
   return (
     info?.get('role') === 'slave' &&
     `${info.get('master_host') ?? ''}:${info.get('master_port') ?? ''}` === address
   )
 }
 
-function title({ member, address }: Identity): string {
+function formatServer({ member, address }: MemberServer): string {
   return `${String(member)} (${address})`
 }
 
@@ -125,20 +127,20 @@ function hostOf(address: string): string {
 }
 
 /** Maps a member's identity to the field names of Redis' INFO. */
-export function asMember(examination: StoreFacts | undefined): Member | undefined {
+export function toMemberFacts(facts: StoreFacts | undefined): MemberFacts | undefined {
   // Red locks do not support ZooKeeper, which has its own quorum.
-  if (examination === undefined || 'ensemble' in examination) return undefined
-  if (!('database' in examination)) return examination
-  const { database } = examination
+  if (facts === undefined || 'ensemble' in facts) return undefined
+  if (!('database' in facts)) return facts
+  const { database } = facts
   // A database that is down or does not identify itself is checked alone, not compared.
   if ('down' in database || 'why' in database.identity) return { cluster: false, primaries: [] }
   const { server, data } = database.identity.value
-  const info = new Map([['run_id', server], ['master_replid', data], ...sourceOf(database)])
+  const info = new Map([['run_id', server], ['master_replid', data], ...replicationFieldsOf(database)])
   return { cluster: false, primaries: [{ address: hostAndPortOf(database.address), info: { value: info } }] }
 }
 
-function sourceOf({ replicaOf: follows }: DatabaseFacts): readonly (readonly [string, string])[] {
-  const [, host = '', port = ''] = ('value' in follows && /^([^,]*):(\d+)$/.exec(follows.value)) || []
+function replicationFieldsOf({ replicaOf }: DatabaseFacts): readonly (readonly [string, string])[] {
+  const [, host = '', port = ''] = ('value' in replicaOf && /^([^,]*):(\d+)$/.exec(replicaOf.value)) || []
   return host === ''
     ? []
     : [

@@ -22,39 +22,39 @@ export interface ExaminationOptions {
 /** Validated doctor options. */
 export interface ResolvedDoctorOptions {
   readonly objects: readonly ObjectKind[]
-  readonly named: boolean
+  readonly objectsExplicit: boolean
   readonly name: string
   readonly clockToleranceMs: number
 }
 
-const KEYS: ReadonlySet<string> = new Set<keyof ExaminationOptions | 'members'>([
+const OPTION_NAMES: ReadonlySet<string> = new Set<keyof ExaminationOptions | 'members'>([
   'objects',
   'name',
   'clockTolerance',
   'members',
 ])
-const KNOWN: ReadonlySet<unknown> = new Set(OBJECT_KINDS)
-const CLOCK_TOLERANCE_MS = 1_000
+const KNOWN_KINDS: ReadonlySet<unknown> = new Set(OBJECT_KINDS)
+const DEFAULT_CLOCK_TOLERANCE_MS = 1_000
 
 /** Validates all options except `members`. @throws TypeError or RangeError naming the option */
 export function resolveDoctorOptions(options: ExaminationOptions): ResolvedDoctorOptions {
-  rejectUnknownKeys(options, KEYS, 'doctor options')
+  rejectUnknownKeys(options, OPTION_NAMES, 'doctor options')
   const { objects, name = 'holdfast:doctor', clockTolerance } = options
   const range = { min: 0, max: MAX_DURATION_MS }
   return {
-    objects: objects === undefined ? OBJECT_KINDS : kinds(objects),
-    named: objects !== undefined,
+    objects: objects === undefined ? OBJECT_KINDS : checkObjectKinds(objects),
+    objectsExplicit: objects !== undefined,
     name: checkName(name),
-    clockToleranceMs: checkDuration(clockTolerance, 'clockTolerance', range) ?? CLOCK_TOLERANCE_MS,
+    clockToleranceMs: checkDuration(clockTolerance, 'clockTolerance', range) ?? DEFAULT_CLOCK_TOLERANCE_MS,
   }
 }
 
-function kinds(value: unknown): readonly ObjectKind[] {
+function checkObjectKinds(value: unknown): readonly ObjectKind[] {
   if (!Array.isArray(value)) throw new TypeError(`objects must be an array, but is ${describeValue(value)}`)
-  const wrong: unknown = value.find((kind) => !KNOWN.has(kind))
-  if (value.length === 0 || wrong !== undefined)
+  const invalid: unknown = value.find((kind) => !KNOWN_KINDS.has(kind))
+  if (value.length === 0 || invalid !== undefined)
     throw new RangeError(
-      `objects must hold some of ${OBJECT_KINDS.join(', ')}, but ${value.length === 0 ? 'is empty' : `holds ${describeValue(wrong)}`}`,
+      `objects must hold some of ${OBJECT_KINDS.join(', ')}, but ${value.length === 0 ? 'is empty' : `holds ${describeValue(invalid)}`}`,
     )
   return [...new Set(value as readonly ObjectKind[])]
 }

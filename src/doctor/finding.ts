@@ -104,22 +104,22 @@ export interface Finding {
 }
 
 /** What a server is called in a report. */
-export function titleOf(address: string): string {
+export function serverLabel(address: string): string {
   return address === '' ? 'the server' : address
 }
 
 /** Formats milliseconds as a whole number, rounded up. */
-export function whole(ms: number): string {
+export function formatMs(ms: number): string {
   return String(Math.ceil(ms))
 }
 
 /** The text fields of a finding. */
-export type Words = Pick<Finding, 'what' | 'consequence' | 'remedy'>
+export type FindingText = Pick<Finding, 'what' | 'consequence' | 'remedy'>
 
 /** Makes findings of one subject. */
-export type Find = (severity: FindingSeverity, code: FindingCode, words: Words) => Finding
+export type FindingFactory = (severity: FindingSeverity, code: FindingCode, text: FindingText) => Finding
 
 /** Returns a finding factory for a subject. */
-export function findingsOf(subject: string): Find {
-  return (severity, code, words) => ({ code, severity, subject, ...words })
+export function findingFactory(subject: string): FindingFactory {
+  return (severity, code, text) => ({ code, severity, subject, ...text })
 }

@@ -14,27 +14,29 @@ export interface DoctorReport {
   toString(): string
 }
 
-const RANKS: Readonly<Record<FindingSeverity, number>> = { error: 0, warning: 1, note: 2 }
-const LINE_LENGTH = 100
+const SEVERITY_ORDER: Readonly<Record<FindingSeverity, number>> = { error: 0, warning: 1, note: 2 }
+const MAX_LINE_LENGTH = 100
 
 /** Builds the report, worst findings first. */
-export function reportOf(places: readonly string[], found: readonly Finding[]): DoctorReport {
-  const findings = [...found].sort((one, other) => RANKS[one.severity] - RANKS[other.severity])
-  const text = (): string => textOf(places, findings)
+export function createReport(places: readonly string[], unsorted: readonly Finding[]): DoctorReport {
+  const findings = [...unsorted].sort(
+    (one, other) => SEVERITY_ORDER[one.severity] - SEVERITY_ORDER[other.severity],
+  )
+  const text = (): string => formatReport(places, findings)
   const ok = findings.every(({ severity }) => severity === 'note')
   return Object.freeze({ findings, ok, places, text, toString: text })
 }
 
-function textOf(places: readonly string[], findings: readonly Finding[]): string {
-  const [first, ...more] = alike(findings).map(paragraph)
-  const head = wrapped(
-    `${summary(findings)}. Asked: ${places.length === 0 ? 'no server' : places.join(', ')}.`,
+function formatReport(places: readonly string[], findings: readonly Finding[]): string {
+  const [first, ...more] = mergeBySubject(findings).map(formatFinding)
+  const heading = wrap(
+    `${formatCounts(findings)}. Asked: ${places.length === 0 ? 'no server' : places.join(', ')}.`,
     '',
   )
-  return first === undefined ? `${head}\n` : [head, first, ...more].join('\n\n') + '\n'
+  return first === undefined ? `${heading}\n` : [heading, first, ...more].join('\n\n') + '\n'
 }
 
-function summary(findings: readonly Finding[]): string {
+function formatCounts(findings: readonly Finding[]): string {
   const counts = (['error', 'warning', 'note'] as const).flatMap((severity) => {
     const count = findings.filter((finding) => finding.severity === severity).length
     return count === 0 ? [] : [`${String(count)} ${severity}${count === 1 ? '' : 's'}`]
@@ -43,31 +45,34 @@ function summary(findings: readonly Finding[]): string {
 }
 
 /** Merges findings that differ only in their subject. */
-function alike(findings: readonly Finding[]): readonly Finding[] {
-  const told = new Map<string, Finding>()
+function mergeBySubject(findings: readonly Finding[]): readonly Finding[] {
+  const merged = new Map<string, Finding>()
   for (const finding of findings) {
-    const { subject, ...words } = finding
-    const key = JSON.stringify(words)
-    const before = told.get(key)
-    told.set(key, before === undefined ? finding : { ...before, subject: `${before.subject}, ${subject}` })
+    const { subject, ...details } = finding
+    const key = JSON.stringify(details)
+    const existing = merged.get(key)
+    merged.set(
+      key,
+      existing === undefined ? finding : { ...existing, subject: `${existing.subject}, ${subject}` },
+    )
   }
-  return [...told.values()]
+  return [...merged.values()]
 }
 
-function paragraph({ severity, code, subject, what, consequence, remedy }: Finding): string {
+function formatFinding({ severity, code, subject, what, consequence, remedy }: Finding): string {
   return [
     `${severity.toUpperCase()} ${code} (${subject})`,
-    wrapped(what, '  '),
-    wrapped(`So: ${consequence}`, '  '),
-    wrapped(`Do: ${remedy}`, '  '),
+    wrap(what, '  '),
+    wrap(`So: ${consequence}`, '  '),
+    wrap(`Do: ${remedy}`, '  '),
   ].join('\n')
 }
 
-function wrapped(text: string, indent: string): string {
+function wrap(text: string, indent: string): string {
   const lines: string[] = []
   let line = indent
   for (const word of text.split(' ')) {
-    if (line.trim() !== '' && line.length + 1 + word.length > LINE_LENGTH) {
+    if (line.trim() !== '' && line.length + 1 + word.length > MAX_LINE_LENGTH) {
       lines.push(line)
       line = `${indent}${word}`
     } else line = line.trim() === '' ? `${indent}${word}` : `${line} ${word}`

@@ -26,25 +26,25 @@ export interface GuardedValue {
   remove(token: number): Promise<void>
 }
 
-type Step = 'read' | 'write' | 'remove'
+type AccessKind = 'read' | 'write' | 'remove'
 
-const KEYS: ReadonlySet<string> = new Set<keyof RedisGuardOptions>(['commandTimeout'])
+const OPTION_NAMES: ReadonlySet<string> = new Set<keyof RedisGuardOptions>(['commandTimeout'])
 
 /**
  * Values in Redis or Valkey that refuse a stale holder: each is a hash with the value and the highest token seen, and
  * one script per access compares and raises it, on reads too. It need not be the server that the lock is on.
  */
 export class RedisGuard implements AsyncDisposable {
-  readonly #port: ClientAdapter
+  readonly #adapter: ClientAdapter
   readonly #timeoutMs: number
 
   /** On a client of yours: ioredis 5 or 6, node-redis 5 or 6, valkey-glide 2. No I/O; the client stays yours. @throws TypeError or RangeError */
   constructor(client: object, options: RedisGuardOptions = {}) {
-    rejectUnknownKeys(options, KEYS, 'RedisGuard options')
+    rejectUnknownKeys(options, OPTION_NAMES, 'RedisGuard options')
     this.#timeoutMs =
       checkDuration(options.commandTimeout, 'commandTimeout', { min: 1, max: Number.MAX_SAFE_INTEGER }) ??
       3_000
-    this.#port = createAdapter(client)
+    this.#adapter = createAdapter(client)
     this.close = this.close.bind(this)
   }
 
@@ -53,19 +53,19 @@ export class RedisGuard implements AsyncDisposable {
     checkResource(key)
     return {
       key,
-      read: async (token) => (await this.#pass(key, token, { step: 'read' })).values[0] ?? null,
+      read: async (token) => (await this.#access(key, token, { step: 'read' })).values[0] ?? null,
       write: async (token, value) => {
-        await this.#pass(key, token, { step: 'write', value: checkValue(value) })
+        await this.#access(key, token, { step: 'write', value: checkValue(value) })
       },
       remove: async (token) => {
-        await this.#pass(key, token, { step: 'remove' })
+        await this.#access(key, token, { step: 'remove' })
       },
     }
   }
 
   /** Closes the connection that it opened itself, if there is one. Never rejects. */
   async close(): Promise<void> {
-    await this.#port.close()
+    await this.#adapter.close()
   }
 
   /** `close()`. */
@@ -73,13 +73,13 @@ export class RedisGuard implements AsyncDisposable {
     await this.close()
   }
 
-  async #pass(
+  async #access(
     key: string,
     token: number,
-    { step, value = '' }: { readonly step: Step; readonly value?: string },
+    { step, value = '' }: { readonly step: AccessKind; readonly value?: string },
   ): Promise<Extract<GuardAccessReply, { readonly outcome: 'passed' }>> {
-    const guarded = this.#port.keyPrefix + key
-    const reply = await this.#run({ guarded, token: checkToken(token), step, value })
+    const guarded = this.#adapter.keyPrefix + key
+    const reply = await this.#runWithTimeout({ guarded, token: checkToken(token), step, value })
     switch (reply.outcome) {
       case 'passed':
         return reply
@@ -90,70 +90,72 @@ export class RedisGuard implements AsyncDisposable {
     }
   }
 
-  async #run(args: Parameters<typeof guardAccess.encode>[0]): Promise<GuardAccessReply> {
+  async #runWithTimeout(args: Parameters<typeof guardAccess.encode>[0]): Promise<GuardAccessReply> {
     const delivery = newDelivery()
-    let stop = (): void => undefined
-    const late = new Promise<never>((_, reject) => {
+    let cancelTimer = (): void => undefined
+    const timeout = new Promise<never>((_, reject) => {
       const timer = systemClock.setTimer(
         () => {
           abandon(delivery)
           reject(
-            new UnavailableError('The guard got no answer in time', undefined, { outcome: sent(delivery) }),
+            new UnavailableError('The guard got no answer in time', undefined, {
+              outcome: outcomeOf(delivery),
+            }),
           )
         },
         this.#timeoutMs,
         true,
       )
-      stop = () => {
+      cancelTimer = () => {
         timer.cancel()
       }
     })
     try {
-      return await Promise.race([this.#execute(args, delivery, late), late])
+      return await Promise.race([this.#execute(args, delivery, timeout), timeout])
     } catch (error) {
-      return failed(error)
+      return translateFailure(error)
     } finally {
-      stop()
+      cancelTimer()
     }
   }
 
   async #execute(
     args: Parameters<typeof guardAccess.encode>[0],
     delivery: Delivery,
-    late: Promise<never>,
+    timeout: Promise<never>,
   ): Promise<GuardAccessReply> {
-    while (this.#port.readiness === 'waiting') await this.#ready(late)
-    const { readiness } = this.#port
+    while (this.#adapter.readiness === 'waiting') await this.#waitUntilReady(timeout)
+    const { readiness } = this.#adapter
     if (readiness !== 'ready')
       throw new UnavailableError(`The client of the guard cannot take commands: ${readiness}`, undefined, {
         outcome: 'not-applied',
       })
     const { keys, args: values } = guardAccess.encode(args)
     return guardAccess.decode(
-      await this.#port.run({ script: guardAccess.script, keys, args: values }, passThroughRun(delivery)),
+      await this.#adapter.run({ script: guardAccess.script, keys, args: values }, passThroughRun(delivery)),
     )
   }
 
   /** Nothing is left in the client's offline queue. */
-  async #ready(late: Promise<never>): Promise<void> {
-    let withdraw = (): void => undefined
+  async #waitUntilReady(timeout: Promise<never>): Promise<void> {
+    let removeListener = (): void => undefined
     const ready = new Promise<void>((resolve) => {
-      withdraw = this.#port.onceReady(resolve)
+      removeListener = this.#adapter.onceReady(resolve)
     })
     try {
-      await Promise.race([ready, late])
+      await Promise.race([ready, timeout])
     } finally {
-      withdraw()
+      removeListener()
     }
   }
 }
 
-function sent({ sends }: Delivery): 'unknown' | 'not-applied' {
+function outcomeOf({ sends }: Delivery): 'unknown' | 'not-applied' {
   return sends > 0 ? 'unknown' : 'not-applied'
 }
 
 /** @throws UnavailableError, unless the key has another type */
-function failed(error: unknown): GuardAccessReply {
+function translateFailure(error: unknown): GuardAccessReply {
   if (!(error instanceof AdapterError)) throw error
   if (error.kind === 'wrong-type') return { outcome: 'foreign' }
   const { message, outcome, cause = error } = error

@@ -12,10 +12,10 @@ export interface SqlGuardOptions {
   readonly dialect?: 'postgres' | 'mysql' | undefined
 }
 
-const KEYS: ReadonlySet<string> = new Set<keyof SqlGuardOptions>(['table', 'dialect'])
-const NAME = /^[a-z_][a-z0-9_]*(\.[a-z_][a-z0-9_]*)?$/
+const OPTION_NAMES: ReadonlySet<string> = new Set<keyof SqlGuardOptions>(['table', 'dialect'])
+const TABLE_NAME_PATTERN = /^[a-z_][a-z0-9_]*(\.[a-z_][a-z0-9_]*)?$/
 /** PostgreSQL's `no_active_sql_transaction`. */
-const NO_TRANSACTION = '25P01'
+const NO_TRANSACTION_CODE = '25P01'
 
 interface Statements {
   readonly schema: string
@@ -42,7 +42,7 @@ const DIALECTS: Readonly<Record<NonNullable<SqlGuardOptions['dialect']>, (table:
     // Locking, it sees the newest floor at every isolation level.
     read: `SELECT token FROM ${table} WHERE resource = ? FOR UPDATE`,
     requireTransaction: async (query) => {
-      if (!(await isInMysqlTransaction(query))) throw new TypeError(OUTSIDE)
+      if (!(await isInMysqlTransaction(query))) throw new TypeError(NO_TRANSACTION_MESSAGE)
     },
   }),
 }
@@ -54,21 +54,21 @@ const DIALECTS: Readonly<Record<NonNullable<SqlGuardOptions['dialect']>, (table:
 export class SqlGuard {
   /** The statement that makes the table. Run it once, or put it among your migrations. */
   readonly schema: string
-  readonly #seal: string
-  readonly #read: string | undefined
+  readonly #sealSql: string
+  readonly #readSql: string | undefined
   readonly #requireTransaction: Statements['requireTransaction']
 
   /** No I/O. @throws TypeError or RangeError for a bad table name */
   constructor(options: SqlGuardOptions = {}) {
-    rejectUnknownKeys(options, KEYS, 'SqlGuard options')
-    const table = tableName(options.table)
+    rejectUnknownKeys(options, OPTION_NAMES, 'SqlGuard options')
+    const table = checkTableName(options.table)
     const { dialect = 'postgres' } = options
     if (!Object.hasOwn(DIALECTS, dialect))
       throw new TypeError(`dialect must be 'postgres' or 'mysql', but is ${describeValue(dialect)}`)
     const { schema, seal, read, requireTransaction } = DIALECTS[dialect](table)
     this.schema = schema
-    this.#seal = seal
-    this.#read = read
+    this.#sealSql = seal
+    this.#readSql = read
     this.#requireTransaction = requireTransaction
   }
 
@@ -78,8 +78,8 @@ export class SqlGuard {
    * @throws StaleTokenError; what the query rejects with
    */
   async seal(query: SqlQuery, resource: string, token: number): Promise<void> {
-    const sealed = await query(this.#seal, [checkResource(resource), checkToken(token)])
-    const floor = floorIn(this.#read === undefined ? sealed : await query(this.#read, [resource]))
+    const sealed = await query(this.#sealSql, [checkResource(resource), checkToken(token)])
+    const floor = parseFloor(this.#readSql === undefined ? sealed : await query(this.#readSql, [resource]))
     if (token < floor) throw new StaleTokenError(resource, token, floor)
   }
 
@@ -97,7 +97,7 @@ export class SqlGuard {
   }
 }
 
-const OUTSIDE =
+const NO_TRANSACTION_MESSAGE =
   'SqlGuard.check needs the connection of the transaction that writes, after its BEGIN: ' +
   'here no transaction is open, as with a query that goes to the pool'
 
@@ -106,12 +106,14 @@ async function lockTable(query: SqlQuery, table: string): Promise<void> {
   try {
     await query(`LOCK TABLE ${table} IN ROW EXCLUSIVE MODE`, [])
   } catch (error) {
-    throw hasErrorCode(error, NO_TRANSACTION) ? new TypeError(OUTSIDE, { cause: error }) : error
+    throw hasErrorCode(error, NO_TRANSACTION_CODE)
+      ? new TypeError(NO_TRANSACTION_MESSAGE, { cause: error })
+      : error
   }
 }
 
 /** The token in the only row. Drivers return big integers as numbers, text or bigints. */
-function floorIn(result: unknown): number {
+function parseFloor(result: unknown): number {
   const value = singleValue(result, 'token')
   const floor = typeof value === 'string' || typeof value === 'bigint' ? Number(value) : value
   if (typeof floor === 'number' && Number.isSafeInteger(floor)) return floor
@@ -119,8 +121,8 @@ function floorIn(result: unknown): number {
   throw new TypeError(`The query must return one row with a whole-number token, but returned ${returned}`)
 }
 
-function tableName(table: unknown = 'holdfast_fence'): string {
+function checkTableName(table: unknown = 'holdfast_fence'): string {
   if (typeof table !== 'string') throw new TypeError(`table must be a string, but is ${describeValue(table)}`)
-  if (NAME.test(table)) return table
+  if (TABLE_NAME_PATTERN.test(table)) return table
   throw new RangeError(`table must be a plain name in lower case, but is ${JSON.stringify(table)}`)
 }

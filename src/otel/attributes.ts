@@ -1,34 +1,34 @@
 import type { Attributes } from '@opentelemetry/api'
 import type { ObjectEvent } from '../diagnostics.js'
-import { shielded } from './channels.js'
+import { runSafely } from './channels.js'
 
 /** Whether to report lock names, or a function mapping them to labels. */
-export type Naming = boolean | ((name: string) => string | undefined)
+export type NamesOption = boolean | ((name: string) => string | undefined)
 
 /** Returns the metric and span attributes for an event's object. */
 export type AttributesOf = (event: ObjectEvent) => Attributes
 
 /** The most attribute sets to cache. */
-const MOST_KEPT = 2_000
+const MAX_CACHED_SETS = 2_000
 
 /** Builds and caches attributes, so that equal sets are the same object until the cache is full. */
-export function attributesBy(names: Naming): AttributesOf {
-  const kept = new Map<string, Attributes>()
+export function createAttributeCache(names: NamesOption): AttributesOf {
+  const cache = new Map<string, Attributes>()
   return ({ lock, type, engine }) => {
     const name = labelOf(names, lock)
     const key = `${type}\n${engine}${name === undefined ? '' : `\n${name}`}`
-    const known = kept.get(key)
+    const known = cache.get(key)
     if (known !== undefined) return known
     const attributes = { 'holdfast.lock.type': type, 'holdfast.engine': engine }
     const all = name === undefined ? attributes : { ...attributes, 'holdfast.lock.name': name }
-    if (kept.size < MOST_KEPT) kept.set(key, all)
+    if (cache.size < MAX_CACHED_SETS) cache.set(key, all)
     return all
   }
 }
 
-function labelOf(names: Naming, lock: string): string | undefined {
+function labelOf(names: NamesOption, lock: string): string | undefined {
   if (typeof names === 'boolean') return names ? lock : undefined
-  const label: unknown = shielded(() => names(lock))
+  const label: unknown = runSafely(() => names(lock))
   return typeof label === 'string' ? label : undefined
 }
 

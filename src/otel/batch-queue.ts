@@ -1,34 +1,34 @@
 import { context, ROOT_CONTEXT } from '@opentelemetry/api'
-import { shielded } from './channels.js'
+import { runSafely } from './channels.js'
 
 /** The most events to buffer; each keeps its payload in memory. */
-const MOST = 100
+const MAX_BATCH_SIZE = 100
 
 /**
  * Defers event handling and runs it in order, in batches. A batch of 100 costs a fraction of handling each
  * event between two lock commands, when the CPU caches are cold.
  */
-export class Backlog {
+export class BatchQueue {
   readonly #work: (() => void)[] = []
-  readonly #afterwards: () => void
+  readonly #afterBatch: () => void
 
   /** `afterwards` runs after each batch. */
-  constructor(afterwards: () => void) {
-    this.#afterwards = afterwards
+  constructor(afterBatch: () => void) {
+    this.#afterBatch = afterBatch
   }
 
   /** Queues work, and flushes when full. */
   add(work: () => void): void {
     this.#work.push(work)
-    if (this.#work.length >= MOST) this.workOff()
+    if (this.#work.length >= MAX_BATCH_SIZE) this.flush()
   }
 
   /** Runs all queued work now, in the root context. */
-  readonly workOff = (): void => {
+  readonly flush = (): void => {
     const all = this.#work.splice(0)
     context.with(ROOT_CONTEXT, () => {
-      for (const work of all) shielded(work)
-      shielded(this.#afterwards)
+      for (const work of all) runSafely(work)
+      runSafely(this.#afterBatch)
     })
   }
 }

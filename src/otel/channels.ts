@@ -8,19 +8,19 @@ export type Listeners = {
 }
 
 /** A consumer of events. */
-export interface Observer {
+export interface EventObserver {
   readonly listeners: Listeners
   /** Finishes anything still open; no more events follow. */
   end(): void
 }
 
 /** Subscribes an observer. Returns a function that stops it. */
-export function listen(observer: Observer): () => void {
+export function subscribeObserver(observer: EventObserver): () => void {
   const listeners = Object.entries(observer.listeners) as readonly (readonly [string, Listener])[]
-  const stops = listeners.map(([channel, listener]) => hear(channel, listener))
+  const stops = listeners.map(([channel, listener]) => subscribeSafely(channel, listener))
   return () => {
     for (const stop of stops) stop()
-    shielded(() => {
+    runSafely(() => {
       observer.end()
     })
   }
@@ -28,9 +28,9 @@ export function listen(observer: Observer): () => void {
 
 type Listener = (event: object) => void
 
-function hear(channel: string, listener: Listener): () => void {
+function subscribeSafely(channel: string, listener: Listener): () => void {
   const onMessage = (message: unknown): void => {
-    shielded(() => {
+    runSafely(() => {
       // A copy of Holdfast's first release publishes here too, but without the fields that observers need.
       if ('engine' in (message as object)) listener(message as object)
     })
@@ -45,16 +45,16 @@ function hear(channel: string, listener: Listener): () => void {
  * Runs `work`; on error, logs it and returns undefined. An error thrown by a channel subscriber would crash
  * the process.
  */
-export function shielded<T>(work: () => T): T | undefined {
+export function runSafely<T>(work: () => T): T | undefined {
   try {
     return work()
   } catch (error) {
-    tell(error)
+    logError(error)
     return undefined
   }
 }
 
-function tell(error: unknown): void {
+function logError(error: unknown): void {
   try {
     diag.error('holdfast: observing locks failed', error)
   } catch {

@@ -1,7 +1,7 @@
 import type { LockEvent, LostEvent, ReleaseEvent } from '../diagnostics.js'
 
 interface Holder<T> {
-  readonly note: T
+  readonly state: T
   /** Nested uses included. */
   leases: number
 }
@@ -14,12 +14,12 @@ export class Holders<T> {
   readonly #holders = new Map<string, Holder<T>>()
 
   /** Records a grant. A holder's first lease creates the note. */
-  enter(event: LockEvent, note: () => T): void {
+  enter(event: LockEvent, state: () => T): void {
     // Nobody holds a latch.
     if (event.owner === '') return
     const key = keyOf(event)
     const holder = this.#holders.get(key)
-    if (holder === undefined) this.#holders.set(key, { note: note(), leases: 1 })
+    if (holder === undefined) this.#holders.set(key, { state: state(), leases: 1 })
     else holder.leases += 1
   }
 
@@ -45,15 +45,15 @@ export class Holders<T> {
 
   /** Forgets all holders. */
   clear(): readonly T[] {
-    const notes = [...this.#holders.values()].map(({ note }) => note)
+    const states = [...this.#holders.values()].map(({ state }) => state)
     this.#holders.clear()
-    return notes
+    return states
   }
 
   #forget(key: string): T | undefined {
     const holder = this.#holders.get(key)
     this.#holders.delete(key)
-    return holder?.note
+    return holder?.state
   }
 }
 
@@ -63,14 +63,14 @@ function keyOf({ type, owner, lock }: LockEvent): string {
 }
 
 /** How a hold ended; a loss has a reason. */
-export interface End {
+export interface HoldEnd {
   readonly outcome: 'released' | 'lost' | 'unknown'
   readonly reason?: string
 }
 
-const RELEASED: End = { outcome: 'released' }
+const RELEASED: HoldEnd = { outcome: 'released' }
 
-const ENDS: Readonly<Record<ReleaseEvent['outcome'], End>> = {
+const END_BY_RELEASE_OUTCOME: Readonly<Record<ReleaseEvent['outcome'], HoldEnd>> = {
   released: RELEASED,
   'still-held': RELEASED,
   // Bare permits have no lease that could be lost.
@@ -81,6 +81,6 @@ const ENDS: Readonly<Record<ReleaseEvent['outcome'], End>> = {
 }
 
 /** Classifies a hold's last event. Some losses are only discovered on release. */
-export function endOfHold(event: LostEvent | ReleaseEvent): End {
-  return 'reason' in event ? { outcome: 'lost', reason: event.reason } : ENDS[event.outcome]
+export function endOfHold(event: LostEvent | ReleaseEvent): HoldEnd {
+  return 'reason' in event ? { outcome: 'lost', reason: event.reason } : END_BY_RELEASE_OUTCOME[event.outcome]
 }

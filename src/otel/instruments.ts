@@ -1,9 +1,9 @@
 import type { Attributes, Counter, Histogram, Meter, Observable, UpDownCounter } from '@opentelemetry/api'
 
 /** Buckets in seconds. Wait and hold times range from under a millisecond to minutes. */
-const TIMES = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300]
+const DURATION_BUCKETS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300]
 /** Buckets in seconds, finest where a renewal is late for the default 30 s watchdog. */
-const SLACKS = [0.1, 0.5, 1, 2.5, 5, 7.5, 10, 15, 20, 30, 60, 300]
+const SLACK_BUCKETS = [0.1, 0.5, 1, 2.5, 5, 7.5, 10, 15, 20, 30, 60, 300]
 
 /** Everything that is measured. */
 export interface Instruments {
@@ -18,7 +18,7 @@ export interface Instruments {
   readonly waiting: UpDownCounter
   readonly wakeups: Counter
   /** Records nothing: its callback signals that metrics are about to be collected. */
-  readonly look: Observable
+  readonly collectionHook: Observable
 }
 
 /** Makes the instruments, named by OpenTelemetry's rules: docs/metrics.md has the table. */
@@ -34,19 +34,23 @@ export function createInstruments(meter: Meter): Instruments {
       advice: { explicitBucketBoundaries: buckets },
     })
   return {
-    waitTime: seconds('wait_time', TIMES, 'Time from a call to its outcome'),
-    holdTime: seconds('hold_time', TIMES, 'Time from a grant to the end of the release, or to the loss'),
+    waitTime: seconds('wait_time', DURATION_BUCKETS, 'Time from a call to its outcome'),
+    holdTime: seconds(
+      'hold_time',
+      DURATION_BUCKETS,
+      'Time from a grant to the end of the release, or to the loss',
+    ),
     acquisitions: new SummedCounter(
       counter('acquisitions', '{acquisition}', 'Calls that got what they asked for'),
     ),
     contentions: counter('contentions', '{contention}', 'Calls that had to wait for others'),
     losses: counter('losses', '{loss}', 'Holds that ended before their release'),
     renewals: counter('renewals', '{renewal}', 'Renewals of leases, and attempts without an answer'),
-    slack: seconds('renew.slack', SLACKS, 'Time that was left of a lease when it was renewed'),
+    slack: seconds('renew.slack', SLACK_BUCKETS, 'Time that was left of a lease when it was renewed'),
     held: new SummedCounter(gauge('held', '{lock}', 'What this process holds')),
     waiting: gauge('waiting', '{call}', 'Calls of this process that wait for others'),
     wakeups: counter('wakeups', '{wakeup}', 'Waiters that tried again'),
-    look: meter.createObservableGauge('holdfast.lock.look'),
+    collectionHook: meter.createObservableGauge('holdfast.lock.look'),
   }
 }
 

@@ -14,23 +14,23 @@ import type {
   WaitedEvent,
 } from '../diagnostics.js'
 import { errorAttributes, type AttributesOf } from './attributes.js'
-import type { Listeners, Observer } from './channels.js'
+import type { Listeners, EventObserver } from './channels.js'
 import { endOfHold, Holders } from './holders.js'
 
-interface Acquiring {
+interface AcquireSpan {
   readonly span: Span
   /** The caller's context. */
-  readonly around: Context
+  readonly parentContext: Context
 }
 
 /**
  * Creates a span per call and one per hold. Both are children of the caller's span, since holding follows
  * acquiring; the hold span links to the acquire span.
  */
-export class LockSpans implements Observer {
+export class LockSpans implements EventObserver {
   readonly listeners: Listeners = {
     'holdfast:acquire:start': (event) => {
-      this.#start(event)
+      this.#onStart(event)
     },
     'holdfast:acquire:wait': ({ call, holder }) => {
       const attributes = holder === undefined ? {} : { 'holdfast.holder': holder }
@@ -40,28 +40,28 @@ export class LockSpans implements Observer {
       if (call !== undefined) this.#calls.get(call)?.span.addEvent('wakeup', { 'holdfast.cause': cause })
     },
     'holdfast:acquire:granted': (event) => {
-      this.#granted(event)
+      this.#onGranted(event)
     },
     'holdfast:acquire:timeout': (event) => {
-      this.#ended(event, { 'holdfast.outcome': 'timeout' })
+      this.#endAcquire(event, { 'holdfast.outcome': 'timeout' })
     },
     'holdfast:acquire:aborted': (event) => {
-      this.#ended(event, { 'holdfast.outcome': 'aborted' })
+      this.#endAcquire(event, { 'holdfast.outcome': 'aborted' })
     },
     'holdfast:acquire:failed': (event) => {
       this.#calls.get(event.call)?.span.setStatus({ code: SpanStatusCode.ERROR })
-      this.#ended(event, { 'holdfast.outcome': 'failed', ...errorAttributes(event.error) })
+      this.#endAcquire(event, { 'holdfast.outcome': 'failed', ...errorAttributes(event.error) })
     },
     'holdfast:lost': (event) => {
-      over(event, this.#holds.lose(event))
+      endHoldSpan(event, this.#holds.lose(event))
     },
     'holdfast:release': (event) => {
-      over(event, this.#holds.leave(event))
+      endHoldSpan(event, this.#holds.leave(event))
     },
   }
   readonly #tracer: Tracer
   readonly #attributes: AttributesOf
-  readonly #calls = new Map<object, Acquiring>()
+  readonly #calls = new Map<object, AcquireSpan>()
   readonly #holds = new Holders<Span>()
 
   constructor(tracer: Tracer, attributes: AttributesOf) {
@@ -75,25 +75,29 @@ export class LockSpans implements Observer {
     this.#calls.clear()
   }
 
-  #start(event: AcquireStartEvent): void {
-    const around = context.active()
-    const span = this.#tracer.startSpan('holdfast.acquire', { attributes: this.#attributes(event) }, around)
+  #onStart(event: AcquireStartEvent): void {
+    const parentContext = context.active()
+    const span = this.#tracer.startSpan(
+      'holdfast.acquire',
+      { attributes: this.#attributes(event) },
+      parentContext,
+    )
     // Unsampled calls need no further tracking.
-    if (span.isRecording()) this.#calls.set(event.call, { span, around })
+    if (span.isRecording()) this.#calls.set(event.call, { span, parentContext })
   }
 
-  #granted(event: AcquireGrantedEvent): void {
+  #onGranted(event: AcquireGrantedEvent): void {
     const token = event.token === undefined ? {} : { 'holdfast.token': event.token }
-    const acquiring = this.#ended(event, { 'holdfast.outcome': 'granted', ...token })
+    const acquiring = this.#endAcquire(event, { 'holdfast.outcome': 'granted', ...token })
     if (acquiring === undefined) return
     const attributes = { ...this.#attributes(event), ...token }
     const links = [{ context: acquiring.span.spanContext() }]
     this.#holds.enter(event, () =>
-      this.#tracer.startSpan('holdfast.hold', { attributes, links }, acquiring.around),
+      this.#tracer.startSpan('holdfast.hold', { attributes, links }, acquiring.parentContext),
     )
   }
 
-  #ended({ call }: WaitedEvent, outcome: Attributes): Acquiring | undefined {
+  #endAcquire({ call }: WaitedEvent, outcome: Attributes): AcquireSpan | undefined {
     const acquiring = this.#calls.get(call)
     this.#calls.delete(call)
     acquiring?.span.setAttributes(outcome)
@@ -102,7 +106,7 @@ export class LockSpans implements Observer {
   }
 }
 
-function over(event: LostEvent | ReleaseEvent, span: Span | undefined): void {
+function endHoldSpan(event: LostEvent | ReleaseEvent, span: Span | undefined): void {
   if (span === undefined) return
   const { outcome, reason } = endOfHold(event)
   span.setAttribute('holdfast.outcome', outcome)

@@ -1,8 +1,8 @@
 import { metrics, trace, type Meter, type Tracer } from '@opentelemetry/api'
 import { describeValue } from '../util/errors.js'
 import { rejectUnknownKeys } from '../options/option-checks.js'
-import { attributesBy, type Naming } from './attributes.js'
-import { listen } from './channels.js'
+import { createAttributeCache, type NamesOption } from './attributes.js'
+import { subscribeObserver } from './channels.js'
 import { LockMetrics } from './lock-metrics.js'
 import { LockSpans } from './lock-spans.js'
 
@@ -23,7 +23,7 @@ export interface ObserveOptions {
   readonly names?: boolean | ((name: string) => string | undefined) | undefined
 }
 
-const KEYS: ReadonlySet<string> = new Set<keyof ObserveOptions>(['meter', 'tracer', 'names'])
+const OPTION_NAMES: ReadonlySet<string> = new Set<keyof ObserveOptions>(['meter', 'tracer', 'names'])
 
 /**
  * Records metrics and spans for the locks, semaphores and latches of every `Holdfast` in this process. Call
@@ -32,15 +32,15 @@ const KEYS: ReadonlySet<string> = new Set<keyof ObserveOptions>(['meter', 'trace
  * @throws TypeError for bad options
  */
 export function observeLocks(options: ObserveOptions = {}): () => void {
-  rejectUnknownKeys(options, KEYS, 'options of observeLocks')
-  const meter = checked(options.meter, 'meter', 'createHistogram')
-  const tracer = checked(options.tracer, 'tracer', 'startSpan')
-  const attributes = attributesBy(checkedNames(options.names))
+  rejectUnknownKeys(options, OPTION_NAMES, 'options of observeLocks')
+  const meter = checkMeterOrTracer(options.meter, 'meter', 'createHistogram')
+  const tracer = checkMeterOrTracer(options.tracer, 'tracer', 'startSpan')
+  const attributes = createAttributeCache(checkNamesOption(options.names))
   const observers = [
     ...(meter === false ? [] : [new LockMetrics(() => meter ?? metrics.getMeter(SCOPE), attributes)]),
     ...(tracer === false ? [] : [new LockSpans(tracer ?? trace.getTracer(SCOPE), attributes)]),
   ]
-  const stops = observers.map((observer) => listen(observer))
+  const stops = observers.map((observer) => subscribeObserver(observer))
   return () => {
     for (const stop of stops.splice(0)) stop()
   }
@@ -49,7 +49,7 @@ export function observeLocks(options: ObserveOptions = {}): () => void {
 /** The instrumentation scope name. */
 const SCOPE = 'holdfast'
 
-function checked<T extends Meter | Tracer>(
+function checkMeterOrTracer<T extends Meter | Tracer>(
   value: T | false | undefined,
   option: 'meter' | 'tracer',
   method: keyof T,
@@ -62,7 +62,7 @@ function checked<T extends Meter | Tracer>(
   throw new TypeError(`${option} must be a ${kind} or false, but is ${describeValue(value)}`)
 }
 
-function checkedNames(names: ObserveOptions['names']): Naming {
+function checkNamesOption(names: ObserveOptions['names']): NamesOption {
   if (names === undefined) return false
   if (typeof names === 'boolean' || typeof names === 'function') return names
   throw new TypeError(`names must be a boolean or a function, but is ${describeValue(names)}`)

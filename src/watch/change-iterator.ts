@@ -1,76 +1,76 @@
-import { Backlog } from './change-buffer.js'
+import { ChangeBuffer } from './change-buffer.js'
 import type { Change } from './change.js'
 
-interface Asking {
+interface PendingNext {
   resolve(result: IteratorResult<Change, undefined>): void
   reject(reason: Error): void
 }
 
 /** How an iteration is over: at its end, or with a reason to reject with. */
-export type Over = { readonly reason: unknown } | 'done'
+export type EndState = { readonly reason: unknown } | 'done'
 
 const DONE: IteratorResult<Change, undefined> = { done: true, value: undefined }
 
 /** One iteration over the changes of a watch. It buffers from its start on. */
-export class Changes implements AsyncIterableIterator<Change> {
-  readonly #backlog: Backlog
-  readonly #asking: Asking[] = []
-  readonly #onWaiting: () => void
-  readonly #onLeave: (changes: Changes) => void
-  #over: Over | undefined
+export class ChangeIterator implements AsyncIterableIterator<Change> {
+  readonly #buffer: ChangeBuffer
+  readonly #requests: PendingNext[] = []
+  readonly #onWaitingChange: () => void
+  readonly #onReturn: (iterator: ChangeIterator) => void
+  #endState: EndState | undefined
 
   /** `onWaiting` is told when somebody begins or ends to wait; `onLeave` when the loop was left. */
-  constructor(limit: number, on: { onWaiting(): void; onLeave(changes: Changes): void }) {
-    this.#backlog = new Backlog(limit)
-    this.#onWaiting = () => {
-      on.onWaiting()
+  constructor(limit: number, hooks: { onWaitingChange(): void; onReturn(iterator: ChangeIterator): void }) {
+    this.#buffer = new ChangeBuffer(limit)
+    this.#onWaitingChange = () => {
+      hooks.onWaitingChange()
     }
-    this.#onLeave = (changes) => {
-      on.onLeave(changes)
+    this.#onReturn = (iterator) => {
+      hooks.onReturn(iterator)
     }
   }
 
   /** Whether somebody waits for the next change. */
   get waiting(): boolean {
-    return this.#asking.length > 0
+    return this.#requests.length > 0
   }
 
   push(change: Change): void {
-    const asking = this.#asking.shift()
-    if (asking === undefined) {
-      this.#backlog.push({ change })
+    const request = this.#requests.shift()
+    if (request === undefined) {
+      this.#buffer.push({ change })
       return
     }
-    asking.resolve({ done: false, value: change })
-    this.#onWaiting()
+    request.resolve({ done: false, value: change })
+    this.#onWaitingChange()
   }
 
   /** Ends it for whoever waits or comes later; what was buffered is gone. */
-  end(over: Over): void {
-    this.#over ??= over
-    this.#backlog.clear()
-    const [first, ...rest] = this.#asking.splice(0)
+  end(endState: EndState): void {
+    this.#endState ??= endState
+    this.#buffer.clear()
+    const [first, ...rest] = this.#requests.splice(0)
     if (first !== undefined) this.#finish(first)
-    for (const asking of rest) asking.resolve(DONE)
+    for (const request of rest) request.resolve(DONE)
   }
 
   next(): Promise<IteratorResult<Change, undefined>> {
-    const parcel = this.#backlog.take()
-    if (parcel !== undefined) return Promise.resolve({ done: false, value: parcel.change })
+    const pending = this.#buffer.take()
+    if (pending !== undefined) return Promise.resolve({ done: false, value: pending.change })
     return new Promise((resolve, reject) => {
-      const asking = { resolve, reject }
-      if (this.#over !== undefined) {
-        this.#finish(asking)
+      const request = { resolve, reject }
+      if (this.#endState !== undefined) {
+        this.#finish(request)
         return
       }
-      this.#asking.push(asking)
-      this.#onWaiting()
+      this.#requests.push(request)
+      this.#onWaitingChange()
     })
   }
 
   return(): Promise<IteratorResult<Change, undefined>> {
     this.end('done')
-    this.#onLeave(this)
+    this.#onReturn(this)
     return Promise.resolve(DONE)
   }
 
@@ -79,11 +79,11 @@ export class Changes implements AsyncIterableIterator<Change> {
   }
 
   /** Rejects once; after that it is simply over. */
-  #finish(asking: Asking): void {
-    const over = this.#over
-    this.#over = 'done'
-    if (over === undefined || over === 'done') asking.resolve(DONE)
+  #finish(request: PendingNext): void {
+    const endState = this.#endState
+    this.#endState = 'done'
+    if (endState === undefined || endState === 'done') request.resolve(DONE)
     // The caller's own reason, whatever it is.
-    else asking.reject(over.reason as Error)
+    else request.reject(endState.reason as Error)
   }
 }

@@ -2,15 +2,15 @@ import type { KeySnapshot } from '../engine/operations.js'
 import type { WatchEvent } from './change.js'
 
 /** A look, and when the key would end by what was seen. */
-export interface Seen {
-  readonly look: KeySnapshot
+export interface Observation {
+  readonly snapshot: KeySnapshot
   /** The earliest and the latest monotonic time at which its time may be over; `Infinity` without an end. */
-  readonly expiresFromMs: number
-  readonly expiresByMs: number
+  readonly earliestExpiryMs: number
+  readonly latestExpiryMs: number
 }
 
 /** What was heard of a key since the last look. */
-export interface Heard {
+export interface NotificationSummary {
   /** The last word of its end. */
   readonly gone: 'delete' | 'expire' | undefined
   /** The value was written. */
@@ -22,15 +22,15 @@ export interface Difference {
   readonly event: WatchEvent
   readonly created: boolean
   /** What is there now; of what is gone, what was there. */
-  readonly look: KeySnapshot
+  readonly snapshot: KeySnapshot
 }
 
 /** No key. */
 export const ABSENT: KeySnapshot = { type: undefined, fingerprint: '', exact: true, ttlMs: -2 }
 /** Nothing was heard. */
-export const SILENCE: Heard = { gone: undefined, written: false }
+export const NO_NOTIFICATIONS: NotificationSummary = { gone: undefined, written: false }
 
-const GONE: Readonly<Record<string, 'delete' | 'expire'>> = {
+const REMOVAL_EVENTS: Readonly<Record<string, 'delete' | 'expire'>> = {
   expired: 'expire',
   del: 'delete',
   evicted: 'delete',
@@ -38,15 +38,15 @@ const GONE: Readonly<Record<string, 'delete' | 'expire'>> = {
   move_from: 'delete',
 }
 /** They are told of the key, but leave the value as it is. */
-const BESIDE_THE_VALUE = /^(expire|persist|new|keymiss|keyhit|xgroup.*)$/
+const NON_WRITE_EVENTS = /^(expire|persist|new|keymiss|keyhit|xgroup.*)$/
 /** The clocks of both sides run a little apart. */
-const SLACK_MS = 2
+const CLOCK_TOLERANCE_MS = 2
 
 /** What is known after one more word of the server. */
-export function hear(before: Heard, event: string): Heard {
-  const gone = GONE[event]
+export function addNotification(before: NotificationSummary, event: string): NotificationSummary {
+  const gone = REMOVAL_EVENTS[event]
   if (gone !== undefined) return { gone, written: before.written }
-  return BESIDE_THE_VALUE.test(event) ? before : { ...before, written: true }
+  return NON_WRITE_EVENTS.test(event) ? before : { ...before, written: true }
 }
 
 /**
@@ -54,33 +54,52 @@ export function hear(before: Heard, event: string): Heard {
  * that a key ended although it is there again.
  */
 export function differences(
-  before: Seen,
-  { look, heard, byMs }: { readonly look: KeySnapshot; readonly heard: Heard; readonly byMs: number },
+  before: Observation,
+  {
+    snapshot,
+    notified,
+    receivedAtMs,
+  }: {
+    readonly snapshot: KeySnapshot
+    readonly notified: NotificationSummary
+    readonly receivedAtMs: number
+  },
 ): readonly Difference[] {
-  const was = before.look
-  const there = look.type !== undefined
-  if (was.type === undefined) {
-    if (there) return [{ event: 'change', created: true, look }]
-    return heard.gone !== undefined && heard.written ? [{ event: heard.gone, created: false, look: was }] : []
+  const previous = before.snapshot
+  const exists = snapshot.type !== undefined
+  if (previous.type === undefined) {
+    if (exists) return [{ event: 'change', created: true, snapshot }]
+    return notified.gone !== undefined && notified.written
+      ? [{ event: notified.gone, created: false, snapshot: previous }]
+      : []
   }
-  const gone = heard.gone ?? (before.expiresFromMs <= byMs + SLACK_MS ? 'expire' : 'delete')
-  if (!there) return [{ event: gone, created: false, look: was }]
-  if (heard.gone !== undefined)
+  const gone =
+    notified.gone ?? (before.earliestExpiryMs <= receivedAtMs + CLOCK_TOLERANCE_MS ? 'expire' : 'delete')
+  if (!exists) return [{ event: gone, created: false, snapshot: previous }]
+  if (notified.gone !== undefined)
     return [
-      { event: heard.gone, created: false, look: was },
-      { event: 'change', created: true, look },
+      { event: notified.gone, created: false, snapshot: previous },
+      { event: 'change', created: true, snapshot },
     ]
-  return isOther(was, look) || (heard.written && !look.exact)
-    ? [{ event: 'change', created: false, look }]
+  return valuesDiffer(previous, snapshot) || (notified.written && !snapshot.exact)
+    ? [{ event: 'change', created: false, snapshot }]
     : []
 }
 
-function isOther(was: KeySnapshot, is: KeySnapshot): boolean {
-  return was.type !== is.type || was.exact !== is.exact || was.fingerprint !== is.fingerprint
+function valuesDiffer(previous: KeySnapshot, current: KeySnapshot): boolean {
+  return (
+    previous.type !== current.type ||
+    previous.exact !== current.exact ||
+    previous.fingerprint !== current.fingerprint
+  )
 }
 
 /** A look that was asked for and answered at these times. */
-export function seen(look: KeySnapshot, askedAtMs: number, answeredAtMs: number): Seen {
-  if (look.ttlMs < 0) return { look, expiresFromMs: Infinity, expiresByMs: Infinity }
-  return { look, expiresFromMs: askedAtMs + look.ttlMs, expiresByMs: answeredAtMs + look.ttlMs }
+export function toObservation(snapshot: KeySnapshot, sentAtMs: number, receivedAtMs: number): Observation {
+  if (snapshot.ttlMs < 0) return { snapshot, earliestExpiryMs: Infinity, latestExpiryMs: Infinity }
+  return {
+    snapshot,
+    earliestExpiryMs: sentAtMs + snapshot.ttlMs,
+    latestExpiryMs: receivedAtMs + snapshot.ttlMs,
+  }
 }

@@ -9,27 +9,27 @@ import { Schedule, type Scheduled } from '../lease/hold/schedule.js'
 import {
   ABSENT,
   differences,
-  hear,
-  seen,
-  SILENCE,
+  addNotification,
+  toObservation,
+  NO_NOTIFICATIONS,
   type Difference,
-  type Heard,
-  type Seen,
+  type NotificationSummary,
+  type Observation,
 } from './compare.js'
-import { Ear } from './keyspace-listener.js'
+import { KeyspaceListener } from './keyspace-listener.js'
 
 /** How the observer learns of changes: the server tells, or it looks from time to time. */
 export type ObserverMode = 'notifications' | 'polling'
 
 /** What is known of keys before the first look; `complete`: a key of the pattern that is not among them was not there. */
 export interface Baseline {
-  readonly keys: ReadonlyMap<string, Seen>
+  readonly keys: ReadonlyMap<string, Observation>
   readonly complete: boolean
 }
 
 /** What an observer is to do, and whom it tells. Keys are full keys here. */
-export interface ObserverTask {
-  readonly title: string
+export interface KeyObserverConfig {
+  readonly displayName: string
   readonly keys: readonly string[]
   /** Instead of `keys`. */
   readonly pattern: string | undefined
@@ -42,86 +42,88 @@ export interface ObserverTask {
   /** A first look was taken at every key; what is told from now on is complete. */
   onReady(): void
   /** Once for each time of trouble. */
-  onTrouble(error: unknown): void
+  onOutage(error: unknown): void
   /** Now and then, all being well. */
   onCheck(): void
 }
 
-interface Known extends Scheduled {
+interface TrackedKey extends Scheduled {
   readonly key: string
-  seen: Seen
+  observation: Observation
 }
 
 /** A pause between looks that follow from news, so that a key that is written all the time costs little. */
-const MIN_GAP_MS = 20
+const MIN_READ_GAP_MS = 20
 /** While the server tells of writes, every tenth look suffices as a check. */
-const CHECK_EVERY = 10
-const KEYS_PER_LOOK = 100
+const INTERVALS_PER_CHECK = 10
+const MAX_KEYS_PER_READ = 100
 const RETRY_MS = 1_000
 
 /**
  * Looks at keys again and again and tells what is different. News from the server only say when to look, so that
  * nothing depends on their arriving: a check now and then, and a look at everything after each gap, find the rest.
  */
-export class Observer {
+export class KeyObserver {
   readonly #runtime: LockRuntime
-  readonly #task: ObserverTask
-  readonly #ear: Ear
+  readonly #config: KeyObserverConfig
+  readonly #listener: KeyspaceListener
   readonly #stop = new Interrupt()
-  readonly #known = new Map<string, Known>()
+  readonly #tracked = new Map<string, TrackedKey>()
   /** The keys that have a TTL, ordered by expiry. */
-  readonly #due = new Schedule<Known>()
-  #heard = new Map<string, Heard>()
+  readonly #expiries = new Schedule<TrackedKey>()
+  #notified = new Map<string, NotificationSummary>()
   readonly #sampled = new Set<string>()
-  #notices: WatchNotificationsReply['coverage'] = 'none'
+  #coverage: WatchNotificationsReply['coverage'] = 'none'
   /** The server tells, but something was found that it had not told. */
-  #doubted = false
+  #missedNotification = false
   #ready = false
-  #troubled = false
+  #inOutage = false
   /** News may have been missed since the last look at everything. */
-  #gap = true
-  #lookedAtMs = -Infinity
-  #fullAtMs = -Infinity
-  #askedAtMs = -Infinity
-  #lookAllAtOnce = true
+  #mayHaveGap = true
+  #lastReadAtMs = -Infinity
+  #lastFullReadAtMs = -Infinity
+  #lastCoverageCheckAtMs = -Infinity
+  #fullReadDue = true
   #retryAtMs = -Infinity
   #timer: Timer | undefined
   #resume: (() => void) | undefined
 
-  constructor(runtime: LockRuntime, task: ObserverTask) {
+  constructor(runtime: LockRuntime, config: KeyObserverConfig) {
     this.#runtime = runtime
-    this.#task = task
-    this.#ear = new Ear(runtime.commands.engine, runtime.clock, {
-      onNews: (news) => {
-        this.#onNews(news)
+    this.#config = config
+    this.#listener = new KeyspaceListener(runtime.commands.engine, runtime.clock, {
+      onNotification: (notification) => {
+        this.#onNotification(notification)
       },
       onGap: () => {
-        this.#gap = true
-        this.#lookAllAtOnce = true
-        this.#wake()
+        this.#mayHaveGap = true
+        this.#fullReadDue = true
+        this.#scheduleNextPoll()
       },
       onDown: () => {
-        this.#wake()
+        this.#scheduleNextPoll()
       },
     })
   }
 
   get mode(): ObserverMode {
-    return this.#notices === 'all' && this.#ear.live && !this.#doubted ? 'notifications' : 'polling'
+    return this.#coverage === 'all' && this.#listener.live && !this.#missedNotification
+      ? 'notifications'
+      : 'polling'
   }
 
   /** What was seen last of every key. */
-  *view(): Iterable<readonly [string, Seen]> {
-    for (const [key, known] of this.#known) yield [key, known.seen]
+  *observations(): Iterable<readonly [string, Observation]> {
+    for (const [key, tracked] of this.#tracked) yield [key, tracked.observation]
   }
 
   /** Observes until it is stopped. @throws EngineError when the user's client is closed */
   async run(): Promise<void> {
     try {
-      do await this.#tryRound()
+      do await this.#tryPoll()
       while (await this.#sleep())
     } finally {
-      this.#ear.close()
+      this.#listener.close()
       this.#timer?.cancel()
     }
   }
@@ -130,119 +132,126 @@ export class Observer {
   stop(): void {
     this.#stop.fire(new Error('the watch has ended'))
     this.#timer?.cancel()
-    this.#ear.close()
+    this.#listener.close()
     this.#resume?.()
   }
 
   /** Interval or keeping alive are other ones from now on. */
-  readjust(): void {
-    this.#wake()
+  reschedule(): void {
+    this.#scheduleNextPoll()
   }
 
-  #onNews({ key, event }: KeyEvent): void {
+  #onNotification({ key, event }: KeyEvent): void {
     if (this.#stop.fired) return
-    this.#heard.set(key, hear(this.#heard.get(key) ?? SILENCE, event))
-    this.#wake()
+    this.#notified.set(key, addNotification(this.#notified.get(key) ?? NO_NOTIFICATIONS, event))
+    this.#scheduleNextPoll()
   }
 
-  async #tryRound(): Promise<void> {
-    const heard = this.#heard
-    this.#heard = new Map()
+  async #tryPoll(): Promise<void> {
+    const notified = this.#notified
+    this.#notified = new Map()
     try {
-      await this.#round(heard)
-      this.#troubled = false
+      await this.#poll(notified)
+      this.#inOutage = false
     } catch (error) {
       if (this.#stop.fired) return
       if (error instanceof EngineError && error.kind === 'closed') throw error
-      this.#retryLater(heard)
-      if (!this.#troubled) this.#task.onTrouble(error)
-      this.#troubled = true
+      this.#retryLater(notified)
+      if (!this.#inOutage) this.#config.onOutage(error)
+      this.#inOutage = true
     }
   }
 
-  #retryLater(heard: ReadonlyMap<string, Heard>): void {
-    for (const [key, older] of heard) {
-      const newer = this.#heard.get(key) ?? SILENCE
-      this.#heard.set(key, { gone: newer.gone ?? older.gone, written: newer.written || older.written })
+  #retryLater(notified: ReadonlyMap<string, NotificationSummary>): void {
+    for (const [key, older] of notified) {
+      const newer = this.#notified.get(key) ?? NO_NOTIFICATIONS
+      this.#notified.set(key, { gone: newer.gone ?? older.gone, written: newer.written || older.written })
     }
-    this.#gap = true
-    this.#lookAllAtOnce = true
-    this.#retryAtMs = this.#runtime.clock.now() + Math.min(this.#task.intervalMs(), RETRY_MS)
+    this.#mayHaveGap = true
+    this.#fullReadDue = true
+    this.#retryAtMs = this.#runtime.clock.now() + Math.min(this.#config.intervalMs(), RETRY_MS)
   }
 
-  async #round(heard: ReadonlyMap<string, Heard>): Promise<void> {
+  async #poll(notified: ReadonlyMap<string, NotificationSummary>): Promise<void> {
     const { clock } = this.#runtime
-    if (clock.now() >= this.#askAtMs) await this.#ask()
-    this.#lookedAtMs = clock.now()
-    if (!this.#lookAllAtOnce && clock.now() < this.#allAtMs) {
-      await this.#look([...new Set([...heard.keys(), ...this.#overdue()])], heard)
+    if (clock.now() >= this.#nextCoverageCheckAtMs) await this.#checkCoverage()
+    this.#lastReadAtMs = clock.now()
+    if (!this.#fullReadDue && clock.now() < this.#nextFullReadAtMs) {
+      await this.#readKeys([...new Set([...notified.keys(), ...this.#takeExpiredKeys()])], notified)
       return
     }
-    const gap = this.#gap
-    this.#gap = false
-    this.#lookAllAtOnce = false
-    this.#fullAtMs = clock.now()
-    const untold = await this.#look(await this.#all(), heard)
+    const hadGap = this.#mayHaveGap
+    this.#mayHaveGap = false
+    this.#fullReadDue = false
+    this.#lastFullReadAtMs = clock.now()
+    const missedKey = await this.#readKeys(await this.#listKeys(), notified)
     if (!this.#ready) {
       this.#ready = true
-      if (this.#task.pattern === undefined)
-        tellOfMeantPatterns(this.#runtime.commands.engine.keyPrefix, this.view())
-      this.#task.onReady()
-    } else if (untold !== undefined && !gap) this.#doubt(untold)
+      if (this.#config.pattern === undefined)
+        warnAboutLiteralPatterns(this.#runtime.commands.engine.keyPrefix, this.observations())
+      this.#config.onReady()
+    } else if (missedKey !== undefined && !hadGap) this.#onMissedChange(missedKey)
   }
 
-  get #askAtMs(): number {
-    return this.#askedAtMs + this.#task.intervalMs() * CHECK_EVERY
+  get #nextCoverageCheckAtMs(): number {
+    return this.#lastCoverageCheckAtMs + this.#config.intervalMs() * INTERVALS_PER_CHECK
   }
 
-  get #allAtMs(): number {
-    return this.#fullAtMs + this.#task.intervalMs() * (this.mode === 'notifications' ? CHECK_EVERY : 1)
+  get #nextFullReadAtMs(): number {
+    return (
+      this.#lastFullReadAtMs +
+      this.#config.intervalMs() * (this.mode === 'notifications' ? INTERVALS_PER_CHECK : 1)
+    )
   }
 
   /** Asks whether the server tells of writes, which may change, and listens if so. */
-  async #ask(): Promise<void> {
-    const { notifications, title } = this.#task
-    const first = this.#askedAtMs === -Infinity
-    const notices =
+  async #checkCoverage(): Promise<void> {
+    const { notifications, displayName } = this.#config
+    const first = this.#lastCoverageCheckAtMs === -Infinity
+    const coverage =
       notifications === 'off' ? 'none' : (await this.#send({ op: 'watch.notifications' })).coverage
-    this.#askedAtMs = this.#runtime.clock.now()
-    this.#notices = notices
-    this.#doubted = false
-    if (notices === 'none') this.#ear.close()
-    else if (!this.#ear.live) {
-      await this.#ear.open(this.#topics(), this.#runtime.commands.timeoutMs)
-      this.#gap = true
-      this.#lookAllAtOnce = true
+    this.#lastCoverageCheckAtMs = this.#runtime.clock.now()
+    this.#coverage = coverage
+    this.#missedNotification = false
+    if (coverage === 'none') this.#listener.close()
+    else if (!this.#listener.live) {
+      await this.#listener.open(this.#topics(), this.#runtime.commands.timeoutMs)
+      this.#mayHaveGap = true
+      this.#fullReadDue = true
     }
     if (first && this.mode === 'polling' && notifications === 'auto')
-      diagnose(title, 'watch-polling', `The watch of ${title} polls: the server does not tell of all writes`)
-    this.#task.onCheck()
+      diagnose(
+        displayName,
+        'watch-polling',
+        `The watch of ${displayName} polls: the server does not tell of all writes`,
+      )
+    this.#config.onCheck()
   }
 
   #topics(): readonly KeyTopic[] {
-    const { keys, pattern } = this.#task
+    const { keys, pattern } = this.#config
     if (pattern !== undefined) return [{ kind: 'pattern', name: pattern }]
     return keys.map((name) => ({ kind: 'key', name }))
   }
 
   /** A database emptied at once, for instance, is told of by nobody; neither is a write where we listen in vain. */
-  #doubt(key: string): void {
+  #onMissedChange(key: string): void {
     if (this.mode !== 'notifications') return
-    this.#doubted = true
-    this.#ear.check()
-    const { title } = this.#task
+    this.#missedNotification = true
+    this.#listener.check()
+    const { displayName } = this.#config
     diagnose(
-      title,
+      displayName,
       'watch-missed',
-      `The watch of ${title} found a change of '${printable(key)}' that it had not been told`,
+      `The watch of ${displayName} found a change of '${printable(key)}' that it had not been told`,
     )
   }
 
   /** Every key to be looked at, with those that are known and may be gone. */
-  async #all(): Promise<readonly string[]> {
-    const { keys, pattern, baseline } = this.#task
+  async #listKeys(): Promise<readonly string[]> {
+    const { keys, pattern, baseline } = this.#config
     if (pattern === undefined) return keys
-    const all = new Set(this.#known.keys())
+    const all = new Set(this.#tracked.keys())
     if (!this.#ready && baseline !== undefined) for (const key of baseline.keys.keys()) all.add(key)
     for (let cursor = ''; cursor !== '0';) {
       const reply = await this.#send({ op: 'watch.scan', pattern, cursor: cursor === '' ? '0' : cursor })
@@ -252,39 +261,45 @@ export class Observer {
     return [...all]
   }
 
-  #overdue(): readonly string[] {
+  #takeExpiredKeys(): readonly string[] {
     const nowMs = this.#runtime.clock.now()
     const keys: string[] = []
     for (
-      let first = this.#due.first;
+      let first = this.#expiries.first;
       first !== undefined && first.dueAtMs <= nowMs;
-      first = this.#due.first
+      first = this.#expiries.first
     ) {
-      this.#due.remove(first)
+      this.#expiries.remove(first)
       keys.push(first.key)
     }
     return keys
   }
 
   /** Looks at keys and tells what is different; answers one of those that had changed unheard. */
-  async #look(keys: readonly string[], heard: ReadonlyMap<string, Heard>): Promise<string | undefined> {
-    const { exactBytes } = this.#task
-    let untold: string | undefined
+  async #readKeys(
+    keys: readonly string[],
+    notified: ReadonlyMap<string, NotificationSummary>,
+  ): Promise<string | undefined> {
+    const { exactBytes } = this.#config
+    let missedKey: string | undefined
     for (const batch of this.#batches(keys)) {
-      for (let rest = batch; rest.length > 0;) {
-        const askedAtMs = this.#runtime.clock.now()
-        const { snapshots: looks } = await this.#send({ op: 'watch.snapshot', keys: rest, exactBytes })
-        if (looks.length === 0) throw new Error('A look at keys was answered with none')
-        const byMs = this.#runtime.clock.now()
-        looks.forEach((look, i) => {
-          const key = rest[i] ?? ''
-          const isNews = this.#compare(key, seen(look, askedAtMs, byMs), { heard: heard.get(key), byMs })
-          if (isNews) untold ??= key
+      for (let unread = batch; unread.length > 0;) {
+        const sentAtMs = this.#runtime.clock.now()
+        const { snapshots } = await this.#send({ op: 'watch.snapshot', keys: unread, exactBytes })
+        if (snapshots.length === 0) throw new Error('A look at keys was answered with none')
+        const receivedAtMs = this.#runtime.clock.now()
+        snapshots.forEach((snapshot, i) => {
+          const key = unread[i] ?? ''
+          const wasMissed = this.#compare(key, toObservation(snapshot, sentAtMs, receivedAtMs), {
+            notified: notified.get(key),
+            receivedAtMs,
+          })
+          if (wasMissed) missedKey ??= key
         })
-        rest = rest.slice(looks.length)
+        unread = unread.slice(snapshots.length)
       }
     }
-    return untold
+    return missedKey
   }
 
   #batches(keys: readonly string[]): readonly (readonly string[])[] {
@@ -294,62 +309,70 @@ export class Observer {
     for (const key of keys) {
       const batchKey = engine.batchKey(key)
       const batch = open.get(batchKey)
-      if (batch !== undefined && batch.length < KEYS_PER_LOOK) batch.push(key)
+      if (batch !== undefined && batch.length < MAX_KEYS_PER_READ) batch.push(key)
       else {
-        const begun = [key]
-        open.set(batchKey, begun)
-        batches.push(begun)
+        const newBatch = [key]
+        open.set(batchKey, newBatch)
+        batches.push(newBatch)
       }
     }
     return batches
   }
 
   /** Whether the key had changed and nobody had told. */
-  #compare(key: string, now: Seen, { heard, byMs }: { heard: Heard | undefined; byMs: number }): boolean {
-    const before = this.#before(key)
-    this.#remember(key, now)
+  #compare(
+    key: string,
+    current: Observation,
+    { notified, receivedAtMs }: { notified: NotificationSummary | undefined; receivedAtMs: number },
+  ): boolean {
+    const before = this.#previousObservation(key)
+    this.#remember(key, current)
     if (before === undefined) return false
-    const found = differences(before, { look: now.look, heard: heard ?? SILENCE, byMs })
-    for (const difference of found) this.#task.onDifference(key, difference)
-    return heard === undefined && !this.#heard.has(key) && found.some(({ event }) => event !== 'expire')
+    const found = differences(before, {
+      snapshot: current.snapshot,
+      notified: notified ?? NO_NOTIFICATIONS,
+      receivedAtMs,
+    })
+    for (const difference of found) this.#config.onDifference(key, difference)
+    return notified === undefined && !this.#notified.has(key) && found.some(({ event }) => event !== 'expire')
   }
 
   /** What was known; undefined: this is the first look, and there is nothing to compare. */
-  #before(key: string): Seen | undefined {
-    const known = this.#known.get(key)
-    if (known !== undefined) return known.seen
-    const { pattern, baseline } = this.#task
-    const absent = seen(ABSENT, 0, 0)
+  #previousObservation(key: string): Observation | undefined {
+    const tracked = this.#tracked.get(key)
+    if (tracked !== undefined) return tracked.observation
+    const { pattern, baseline } = this.#config
+    const absent = toObservation(ABSENT, 0, 0)
     if (this.#ready) return pattern === undefined ? undefined : absent
     return baseline?.keys.get(key) ?? (baseline?.complete === true ? absent : undefined)
   }
 
-  #remember(key: string, now: Seen): void {
-    const known = this.#known.get(key) ?? { key, seen: now, dueAtMs: 0, heapIndex: -1 }
-    known.seen = now
-    this.#due.remove(known)
-    if (now.look.type === undefined && this.#task.pattern !== undefined) {
-      this.#known.delete(key)
+  #remember(key: string, current: Observation): void {
+    const tracked = this.#tracked.get(key) ?? { key, observation: current, dueAtMs: 0, heapIndex: -1 }
+    tracked.observation = current
+    this.#expiries.remove(tracked)
+    if (current.snapshot.type === undefined && this.#config.pattern !== undefined) {
+      this.#tracked.delete(key)
       return
     }
-    this.#known.set(key, known)
-    if (now.expiresByMs !== Infinity) this.#due.put(known, now.expiresByMs + 1)
-    this.#noteSample(key, now.look)
+    this.#tracked.set(key, tracked)
+    if (current.latestExpiryMs !== Infinity) this.#expiries.put(tracked, current.latestExpiryMs + 1)
+    this.#reportSampling(key, current.snapshot)
   }
 
-  #noteSample(key: string, { exact, type }: KeySnapshot): void {
+  #reportSampling(key: string, { exact, type }: KeySnapshot): void {
     if (exact || type === 'stream' || this.#sampled.has(key)) return
     this.#sampled.add(key)
-    const { title, exactBytes } = this.#task
+    const { displayName, exactBytes } = this.#config
     const why = `'${printable(key)}' is larger than ${String(exactBytes)} bytes and compared by a sample`
-    diagnose(title, 'watch-sampled', `The watch of ${title}: ${why}`)
+    diagnose(displayName, 'watch-sampled', `The watch of ${displayName}: ${why}`)
   }
 
   #send<O extends Operation>(operation: O): Promise<ReplyOf<O>> {
     const { commands, clock } = this.#runtime
     return commands.send(operation, newDelivery(), {
       deadlineMs: clock.now() + commands.timeoutMs,
-      keepAlive: this.#task.keepAlive(),
+      keepAlive: this.#config.keepAlive(),
       interrupt: this.#stop,
     })
   }
@@ -362,40 +385,43 @@ export class Observer {
         resolve()
       }
       if (this.#stop.fired) this.#resume()
-      else this.#wake()
+      else this.#scheduleNextPoll()
     })
     return !this.#stop.fired
   }
 
   /** Goes on sleeping for as long as there is nothing to do. */
-  #wake(): void {
+  #scheduleNextPoll(): void {
     this.#timer?.cancel()
     if (this.#resume === undefined) return
-    const delayMs = this.#nextAtMs() - this.#runtime.clock.now()
+    const delayMs = this.#nextPollAtMs() - this.#runtime.clock.now()
     if (delayMs <= 0) {
       this.#resume()
       return
     }
     const timer = (): void => this.#resume?.()
-    this.#timer = this.#runtime.clock.setTimer(timer, delayMs, this.#task.keepAlive())
+    this.#timer = this.#runtime.clock.setTimer(timer, delayMs, this.#config.keepAlive())
   }
 
-  #nextAtMs(): number {
-    const soonMs = this.#lookedAtMs + MIN_GAP_MS
-    const news = this.#heard.size > 0 || this.#lookAllAtOnce ? soonMs : Infinity
-    const due = Math.max(this.#due.first?.dueAtMs ?? Infinity, soonMs)
-    return Math.max(Math.min(this.#allAtMs, this.#askAtMs, news, due), this.#retryAtMs)
+  #nextPollAtMs(): number {
+    const earliestMs = this.#lastReadAtMs + MIN_READ_GAP_MS
+    const nextNotifiedMs = this.#notified.size > 0 || this.#fullReadDue ? earliestMs : Infinity
+    const nextExpiryMs = Math.max(this.#expiries.first?.dueAtMs ?? Infinity, earliestMs)
+    return Math.max(
+      Math.min(this.#nextFullReadAtMs, this.#nextCoverageCheckAtMs, nextNotifiedMs, nextExpiryMs),
+      this.#retryAtMs,
+    )
   }
 }
 
-const told = new Set<string>()
+const warnedNames = new Set<string>()
 
 /** Tells, once for each name, of a key that is not there and is called like a pattern: most likely all that fit were meant. */
-function tellOfMeantPatterns(prefix: string, looks: Iterable<readonly [string, Seen]>): void {
-  for (const [key, { look }] of looks) {
+function warnAboutLiteralPatterns(prefix: string, snapshots: Iterable<readonly [string, Observation]>): void {
+  for (const [key, { snapshot }] of snapshots) {
     const name = key.slice(prefix.length)
-    if (look.type !== undefined || !name.includes('*') || told.has(name)) continue
-    told.add(name)
+    if (snapshot.type !== undefined || !name.includes('*') || warnedNames.has(name)) continue
+    warnedNames.add(name)
     const message =
       `watch('${name}') watches the one key of that very name, which does not exist. ` +
       `For all keys that fit: watch({ pattern: '${name}' })`

@@ -54,8 +54,8 @@ export interface ResolvedWatchOptions {
   readonly under: ExclusiveLock | undefined
 }
 
-const LONGEST = Number.MAX_SAFE_INTEGER
-const KNOWN: ReadonlySet<string> = new Set<keyof WatchOptions>([
+const MAX_OPTION_VALUE = Number.MAX_SAFE_INTEGER
+const OPTION_NAMES: ReadonlySet<string> = new Set<keyof WatchOptions>([
   'onChange',
   'onDelete',
   'onExpire',
@@ -71,16 +71,16 @@ const KNOWN: ReadonlySet<string> = new Set<keyof WatchOptions>([
 
 /** Checks the options of a watch and fills in the defaults. @throws TypeError or RangeError naming the option */
 export function resolveWatchOptions(options: WatchOptions = {}): ResolvedWatchOptions {
-  rejectUnknownKeys(options, KNOWN, 'watch options')
+  rejectUnknownKeys(options, OPTION_NAMES, 'watch options')
   return {
-    onChange: callbacks(options.onChange, 'onChange'),
-    onDelete: callbacks(options.onDelete, 'onDelete'),
-    onExpire: callbacks(options.onExpire, 'onExpire'),
-    onError: callbacks(options.onError, 'onError'),
+    onChange: callbacksOption(options.onChange, 'onChange'),
+    onDelete: callbacksOption(options.onDelete, 'onDelete'),
+    onExpire: callbacksOption(options.onExpire, 'onExpire'),
+    onError: callbacksOption(options.onError, 'onError'),
     intervalMs: options.interval === undefined ? 1_000 : checkInterval(options.interval),
     notifications: notificationsOption(options.notifications),
-    exactBytes: checkDuration(options.exactUpTo, 'exactUpTo', { min: 0, max: LONGEST }) ?? 65_536,
-    buffer: checkDuration(options.buffer, 'buffer', { min: 1, max: LONGEST }) ?? 1_000,
+    exactBytes: checkDuration(options.exactUpTo, 'exactUpTo', { min: 0, max: MAX_OPTION_VALUE }) ?? 65_536,
+    buffer: checkDuration(options.buffer, 'buffer', { min: 1, max: MAX_OPTION_VALUE }) ?? 1_000,
     signal: options.signal === undefined ? undefined : checkAbortSignal(options.signal),
     keepAlive: keepAliveOption(options.keepAlive),
     under: options.under === undefined ? undefined : lockOption(options.under),
@@ -90,7 +90,7 @@ export function resolveWatchOptions(options: WatchOptions = {}): ResolvedWatchOp
 /** Checks an interval. @throws TypeError or RangeError */
 export function checkInterval(value: number): number {
   // Not undefined here, so that there is a result.
-  return checkDuration(value, 'interval', { min: 10, max: LONGEST }) ?? value
+  return checkDuration(value, 'interval', { min: 10, max: MAX_OPTION_VALUE }) ?? value
 }
 
 /** Checks what to watch: the pattern, or the keys without doubles. @throws TypeError or RangeError */
@@ -129,7 +129,7 @@ function checkKey(value: unknown, what: unknown = 'A key'): string {
   return value
 }
 
-function callbacks<F>(value: F | readonly F[] | undefined, option: string): readonly F[] {
+function callbacksOption<F>(value: F | readonly F[] | undefined, option: string): readonly F[] {
   if (value === undefined) return []
   const list: readonly F[] = Array.isArray(value) ? (value as readonly F[]) : [value as F]
   return list.map((callback) => checkCallback(callback, option))

@@ -6,12 +6,12 @@ import { withPrintableName } from '../identity.js'
 import type { Lease } from '../lease/hold/lease.js'
 import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import type { ExclusiveLock } from '../locks/lock.js'
-import { callbacksOf, type Callbacks } from './callbacks.js'
+import { createCallbacks, type Callbacks } from './callbacks.js'
 import type { Change, WatchCallback, WatchErrorCallback, WatchEvent } from './change.js'
-import { Changes, type Over } from './change-iterator.js'
+import { ChangeIterator, type EndState } from './change-iterator.js'
 import type { Difference } from './compare.js'
-import { Marks } from './checkpoints.js'
-import { Observer, type Baseline } from './observer.js'
+import { Checkpoints } from './checkpoints.js'
+import { KeyObserver, type Baseline } from './observer.js'
 import { checkCallback, checkInterval, type ResolvedWatchOptions } from './watch-options.js'
 import { sleepUnlessAborted } from '../lease/commands/sleep.js'
 
@@ -57,13 +57,13 @@ export interface WatchRequest {
 }
 
 const EVENTS: ReadonlySet<string> = new Set(['change', 'delete', 'expire', 'error'])
-const CHECK_EVERY = 10
+const INTERVALS_PER_CHECK = 10
 const RETRY_MS = 1_000
 const ignore = (): void => undefined
-const directly = (work: () => Promise<void>): Promise<void> => work()
+const runDirectly = (work: () => Promise<void>): Promise<void> => work()
 
 /** How one observation tells of what it finds. */
-interface Reporting {
+interface DeliveryContext {
   readonly signal: AbortSignal
   run(work: () => Promise<void>): Promise<void>
   /** `atMs`: the wall clock when it was seen. */
@@ -75,45 +75,47 @@ export class DataWatch implements Watch {
   readonly ready: Promise<void>
   readonly #runtime: LockRuntime
   readonly #request: WatchRequest
-  readonly #title: string
+  readonly #displayName: string
   readonly #callbacks: Callbacks
-  readonly #iterations = new Set<Changes>()
+  readonly #iterators = new Set<ChangeIterator>()
   /** A watch that starts without callbacks buffers for its first iteration here, until that iteration begins. */
-  #firstIteration: Changes | undefined
-  readonly #ending = new AbortController()
-  #over: Over | undefined
+  #firstIterator: ChangeIterator | undefined
+  readonly #endController = new AbortController()
+  #endState: EndState | undefined
   #intervalMs: number
-  #observer: Observer | undefined
+  #observer: KeyObserver | undefined
   #isReady = false
   #waiting = false
   #settleReady: { resolve(): void; reject(reason: unknown): void } = { resolve: ignore, reject: ignore }
-  readonly #forget: () => void
-  readonly #work: Promise<void>
+  readonly #removeClosingHook: () => void
+  readonly #running: Promise<void>
 
   constructor(runtime: LockRuntime, request: WatchRequest) {
     const { options, keys } = request
     this.#runtime = runtime
     this.#request = request
-    this.#title = typeof keys === 'string' ? `pattern '${keys}'` : keys.map((key) => `'${key}'`).join(', ')
+    this.#displayName =
+      typeof keys === 'string' ? `pattern '${keys}'` : keys.map((key) => `'${key}'`).join(', ')
     this.#intervalMs = options.intervalMs
-    this.#callbacks = callbacksOf(this.#title, options)
+    this.#callbacks = createCallbacks(this.#displayName, options)
     this.ready = new Promise((resolve, reject) => {
       this.#settleReady = { resolve, reject }
     })
     // Whoever does not ask is not to hear of it either.
     this.ready.catch(ignore)
-    if (this.#callbacks.size === 0 && options.under === undefined) this.#firstIteration = this.#iterate()
-    this.#forget = runtime.onClosing(() => {
+    if (this.#callbacks.size === 0 && options.under === undefined)
+      this.#firstIterator = this.#createIterator()
+    this.#removeClosingHook = runtime.onClosing(() => {
       this.#end({ reason: new ClosedError() })
       return this.#callbacks.idle()
     })
-    this.#listenTo(options.signal)
-    this.#work = this.#start()
+    this.#endOnAbort(options.signal)
+    this.#running = this.#start()
     this.close = this.close.bind(this)
   }
 
   get mode(): WatchMode {
-    if (this.#over !== undefined) return 'ended'
+    if (this.#endState !== undefined) return 'ended'
     if (this.#waiting) return 'waiting'
     return this.#isReady && this.#observer !== undefined ? this.#observer.mode : 'starting'
   }
@@ -124,26 +126,26 @@ export class DataWatch implements Watch {
 
   set interval(ms: number) {
     this.#intervalMs = checkInterval(ms)
-    this.#observer?.readjust()
+    this.#observer?.reschedule()
   }
 
   on(event: WatchEvent | 'error', callback: WatchCallback | WatchErrorCallback): this {
     this.#callbacks.add(checkEvent(event), checkCallback(callback, 'The callback'))
-    this.#observer?.readjust()
+    this.#observer?.reschedule()
     return this
   }
 
   off(event: WatchEvent | 'error', callback: WatchCallback | WatchErrorCallback): this {
     this.#callbacks.remove(checkEvent(event), checkCallback(callback, 'The callback'))
-    this.#observer?.readjust()
+    this.#observer?.reschedule()
     return this
   }
 
   async close(): Promise<void> {
     this.#end('done')
     // A callback that awaits this would wait for itself.
-    if (this.#callbacks.size > 0 && (await this.#callbacks.awaitThis())) return
-    await Promise.all([this.#callbacks.idle(), this.#work])
+    if (this.#callbacks.size > 0 && (await this.#callbacks.isCalledFromCallback())) return
+    await Promise.all([this.#callbacks.idle(), this.#running])
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -153,46 +155,46 @@ export class DataWatch implements Watch {
   [Symbol.asyncIterator](): AsyncIterableIterator<Change> {
     if (this.#request.options.under !== undefined)
       throw new TypeError('A watch under a lock has callbacks only: when they are done, a change is handled')
-    const changes = this.#firstIteration ?? this.#iterate()
-    this.#firstIteration = undefined
-    if (this.#over !== undefined) changes.end(this.#over)
-    return changes
+    const iterator = this.#firstIterator ?? this.#createIterator()
+    this.#firstIterator = undefined
+    if (this.#endState !== undefined) iterator.end(this.#endState)
+    return iterator
   }
 
-  #iterate(): Changes {
-    const changes = new Changes(this.#request.options.buffer, {
-      onWaiting: () => this.#observer?.readjust(),
-      onLeave: (left) => {
-        this.#iterations.delete(left)
-        if (this.#iterations.size === 0 && this.#callbacks.size === 0) this.#end('done')
+  #createIterator(): ChangeIterator {
+    const iterator = new ChangeIterator(this.#request.options.buffer, {
+      onWaitingChange: () => this.#observer?.reschedule(),
+      onReturn: (returned) => {
+        this.#iterators.delete(returned)
+        if (this.#iterators.size === 0 && this.#callbacks.size === 0) this.#end('done')
       },
     })
-    this.#iterations.add(changes)
-    return changes
+    this.#iterators.add(iterator)
+    return iterator
   }
 
-  #listenTo(signal: AbortSignal | undefined): void {
+  #endOnAbort(signal: AbortSignal | undefined): void {
     if (signal === undefined) return
     const onAbort = (): void => {
       this.#end({ reason: abortReason(signal) })
     }
     signal.addEventListener('abort', onAbort, { once: true })
-    this.#ending.signal.addEventListener('abort', () => {
+    this.#endController.signal.addEventListener('abort', () => {
       signal.removeEventListener('abort', onAbort)
     })
     if (signal.aborted) onAbort()
   }
 
-  #end(over: Over): void {
-    if (this.#over !== undefined) return
-    this.#over = over
-    this.#forget()
+  #end(endState: EndState): void {
+    if (this.#endState !== undefined) return
+    this.#endState = endState
+    this.#removeClosingHook()
     this.#observer?.stop()
-    this.#callbacks.forget()
+    this.#callbacks.discardPending()
     const reason: unknown =
-      over === 'done' ? new DOMException('The watch was closed', 'AbortError') : over.reason
-    this.#ending.abort(reason)
-    for (const changes of this.#iterations) changes.end(over)
+      endState === 'done' ? new DOMException('The watch was closed', 'AbortError') : endState.reason
+    this.#endController.abort(reason)
+    for (const iterator of this.#iterators) iterator.end(endState)
     this.#settleReady.reject(reason)
   }
 
@@ -201,38 +203,47 @@ export class DataWatch implements Watch {
     await Promise.resolve()
     const { under } = this.#request.options
     try {
-      if (under === undefined) await this.#observe({ signal: this.#ending.signal, run: directly }, undefined)
-      else while (this.#over === undefined) await this.#campaign(under)
+      if (under === undefined)
+        await this.#observe({ signal: this.#endController.signal, run: runDirectly }, undefined)
+      else while (this.#endState === undefined) await this.#campaign(under)
     } catch (error) {
-      if (this.#over !== undefined) return
-      const reason = this.#unavailable(error)
+      if (this.#endState !== undefined) return
+      const reason = this.#toHoldfastError(error)
       this.#callbacks.report(reason, undefined)
       this.#end({ reason })
     }
   }
 
   /** Observes until the watch ends, or the reporting's signal aborts. */
-  async #observe(reporting: Reporting, baseline: Baseline | undefined, marks?: Marks): Promise<void> {
-    if (this.#over !== undefined || reporting.signal.aborted) return
-    const observer = this.#makeObserver(reporting, baseline, marks)
+  async #observe(
+    context: DeliveryContext,
+    baseline: Baseline | undefined,
+    checkpoints?: Checkpoints,
+  ): Promise<void> {
+    if (this.#endState !== undefined || context.signal.aborted) return
+    const observer = this.#createObserver(context, baseline, checkpoints)
     this.#observer = observer
     const stop = (): void => {
       observer.stop()
     }
-    reporting.signal.addEventListener('abort', stop)
+    context.signal.addEventListener('abort', stop)
     try {
       await observer.run()
     } finally {
-      reporting.signal.removeEventListener('abort', stop)
+      context.signal.removeEventListener('abort', stop)
       this.#observer = undefined
     }
   }
 
-  #makeObserver(reporting: Reporting, baseline: Baseline | undefined, marks: Marks | undefined): Observer {
+  #createObserver(
+    context: DeliveryContext,
+    baseline: Baseline | undefined,
+    checkpoints: Checkpoints | undefined,
+  ): KeyObserver {
     const { keys, options } = this.#request
     const prefix = this.#runtime.commands.engine.keyPrefix
-    const observer: Observer = new Observer(this.#runtime, {
-      title: this.#title,
+    const observer: KeyObserver = new KeyObserver(this.#runtime, {
+      displayName: this.#displayName,
       keys: typeof keys === 'string' ? [] : keys.map((key) => prefix + key),
       pattern: typeof keys === 'string' ? globEscape(prefix) + keys : undefined,
       notifications: options.notifications,
@@ -241,24 +252,30 @@ export class DataWatch implements Watch {
       intervalMs: () => this.#intervalMs,
       keepAlive: () => this.#keepsAlive(),
       onDifference: (key, difference) => {
-        this.#deliver(key.slice(prefix.length), { difference, reporting, key })
+        this.#deliver(key.slice(prefix.length), { difference, context, key })
       },
       onReady: () => {
-        if (marks === undefined) this.#markReady()
-        else this.#trying(marks.begin(observer.view(), baseline ?? { keys: new Map(), complete: false }))
+        if (checkpoints === undefined) this.#markReady()
+        else
+          this.#markReadyAfter(
+            checkpoints.writeInitial(
+              observer.observations(),
+              baseline ?? { keys: new Map(), complete: false },
+            ),
+          )
       },
-      onTrouble: (error) => {
-        this.#callbacks.report(this.#unavailable(error), undefined)
+      onOutage: (error) => {
+        this.#callbacks.report(this.#toHoldfastError(error), undefined)
       },
       onCheck: () => {
-        if (marks !== undefined && this.#isReady) this.#trying(marks.keep())
+        if (checkpoints !== undefined && this.#isReady) this.#markReadyAfter(checkpoints.extendTtl())
       },
     })
     return observer
   }
 
   /** Notes that could not be written are told; the next holder of the lock then handles something once more. */
-  #trying(work: Promise<void>): void {
+  #markReadyAfter(work: Promise<void>): void {
     work.then(
       () => {
         this.#markReady()
@@ -277,30 +294,30 @@ export class DataWatch implements Watch {
 
   #deliver(
     name: string,
-    { key, difference, reporting }: { key: string; difference: Difference; reporting: Reporting },
+    { key, difference, context }: { key: string; difference: Difference; context: DeliveryContext },
   ): void {
-    const { event, created, look } = difference
+    const { event, created, snapshot } = difference
     const gone = event !== 'change'
     const change: Change = Object.freeze({
       event,
       key: name,
       created,
-      type: look.type,
-      ttl: gone ? 0 : look.ttlMs < 0 ? Infinity : look.ttlMs,
-      sampled: !look.exact,
+      type: snapshot.type,
+      ttl: gone ? 0 : snapshot.ttlMs < 0 ? Infinity : snapshot.ttlMs,
+      sampled: !snapshot.exact,
       merged: 0,
-      signal: reporting.signal,
+      signal: context.signal,
     })
-    for (const changes of this.#iterations) changes.push(change)
-    if (this.#callbacks.size === 0 && reporting.handled === undefined) return
+    for (const iterator of this.#iterators) iterator.push(change)
+    if (this.#callbacks.size === 0 && context.handled === undefined) return
     const atMs = this.#runtime.clock.wall()
-    const handled = (): Promise<void> => reporting.handled?.(key, difference, atMs) ?? Promise.resolve()
-    this.#callbacks.push({ change, handled }, (work) => reporting.run(work))
+    const handled = (): Promise<void> => context.handled?.(key, difference, atMs) ?? Promise.resolve()
+    this.#callbacks.push({ change, handled }, (work) => context.run(work))
   }
 
   /** Waits for the lock, and observes while it is held. */
   async #campaign(lock: ExclusiveLock): Promise<void> {
-    const { signal } = this.#ending
+    const { signal } = this.#endController
     let lease: Lease | null
     try {
       lease = await lock.tryAcquire({ signal })
@@ -310,60 +327,60 @@ export class DataWatch implements Watch {
         lease = await lock.acquire({ signal })
       }
     } catch (error) {
-      if (this.#over !== undefined) return
-      await this.#noLock(error)
+      if (this.#endState !== undefined) return
+      await this.#onAcquireFailed(error)
       return
     } finally {
       this.#waiting = false
     }
     try {
-      await this.#lead(lease)
+      await this.#observeAsHolder(lease)
     } finally {
       await this.#callbacks.idle()
       await lease.release()
     }
   }
 
-  async #noLock(error: unknown): Promise<void> {
+  async #onAcquireFailed(error: unknown): Promise<void> {
     if (error instanceof HoldfastError && error.code === 'HOLDFAST_CLOSED') throw error
     this.#callbacks.report(error, undefined)
     await this.#pause(Math.max(this.#intervalMs, RETRY_MS))
   }
 
-  async #lead(lease: Lease): Promise<void> {
+  async #observeAsHolder(lease: Lease): Promise<void> {
     const { lockName, keys } = this.#request
-    const marks = new Marks(this.#runtime, {
+    const checkpoints = new Checkpoints(this.#runtime, {
       name: lockName ?? '',
-      title: this.#title,
+      displayName: this.#displayName,
       pattern: typeof keys === 'string' ? keys : undefined,
-      checkMs: () => this.#intervalMs * CHECK_EVERY,
+      checkIntervalMs: () => this.#intervalMs * INTERVALS_PER_CHECK,
     })
-    const reporting: Reporting = {
-      signal: AbortSignal.any([lease.signal, this.#ending.signal]),
+    const context: DeliveryContext = {
+      signal: AbortSignal.any([lease.signal, this.#endController.signal]),
       // A lost lease throws here, and the change is left to the next holder.
       run: (work) => lease.run(work),
-      handled: async (key, { event, look }, atMs) => {
+      handled: async (key, { event, snapshot }, atMs) => {
         // Whoever holds the lock by now knows more.
         if (!lease.held) return
-        await marks.handled(key, event === 'change' ? look : { ...look, type: undefined }, atMs)
+        await checkpoints.handled(key, event === 'change' ? snapshot : { ...snapshot, type: undefined }, atMs)
       },
     }
-    const baseline = await this.#baseline(marks, lease)
+    const baseline = await this.#loadBaseline(checkpoints, lease)
     if (baseline === undefined) return
-    await this.#observe(reporting, baseline, marks)
+    await this.#observe(context, baseline, checkpoints)
     // What was not begun is left to the next holder.
-    this.#callbacks.forget()
-    if (this.#over === undefined)
-      diagnose(this.#title, 'watch-trouble', `The watch of ${this.#title} lost its lock`)
+    this.#callbacks.discardPending()
+    if (this.#endState === undefined)
+      diagnose(this.#displayName, 'watch-trouble', `The watch of ${this.#displayName} lost its lock`)
   }
 
   /** What was handled before; undefined: lock or watch ended meanwhile. */
-  async #baseline(marks: Marks, lease: Lease): Promise<Baseline | undefined> {
-    for (let told = false; this.#over === undefined && lease.held; told = true) {
+  async #loadBaseline(checkpoints: Checkpoints, lease: Lease): Promise<Baseline | undefined> {
+    for (let reported = false; this.#endState === undefined && lease.held; reported = true) {
       try {
-        return await marks.read()
+        return await checkpoints.read()
       } catch (error) {
-        if (!told) this.#callbacks.report(error, undefined)
+        if (!reported) this.#callbacks.report(error, undefined)
         await this.#pause(Math.min(this.#intervalMs, RETRY_MS))
       }
     }
@@ -372,20 +389,20 @@ export class DataWatch implements Watch {
 
   #pause(ms: number): Promise<void> {
     const { clock } = this.#runtime
-    return sleepUnlessAborted([this.#ending.signal], { clock, ms, keepAlive: this.#keepsAlive() })
+    return sleepUnlessAborted([this.#endController.signal], { clock, ms, keepAlive: this.#keepsAlive() })
   }
 
   #keepsAlive(): boolean {
-    for (const changes of this.#iterations) if (changes.waiting) return true
+    for (const iterator of this.#iterators) if (iterator.waiting) return true
     return this.#request.options.keepAlive && (this.#callbacks.size > 0 || !this.#isReady)
   }
 
-  #unavailable(error: unknown): Error {
+  #toHoldfastError(error: unknown): Error {
     if (error instanceof HoldfastError) return error
-    const why = isError(error) ? error.message : String(error)
-    const terms = { outcome: 'not-applied', cause: error } as const
-    const message = withPrintableName(`The watch of ${this.#title}: ${why}`, this.#title)
-    return new UnavailableError(message, undefined, terms)
+    const reason = isError(error) ? error.message : String(error)
+    const details = { outcome: 'not-applied', cause: error } as const
+    const message = withPrintableName(`The watch of ${this.#displayName}: ${reason}`, this.#displayName)
+    return new UnavailableError(message, undefined, details)
   }
 }
 

@@ -1,7 +1,7 @@
 import type { ClientProblem, HarmfulClientSetting } from '../../engine/facts.js'
-import { findingsOf, type Finding, type FindingSeverity } from '../finding.js'
+import { findingFactory, type Finding, type FindingSeverity } from '../finding.js'
 
-const MEANINGS: Readonly<Record<ClientProblem, readonly [FindingSeverity, consequence: string]>> = {
+const CLIENT_PROBLEMS: Readonly<Record<ClientProblem, readonly [FindingSeverity, consequence: string]>> = {
   'offline-queue': [
     'note',
     'Holdfast bypasses this queue. But your own commands wait in it while the server is unreachable, and are executed later, perhaps after the lease under which you sent them is lost.',
@@ -33,11 +33,11 @@ const MEANINGS: Readonly<Record<ClientProblem, readonly [FindingSeverity, conseq
 }
 
 /** Judges the settings of the client. */
-export function judgeClient(client: string, settings: readonly HarmfulClientSetting[]): readonly Finding[] {
-  const find = findingsOf('client')
-  return settings.map(({ problem: hurt, setting, recommended: better }) => {
-    const [severity, consequence] = MEANINGS[hurt]
+export function checkClient(client: string, settings: readonly HarmfulClientSetting[]): readonly Finding[] {
+  const finding = findingFactory('client')
+  return settings.map(({ problem, setting, recommended }) => {
+    const [severity, consequence] = CLIENT_PROBLEMS[problem]
     const what = `The client (${client}) has ${setting}.`
-    return find(severity, `client-${hurt}`, { what, consequence, remedy: `set ${better}.` })
+    return finding(severity, `client-${problem}`, { what, consequence, remedy: `set ${recommended}.` })
   })
 }

@@ -1,13 +1,13 @@
 /** Checks that release messages reach waiters. */
 import type { RedisFacts, PrimaryFacts } from '../../engine/facts.js'
-import { findingsOf, type Find, type Finding } from '../finding.js'
+import { findingFactory, type FindingFactory, type Finding } from '../finding.js'
 
 /** Judges the subscriber connection. */
-export function judgeSubscriber({ subscriber }: RedisFacts, off: boolean): readonly Finding[] {
-  const find = findingsOf('client')
-  if (off)
+export function checkSubscriber({ subscriber }: RedisFacts, subscriberOff: boolean): readonly Finding[] {
+  const finding = findingFactory('client')
+  if (subscriberOff)
     return [
-      find('note', 'subscriber-off', {
+      finding('note', 'subscriber-off', {
         what: "The option subscriber is 'off'.",
         consequence: 'waiters are not notified of releases: they poll, and can be up to five seconds late.',
         remedy: 'leave the option out, unless you need to save connections.',
@@ -15,7 +15,7 @@ export function judgeSubscriber({ subscriber }: RedisFacts, off: boolean): reado
     ]
   if (subscriber === undefined || 'value' in subscriber) return []
   return [
-    find('warning', 'subscriber-fails', {
+    finding('warning', 'subscriber-fails', {
       what: `Cannot subscribe to channels: ${subscriber.why}`,
       consequence: 'waiters are not notified of releases: they poll, and can be up to five seconds late.',
       remedy:
@@ -25,16 +25,16 @@ export function judgeSubscriber({ subscriber }: RedisFacts, off: boolean): reado
 }
 
 /** Checks that Holdfast publishes as Redisson does: sharded, if the cluster supports it. */
-export function judgeSharding(
+export function checkShardedPubSub(
   { cluster, shardedPubSub }: Pick<RedisFacts, 'cluster' | 'shardedPubSub'>,
   { sharded }: PrimaryFacts,
-  find: Find,
+  finding: FindingFactory,
 ): readonly Finding[] {
   if (!cluster) return []
-  if ('why' in sharded) return shardedPubSub === 'auto' ? [notSaid(sharded.why, find)] : []
+  if ('why' in sharded) return shardedPubSub === 'auto' ? [shardedSupportUnknown(sharded.why, finding)] : []
   if (shardedPubSub === 'off' && sharded.value)
     return [
-      find('warning', 'sharded-differs', {
+      finding('warning', 'sharded-differs', {
         what: "The option shardedPubSub is 'off', and the server supports sharded pub/sub.",
         consequence:
           'Redisson uses it by default (AUTO), as do other Holdfast instances: neither side is notified of the other’s releases.',
@@ -43,7 +43,7 @@ export function judgeSharding(
     ]
   if (shardedPubSub === 'on' && !sharded.value)
     return [
-      find('error', 'sharded-differs', {
+      finding('error', 'sharded-differs', {
         what: "The option shardedPubSub is 'on', and the server does not support sharded pub/sub.",
         consequence: 'no notifications are sent or received: waiters poll, and can be seconds late.',
         remedy: "leave the option out, or set 'off'.",
@@ -52,8 +52,8 @@ export function judgeSharding(
   return []
 }
 
-function notSaid(why: string, find: Find): Finding {
-  return find('warning', 'sharded-differs', {
+function shardedSupportUnknown(why: string, finding: FindingFactory): Finding {
+  return finding('warning', 'sharded-differs', {
     what: `PUBSUB SHARDNUMSUB is refused: ${why}`,
     consequence:
       'Holdfast publishes to the whole cluster. Redisson uses sharded pub/sub if its user may run that command, and neither side is notified of the other’s releases.',
@@ -63,12 +63,12 @@ function notSaid(why: string, find: Find): Finding {
 }
 
 /** Checks keyspace notifications, which watches use. */
-export function judgeEvents({ settings }: PrimaryFacts, find: Find): readonly Finding[] {
+export function checkKeyspaceEvents({ settings }: PrimaryFacts, finding: FindingFactory): readonly Finding[] {
   const events = settings.get('notify-keyspace-events')
   if (events === undefined || 'why' in events) return []
   if (events.value.includes('K') && events.value.includes('A')) return []
   return [
-    find('note', 'keyspace-events', {
+    finding('note', 'keyspace-events', {
       what: `notify-keyspace-events is ${events.value === '' ? 'empty' : events.value}.`,
       consequence: 'a watch is notified of few writes or none, and polls its keys. Locks do not need it.',
       remedy: 'CONFIG SET notify-keyspace-events KA, if watches are in use.',

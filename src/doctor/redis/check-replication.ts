@@ -2,36 +2,36 @@
 import type { ProbeResult, InfoFields } from '../../engine/facts.js'
 import { listedReplicas, type ListedReplicas } from '../../engine/replicas.js'
 import type { ResolvedReplication } from '../../options/replication-options.js'
-import type { Find, Finding } from '../finding.js'
+import type { FindingFactory, Finding } from '../finding.js'
 
 /** A server's replication state and settings. */
 export interface ReplicationFacts {
   readonly info: InfoFields
   readonly minReplicas: ProbeResult<string> | undefined
   readonly wait: ProbeResult<true>
-  readonly setting: ResolvedReplication
+  readonly replication: ResolvedReplication
 }
 
 /** Checks the connected replicas against the `replication` option. */
-export function judgeReplication(facts: ReplicationFacts, find: Find): readonly Finding[] {
-  const { info, setting } = facts
+export function checkReplication(facts: ReplicationFacts, finding: FindingFactory): readonly Finding[] {
+  const { info, replication } = facts
   if (!info.has('role')) return []
-  if (info.get('role') !== 'master') return [notPrimary(find, info)]
+  if (info.get('role') !== 'master') return [notPrimary(finding, info)]
   const listed = listedReplicas(info)
   const replicas = listed.online + listed.syncing.length
-  const acks = typeof setting.acks === 'number' ? setting.acks : 0
-  if (replicas === 0 && acks === 0) return [...judgeMinimum(facts, replicas, find), noReplica(find)]
+  const acks = typeof replication.acks === 'number' ? replication.acks : 0
+  if (replicas === 0 && acks === 0) return [...checkMinReplicas(facts, replicas, finding), noReplica(finding)]
   return [
-    ...judgeMinimum(facts, replicas, find),
-    ...judgeState(listed, find),
-    ...judgeAcks(setting, listed, find),
-    ...judgeWait(facts, find),
+    ...checkMinReplicas(facts, replicas, finding),
+    ...checkSyncState(listed, finding),
+    ...checkAcks(replication, listed, finding),
+    ...checkWaitPermission(facts, finding),
   ]
 }
 
-function notPrimary(find: Find, info: InfoFields): Finding {
+function notPrimary(finding: FindingFactory, info: InfoFields): Finding {
   const primary = `${info.get('master_host') ?? '?'}:${info.get('master_port') ?? '?'}`
-  return find('error', 'not-primary', {
+  return finding('error', 'not-primary', {
     what: `This is a replica (of ${primary}).`,
     consequence:
       'it accepts no writes: every acquire fails, or waits until there is a primary at this address.',
@@ -39,8 +39,8 @@ function notPrimary(find: Find, info: InfoFields): Finding {
   })
 }
 
-function noReplica(find: Find): Finding {
-  return find('note', 'no-replica', {
+function noReplica(finding: FindingFactory): Finding {
+  return finding('note', 'no-replica', {
     what: 'There is no replica.',
     consequence: 'locks are lost if this machine is lost, and nobody can acquire while it is down.',
     remedy:
@@ -48,27 +48,27 @@ function noReplica(find: Find): Finding {
   })
 }
 
-function judgeMinimum(
+function checkMinReplicas(
   { info, minReplicas }: ReplicationFacts,
   replicas: number,
-  find: Find,
+  finding: FindingFactory,
 ): readonly Finding[] {
   // INFO has this field only when min-replicas-to-write is in effect.
-  const good = info.get('min_slaves_good_slaves')
-  if (good === undefined) return replicas === 0 ? [] : [minimumOff(find)]
-  const wanted = minReplicas !== undefined && 'value' in minReplicas ? Number(minReplicas.value) : 1
-  if (Number(good) >= wanted) return []
+  const inSync = info.get('min_slaves_good_slaves')
+  if (inSync === undefined) return replicas === 0 ? [] : [minReplicasOff(finding)]
+  const required = minReplicas !== undefined && 'value' in minReplicas ? Number(minReplicas.value) : 1
+  if (Number(inSync) >= required) return []
   return [
-    find('error', 'min-replicas-unmet', {
-      what: `min-replicas-to-write is ${String(wanted)}, and ${good} replicas are in sync.`,
+    finding('error', 'min-replicas-unmet', {
+      what: `min-replicas-to-write is ${String(required)}, and ${inSync} replicas are in sync.`,
       consequence: 'every write is refused (NOREPLICAS): nobody can acquire, renew or release.',
       remedy: 'bring the replicas back, or lower min-replicas-to-write.',
     }),
   ]
 }
 
-function minimumOff(find: Find): Finding {
-  return find('warning', 'min-replicas-off', {
+function minReplicasOff(finding: FindingFactory): Finding {
+  return finding('warning', 'min-replicas-off', {
     what: 'min-replicas-to-write is 0 (or min-replicas-max-lag is).',
     consequence:
       'a primary that is cut off from its replicas keeps granting locks to clients that still reach it, while another one takes over and grants the same locks.',
@@ -77,26 +77,26 @@ function minimumOff(find: Find): Finding {
   })
 }
 
-function judgeState({ syncing: behind }: ListedReplicas, find: Find): readonly Finding[] {
-  if (behind.length === 0) return []
+function checkSyncState({ syncing }: ListedReplicas, finding: FindingFactory): readonly Finding[] {
+  if (syncing.length === 0) return []
   return [
-    find('warning', 'replica-behind', {
-      what: `Not in sync: ${behind.join(', ')}.`,
+    finding('warning', 'replica-behind', {
+      what: `Not in sync: ${syncing.join(', ')}.`,
       consequence: 'grants do not reach it; if it takes over, they are forgotten.',
       remedy: 'wait until it has synced with the primary, or see its log.',
     }),
   ]
 }
 
-function judgeAcks(
+function checkAcks(
   { acks }: ResolvedReplication,
-  { online: replicas, syncing: behind }: ListedReplicas,
-  find: Find,
+  { online: replicas, syncing }: ListedReplicas,
+  finding: FindingFactory,
 ): readonly Finding[] {
   if (acks === 0)
     return [
-      find('warning', 'replication-off', {
-        what: `There are ${String(replicas + behind.length)} replicas, and the option replication is { acks: 0 }.`,
+      finding('warning', 'replication-off', {
+        what: `There are ${String(replicas + syncing.length)} replicas, and the option replication is { acks: 0 }.`,
         consequence:
           'a replica that takes over may not know of the latest grants: others get the same locks.',
         remedy: "leave the option out ('any'), or set 'majority' or 'all'.",
@@ -104,16 +104,16 @@ function judgeAcks(
     ]
   if (typeof acks === 'number' && acks > replicas)
     return [
-      find('error', 'replication-unmet', {
+      finding('error', 'replication-unmet', {
         what: `The option replication asks for ${String(acks)} replicas, and ${String(replicas)} are in sync.`,
         consequence: 'nothing is granted: each acquire ends with a ReplicationError.',
         remedy:
           "bring the replicas back, or ask for fewer, or for 'majority' or 'all', which count the available replicas.",
       }),
     ]
-  if (replicas === 1 && behind.length === 0)
+  if (replicas === 1 && syncing.length === 0)
     return [
-      find('note', 'replication-single', {
+      finding('note', 'replication-single', {
         what: 'There is one replica, and every grant waits for it.',
         consequence:
           'while it is frozen or cut off nothing is granted, until the primary drops it (repl-timeout).',
@@ -124,7 +124,7 @@ function judgeAcks(
   const confirming = acks === 'majority' ? Math.floor((replicas + 1) / 2) : acks
   if (replicas < 2 || acks === 'all' || (typeof acks === 'number' && acks >= replicas)) return []
   return [
-    find('note', 'replication-any', {
+    finding('note', 'replication-any', {
       what: `There are ${String(replicas)} replicas, and a grant waits for ${String(confirming)} of them.`,
       consequence: 'a replica that takes over without having confirmed a grant does not know of it.',
       remedy: "{ acks: 'all' } where that matters; then one slow replica slows all grants.",
@@ -132,12 +132,15 @@ function judgeAcks(
   ]
 }
 
-function judgeWait({ wait, setting }: ReplicationFacts, find: Find): readonly Finding[] {
-  if ('value' in wait || setting.acks === 0) return []
+function checkWaitPermission(
+  { wait, replication }: ReplicationFacts,
+  finding: FindingFactory,
+): readonly Finding[] {
+  if ('value' in wait || replication.acks === 0) return []
   return [
-    find(setting.explicit ? 'error' : 'warning', 'acl-wait', {
+    finding(replication.explicit ? 'error' : 'warning', 'acl-wait', {
       what: `WAIT is refused: ${wait.why}`,
-      consequence: setting.explicit
+      consequence: replication.explicit
         ? 'nothing is granted, because the option replication was given.'
         : 'grants wait for no replica: one that takes over may not know of the latest of them.',
       remedy: 'allow the user +wait.',

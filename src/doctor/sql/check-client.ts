@@ -1,19 +1,19 @@
 /** Checks clock offset and notifications between a database and this process. */
 import type { DatabaseFacts } from '../../engine/facts.js'
-import { findingsOf, whole, type Find, type Finding, type Words } from '../finding.js'
+import { findingFactory, formatMs, type FindingFactory, type Finding, type FindingText } from '../finding.js'
 
 /** Checks the clock offset between database and client, allowing for measurement error. */
-export function judgeDatabaseClock(
+export function checkDatabaseClock(
   { clock }: DatabaseFacts,
   toleranceMs: number,
-  find: Find,
+  finding: FindingFactory,
 ): readonly Finding[] {
   if ('why' in clock) return []
   const { offsetMs, uncertaintyMs } = clock.value
   if (Math.abs(offsetMs) - uncertaintyMs <= toleranceMs) return []
   return [
-    find('warning', 'clock-offset', {
-      what: `The database's clock is ${whole(Math.abs(offsetMs))} ms ${offsetMs > 0 ? 'ahead of' : 'behind'} this process's (to within ${whole(uncertaintyMs)} ms); ${whole(toleranceMs)} ms are tolerated.`,
+    finding('warning', 'clock-offset', {
+      what: `The database's clock is ${formatMs(Math.abs(offsetMs))} ms ${offsetMs > 0 ? 'ahead of' : 'behind'} this process's (to within ${formatMs(uncertaintyMs)} ms); ${formatMs(toleranceMs)} ms are tolerated.`,
       consequence:
         'only the database’s clock counts for locks. If it is the wrong one, leases expire early, while still held, when it is set forward or a replica with the right time takes over.',
       remedy: 'use NTP or chrony to sync the clocks of all servers.',
@@ -21,48 +21,51 @@ export function judgeDatabaseClock(
   ]
 }
 
-const DEAF =
+const NO_LISTENER_CONSEQUENCE =
   'waiters are not notified of releases: they poll, can be up to half a second late, and cost the database up to 50 reads a second each.'
-const DIRECT = 'pass a pool that connects directly to the database as the subscriber option'
+const USE_DIRECT_POOL = 'pass a pool that connects directly to the database as the subscriber option'
 
 /** Checks that a test notification arrived. */
-export function judgeMessage(
-  { dialect, notificationReceived: heard, separateSubscriber: ownSubscriber }: DatabaseFacts,
-  off: boolean,
+export function checkNotifications(
+  { dialect, notificationReceived, separateSubscriber }: DatabaseFacts,
+  subscriberOff: boolean,
 ): readonly Finding[] {
-  const find = findingsOf('client')
-  if (dialect === 'postgres' && off)
+  const finding = findingFactory('client')
+  if (dialect === 'postgres' && subscriberOff)
     return [
-      find('note', 'subscriber-off', {
+      finding('note', 'subscriber-off', {
         what: "The option subscriber is 'off'.",
-        consequence: DEAF,
+        consequence: NO_LISTENER_CONSEQUENCE,
         remedy: 'leave the option out, unless you need to save connections.',
       }),
     ]
-  if (heard === undefined) return []
-  if ('why' in heard)
+  if (notificationReceived === undefined) return []
+  if ('why' in notificationReceived)
     return [
-      find('warning', 'subscriber-fails', {
-        what: `Cannot listen for notifications: ${heard.why.replace(/\.$/, '')}.`,
-        consequence: DEAF,
-        remedy: `allow one more connection, or ${DIRECT}.`,
+      finding('warning', 'subscriber-fails', {
+        what: `Cannot listen for notifications: ${notificationReceived.why.replace(/\.$/, '')}.`,
+        consequence: NO_LISTENER_CONSEQUENCE,
+        remedy: `allow one more connection, or ${USE_DIRECT_POOL}.`,
       }),
     ]
-  return heard.value ? [] : [find('warning', 'message-lost', ownSubscriber ? ELSEWHERE : POOLED)]
+  return notificationReceived.value
+    ? []
+    : [finding('warning', 'message-lost', separateSubscriber ? SUBSCRIBER_MISCONNECTED : BEHIND_POOLER)]
 }
 
 /** LISTEN succeeded, so waiters keep the slow poll interval. */
-const LATE = 'waiters are not notified of releases: they poll, and can be up to five seconds late.'
+const LOST_NOTIFICATION_CONSEQUENCE =
+  'waiters are not notified of releases: they poll, and can be up to five seconds late.'
 
-const POOLED: Words = {
+const BEHIND_POOLER: FindingText = {
   what: 'LISTEN succeeds, but a test notification does not arrive: a pooler such as PgBouncer is in between.',
-  consequence: LATE,
-  remedy: `${DIRECT}. Locks themselves may go through the pooler.`,
+  consequence: LOST_NOTIFICATION_CONSEQUENCE,
+  remedy: `${USE_DIRECT_POOL}. Locks themselves may go through the pooler.`,
 }
 
-const ELSEWHERE: Words = {
+const SUBSCRIBER_MISCONNECTED: FindingText = {
   what: 'The subscriber is listening, but does not receive notifications sent by the client.',
-  consequence: LATE,
+  consequence: LOST_NOTIFICATION_CONSEQUENCE,
   remedy:
     'connect it to the same server and the same database, without a pooler: PostgreSQL notifies only within a database.',
 }

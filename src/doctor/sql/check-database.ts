@@ -1,42 +1,45 @@
 /** Judges a database that keeps the locks. */
 import type { ProbeResult, DatabaseFacts, UnavailableServer } from '../../engine/facts.js'
-import { findingsOf, titleOf, type Find, type Finding } from '../finding.js'
-import { judgeDatabaseClock, judgeMessage } from './check-client.js'
-import { judgeMysql } from './check-mysql.js'
-import { judgePostgres } from './check-postgres.js'
-import { judgeTable, judgeTransactions } from './check-table.js'
+import { findingFactory, serverLabel, type FindingFactory, type Finding } from '../finding.js'
+import { checkDatabaseClock, checkNotifications } from './check-client.js'
+import { checkMysql } from './check-mysql.js'
+import { checkPostgres } from './check-postgres.js'
+import { checkTable, checkOldestTransaction } from './check-table.js'
 
 /** The settings a database is checked against. */
-export interface DatabaseStandard {
+export interface DatabaseCheckOptions {
   readonly clockToleranceMs: number
   /** The option `subscriber` is `'off'`. */
   readonly subscriberOff: boolean
 }
 
 /** Judges one database. */
-export function judgeDatabase(
+export function checkDatabase(
   facts: DatabaseFacts | UnavailableServer,
-  { clockToleranceMs, subscriberOff }: DatabaseStandard,
+  { clockToleranceMs, subscriberOff }: DatabaseCheckOptions,
 ): readonly Finding[] {
-  const find = findingsOf(titleOf(facts.address))
-  if ('down' in facts) return [silent(facts.down, find)]
-  const server = facts.dialect === 'postgres' ? judgePostgres(facts, find) : judgeMysql(facts, find)
-  const readOnly = server.some(({ code, severity }) => severity === 'error' && READ_ONLY.has(code))
+  const finding = findingFactory(serverLabel(facts.address))
+  if ('down' in facts) return [unreachable(facts.down, finding)]
+  const serverFindings =
+    facts.dialect === 'postgres' ? checkPostgres(facts, finding) : checkMysql(facts, finding)
+  const readOnly = serverFindings.some(
+    ({ code, severity }) => severity === 'error' && READ_ONLY_CODES.has(code),
+  )
   return [
-    ...judgeTable(facts, readOnly, find),
-    ...server,
-    ...judgeTransactions(facts, find),
-    ...judgeDatabaseClock(facts, clockToleranceMs, find),
+    ...checkTable(facts, readOnly, finding),
+    ...serverFindings,
+    ...checkOldestTransaction(facts, finding),
+    ...checkDatabaseClock(facts, clockToleranceMs, finding),
     // A read-only server cannot deliver notifications either, so skip that check.
-    ...(readOnly ? [] : judgeMessage(facts, subscriberOff)),
-    ...judgeRefusals(facts, find),
+    ...(readOnly ? [] : checkNotifications(facts, subscriberOff)),
+    ...checkFailedProbes(facts, finding),
   ]
 }
 
-const READ_ONLY: ReadonlySet<string> = new Set(['not-primary', 'read-only'])
+const READ_ONLY_CODES: ReadonlySet<string> = new Set(['not-primary', 'read-only'])
 
-function silent(why: string, find: Find): Finding {
-  return find('error', 'unreachable', {
+function unreachable(why: string, finding: FindingFactory): Finding {
+  return finding('error', 'unreachable', {
     what: `It is unreachable or not serving requests: ${why.replace(/\.$/, '')}.`,
     consequence: 'nobody can acquire, and leases that are held are lost when they expire.',
     remedy: 'start it, or let a replica take over; and check the address, password and network.',
@@ -44,31 +47,31 @@ function silent(why: string, find: Find): Finding {
 }
 
 /** Reports the queries that the database did not answer. */
-function judgeRefusals(facts: DatabaseFacts, find: Find): readonly Finding[] {
-  const { settings, replicaOf: follows, replicas: followers, oldestTransactionMs, table, clock } = facts
+function checkFailedProbes(facts: DatabaseFacts, finding: FindingFactory): readonly Finding[] {
+  const { settings, replicaOf, replicas, oldestTransactionMs, table, clock } = facts
   const storage = 'value' in table ? table.value.storage : table
-  const questions: readonly (readonly [string, ProbeResult<unknown> | undefined])[] = [
+  const probes: readonly (readonly [string, ProbeResult<unknown> | undefined])[] = [
     ['its settings', settings],
-    ['whether it is a replica', follows],
-    ['its replicas', followers],
+    ['whether it is a replica', replicaOf],
+    ['its replicas', replicas],
     ['how the table is stored', storage],
     ['the oldest open transaction', oldestTransactionMs],
     ['its clock', clock],
   ]
-  const open = questions.flatMap(([topic, answer]) =>
-    answer !== undefined && 'why' in answer ? [{ topic, why: answer.why }] : [],
+  const failed = probes.flatMap(([topic, result]) =>
+    result !== undefined && 'why' in result ? [{ topic, why: result.why }] : [],
   )
-  if (open.length === 0) return []
+  if (failed.length === 0) return []
   return [
-    find('note', 'not-told', {
-      what: `The database did not report to user ${facts.user}: ${open.map(({ topic, why }) => `${topic} (${why.replace(/\.$/, '')})`).join('; ')}.`,
+    finding('note', 'not-told', {
+      what: `The database did not report to user ${facts.user}: ${failed.map(({ topic, why }) => `${topic} (${why.replace(/\.$/, '')})`).join('; ')}.`,
       consequence: 'these checks were skipped; locks do not need this information.',
-      remedy: `run the doctor once with more privileges (${MONITORING[facts.dialect]}), or check on the server or with your provider.`,
+      remedy: `run the doctor once with more privileges (${MONITORING_GRANTS[facts.dialect]}), or check on the server or with your provider.`,
     }),
   ]
 }
 
-const MONITORING = {
+const MONITORING_GRANTS = {
   postgres: 'GRANT pg_monitor TO …',
   mysql: 'GRANT PROCESS, REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO …; on MariaDB SLAVE MONITOR, too',
 }

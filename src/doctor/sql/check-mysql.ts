@@ -1,53 +1,55 @@
 /** Checks crash and failover safety on MySQL and MariaDB. */
 import type { DatabaseFacts, InfoFields } from '../../engine/facts.js'
-import type { Find, Finding } from '../finding.js'
+import type { FindingFactory, Finding } from '../finding.js'
 import { asyncReplication, noReplica } from './replica-findings.js'
 
-const READ_ONLY = ['super_read_only', 'read_only', 'innodb_read_only']
+const READ_ONLY_VARIABLES = ['super_read_only', 'read_only', 'innodb_read_only']
 /** The names of semi-synchronous replication's variables: MySQL's, then those of MariaDB and older MySQL. */
-const SEMI_SYNC = [
-  { prefix: 'rpl_semi_sync_source', waits: 'wait_no_replica' },
-  { prefix: 'rpl_semi_sync_master', waits: 'wait_no_slave' },
+const SEMI_SYNC_VARIABLES = [
+  { prefix: 'rpl_semi_sync_source', waitSuffix: 'wait_no_replica' },
+  { prefix: 'rpl_semi_sync_master', waitSuffix: 'wait_no_slave' },
 ]
 /** A shorter timeout is likely to end during an outage of the replica. */
 const LONG_TIMEOUT_MS = 3_600_000
 
 /** Judges the server. */
-export function judgeMysql(
-  { settings, replicaOf: follows, replicas: followers }: DatabaseFacts,
-  find: Find,
+export function checkMysql(
+  { settings, replicaOf, replicas }: DatabaseFacts,
+  finding: FindingFactory,
 ): readonly Finding[] {
   if ('why' in settings) return []
-  const has = settings.value
-  const source = 'value' in follows ? follows.value : ''
-  const locked = READ_ONLY.find((name) => (has.get(name) ?? 'OFF') !== 'OFF')
-  if (locked !== undefined) return [readOnly(locked, source, find)]
-  const group = groupIn(has)
+  const variables = settings.value
+  const source = 'value' in replicaOf ? replicaOf.value : ''
+  const readOnlyVariable = READ_ONLY_VARIABLES.find((name) => (variables.get(name) ?? 'OFF') !== 'OFF')
+  if (readOnlyVariable !== undefined) return [readOnly(readOnlyVariable, source, finding)]
+  const group = detectGroup(variables)
   return [
-    ...(source === '' ? [] : [writableReplica(source, find)]),
-    ...(group?.several === true ? [severalPrimaries(group.what, find)] : []),
-    ...judgeCommits(has, group !== undefined, find),
-    ...(group === undefined && 'value' in followers ? judgeFollowers(has, followers.value.count, find) : []),
+    ...(source === '' ? [] : [writableReplica(source, finding)]),
+    ...(group?.multiPrimary === true ? [multiPrimaryFinding(group.what, finding)] : []),
+    ...checkDurability(variables, group !== undefined, finding),
+    ...(group === undefined && 'value' in replicas
+      ? checkReplicas(variables, replicas.value.count, finding)
+      : []),
   ]
 }
 
-function readOnly(setting: string, source: string, find: Find): Finding {
+function readOnly(setting: string, source: string, finding: FindingFactory): Finding {
   const consequence = 'it accepts no writes, or only those of administrators: no lock can be acquired.'
   if (source === '')
-    return find('error', 'read-only', {
+    return finding('error', 'read-only', {
       what: `${setting} is on.`,
       consequence,
       remedy: 'connect to the primary, or SET GLOBAL read_only = OFF if this is the primary.',
     })
-  return find('error', 'not-primary', {
+  return finding('error', 'not-primary', {
     what: `The client is connected to a replica (of ${source}), and ${setting} is on.`,
     consequence,
     remedy: 'connect to the primary.',
   })
 }
 
-function writableReplica(source: string, find: Find): Finding {
-  return find('warning', 'not-primary', {
+function writableReplica(source: string, finding: FindingFactory): Finding {
+  return finding('warning', 'not-primary', {
     what: `The client is connected to a replica (of ${source}) that accepts writes.`,
     consequence: `whoever takes locks at ${source} does not see those that are taken here, or sees them late.`,
     remedy: 'connect all programs to the same server, and SET GLOBAL read_only = ON on its replicas.',
@@ -55,17 +57,19 @@ function writableReplica(source: string, find: Find): Finding {
 }
 
 /** Detects Galera or Group Replication, and whether several nodes accept writes; undefined if neither. */
-function groupIn(settings: InfoFields): { readonly what: string; readonly several: boolean } | undefined {
+function detectGroup(
+  settings: InfoFields,
+): { readonly what: string; readonly multiPrimary: boolean } | undefined {
   const nodes = Number(settings.get('wsrep_cluster_size') ?? 0)
   if (settings.get('wsrep_on') === 'ON' && nodes > 1)
-    return { what: `It is a node of a Galera cluster of ${String(nodes)}`, several: true }
+    return { what: `It is a node of a Galera cluster of ${String(nodes)}`, multiPrimary: true }
   if ((settings.get('group_replication_group_name') ?? '') === '') return undefined
-  const several = settings.get('group_replication_single_primary_mode') === 'OFF'
-  return { what: 'Group Replication is set up in multi-primary mode', several }
+  const multiPrimary = settings.get('group_replication_single_primary_mode') === 'OFF'
+  return { what: 'Group Replication is set up in multi-primary mode', multiPrimary }
 }
 
-function severalPrimaries(what: string, find: Find): Finding {
-  return find('note', 'multi-primary', {
+function multiPrimaryFinding(what: string, finding: FindingFactory): Finding {
+  return finding('note', 'multi-primary', {
     what: `${what}: each node accepts writes.`,
     consequence:
       'when two nodes write the same lock, one commit fails, which costs time; and each node times leases by its own clock: one that is ahead ends them early.',
@@ -74,12 +78,16 @@ function severalPrimaries(what: string, find: Find): Finding {
 }
 
 /** Checks commit durability. In a group it is only a note, since other nodes have each commit. */
-function judgeCommits(settings: InfoFields, inGroup: boolean, find: Find): readonly Finding[] {
-  const binlogged = settings.get('log_bin') === 'ON'
-  const wanted = ['innodb_flush_log_at_trx_commit', ...(binlogged ? ['sync_binlog'] : [])]
-  const late = wanted.filter((name) => (settings.get(name) ?? '1') !== '1')
-  return late.map((name) =>
-    find(inGroup ? 'note' : 'warning', 'commit-not-durable', {
+function checkDurability(
+  settings: InfoFields,
+  inGroup: boolean,
+  finding: FindingFactory,
+): readonly Finding[] {
+  const hasBinlog = settings.get('log_bin') === 'ON'
+  const flushVariables = ['innodb_flush_log_at_trx_commit', ...(hasBinlog ? ['sync_binlog'] : [])]
+  const relaxed = flushVariables.filter((name) => (settings.get(name) ?? '1') !== '1')
+  return relaxed.map((name) =>
+    finding(inGroup ? 'note' : 'warning', 'commit-not-durable', {
       what: `${name} is ${settings.get(name) ?? ''}.`,
       consequence:
         'when the machine fails, what was granted in the last second or so is forgotten: others get the same locks.',
@@ -88,30 +96,30 @@ function judgeCommits(settings: InfoFields, inGroup: boolean, find: Find): reado
   )
 }
 
-function judgeFollowers(settings: InfoFields, count: number, find: Find): readonly Finding[] {
-  if (count === 0) return [noReplica(find)]
-  const active = SEMI_SYNC.find(({ prefix }) => settings.get(`${prefix}_status`) === 'ON')
-  if (active !== undefined) return judgeFallback(settings, active, find)
+function checkReplicas(settings: InfoFields, count: number, finding: FindingFactory): readonly Finding[] {
+  if (count === 0) return [noReplica(finding)]
+  const active = SEMI_SYNC_VARIABLES.find(({ prefix }) => settings.get(`${prefix}_status`) === 'ON')
+  if (active !== undefined) return checkSemiSyncFallback(settings, active, finding)
   const what = 'semi-synchronous replication is not active'
   const remedy = 'turn it on at this server and its replicas (rpl_semi_sync_…_enabled)'
-  return [asyncReplication({ count, what, remedy }, find)]
+  return [asyncReplication({ count, what, remedy }, finding)]
 }
 
 /** Semi-synchronous replication turns asynchronous when no replica answers, and commits then succeed without a warning. */
-function judgeFallback(
+function checkSemiSyncFallback(
   settings: InfoFields,
-  { prefix, waits }: (typeof SEMI_SYNC)[number],
-  find: Find,
+  { prefix, waitSuffix }: (typeof SEMI_SYNC_VARIABLES)[number],
+  finding: FindingFactory,
 ): readonly Finding[] {
   const timeoutMs = Number(settings.get(`${prefix}_timeout`) ?? Infinity)
-  const immediate = settings.get(`${prefix}_${waits}`) === 'OFF'
+  const immediate = settings.get(`${prefix}_${waitSuffix}`) === 'OFF'
   if (!immediate && timeoutMs >= LONG_TIMEOUT_MS) return []
   const when = immediate ? 'as soon as it disconnects' : `after ${String(timeoutMs / 1_000)} s`
   return [
-    find('note', 'replication-fallback', {
+    finding('note', 'replication-fallback', {
       what: `Semi-synchronous replication continues without its replica ${when}.`,
       consequence: 'a failover after that forgets locks and repeats fencing tokens.',
-      remedy: `set ${prefix}_timeout above any outage, with ${prefix}_${waits} = ON. Writes then stop while no replica answers.`,
+      remedy: `set ${prefix}_timeout above any outage, with ${prefix}_${waitSuffix} = ON. Writes then stop while no replica answers.`,
     }),
   ]
 }

@@ -1,18 +1,18 @@
 /** Checks crash and failover safety on PostgreSQL. */
 import type { DatabaseFacts, InfoFields } from '../../engine/facts.js'
-import type { Find, Finding } from '../finding.js'
+import type { FindingFactory, Finding } from '../finding.js'
 import { asyncReplication, noReplica } from './replica-findings.js'
 
 /** Judges the server. */
-export function judgePostgres(
-  { settings, replicas: followers }: DatabaseFacts,
-  find: Find,
+export function checkPostgres(
+  { settings, replicas }: DatabaseFacts,
+  finding: FindingFactory,
 ): readonly Finding[] {
   if ('why' in settings) return []
-  const has = settings.value
-  if (has.get('pg_is_in_recovery') === 'true')
+  const values = settings.value
+  if (values.get('pg_is_in_recovery') === 'true')
     return [
-      find('error', 'not-primary', {
+      finding('error', 'not-primary', {
         what: 'The client is connected to a replica.',
         consequence: 'a replica accepts no writes: no lock can be acquired.',
         remedy:
@@ -20,16 +20,16 @@ export function judgePostgres(
       }),
     ]
   return [
-    ...judgeWrites(has, find),
-    ...judgeCommits(has, find),
-    ...('value' in followers ? judgeStandbys(has, followers.value, find) : []),
+    ...checkReadOnly(values, finding),
+    ...checkDurability(values, finding),
+    ...('value' in replicas ? checkStandbys(values, replicas.value, finding) : []),
   ]
 }
 
-function judgeWrites(settings: InfoFields, find: Find): readonly Finding[] {
+function checkReadOnly(settings: InfoFields, finding: FindingFactory): readonly Finding[] {
   if (settings.get('default_transaction_read_only') !== 'on') return []
   return [
-    find('error', 'read-only', {
+    finding('error', 'read-only', {
       what: 'default_transaction_read_only is on.',
       consequence: 'nothing is written: no lock can be acquired.',
       remedy:
@@ -39,10 +39,10 @@ function judgeWrites(settings: InfoFields, find: Find): readonly Finding[] {
 }
 
 /** `synchronous_commit` is not judged, because Holdfast turns it on for its own statements. */
-function judgeCommits(settings: InfoFields, find: Find): readonly Finding[] {
+function checkDurability(settings: InfoFields, finding: FindingFactory): readonly Finding[] {
   if (settings.get('fsync') !== 'off') return []
   return [
-    find('warning', 'commit-not-durable', {
+    finding('warning', 'commit-not-durable', {
       what: 'fsync is off.',
       consequence:
         'when the machine fails, the database may be damaged, and locks that were granted are forgotten: others get the same ones.',
@@ -51,22 +51,22 @@ function judgeCommits(settings: InfoFields, find: Find): readonly Finding[] {
   ]
 }
 
-function judgeStandbys(
+function checkStandbys(
   settings: InfoFields,
   { count, synchronous }: { readonly count: number; readonly synchronous: number },
-  find: Find,
+  finding: FindingFactory,
 ): readonly Finding[] {
   const names = settings.get('synchronous_standby_names') ?? ''
   if (names === '') {
-    if (count === 0) return [noReplica(find)]
+    if (count === 0) return [noReplica(finding)]
     const what = 'synchronous_standby_names is empty'
-    return [asyncReplication({ count, what, remedy: 'set synchronous_standby_names' }, find)]
+    return [asyncReplication({ count, what, remedy: 'set synchronous_standby_names' }, finding)]
   }
-  const wanted = wantedStandbys(names)
-  if (synchronous >= wanted) return []
+  const required = requiredStandbys(names)
+  if (synchronous >= required) return []
   return [
-    find('error', 'replication-unmet', {
-      what: `synchronous_standby_names is ${names} and asks for ${String(wanted)}, and ${String(synchronous)} of the connected replicas can confirm commits.`,
+    finding('error', 'replication-unmet', {
+      what: `synchronous_standby_names is ${names} and asks for ${String(required)}, and ${String(synchronous)} of the connected replicas can confirm commits.`,
       consequence: 'each commit waits for a replica that is not there: no lock can be acquired.',
       remedy: 'bring the replicas back, or take them out of synchronous_standby_names and reload.',
     }),
@@ -74,7 +74,7 @@ function judgeStandbys(
 }
 
 /** Parses the required count from `a, b` or `[FIRST|ANY] 2 (a, b, c)`. */
-function wantedStandbys(names: string): number {
+function requiredStandbys(names: string): number {
   const [, count = '1'] = /^\s*(?:(?:first|any)\s+)?(\d+)\s*\(/i.exec(names) ?? []
   return Number(count)
 }

@@ -5,44 +5,47 @@ import type {
   EnsembleSession,
   UnavailableServer,
 } from '../../engine/facts.js'
-import { findingsOf, type Find, type Finding } from '../finding.js'
-import { judgePath, judgeTrial } from './check-path.js'
-import { judgeSession } from './check-session.js'
+import { findingFactory, type FindingFactory, type Finding } from '../finding.js'
+import { checkPath, trialFailureFinding } from './check-path.js'
+import { checkSessionTimeout } from './check-session.js'
 
 type Ensemble = ZooKeeperFacts['ensemble']
 
 /** Checks the ensemble's servers, the session timeout and the lock path. */
-export function judgeEnsemble(ensemble: Ensemble): readonly Finding[] {
+export function checkEnsemble(ensemble: Ensemble): readonly Finding[] {
   const { servers, session, path } = ensemble
-  const find = findingsOf(servers.map(({ address }) => address).join(','))
-  const away = servers.flatMap((server) => judgeServer(server, 'value' in session))
+  const finding = findingFactory(servers.map(({ address }) => address).join(','))
+  const serverFindings = servers.flatMap((server) => checkServer(server, 'value' in session))
   const serving = servers.filter(
     (server): server is EnsembleServer => 'state' in server && server.state === 'serving',
   )
-  if ('why' in session) return serving.length > 0 ? [refused(session.why, find), ...away] : away
+  if ('why' in session)
+    return serving.length > 0 ? [sessionRefused(session.why, finding), ...serverFindings] : serverFindings
   const tickMs = serving.flatMap((server) => server.tickMs ?? []).at(0)
   const { trial } = session.value
   return [
-    whereabouts(ensemble, session.value, find),
-    ...away,
-    ...judgeMembers(servers.length, session.value, find),
-    ...judgeSession(session.value, tickMs, find),
-    ...(tickMs === undefined && serving.some(({ hidesSettings }) => hidesSettings) ? [hidden(find)] : []),
-    ...(trial === undefined ? [] : [judgeTrial(trial, find)]),
-    ...judgePath(path, session.value.path, find),
+    ensembleSummary(ensemble, session.value, finding),
+    ...serverFindings,
+    ...checkEnsembleSize(servers.length, session.value, finding),
+    ...checkSessionTimeout(session.value, tickMs, finding),
+    ...(tickMs === undefined && serving.some(({ hidesSettings }) => hidesSettings)
+      ? [confNotAllowed(finding)]
+      : []),
+    ...(trial === undefined ? [] : [trialFailureFinding(trial, finding)]),
+    ...checkPath(path, session.value.path, finding),
   ]
 }
 
 /** Checks one server. `others`: another server may serve, since a session was established. */
-function judgeServer(server: EnsembleServer | UnavailableServer, others: boolean): readonly Finding[] {
-  const find = findingsOf(server.address)
-  const severity = others ? 'warning' : 'error'
-  const consequence = others
+function checkServer(server: EnsembleServer | UnavailableServer, hasSession: boolean): readonly Finding[] {
+  const finding = findingFactory(server.address)
+  const severity = hasSession ? 'warning' : 'error'
+  const consequence = hasSession
     ? 'the other servers still work. If more go down, nobody can acquire, and leases that are held are lost when they expire.'
     : 'nobody can acquire, and leases that are held are lost when they expire.'
   if ('down' in server)
     return [
-      find(severity, 'unreachable', {
+      finding(severity, 'unreachable', {
         what: `It does not answer: ${server.down.replace(/\.$/, '')}.`,
         consequence,
         remedy: 'start it; and check the address, port, TLS and network.',
@@ -51,7 +54,7 @@ function judgeServer(server: EnsembleServer | UnavailableServer, others: boolean
   if (server.state === 'serving') return []
   if (server.state === 'rejecting')
     return [
-      find(severity, 'unreachable', {
+      finding(severity, 'unreachable', {
         what: 'It accepts connections and closes them without a reply, as a server does that has reached maxClientCnxns for this host.',
         consequence:
           'existing connections keep working, but this host cannot connect or reconnect to this server.',
@@ -60,7 +63,7 @@ function judgeServer(server: EnsembleServer | UnavailableServer, others: boolean
       }),
     ]
   return [
-    find(severity, 'no-quorum', {
+    finding(severity, 'no-quorum', {
       what:
         server.state === 'read-only'
           ? 'It is in read-only mode, because it has no quorum.'
@@ -72,61 +75,65 @@ function judgeServer(server: EnsembleServer | UnavailableServer, others: boolean
   ]
 }
 
-function refused(why: string, find: Find): Finding {
-  return find('error', 'unreachable', {
+function sessionRefused(why: string, finding: FindingFactory): Finding {
+  return finding('error', 'unreachable', {
     what: `A server is running, but no session could be opened: ${why.replace(/\.$/, '')}.`,
     consequence: 'no process with these settings can connect, or replace a session that has expired.',
     remedy: 'check the user, the password and zookeeper.login, and the server log.',
   })
 }
 
-function hidden(find: Find): Finding {
-  return find('note', 'not-told', {
+function confNotAllowed(finding: FindingFactory): Finding {
+  return finding('note', 'not-told', {
     what: 'The four-letter word conf is not in 4lw.commands.whitelist.',
     consequence: 'the session timeout was not checked against tickTime. Locks do not need this command.',
     remedy: 'add conf to the whitelist, or check that the session timeout is at least two ticks.',
   })
 }
 
-function whereabouts(
+function ensembleSummary(
   { servers, path, user }: Ensemble,
-  { negotiatedTimeoutMs: givenMs }: EnsembleSession,
-  find: Find,
+  { negotiatedTimeoutMs }: EnsembleSession,
+  finding: FindingFactory,
 ): Finding {
   const version = servers.flatMap((server) => ('version' in server ? (server.version ?? []) : [])).at(0)
   const product = version === undefined ? 'ZooKeeper' : `ZooKeeper ${version}`
-  const who = user === undefined ? 'no login' : `user ${user}`
-  return find('note', 'ensemble-path', {
-    what: `${product}, ${who}, sessions of ${secondsOf(givenMs)}: the locks are below ${path}.`,
+  const login = user === undefined ? 'no login' : `user ${user}`
+  return finding('note', 'ensemble-path', {
+    what: `${product}, ${login}, sessions of ${formatSeconds(negotiatedTimeoutMs)}: the locks are below ${path}.`,
     consequence: 'programs that use another path or other servers do not share these locks.',
     remedy: 'compare this line between programs that share locks.',
   })
 }
 
 /** Checks the ensemble's size, and that the address lists all its servers. */
-function judgeMembers(named: number, { members }: EnsembleSession, find: Find): readonly Finding[] {
+function checkEnsembleSize(
+  listedCount: number,
+  { members }: EnsembleSession,
+  finding: FindingFactory,
+): readonly Finding[] {
   if ('why' in members) return []
   const count = members.value
   if (count === 1)
     return [
-      find('note', 'no-replica', {
+      finding('note', 'no-replica', {
         what: 'It is a single server, not an ensemble.',
         consequence:
           'while it is down nobody can acquire, and leases are lost when that lasts for two thirds of the session timeout.',
         remedy: 'run three servers, unless this is intended.',
       }),
     ]
-  if (named >= count) return []
+  if (listedCount >= count) return []
   return [
-    find('note', 'ensemble-partial', {
-      what: `The ensemble has ${String(count)} servers that vote, and the address names ${String(named)}.`,
-      consequence: `when ${named === 1 ? 'that one is' : 'those are'} down, this process loses its locks, even if the others are up.`,
+    finding('note', 'ensemble-partial', {
+      what: `The ensemble has ${String(count)} servers that vote, and the address names ${String(listedCount)}.`,
+      consequence: `when ${listedCount === 1 ? 'that one is' : 'those are'} down, this process loses its locks, even if the others are up.`,
       remedy: 'list all of them in the address, or use a host name that resolves to all.',
     }),
   ]
 }
 
 /** Formats milliseconds as seconds. */
-export function secondsOf(ms: number): string {
+export function formatSeconds(ms: number): string {
   return `${String(ms / 1_000)} s`
 }

@@ -1,41 +1,45 @@
 /** Checks the existence, permissions and children of the locks' parent node. */
 import type { ProbeResult, EnsemblePath, TrialFailure } from '../../engine/facts.js'
-import type { Find, Finding } from '../finding.js'
+import type { FindingFactory, Finding } from '../finding.js'
 
-const MOST_NAMES = 5
-const LONGEST_NAME = 60
+const MAX_LISTED_NAMES = 5
+const MAX_NAME_LENGTH = 60
 
 /** Judges the root node and its children. */
-export function judgePath(path: string, found: ProbeResult<EnsemblePath>, find: Find): readonly Finding[] {
-  if ('why' in found)
+export function checkPath(
+  path: string,
+  root: ProbeResult<EnsemblePath>,
+  finding: FindingFactory,
+): readonly Finding[] {
+  if ('why' in root)
     return [
-      find('note', 'not-told', {
-        what: `The nodes below ${path} could not be read: ${found.why.replace(/\.$/, '')}.`,
+      finding('note', 'not-told', {
+        what: `The nodes below ${path} could not be read: ${root.why.replace(/\.$/, '')}.`,
         consequence: 'the path was not checked.',
         remedy: 'run the doctor again.',
       }),
     ]
-  if (found.value === 'missing') return [missing(path, find)]
-  if (found.value === 'unreadable') return [lacks(path, 'READ', find)]
-  if (found.value === 'too-large') return [tooLarge(path, find)]
-  const { unrelated: foreign, denied: shut } = found.value
+  if (root.value === 'missing') return [pathMissing(path, finding)]
+  if (root.value === 'unreadable') return [permissionMissing(path, 'READ', finding)]
+  if (root.value === 'too-large') return [tooLarge(path, finding)]
+  const { unrelated, denied } = root.value
   return [
-    ...(shut.length > 0 ? [closed(path, shut, find)] : []),
-    ...(foreign.length > 0 ? [strange(path, foreign, find)] : []),
+    ...(denied.length > 0 ? [deniedNodes(path, denied, finding)] : []),
+    ...(unrelated.length > 0 ? [unrelatedNodes(path, unrelated, finding)] : []),
   ]
 }
 
 /** Reports a failed trial lock, which is always an error. */
-export function judgeTrial({ kind, parent, why }: TrialFailure, find: Find): Finding {
-  if (kind === 'acl') return lacks(parent, 'CREATE', find)
+export function trialFailureFinding({ kind, parent, why }: TrialFailure, finding: FindingFactory): Finding {
+  if (kind === 'acl') return permissionMissing(parent, 'CREATE', finding)
   if (kind === 'quota')
-    return find('error', 'path-quota', {
+    return finding('error', 'path-quota', {
       what: `A trial lock below ${parent} was refused with QuotaExceeded.`,
       consequence: 'locks cannot be acquired until nodes are removed.',
       remedy:
         'raise the hard quota of this path or its ancestor (listquota and setquota in zkCli.sh). A lock needs two nodes, and one more for each waiter.',
     })
-  return find('error', 'trial-failed', {
+  return finding('error', 'trial-failed', {
     what: `A trial lock below ${parent} failed: ${why.replace(/\.$/, '')}.`,
     consequence: 'real locks are likely to fail in the same way.',
     remedy:
@@ -43,16 +47,16 @@ export function judgeTrial({ kind, parent, why }: TrialFailure, find: Find): Fin
   })
 }
 
-function missing(path: string, find: Find): Finding {
-  return find('note', 'path-missing', {
+function pathMissing(path: string, finding: FindingFactory): Finding {
+  return finding('note', 'path-missing', {
     what: `${path} does not exist.`,
     consequence: 'no program holds a lock there. The next lock creates the path, if the ACL allows it.',
     remedy: 'if you expected locks there, check the path in the address.',
   })
 }
 
-function lacks(path: string, permission: 'CREATE' | 'READ', find: Find): Finding {
-  return find('error', 'path-rights', {
+function permissionMissing(path: string, permission: 'CREATE' | 'READ', finding: FindingFactory): Finding {
+  return finding('error', 'path-rights', {
     what: `The user lacks rights on ${path}: ${permission}. The server answered NoAuth.`,
     consequence:
       permission === 'CREATE'
@@ -62,8 +66,8 @@ function lacks(path: string, permission: 'CREATE' | 'READ', find: Find): Finding
   })
 }
 
-function tooLarge(path: string, find: Find): Finding {
-  return find('warning', 'path-too-large', {
+function tooLarge(path: string, finding: FindingFactory): Finding {
+  return finding('warning', 'path-too-large', {
     what: `The list of nodes below ${path} exceeds 16 MB.`,
     consequence:
       'holdfast.locks() fails, and so do Java clients that list it with the default jute.maxbuffer. Locks still work.',
@@ -72,17 +76,17 @@ function tooLarge(path: string, find: Find): Finding {
   })
 }
 
-function closed(path: string, names: readonly string[], find: Find): Finding {
-  return find('error', 'path-rights', {
-    what: `Nodes below ${path} belong to another user, who shares them with nobody: ${listed(names)}.`,
+function deniedNodes(path: string, names: readonly string[], finding: FindingFactory): Finding {
+  return finding('error', 'path-rights', {
+    what: `Nodes below ${path} belong to another user, who shares them with nobody: ${formatNames(names)}.`,
     consequence: 'these locks cannot be acquired.',
     remedy: "use one login for all programs that share locks, or remove acl: 'creator' from all of them.",
   })
 }
 
-function strange(path: string, names: readonly string[], find: Find): Finding {
-  return find('warning', 'path-foreign', {
-    what: `Below ${path} are nodes that are not locks: ${listed(names)}.`,
+function unrelatedNodes(path: string, names: readonly string[], finding: FindingFactory): Finding {
+  return finding('warning', 'path-foreign', {
+    what: `Below ${path} are nodes that are not locks: ${formatNames(names)}.`,
     consequence:
       'locks with these names cannot be acquired, and the other program may mistake lock nodes for its own.',
     remedy: 'give the locks a path of their own in the address, such as /locks.',
@@ -90,10 +94,10 @@ function strange(path: string, names: readonly string[], find: Find): Finding {
 }
 
 /** Quotes and truncates node names, which other programs wrote. */
-function listed(names: readonly string[]): string {
-  const shown = names.slice(0, MOST_NAMES).map((name) => {
-    const isLong = name.length > LONGEST_NAME
-    return JSON.stringify(isLong ? `${name.slice(0, LONGEST_NAME)}…` : name)
+function formatNames(names: readonly string[]): string {
+  const shown = names.slice(0, MAX_LISTED_NAMES).map((name) => {
+    const isLong = name.length > MAX_NAME_LENGTH
+    return JSON.stringify(isLong ? `${name.slice(0, MAX_NAME_LENGTH)}…` : name)
   })
   const more = names.length - shown.length
   return shown.join(', ') + (more > 0 ? ` and ${String(more)} more` : '')

@@ -1,8 +1,8 @@
 /** The judgement of databases, without servers: what cannot be brought about on one of the tests, or not soon. */
 import { describe, expect, it, test } from 'vitest'
 import type { Finding, FindingCode, FindingSeverity } from 'holdfast'
-import { judgeDatabase, type DatabaseStandard } from '../../../src/doctor/sql/check-database.js'
-import { asMember, judgeMembers } from '../../../src/doctor/check-members.js'
+import { checkDatabase, type DatabaseCheckOptions } from '../../../src/doctor/sql/check-database.js'
+import { toMemberFacts, checkMembers } from '../../../src/doctor/check-members.js'
 import type { DatabaseFacts, TableFacts, TableStorage } from '../../../src/engine/facts.js'
 
 /** What a test says of the database otherwise. */
@@ -67,8 +67,8 @@ function factsOf({ settings = {}, table = {}, storage = {}, ...others }: Otherwi
 const STANDARD = { clockToleranceMs: 1_000, subscriberOff: false }
 
 /** What is found but for the table's name. */
-function judged(otherwise?: Otherwise, standard?: Partial<DatabaseStandard>): readonly Finding[] {
-  const findings = judgeDatabase(factsOf(otherwise), { ...STANDARD, ...standard })
+function judged(otherwise?: Otherwise, standard?: Partial<DatabaseCheckOptions>): readonly Finding[] {
+  const findings = checkDatabase(factsOf(otherwise), { ...STANDARD, ...standard })
   return findings.filter(({ code }) => code !== 'database-table')
 }
 
@@ -166,8 +166,8 @@ test('what is the best that there is, is not held against it', () => {
 })
 
 test('databases are compared as members of a red lock', () => {
-  const member = (otherwise: Otherwise) => asMember({ database: factsOf(otherwise) })
-  const codes = (...members: Otherwise[]) => judgeMembers(members.map(member)).map(({ code }) => code)
+  const member = (otherwise: Otherwise) => toMemberFacts({ database: factsOf(otherwise) })
+  const codes = (...members: Otherwise[]) => checkMembers(members.map(member)).map(({ code }) => code)
   const [one, two, three] = ['one', 'two', 'three'].map((host) => ({
     address: `mysql://${host}:3306/app`,
     identity: { value: { server: host, data: '' } },

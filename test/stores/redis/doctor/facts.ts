@@ -1,6 +1,6 @@
 /** Facts of a server in good order, for tests of the judgement: each test changes one. */
 import type { PrimaryFacts } from '../../../../src/engine/facts.js'
-import { judgePrimary, type Standard } from '../../../../src/doctor/redis/check-primary.js'
+import { checkPrimary, type RedisCheckOptions } from '../../../../src/doctor/redis/check-primary.js'
 import type { Finding } from 'holdfast'
 
 /** INFO of a primary with two replicas in step that keeps everything. */
@@ -33,7 +33,7 @@ export interface Otherwise {
   readonly info?: Readonly<Record<string, string>> | undefined
   readonly settings?: Readonly<Record<string, string>> | undefined
   readonly facts?: Partial<PrimaryFacts> | undefined
-  readonly standard?: Partial<Standard> | undefined
+  readonly standard?: Partial<RedisCheckOptions> | undefined
   readonly cluster?: boolean | undefined
   readonly shardedPubSub?: 'auto' | 'on' | 'off' | undefined
 }
@@ -67,11 +67,11 @@ export function primary({ info = {}, settings = {}, facts = {} }: Otherwise = {}
 /** What is found of it. */
 export function judged(otherwise: Otherwise = {}): readonly Finding[] {
   const { cluster = false, shardedPubSub = 'auto', standard } = otherwise
-  return judgePrimary({ cluster, shardedPubSub }, primary(otherwise), {
+  return checkPrimary({ cluster, shardedPubSub }, primary(otherwise), {
     replication: { acks: 'all', timeoutMs: 1_000, explicit: true },
     clockToleranceMs: 1_000,
     objects: ['lock', 'watch'],
-    named: false,
+    objectsExplicit: false,
     ...standard,
   })
 }

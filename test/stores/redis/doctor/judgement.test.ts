@@ -1,11 +1,11 @@
 /** The judgement, without servers: each finding is there where it belongs, and only there. */
 import { describe, expect, it, test } from 'vitest'
 import type { FindingCode, FindingSeverity } from 'holdfast'
-import { judgeClient } from '../../../../src/doctor/redis/check-client.js'
-import { judgeMembers } from '../../../../src/doctor/check-members.js'
-import { judgeSubscriber } from '../../../../src/doctor/redis/check-pubsub.js'
-import { reportOf } from '../../../../src/doctor/report.js'
-import { findingsOf } from '../../../../src/doctor/finding.js'
+import { checkClient } from '../../../../src/doctor/redis/check-client.js'
+import { checkMembers } from '../../../../src/doctor/check-members.js'
+import { checkSubscriber } from '../../../../src/doctor/redis/check-pubsub.js'
+import { createReport } from '../../../../src/doctor/report.js'
+import { findingFactory } from '../../../../src/doctor/finding.js'
 import type {
   ProbeResult,
   RedisFacts,
@@ -207,7 +207,7 @@ test('what is lacking is told by object, and weighs more where it was asked for'
     },
     { code: 'acl-channel', severity: 'warning', what: 'The user may not publish, for mutex: c:*.' },
   ])
-  expect(judged({ facts, standard: { named: true } })).toMatchObject([
+  expect(judged({ facts, standard: { objectsExplicit: true } })).toMatchObject([
     { severity: 'error' },
     { severity: 'warning' },
   ])
@@ -224,18 +224,18 @@ describe('the client', () => {
   const examination = (subscriber: ProbeResult<true> | undefined): RedisFacts => ({ ...member(), subscriber })
 
   it('hears of releases or not', () => {
-    expect(judgeSubscriber(examination({ value: true }), false)).toEqual([])
-    expect(judgeSubscriber(examination(undefined), false)).toEqual([])
-    expect(judgeSubscriber(examination({ why: 'NOPERM' }), false)).toMatchObject([
+    expect(checkSubscriber(examination({ value: true }), false)).toEqual([])
+    expect(checkSubscriber(examination(undefined), false)).toEqual([])
+    expect(checkSubscriber(examination({ why: 'NOPERM' }), false)).toMatchObject([
       { code: 'subscriber-fails', severity: 'warning', subject: 'client' },
     ])
-    expect(judgeSubscriber(examination(undefined), true)).toMatchObject([
+    expect(checkSubscriber(examination(undefined), true)).toMatchObject([
       { code: 'subscriber-off', severity: 'note' },
     ])
   })
 
   it('is judged by its settings', () => {
-    expect(judgeClient('ioredis', [])).toEqual([])
+    expect(checkClient('ioredis', [])).toEqual([])
     const hurts = [
       'offline-queue',
       'no-timeout',
@@ -245,7 +245,7 @@ describe('the client', () => {
       'no-resubscribe',
       'untold',
     ] as const
-    const findings = judgeClient(
+    const findings = checkClient(
       'ioredis',
       hurts.map((hurt) => ({ problem: hurt, setting: 'a: 1', recommended: 'a: 2' })),
     )
@@ -274,11 +274,11 @@ describe('the members of a red lock', () => {
     member({ run_id: `r${String(i)}`, master_replid: `d${String(i)}` }, `10.0.0.${String(i)}:1`),
   )
   const codes = (members: readonly (RedisFacts | undefined)[]): readonly FindingCode[] =>
-    judgeMembers(members).map(({ code }) => code)
+    checkMembers(members).map(({ code }) => code)
   const [first = member(), second = member()] = good
 
   it('are well if they are three that share nothing', () => {
-    expect(judgeMembers(good)).toEqual([])
+    expect(checkMembers(good)).toEqual([])
   })
 
   it('are found out as one server, as the same data, and as on one machine', () => {
@@ -296,7 +296,7 @@ describe('the members of a red lock', () => {
       master_port: '1',
     }
     expect(codes([...good.slice(0, 2), member(late, 'x:1')])).toEqual(['member-same-data'])
-    const near = judgeMembers([
+    const near = checkMembers([
       ...good.slice(0, 2),
       member({ run_id: 'r9', master_replid: 'd9' }, '10.0.0.1:2'),
     ])
@@ -325,7 +325,7 @@ describe('the members of a red lock', () => {
 
   it('that did not say who they are are told', () => {
     const silent = { ...member(), primaries: [{ address: 'x:1', down: 'no answer' }] }
-    expect(judgeMembers([first, second, silent])).toMatchObject([
+    expect(checkMembers([first, second, silent])).toMatchObject([
       { code: 'member-unknown', subject: 'member 2 (x:1)' },
     ])
     expect(codes([first, second, undefined])).toEqual([])
@@ -334,8 +334,8 @@ describe('the members of a red lock', () => {
 
 describe('the report', () => {
   const words = { what: 'What is.', consequence: 'so.', remedy: 'this.' }
-  const find = findingsOf('db:1')
-  const report = reportOf(
+  const find = findingFactory('db:1')
+  const report = createReport(
     ['db:1', 'db:2'],
     [
       find('note', 'no-replica', words),
@@ -347,9 +347,9 @@ describe('the report', () => {
   it('has the worst first, and is well without errors and warnings only', () => {
     expect(report.findings.map(({ severity }) => severity)).toEqual(['error', 'warning', 'note'])
     expect(report.ok).toBe(false)
-    expect(reportOf([], [find('warning', 'eviction', words)]).ok).toBe(false)
-    expect(reportOf([], [find('note', 'no-replica', words)]).ok).toBe(true)
-    expect(reportOf([], []).ok).toBe(true)
+    expect(createReport([], [find('warning', 'eviction', words)]).ok).toBe(false)
+    expect(createReport([], [find('note', 'no-replica', words)]).ok).toBe(true)
+    expect(createReport([], []).ok).toBe(true)
   })
 
   it('reads as text', () => {
@@ -375,12 +375,12 @@ describe('the report', () => {
       ].join('\n'),
     )
     expect(String(report)).toBe(report.text())
-    expect(reportOf([], []).text()).toBe('Nothing was found. Asked: no server.\n')
+    expect(createReport([], []).text()).toBe('Nothing was found. Asked: no server.\n')
   })
 
   it('tells once what several servers have in common', () => {
-    const other = findingsOf('db:2')('note', 'no-replica', words)
-    const all = reportOf(['db:1', 'db:2'], [find('note', 'no-replica', words), other])
+    const other = findingFactory('db:2')('note', 'no-replica', words)
+    const all = createReport(['db:1', 'db:2'], [find('note', 'no-replica', words), other])
     expect(all.findings).toHaveLength(2)
     expect(all.text().match(/no-replica.*/g)).toEqual(['no-replica (db:1, db:2)'])
     expect(all.text()).toMatch(/^2 notes/)
@@ -388,7 +388,7 @@ describe('the report', () => {
 
   it('breaks long lines between words', () => {
     const long = { ...words, what: 'word '.repeat(60).trim() }
-    const lines = reportOf([], [find('note', 'no-replica', long)])
+    const lines = createReport([], [find('note', 'no-replica', long)])
       .text()
       .split('\n')
     expect(lines.every((line) => line.length <= 100)).toBe(true)
