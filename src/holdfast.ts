@@ -51,8 +51,7 @@ import { allLocks, resolvePattern, type LockInUse, type LocksOptions } from './i
 import { lockTable } from './inspect/lock-table.js'
 import { ownLocks, type OwnLock } from './inspect/own-locks.js'
 import { PreparedBackend, type Backend } from './engine/backend.js'
-import { connectBackend, backendForClient } from './stores/connect.js'
-import { collectZooKeeperFacts } from './stores/zookeeper/backend.js'
+import { connectBackend, backendForClient, collectZooKeeperFacts } from './stores/connect.js'
 import {
   resolveWatchKeys,
   resolveWatchOptions,

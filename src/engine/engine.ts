@@ -1,6 +1,7 @@
 import type { Delivery } from './delivery.js'
 import type { StoreFacts, FactsRequest } from './facts.js'
 import type { Operation, RenewRequest, ReplyOf } from './operations.js'
+import type { Family } from './operations/reservation.js'
 import type { ObjectType } from '../diagnostics.js'
 import { errorToJson } from '../util/error-json.js'
 import type { SqlQuery } from '../util/sql-query.js'
@@ -56,9 +57,9 @@ export class EngineError extends Error {
   }
 }
 
-/** Identifies the wake-up channel of a lock or synchronizer. Objects of one family share a channel naming scheme. */
+/** Identifies the wake-up channel of a lock or synchronizer. */
 export interface Topic {
-  readonly family: 'lock' | 'mutex' | 'read-write' | 'semaphore' | 'latch'
+  readonly family: Family
   readonly name: string
   /**
    * The waiter's owner id, if each waiter has its own channel. The waiter also receives the messages for the whole

@@ -17,6 +17,8 @@ import { createRedisBackend } from './redis/backend.js'
 import { connectZooKeeper } from './zookeeper/backend.js'
 import { rejectInapplicableOptions } from '../options/store-options.js'
 
+export { collectZooKeeperFacts } from './zookeeper/backend.js'
+
 const noop = (): Promise<void> => Promise.resolve()
 
 /**

@@ -3,6 +3,7 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { releaseCommand } from './semaphore/held-permits.js'
 import { requestChange, newRequest, type RequestTarget } from '../lease/commands/request.js'
 import { diagnose, warn } from '../diagnostics.js'
+import { addIfNew } from '../util/objects.js'
 
 /** Deletes a semaphore's counter, at most once. @throws UnavailableError, WrongTypeError, ClosedError */
 export function deleteCounter(
@@ -94,10 +95,9 @@ function mismatchText(displayName: string, total: string, option: number): strin
 }
 
 function warnOnce(runtime: LockRuntime, displayName: string, message: () => string): void {
-  const titles = warnedNames.get(runtime) ?? new Set<string>()
-  warnedNames.set(runtime, titles)
-  if (titles.size >= MAX_WARNED_SEMAPHORES || titles.has(displayName)) return
-  titles.add(displayName)
+  const names = warnedNames.get(runtime) ?? new Set<string>()
+  warnedNames.set(runtime, names)
+  if (names.size >= MAX_WARNED_SEMAPHORES || !addIfNew(names, displayName)) return
   const text = message()
   diagnose(displayName, 'permits', text)
   warn('HOLDFAST_PERMITS', text, displayName)

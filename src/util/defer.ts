@@ -12,3 +12,14 @@ export function defer(callback: () => void): void {
 export async function afterTurns(count: number): Promise<void> {
   for (let turn = 0; turn < count; turn++) await scheduler.yield()
 }
+
+/** Runs asynchronous tasks one at a time, in the order of the calls. A failed task does not stop later ones. */
+export class SerialQueue {
+  #tail: Promise<unknown> = Promise.resolve()
+
+  run<T>(task: () => Promise<T>): Promise<T> {
+    const result = this.#tail.then(task)
+    this.#tail = result.catch(() => undefined)
+    return result
+  }
+}

@@ -14,3 +14,8 @@ export function groupBy<T, K>(items: Iterable<T>, keyOf: (item: T) => K): Map<K,
   }
   return groups
 }
+
+/** Adds a value to a set and returns whether it was new. Used to warn only once for each cause. */
+export function addIfNew<T>(set: Set<T>, value: T): boolean {
+  return set.size < set.add(value).size
+}

@@ -120,10 +120,10 @@ describe('the sources', () => {
     expect([...ways].filter((way) => ways.has(way.split(' ').reverse().join(' ')))).toEqual([])
   })
 
-  it('have no cycle of run-time imports', () => {
-    const running = imports.filter(({ inside, typeOnly }) => inside && !typeOnly)
+  it('have no import cycle, types included', () => {
+    const internal = imports.filter(({ inside }) => inside)
     const edges = new Map(
-      files.map((file) => [file, running.filter(({ from }) => from === file).map(({ to }) => to)]),
+      files.map((file) => [file, internal.filter(({ from }) => from === file).map(({ to }) => to)]),
     )
     expect(findCycle(edges)).toBeUndefined()
   })

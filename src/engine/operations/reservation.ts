@@ -1,5 +1,7 @@
 /** The reservation, which keeps later callers from overtaking a waiter. See [the model](../model/reservation.ts). */
-import type { Topic } from '../engine.js'
+
+/** Objects of one family share a naming scheme for wake-up channels and reservations. */
+export type Family = 'lock' | 'mutex' | 'read-write' | 'semaphore' | 'latch'
 
 /** The `waitedMs` of a call that makes a single attempt. */
 export const SINGLE_ATTEMPT = -1
@@ -9,7 +11,7 @@ export const ALL_PERMITS: number = Number.MAX_SAFE_INTEGER
 /** Creates, refreshes or ends a reservation. It neither reads nor changes the lock or semaphore itself. */
 export interface ReservationSet {
   readonly op: 'reservation.set'
-  readonly family: Topic['family']
+  readonly family: Family
   readonly name: string
   /** Identifies the in-process queue of waiters that makes the reservation. */
   readonly id: string

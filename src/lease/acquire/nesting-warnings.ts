@@ -6,6 +6,7 @@ import type { HeldLease } from '../hold/lease.js'
 import { SITE_NOT_CAPTURED } from '../commands/call-sites.js'
 import type { LockRuntime } from '../waiting/lock-runtime.js'
 import type { EnclosingLease } from '../hold/scope.js'
+import { addIfNew } from '../../util/objects.js'
 
 /** How long a call may wait for a lease that encloses it before a warning is emitted. */
 const SELF_WAIT_WARNING_DELAY_MS = 1_000
@@ -81,9 +82,7 @@ function holderSiteOf({ origin }: HeldLease): string {
  * resolving a call site is slow.
  */
 function warnOnce(code: string, site: string, message: () => string): string | undefined {
-  const key = `${code} ${site}`
-  if (emittedWarnings.has(key)) return undefined
-  emittedWarnings.add(key)
+  if (!addIfNew(emittedWarnings, `${code} ${site}`)) return undefined
   const sanitized = printable(message())
   warn(code, sanitized)
   return sanitized

@@ -1,5 +1,5 @@
 import type { Clock } from '../../util/clock.js'
-import { PeriodicCheck } from '../commands/periodic-check.js'
+import { PeriodicCheck } from '../../util/periodic-check.js'
 import type { CallSite } from '../commands/call-sites.js'
 
 const CHECK_INTERVAL_MS = 60_000

@@ -10,6 +10,7 @@ import {
   type Transition,
   type WakeMessage,
 } from '../../engine/model/state.js'
+import { SetMap } from '../../util/set-map.js'
 
 const WAKE_ONE: WakeMessage = { hint: 'one' }
 const SWEEP_INTERVAL_MS = 10_000
@@ -26,7 +27,7 @@ type WakeListener = (hint: WakeHint, payload?: string) => void
 export class MemoryStore implements StateStore {
   readonly clock: Clock
   readonly #keys = new Map<string, KeyState>()
-  readonly #listeners = new Map<string, Set<WakeListener>>()
+  readonly #listeners = new SetMap<string, WakeListener>()
   readonly #keyListeners = new Set<(event: KeyEvent) => void>()
   #sweep: Timer | undefined
   #engineCount = 0
@@ -84,17 +85,15 @@ export class MemoryStore implements StateStore {
   /** Subscribes to the wake-ups of a topic, and returns a function that unsubscribes. */
   listen(topic: Topic, listener: WakeListener): () => void {
     const key = topicKey(topic)
-    const listeners = this.#listeners.get(key) ?? new Set()
-    this.#listeners.set(key, listeners.add(listener))
+    this.#listeners.add(key, listener)
     return () => {
-      listeners.delete(listener)
-      if (listeners.size === 0 && this.#listeners.get(key) === listeners) this.#listeners.delete(key)
+      this.#listeners.delete(key, listener)
     }
   }
 
   /** Returns the number of subscribers to a topic. */
   audience(topic: Topic): number {
-    return this.#listeners.get(topicKey(topic))?.size ?? 0
+    return this.#listeners.get(topicKey(topic)).length
   }
 
   /** Subscribes to the keyspace notifications of all keys, and returns a function that unsubscribes. */
@@ -122,7 +121,7 @@ export class MemoryStore implements StateStore {
 
   #publish({ family, name }: Topic, { hint, payload, owner }: WakeMessage): void {
     const topic = owner === undefined ? { family, name } : { family, name, owner }
-    for (const listener of this.#listeners.get(topicKey(topic)) ?? []) {
+    for (const listener of this.#listeners.get(topicKey(topic))) {
       defer(() => {
         listener(hint, payload)
       })

@@ -14,6 +14,7 @@ import {
 } from './dialects/locate.js'
 import { mysqlDialect } from './dialects/mysql.js'
 import { postgresDialect } from './dialects/postgres.js'
+import { addIfNew } from '../../util/objects.js'
 
 /** The resolved name of the lock table, and the statements built for that name. */
 export interface TableLocation {
@@ -153,8 +154,7 @@ export class TableLocator {
   }
 
   #warnOnce(code: string, message: string): void {
-    if (!this.#warned.has(code)) warn(code, message)
-    this.#warned.add(code)
+    if (addIfNew(this.#warned, code)) warn(code, message)
   }
 }
 

@@ -17,6 +17,7 @@ import {
   type Handshake,
   type ConnectErrors,
 } from './shared/connect-errors.js'
+import type { PendingClient } from './shared/connect-errors.js'
 import { openGlide } from './glide/connect.js'
 import { openIoredis } from './ioredis/connect.js'
 import { openNodeRedis } from './node-redis/connect.js'
@@ -27,16 +28,6 @@ import { diagnoseConnection } from './diagnose.js'
 export interface OwnedClient {
   readonly client: object
   /** Closes the client. Never rejects. */
-  close(): Promise<void>
-}
-
-/** A client that is still connecting. */
-export interface PendingClient {
-  /** Resolves with the client once the server has answered a PING. */
-  readonly client: Promise<object>
-  /** The client's `error` events. Undefined if the rejection of `client` already gives the full reason. */
-  readonly errors?: ConnectErrors | undefined
-  /** Closes the client, whether or not it has connected. Never rejects. */
   close(): Promise<void>
 }
 

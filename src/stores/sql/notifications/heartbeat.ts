@@ -1,6 +1,7 @@
-import type { Clock, Timer } from '../../../util/clock.js'
+import type { Clock } from '../../../util/clock.js'
 import { newVersion, rowIdOf } from '../dialects/names.js'
 import type { Table } from '../table.js'
+import { PeriodicCheck } from '../../../util/periodic-check.js'
 
 const HEARTBEAT_PREFIX = 'holdfast_waits:'
 /** A killed process blocks the waiters queued after it for at most this long. */
@@ -18,7 +19,8 @@ export class Heartbeat {
   #writing: Promise<void> | undefined
   /** The number of this process's waiters in fair queues. */
   #waiters = 0
-  #timer: Timer | undefined
+  /** Created for the first waiter. */
+  #refresher: PeriodicCheck | undefined
 
   constructor(clock: Clock, table: Table) {
     this.#clock = clock
@@ -44,7 +46,8 @@ export class Heartbeat {
   /** Refreshes the heartbeat periodically until the returned function is called. */
   keepAlive(owner: string): () => void {
     this.#waiters += 1
-    this.#schedule(owner)
+    this.#refresher ??= new PeriodicCheck(this.#clock, HEARTBEAT_INTERVAL_MS, () => this.#refresh(owner))
+    this.#refresher.start()
     let open = true
     return () => {
       if (open) this.#waiters -= 1
@@ -58,20 +61,14 @@ export class Heartbeat {
   }
 
   close(): void {
-    this.#timer?.cancel()
+    this.#refresher?.close()
   }
 
-  #schedule(owner: string): void {
-    this.#timer ??= this.#clock.setTimer(
-      () => {
-        this.#timer = undefined
-        if (this.#waiters === 0) return
-        this.write(owner).catch(() => undefined)
-        this.#schedule(owner)
-      },
-      HEARTBEAT_INTERVAL_MS,
-      false,
-    )
+  /** Returns whether the heartbeat is still needed. */
+  #refresh(owner: string): boolean {
+    if (this.#waiters === 0) return false
+    this.write(owner).catch(() => undefined)
+    return true
   }
 }
 

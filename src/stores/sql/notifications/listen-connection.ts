@@ -13,6 +13,7 @@ import {
   type SqlConnection,
   type SqlDriver,
 } from '../connections/driver.js'
+import { SerialQueue } from '../../../util/defer.js'
 
 /** Sends a test notification to a channel, over a connection other than the listening one. */
 export type SendProbe = (channel: string) => Promise<unknown>
@@ -54,8 +55,8 @@ export class ListenConnection implements SubscriberConnection {
   readonly #closing = new AbortController()
   #connection: SqlConnection | undefined
   #expiry: Timer | undefined
-  /** The last statement sent. Statements are chained, because pg expects one at a time. */
-  #last: Promise<unknown> = Promise.resolve()
+  /** pg expects one statement at a time. */
+  readonly #statements = new SerialQueue()
   #onProbe: (() => void) | undefined
   #probeResult: Promise<boolean> | undefined
 
@@ -158,8 +159,6 @@ export class ListenConnection implements SubscriberConnection {
   #run(text: string): Promise<unknown> {
     const connection = this.#connection
     if (connection === undefined) return Promise.reject(new Error('The LISTEN connection is not open'))
-    const result = this.#last.then(() => connection.run(text, []))
-    this.#last = result.catch(() => undefined)
-    return result
+    return this.#statements.run(() => connection.run(text, []))
   }
 }

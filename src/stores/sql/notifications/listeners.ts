@@ -1,6 +1,7 @@
 import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
 import type { WakeUp } from '../rows/snapshot-store.js'
 import { channelOf } from '../dialects/names.js'
+import { SetMap } from '../../../util/set-map.js'
 
 /** Delivers wake-ups to the waiters in this process. */
 export interface Listeners {
@@ -15,22 +16,21 @@ export interface Listeners {
  * Each wake-up is followed by `down`, so that they keep polling.
  */
 export class LocalListeners implements Listeners {
-  readonly #channels = new Map<string, Set<(hint: WakeHint) => void>>()
+  readonly #channels = new SetMap<string, (hint: WakeHint) => void>()
 
   add(topic: Topic, listener: (hint: WakeHint) => void): Subscription {
     const { family, name, owner } = topic
     const channels = [channelOf({ family, name }), ...(owner === undefined ? [] : [channelOf(topic)])]
-    for (const channel of channels)
-      this.#channels.set(channel, (this.#channels.get(channel) ?? new Set()).add(listener))
+    for (const channel of channels) this.#channels.add(channel, listener)
     const close = (): void => {
-      for (const channel of channels) this.#remove(channel, listener)
+      for (const channel of channels) this.#channels.delete(channel, listener)
     }
     return { live: Promise.resolve(false), silent: true, close }
   }
 
   onLocalWakeUp({ topic, wake: { hint, owner } }: WakeUp): void {
     const channel = channelOf(owner === undefined ? topic : { ...topic, owner })
-    for (const listener of [...(this.#channels.get(channel) ?? [])]) {
+    for (const listener of this.#channels.get(channel)) {
       listener(hint)
       listener('down')
     }
@@ -39,11 +39,5 @@ export class LocalListeners implements Listeners {
   close(): Promise<void> {
     this.#channels.clear()
     return Promise.resolve()
-  }
-
-  #remove(channel: string, listener: (hint: WakeHint) => void): void {
-    const listeners = this.#channels.get(channel)
-    listeners?.delete(listener)
-    if (listeners?.size === 0) this.#channels.delete(channel)
   }
 }

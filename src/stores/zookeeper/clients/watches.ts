@@ -1,4 +1,5 @@
 import type { WatchEvent, Watcher } from './session.js'
+import { SetMap } from '../../../util/set-map.js'
 
 /** Whether a watch covers a znode's data or its list of children. */
 export type WatchType = 'data' | 'children'
@@ -13,41 +14,33 @@ const EVENTS: Readonly<Record<number, { readonly event: WatchEvent; readonly typ
 
 /** The session's watchers, by server path. Like a watch on the server, each fires once and is then removed. */
 export class Watches {
-  readonly #watchers = { data: new Map<string, Set<Watcher>>(), children: new Map<string, Set<Watcher>>() }
+  readonly #watchers = { data: new SetMap<string, Watcher>(), children: new SetMap<string, Watcher>() }
   #ended = false
 
   add(type: WatchType, path: string, watcher: Watcher): void {
-    const existing = this.#watchers[type].get(path)
     if (this.#ended) watcher('ended')
-    else if (existing === undefined) this.#watchers[type].set(path, new Set([watcher]))
-    else existing.add(watcher)
+    else this.#watchers[type].add(path, watcher)
   }
 
   remove(path: string, watcher: Watcher): void {
-    for (const watchers of Object.values(this.#watchers)) {
-      const existing = watchers.get(path)
-      if (existing?.delete(watcher) && existing.size === 0) watchers.delete(path)
-    }
+    for (const watchers of Object.values(this.#watchers)) watchers.delete(path, watcher)
   }
 
   /** Fires the watchers that match an event from the server. */
   dispatch(eventType: number, path: string): void {
     const known = EVENTS[eventType]
     if (known === undefined) return
-    for (const type of known.types) {
-      const fired = this.#watchers[type].get(path) ?? []
-      this.#watchers[type].delete(path)
-      for (const watcher of fired) watcher(known.event)
-    }
+    for (const type of known.types)
+      for (const watcher of this.#watchers[type].take(path)) watcher(known.event)
   }
 
   /** Fires all watchers with `ended`. A watcher that is added later fires at once. */
   end(): void {
     this.#ended = true
     for (const watchers of Object.values(this.#watchers)) {
-      const fired = [...watchers.values()]
+      const fired = watchers.values()
       watchers.clear()
-      for (const watcher of fired.flatMap((existing) => [...existing])) watcher('ended')
+      for (const watcher of fired) watcher('ended')
     }
   }
 

@@ -3,6 +3,7 @@ import type { Clock, Timer } from '../../../util/clock.js'
 import type { Topic } from '../../../engine/engine.js'
 import type { QueueEntryKind } from '../../../engine/model/sequence-queue.js'
 import type { NodeSpec, SessionAdapter, PathAllocation, QueueNode } from './adapter.js'
+import { SerialQueue } from '../../../util/defer.js'
 
 const FAMILIES: Readonly<Record<QueueEntryKind, Topic['family']>> = {
   lock: 'lock',
@@ -66,7 +67,7 @@ export class LocalEntry implements NodeSpec {
   #id: string
   #node: QueueNode | undefined
   #watched: { readonly id: string; readonly owner: string; readonly stop: () => void } | undefined
-  #tail: Promise<unknown> = Promise.resolve()
+  readonly #operations = new SerialQueue()
 
   /** Pass `from` to take over the node of another entry. */
   constructor({ name, kind, owner }: EntryKey, session: SessionAdapter, from?: InheritedNode) {
@@ -107,9 +108,7 @@ export class LocalEntry implements NodeSpec {
    * have given up.
    */
   serialize<T>(work: () => Promise<T>): Promise<T> {
-    const result = this.#tail.then(work)
-    this.#tail = result.catch(() => undefined)
-    return result
+    return this.#operations.run(work)
   }
 
   /**

@@ -1,4 +1,5 @@
 import type { WakeHint, Subscription, Topic } from '../../../engine/engine.js'
+import { SetMap } from '../../../util/set-map.js'
 
 type Listener = (hint: WakeHint) => void
 
@@ -11,7 +12,7 @@ interface SharedWatch {
 /** Delivers wake-up notifications from watches and session changes to the waiters in this process. */
 export class WakeUps {
   readonly #isConnected: () => boolean
-  readonly #listeners = new Map<string, Set<Listener>>()
+  readonly #listeners = new SetMap<string, Listener>()
   readonly #watched = new Set<string>()
 
   constructor(isConnected: () => boolean) {
@@ -20,13 +21,11 @@ export class WakeUps {
 
   add(topic: Topic, listener: Listener): Subscription {
     const key = keyOf(topic)
-    const listeners = this.#listeners.get(key) ?? new Set()
-    this.#listeners.set(key, listeners.add(listener))
+    this.#listeners.add(key, listener)
     // A listener that subscribes while disconnected receives `resync` after the reconnect.
     const live = this.#isConnected() ? Promise.resolve(true) : new Promise<boolean>(() => undefined)
     const close = (): void => {
-      listeners.delete(listener)
-      if (listeners.size === 0 && this.#listeners.get(key) === listeners) this.#listeners.delete(key)
+      this.#listeners.delete(key, listener)
     }
     return { live, close }
   }
@@ -56,13 +55,12 @@ export class WakeUps {
   notify(topic: Topic): void {
     const sharedKey = keyOf({ family: topic.family, name: topic.name })
     for (const key of new Set([keyOf(topic), sharedKey]))
-      for (const listener of [...(this.#listeners.get(key) ?? [])]) listener('one')
+      for (const listener of this.#listeners.get(key)) listener('one')
   }
 
   /** Notifies every listener that the connection was lost or restored. */
   notifyAll(hint: 'resync' | 'down'): void {
-    for (const listeners of [...this.#listeners.values()])
-      for (const listener of [...listeners]) listener(hint)
+    for (const listener of this.#listeners.values()) listener(hint)
   }
 }
 

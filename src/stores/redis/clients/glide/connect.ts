@@ -1,7 +1,7 @@
 import type { RedisAddress } from '../../../address/redis.js'
 import { tlsOptions } from '../../../address/tls-options.js'
 import { UnsupportedAddressError } from '../shared/connect-errors.js'
-import type { PendingClient } from '../connect.js'
+import type { PendingClient } from '../shared/connect-errors.js'
 
 interface ConnectableGlide {
   customCommand(args: readonly string[]): Promise<unknown>

@@ -4,7 +4,7 @@ import type { Host } from '../../../address/syntax.js'
 import { serverNameOf, tlsOptions, type NodeTlsOptions } from '../../../address/tls-options.js'
 import { watchConnectErrors, UnsupportedAddressError, type Handshake } from '../shared/connect-errors.js'
 import { hostAndPort } from '../replies.js'
-import type { PendingClient } from '../connect.js'
+import type { PendingClient } from '../shared/connect-errors.js'
 
 interface ConnectableIoredis {
   connect(): Promise<unknown>

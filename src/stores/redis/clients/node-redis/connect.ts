@@ -3,7 +3,7 @@ import type { Host } from '../../../address/syntax.js'
 import { serverNameOf, tlsOptions } from '../../../address/tls-options.js'
 import { hostAndPort } from '../replies.js'
 import { watchConnectErrors, type Handshake } from '../shared/connect-errors.js'
-import type { PendingClient } from '../connect.js'
+import type { PendingClient } from '../shared/connect-errors.js'
 import { defaultsToResp3 } from './client.js'
 
 interface ConnectableNodeRedis {

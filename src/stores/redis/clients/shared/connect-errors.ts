@@ -67,3 +67,13 @@ function causeOf(error: unknown): unknown {
   const nodeError = nodeErrorOf(error)
   return isError(nodeError) ? nodeError : error
 }
+
+/** A client that is still connecting. */
+export interface PendingClient {
+  /** Resolves with the client once the server has answered a PING. */
+  readonly client: Promise<object>
+  /** The client's `error` events. Undefined if the rejection of `client` already gives the full reason. */
+  readonly errors?: ConnectErrors | undefined
+  /** Closes the client, whether or not it has connected. Never rejects. */
+  close(): Promise<void>
+}

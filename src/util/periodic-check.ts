@@ -1,5 +1,5 @@
 import { AsyncResource } from 'node:async_hooks'
-import { isReusable, type Clock, type Timer } from '../../util/clock.js'
+import { isReusable, type Clock, type Timer } from './clock.js'
 
 /**
  * Runs a periodic check for as long as there is something to monitor. It uses one timer while active and none

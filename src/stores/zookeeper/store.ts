@@ -1,12 +1,12 @@
-import type { ProcessIdentity } from '../../../identity.js'
-import type { ZooKeeperFacts } from '../../../engine/facts.js'
-import type { SessionAdapter, StoreAdapter } from '../sequential/adapter.js'
-import { formatHost } from '../../address/syntax.js'
-import { openSession } from '../clients/open-session.js'
-import type { SessionConfig } from '../clients/session.js'
-import { collectFacts } from '../doctor/collect-facts.js'
-import { toEngineError } from './errors.js'
-import { ZnodeSession, type ZnodeSessionOptions } from './session.js'
+import type { ProcessIdentity } from '../../identity.js'
+import type { ZooKeeperFacts } from '../../engine/facts.js'
+import type { SessionAdapter, StoreAdapter } from './sequential/adapter.js'
+import { formatHost } from '../address/syntax.js'
+import { openSession } from './clients/open-session.js'
+import type { SessionConfig } from './clients/session.js'
+import { collectFacts } from './doctor/collect-facts.js'
+import { toEngineError } from './znodes/errors.js'
+import { ZnodeSession, type ZnodeSessionOptions } from './znodes/session.js'
 
 type StoreConfig = SessionConfig & Pick<ZnodeSessionOptions, 'maxEphemeralBytes'>
 
