@@ -51,7 +51,10 @@ function exportedNames(statement: ts.Statement): readonly string[] {
 /** Prepends an import of each export of the package that the example does not import itself. */
 function withImports(code: string): string {
   const imported = new Set(code.match(/^import [^']*/gm)?.flatMap((clause) => clause.split(/\W+/)))
-  const missing = EXPORTS.filter(({ name }) => !imported.has(name))
+  // If both entry points export a name, the first one wins.
+  const missing = EXPORTS.filter(
+    ({ name }, i) => !imported.has(name) && EXPORTS.findIndex((other) => other.name === name) === i,
+  )
   return missing.map(({ module, name }) => `import { ${name} } from '${module}'\n`).join('') + code
 }
 
