@@ -20,7 +20,9 @@ interface MemberServer {
   readonly info: InfoFields | undefined
 }
 
-/** Compares the identities that the members' servers report. In-memory members are undefined. */
+/**
+ * Checks that a red lock's members are independent servers. An undefined member is counted but not compared.
+ */
 export function checkMembers(members: readonly (MemberFacts | undefined)[]): readonly Finding[] {
   const all = members.flatMap((member, i) =>
     (member?.primaries ?? []).map((primary) => toMemberServer(i, primary)),
@@ -57,8 +59,8 @@ function checkMemberCount(count: number): readonly Finding[] {
       what: `The red lock has ${String(count)} ${count === 1 ? 'member' : 'members'}.`,
       consequence:
         count === 1
-          ? 'a lock over one server is no safer than a plain lock, which costs less.'
-          : `it tolerates no more failures than one with ${String(count - 1)}.`,
+          ? 'a red lock on one server is no safer than a plain lock, and costs more.'
+          : `it tolerates no more failures than a red lock with ${String(count - 1)}.`,
       remedy: 'use three or five members.',
     }),
   ]
@@ -66,17 +68,18 @@ function checkMemberCount(count: number): readonly Finding[] {
 
 function clusterNode(server: MemberServer): Finding {
   return findingFactory(`member ${formatServer(server)}`)('error', 'member-in-cluster', {
-    what: 'It is a node of a cluster.',
-    consequence: 'it answers for its own slots only (MOVED): for most names there is never a majority.',
-    remedy: 'give each member a server of its own, outside any cluster.',
+    what: 'This member is a single node of a Redis cluster.',
+    consequence:
+      'the node serves only its own hash slots and answers MOVED otherwise, so most names never reach a majority.',
+    remedy: 'give each member its own server, outside any cluster.',
   })
 }
 
 function unidentified({ member, address }: MemberServer): Finding {
   return findingFactory(`member ${String(member)} (${address})`)('note', 'member-unknown', {
-    what: 'It did not identify itself (INFO).',
-    consequence: 'whether it is independent of the other members is not known.',
-    remedy: 'allow the user +info, or check that it is neither another member’s server nor a replica of one.',
+    what: 'This member did not report its identity (run_id in INFO).',
+    consequence: 'the doctor cannot verify that it is independent of the other members.',
+    remedy: 'grant the user +info, or check that it is neither another member’s server nor a replica of one.',
   })
 }
 
@@ -86,17 +89,22 @@ function checkIndependence(server: MemberServer, other: MemberServer): readonly 
     const value = server.info?.get(field)
     return value !== undefined && value !== '' && value === other.info?.get(field)
   }
-  const consequence = 'a majority of the members proves nothing: one failure loses several votes.'
-  const remedy = 'give each member a server of its own that is not a replica.'
+  const consequence =
+    'the members are not independent: one failure loses several votes, so a majority is not reliable.'
+  const remedy = 'give each member its own server, which must not be a replica.'
   if (same('run_id'))
     return [
-      finding('error', 'member-same-server', { what: 'They are the same server.', consequence, remedy }),
+      finding('error', 'member-same-server', {
+        what: 'Both members are the same server.',
+        consequence,
+        remedy,
+      }),
     ]
   // Before its first sync a replica has a different replication id, so compare addresses too.
   if (same('master_replid') || isReplicaOf(server, other) || isReplicaOf(other, server))
     return [
       finding('error', 'member-same-data', {
-        what: 'They have the same data (a primary and its replica, or two replicas).',
+        what: 'Both members hold the same data (a primary and its replica, or two replicas).',
         consequence,
         remedy,
       }),
@@ -104,9 +112,9 @@ function checkIndependence(server: MemberServer, other: MemberServer): readonly 
   if (hostOf(server.address) === '' || hostOf(server.address) !== hostOf(other.address)) return []
   return [
     finding('warning', 'member-same-host', {
-      what: `Both are on ${hostOf(server.address)}.`,
+      what: `Both members run on ${hostOf(server.address)}.`,
       consequence: 'if that machine fails, two votes are lost.',
-      remedy: 'put each member on a machine of its own.',
+      remedy: 'put each member on its own machine.',
     }),
   ]
 }
@@ -126,13 +134,15 @@ function hostOf(address: string): string {
   return address.slice(0, Math.max(address.lastIndexOf(':'), 0))
 }
 
-/** Maps a member's identity to the field names of Redis' INFO. */
+/**
+ * Converts a store's facts for comparison. A database's identity is mapped to the field names of Redis INFO.
+ */
 export function toMemberFacts(facts: StoreFacts | undefined): MemberFacts | undefined {
   // Red locks do not support ZooKeeper, which has its own quorum.
   if (facts === undefined || 'ensemble' in facts) return undefined
   if (!('database' in facts)) return facts
   const { database } = facts
-  // A database that is down or does not identify itself is checked alone, not compared.
+  // A database that is down or reports no identity cannot be compared with the other members.
   if ('down' in database || 'why' in database.identity) return { cluster: false, primaries: [] }
   const { server, data } = database.identity.value
   const info = new Map([['run_id', server], ['master_replid', data], ...replicationFieldsOf(database)])

@@ -2,7 +2,7 @@ import { OBJECT_KINDS, type ObjectKind } from '../engine/facts.js'
 import { checkDuration, checkName, MAX_DURATION_MS, rejectUnknownKeys } from '../options/option-checks.js'
 import { describeValue } from '../util/errors.js'
 
-/** What the doctor checks, and how. */
+/** Options that control what the doctor checks. */
 export interface ExaminationOptions {
   /**
    * The kinds of object in use. Only these are checked, and missing permissions are errors. By default all
@@ -15,13 +15,17 @@ export interface ExaminationOptions {
    * @defaultValue `'holdfast:doctor'`
    */
   readonly name?: string | undefined
-  /** How far the clocks of server and client may differ, in milliseconds. 0…2^53−1. @defaultValue 1 000 */
+  /**
+   * The allowed clock offset between client, primary and replicas, in milliseconds, from 0 to 2^53−1.
+   * @defaultValue 1 000
+   */
   readonly clockTolerance?: number | undefined
 }
 
 /** Validated doctor options. */
 export interface ResolvedDoctorOptions {
   readonly objects: readonly ObjectKind[]
+  /** Whether the caller passed `objects`, which makes missing permissions errors. */
   readonly objectsExplicit: boolean
   readonly name: string
   readonly clockToleranceMs: number
@@ -54,7 +58,7 @@ function checkObjectKinds(value: unknown): readonly ObjectKind[] {
   const invalid: unknown = value.find((kind) => !KNOWN_KINDS.has(kind))
   if (value.length === 0 || invalid !== undefined)
     throw new RangeError(
-      `objects must hold some of ${OBJECT_KINDS.join(', ')}, but ${value.length === 0 ? 'is empty' : `holds ${describeValue(invalid)}`}`,
+      `objects must contain one or more of ${OBJECT_KINDS.join(', ')}, but ${value.length === 0 ? 'is empty' : `contains ${describeValue(invalid)}`}`,
     )
   return [...new Set(value as readonly ObjectKind[])]
 }

@@ -18,17 +18,17 @@ export interface DoctorTarget {
   /** Whether the application supplied the client, and may send its own commands on it. */
   readonly userSupplied: boolean
   readonly settings: ResolvedHoldfastOptions
-  /** Maps and prefixes a name. @throws if the name is invalid */
+  /** Applies `nameMapper` and `keyPrefix` to a name. @throws if the name is invalid */
   readonly nameOf: (name: string) => string
 }
 
-/** Examines a Holdfast and the members of a red lock, each once, and judges what was found. */
+/** Collects facts from a `Holdfast` and from the members of a red lock, checks them, and builds the report. */
 export async function runDoctor(
   target: DoctorTarget,
   members: readonly DoctorTarget[],
   options: ResolvedDoctorOptions,
 ): Promise<DoctorReport> {
-  // Deduplicate by engine: a server shared by several members must be queried through each to detect that.
+  // Deduplicate by engine, not by address: detecting that members share a server requires querying each.
   const instances = [...new Map([target, ...members].map((instance) => [instance.engine, instance])).values()]
   const probes = instances.map((instance) => ({ instance, nameOf: probeNameFactory(instance, options.name) }))
   const collected = await Promise.all(
@@ -53,7 +53,7 @@ export async function runDoctor(
   return createReport([...new Set(addresses)], [...findings, ...memberFindings])
 }
 
-/** Builds the report for an ensemble that was examined without a `Holdfast`. */
+/** Builds the report from ZooKeeper facts that were collected without a `Holdfast`. */
 export function reportOnEnsemble(facts: ZooKeeperFacts): DoctorReport {
   return createReport([...new Set(addressesOf(facts))], checkEnsemble(facts.ensemble))
 }
@@ -62,8 +62,8 @@ export function reportOnEnsemble(facts: ZooKeeperFacts): DoctorReport {
 export function reportUnreachable({ message }: Error): DoctorReport {
   const finding = findingFactory('client')('error', 'unreachable', {
     what: `${message.replace(/\.$/, '')}.`,
-    consequence: 'no lock can be acquired with this address, and the servers were not examined.',
-    remedy: 'check that the server is running, and the address, password and network.',
+    consequence: 'no lock can be acquired at this address, and the servers could not be checked.',
+    remedy: 'make sure the server is running, and check the address, password and network.',
   })
   return createReport([], [finding])
 }
@@ -97,12 +97,12 @@ function checkStore(
 }
 
 const MEMORY_STORE_FINDING: Finding = findingFactory('memory')('note', 'memory-engine', {
-  what: 'The state of all locks is in the memory of this process.',
-  consequence: 'there is no server to be examined, and no other process sees these locks.',
-  remedy: 'nothing, if that is intended; otherwise connect to Redis, Valkey, a database or ZooKeeper.',
+  what: 'All locks are stored in the memory of this process.',
+  consequence: 'other processes cannot see these locks, and there is no server to check.',
+  remedy: 'to share locks between processes, connect to Redis, Valkey, a database or ZooKeeper.',
 })
 
-/** Generates unused names for probes. */
+/** Returns a function that generates unused names for permission probes. */
 function probeNameFactory({ nameOf }: DoctorTarget, name: string): (n: number) => string {
   const suffix = randomBytes(8).toString('hex')
   const probeName = (n: number): string => nameOf(`${name}:${suffix}:${String(n)}`)

@@ -1,4 +1,4 @@
-/** All finding codes: see `docs/doctor.md`. Codes never change their meaning. */
+/** Every code that a finding can have. `docs/doctor.md` describes them. A code never changes its meaning. */
 export const FINDING_CODES = [
   'acl-channel',
   'acl-database',
@@ -78,32 +78,35 @@ export const FINDING_CODES = [
   'unreachable',
 ] as const
 
-/** The code of a finding. */
+/** A stable identifier for a kind of finding. */
 export type FindingCode = (typeof FINDING_CODES)[number]
 
 /**
- * `error`: locks fail or are lost in normal operation. `warning`: one fault (a restart, a failover) breaks
- * them. `note`: for information.
+ * How serious a finding is.
+ *
+ * - `error`: locks fail or can be lost in normal operation.
+ * - `warning`: a single fault, such as a restart or a failover, can break locks.
+ * - `note`: a trade-off, or something that could not be checked.
  */
 export type FindingSeverity = 'note' | 'warning' | 'error'
 
-/** One thing that was found. */
+/** A problem or observation that the doctor reports, with its consequence and remedy. */
 export interface Finding {
-  /** Stable; `docs/doctor.md` lists all. */
+  /** A stable identifier for this kind of finding. `docs/doctor.md` lists all codes. */
   readonly code: FindingCode
-  /** How serious it is. */
+  /** How serious the finding is. */
   readonly severity: FindingSeverity
-  /** The server's address, or `client`, or which members. */
+  /** What the finding is about: a server's address, `client`, `memory`, or members of a red lock. */
   readonly subject: string
-  /** What was seen. */
+  /** The fact that the doctor observed. */
   readonly what: string
-  /** What it means for locks. */
+  /** How that fact affects locks. */
   readonly consequence: string
-  /** What to do. */
+  /** The recommended action. */
   readonly remedy: string
 }
 
-/** What a server is called in a report. */
+/** Returns the name to show for a server: its address, or "the server" if the address is unknown. */
 export function serverLabel(address: string): string {
   return address === '' ? 'the server' : address
 }
@@ -116,7 +119,7 @@ export function formatMs(ms: number): string {
 /** The text fields of a finding. */
 export type FindingText = Pick<Finding, 'what' | 'consequence' | 'remedy'>
 
-/** Makes findings of one subject. */
+/** Creates a finding about a fixed subject. */
 export type FindingFactory = (severity: FindingSeverity, code: FindingCode, text: FindingText) => Finding
 
 /** Returns a finding factory for a subject. */

@@ -1,23 +1,23 @@
 import type { Finding, FindingSeverity } from './finding.js'
 
-/** What `holdfast.doctor()` found. It can be written as JSON. */
+/** The result of `holdfast.doctor()`. It can be serialised as JSON. */
 export interface DoctorReport {
-  /** The worst first. */
+  /** All findings, most severe first. */
   readonly findings: readonly Finding[]
-  /** No error and no warning. Notes do not count. */
+  /** Whether the report has no errors and no warnings. Notes are ignored. */
   readonly ok: boolean
   /** The addresses of the examined servers, as the client knows them. Empty on the memory engine. */
   readonly places: readonly string[]
-  /** The report as readable text. */
+  /** Formats the report as human-readable text. */
   text(): string
-  /** `text()`. */
+  /** Returns the same string as {@link DoctorReport.text}. */
   toString(): string
 }
 
 const SEVERITY_ORDER: Readonly<Record<FindingSeverity, number>> = { error: 0, warning: 1, note: 2 }
 const MAX_LINE_LENGTH = 100
 
-/** Builds the report, worst findings first. */
+/** Builds a report, with the most severe findings first. */
 export function createReport(places: readonly string[], unsorted: readonly Finding[]): DoctorReport {
   const findings = [...unsorted].sort(
     (one, other) => SEVERITY_ORDER[one.severity] - SEVERITY_ORDER[other.severity],
@@ -30,7 +30,7 @@ export function createReport(places: readonly string[], unsorted: readonly Findi
 function formatReport(places: readonly string[], findings: readonly Finding[]): string {
   const [first, ...more] = mergeBySubject(findings).map(formatFinding)
   const heading = wrap(
-    `${formatCounts(findings)}. Asked: ${places.length === 0 ? 'no server' : places.join(', ')}.`,
+    `${formatCounts(findings)}. Checked: ${places.length === 0 ? 'no server' : places.join(', ')}.`,
     '',
   )
   return first === undefined ? `${heading}\n` : [heading, first, ...more].join('\n\n') + '\n'
@@ -41,7 +41,7 @@ function formatCounts(findings: readonly Finding[]): string {
     const count = findings.filter((finding) => finding.severity === severity).length
     return count === 0 ? [] : [`${String(count)} ${severity}${count === 1 ? '' : 's'}`]
   })
-  return counts.length === 0 ? 'Nothing was found' : counts.join(', ')
+  return counts.length === 0 ? 'No findings' : counts.join(', ')
 }
 
 /** Merges findings that differ only in their subject. */
@@ -63,8 +63,8 @@ function formatFinding({ severity, code, subject, what, consequence, remedy }: F
   return [
     `${severity.toUpperCase()} ${code} (${subject})`,
     wrap(what, '  '),
-    wrap(`So: ${consequence}`, '  '),
-    wrap(`Do: ${remedy}`, '  '),
+    wrap(`Impact: ${consequence}`, '  '),
+    wrap(`Fix: ${remedy}`, '  '),
   ].join('\n')
 }
 

@@ -8,21 +8,35 @@ import { describeValue } from '../util/errors.js'
 import { checkDuration, rejectUnknownKeys } from '../options/option-checks.js'
 import { checkResource, checkToken } from './token-floor.js'
 
-/** Settings of a `RedisGuard`. */
+/** Options for {@link RedisGuard}. */
 export interface RedisGuardOptions {
-  /** Bounds every command, in milliseconds. 1…2^53−1. @defaultValue 3 000 */
+  /** The timeout of each command in milliseconds, from 1 to 2^53−1. @defaultValue 3 000 */
   readonly commandTimeout?: number | undefined
 }
 
-/** One value that only the newest holder of a lock can read and write. */
+/** A Redis value that rejects reads and writes with a fencing token lower than the highest it has seen. */
 export interface GuardedValue {
-  /** The name, as it was given. */
+  /** The key that was passed to `RedisGuard.value()`. */
   readonly key: string
-  /** Reads the value, and shuts out every lower token from then on; null: there is none. @throws StaleTokenError, UnavailableError, WrongTypeError */
+  /**
+   * Returns the value, or null if it is not set. Lower tokens are rejected from then on.
+   * @throws StaleTokenError if a higher token has been seen
+   * @throws UnavailableError if the command fails or times out
+   * @throws WrongTypeError if the key holds unrelated data
+   */
   read(token: number): Promise<string | null>
-  /** Writes the value. @throws StaleTokenError, UnavailableError (with outcome `unknown` it may have been written), WrongTypeError */
+  /**
+   * Sets the value. Lower tokens are rejected from then on.
+   * @throws StaleTokenError if a higher token has been seen
+   * @throws UnavailableError if the command fails or times out; with outcome `unknown`, the write may have
+   * been applied
+   * @throws WrongTypeError if the key holds unrelated data
+   */
   write(token: number, value: string): Promise<void>
-  /** Removes the value; the floor stays. @throws as `write` */
+  /**
+   * Deletes the value. The highest token stays stored, so lower tokens are still rejected.
+   * @throws the same errors as {@link GuardedValue.write}
+   */
   remove(token: number): Promise<void>
 }
 
@@ -31,14 +45,31 @@ type AccessKind = 'read' | 'write' | 'remove'
 const OPTION_NAMES: ReadonlySet<string> = new Set<keyof RedisGuardOptions>(['commandTimeout'])
 
 /**
- * Values in Redis or Valkey that refuse a stale holder: each is a hash with the value and the highest token seen, and
- * one script per access compares and raises it, on reads too. It need not be the server that the lock is on.
+ * Protects values in Redis or Valkey from a stale lock holder, using fencing tokens.
+ *
+ * Each value is stored in a hash with the highest token seen so far. Every access, including a read,
+ * atomically checks and raises that token. The values may be on a different server than the lock.
+ *
+ * @example
+ * ```ts
+ * import { Redis } from 'ioredis'
+ *
+ * await using guard = new RedisGuard(new Redis())
+ * const latest = guard.value('report:latest')
+ * await holdfast.fencedLock('report').using(async (lease) => {
+ *   await latest.write(lease.token, await buildReport(lease.signal))
+ * })
+ * ```
  */
 export class RedisGuard implements AsyncDisposable {
   readonly #adapter: ClientAdapter
   readonly #timeoutMs: number
 
-  /** On a client of yours: ioredis 5 or 6, node-redis 5 or 6, valkey-glide 2. No I/O; the client stays yours. @throws TypeError or RangeError */
+  /**
+   * Creates a guard on your client: ioredis 5 or 6, node-redis 5 or 6, or valkey-glide 2. It performs no I/O,
+   * and never closes the client.
+   * @throws TypeError or RangeError if the client or an option is invalid
+   */
   constructor(client: object, options: RedisGuardOptions = {}) {
     rejectUnknownKeys(options, OPTION_NAMES, 'RedisGuard options')
     this.#timeoutMs =
@@ -48,7 +79,11 @@ export class RedisGuard implements AsyncDisposable {
     this.close = this.close.bind(this)
   }
 
-  /** The guarded value under this key, which must not be the name of a lock as well. Cheap. @throws TypeError or RangeError for a bad name */
+  /**
+   * Returns a handle for the guarded value at `key`, without any I/O. The key must not also be the name of a
+   * lock.
+   * @throws TypeError or RangeError if `key` is not a non-empty, valid Unicode string
+   */
   value(key: string): GuardedValue {
     checkResource(key)
     return {
@@ -63,12 +98,12 @@ export class RedisGuard implements AsyncDisposable {
     }
   }
 
-  /** Closes the connection that it opened itself, if there is one. Never rejects. */
+  /** Closes the guard's own connection, if it opened one. Your client stays open. Never rejects. */
   async close(): Promise<void> {
     await this.#adapter.close()
   }
 
-  /** `close()`. */
+  /** Calls {@link RedisGuard.close}, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close()
   }
@@ -98,7 +133,7 @@ export class RedisGuard implements AsyncDisposable {
         () => {
           abandon(delivery)
           reject(
-            new UnavailableError('The guard got no answer in time', undefined, {
+            new UnavailableError('RedisGuard received no reply within commandTimeout', undefined, {
               outcome: outcomeOf(delivery),
             }),
           )
@@ -127,7 +162,7 @@ export class RedisGuard implements AsyncDisposable {
     while (this.#adapter.readiness === 'waiting') await this.#waitUntilReady(timeout)
     const { readiness } = this.#adapter
     if (readiness !== 'ready')
-      throw new UnavailableError(`The client of the guard cannot take commands: ${readiness}`, undefined, {
+      throw new UnavailableError(`RedisGuard's client cannot accept commands: ${readiness}`, undefined, {
         outcome: 'not-applied',
       })
     const { keys, args: values } = guardAccess.encode(args)
@@ -136,7 +171,7 @@ export class RedisGuard implements AsyncDisposable {
     )
   }
 
-  /** Nothing is left in the client's offline queue. */
+  /** Waits for the client to connect, so that no command is left in its offline queue after a timeout. */
   async #waitUntilReady(timeout: Promise<never>): Promise<void> {
     let removeListener = (): void => undefined
     const ready = new Promise<void>((resolve) => {
@@ -154,12 +189,12 @@ function outcomeOf({ sends }: Delivery): 'unknown' | 'not-applied' {
   return sends > 0 ? 'unknown' : 'not-applied'
 }
 
-/** @throws UnavailableError, unless the key has another type */
+/** Turns a wrong-type error into a reply. @throws UnavailableError for any other adapter error */
 function translateFailure(error: unknown): GuardAccessReply {
   if (!(error instanceof AdapterError)) throw error
   if (error.kind === 'wrong-type') return { outcome: 'foreign' }
   const { message, outcome, cause = error } = error
-  throw new UnavailableError(`The guard: ${message}`, undefined, { outcome, cause })
+  throw new UnavailableError(`RedisGuard command failed: ${message}`, undefined, { outcome, cause })
 }
 
 function checkValue(value: unknown): string {

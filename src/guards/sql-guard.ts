@@ -4,9 +4,12 @@ import { rejectUnknownKeys } from '../options/option-checks.js'
 import { hasErrorCode, isInMysqlTransaction, singleValue, type SqlQuery } from '../util/sql-query.js'
 import { checkResource, checkToken } from './token-floor.js'
 
-/** Settings of a `SqlGuard`. */
+/** Options for {@link SqlGuard}. */
 export interface SqlGuardOptions {
-  /** The table of the floors: a name, perhaps with a schema before it. @defaultValue `'holdfast_fence'` */
+  /**
+   * The table that stores the highest token of each resource: a lower-case `name` or `schema.name`.
+   * @defaultValue `'holdfast_fence'`
+   */
   readonly table?: string | undefined
   /** The SQL dialect. Use `mysql` for MariaDB. @defaultValue `'postgres'` */
   readonly dialect?: 'postgres' | 'mysql' | undefined
@@ -20,7 +23,7 @@ const NO_TRANSACTION_CODE = '25P01'
 interface Statements {
   readonly schema: string
   readonly seal: string
-  /** Reads the floor, if `seal` does not return it. */
+  /** Reads the highest token, for dialects in which `seal` cannot return it. */
   readonly read?: string
   /** Rejects with a TypeError outside a transaction. */
   readonly requireTransaction: (query: SqlQuery) => Promise<void>
@@ -39,7 +42,7 @@ const DIALECTS: Readonly<Record<NonNullable<SqlGuardOptions['dialect']>, (table:
     seal:
       `INSERT INTO ${table} (resource, token) VALUES (?, ?) ` +
       'ON DUPLICATE KEY UPDATE token = GREATEST(token, VALUES(token))',
-    // Locking, it sees the newest floor at every isolation level.
+    // A locking read sees the latest committed token at every isolation level.
     read: `SELECT token FROM ${table} WHERE resource = ? FOR UPDATE`,
     requireTransaction: async (query) => {
       if (!(await isInMysqlTransaction(query))) throw new TypeError(NO_TRANSACTION_MESSAGE)
@@ -48,17 +51,43 @@ const DIALECTS: Readonly<Record<NonNullable<SqlGuardOptions['dialect']>, (table:
 }
 
 /**
- * Two steps by which tables in PostgreSQL, MySQL and MariaDB refuse a stale holder: `seal` before a holder reads for the first
- * time, `check` in each transaction that writes. The floors lie in a table of their own, a row for each resource.
+ * Protects tables in PostgreSQL, MySQL or MariaDB from a stale lock holder, using fencing tokens.
+ *
+ * Call `seal` before the holder's first read, and `check` first in every transaction that writes. The highest
+ * token of each resource is stored in a separate table, which `schema` creates.
+ *
+ * @example
+ * ```ts
+ * import { Client } from 'pg'
+ *
+ * const client = new Client()
+ * await client.connect()
+ * const query = (text: string, values: unknown[]) => client.query(text, values)
+ * const guard = new SqlGuard()
+ *
+ * await holdfast.fencedLock('account:42').using(async ({ token }) => {
+ *   await guard.seal(query, 'account:42', token)
+ *   const { rows } = await query('SELECT balance FROM accounts WHERE id = 42', [])
+ *   await client.query('BEGIN')
+ *   try {
+ *     await guard.check(query, 'account:42', token)
+ *     await query('UPDATE accounts SET balance = $1 WHERE id = 42', [rows[0].balance + 10])
+ *     await client.query('COMMIT')
+ *   } catch (error) {
+ *     await client.query('ROLLBACK')
+ *     throw error
+ *   }
+ * })
+ * ```
  */
 export class SqlGuard {
-  /** The statement that makes the table. Run it once, or put it among your migrations. */
+  /** The statement that creates the token table. Run it once, or add it to your migrations. */
   readonly schema: string
   readonly #sealSql: string
   readonly #readSql: string | undefined
   readonly #requireTransaction: Statements['requireTransaction']
 
-  /** No I/O. @throws TypeError or RangeError for a bad table name */
+  /** Creates a guard, without any I/O. @throws TypeError or RangeError if an option is invalid */
   constructor(options: SqlGuardOptions = {}) {
     rejectUnknownKeys(options, OPTION_NAMES, 'SqlGuard options')
     const table = checkTableName(options.table)
@@ -73,9 +102,13 @@ export class SqlGuard {
   }
 
   /**
-   * Shuts out every lower token, before the holder reads for the first time. By itself, or as the first statement of
-   * the transaction that reads: it waits for a writer that has checked and not yet committed, so that the read sees it.
-   * @throws StaleTokenError; what the query rejects with
+   * Records `token` as the resource's highest token, so that lower tokens are rejected from then on.
+   *
+   * Call it before the holder's first read, either on its own or as the first statement of the reading
+   * transaction. It waits for any writer that has passed `check` but not yet committed, so the read sees that
+   * write.
+   * @throws StaleTokenError if a higher token has been seen
+   * @throws any error that `query` rejects with
    */
   async seal(query: SqlQuery, resource: string, token: number): Promise<void> {
     const sealed = await query(this.#sealSql, [checkResource(resource), checkToken(token)])
@@ -84,10 +117,15 @@ export class SqlGuard {
   }
 
   /**
-   * Checks in a transaction that writes, as its first statement, and keeps newer holders from sealing until it ends. At every
-   * isolation level: it writes the floor again, so that a transaction that waited for it reads what is there now, or is refused
-   * by the database. A token that was never sealed is sealed here.
-   * @throws TypeError outside of a transaction, where it would prove nothing; StaleTokenError (roll back); what the query rejects with
+   * Verifies that `token` is still the resource's highest, and blocks newer holders from sealing until the
+   * current transaction ends. Call it first in every transaction that writes. A token that was not sealed yet
+   * is sealed.
+   *
+   * It works at every isolation level because it rewrites the token row: a concurrent transaction either sees
+   * the new row or is aborted by the database.
+   * @throws StaleTokenError if a higher token has been seen; roll the transaction back
+   * @throws TypeError if no transaction is open, because the check would then protect nothing
+   * @throws any error that `query` rejects with
    */
   async check(query: SqlQuery, resource: string, token: number): Promise<void> {
     checkResource(resource)
@@ -98,10 +136,13 @@ export class SqlGuard {
 }
 
 const NO_TRANSACTION_MESSAGE =
-  'SqlGuard.check needs the connection of the transaction that writes, after its BEGIN: ' +
-  'here no transaction is open, as with a query that goes to the pool'
+  'SqlGuard.check must run in the writing transaction, after its BEGIN, but no transaction is open. ' +
+  'Pass a query function that uses the connection of that transaction, not the pool'
 
-/** PostgreSQL refuses this statement outside a transaction. The mode is the one that every write to the table takes. */
+/**
+ * Requires an open transaction: PostgreSQL rejects LOCK TABLE outside one. Every write takes this lock mode
+ * anyway, so it blocks nothing extra.
+ */
 async function lockTable(query: SqlQuery, table: string): Promise<void> {
   try {
     await query(`LOCK TABLE ${table} IN ROW EXCLUSIVE MODE`, [])
@@ -112,7 +153,7 @@ async function lockTable(query: SqlQuery, table: string): Promise<void> {
   }
 }
 
-/** The token in the only row. Drivers return big integers as numbers, text or bigints. */
+/** Extracts the token from a one-row result. Drivers return a BIGINT as a number, a string or a bigint. */
 function parseFloor(result: unknown): number {
   const value = singleValue(result, 'token')
   const floor = typeof value === 'string' || typeof value === 'bigint' ? Number(value) : value
@@ -124,5 +165,7 @@ function parseFloor(result: unknown): number {
 function checkTableName(table: unknown = 'holdfast_fence'): string {
   if (typeof table !== 'string') throw new TypeError(`table must be a string, but is ${describeValue(table)}`)
   if (TABLE_NAME_PATTERN.test(table)) return table
-  throw new RangeError(`table must be a plain name in lower case, but is ${JSON.stringify(table)}`)
+  throw new RangeError(
+    `table must be an unquoted lower-case name or schema.name, but is ${JSON.stringify(table)}`,
+  )
 }

@@ -2,33 +2,50 @@ import { StaleTokenError } from '../errors.js'
 import { describeValue } from '../util/errors.js'
 
 /**
- * The idea of fencing in its smallest form, for whatever one process alone writes: a floor under the tokens, that
- * rises with each higher one. Ask it before every access, reads too. If only writes raised the floor, a holder whose
- * time is over could still write between the new holder's read and its write, and what it wrote would be lost.
+ * Protects a resource that only one process accesses from a stale lock holder. It keeps the highest fencing
+ * token seen so far (the floor) in memory, and rejects lower tokens.
+ *
+ * Call `pass` before every access, including reads. Otherwise a stale holder could write between the new
+ * holder's read and write, and that update would be lost.
+ *
+ * @example
+ * ```ts
+ * const floor = new TokenFloor('report')
+ * let report = ''
+ *
+ * function save(token: number, text: string): void {
+ *   floor.pass(token) // Throws StaleTokenError if a higher token has been seen.
+ *   report = text
+ * }
+ * ```
  */
 export class TokenFloor {
-  /** What is protected, for messages. */
+  /** The name of the protected resource, used in error messages. */
   readonly resource: string
   #floor = 0
 
-  /** A floor at 0: every token passes. */
+  /** Creates a floor of 0, which accepts any token. */
   constructor(resource: string) {
     this.resource = resource
   }
 
-  /** The highest token that has passed; 0: none yet. */
+  /** The highest token accepted so far, or 0 if there is none. */
   get floor(): number {
     return this.#floor
   }
 
-  /** Lets a token pass that is not lower than any before, and remembers it. @throws StaleTokenError; TypeError or RangeError for what is no token */
+  /**
+   * Accepts a token that is at least as high as the floor, and raises the floor to it.
+   * @throws StaleTokenError if the token is lower than the floor
+   * @throws TypeError or RangeError if the token is not an integer from 1 to 2^53−1
+   */
   pass(token: number): void {
     if (checkToken(token) < this.#floor) throw new StaleTokenError(this.resource, token, this.#floor)
     this.#floor = token
   }
 }
 
-/** Checks a token: a whole number 1…2^53−1. @throws TypeError or RangeError */
+/** Validates a fencing token: an integer from 1 to 2^53−1. @throws TypeError or RangeError */
 export function checkToken(token: unknown): number {
   if (typeof token !== 'number')
     throw new TypeError(`A token must be a number, but is ${describeValue(token)}`)
@@ -36,7 +53,7 @@ export function checkToken(token: unknown): number {
   throw new RangeError(`A token must be a whole number from 1 to 2^53−1, but is ${String(token)}`)
 }
 
-/** Checks the name of what is protected. @throws TypeError or RangeError */
+/** Validates the name of a guarded resource. @throws TypeError or RangeError */
 export function checkResource(name: unknown): string {
   if (typeof name !== 'string')
     throw new TypeError(`The name of what is guarded must be a string, but is ${describeValue(name)}`)

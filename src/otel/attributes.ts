@@ -8,7 +8,6 @@ export type NamesOption = boolean | ((name: string) => string | undefined)
 /** Returns the metric and span attributes for an event's object. */
 export type AttributesOf = (event: ObjectEvent) => Attributes
 
-/** The most attribute sets to cache. */
 const MAX_CACHED_SETS = 2_000
 
 /** Builds and caches attributes, so that equal sets are the same object until the cache is full. */

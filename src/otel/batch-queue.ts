@@ -1,7 +1,7 @@
 import { context, ROOT_CONTEXT } from '@opentelemetry/api'
 import { runSafely } from './channels.js'
 
-/** The most events to buffer; each keeps its payload in memory. */
+/** Bounds memory use, because each queued event retains its payload. */
 const MAX_BATCH_SIZE = 100
 
 /**
@@ -12,12 +12,11 @@ export class BatchQueue {
   readonly #work: (() => void)[] = []
   readonly #afterBatch: () => void
 
-  /** `afterwards` runs after each batch. */
   constructor(afterBatch: () => void) {
     this.#afterBatch = afterBatch
   }
 
-  /** Queues work, and flushes when full. */
+  /** Queues a task, and flushes the queue if it is full. */
   add(work: () => void): void {
     this.#work.push(work)
     if (this.#work.length >= MAX_BATCH_SIZE) this.flush()

@@ -7,14 +7,14 @@ export type Listeners = {
   readonly [Name in keyof HoldfastEvents]?: (event: HoldfastEvents[Name]) => void
 }
 
-/** A consumer of events. */
+/** Turns Holdfast's diagnostics events into metrics or spans. */
 export interface EventObserver {
   readonly listeners: Listeners
-  /** Finishes anything still open; no more events follow. */
+  /** Ends open spans and resets gauges. No events follow this call. */
   end(): void
 }
 
-/** Subscribes an observer. Returns a function that stops it. */
+/** Subscribes an observer to its channels. Returns a function that unsubscribes and ends it. */
 export function subscribeObserver(observer: EventObserver): () => void {
   const listeners = Object.entries(observer.listeners) as readonly (readonly [string, Listener])[]
   const stops = listeners.map(([channel, listener]) => subscribeSafely(channel, listener))

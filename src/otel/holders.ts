@@ -2,34 +2,35 @@ import type { LockEvent, LostEvent, ReleaseEvent } from '../diagnostics.js'
 
 interface Holder<T> {
   readonly state: T
-  /** Nested uses included. */
+  /** The number of unreleased leases, including re-entrant ones. */
   leases: number
 }
 
 /**
- * Tracks current holders, each with a note created at the grant. Ignores holders that predate the observer or
- * are members of a multi-lock or red lock.
+ * Tracks the current holders, each with state that is created at its first grant. Ignores holders that
+ * predate the observer or are members of a multi-lock or red lock.
  */
 export class Holders<T> {
   readonly #holders = new Map<string, Holder<T>>()
 
-  /** Records a grant. A holder's first lease creates the note. */
-  enter(event: LockEvent, state: () => T): void {
-    // Nobody holds a latch.
+  /** Records a grant. Calls `createState` if this is the holder's first lease. */
+  enter(event: LockEvent, createState: () => T): void {
+    // Latch events have no owner, because a latch is never held.
     if (event.owner === '') return
     const key = keyOf(event)
     const holder = this.#holders.get(key)
-    if (holder === undefined) this.#holders.set(key, { state: state(), leases: 1 })
+    if (holder === undefined) this.#holders.set(key, { state: createState(), leases: 1 })
     else holder.leases += 1
   }
 
-  /** Records a release. Returns the note if this was the holder's last lease. */
+  /** Records a release. Returns the holder's state if this was its last lease. */
   leave(event: ReleaseEvent): T | undefined {
     const key = keyOf(event)
     const holder = this.#holders.get(key)
     if (holder === undefined) return undefined
     holder.leases -= 1
-    // Count leases for a group lock: its last release reports on its members, which others may still hold.
+    // Rely on the lease count for a group lock: the outcome of its release describes its members, which may
+    // still be held separately.
     const grouped = event.type === 'multiLock' || event.type === 'redLock'
     if (grouped || event.outcome === 'unknown') return holder.leases > 0 ? undefined : this.#forget(key)
     if (event.outcome !== 'still-held') return this.#forget(key)
@@ -38,12 +39,12 @@ export class Holders<T> {
     return undefined
   }
 
-  /** Records the loss of all of a holder's leases. Returns its note, if any. */
+  /** Records the loss of all of a holder's leases. Returns its state, if it was tracked. */
   lose(event: LockEvent): T | undefined {
     return this.#forget(keyOf(event))
   }
 
-  /** Forgets all holders. */
+  /** Removes all holders and returns their states. */
   clear(): readonly T[] {
     const states = [...this.#holders.values()].map(({ state }) => state)
     this.#holders.clear()
@@ -57,12 +58,12 @@ export class Holders<T> {
   }
 }
 
-/** A writer may also read under the same owner; these are two holds. */
+/** Identifies a hold. Read holds get a prefix, because one owner can hold both sides of a read/write lock. */
 function keyOf({ type, owner, lock }: LockEvent): string {
   return `${type === 'readLock' ? 'read ' : ''}${owner} ${lock}`
 }
 
-/** How a hold ended; a loss has a reason. */
+/** How a hold ended. `reason` is set if it was lost. */
 export interface HoldEnd {
   readonly outcome: 'released' | 'lost' | 'unknown'
   readonly reason?: string
@@ -73,7 +74,7 @@ const RELEASED: HoldEnd = { outcome: 'released' }
 const END_BY_RELEASE_OUTCOME: Readonly<Record<ReleaseEvent['outcome'], HoldEnd>> = {
   released: RELEASED,
   'still-held': RELEASED,
-  // Bare permits have no lease that could be lost.
+  // Permits of a plain semaphore have no lease, so they cannot be lost.
   gone: RELEASED,
   expired: { outcome: 'lost', reason: 'expired' },
   stolen: { outcome: 'lost', reason: 'stolen' },

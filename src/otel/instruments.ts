@@ -5,7 +5,7 @@ const DURATION_BUCKETS = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 
 /** Buckets in seconds, finest where a renewal is late for the default 30 s watchdog. */
 const SLACK_BUCKETS = [0.1, 0.5, 1, 2.5, 5, 7.5, 10, 15, 20, 30, 60, 300]
 
-/** Everything that is measured. */
+/** The OpenTelemetry instruments that Holdfast records. */
 export interface Instruments {
   readonly waitTime: Histogram
   readonly holdTime: Histogram
@@ -21,7 +21,7 @@ export interface Instruments {
   readonly collectionHook: Observable
 }
 
-/** Makes the instruments, named by OpenTelemetry's rules: docs/metrics.md has the table. */
+/** Creates the instruments, named by OpenTelemetry's conventions. docs/metrics.md lists them. */
 export function createInstruments(meter: Meter): Instruments {
   const counter = (name: string, unit: string, description: string): Counter =>
     meter.createCounter(`holdfast.lock.${name}`, { unit, description })
@@ -34,22 +34,20 @@ export function createInstruments(meter: Meter): Instruments {
       advice: { explicitBucketBoundaries: buckets },
     })
   return {
-    waitTime: seconds('wait_time', DURATION_BUCKETS, 'Time from a call to its outcome'),
+    waitTime: seconds('wait_time', DURATION_BUCKETS, 'Time from the start of an acquire call to its outcome'),
     holdTime: seconds(
       'hold_time',
       DURATION_BUCKETS,
       'Time from a grant to the end of the release, or to the loss',
     ),
-    acquisitions: new SummedCounter(
-      counter('acquisitions', '{acquisition}', 'Calls that got what they asked for'),
-    ),
-    contentions: counter('contentions', '{contention}', 'Calls that had to wait for others'),
-    losses: counter('losses', '{loss}', 'Holds that ended before their release'),
-    renewals: counter('renewals', '{renewal}', 'Renewals of leases, and attempts without an answer'),
-    slack: seconds('renew.slack', SLACK_BUCKETS, 'Time that was left of a lease when it was renewed'),
-    held: new SummedCounter(gauge('held', '{lock}', 'What this process holds')),
-    waiting: gauge('waiting', '{call}', 'Calls of this process that wait for others'),
-    wakeups: counter('wakeups', '{wakeup}', 'Waiters that tried again'),
+    acquisitions: new SummedCounter(counter('acquisitions', '{acquisition}', 'Acquire calls that succeeded')),
+    contentions: counter('contentions', '{contention}', 'Acquire calls that had to wait'),
+    losses: counter('losses', '{loss}', 'Holds that were lost before their release'),
+    renewals: counter('renewals', '{renewal}', 'Lease renewals, including failed attempts'),
+    slack: seconds('renew.slack', SLACK_BUCKETS, 'Time remaining on a lease when it was renewed'),
+    held: new SummedCounter(gauge('held', '{lock}', 'Locks and permits that this process currently holds')),
+    waiting: gauge('waiting', '{call}', 'Acquire calls of this process that are currently waiting'),
+    wakeups: counter('wakeups', '{wakeup}', 'Times that a waiter woke up to retry'),
     collectionHook: meter.createObservableGauge('holdfast.lock.look'),
   }
 }

@@ -14,7 +14,7 @@ import type { Listeners, EventObserver } from './channels.js'
 import { endOfHold, Holders } from './holders.js'
 import { createInstruments, type Instruments } from './instruments.js'
 
-/** Why a hold may be lost. */
+/** Every loss reason. The `Record` type makes the compiler check that none is missing. */
 const LOSS_REASONS: Readonly<Record<LossReason, true>> = {
   expired: true,
   stolen: true,
@@ -23,10 +23,10 @@ const LOSS_REASONS: Readonly<Record<LossReason, true>> = {
   unknown: true,
 }
 
-/** The most attribute sets whose counters are initialised to 0; matches the SDK's cardinality limit. */
+/** The maximum number of attribute sets whose counters start at 0. Matches the SDK's cardinality limit. */
 const MAX_INITIALISED_SETS = 2_000
 
-/** Records metrics in batches, at the latest on collection. */
+/** Records lock metrics. Events are processed in batches, and always before metrics are collected. */
 export class LockMetrics implements EventObserver {
   readonly listeners: Listeners = this.#deferListeners({
     'holdfast:acquire:wait': (event) => {
@@ -106,7 +106,7 @@ export class LockMetrics implements EventObserver {
       all.map(([channel, listener]) => [
         channel,
         (event: object) => {
-          // Create the instruments now: without their callback, a collection would not flush the backlog.
+          // Create the instruments now: without their callback, a collection would not flush the queue.
           this.#createdInstruments ??= this.#createInstruments()
           this.#queue.add(() => {
             listener(event)

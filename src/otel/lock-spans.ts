@@ -19,13 +19,13 @@ import { endOfHold, Holders } from './holders.js'
 
 interface AcquireSpan {
   readonly span: Span
-  /** The caller's context. */
+  /** The context that was active when the acquire call started. */
   readonly parentContext: Context
 }
 
 /**
- * Creates a span per call and one per hold. Both are children of the caller's span, since holding follows
- * acquiring; the hold span links to the acquire span.
+ * Creates one span per acquire call and one per hold. Both are children of the caller's span, because the
+ * hold starts only when the acquire ends. The hold span links to the acquire span.
  */
 export class LockSpans implements EventObserver {
   readonly listeners: Listeners = {

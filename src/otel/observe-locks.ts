@@ -6,7 +6,7 @@ import { subscribeObserver } from './channels.js'
 import { LockMetrics } from './lock-metrics.js'
 import { LockSpans } from './lock-spans.js'
 
-/** What to observe, and where it goes. */
+/** Options for {@link observeLocks}. */
 export interface ObserveOptions {
   /**
    * The meter to use; `false` disables metrics.
@@ -26,10 +26,21 @@ export interface ObserveOptions {
 const OPTION_NAMES: ReadonlySet<string> = new Set<keyof ObserveOptions>(['meter', 'tracer', 'names'])
 
 /**
- * Records metrics and spans for the locks, semaphores and latches of every `Holdfast` in this process. Call
- * it once, or events count twice. Returns a function that stops recording. Failures go to OpenTelemetry's
+ * Records OpenTelemetry metrics and spans for the locks, semaphores and latches of every `Holdfast` in this
+ * process. Call it only once, or events are counted twice. Recording errors are logged to OpenTelemetry's
  * `diag` and never affect a lock.
- * @throws TypeError for bad options
+ *
+ * @returns a function that stops recording
+ * @throws TypeError if an option is invalid
+ * @example
+ * ```ts
+ * import { observeLocks } from 'holdfast/otel'
+ *
+ * // Label `orders:42` as `orders`, to keep the number of series small.
+ * const stop = observeLocks({ names: (name) => name.split(':')[0] })
+ * await holdfast.lock('orders:42').using(() => doWork())
+ * stop()
+ * ```
  */
 export function observeLocks(options: ObserveOptions = {}): () => void {
   rejectUnknownKeys(options, OPTION_NAMES, 'options of observeLocks')
@@ -58,7 +69,7 @@ function checkMeterOrTracer<T extends Meter | Tracer>(
   // Duck-typed, because a program may load several copies of the API.
   const shape = value as Partial<T> | null
   if (typeof shape === 'object' && typeof shape?.[method] === 'function') return value
-  const kind = option === 'meter' ? 'Meter, as getMeter() gives one,' : 'Tracer, as getTracer() gives one,'
+  const kind = option === 'meter' ? 'Meter (from getMeter())' : 'Tracer (from getTracer())'
   throw new TypeError(`${option} must be a ${kind} or false, but is ${describeValue(value)}`)
 }
 

@@ -10,8 +10,8 @@ import type { ResolvedWatchOptions } from './watch-options.js'
 type CallbackRunner = (work: () => Promise<void>) => Promise<void>
 
 /**
- * The callbacks of a watch. All for one change are started in order and awaited together; the next change of the
- * same key waits for them, those of other keys do not.
+ * Runs the callbacks of a watch. The callbacks for one change start in order and run concurrently. The next
+ * change of the same key waits for them; changes of other keys do not.
  */
 export class Callbacks {
   readonly #displayName: string
@@ -28,7 +28,7 @@ export class Callbacks {
     this.#buffer = new ChangeBuffer(limit)
   }
 
-  /** How many there are, those for errors not counted. */
+  /** The number of registered callbacks, excluding error callbacks. */
   get size(): number {
     return this.#byEvent.change.length + this.#byEvent.delete.length + this.#byEvent.expire.length
   }
@@ -43,7 +43,10 @@ export class Callbacks {
     if (index >= 0) list.splice(index, 1)
   }
 
-  /** Calls those for this change now, or when the key's earlier ones are done. `run` calls them in a surrounding. */
+  /**
+   * Queues a change. Its callbacks are invoked through `run` once the key's earlier changes have been
+   * handled.
+   */
   push(pending: PendingChange, run: CallbackRunner): void {
     const { key } = pending.change
     this.#buffer.push(pending)
@@ -52,27 +55,31 @@ export class Callbacks {
     void this.#drain(key, run)
   }
 
-  /** Forgets the changes for which no callback was called yet. */
+  /** Discards the queued changes whose callbacks have not started. */
   discardPending(): void {
     this.#buffer.clear()
   }
 
-  /** Whether one of the callbacks that run awaits the calling async function. */
+  /** Checks whether a running callback is awaiting the calling async function. */
   async isCalledFromCallback(): Promise<boolean> {
     const awaiting = await awaitingFunctionNames()
     return [...this.#frames].some(({ name }) => awaiting.has(name))
   }
 
-  /** Resolves when no callback runs. */
+  /** Resolves once no callback is running. */
   idle(): Promise<void> {
     if (this.#busyKeys.size === 0) return Promise.resolve()
     return new Promise((resolve) => this.#idleWaiters.push(resolve))
   }
 
-  /** Tells of an error; never throws. */
+  /**
+   * Publishes an error as a diagnosis, and passes it to the error callbacks. Without any, it emits a process
+   * warning once. Never throws.
+   */
   report(error: unknown, change: Change | undefined): void {
     const reason = isError(error) ? error.message : String(error)
-    const what = change === undefined ? 'cannot look' : `a callback for '${printable(change.key)}' failed`
+    const what =
+      change === undefined ? 'cannot read its keys' : `a callback for '${printable(change.key)}' failed`
     const message = `The watch of ${this.#displayName}: ${what}: ${reason}`
     diagnose(this.#displayName, change === undefined ? 'watch-trouble' : 'watch-callback', message)
     if (this.#errorCallbacks.length === 0) this.#warnOnce(message)
@@ -122,7 +129,7 @@ export class Callbacks {
   }
 
   #listFor(event: WatchEvent | 'error'): (WatchCallback | WatchErrorCallback)[] {
-    // Callbacks are called with what belongs to their event; the lists differ by that only.
+    // Widening the element type is safe: each list is only called with the arguments of its own event.
     return event === 'error' ? this.#errorCallbacks : this.#byEvent[event]
   }
 
@@ -133,7 +140,7 @@ export class Callbacks {
   }
 }
 
-/** The callbacks that were given with the options. */
+/** Creates a `Callbacks` registry that contains the callbacks from the options. */
 export function createCallbacks(displayName: string, options: ResolvedWatchOptions): Callbacks {
   const callbacks = new Callbacks(displayName, options.buffer)
   for (const callback of options.onChange) callbacks.add('change', callback)

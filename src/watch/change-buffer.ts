@@ -1,15 +1,15 @@
 import type { Change } from './change.js'
 
-/** A change on its way to those who hear it. */
+/** A change that is queued for callbacks or an iterator. */
 export interface PendingChange {
   readonly change: Change
-  /** Called when all have dealt with it. */
+  /** Called once all callbacks for the change have finished. */
   readonly handled?: (() => Promise<void>) | undefined
 }
 
 /**
- * Changes that wait, in order. None is dropped: when it is full, a new change takes the place of the last one of
- * its key that waits, so that it never holds more than its limit and one for each key.
+ * A FIFO queue of changes. When it is full, a new change replaces the last queued change of the same key.
+ * Each key's newest change is therefore kept, and the size never exceeds the limit plus one per key.
  */
 export class ChangeBuffer {
   readonly #limit: number
@@ -36,7 +36,7 @@ export class ChangeBuffer {
     this.#queue.push({ ...pending, change: { ...change, merged } })
   }
 
-  /** The next one, or the next one of a key. */
+  /** Removes and returns the oldest change, or the oldest change of `key` if it is given. */
   take(key?: string): PendingChange | undefined {
     if (key === undefined) return this.#queue.shift()
     const index = this.#queue.findIndex(({ change }) => change.key === key)

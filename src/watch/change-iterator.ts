@@ -6,12 +6,12 @@ interface PendingNext {
   reject(reason: Error): void
 }
 
-/** How an iteration is over: at its end, or with a reason to reject with. */
+/** How a watch or an iterator ended: normally, or with a reason to reject with. */
 export type EndState = { readonly reason: unknown } | 'done'
 
 const DONE: IteratorResult<Change, undefined> = { done: true, value: undefined }
 
-/** One iteration over the changes of a watch. It buffers from its start on. */
+/** An async iterator over the changes of a watch. It buffers changes from the moment it is created. */
 export class ChangeIterator implements AsyncIterableIterator<Change> {
   readonly #buffer: ChangeBuffer
   readonly #requests: PendingNext[] = []
@@ -19,7 +19,10 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
   readonly #onReturn: (iterator: ChangeIterator) => void
   #endState: EndState | undefined
 
-  /** `onWaiting` is told when somebody begins or ends to wait; `onLeave` when the loop was left. */
+  /**
+   * `onWaitingChange` is called when a `next()` call starts or stops waiting, `onReturn` when the loop is
+   * left.
+   */
   constructor(limit: number, hooks: { onWaitingChange(): void; onReturn(iterator: ChangeIterator): void }) {
     this.#buffer = new ChangeBuffer(limit)
     this.#onWaitingChange = () => {
@@ -30,7 +33,7 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
     }
   }
 
-  /** Whether somebody waits for the next change. */
+  /** Whether a `next()` call is waiting for a change. */
   get waiting(): boolean {
     return this.#requests.length > 0
   }
@@ -45,7 +48,7 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
     this.#onWaitingChange()
   }
 
-  /** Ends it for whoever waits or comes later; what was buffered is gone. */
+  /** Ends the iteration for pending and future `next()` calls, and discards buffered changes. */
   end(endState: EndState): void {
     this.#endState ??= endState
     this.#buffer.clear()
@@ -78,12 +81,12 @@ export class ChangeIterator implements AsyncIterableIterator<Change> {
     return this
   }
 
-  /** Rejects once; after that it is simply over. */
+  /** Settles a `next()` call after the end. Only the first such call rejects; later ones return `done`. */
   #finish(request: PendingNext): void {
     const endState = this.#endState
     this.#endState = 'done'
     if (endState === undefined || endState === 'done') request.resolve(DONE)
-    // The caller's own reason, whatever it is.
+    // An abort reason is passed on unchanged, even if it is not an Error.
     else request.reject(endState.reason as Error)
   }
 }

@@ -1,28 +1,37 @@
-/** What can happen to a key: it was written (or made), removed, or ended at the end of its time. */
+/** The kinds of change that a watch reports: a key was created or modified, was deleted, or expired. */
 export type WatchEvent = 'change' | 'delete' | 'expire'
 
-/** What happened to a key, from one look at it to the next. */
+/** Describes how a key changed between two reads. */
 export interface Change {
-  /** `change` the value is another one, or the key is new; `delete` it was removed, renamed or evicted; `expire` its time was over. */
+  /**
+   * `change` if the key is new or its value differs; `delete` if it was deleted, renamed, moved or evicted;
+   * `expire` if its TTL ended.
+   */
   readonly event: WatchEvent
-  /** The key, as it was given; of a pattern, the one that fits. */
+  /** The key that changed, without the client's key prefix. */
   readonly key: string
-  /** A `change` that made the key: it was not there before. */
+  /** Whether the key did not exist before this `change` event. */
   readonly created: boolean
-  /** What Redis' `TYPE` says: of the value that is there, or of the one that was. Undefined where nobody saw it. */
+  /**
+   * The key's type, as `TYPE` reports it; for a removed key, its last known type. Undefined if the key was
+   * created and removed between two reads.
+   */
   readonly type: string | undefined
-  /** Milliseconds that the key has to live; `Infinity` without an end, 0 when it is gone. */
+  /** The key's remaining time to live in milliseconds: `Infinity` if it has no TTL, 0 if it was removed. */
   readonly ttl: number
-  /** The value is a stream or larger than `exactUpTo`: only a part of it was compared. */
+  /** Whether only part of the value was compared, because it is a stream or larger than `exactUpTo`. */
   readonly sampled: boolean
-  /** How many earlier changes of the key are merged into this one, since whoever hears them was busy. */
+  /** How many earlier changes of this key were merged into this one because the buffer was full. */
   readonly merged: number
-  /** Aborts when the watch ends, and when the lock that it is under is lost. */
+  /** Aborts when the watch ends or loses the lock given as `under`. */
   readonly signal: AbortSignal
 }
 
-/** Called with every change; may be asynchronous. What it throws goes to `onError`. */
+/** Handles one change, and may be asynchronous. Errors that it throws are passed to `onError`. */
 export type WatchCallback = (change: Change) => unknown
 
-/** Called with what a callback threw and the change that it was called with; or, without a change, why the watch cannot look. */
+/**
+ * Handles an error of a watch. If a callback threw it, `change` is the change being handled. Otherwise the
+ * watch itself failed, for example to read its keys, and `change` is undefined.
+ */
 export type WatchErrorCallback = (error: unknown, change: Change | undefined) => unknown

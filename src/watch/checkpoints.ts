@@ -5,46 +5,47 @@ import type { LockRuntime } from '../lease/waiting/lock-runtime.js'
 import { toObservation, type Observation } from './compare.js'
 import type { Baseline } from './observer.js'
 
-/** How long it is known what was handled, after the last process that watched has gone. */
+/** The minimum time for which checkpoints outlive the last process that watched. */
 const MIN_TTL_MS = 86_400_000
 const MAX_CHECKPOINTS_PER_COMMAND = 200
 const ABSENT = '-'
 
-/** Where, and about what, notes are kept. */
+/** Identifies the lock and the watch that a set of checkpoints belongs to. */
 export interface CheckpointsConfig {
-  /** The full name of the lock. */
+  /** The stored name of the lock, including the key prefix. */
   readonly name: string
   readonly displayName: string
   readonly pattern: string | undefined
-  /** The notes live for at least three of these. */
+  /** Returns the time between TTL refreshes. The checkpoints' TTL is at least three times as long. */
   checkIntervalMs(): number
 }
 
 /**
- * What the handlers under a lock have handled, kept beside it in Redis, so that whoever gets the lock next finds
- * what happened in between.
+ * Stores the last handled state of each key in Redis, beside the watch's lock. The next lock holder compares
+ * these checkpoints with the keys to find the changes that are still unhandled.
  */
 export class Checkpoints {
   readonly #runtime: LockRuntime
   readonly #config: CheckpointsConfig
   readonly #prefix: string
-  /** Tells that all keys that fit the pattern are noted. */
+  /** The hash field that is set once every matching key has a checkpoint. */
   readonly #completeField: string
 
   constructor(runtime: LockRuntime, config: CheckpointsConfig) {
     const { pattern } = config
     this.#runtime = runtime
     this.#config = config
-    // With the length, so that no pattern's notes are taken for those of another one.
+    // The length keeps one pattern's field prefix from being a prefix of another's.
     this.#completeField = pattern === undefined ? 'keys' : `pattern ${String(pattern.length)} ${pattern}`
     this.#prefix = `${this.#completeField} `
   }
 
-  /** What was handled. @throws EngineError, WrongTypeError */
+  /** Reads the checkpoints as the baseline for a new observer. @throws EngineError, WrongTypeError */
   async read(): Promise<Baseline> {
     const { name, displayName } = this.#config
     const reply = await this.#runtime.commands.query({ op: 'watch.readCheckpoints', name }, displayName)
-    if (reply.outcome === 'foreign') throw new WrongTypeError(displayName, reply.key, 'the notes of a watch')
+    if (reply.outcome === 'foreign')
+      throw new WrongTypeError(displayName, reply.key, 'the checkpoints of a watch')
     const keys = new Map<string, Observation>()
     for (const [field, value] of reply.checkpoints)
       if (field.startsWith(this.#prefix)) keys.set(field.slice(this.#prefix.length), this.#decode(value))
@@ -54,27 +55,30 @@ export class Checkpoints {
     }
   }
 
-  /** Notes what was seen first. @throws EngineError, WrongTypeError */
+  /** Writes checkpoints for the keys that the baseline does not cover. @throws EngineError, WrongTypeError */
   async writeInitial(
     observations: Iterable<readonly [string, Observation]>,
     baseline: Baseline,
   ): Promise<void> {
     const atMs = this.#runtime.clock.wall()
     const entries = Array.from(observations).flatMap(([key, { snapshot }]) =>
-      // What is missing where all were noted has come since, and is still to be handled.
+      // A key missing from a complete baseline is new. It gets its checkpoint only after it has been handled.
       baseline.complete || baseline.keys.has(key) ? [] : [this.#prefix + key, encode(snapshot, atMs)],
     )
-    // Last, so that it stands for all the others.
+    // Write the completion field last, so that it is set only if all checkpoints were written.
     await this.#write([...entries, this.#completeField, '1'])
   }
 
-  /** Notes that a change was handled, as it was seen at `atMs` of the wall clock. @throws EngineError, WrongTypeError */
+  /**
+   * Records a handled change. `atMs` is the wall-clock time of the snapshot.
+   * @throws EngineError, WrongTypeError
+   */
   async handled(key: string, snapshot: KeySnapshot, atMs: number): Promise<void> {
     const gone = this.#config.pattern === undefined ? ABSENT : ''
     await this.#write([this.#prefix + key, snapshot.type === undefined ? gone : encode(snapshot, atMs)])
   }
 
-  /** Keeps the notes for some time longer. @throws EngineError, WrongTypeError */
+  /** Refreshes the TTL of the checkpoints. @throws EngineError, WrongTypeError */
   async extendTtl(): Promise<void> {
     await this.#write([])
   }
@@ -89,7 +93,7 @@ export class Checkpoints {
         displayName,
       )
       if (reply.outcome === 'foreign')
-        throw new WrongTypeError(displayName, reply.key, 'the notes of a watch')
+        throw new WrongTypeError(displayName, reply.key, 'the checkpoints of a watch')
     }
   }
 
@@ -98,7 +102,7 @@ export class Checkpoints {
       return toObservation({ type: undefined, fingerprint: '', exact: true, ttlMs: -2 }, 0, 0)
     const [, exact, expiry, type, fingerprint] = /^([01]) (\S+) (\S+) (.*)$/s.exec(value) ?? []
     if (fingerprint === undefined)
-      throw new EngineError(`A note of the watch of ${this.#config.displayName} cannot be read: ${value}`, {
+      throw new EngineError(`The watch of ${this.#config.displayName} has a malformed checkpoint: ${value}`, {
         kind: 'refused',
         outcome: 'not-applied',
       })
@@ -109,7 +113,7 @@ export class Checkpoints {
   }
 }
 
-/** With the end by the wall clock, the only one that processes share. */
+/** Serialises a snapshot. The expiry is a wall-clock time, because processes share no monotonic clock. */
 function encode({ type, fingerprint, exact, ttlMs }: KeySnapshot, atMs: number): string {
   if (type === undefined) return ABSENT
   const expiry = ttlMs < 0 ? ABSENT : String(Math.ceil(atMs + ttlMs))

@@ -1,33 +1,33 @@
 import type { KeySnapshot } from '../engine/operations.js'
 import type { WatchEvent } from './change.js'
 
-/** A look, and when the key would end by what was seen. */
+/** A snapshot of a key, with the time range in which the key is expected to expire. */
 export interface Observation {
   readonly snapshot: KeySnapshot
-  /** The earliest and the latest monotonic time at which its time may be over; `Infinity` without an end. */
+  /** The bounds of the expiry time, on the monotonic clock. Both are `Infinity` if the key has no TTL. */
   readonly earliestExpiryMs: number
   readonly latestExpiryMs: number
 }
 
-/** What was heard of a key since the last look. */
+/** Summarises the keyspace notifications received for a key since it was last read. */
 export interface NotificationSummary {
-  /** The last word of its end. */
+  /** How the key was removed, according to the latest removal notification; undefined if none arrived. */
   readonly gone: 'delete' | 'expire' | undefined
-  /** The value was written. */
+  /** Whether a notification reported a write to the value. */
   readonly written: boolean
 }
 
-/** One thing that happened to a key. */
+/** One event, derived from two snapshots of a key. */
 export interface Difference {
   readonly event: WatchEvent
   readonly created: boolean
-  /** What is there now; of what is gone, what was there. */
+  /** The current snapshot or, if the key was removed, the previous one. */
   readonly snapshot: KeySnapshot
 }
 
-/** No key. */
+/** The snapshot of a key that does not exist. */
 export const ABSENT: KeySnapshot = { type: undefined, fingerprint: '', exact: true, ttlMs: -2 }
-/** Nothing was heard. */
+/** The summary for a key that has had no notifications. */
 export const NO_NOTIFICATIONS: NotificationSummary = { gone: undefined, written: false }
 
 const REMOVAL_EVENTS: Readonly<Record<string, 'delete' | 'expire'>> = {
@@ -37,12 +37,12 @@ const REMOVAL_EVENTS: Readonly<Record<string, 'delete' | 'expire'>> = {
   rename_from: 'delete',
   move_from: 'delete',
 }
-/** They are told of the key, but leave the value as it is. */
+/** Keyspace events that leave the value unchanged. */
 const NON_WRITE_EVENTS = /^(expire|persist|new|keymiss|keyhit|xgroup.*)$/
-/** The clocks of both sides run a little apart. */
+/** Allows for drift between the server's clock and the local clock. */
 const CLOCK_TOLERANCE_MS = 2
 
-/** What is known after one more word of the server. */
+/** Returns the summary, updated with one more keyspace event. */
 export function addNotification(before: NotificationSummary, event: string): NotificationSummary {
   const gone = REMOVAL_EVENTS[event]
   if (gone !== undefined) return { gone, written: before.written }
@@ -50,8 +50,9 @@ export function addNotification(before: NotificationSummary, event: string): Not
 }
 
 /**
- * What happened between two looks. The looks decide; what was heard tells an end by time from a removal, and
- * that a key ended although it is there again.
+ * Returns the events that explain the difference between two snapshots of a key. Notifications add what
+ * snapshots cannot show: whether the key expired or was deleted, whether it was recreated, and writes to a
+ * sampled value.
  */
 export function differences(
   before: Observation,
@@ -94,7 +95,7 @@ function valuesDiffer(previous: KeySnapshot, current: KeySnapshot): boolean {
   )
 }
 
-/** A look that was asked for and answered at these times. */
+/** Derives the expiry bounds of a snapshot from the times at which its read was sent and answered. */
 export function toObservation(snapshot: KeySnapshot, sentAtMs: number, receivedAtMs: number): Observation {
   if (snapshot.ttlMs < 0) return { snapshot, earliestExpiryMs: Infinity, latestExpiryMs: Infinity }
   return {

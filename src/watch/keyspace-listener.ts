@@ -2,16 +2,16 @@ import type { Clock } from '../util/clock.js'
 import type { KeyTopic, Engine, KeyEvent, Subscription } from '../engine/engine.js'
 import { waitAtMost } from '../util/timeouts.js'
 
-/** What an ear tells. */
+/** The callbacks of a `KeyspaceListener`. */
 export interface KeyspaceListenerEvents {
   onNotification(notification: KeyEvent): void
-  /** News may have been missed. */
+  /** Called when a subscription is restored. Notifications may have been lost in the meantime. */
   onGap(): void
-  /** Nothing is told any more, until the next gap. */
+  /** Called when a subscription goes down. `onGap` follows once it is restored. */
   onDown(): void
 }
 
-/** Hears of writes to some keys, as far as the engine tells of them. */
+/** Subscribes to the keyspace notifications for a set of keys or patterns. */
 export class KeyspaceListener {
   readonly #engine: Engine
   readonly #clock: Clock
@@ -26,19 +26,19 @@ export class KeyspaceListener {
     this.#events = events
   }
 
-  /** Whether writes to all of the keys are told. */
+  /** Whether every subscription is active. */
   get live(): boolean {
     return this.#subscriptions.length > 0 && this.#inactiveTopics.size === 0
   }
 
-  /** Listens anew. Resolves when it is known whether that worked, or after `limitMs`. */
+  /** Replaces the subscriptions. Resolves once each has succeeded or failed, or after `timeoutMs`. */
   async open(topics: readonly KeyTopic[], timeoutMs: number): Promise<void> {
     const previous = this.#subscriptions
     const inactiveTopics = new Set(topics)
     const opened = topics.map((topic) => ({ topic, subscription: this.#subscribe(topic, inactiveTopics) }))
     this.#subscriptions = opened.map(({ subscription }) => subscription)
     this.#inactiveTopics = inactiveTopics
-    // After the new ones are there, so that what is subscribed stays so.
+    // Close the old subscriptions last, so that channels common to both sets stay subscribed.
     for (const subscription of previous) subscription.close()
     const opening = Promise.all(
       opened.map(async ({ topic, subscription }) => {
@@ -48,12 +48,12 @@ export class KeyspaceListener {
     await waitAtMost(timeoutMs, opening, { clock: this.#clock, keepAlive: false })
   }
 
-  /** A write was not told: finds out whether anything can be. */
+  /** Probes the subscriber connections after a missed notification. */
   check(): void {
     for (const subscription of this.#subscriptions) void subscription.check?.()
   }
 
-  /** Hears nothing any more. */
+  /** Closes all subscriptions. */
   close(): void {
     for (const subscription of this.#subscriptions) subscription.close()
     this.#subscriptions = []

@@ -18,20 +18,23 @@ import {
 } from './compare.js'
 import { KeyspaceListener } from './keyspace-listener.js'
 
-/** How the observer learns of changes: the server tells, or it looks from time to time. */
+/** How the observer detects changes: through keyspace notifications, or by polling. */
 export type ObserverMode = 'notifications' | 'polling'
 
-/** What is known of keys before the first look; `complete`: a key of the pattern that is not among them was not there. */
+/**
+ * The state against which the first read is compared. If `complete` is true, a key that matches the pattern
+ * but is missing from `keys` did not exist.
+ */
 export interface Baseline {
   readonly keys: ReadonlyMap<string, Observation>
   readonly complete: boolean
 }
 
-/** What an observer is to do, and whom it tells. Keys are full keys here. */
+/** The keys, options and callbacks of a `KeyObserver`. Keys and patterns include the client's key prefix. */
 export interface KeyObserverConfig {
   readonly displayName: string
   readonly keys: readonly string[]
-  /** Instead of `keys`. */
+  /** A glob pattern. If it is set, `keys` is ignored. */
   readonly pattern: string | undefined
   readonly notifications: 'auto' | 'off'
   readonly exactBytes: number
@@ -39,11 +42,11 @@ export interface KeyObserverConfig {
   intervalMs(): number
   keepAlive(): boolean
   onDifference(key: string, difference: Difference): void
-  /** A first look was taken at every key; what is told from now on is complete. */
+  /** Called once every key has been read for the first time. */
   onReady(): void
-  /** Once for each time of trouble. */
+  /** Called for the first failed poll of each outage. */
   onOutage(error: unknown): void
-  /** Now and then, all being well. */
+  /** Called after each successful check of the notification settings, which runs every 10 intervals. */
   onCheck(): void
 }
 
@@ -52,16 +55,19 @@ interface TrackedKey extends Scheduled {
   observation: Observation
 }
 
-/** A pause between looks that follow from news, so that a key that is written all the time costs little. */
+/**
+ * The minimum time between reads triggered by notifications. It limits the cost of a frequently written key.
+ */
 const MIN_READ_GAP_MS = 20
-/** While the server tells of writes, every tenth look suffices as a check. */
+/** The number of poll intervals between checks of the notification settings, and between safety polls. */
 const INTERVALS_PER_CHECK = 10
 const MAX_KEYS_PER_READ = 100
 const RETRY_MS = 1_000
 
 /**
- * Looks at keys again and again and tells what is different. News from the server only say when to look, so that
- * nothing depends on their arriving: a check now and then, and a look at everything after each gap, find the rest.
+ * Reads keys repeatedly and reports how they differ from the previous read. Notifications only trigger
+ * earlier reads, so losing one is harmless: all keys are also read periodically, and after each gap in the
+ * subscription.
  */
 export class KeyObserver {
   readonly #runtime: LockRuntime
@@ -74,11 +80,11 @@ export class KeyObserver {
   #notified = new Map<string, NotificationSummary>()
   readonly #sampled = new Set<string>()
   #coverage: WatchNotificationsReply['coverage'] = 'none'
-  /** The server tells, but something was found that it had not told. */
+  /** Whether a read found a change that had no notification. The observer then polls until the next check. */
   #missedNotification = false
   #ready = false
   #inOutage = false
-  /** News may have been missed since the last look at everything. */
+  /** Whether notifications may have been lost since the last full read. */
   #mayHaveGap = true
   #lastReadAtMs = -Infinity
   #lastFullReadAtMs = -Infinity
@@ -112,12 +118,12 @@ export class KeyObserver {
       : 'polling'
   }
 
-  /** What was seen last of every key. */
+  /** Yields the latest observation of each tracked key. */
   *observations(): Iterable<readonly [string, Observation]> {
     for (const [key, tracked] of this.#tracked) yield [key, tracked.observation]
   }
 
-  /** Observes until it is stopped. @throws EngineError when the user's client is closed */
+  /** Observes the keys until `stop()` is called. @throws EngineError if the user's client is closed */
   async run(): Promise<void> {
     try {
       do await this.#tryPoll()
@@ -128,7 +134,7 @@ export class KeyObserver {
     }
   }
 
-  /** Ends `run`, also in the middle of a command. */
+  /** Ends `run()`, interrupting any command in flight. */
   stop(): void {
     this.#stop.fire(new Error('the watch has ended'))
     this.#timer?.cancel()
@@ -136,7 +142,7 @@ export class KeyObserver {
     this.#resume?.()
   }
 
-  /** Interval or keeping alive are other ones from now on. */
+  /** Restarts the poll timer after the interval or the keep-alive state has changed. */
   reschedule(): void {
     this.#scheduleNextPoll()
   }
@@ -204,7 +210,10 @@ export class KeyObserver {
     )
   }
 
-  /** Asks whether the server tells of writes, which may change, and listens if so. */
+  /**
+   * Queries the server's notification settings, which can change at run time, and subscribes if any are
+   * enabled.
+   */
   async #checkCoverage(): Promise<void> {
     const { notifications, displayName } = this.#config
     const first = this.#lastCoverageCheckAtMs === -Infinity
@@ -223,7 +232,7 @@ export class KeyObserver {
       diagnose(
         displayName,
         'watch-polling',
-        `The watch of ${displayName} polls: the server does not tell of all writes`,
+        `The watch of ${displayName} uses polling because keyspace notifications are not available for all writes`,
       )
     this.#config.onCheck()
   }
@@ -234,7 +243,10 @@ export class KeyObserver {
     return keys.map((name) => ({ kind: 'key', name }))
   }
 
-  /** A database emptied at once, for instance, is told of by nobody; neither is a write where we listen in vain. */
+  /**
+   * Falls back to polling after a change that had no notification. Either the command sends none (FLUSHDB,
+   * for example), or the subscriber connection is dead.
+   */
   #onMissedChange(key: string): void {
     if (this.mode !== 'notifications') return
     this.#missedNotification = true
@@ -243,11 +255,13 @@ export class KeyObserver {
     diagnose(
       displayName,
       'watch-missed',
-      `The watch of ${displayName} found a change of '${printable(key)}' that it had not been told`,
+      `The watch of ${displayName} found a change to '${printable(key)}' for which no notification arrived`,
     )
   }
 
-  /** Every key to be looked at, with those that are known and may be gone. */
+  /**
+   * Lists the keys for a full read. For a pattern, previously seen keys are included to detect their removal.
+   */
   async #listKeys(): Promise<readonly string[]> {
     const { keys, pattern, baseline } = this.#config
     if (pattern === undefined) return keys
@@ -275,7 +289,9 @@ export class KeyObserver {
     return keys
   }
 
-  /** Looks at keys and tells what is different; answers one of those that had changed unheard. */
+  /**
+   * Reads the keys and reports their differences. Returns the first key that changed without a notification.
+   */
   async #readKeys(
     keys: readonly string[],
     notified: ReadonlyMap<string, NotificationSummary>,
@@ -286,7 +302,7 @@ export class KeyObserver {
       for (let unread = batch; unread.length > 0;) {
         const sentAtMs = this.#runtime.clock.now()
         const { snapshots } = await this.#send({ op: 'watch.snapshot', keys: unread, exactBytes })
-        if (snapshots.length === 0) throw new Error('A look at keys was answered with none')
+        if (snapshots.length === 0) throw new Error('The server returned no result for the watched keys')
         const receivedAtMs = this.#runtime.clock.now()
         snapshots.forEach((snapshot, i) => {
           const key = unread[i] ?? ''
@@ -319,7 +335,10 @@ export class KeyObserver {
     return batches
   }
 
-  /** Whether the key had changed and nobody had told. */
+  /**
+   * Stores an observation and reports its differences. Returns whether the key changed without a
+   * notification.
+   */
   #compare(
     key: string,
     current: Observation,
@@ -337,7 +356,7 @@ export class KeyObserver {
     return notified === undefined && !this.#notified.has(key) && found.some(({ event }) => event !== 'expire')
   }
 
-  /** What was known; undefined: this is the first look, and there is nothing to compare. */
+  /** Returns the observation to compare against, or undefined on a first read that has no baseline. */
   #previousObservation(key: string): Observation | undefined {
     const tracked = this.#tracked.get(key)
     if (tracked !== undefined) return tracked.observation
@@ -364,7 +383,7 @@ export class KeyObserver {
     if (exact || type === 'stream' || this.#sampled.has(key)) return
     this.#sampled.add(key)
     const { displayName, exactBytes } = this.#config
-    const why = `'${printable(key)}' is larger than ${String(exactBytes)} bytes and compared by a sample`
+    const why = `'${printable(key)}' is larger than ${String(exactBytes)} bytes (exactUpTo), so only a sample of it is compared`
     diagnose(displayName, 'watch-sampled', `The watch of ${displayName}: ${why}`)
   }
 
@@ -377,7 +396,7 @@ export class KeyObserver {
     })
   }
 
-  /** Sleeps until there is something to do; false: it was stopped. */
+  /** Waits until the next poll is due. Returns false if the observer was stopped. */
   async #sleep(): Promise<boolean> {
     await new Promise<void>((resolve) => {
       this.#resume = () => {
@@ -390,7 +409,9 @@ export class KeyObserver {
     return !this.#stop.fired
   }
 
-  /** Goes on sleeping for as long as there is nothing to do. */
+  /**
+   * Sets the timer for the next poll, or starts the poll if it is due. Does nothing while a poll is running.
+   */
   #scheduleNextPoll(): void {
     this.#timer?.cancel()
     if (this.#resume === undefined) return
@@ -416,15 +437,15 @@ export class KeyObserver {
 
 const warnedNames = new Set<string>()
 
-/** Tells, once for each name, of a key that is not there and is called like a pattern: most likely all that fit were meant. */
+/** Warns, once per name, about a missing key whose name contains `*`: the caller probably meant a pattern. */
 function warnAboutLiteralPatterns(prefix: string, snapshots: Iterable<readonly [string, Observation]>): void {
   for (const [key, { snapshot }] of snapshots) {
     const name = key.slice(prefix.length)
     if (snapshot.type !== undefined || !name.includes('*') || warnedNames.has(name)) continue
     warnedNames.add(name)
     const message =
-      `watch('${name}') watches the one key of that very name, which does not exist. ` +
-      `For all keys that fit: watch({ pattern: '${name}' })`
+      `watch('${name}') watches a single key with exactly that name, which does not exist. ` +
+      `To watch all matching keys, use watch({ pattern: '${name}' })`
     diagnose(`'${name}'`, 'watch-pattern', message)
     warn('HOLDFAST_WATCH', message, name)
   }

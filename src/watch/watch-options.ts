@@ -4,42 +4,65 @@ import { checkAbortSignal, checkDuration, rejectUnknownKeys } from '../options/o
 import { describeValue } from '../util/errors.js'
 import type { WatchCallback, WatchErrorCallback } from './change.js'
 
-/** What to watch: a key, several, or all that fit a pattern in Redis' glob syntax. */
+/** The keys to watch: one key, a list of keys, or a glob pattern. */
 export type WatchKeys = string | readonly string[] | WatchPattern
 
-/** All keys that fit. */
+/** Selects all keys that match a pattern. */
 export interface WatchPattern {
-  /** In Redis' glob syntax: `*`, `?`, `[abc]`, `\` before a character that is meant itself. */
+  /** A pattern in Redis glob syntax: `*`, `?`, `[abc]`, and `\` to escape a character. */
   readonly pattern: string
 }
 
-/** How to watch. All times are milliseconds. */
+/** Options for `holdfast.watch()`. */
 export interface WatchOptions {
-  /** Called when a value has changed or a key was made. Several at once are started in order. */
+  /** Called when a key is created or its value changes. The callbacks in an array start in order. */
   readonly onChange?: WatchCallback | readonly WatchCallback[] | undefined
-  /** Called when a key was removed. */
+  /** Called when a key is deleted, renamed, moved or evicted. */
   readonly onDelete?: WatchCallback | readonly WatchCallback[] | undefined
-  /** Called when a key's time was over. */
+  /** Called when a key expires. */
   readonly onExpire?: WatchCallback | readonly WatchCallback[] | undefined
-  /** Called when a callback failed, and once for each time of trouble in which the watch cannot look. @defaultValue one process warning for each watch */
+  /**
+   * Called when a callback fails, and once per outage when the keys cannot be read.
+   * @defaultValue emit one process warning per watch
+   */
   readonly onError?: WatchErrorCallback | readonly WatchErrorCallback[] | undefined
-  /** Between two looks while polling; ten of it between two checks while the server tells of writes. 10…2^53−1. @defaultValue 1 000 */
+  /**
+   * The poll interval in milliseconds, from 10 to 2^53−1. With keyspace notifications, a safety poll runs
+   * every 10 intervals.
+   * @defaultValue 1 000
+   */
   readonly interval?: number | undefined
-  /** `off`: poll even if the server tells of writes. @defaultValue `'auto'` */
+  /** Whether to use keyspace notifications when available. `'off'` always polls. @defaultValue `'auto'` */
   readonly notifications?: 'auto' | 'off' | undefined
-  /** Values up to so many bytes are compared whole, larger ones by a sample. 0…2^53−1. @defaultValue 65 536 */
+  /**
+   * The size in bytes up to which values are compared in full, from 0 to 2^53−1. Larger values are compared
+   * by a sample.
+   * @defaultValue 65 536
+   */
   readonly exactUpTo?: number | undefined
-  /** How many changes may wait for busy callbacks, or in an iterator; then those of one key are merged. 1…2^53−1. @defaultValue 1 000 */
+  /**
+   * How many changes may be queued for the callbacks, or for each iterator, from 1 to 2^53−1. Beyond that, a
+   * new change replaces the last queued change of the same key.
+   * @defaultValue 1 000
+   */
   readonly buffer?: number | undefined
-  /** Ends the watch. An iteration rejects with the signal's reason. */
+  /** Ends the watch when aborted. Iterators then reject with the signal's reason. */
   readonly signal?: AbortSignal | undefined
-  /** Whether a watch with callbacks keeps the process alive. An iteration that waits always does. @defaultValue true */
+  /**
+   * Whether a watch with callbacks keeps the process alive. An iterator that is waiting for a change always
+   * does.
+   * @defaultValue true
+   */
   readonly keepAlive?: boolean | undefined
-  /** Callbacks run in one process only: that which holds this lock. A watch needs one of its own. @defaultValue none: in every process */
+  /**
+   * Runs the callbacks only in the process that holds this lock. The watch keeps the lock until it ends, so
+   * use a dedicated lock.
+   * @defaultValue no lock: the callbacks run in every process
+   */
   readonly under?: ExclusiveLock | undefined
 }
 
-/** Watch options, checked. */
+/** Validated watch options, with defaults applied. */
 export interface ResolvedWatchOptions {
   readonly onChange: readonly WatchCallback[]
   readonly onDelete: readonly WatchCallback[]
@@ -87,13 +110,16 @@ export function resolveWatchOptions(options: WatchOptions = {}): ResolvedWatchOp
   }
 }
 
-/** Checks an interval. @throws TypeError or RangeError */
+/** Validates a poll interval in milliseconds. @throws TypeError or RangeError */
 export function checkInterval(value: number): number {
-  // Not undefined here, so that there is a result.
+  // `checkDuration` returns undefined only for an undefined value; the fallback satisfies the type checker.
   return checkDuration(value, 'interval', { min: 10, max: MAX_OPTION_VALUE }) ?? value
 }
 
-/** Checks what to watch: the pattern, or the keys without doubles. @throws TypeError or RangeError */
+/**
+ * Validates the keys to watch. Returns the pattern as a string, or the keys as an array without duplicates.
+ * @throws TypeError or RangeError
+ */
 export function resolveWatchKeys(keys: WatchKeys): string | readonly string[] {
   if (typeof keys === 'string') return [checkKey(keys)]
   if (isList(keys)) {
@@ -109,7 +135,7 @@ export function resolveWatchKeys(keys: WatchKeys): string | readonly string[] {
   return pattern
 }
 
-/** Checks the callback of `on`. @throws TypeError */
+/** Returns `value` if it is a function. `what` names it in the error message. @throws TypeError */
 export function checkCallback<F>(value: F, what: string): F {
   if (typeof value === 'function') return value
   throw new TypeError(`${what} must be a function, but is ${describeValue(value)}`)

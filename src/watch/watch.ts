@@ -16,43 +16,70 @@ import { checkCallback, checkInterval, type ResolvedWatchOptions } from './watch
 import { sleepUnlessAborted } from '../lease/commands/sleep.js'
 
 /**
- * `starting` the first look is under way; `waiting` another process holds the lock that this watch is under;
- * `notifications` the server tells of writes; `polling` it does not, or not of all; `ended`.
+ * How a watch currently detects changes.
+ *
+ * - `starting`: the first read of the keys has not finished.
+ * - `waiting`: another process holds the lock given as `under`.
+ * - `notifications`: the server sends a keyspace notification for every write.
+ * - `polling`: some or all notifications are unavailable, so the keys are read every `interval`.
+ * - `ended`: the watch was closed or aborted, or has failed.
  */
 export type WatchMode = 'starting' | 'waiting' | 'notifications' | 'polling' | 'ended'
 
 /**
- * Watches data in Redis: any keys, whoever writes them. (What Redisson calls its watchdog is something else: the
- * renewal of locks.) It compares looks: what is told is how a key differs from the last look, so that a value that
- * changed twice in between is told once, and one that is the old one again, not at all.
+ * Reports when Redis keys change, are deleted or expire, whichever client writes them. Create one with
+ * `holdfast.watch()`. It is unrelated to the watchdog, which renews locks.
+ *
+ * A watch compares snapshots. Two changes between reads are therefore reported once, or not at all if they
+ * restore the old value.
+ *
+ * @example
+ * ```ts
+ * await using watch = holdfast.watch({ pattern: 'config:*' })
+ * watch.on('change', ({ key }) => console.log(`${key} changed`))
+ * await watch.ready // Later changes are reported.
+ * ```
  */
 export interface Watch extends AsyncIterable<Change>, AsyncDisposable {
-  /** Resolves when every key was looked at once: each later change is told. Under a lock also when another process holds it. @throws what ended the watch before that */
+  /**
+   * Resolves once every key has been read, so that later changes are reported. With `under`, it also resolves
+   * if another process holds the lock. If the watch ends first, it rejects with the reason.
+   */
   readonly ready: Promise<void>
-  /** How it learns of changes right now. */
+  /** How the watch currently detects changes. */
   readonly mode: WatchMode
-  /** Milliseconds between two looks; may be set at any time, at once. @throws TypeError or RangeError outside 10…2^53−1 */
+  /**
+   * The poll interval in milliseconds, from 10 to 2^53−1. Setting it takes effect immediately.
+   * @throws TypeError or RangeError if set to an invalid value
+   */
   interval: number
-  /** Adds a callback. @throws TypeError for an event that there is not */
+  /** Adds a callback for an event. @throws TypeError if the event is unknown or `callback` is not a function */
   on(event: WatchEvent, callback: WatchCallback): this
-  /** Adds a callback for errors. */
+  /** Adds a callback that is called when another callback fails or the keys cannot be read. */
   on(event: 'error', callback: WatchErrorCallback): this
-  /** Takes a callback away. */
+  /** Removes a callback for an event. Does nothing if the callback is not registered. */
   off(event: WatchEvent, callback: WatchCallback): this
-  /** Takes a callback for errors away. */
+  /** Removes an error callback. Does nothing if the callback is not registered. */
   off(event: 'error', callback: WatchErrorCallback): this
-  /** Ends the watch; iterations end. Resolves when no callback runs any more. Idempotent, never rejects. */
+  /**
+   * Ends the watch and its iterators, and discards queued changes. Resolves once no callback is running,
+   * except that a callback that awaits `close()` does not wait. Idempotent; never rejects.
+   */
   close(): Promise<void>
-  /** Buffers from now on; the first one of a watch without callbacks, from the watch's start. Leaving its loop ends such a watch. */
+  /**
+   * Returns an iterator over the changes from now on. On a watch without callbacks, the first iterator also
+   * yields the earlier changes, and leaving the last loop ends the watch.
+   * @throws TypeError if the watch has the `under` option
+   */
   [Symbol.asyncIterator](): AsyncIterableIterator<Change>
 }
 
-/** What to watch, with full keys. */
+/** The validated arguments of `holdfast.watch()`. */
 export interface WatchRequest {
-  /** The keys as they were given, or the pattern. */
+  /** A glob pattern (string) or a list of keys, without the client's key prefix. */
   readonly keys: string | readonly string[]
   readonly options: ResolvedWatchOptions
-  /** The full name of the lock that it is under. */
+  /** The stored name of the `under` lock, including the key prefix. */
   readonly lockName: string | undefined
 }
 
@@ -62,15 +89,15 @@ const RETRY_MS = 1_000
 const ignore = (): void => undefined
 const runDirectly = (work: () => Promise<void>): Promise<void> => work()
 
-/** How one observation tells of what it finds. */
+/** How changes reach the callbacks: directly, or while holding the `under` lock. */
 interface DeliveryContext {
   readonly signal: AbortSignal
   run(work: () => Promise<void>): Promise<void>
-  /** `atMs`: the wall clock when it was seen. */
+  /** Writes the checkpoint for a handled change. `atMs` is the wall-clock time at which it was detected. */
   handled?(key: string, difference: Difference, atMs: number): Promise<void>
 }
 
-/** The watch behind the interface. */
+/** Implements {@link Watch}: runs a `KeyObserver` and delivers its changes to callbacks and iterators. */
 export class DataWatch implements Watch {
   readonly ready: Promise<void>
   readonly #runtime: LockRuntime
@@ -78,7 +105,7 @@ export class DataWatch implements Watch {
   readonly #displayName: string
   readonly #callbacks: Callbacks
   readonly #iterators = new Set<ChangeIterator>()
-  /** A watch that starts without callbacks buffers for its first iteration here, until that iteration begins. */
+  /** If the watch starts without callbacks, this iterator buffers changes until the caller starts iterating. */
   #firstIterator: ChangeIterator | undefined
   readonly #endController = new AbortController()
   #endState: EndState | undefined
@@ -101,7 +128,7 @@ export class DataWatch implements Watch {
     this.ready = new Promise((resolve, reject) => {
       this.#settleReady = { resolve, reject }
     })
-    // Whoever does not ask is not to hear of it either.
+    // Avoid an unhandled rejection if the caller never awaits `ready`.
     this.ready.catch(ignore)
     if (this.#callbacks.size === 0 && options.under === undefined)
       this.#firstIterator = this.#createIterator()
@@ -143,7 +170,7 @@ export class DataWatch implements Watch {
 
   async close(): Promise<void> {
     this.#end('done')
-    // A callback that awaits this would wait for itself.
+    // A callback that awaits `close()` would deadlock if `close()` waited for that callback.
     if (this.#callbacks.size > 0 && (await this.#callbacks.isCalledFromCallback())) return
     await Promise.all([this.#callbacks.idle(), this.#running])
   }
@@ -154,7 +181,9 @@ export class DataWatch implements Watch {
 
   [Symbol.asyncIterator](): AsyncIterableIterator<Change> {
     if (this.#request.options.under !== undefined)
-      throw new TypeError('A watch under a lock has callbacks only: when they are done, a change is handled')
+      throw new TypeError(
+        'A watch under a lock has callbacks only: an iterator cannot confirm that a change was handled. Use onChange, onDelete or onExpire',
+      )
     const iterator = this.#firstIterator ?? this.#createIterator()
     this.#firstIterator = undefined
     if (this.#endState !== undefined) iterator.end(this.#endState)
@@ -199,7 +228,7 @@ export class DataWatch implements Watch {
   }
 
   async #start(): Promise<void> {
-    // The caller has this turn to add callbacks.
+    // Yield once, so that the caller can add callbacks with `on()` first.
     await Promise.resolve()
     const { under } = this.#request.options
     try {
@@ -214,7 +243,7 @@ export class DataWatch implements Watch {
     }
   }
 
-  /** Observes until the watch ends, or the reporting's signal aborts. */
+  /** Observes the keys until the watch ends or `context.signal` aborts. */
   async #observe(
     context: DeliveryContext,
     baseline: Baseline | undefined,
@@ -274,7 +303,10 @@ export class DataWatch implements Watch {
     return observer
   }
 
-  /** Notes that could not be written are told; the next holder of the lock then handles something once more. */
+  /**
+   * Marks the watch ready once a checkpoint write has settled. A failed write is only reported: at worst, the
+   * next lock holder handles a change again.
+   */
   #markReadyAfter(work: Promise<void>): void {
     work.then(
       () => {
@@ -315,7 +347,7 @@ export class DataWatch implements Watch {
     this.#callbacks.push({ change, handled }, (work) => context.run(work))
   }
 
-  /** Waits for the lock, and observes while it is held. */
+  /** Acquires the `under` lock, and observes the keys for as long as it is held. */
   async #campaign(lock: ExclusiveLock): Promise<void> {
     const { signal } = this.#endController
     let lease: Lease | null
@@ -357,10 +389,10 @@ export class DataWatch implements Watch {
     })
     const context: DeliveryContext = {
       signal: AbortSignal.any([lease.signal, this.#endController.signal]),
-      // A lost lease throws here, and the change is left to the next holder.
+      // `lease.run` throws if the lease is lost, which leaves the change to the next holder.
       run: (work) => lease.run(work),
       handled: async (key, { event, snapshot }, atMs) => {
-        // Whoever holds the lock by now knows more.
+        // Do not overwrite the checkpoints of a newer holder.
         if (!lease.held) return
         await checkpoints.handled(key, event === 'change' ? snapshot : { ...snapshot, type: undefined }, atMs)
       },
@@ -368,13 +400,13 @@ export class DataWatch implements Watch {
     const baseline = await this.#loadBaseline(checkpoints, lease)
     if (baseline === undefined) return
     await this.#observe(context, baseline, checkpoints)
-    // What was not begun is left to the next holder.
+    // Changes whose callbacks have not started are left to the next holder.
     this.#callbacks.discardPending()
     if (this.#endState === undefined)
       diagnose(this.#displayName, 'watch-trouble', `The watch of ${this.#displayName} lost its lock`)
   }
 
-  /** What was handled before; undefined: lock or watch ended meanwhile. */
+  /** Reads the checkpoints, retrying on errors. Returns undefined if the lease or the watch ends first. */
   async #loadBaseline(checkpoints: Checkpoints, lease: Lease): Promise<Baseline | undefined> {
     for (let reported = false; this.#endState === undefined && lease.held; reported = true) {
       try {
@@ -408,5 +440,5 @@ export class DataWatch implements Watch {
 
 function checkEvent(event: unknown): WatchEvent | 'error' {
   if (typeof event === 'string' && EVENTS.has(event)) return event as WatchEvent | 'error'
-  throw new TypeError(`There is no event ${String(event)}; there are ${[...EVENTS].join(', ')}`)
+  throw new TypeError(`There is no event ${String(event)}; expected one of: ${[...EVENTS].join(', ')}`)
 }

@@ -4,15 +4,15 @@ import { findingFactory, type Finding, type FindingSeverity } from '../finding.j
 const CLIENT_PROBLEMS: Readonly<Record<ClientProblem, readonly [FindingSeverity, consequence: string]>> = {
   'offline-queue': [
     'note',
-    'Holdfast bypasses this queue. But your own commands wait in it while the server is unreachable, and are executed later, perhaps after the lease under which you sent them is lost.',
+    'while the server is unreachable, your own commands wait in the offline queue, and may run after you have lost the lock. Holdfast bypasses this queue.',
   ],
   'no-timeout': [
     'note',
-    'Holdfast times out its own commands. But yours may hang on a half-open connection, past the end of the lease under which you sent them.',
+    'your own commands can hang on a half-open connection until after your lease has ended. Holdfast applies a timeout to its commands.',
   ],
   'endless-retries': [
     'note',
-    'your own commands are sent again until they succeed, perhaps after the lease under which you sent them is lost.',
+    'your own commands are retried indefinitely, and may run after you have lost the lock.',
   ],
   'key-prefix': [
     'note',
@@ -20,19 +20,19 @@ const CLIENT_PROBLEMS: Readonly<Record<ClientProblem, readonly [FindingSeverity,
   ],
   'no-reconnect': [
     'warning',
-    'the client stops for good at the first disconnect: every lease is lost, and nobody in this process can acquire again.',
+    'the client never reconnects: after the first disconnect every lease is lost, and this process can no longer acquire locks.',
   ],
   'no-resubscribe': [
     'note',
-    'your own subscriptions on this client end at the first disconnect. Those of Holdfast do not.',
+    'your own subscriptions on this client end at the first disconnect. The subscriptions of Holdfast are not affected.',
   ],
   untold: [
     'note',
-    'it is not known whether your own commands wait in a queue while the server is unreachable, may hang, or are never sent again because the client does not reconnect.',
+    'the doctor cannot check whether the client queues your commands while offline, times them out, or reconnects.',
   ],
 }
 
-/** Judges the settings of the client. */
+/** Returns a finding for each harmful setting of the user's Redis client. */
 export function checkClient(client: string, settings: readonly HarmfulClientSetting[]): readonly Finding[] {
   const finding = findingFactory('client')
   return settings.map(({ problem, setting, recommended }) => {

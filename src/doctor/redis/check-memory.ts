@@ -1,10 +1,9 @@
-/** Eviction and a full memory. */
 import type { InfoFields } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
 
 const NEARLY_FULL_RATIO = 0.9
 
-/** Judges `maxmemory` and its policy. */
+/** Checks whether the server can evict locks or is about to run out of memory. */
 export function checkMemory(info: InfoFields, finding: FindingFactory): readonly Finding[] {
   const policy = info.get('maxmemory_policy') ?? 'noeviction'
   const limitBytes = Number(info.get('maxmemory') ?? 0)
@@ -20,14 +19,14 @@ function eviction(finding: FindingFactory, policy: string, limitBytes: number): 
   return finding('error', 'eviction', {
     what: `maxmemory is ${formatMegabytes(limitBytes)} and maxmemory-policy is ${policy}.`,
     consequence:
-      'when memory is full the server removes keys, locks among them: a second holder enters while the first still works. All lock keys have a TTL, so the volatile policies evict them first.',
+      'when memory is full the server evicts keys, including locks, so a second process can acquire a lock that is still held. All lock keys have a TTL, so the volatile policies evict them first.',
     remedy: 'CONFIG SET maxmemory-policy noeviction, or keep locks on a server that is not a cache.',
   })
 }
 
 function latentEviction(finding: FindingFactory, policy: string): Finding {
   return finding('note', 'eviction-latent', {
-    what: `maxmemory-policy is ${policy}; maxmemory is 0, so that nothing is removed now.`,
+    what: `maxmemory-policy is ${policy}, but maxmemory is 0, so no keys are evicted yet.`,
     consequence: 'once maxmemory is set, locks can be evicted while they are held.',
     remedy: 'CONFIG SET maxmemory-policy noeviction.',
   })
@@ -35,8 +34,8 @@ function latentEviction(finding: FindingFactory, policy: string): Finding {
 
 function nearlyFull(finding: FindingFactory, usedBytes: number, limitBytes: number): Finding {
   return finding('warning', 'memory-full', {
-    what: `${formatMegabytes(usedBytes)} of maxmemory (${formatMegabytes(limitBytes)}) are in use, and nothing is evicted.`,
-    consequence: 'when it is full nobody can acquire any more (OOM); releases and renewals still work.',
+    what: `${formatMegabytes(usedBytes)} of maxmemory (${formatMegabytes(limitBytes)}) are in use, and eviction is disabled.`,
+    consequence: 'once memory is full, no lock can be acquired (OOM); releases and renewals still work.',
     remedy: 'raise maxmemory, or remove data.',
   })
 }

@@ -2,7 +2,7 @@
 import type { MissingPermissions, PrimaryFacts } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
 
-/** Checks ACL permissions. `named`: the caller listed the objects, so they are known to be in use. */
+/** Checks ACL permissions. With `objectsExplicit` the objects are known to be in use, so a gap is an error. */
 export function checkPermissions(
   primary: PrimaryFacts,
   objectsExplicit: boolean,
@@ -25,20 +25,21 @@ function selectDenied(why: string, finding: FindingFactory): Finding {
   return finding('error', 'acl-database', {
     what: `The client cannot select its database: ${why}`,
     consequence:
-      'some clients silently stay in database 0: locks are taken there, and others hold the same ones in the right database.',
-    remedy: 'allow the user +select.',
+      'some clients silently stay in database 0: they take locks there, while other processes hold the same locks in the intended database.',
+    remedy: 'grant the user +select.',
   })
 }
 
 function scriptsDenied(why: string, finding: FindingFactory): Finding {
   return finding('error', 'acl-scripts', {
     what: `Scripts cannot be run: ${why}`,
-    consequence: 'every operation on every object is a script: nothing works.',
-    remedy: 'allow the user +eval and +evalsha.',
+    consequence: 'Holdfast does not work, because its operations run as scripts.',
+    remedy: 'grant the user +eval and +evalsha.',
   })
 }
 
-const NAME_OPTION_ADVICE = '; or give the option name, if your ACL covers names other than the one tested'
+const NAME_OPTION_ADVICE =
+  '; or, if your ACL allows only certain names, set the name option of the doctor to one of them'
 
 function objectDenied(
   { object, commands, keys }: MissingPermissions,
@@ -48,7 +49,7 @@ function objectDenied(
   const parts = [labelledList('commands', commands), labelledList('keys', keys)].filter((part) => part !== '')
   const rules = [...commands.map((command) => `+${command}`), ...keys.map((key) => `~${key}`)]
   return finding(objectsExplicit ? 'error' : 'warning', 'acl-object', {
-    what: `${user} may not, for ${object}: ${parts.join('; ')}.`,
+    what: `${user} lacks permissions for ${object}: ${parts.join('; ')}.`,
     consequence: MINOR_CONSEQUENCES[object] ?? defaultConsequence(object),
     remedy: `ACL SETUSER … ${rules.join(' ')}${keys.includes('<your names>') ? NAME_OPTION_ADVICE : ''}.`,
   })
@@ -56,12 +57,12 @@ function objectDenied(
 
 /** Consequences of missing permissions that do not break locks. */
 const MINOR_CONSEQUENCES: Readonly<Partial<Record<string, string>>> = {
-  identity: 'others cannot see which process holds a lock, only its owner id.',
-  locks: 'holdfast.locks() fails, or shows less.',
+  identity: 'other processes see only the owner id of a lock, not which process holds it.',
+  locks: 'holdfast.locks() fails or returns incomplete results.',
 }
 
 function defaultConsequence(object: string): string {
-  return `without these permissions a ${object} fails (UnavailableError with NOPERM), perhaps only at its release or renewal.`
+  return `without these permissions a ${object} fails (UnavailableError with NOPERM), possibly not until it is released or renewed.`
 }
 
 function channelDenied(
@@ -70,8 +71,8 @@ function channelDenied(
   finding: FindingFactory,
 ): Finding {
   return finding('warning', 'acl-channel', {
-    what: `${user} may not publish, for ${object}: ${channels.join(', ')}.`,
-    consequence: `nobody is notified when a ${object} is released: waiters poll, and can be seconds late.`,
+    what: `${user} may not publish on the channels for ${object}: ${channels.join(', ')}.`,
+    consequence: `waiters are not notified when a ${object} is released: they poll, and can be seconds late.`,
     remedy: `ACL SETUSER … +publish +subscribe +unsubscribe ${channels.map((channel) => `&${channel}`).join(' ')} (in a cluster also +spublish +ssubscribe +sunsubscribe).`,
   })
 }
@@ -80,7 +81,7 @@ function labelledList(what: string, items: readonly string[]): string {
   return items.length === 0 ? '' : `${what} ${items.join(' ')}`
 }
 
-/** Judges the commands that the server does not have. */
+/** Reports required commands that the server does not have. */
 export function checkMissingCommands(
   { missingCommands: missing }: PrimaryFacts,
   finding: FindingFactory,
@@ -89,10 +90,10 @@ export function checkMissingCommands(
   const objects = [...new Set([...missing.value.values()].flat())]
   return [
     finding('error', 'command-missing', {
-      what: `The server does not have: ${[...missing.value.keys()].join(', ')}.`,
-      consequence: `these do not work: ${objects.join(', ')}.`,
+      what: `The server lacks these commands: ${[...missing.value.keys()].join(', ')}.`,
+      consequence: `these features do not work: ${objects.join(', ')}.`,
       remedy:
-        'use a server that has them (Redis 7.0 or Valkey 8.0 or later), or undo their renaming (rename-command).',
+        'use a server that has them (Redis 7.0 or Valkey 8.0 or later), or remove the rename-command settings for them.',
     }),
   ]
 }

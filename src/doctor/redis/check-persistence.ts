@@ -39,23 +39,23 @@ function checkWriteFailures({ info, save }: PersistenceFacts, finding: FindingFa
 
 function writesBlocked(finding: FindingFactory, failed: readonly string[]): Finding {
   return finding('error', 'persistence-failing', {
-    what: `Persistence failed: ${failed.join(', ')}.`,
+    what: `The server could not save its data: ${failed.join(' and ')} failed.`,
     consequence:
-      'a server that cannot write to its disk refuses to acquire, renew and release (MISCONF) unless configured otherwise, and restarts with old data.',
+      'by default the server then rejects writes (MISCONF), so locks cannot be acquired, renewed or released. A restart loads outdated data.',
     remedy: CHECK_SERVER_LOG,
   })
 }
 
 function rewriteFailed(finding: FindingFactory): Finding {
   return finding('warning', 'persistence-failing', {
-    what: 'Persistence failed: the last rewrite of the append-only file.',
+    what: 'The last rewrite of the append-only file failed.',
     consequence:
-      'locks work, and nothing is lost; but the file grows, until the disk is full and the server refuses every write (MISCONF).',
+      'locks still work, but the file keeps growing until the disk is full and the server rejects every write (MISCONF).',
     remedy: CHECK_SERVER_LOG,
   })
 }
 
-const CHECK_SERVER_LOG = "see the server's log: usually the disk is full, or the folder is not writable."
+const CHECK_SERVER_LOG = "check the server's log: usually the disk is full, or the directory is not writable."
 
 function checkAppendFsync(
   appendfsync: ProbeResult<string> | undefined,
@@ -67,23 +67,24 @@ function checkAppendFsync(
       finding('warning', 'fsync-never', {
         what: 'appendonly is yes and appendfsync is no.',
         consequence:
-          'when the machine fails, what was granted in the last half minute or so is forgotten: others get the same locks. A restart of the server alone forgets nothing.',
+          'if the machine crashes, locks granted in about the last 30 seconds are lost and can be granted again. Restarting only the server process loses nothing.',
         remedy:
-          'CONFIG SET appendfsync always (every grant is on the disk before it is answered), or everysec.',
+          'CONFIG SET appendfsync always (every grant is written to disk before the reply), or everysec.',
       }),
     ]
   return [
     finding('note', 'fsync-late', {
       what: `appendonly is yes and appendfsync is ${appendfsync.value}.`,
       consequence:
-        'when the machine fails, what was granted in the last one or two seconds is forgotten: others get the same locks. A restart of the server alone forgets nothing.',
-      remedy: 'CONFIG SET appendfsync always where that matters; it costs a disk write per operation.',
+        'if the machine crashes, locks granted in the last one or two seconds are lost and can be granted again. Restarting only the server process loses nothing.',
+      remedy:
+        'CONFIG SET appendfsync always if that risk is unacceptable; it costs a disk write per operation.',
     }),
   ]
 }
 
 const ENABLE_AOF =
-  'CONFIG SET appendonly yes, and CONFIG REWRITE. For the members of a red lock also appendfsync always, which costs a disk write per operation.'
+  'CONFIG SET appendonly yes, and CONFIG REWRITE. On the members of a red lock, also set appendfsync always, which costs a disk write per operation.'
 
 function checkSnapshots(save: ProbeResult<string> | undefined, finding: FindingFactory): readonly Finding[] {
   // An unreadable setting is already reported as `not-told`.
@@ -93,15 +94,15 @@ function checkSnapshots(save: ProbeResult<string> | undefined, finding: FindingF
       finding('warning', 'no-persistence', {
         what: 'appendonly is no, and there are no snapshots (save is empty).',
         consequence:
-          'after a restart every lock is free while its holder still works, semaphores and latches are gone, and a primary that starts empty empties its replicas.',
+          'a restart frees every lock while its holder is still working, and deletes all semaphores and latches. A primary that restarts empty also empties its replicas.',
         remedy: ENABLE_AOF,
       }),
     ]
   return [
     finding('warning', 'snapshots-only', {
-      what: `appendonly is no, and snapshots are taken now and then (save ${save.value}).`,
+      what: `appendonly is no, so data is saved only in periodic snapshots (save ${save.value}).`,
       consequence:
-        'after a restart the server’s data is minutes old: locks taken since then are free while their holders work, and semaphores and latches count wrongly.',
+        'a restart can load data that is minutes old: newer locks are freed while their holders are still working, and semaphores and latches have wrong counts.',
       remedy: ENABLE_AOF,
     }),
   ]

@@ -14,16 +14,16 @@ import { checkReplicaPriorities, checkReplicaClocks } from './check-replicas.js'
 import { checkReplication } from './check-replication.js'
 import { checkMissingCommands, checkPermissions } from './check-permissions.js'
 
-/** The settings servers are checked against. */
+/** The options that affect how a Redis server is checked. */
 export interface RedisCheckOptions {
   readonly replication: ResolvedReplication
   readonly clockToleranceMs: number
   readonly objects: readonly ObjectKind[]
-  /** The `objects` option was given. */
+  /** Whether the caller passed the `objects` option. */
   readonly objectsExplicit: boolean
 }
 
-/** Judges one server. */
+/** Runs all checks on one Redis primary or standalone server. */
 export function checkPrimary(
   facts: Pick<RedisFacts, 'cluster' | 'shardedPubSub' | 'proxiedShards'>,
   primary: PrimaryFacts | UnavailableServer,
@@ -64,11 +64,11 @@ export function checkPrimary(
 
 function unreachable(why: string, cluster: boolean, finding: FindingFactory): Finding {
   return finding('error', 'unreachable', {
-    what: `It is unreachable or not serving requests: ${why.replace(/\.$/, '')}.`,
+    what: `The server is unreachable or not serving requests: ${why.replace(/\.$/, '')}.`,
     consequence: cluster
-      ? 'locks whose names hash to this node cannot be acquired, and those that are held are lost when they expire. Other locks keep working.'
-      : 'nobody can acquire, and leases that are held are lost when they expire.',
-    remedy: 'start it, or let a replica take over; and check the address, password and network.',
+      ? 'locks whose names hash to this node cannot be acquired, and held ones are lost when their leases expire. Other locks keep working.'
+      : 'no lock can be acquired, and held locks are lost when their leases expire.',
+    remedy: 'start the server or promote a replica, and check the address, password and network.',
   })
 }
 
@@ -91,7 +91,7 @@ function checkTrialWrite({ writeRefusal }: PrimaryFacts, finding: FindingFactory
     finding('error', 'trial-failed', {
       what: `A trial write failed: ${writeRefusal.replace(/\.$/, '')}.`,
       consequence: 'no lock can be acquired.',
-      remedy: 'remove that cause on the server. With +info, the doctor reports the details.',
+      remedy: 'fix the cause on the server. Grant the user +info to let the doctor report the details.',
     }),
   ]
 }
@@ -103,7 +103,7 @@ function checkCluster({ cluster }: PrimaryFacts, finding: FindingFactory): reado
   if (state === 'ok' && served === CLUSTER_SLOTS) return []
   return [
     finding('error', 'cluster-incomplete', {
-      what: `As this node sees it, the cluster's state is ${state}, and ${String(served)} of ${String(CLUSTER_SLOTS)} slots are served.`,
+      what: `This node reports that the cluster state is ${state}, and ${String(served)} of ${String(CLUSTER_SLOTS)} slots are served.`,
       consequence:
         state === 'ok'
           ? 'locks whose names hash to the other slots cannot be acquired.'
@@ -116,17 +116,17 @@ function checkCluster({ cluster }: PrimaryFacts, finding: FindingFactory): reado
 
 const CLUSTER_SLOTS = 16_384
 
-/** Reports the queries that the server did not answer. */
+/** Reports the probes that the server refused, and the checks that were therefore skipped. */
 function checkFailedProbes(
   { info, settings, clock, missingCommands, missingPermissions, scripts }: PrimaryFacts,
   finding: FindingFactory,
 ): readonly Finding[] {
   const probes = [
     ['INFO', info, 'eviction, persistence and replicas'],
-    ['CONFIG GET', firstRefused(settings), 'what a restart costs (save, appendfsync)'],
+    ['CONFIG GET', firstRefused(settings), 'durability settings (save, appendfsync)'],
     ['TIME', clock, 'the clock offset'],
-    ['COMMAND INFO', missingCommands, 'commands that are missing'],
-    ['EVAL', 'why' in scripts ? undefined : missingPermissions, 'what the user may do'],
+    ['COMMAND INFO', missingCommands, 'missing commands'],
+    ['EVAL', 'why' in scripts ? undefined : missingPermissions, 'ACL permissions'],
   ] as const
   const failed = probes.flatMap(([name, result, topic]) =>
     result !== undefined && 'why' in result ? [{ name, topic, why: result.why }] : [],
@@ -134,8 +134,8 @@ function checkFailedProbes(
   if (failed.length === 0) return []
   return [
     finding('note', 'not-told', {
-      what: `It did not answer ${failed.map(({ name, why }) => `${name} (${why})`).join(', ')}.`,
-      consequence: `not known: ${failed.map(({ topic }) => topic).join('; ')}.`,
+      what: `The server did not answer ${failed.map(({ name, why }) => `${name} (${why})`).join(', ')}.`,
+      consequence: `the doctor could not check: ${failed.map(({ topic }) => topic).join('; ')}.`,
       remedy:
         'check these settings on the server or with your provider, or run the doctor once with more permissions (+info +config|get +time +command|info).',
     }),
@@ -158,7 +158,7 @@ function checkClock(
   const direction = offsetMs > 0 ? 'ahead of' : 'behind'
   return [
     finding('warning', 'clock-offset', {
-      what: `The server's clock is ${formatMs(Math.abs(offsetMs))} ms ${direction} this process's (to within ${formatMs(uncertaintyMs)} ms); ${formatMs(toleranceMs)} ms are tolerated.`,
+      what: `The server's clock is ${formatMs(Math.abs(offsetMs))} ms ${direction} the local clock (±${formatMs(uncertaintyMs)} ms); clockTolerance is ${formatMs(toleranceMs)} ms.`,
       consequence:
         'semaphore permits and entries in the queue of a fair lock expire at a time set by clients: with clock skew they expire early, while still held, or late. Other locks do not use client clocks.',
       remedy: 'use NTP or chrony to sync the clocks of servers and clients.',

@@ -2,15 +2,15 @@
 import type { RedisFacts, PrimaryFacts } from '../../engine/facts.js'
 import { findingFactory, type FindingFactory, type Finding } from '../finding.js'
 
-/** Judges the subscriber connection. */
+/** Checks that the subscriber connection is enabled and can subscribe. */
 export function checkSubscriber({ subscriber }: RedisFacts, subscriberOff: boolean): readonly Finding[] {
   const finding = findingFactory('client')
   if (subscriberOff)
     return [
       finding('note', 'subscriber-off', {
-        what: "The option subscriber is 'off'.",
+        what: "The subscriber option is 'off'.",
         consequence: 'waiters are not notified of releases: they poll, and can be up to five seconds late.',
-        remedy: 'leave the option out, unless you need to save connections.',
+        remedy: 'remove the option, unless you need to save connections.',
       }),
     ]
   if (subscriber === undefined || 'value' in subscriber) return []
@@ -19,7 +19,7 @@ export function checkSubscriber({ subscriber }: RedisFacts, subscriberOff: boole
       what: `Cannot subscribe to channels: ${subscriber.why}`,
       consequence: 'waiters are not notified of releases: they poll, and can be up to five seconds late.',
       remedy:
-        'allow the user +subscribe +unsubscribe (in a cluster also +ssubscribe +sunsubscribe) and the channels, and one more connection.',
+        'grant the user +subscribe +unsubscribe (in a cluster also +ssubscribe +sunsubscribe) and access to the channels, and allow one more connection.',
     }),
   ]
 }
@@ -35,18 +35,18 @@ export function checkShardedPubSub(
   if (shardedPubSub === 'off' && sharded.value)
     return [
       finding('warning', 'sharded-differs', {
-        what: "The option shardedPubSub is 'off', and the server supports sharded pub/sub.",
+        what: "The shardedPubSub option is 'off', and the server supports sharded pub/sub.",
         consequence:
-          'Redisson uses it by default (AUTO), as do other Holdfast instances: neither side is notified of the other’s releases.',
-        remedy: "leave the option out, or set OFF in Redisson and 'off' in every Holdfast.",
+          'Redisson (AUTO) and other Holdfast instances use sharded pub/sub by default, so they and this instance miss each other’s release notifications.',
+        remedy: "remove the option, or set OFF in Redisson and 'off' in every Holdfast.",
       }),
     ]
   if (shardedPubSub === 'on' && !sharded.value)
     return [
       finding('error', 'sharded-differs', {
-        what: "The option shardedPubSub is 'on', and the server does not support sharded pub/sub.",
+        what: "The shardedPubSub option is 'on', and the server does not support sharded pub/sub.",
         consequence: 'no notifications are sent or received: waiters poll, and can be seconds late.',
-        remedy: "leave the option out, or set 'off'.",
+        remedy: "remove the option, or set 'off'.",
       }),
     ]
   return []
@@ -56,13 +56,12 @@ function shardedSupportUnknown(why: string, finding: FindingFactory): Finding {
   return finding('warning', 'sharded-differs', {
     what: `PUBSUB SHARDNUMSUB is refused: ${why}`,
     consequence:
-      'Holdfast publishes to the whole cluster. Redisson uses sharded pub/sub if its user may run that command, and neither side is notified of the other’s releases.',
-    remedy:
-      "allow the user +pubsub, or set shardedPubSub to what Redisson does ('on' with Redis 7.0 or later).",
+      'Holdfast publishes to the whole cluster. Redisson uses sharded pub/sub if its user may run that command; then neither side is notified of the other’s releases.',
+    remedy: "grant the user +pubsub, or set shardedPubSub to match Redisson ('on' with Redis 7.0 or later).",
   })
 }
 
-/** Checks keyspace notifications, which watches use. */
+/** Checks that the keyspace notifications that watches use are enabled. */
 export function checkKeyspaceEvents({ settings }: PrimaryFacts, finding: FindingFactory): readonly Finding[] {
   const events = settings.get('notify-keyspace-events')
   if (events === undefined || 'why' in events) return []
@@ -70,7 +69,7 @@ export function checkKeyspaceEvents({ settings }: PrimaryFacts, finding: Finding
   return [
     finding('note', 'keyspace-events', {
       what: `notify-keyspace-events is ${events.value === '' ? 'empty' : events.value}.`,
-      consequence: 'a watch is notified of few writes or none, and polls its keys. Locks do not need it.',
+      consequence: 'watches miss some or all write notifications, and poll instead. Locks are not affected.',
       remedy: 'CONFIG SET notify-keyspace-events KA, if watches are in use.',
     }),
   ]

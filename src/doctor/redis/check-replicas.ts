@@ -26,14 +26,14 @@ function checkUnreadClocks(replicas: readonly ReplicaFacts[], finding: FindingFa
   if (unread.length === 0) return []
   return [
     finding('note', 'not-told', {
-      what: `Replicas that could not be asked from here: ${unread.join(', ')}.`,
-      consequence: "not known: whether their clocks agree with their primary's.",
-      remedy: 'run the doctor where they can be reached, or compare what TIME answers there.',
+      what: `These replicas could not be queried from this host: ${unread.join(', ')}.`,
+      consequence: "the doctor could not compare their clocks with the primary's.",
+      remedy: 'run the doctor on a host that can reach them, or compare the output of TIME on each server.',
     }),
   ]
 }
 
-/** How far the second clock is ahead of the first. */
+/** Returns how far the replica's clock is ahead of the primary's. */
 function relativeOffset(primary: ClockReading, replica: ClockReading): ClockReading {
   return {
     offsetMs: replica.offsetMs - primary.offsetMs,
@@ -47,14 +47,14 @@ function checkReplicaClock(
   finding: FindingFactory,
 ): readonly Finding[] {
   if (Math.abs(offsetMs) - uncertaintyMs <= toleranceMs) return []
-  const words =
+  const [direction, effect] =
     offsetMs > 0
-      ? (['ahead of', 'early, while still held: others get the same locks'] as const)
-      : (['behind', 'late: the locks of dead holders stay locked for longer'] as const)
+      ? (['ahead of', 'early, so locks that are still held can be granted again'] as const)
+      : (['behind', 'late, so the locks of crashed holders stay locked for longer'] as const)
   return [
     finding('warning', 'replica-clock', {
-      what: `The clock of the replica ${address} is ${formatMs(Math.abs(offsetMs))} ms ${words[0]} its primary's (to within ${formatMs(uncertaintyMs)} ms); ${formatMs(toleranceMs)} ms are tolerated.`,
-      consequence: `expiry times are replicated as timestamps: if this replica takes over, each lease expires that much too ${words[1]}.`,
+      what: `The clock of the replica ${address} is ${formatMs(Math.abs(offsetMs))} ms ${direction} its primary's (±${formatMs(uncertaintyMs)} ms); clockTolerance is ${formatMs(toleranceMs)} ms.`,
+      consequence: `expiry times are replicated as timestamps: if this replica takes over, each lease expires that much too ${effect}.`,
       remedy: 'use NTP or chrony to sync the clocks of all servers.',
     }),
   ]
@@ -70,9 +70,9 @@ export function checkReplicaPriorities(
     return []
   return [
     finding('warning', 'replica-priority', {
-      what: `replica-priority is 0 at ${known.length === 1 ? 'the only replica' : `each of the ${String(known.length)} replicas`}.`,
+      what: `replica-priority is 0 on ${known.length === 1 ? 'the only replica' : `each of the ${String(known.length)} replicas`}.`,
       consequence:
-        'Sentinel promotes no replica: while the primary is down nobody can acquire, and SENTINEL FAILOVER fails (NOGOODSLAVE).',
+        'Sentinel cannot promote a replica: no lock can be acquired while the primary is down, and SENTINEL FAILOVER fails (NOGOODSLAVE).',
       remedy: 'CONFIG SET replica-priority 100 on the replicas that may take over.',
     }),
   ]

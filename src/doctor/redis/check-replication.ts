@@ -1,4 +1,4 @@
-/** Replicas, and how many of them a grant waits for. */
+/** Checks whether granted locks survive a Redis failover. */
 import type { ProbeResult, InfoFields } from '../../engine/facts.js'
 import { listedReplicas, type ListedReplicas } from '../../engine/replicas.js'
 import type { ResolvedReplication } from '../../options/replication-options.js'
@@ -32,19 +32,19 @@ export function checkReplication(facts: ReplicationFacts, finding: FindingFactor
 function notPrimary(finding: FindingFactory, info: InfoFields): Finding {
   const primary = `${info.get('master_host') ?? '?'}:${info.get('master_port') ?? '?'}`
   return finding('error', 'not-primary', {
-    what: `This is a replica (of ${primary}).`,
+    what: `The server is a replica (of ${primary}).`,
     consequence:
-      'it accepts no writes: every acquire fails, or waits until there is a primary at this address.',
+      'a replica accepts no writes: every acquire fails, or waits until there is a primary at this address.',
     remedy: 'connect to the primary, preferably through its Sentinels or with a cluster client.',
   })
 }
 
 function noReplica(finding: FindingFactory): Finding {
   return finding('note', 'no-replica', {
-    what: 'There is no replica.',
-    consequence: 'locks are lost if this machine is lost, and nobody can acquire while it is down.',
+    what: 'The server has no replica.',
+    consequence: 'locks are lost if this machine is lost, and no lock can be acquired while it is down.',
     remedy:
-      'nothing, if that is acceptable; otherwise use replicas with Sentinel or a cluster, or a red lock over several servers.',
+      'if that is not acceptable, use replicas with Sentinel or a cluster, or a red lock over several servers.',
   })
 }
 
@@ -61,7 +61,7 @@ function checkMinReplicas(
   return [
     finding('error', 'min-replicas-unmet', {
       what: `min-replicas-to-write is ${String(required)}, and ${inSync} replicas are in sync.`,
-      consequence: 'every write is refused (NOREPLICAS): nobody can acquire, renew or release.',
+      consequence: 'every write is refused (NOREPLICAS): locks cannot be acquired, renewed or released.',
       remedy: 'bring the replicas back, or lower min-replicas-to-write.',
     }),
   ]
@@ -69,11 +69,11 @@ function checkMinReplicas(
 
 function minReplicasOff(finding: FindingFactory): Finding {
   return finding('warning', 'min-replicas-off', {
-    what: 'min-replicas-to-write is 0 (or min-replicas-max-lag is).',
+    what: 'min-replicas-to-write or min-replicas-max-lag is 0.',
     consequence:
-      'a primary that is cut off from its replicas keeps granting locks to clients that still reach it, while another one takes over and grants the same locks.',
+      'a primary that is cut off from its replicas keeps granting locks to clients that still reach it, while a promoted replica grants the same locks.',
     remedy:
-      'CONFIG SET min-replicas-to-write 1 and min-replicas-max-lag 10: then an isolated primary stops after that time. It also stops when all replicas are down.',
+      'CONFIG SET min-replicas-to-write 1 and min-replicas-max-lag 10. An isolated primary then rejects writes after 10 seconds, but so does a primary whose replicas are all down.',
   })
 }
 
@@ -81,9 +81,9 @@ function checkSyncState({ syncing }: ListedReplicas, finding: FindingFactory): r
   if (syncing.length === 0) return []
   return [
     finding('warning', 'replica-behind', {
-      what: `Not in sync: ${syncing.join(', ')}.`,
-      consequence: 'grants do not reach it; if it takes over, they are forgotten.',
-      remedy: 'wait until it has synced with the primary, or see its log.',
+      what: `These replicas are not in sync: ${syncing.join(', ')}.`,
+      consequence: 'such a replica lacks recent grants, which are lost if it is promoted.',
+      remedy: 'wait for the replica to sync with the primary, or check its log.',
     }),
   ]
 }
@@ -96,19 +96,19 @@ function checkAcks(
   if (acks === 0)
     return [
       finding('warning', 'replication-off', {
-        what: `There are ${String(replicas + syncing.length)} replicas, and the option replication is { acks: 0 }.`,
+        what: `There are ${String(replicas + syncing.length)} replicas, but the replication option is { acks: 0 }.`,
         consequence:
-          'a replica that takes over may not know of the latest grants: others get the same locks.',
-        remedy: "leave the option out ('any'), or set 'majority' or 'all'.",
+          'a promoted replica may lack the latest grants, so locks that are still held can be granted again.',
+        remedy: "remove the option (the default is 'any'), or set 'majority' or 'all'.",
       }),
     ]
   if (typeof acks === 'number' && acks > replicas)
     return [
       finding('error', 'replication-unmet', {
-        what: `The option replication asks for ${String(acks)} replicas, and ${String(replicas)} are in sync.`,
-        consequence: 'nothing is granted: each acquire ends with a ReplicationError.',
+        what: `The replication option asks for ${String(acks)} replicas, and ${String(replicas)} are in sync.`,
+        consequence: 'no lock can be acquired: every attempt fails with a ReplicationError.',
         remedy:
-          "bring the replicas back, or ask for fewer, or for 'majority' or 'all', which count the available replicas.",
+          "bring the replicas back, lower acks, or use 'majority' or 'all', which count the available replicas.",
       }),
     ]
   if (replicas === 1 && syncing.length === 0)
@@ -116,8 +116,8 @@ function checkAcks(
       finding('note', 'replication-single', {
         what: 'There is one replica, and every grant waits for it.',
         consequence:
-          'while it is frozen or cut off nothing is granted, until the primary drops it (repl-timeout).',
-        remedy: "add a second replica, with 'any' or 'majority'; or lower repl-timeout.",
+          'if the replica hangs or is cut off, no lock can be acquired until the primary drops it (repl-timeout).',
+        remedy: "add a second replica and use 'any' or 'majority'; or lower repl-timeout.",
       }),
     ]
   // The primary counts towards the majority.
@@ -126,8 +126,9 @@ function checkAcks(
   return [
     finding('note', 'replication-any', {
       what: `There are ${String(replicas)} replicas, and a grant waits for ${String(confirming)} of them.`,
-      consequence: 'a replica that takes over without having confirmed a grant does not know of it.',
-      remedy: "{ acks: 'all' } where that matters; then one slow replica slows all grants.",
+      consequence: 'a grant can be lost if a replica that has not acknowledged it is promoted.',
+      remedy:
+        "set replication to { acks: 'all' } if that risk is unacceptable; one slow replica then delays every grant.",
     }),
   ]
 }
@@ -141,9 +142,9 @@ function checkWaitPermission(
     finding(replication.explicit ? 'error' : 'warning', 'acl-wait', {
       what: `WAIT is refused: ${wait.why}`,
       consequence: replication.explicit
-        ? 'nothing is granted, because the option replication was given.'
-        : 'grants wait for no replica: one that takes over may not know of the latest of them.',
-      remedy: 'allow the user +wait.',
+        ? 'no lock can be acquired, because the replication option requires WAIT.'
+        : 'grants do not wait for replicas, so a promoted replica may lack the latest grants.',
+      remedy: 'grant the user +wait.',
     }),
   ]
 }

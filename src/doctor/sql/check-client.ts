@@ -13,9 +13,9 @@ export function checkDatabaseClock(
   if (Math.abs(offsetMs) - uncertaintyMs <= toleranceMs) return []
   return [
     finding('warning', 'clock-offset', {
-      what: `The database's clock is ${formatMs(Math.abs(offsetMs))} ms ${offsetMs > 0 ? 'ahead of' : 'behind'} this process's (to within ${formatMs(uncertaintyMs)} ms); ${formatMs(toleranceMs)} ms are tolerated.`,
+      what: `The database's clock is ${formatMs(Math.abs(offsetMs))} ms ${offsetMs > 0 ? 'ahead of' : 'behind'} the local clock (±${formatMs(uncertaintyMs)} ms); clockTolerance is ${formatMs(toleranceMs)} ms.`,
       consequence:
-        'only the database’s clock counts for locks. If it is the wrong one, leases expire early, while still held, when it is set forward or a replica with the right time takes over.',
+        'leases are timed by the database’s clock. If that clock is wrong, held leases can expire early when it is set forward or a replica with the correct time is promoted.',
       remedy: 'use NTP or chrony to sync the clocks of all servers.',
     }),
   ]
@@ -34,9 +34,9 @@ export function checkNotifications(
   if (dialect === 'postgres' && subscriberOff)
     return [
       finding('note', 'subscriber-off', {
-        what: "The option subscriber is 'off'.",
+        what: "The subscriber option is 'off'.",
         consequence: NO_LISTENER_CONSEQUENCE,
-        remedy: 'leave the option out, unless you need to save connections.',
+        remedy: 'remove the option, unless you need to save connections.',
       }),
     ]
   if (notificationReceived === undefined) return []
@@ -53,7 +53,7 @@ export function checkNotifications(
     : [finding('warning', 'message-lost', separateSubscriber ? SUBSCRIBER_MISCONNECTED : BEHIND_POOLER)]
 }
 
-/** LISTEN succeeded, so waiters keep the slow poll interval. */
+/** The delay is longer here: LISTEN succeeded, so waiters keep the slow poll interval. */
 const LOST_NOTIFICATION_CONSEQUENCE =
   'waiters are not notified of releases: they poll, and can be up to five seconds late.'
 
@@ -67,5 +67,5 @@ const SUBSCRIBER_MISCONNECTED: FindingText = {
   what: 'The subscriber is listening, but does not receive notifications sent by the client.',
   consequence: LOST_NOTIFICATION_CONSEQUENCE,
   remedy:
-    'connect it to the same server and the same database, without a pooler: PostgreSQL notifies only within a database.',
+    'connect the subscriber to the same server and database as the client, without a pooler: PostgreSQL notifies only within a database.',
 }

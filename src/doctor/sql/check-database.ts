@@ -1,4 +1,3 @@
-/** Judges a database that keeps the locks. */
 import type { ProbeResult, DatabaseFacts, UnavailableServer } from '../../engine/facts.js'
 import { findingFactory, serverLabel, type FindingFactory, type Finding } from '../finding.js'
 import { checkDatabaseClock, checkNotifications } from './check-client.js'
@@ -6,14 +5,14 @@ import { checkMysql } from './check-mysql.js'
 import { checkPostgres } from './check-postgres.js'
 import { checkTable, checkOldestTransaction } from './check-table.js'
 
-/** The settings a database is checked against. */
+/** The options that affect how a database is checked. */
 export interface DatabaseCheckOptions {
   readonly clockToleranceMs: number
-  /** The option `subscriber` is `'off'`. */
+  /** Whether the `subscriber` option is `'off'`. */
   readonly subscriberOff: boolean
 }
 
-/** Judges one database. */
+/** Runs all checks on one SQL database. */
 export function checkDatabase(
   facts: DatabaseFacts | UnavailableServer,
   { clockToleranceMs, subscriberOff }: DatabaseCheckOptions,
@@ -40,13 +39,13 @@ const READ_ONLY_CODES: ReadonlySet<string> = new Set(['not-primary', 'read-only'
 
 function unreachable(why: string, finding: FindingFactory): Finding {
   return finding('error', 'unreachable', {
-    what: `It is unreachable or not serving requests: ${why.replace(/\.$/, '')}.`,
-    consequence: 'nobody can acquire, and leases that are held are lost when they expire.',
-    remedy: 'start it, or let a replica take over; and check the address, password and network.',
+    what: `The database is unreachable or not serving requests: ${why.replace(/\.$/, '')}.`,
+    consequence: 'no lock can be acquired, and held locks are lost when their leases expire.',
+    remedy: 'start the server or promote a replica, and check the address, password and network.',
   })
 }
 
-/** Reports the queries that the database did not answer. */
+/** Reports the probes that the database refused or did not answer. */
 function checkFailedProbes(facts: DatabaseFacts, finding: FindingFactory): readonly Finding[] {
   const { settings, replicaOf, replicas, oldestTransactionMs, table, clock } = facts
   const storage = 'value' in table ? table.value.storage : table

@@ -9,10 +9,10 @@ const SEMI_SYNC_VARIABLES = [
   { prefix: 'rpl_semi_sync_source', waitSuffix: 'wait_no_replica' },
   { prefix: 'rpl_semi_sync_master', waitSuffix: 'wait_no_slave' },
 ]
-/** A shorter timeout is likely to end during an outage of the replica. */
+/** A semi-synchronous timeout shorter than this is likely to expire during a replica outage. */
 const LONG_TIMEOUT_MS = 3_600_000
 
-/** Judges the server. */
+/** Checks that a MySQL or MariaDB server accepts writes, and keeps commits through a crash or failover. */
 export function checkMysql(
   { settings, replicaOf, replicas }: DatabaseFacts,
   finding: FindingFactory,
@@ -34,7 +34,7 @@ export function checkMysql(
 }
 
 function readOnly(setting: string, source: string, finding: FindingFactory): Finding {
-  const consequence = 'it accepts no writes, or only those of administrators: no lock can be acquired.'
+  const consequence = 'the server rejects writes from ordinary users, so no lock can be acquired.'
   if (source === '')
     return finding('error', 'read-only', {
       what: `${setting} is on.`,
@@ -51,7 +51,7 @@ function readOnly(setting: string, source: string, finding: FindingFactory): Fin
 function writableReplica(source: string, finding: FindingFactory): Finding {
   return finding('warning', 'not-primary', {
     what: `The client is connected to a replica (of ${source}) that accepts writes.`,
-    consequence: `whoever takes locks at ${source} does not see those that are taken here, or sees them late.`,
+    consequence: `programs connected to ${source} see the locks taken here late or never, and can acquire the same locks.`,
     remedy: 'connect all programs to the same server, and SET GLOBAL read_only = ON on its replicas.',
   })
 }
@@ -62,7 +62,7 @@ function detectGroup(
 ): { readonly what: string; readonly multiPrimary: boolean } | undefined {
   const nodes = Number(settings.get('wsrep_cluster_size') ?? 0)
   if (settings.get('wsrep_on') === 'ON' && nodes > 1)
-    return { what: `It is a node of a Galera cluster of ${String(nodes)}`, multiPrimary: true }
+    return { what: `The server is in a Galera cluster of ${String(nodes)} nodes`, multiPrimary: true }
   if ((settings.get('group_replication_group_name') ?? '') === '') return undefined
   const multiPrimary = settings.get('group_replication_single_primary_mode') === 'OFF'
   return { what: 'Group Replication is set up in multi-primary mode', multiPrimary }
@@ -72,8 +72,8 @@ function multiPrimaryFinding(what: string, finding: FindingFactory): Finding {
   return finding('note', 'multi-primary', {
     what: `${what}: each node accepts writes.`,
     consequence:
-      'when two nodes write the same lock, one commit fails, which costs time; and each node times leases by its own clock: one that is ahead ends them early.',
-    remedy: 'send the locks of all programs to the same node, and to another one only when it fails.',
+      'when two nodes write the same lock, one commit fails, which adds latency. Each node also times leases by its own clock, so a node whose clock is ahead ends them early.',
+    remedy: 'connect all programs to the same node, and switch to another only if that node fails.',
   })
 }
 
@@ -90,7 +90,7 @@ function checkDurability(
     finding(inGroup ? 'note' : 'warning', 'commit-not-durable', {
       what: `${name} is ${settings.get(name) ?? ''}.`,
       consequence:
-        'when the machine fails, what was granted in the last second or so is forgotten: others get the same locks.',
+        'if the machine crashes, locks granted in about the last second are lost and can be granted again.',
       remedy: `SET GLOBAL ${name} = 1.`,
     }),
   )
@@ -101,7 +101,7 @@ function checkReplicas(settings: InfoFields, count: number, finding: FindingFact
   const active = SEMI_SYNC_VARIABLES.find(({ prefix }) => settings.get(`${prefix}_status`) === 'ON')
   if (active !== undefined) return checkSemiSyncFallback(settings, active, finding)
   const what = 'semi-synchronous replication is not active'
-  const remedy = 'turn it on at this server and its replicas (rpl_semi_sync_…_enabled)'
+  const remedy = 'enable it on this server and its replicas (rpl_semi_sync_…_enabled)'
   return [asyncReplication({ count, what, remedy }, finding)]
 }
 
@@ -118,8 +118,8 @@ function checkSemiSyncFallback(
   return [
     finding('note', 'replication-fallback', {
       what: `Semi-synchronous replication continues without its replica ${when}.`,
-      consequence: 'a failover after that forgets locks and repeats fencing tokens.',
-      remedy: `set ${prefix}_timeout above any outage, with ${prefix}_${waitSuffix} = ON. Writes then stop while no replica answers.`,
+      consequence: 'a failover after that can lose locks and reuse fencing tokens.',
+      remedy: `set ${prefix}_timeout longer than any expected outage, and ${prefix}_${waitSuffix} = ON. Writes then stop while no replica answers.`,
     }),
   ]
 }

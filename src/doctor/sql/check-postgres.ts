@@ -3,7 +3,7 @@ import type { DatabaseFacts, InfoFields } from '../../engine/facts.js'
 import type { FindingFactory, Finding } from '../finding.js'
 import { asyncReplication, noReplica } from './replica-findings.js'
 
-/** Judges the server. */
+/** Checks that a PostgreSQL server accepts writes, and keeps commits through a crash or failover. */
 export function checkPostgres(
   { settings, replicas }: DatabaseFacts,
   finding: FindingFactory,
@@ -16,7 +16,7 @@ export function checkPostgres(
         what: 'The client is connected to a replica.',
         consequence: 'a replica accepts no writes: no lock can be acquired.',
         remedy:
-          'connect to the primary; target_session_attrs=read-write in the address finds it among several.',
+          'connect to the primary. If the address lists several hosts, add target_session_attrs=read-write.',
       }),
     ]
   return [
@@ -31,21 +31,21 @@ function checkReadOnly(settings: InfoFields, finding: FindingFactory): readonly 
   return [
     finding('error', 'read-only', {
       what: 'default_transaction_read_only is on.',
-      consequence: 'nothing is written: no lock can be acquired.',
+      consequence: 'the server rejects writes, so no lock can be acquired.',
       remedy:
         'ALTER ROLE … SET default_transaction_read_only = off; a provider may have set it because the disk is full.',
     }),
   ]
 }
 
-/** `synchronous_commit` is not judged, because Holdfast turns it on for its own statements. */
+/** Checks `fsync`. `synchronous_commit` is ignored, because Holdfast enables it for its own statements. */
 function checkDurability(settings: InfoFields, finding: FindingFactory): readonly Finding[] {
   if (settings.get('fsync') !== 'off') return []
   return [
     finding('warning', 'commit-not-durable', {
       what: 'fsync is off.',
       consequence:
-        'when the machine fails, the database may be damaged, and locks that were granted are forgotten: others get the same ones.',
+        'if the machine crashes, the database may be corrupted, and held locks can be lost and granted again.',
       remedy: 'set fsync = on.',
     }),
   ]
@@ -66,9 +66,9 @@ function checkStandbys(
   if (synchronous >= required) return []
   return [
     finding('error', 'replication-unmet', {
-      what: `synchronous_standby_names is ${names} and asks for ${String(required)}, and ${String(synchronous)} of the connected replicas can confirm commits.`,
-      consequence: 'each commit waits for a replica that is not there: no lock can be acquired.',
-      remedy: 'bring the replicas back, or take them out of synchronous_standby_names and reload.',
+      what: `synchronous_standby_names is ${names}, which requires ${String(required)}, but ${String(synchronous)} of the connected replicas can confirm commits.`,
+      consequence: 'every commit waits for a missing replica, so no lock can be acquired.',
+      remedy: 'bring the replicas back, or remove them from synchronous_standby_names and reload.',
     }),
   ]
 }

@@ -10,7 +10,7 @@ const MAX_LISTED_TABLES = 10
 /** The columns that every INSERT of a lock sets. */
 const WRITTEN_COLUMNS = ['id', 'name', 'version', 'until_ms', 'gone_ms', 'doc']
 
-/** Checks the table. With `readOnly`, a missing table is not reported: the cause already was. */
+/** Checks the lock table. A missing table is not reported on a read-only server, which has its own finding. */
 export function checkTable(
   facts: DatabaseFacts,
   readOnly: boolean,
@@ -50,16 +50,16 @@ function ambiguousTable({ name, sameNameTables }: TableFacts, finding: FindingFa
   const listed =
     sameNameTables.slice(0, MAX_LISTED_TABLES).join(', ') + (more > 0 ? ` and ${String(more)} more` : '')
   return finding('warning', 'table-ambiguous', {
-    what: `The option table names no schema. This program uses ${name}, but the database also has ${listed}.`,
+    what: `The table option does not name a schema. This program uses ${name}, but the database also has ${listed}.`,
     consequence:
       'programs with another user or search_path may use another table, and hold the same locks at the same time.',
-    remedy: `to share one table, stop the programs that must move, grant them access, and give all the same qualified name. To keep the tables apart, set table: '${name}' here.`,
+    remedy: `to share one table, stop the programs that must move, grant them access, and give every program the same qualified name. To keep the tables apart, set table: '${name}' here.`,
   })
 }
 
 function hooksSkipped({ name, skippedHooks }: TableFacts, finding: FindingFactory): Finding {
   return finding('warning', 'client-hooks', {
-    what: `The pool has hooks that Holdfast's own connections do not run (${skippedHooks.join(', ')}), and the option table names no schema.`,
+    what: `The pool has hooks that Holdfast's own connections do not run (${skippedHooks.join(', ')}), and the table option does not name a schema.`,
     consequence: `the locks are in ${name}, even if a hook selects another schema or database.`,
     remedy: `set table: '${name}', or name another table with its schema.`,
   })
@@ -81,9 +81,9 @@ function privilegesMissing(
   const privileges = missingPrivileges.join(', ')
   const onlyDelete = privileges === 'DELETE'
   return finding(onlyDelete ? 'warning' : 'error', 'table-rights', {
-    what: `${user} lacks rights on ${name}: ${privileges}.`,
+    what: `${user} lacks privileges on ${name}: ${privileges}.`,
     consequence: onlyDelete
-      ? 'rows of locks that nobody uses any more cannot be removed.'
+      ? 'the rows of unused locks cannot be deleted.'
       : 'locks cannot be acquired, or cannot be renewed and released.',
     remedy: `GRANT ${privileges} ON ${name} TO …`,
   })
@@ -125,7 +125,7 @@ function extraRequiredColumns(name: string, columns: readonly string[], finding:
 
 function rowSecurity(name: string, finding: FindingFactory): Finding {
   return finding('error', 'table-row-security', {
-    what: `Row-level security is active on ${name}, and its policies do not admit all rows for this user.`,
+    what: `Row-level security is active on ${name}, and its policies may hide or reject rows for this user.`,
     consequence: 'a held lock can look free, and acquiring, renewing or releasing it can fail.',
     remedy: `ALTER TABLE ${name} DISABLE ROW LEVEL SECURITY; or CREATE POLICY holdfast ON ${name} TO … USING (true), without restrictive policies.`,
   })
@@ -135,16 +135,16 @@ function unlogged(name: string, finding: FindingFactory): Finding {
   return finding('warning', 'table-unlogged', {
     what: `${name} is an UNLOGGED table.`,
     consequence:
-      'after a crash it is empty, and a replica that takes over has nothing in it: every lock is free while its holder still works.',
+      'the table is empty after a crash or a failover, which frees every lock while its holder is still working.',
     remedy: `ALTER TABLE ${name} SET LOGGED.`,
   })
 }
 
 function wrongEngine(name: string, engine: string, finding: FindingFactory): Finding {
   return finding('error', 'table-engine', {
-    what: `The engine of ${name} is ${engine}, and not InnoDB.`,
+    what: `The engine of ${name} is ${engine}, not InnoDB.`,
     consequence:
-      'it may have no transactions: multiple locks are not acquired atomically, lease.confirm() protects nothing, and a crash can empty or damage the table.',
+      'this engine may not support transactions: multiple locks are not acquired atomically, lease.confirm() protects nothing, and a crash can empty or damage the table.',
     remedy: `ALTER TABLE ${name} ENGINE = InnoDB.`,
   })
 }
@@ -152,9 +152,9 @@ function wrongEngine(name: string, engine: string, finding: FindingFactory): Fin
 function bloatedTable(name: string, { kind, bytes, rows }: TableStorage, finding: FindingFactory): Finding {
   const compactCommand = kind === 'InnoDB' ? 'OPTIMIZE TABLE' : 'VACUUM FULL'
   return finding('note', 'table-grown', {
-    what: `${name} has ${formatSize(bytes)} for some ${String(rows)} rows.`,
-    consequence: 'old versions of rows have piled up, and each operation takes longer.',
-    remedy: `end transactions that stay open, and then ${compactCommand} ${name} while few locks are taken.`,
+    what: `${name} uses ${formatSize(bytes)} for about ${String(rows)} rows.`,
+    consequence: 'old row versions have accumulated, which slows every operation.',
+    remedy: `end long-running transactions, then run ${compactCommand} ${name} at a time of low load.`,
   })
 }
 
@@ -167,8 +167,9 @@ export function checkOldestTransaction(
   return [
     finding('note', 'old-transaction', {
       what: `A transaction has been open for ${String(Math.floor(oldestTransactionMs.value / 60_000))} minutes.`,
-      consequence: 'no old version of a row can be removed meanwhile: locks that are taken often get slower.',
-      remedy: 'find out whose it is, and end it.',
+      consequence:
+        'old row versions cannot be cleaned up while it is open, so frequently used locks get slower.',
+      remedy: 'find the session that owns the transaction, and end the transaction.',
     }),
   ]
 }

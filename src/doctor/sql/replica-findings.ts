@@ -1,17 +1,17 @@
 /** Failover findings shared by all databases. */
 import type { FindingFactory, Finding } from '../finding.js'
 
-/** There is no replica to fail over to. */
+/** Creates the finding for a server that has no replica to fail over to. */
 export function noReplica(finding: FindingFactory): Finding {
   return finding('note', 'no-replica', {
-    what: 'The server has no replica that it knows of.',
+    what: 'The server reports no replica.',
     consequence:
-      'while it is down nobody can acquire. A provider may replicate its disk instead, which the doctor cannot detect.',
+      'no lock can be acquired while the server is down. A provider may replicate its disk instead, which the doctor cannot detect.',
     remedy: 'add a replica, unless this is intended.',
   })
 }
 
-/** A promoted replica may lack the latest grants. */
+/** Creates the finding for a server whose commits do not wait for its replicas. */
 export function asyncReplication(
   { count, what, remedy }: { readonly count: number; readonly what: string; readonly remedy: string },
   finding: FindingFactory,
@@ -19,7 +19,7 @@ export function asyncReplication(
   return finding('warning', 'replication-async', {
     what: `There ${count === 1 ? 'is one replica' : `are ${String(count)} replicas`}, and ${what}.`,
     consequence:
-      'a replica that takes over may not know of the last grants: others get the same locks while their holders work.',
+      'a promoted replica may lack the latest grants, so locks that are still held can be granted again.',
     remedy: `${remedy}; or protect the data with fencedLock or lease.confirm().`,
   })
 }

@@ -1,4 +1,3 @@
-/** Judges a ZooKeeper that keeps the locks. */
 import type {
   ZooKeeperFacts,
   EnsembleServer,
@@ -36,26 +35,28 @@ export function checkEnsemble(ensemble: Ensemble): readonly Finding[] {
   ]
 }
 
-/** Checks one server. `others`: another server may serve, since a session was established. */
+/**
+ * Checks one server. If a session was established, another server is working, so a failure is only a warning.
+ */
 function checkServer(server: EnsembleServer | UnavailableServer, hasSession: boolean): readonly Finding[] {
   const finding = findingFactory(server.address)
   const severity = hasSession ? 'warning' : 'error'
   const consequence = hasSession
-    ? 'the other servers still work. If more go down, nobody can acquire, and leases that are held are lost when they expire.'
-    : 'nobody can acquire, and leases that are held are lost when they expire.'
+    ? 'the other servers still work. If more go down, no lock can be acquired, and held locks are lost when their leases expire.'
+    : 'no lock can be acquired, and held locks are lost when their leases expire.'
   if ('down' in server)
     return [
       finding(severity, 'unreachable', {
-        what: `It does not answer: ${server.down.replace(/\.$/, '')}.`,
+        what: `The server does not answer: ${server.down.replace(/\.$/, '')}.`,
         consequence,
-        remedy: 'start it; and check the address, port, TLS and network.',
+        remedy: 'start the server, and check the address, port, TLS and network.',
       }),
     ]
   if (server.state === 'serving') return []
   if (server.state === 'rejecting')
     return [
       finding(severity, 'unreachable', {
-        what: 'It accepts connections and closes them without a reply, as a server does that has reached maxClientCnxns for this host.',
+        what: 'The server closes connections without a reply. It may have reached maxClientCnxns for this host.',
         consequence:
           'existing connections keep working, but this host cannot connect or reconnect to this server.',
         remedy:
@@ -66,11 +67,11 @@ function checkServer(server: EnsembleServer | UnavailableServer, hasSession: boo
     finding(severity, 'no-quorum', {
       what:
         server.state === 'read-only'
-          ? 'It is in read-only mode, because it has no quorum.'
-          : 'It is running but not serving requests: it has no quorum, or is still starting.',
+          ? 'The server is in read-only mode because it has no quorum.'
+          : 'The server is running but not serving requests: it has no quorum, or is still starting.',
       consequence,
       remedy:
-        'start the others, and check that the servers can reach each other at their server.N addresses, on both ports.',
+        'start the other servers, and check that they can reach each other at their server.N addresses, on both ports.',
     }),
   ]
 }
@@ -100,7 +101,7 @@ function ensembleSummary(
   const product = version === undefined ? 'ZooKeeper' : `ZooKeeper ${version}`
   const login = user === undefined ? 'no login' : `user ${user}`
   return finding('note', 'ensemble-path', {
-    what: `${product}, ${login}, sessions of ${formatSeconds(negotiatedTimeoutMs)}: the locks are below ${path}.`,
+    what: `${product}, ${login}, session timeout ${formatSeconds(negotiatedTimeoutMs)}: the locks are below ${path}.`,
     consequence: 'programs that use another path or other servers do not share these locks.',
     remedy: 'compare this line between programs that share locks.',
   })
@@ -117,18 +118,18 @@ function checkEnsembleSize(
   if (count === 1)
     return [
       finding('note', 'no-replica', {
-        what: 'It is a single server, not an ensemble.',
+        what: 'ZooKeeper runs as a single server, not an ensemble.',
         consequence:
-          'while it is down nobody can acquire, and leases are lost when that lasts for two thirds of the session timeout.',
+          'no lock can be acquired while the server is down, and held locks are lost if the outage lasts two thirds of the session timeout.',
         remedy: 'run three servers, unless this is intended.',
       }),
     ]
   if (listedCount >= count) return []
   return [
     finding('note', 'ensemble-partial', {
-      what: `The ensemble has ${String(count)} servers that vote, and the address names ${String(listedCount)}.`,
-      consequence: `when ${listedCount === 1 ? 'that one is' : 'those are'} down, this process loses its locks, even if the others are up.`,
-      remedy: 'list all of them in the address, or use a host name that resolves to all.',
+      what: `The ensemble has ${String(count)} voting servers, but the address lists ${String(listedCount)}.`,
+      consequence: `if the listed ${listedCount === 1 ? 'server goes' : 'servers go'} down, this process loses its locks, even if the others are up.`,
+      remedy: 'list every server in the address, or use a host name that resolves to all of them.',
     }),
   ]
 }

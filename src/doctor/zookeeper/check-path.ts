@@ -5,7 +5,7 @@ import type { FindingFactory, Finding } from '../finding.js'
 const MAX_LISTED_NAMES = 5
 const MAX_NAME_LENGTH = 60
 
-/** Judges the root node and its children. */
+/** Checks that the lock path exists, can be listed, and contains only locks that this user can access. */
 export function checkPath(
   path: string,
   root: ProbeResult<EnsemblePath>,
@@ -42,8 +42,7 @@ export function trialFailureFinding({ kind, parent, why }: TrialFailure, finding
   return finding('error', 'trial-failed', {
     what: `A trial lock below ${parent} failed: ${why.replace(/\.$/, '')}.`,
     consequence: 'real locks are likely to fail in the same way.',
-    remedy:
-      'remove that cause; the server log may have details. After a lost connection, run the doctor again.',
+    remedy: 'fix the cause; the server log may have details. After a lost connection, run the doctor again.',
   })
 }
 
@@ -57,7 +56,7 @@ function pathMissing(path: string, finding: FindingFactory): Finding {
 
 function permissionMissing(path: string, permission: 'CREATE' | 'READ', finding: FindingFactory): Finding {
   return finding('error', 'path-rights', {
-    what: `The user lacks rights on ${path}: ${permission}. The server answered NoAuth.`,
+    what: `The user lacks a permission on ${path}: ${permission}. The server answered NoAuth.`,
     consequence:
       permission === 'CREATE'
         ? 'locks that have no node yet cannot be acquired.'
@@ -78,7 +77,7 @@ function tooLarge(path: string, finding: FindingFactory): Finding {
 
 function deniedNodes(path: string, names: readonly string[], finding: FindingFactory): Finding {
   return finding('error', 'path-rights', {
-    what: `Nodes below ${path} belong to another user, who shares them with nobody: ${formatNames(names)}.`,
+    what: `The ACLs of these nodes below ${path} deny access to this user: ${formatNames(names)}.`,
     consequence: 'these locks cannot be acquired.',
     remedy: "use one login for all programs that share locks, or remove acl: 'creator' from all of them.",
   })
@@ -86,10 +85,10 @@ function deniedNodes(path: string, names: readonly string[], finding: FindingFac
 
 function unrelatedNodes(path: string, names: readonly string[], finding: FindingFactory): Finding {
   return finding('warning', 'path-foreign', {
-    what: `Below ${path} are nodes that are not locks: ${formatNames(names)}.`,
+    what: `These nodes below ${path} are not locks: ${formatNames(names)}.`,
     consequence:
       'locks with these names cannot be acquired, and the other program may mistake lock nodes for its own.',
-    remedy: 'give the locks a path of their own in the address, such as /locks.',
+    remedy: 'use a dedicated path for locks in the address, such as /locks.',
   })
 }
 

@@ -33,9 +33,9 @@ function timeoutCapped(requestedMs: number, negotiatedMs: number, finding: Findi
 
 function timeoutTooShort(negotiatedMs: number, tickMs: number, finding: FindingFactory): Finding {
   return finding('error', 'session-short', {
-    what: `A session lasts ${String(negotiatedMs)} ms, which is less than two ticks of ${String(tickMs)} ms.`,
+    what: `The session timeout is ${String(negotiatedMs)} ms, which is less than two ticks of ${String(tickMs)} ms.`,
     consequence:
-      'the leader may end a session that a server still answers: a second holder enters while the first still works.',
-    remedy: 'leave out minSessionTimeout on the servers, and raise lockWatchdogTimeout.',
+      'the leader may expire a session that is still active on another server, so a second process can acquire a lock that is still held.',
+    remedy: 'remove minSessionTimeout from the servers, and raise lockWatchdogTimeout.',
   })
 }

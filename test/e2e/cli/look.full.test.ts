@@ -147,7 +147,7 @@ test('latches and semaphores', async () => {
 test('the doctor tells what to mend, and by its code that there is something', async () => {
   const { code, out } = await type('doctor')
   expect(code).toBe(1)
-  expect(out).toContain('Do: ')
+  expect(out).toContain('Fix: ')
   expect(JSON.parse((await type('doctor', '--json')).out)).toMatchObject({ ok: false })
 })
 
@@ -173,7 +173,9 @@ test('the doctor looks at what is in use only, under the names that a user may u
   expect(await findings('--name', 'app:')).not.toContainEqual(expect.objectContaining({ code: 'acl-object' }))
   expect(await type('doctor', '--objects', 'latch')).toMatchObject({
     code: 64,
-    err: expect.stringMatching(/objects must hold some of .* but holds the string "latch"/) as string,
+    err: expect.stringMatching(
+      /objects must contain one or more of .* but contains the string "latch"/,
+    ) as string,
   })
 })
 

@@ -25,7 +25,7 @@ async function holdfast(...words: readonly string[]): Promise<string> {
 
 test('doctor says where the locks are, and that nothing is wrong', async () => {
   const said = await holdfast('doctor')
-  expect(said).toMatch(new RegExp(`^\\d notes\\. Asked: 127\\.0\\.0\\.1:${String(server.port)}\\.$`, 'm'))
+  expect(said).toMatch(new RegExp(`^\\d notes\\. Checked: 127\\.0\\.0\\.1:${String(server.port)}\\.$`, 'm'))
   expect(said).toContain('the locks are below /holdfast.')
 })
 

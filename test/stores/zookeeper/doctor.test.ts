@@ -45,7 +45,7 @@ test('a server in good order has nothing but notes, and nothing is left there', 
   expect(report.ok).toBe(true)
   expect(report.places).toEqual([`127.0.0.1:${server.port}`])
   expect(said(report, 'ensemble-path')).toMatch(
-    /^ZooKeeper 3\.8\.\d+, no login, sessions of 30 s: the locks are below \/good\./,
+    /^ZooKeeper 3\.8\.\d+, no login, session timeout 30 s: the locks are below \/good\./,
   )
   expect(new Set((await view.children('/')).names)).toEqual(new Set(before))
 })
@@ -80,7 +80,7 @@ describe('on a server with long ticks and few connections', () => {
       ),
     ])
     expect(found(report)).toEqual(['unreachable (error)'])
-    expect(said(report, 'unreachable')).toContain('has reached maxClientCnxns')
+    expect(said(report, 'unreachable')).toContain('It may have reached maxClientCnxns')
   })
 })
 
@@ -138,7 +138,7 @@ describe('the path of the locks', () => {
     await zkCli('setAcl', '/shut', 'world:anyone:ra')
     const report = await holdfast.doctor()
     expect(found(report)).toEqual([...ALONE, 'path-rights (error)'])
-    expect(said(report, 'path-rights')).toMatch(/lacks rights on \/shut: CREATE\./)
+    expect(said(report, 'path-rights')).toMatch(/lacks a permission on \/shut: CREATE\./)
     await expect(holdfast.lock('any').acquire()).rejects.toThrow('NoAuth')
 
     const below = `${server.url}/shut/team/locks`
@@ -158,9 +158,7 @@ describe('the path of the locks', () => {
     expect(found(await ann.doctor())).toEqual(ALONE)
     const report = await holdfast.doctor()
     expect(found(report)).toEqual([...ALONE, 'path-rights (error)'])
-    expect(said(report, 'path-rights')).toContain(
-      'belong to another user, who shares them with nobody: "hers".',
-    )
+    expect(said(report, 'path-rights')).toContain('deny access to this user: "hers".')
   })
 
   test('that is shared with other programs is found, and their names are quoted', async () => {
@@ -187,7 +185,7 @@ test('of an ensemble it finds who is away, who has no majority, and who is not i
   expect(said(healthy, 'not-told')).toContain('conf is not in 4lw.commands.whitelist')
   const partial = await (await connect(third.url)).doctor()
   expect(found(partial)).toEqual(['ensemble-partial (note)', 'ensemble-path (note)', 'not-told (note)'])
-  expect(said(partial, 'ensemble-partial')).toMatch(/has 3 servers that vote, and the address names 1\./)
+  expect(said(partial, 'ensemble-partial')).toMatch(/has 3 voting servers, but the address lists 1\./)
 
   await first.kill()
   await expect
@@ -214,7 +212,7 @@ test('of an ensemble it finds who is away, who has no majority, and who is not i
     ),
     expectNoQuorum(),
   ])
-  expect(said(report, 'no-quorum')).toContain('It is in read-only mode')
+  expect(said(report, 'no-quorum')).toContain('The server is in read-only mode')
   expect(command).toMatchObject({
     code: 69,
     stderr: expect.stringContaining('it is in read-only mode') as string,

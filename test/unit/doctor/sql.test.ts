@@ -97,7 +97,7 @@ const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])
     /2000 ms behind/,
   ],
   ['old-transaction', 'note', { oldestTransactionMs: { value: 3 * HOUR_MS } }, /for 180 minutes/],
-  ['table-grown', 'note', { storage: { bytes: 2 ** 28 } }, /256\.0 MB for some 3 rows/],
+  ['table-grown', 'note', { storage: { bytes: 2 ** 28 } }, /256\.0 MB for about 3 rows/],
   ['table-grown', 'note', { ...mysql, storage: { bytes: 2 ** 28 } }, /256\.0 MB/],
   [
     'replication-async',
@@ -109,7 +109,7 @@ const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])
     'replication-unmet',
     'error',
     { settings: { synchronous_standby_names: 'ANY 2 (a, b, c)' } },
-    /ANY 2 \(a, b, c\) and asks for 2, and 1 /,
+    /ANY 2 \(a, b, c\), which requires 2, but 1 /,
   ],
   [
     'replication-async',

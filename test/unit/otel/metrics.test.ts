@@ -331,9 +331,9 @@ test('the global provider may be set after the call', async () => {
 
 test.each<[object, string]>([
   [{ name: true }, "Unknown key 'name' in options of observeLocks; known are meter, tracer, names"],
-  [{ meter: {} }, 'meter must be a Meter, as getMeter() gives one, or false, but is an object'],
-  [{ meter: true }, 'meter must be a Meter, as getMeter() gives one, or false, but is true'],
-  [{ tracer: null }, 'tracer must be a Tracer, as getTracer() gives one, or false, but is null'],
+  [{ meter: {} }, 'meter must be a Meter (from getMeter()) or false, but is an object'],
+  [{ meter: true }, 'meter must be a Meter (from getMeter()) or false, but is true'],
+  [{ tracer: null }, 'tracer must be a Tracer (from getTracer()) or false, but is null'],
   [{ names: 'orders' }, 'names must be a boolean or a function, but is the string "orders"'],
 ])('refuses %o', (options, message) => {
   expect(() => observeLocks(options as ObserveOptions)).toThrow(new TypeError(message))

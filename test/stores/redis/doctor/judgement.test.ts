@@ -83,7 +83,7 @@ const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])
     { info: { slave1: 'ip=10.0.0.3,port=6379,state=wait_bgsave' } },
     /10\.0\.0\.3:6379/,
   ],
-  ['replica-clock', 'warning', { facts: replicas(2_000) }, /10\.0\.0\.2:6379 is 1997 ms ahead of.* 11 ms/],
+  ['replica-clock', 'warning', { facts: replicas(2_000) }, /10\.0\.0\.2:6379 is 1997 ms ahead of.*±11 ms/],
   ['replica-clock', 'warning', { facts: replicas(-2_000) }, /2003 ms behind/],
   ['replica-priority', 'warning', { facts: replicas(0, 0) }, /0 at each of the 2 replicas/],
   ['min-replicas-unmet', 'error', { settings: { 'min-replicas-to-write': '3' } }, /is 3, and 2 replicas/],
@@ -175,7 +175,7 @@ test('a replica that takes its first copy confirms nothing yet, and is named onc
     slave2: `${copies}bg_transfer,offset=0,lag=0,type=main-channel`,
   }
   expect(judged({ info, standard: acks(2) })).toMatchObject([
-    { code: 'replica-behind', what: 'Not in sync: 10.0.0.3:6379.' },
+    { code: 'replica-behind', what: 'These replicas are not in sync: 10.0.0.3:6379.' },
     { code: 'replication-unmet', what: expect.stringMatching(/asks for 2 replicas, and 1 /) as unknown },
   ])
   expect(judged({ info, standard: { replication: any } }).map(({ code }) => code)).toEqual(['replica-behind'])
@@ -186,7 +186,7 @@ test('what a server does not say is not held against it', () => {
   const empty = { value: new Map<string, string>() }
   const silent = judged({ facts: { info: refused, settings: new Map([['save', refused]]), cluster: empty } })
   expect(silent.map(({ code }) => code)).toEqual(['not-told'])
-  expect(silent[0]?.consequence).toContain('eviction, persistence and replicas; what a restart costs')
+  expect(silent[0]?.consequence).toContain('eviction, persistence and replicas; durability settings')
 })
 
 test('events of keys matter to watches only', () => {
@@ -203,9 +203,13 @@ test('what is lacking is told by object, and weighs more where it was asked for'
     {
       code: 'acl-object',
       severity: 'warning',
-      what: 'The user may not, for mutex: commands get; keys <your names>.',
+      what: 'The user lacks permissions for mutex: commands get; keys <your names>.',
     },
-    { code: 'acl-channel', severity: 'warning', what: 'The user may not publish, for mutex: c:*.' },
+    {
+      code: 'acl-channel',
+      severity: 'warning',
+      what: 'The user may not publish on the channels for mutex: c:*.',
+    },
   ])
   expect(judged({ facts, standard: { objectsExplicit: true } })).toMatchObject([
     { severity: 'error' },
@@ -216,7 +220,7 @@ test('what is lacking is told by object, and weighs more where it was asked for'
 test('commands that are missing are told with the objects that need them', () => {
   const missing = { value: new Map([['zadd', ['fairLock', 'permitSemaphore'] as const]]) }
   expect(judged({ facts: { missingCommands: missing } })).toMatchObject([
-    { code: 'command-missing', consequence: 'these do not work: fairLock, permitSemaphore.' },
+    { code: 'command-missing', consequence: 'these features do not work: fairLock, permitSemaphore.' },
   ])
 })
 
@@ -355,27 +359,27 @@ describe('the report', () => {
   it('reads as text', () => {
     expect(report.text()).toBe(
       [
-        '1 error, 1 warning, 1 note. Asked: db:1, db:2.',
+        '1 error, 1 warning, 1 note. Checked: db:1, db:2.',
         '',
         'ERROR eviction (db:1)',
         '  What is.',
-        '  So: so.',
-        '  Do: this.',
+        '  Impact: so.',
+        '  Fix: this.',
         '',
         'WARNING no-persistence (db:1)',
         '  What is.',
-        '  So: so.',
-        '  Do: this.',
+        '  Impact: so.',
+        '  Fix: this.',
         '',
         'NOTE no-replica (db:1)',
         '  What is.',
-        '  So: so.',
-        '  Do: this.',
+        '  Impact: so.',
+        '  Fix: this.',
         '',
       ].join('\n'),
     )
     expect(String(report)).toBe(report.text())
-    expect(createReport([], []).text()).toBe('Nothing was found. Asked: no server.\n')
+    expect(createReport([], []).text()).toBe('No findings. Checked: no server.\n')
   })
 
   it('tells once what several servers have in common', () => {

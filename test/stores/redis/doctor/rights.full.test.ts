@@ -74,7 +74,7 @@ describe.each(OBJECT_KINDS)('%s', (object) => {
       expect({ command, severity, what }).toEqual({
         command,
         severity: 'error',
-        what: `app${String(users)} may not, for ${object}: commands ${command}.`,
+        what: `app${String(users)} lacks permissions for ${object}: commands ${command}.`,
       })
       expect(finding?.remedy).toContain(`+${command}`)
     }
@@ -100,7 +100,7 @@ describe.each(OBJECT_KINDS)('%s', (object) => {
     }
     const { pattern } = channel
     expect(found(report, 'acl-channel').map(({ what }) => what)).toEqual([
-      `app${String(users)} may not publish, for ${object}: ${pattern}.`,
+      `app${String(users)} may not publish on the channels for ${object}: ${pattern}.`,
     ])
     expect(rightsOf(report)).toEqual(['acl-channel', 'subscriber-fails'])
     const allowed = await examined(['+@all', '~*', `&${pattern}`], { objects: [object] })
@@ -150,7 +150,7 @@ test('a user who may do nothing but run scripts is told all that is lacking and 
 test('objects that nobody asked for are a warning only, and a name outside of the rules is said to be one', async () => {
   const report = await examined(['+@all', '&*', '~other:*'])
   expect(new Set(found(report, 'acl-object').map(({ severity }) => severity))).toEqual(new Set(['warning']))
-  expect(found(report, 'acl-object')[0]?.remedy).toContain('give the option name')
+  expect(found(report, 'acl-object')[0]?.remedy).toContain('set the name option')
   expect(found(report, 'acl-object').length).toBe(OBJECT_KINDS.length)
 })
 
@@ -167,14 +167,14 @@ test('commands that the server does not have are found, also where the list of c
   const report = await one.holdfast.doctor()
   expect(found(report, 'command-missing')).toMatchObject([{ severity: 'error' }])
   expect(found(report, 'command-missing')[0]).toMatchObject({
-    what: 'The server does not have: zscore.',
-    consequence: 'these do not work: fairLock, permitSemaphore.',
+    what: 'The server lacks these commands: zscore.',
+    consequence: 'these features do not work: fairLock, permitSemaphore.',
   })
   expect(found(report, 'acl-object')).toEqual([])
   await using deaf = await startRedis({ args: ['--rename-command', 'SUBSCRIBE', ''] })
   await using waiter = await member(NODE_REDIS_6, deaf.port)
   const told = found(await waiter.holdfast.doctor(), 'command-missing')
-  expect(told.map(({ what }) => what)).toEqual(['The server does not have: subscribe.'])
+  expect(told.map(({ what }) => what)).toEqual(['The server lacks these commands: subscribe.'])
   await poor.send('ACL', 'SETUSER', 'app', 'reset', 'on', '>secret', '+@all', '-command', '~*', '&*')
   await using few = await member(IOREDIS_6, poor.port, { client: { username: 'app', password: 'secret' } })
   expect(found(await few.holdfast.doctor(), 'command-missing')).toHaveLength(1)

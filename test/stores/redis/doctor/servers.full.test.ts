@@ -160,7 +160,7 @@ test('a server that rents itself out and refuses INFO and CONFIG is asked what i
   expect(found(report, 'not-told')).toMatchObject([{ severity: 'note' }])
   expect(found(report, 'not-told')[0]?.what).toMatch(/INFO \(.*\), CONFIG GET \(.*\)/)
   // Red locks ask for INFO in a script.
-  expect(found(report, 'command-missing')[0]?.what).toBe('The server does not have: info.')
+  expect(found(report, 'command-missing')[0]?.what).toBe('The server lacks these commands: info.')
   expect(codesIn(report).filter((code) => !code.startsWith('client-'))).toEqual([
     'command-missing',
     'not-told',
@@ -173,7 +173,7 @@ test('a clock that is off is found', async () => {
   const clock = new ManualClock(Date.now() + 60_000)
   await using one = await member(IOREDIS_6, good.port, { clock })
   const report = await one.holdfast.doctor()
-  expect(found(report, 'clock-offset')[0]?.what).toMatch(/behind this process's/)
+  expect(found(report, 'clock-offset')[0]?.what).toMatch(/behind the local clock/)
   expect(found(await one.holdfast.doctor({ clockTolerance: 120_000 }), 'clock-offset')).toEqual([])
 })
 
@@ -305,7 +305,7 @@ describe('asked', () => {
       [{ object: ['lock'] }, /Unknown key 'object' in doctor options/],
       [null, /doctor options must be an object/],
       [{ objects: 'lock' }, /objects must be an array/],
-      [{ objects: [] }, /objects must hold some of lock, .*, but is empty/],
+      [{ objects: [] }, /objects must contain one or more of lock, .*, but is empty/],
       [{ objects: ['lock', 'table'] }, /but holds the string "table"/],
       [{ name: 7 }, /must be a string/],
       [{ name: '' }, /must not be empty/],

@@ -97,7 +97,7 @@ describe('a primary with two replicas', () => {
     await using one = await member(IOREDIS_6, replica?.port ?? 0)
     const report = await one.holdfast.doctor()
     expect(found(report, 'not-primary')[0]?.what).toBe(
-      `This is a replica (of 127.0.0.1:${String(servers.primary.port)}).`,
+      `The server is a replica (of 127.0.0.1:${String(servers.primary.port)}).`,
     )
     expect(found(report, 'acl-object')).toEqual([])
     await using well = await member(IOREDIS_6, servers.primary.port)
