@@ -77,7 +77,7 @@ function multiPrimaryFinding(what: string, finding: FindingFactory): Finding {
   })
 }
 
-/** Checks commit durability. In a group it is only a note, since other nodes have each commit. */
+/** Checks commit durability. In a cluster it is only a note, because the other nodes have each commit. */
 function checkDurability(
   settings: InfoFields,
   inGroup: boolean,

@@ -177,7 +177,7 @@ test('an unlogged table is found', async () => {
 test('commits that wait for a replica that is not there are found, and the doctor does not wait with them', async () => {
   const report = await having('synchronous_standby_names', 'FIRST 2 (a, b, c)', () => ask())
   expect(found(report)).toEqual(['database-table (note)', 'replication-unmet (error)'])
-  expect(said(report, 'replication-unmet')).toMatch(/asks for 2, and 0 /)
+  expect(said(report, 'replication-unmet')).toMatch(/which requires 2, but 0 /)
 })
 
 test('transactions that are read only by default are found', async () => {
