@@ -85,7 +85,7 @@ const BAD: readonly (readonly [FindingCode, FindingSeverity, Otherwise, RegExp])
   ],
   ['replica-clock', 'warning', { facts: replicas(2_000) }, /10\.0\.0\.2:6379 is 1997 ms ahead of.*±11 ms/],
   ['replica-clock', 'warning', { facts: replicas(-2_000) }, /2003 ms behind/],
-  ['replica-priority', 'warning', { facts: replicas(0, 0) }, /0 at each of the 2 replicas/],
+  ['replica-priority', 'warning', { facts: replicas(0, 0) }, /0 on each of the 2 replicas/],
   ['min-replicas-unmet', 'error', { settings: { 'min-replicas-to-write': '3' } }, /is 3, and 2 replicas/],
   ['replication-any', 'note', { standard: { replication: any } }, /waits for any/],
   ['replication-single', 'note', { info: { slave1: '' } }, /one replica/],
