@@ -3,7 +3,7 @@ import { inspecting } from '../connection.js'
 import { CODES, Exit } from '../exit.js'
 import { print } from '../output/print.js'
 import { json, visibleLines } from '../output/text.js'
-import type { LookOptions } from './look.js'
+import type { LookOptions } from './inspect.js'
 
 /** What is examined. */
 export interface ExaminationOptions extends LookOptions, Pick<DoctorOptions, 'objects' | 'name'> {}

@@ -8,7 +8,7 @@ import { quoted } from '../output/text.js'
 import { nestedMessage } from '../running/nesting.js'
 import { supervise, type Command, type Outcome } from '../running/supervise.js'
 import { isHeldByParent } from './holders.js'
-import { exitCodeOf, prepare, wasAskedToEnd, type HolderOptions, type Words } from './under-lock.js'
+import { exitCodeOf, prepare, wasAskedToEnd, type HolderOptions, type Words } from './wrapped-command.js'
 
 const RETRY_REFUSAL_MS = 1_000
 

@@ -6,7 +6,7 @@ import { findLock, notHeld } from '../find-lock.js'
 import { sinceWhen, who } from '../output/locks.js'
 import { print, say } from '../output/print.js'
 import { json, quoted } from '../output/text.js'
-import type { LookOptions } from './look.js'
+import type { LookOptions } from './inspect.js'
 
 /** Forces the release of a lock, after confirmation. @throws Exit if it is free, or the user declines */
 export async function free(name: string, options: LookOptions & { readonly yes?: true }): Promise<void> {

@@ -3,7 +3,7 @@ import { CODES, Exit } from '../exit.js'
 import { interruptible } from '../interruptible.js'
 import { isWatched, note, print } from '../output/print.js'
 import { json, quoted } from '../output/text.js'
-import type { LookOptions } from './look.js'
+import type { LookOptions } from './inspect.js'
 
 /** Creates a latch. @throws Exit if it is already set */
 export async function setLatch(

@@ -6,7 +6,7 @@ import { interruptible } from '../interruptible.js'
 import { who } from '../output/locks.js'
 import { print } from '../output/print.js'
 import { json, quoted, visible } from '../output/text.js'
-import type { LookOptions } from './look.js'
+import type { LookOptions } from './inspect.js'
 
 /** Prints the leader and a line for each change, until interrupted. */
 export async function observe(name: string, options: LookOptions): Promise<void> {

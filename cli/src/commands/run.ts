@@ -10,7 +10,7 @@ import { monotonicMs } from '../running/protocol.js'
 import { supervise } from '../running/supervise.js'
 import { describeHolders, isHeldByParent } from './holders.js'
 import { take, type AnyHeld, type LockChoice } from './lock-options.js'
-import { exitCodeOf, prepare, wasAskedToEnd, type HolderOptions, type Words } from './under-lock.js'
+import { exitCodeOf, prepare, wasAskedToEnd, type HolderOptions, type Words } from './wrapped-command.js'
 
 /** The options of `holdfast run`. Times are seconds. */
 export interface RunOptions extends Place, LockChoice, HolderOptions {

@@ -2,7 +2,7 @@ import type { PermitSemaphore } from 'holdfast'
 import { connected, inspecting } from '../connection.js'
 import { print } from '../output/print.js'
 import { json } from '../output/text.js'
-import type { LookOptions } from './look.js'
+import type { LookOptions } from './inspect.js'
 
 /** Prints the available and total permits. */
 export async function showSemaphore(name: string, options: LookOptions): Promise<void> {

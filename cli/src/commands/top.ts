@@ -5,12 +5,12 @@ import { CODES, Exit } from '../exit.js'
 import { allLocks } from '../find-lock.js'
 import { interruptible } from '../interruptible.js'
 import { onKey } from '../keyboard.js'
-import { Looks } from '../looks.js'
+import { Looks } from '../poller.js'
 import { LOCK_HEADS, terminalRow } from '../output/locks.js'
 import { print, say } from '../output/print.js'
 import { tableText } from '../output/table.js'
 import { json, visible } from '../output/text.js'
-import type { LookOptions } from './look.js'
+import type { LookOptions } from './inspect.js'
 
 /** The store, the title, the headings, the count of omitted locks, and the shell's next prompt. */
 const OTHER_LINES = 5

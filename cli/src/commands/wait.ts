@@ -4,10 +4,10 @@ import { inspecting } from '../connection.js'
 import { CODES, Exit } from '../exit.js'
 import { findLock } from '../find-lock.js'
 import { interruptible } from '../interruptible.js'
-import { Looks } from '../looks.js'
+import { Looks } from '../poller.js'
 import { print } from '../output/print.js'
 import { json, quoted } from '../output/text.js'
-import type { LookOptions } from './look.js'
+import type { LookOptions } from './inspect.js'
 
 const FIRST_MS = 100
 const LONGEST_MS = 2_000

@@ -1,6 +1,6 @@
 /** Separates the command that `run` and `elect` start from their own arguments. */
 import type { Command, Option } from 'commander'
-import type { Words } from '../commands/under-lock.js'
+import type { Words } from '../commands/wrapped-command.js'
 import { CODES, Exit } from '../exit.js'
 
 const EXAMPLE = 'as in: holdfast run nightly -- ./report.sh'

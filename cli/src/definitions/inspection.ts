@@ -30,7 +30,7 @@ function addListings(holdfast: Command): void {
     description: 'list held locks, optionally matching a glob',
     example: "ls 'orders:*'",
     exits: { 0: 'success, even if no lock is held' },
-    load: async () => (await import('../commands/look.js')).list,
+    load: async () => (await import('../commands/inspect.js')).list,
   })
   add(holdfast, {
     usage: 'top [pattern]',
@@ -47,7 +47,7 @@ function addLockCommands(holdfast: Command): void {
     description: "show a lock's holders and waiters",
     example: 'show orders:42',
     exits: { 0: 'the lock is held', 1: 'the lock is free', ...OTHER_DATA },
-    load: async () => (await import('../commands/look.js')).show,
+    load: async () => (await import('../commands/inspect.js')).show,
   })
   withWait(
     add(holdfast, {

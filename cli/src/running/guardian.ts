@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { codeOfSignal, CODES } from '../exit.js'
 import { Broadcasts } from './broadcasts.js'
-import { runInGroup, type Ended, type Started } from './group.js'
+import { runInGroup, type Ended, type Started } from './process-group.js'
 import { KillSwitch } from './kill-switch.js'
 import {
   isAlive,
