@@ -1,7 +1,7 @@
 import { constants } from 'node:os'
 
 /** The exit codes. Those from 64 to 78 are the closest ones in sysexits.h. */
-export const CODES = {
+export const EXIT_CODES = {
   /** The lock is busy; `-E` sets another code. */
   busy: 1,
   /** The command line is wrong. */
@@ -21,7 +21,7 @@ export const CODES = {
 
 /** The code that a shell reports for a process killed by this signal. */
 export function codeOfSignal(signal: NodeJS.Signals): number {
-  return CODES.signal + constants.signals[signal]
+  return EXIT_CODES.signal + constants.signals[signal]
 }
 
 /** Ends the program with an exit code and an optional message. */

@@ -1,13 +1,13 @@
 import { WrongTypeError, type Holdfast, type LockInUse } from 'holdfast'
-import { CODES, Exit } from './exit.js'
-import { isWatched, note } from './output/print.js'
-import { quoted, span } from './output/text.js'
+import { EXIT_CODES, Exit } from './exit.js'
+import { isInteractive, logIfInteractive } from './output/print.js'
+import { quoted, formatDuration } from './output/text.js'
 
-const ATTEMPTS = 3
-const MAYBE_SET_NX = "It may be another program's SET NX lock"
+const MAX_ATTEMPTS = 3
+const SET_NX_HINT = "It may be another program's SET NX lock"
 
 /** Returns the held locks that match a glob, sorted by name. */
-export async function allLocks(
+export async function listLocks(
   holdfast: Holdfast,
   pattern: string | undefined,
 ): Promise<readonly LockInUse[]> {
@@ -18,33 +18,33 @@ export async function allLocks(
 
 /** Returns the held lock with exactly this name. Its holders' processes are found by a scan. */
 export async function lockNamed(holdfast: Holdfast, name: string): Promise<LockInUse | undefined> {
-  const [lock] = await allLocks(holdfast, name.replace(/[\\*?[\]^]/g, '\\$&'))
+  const [lock] = await listLocks(holdfast, name.replace(/[\\*?[\]^]/g, '\\$&'))
   return lock
 }
 
 /** Returns the lock with this name, or undefined if it is free. @throws Exit if the name holds other data */
 export async function findLock(holdfast: Holdfast, name: string): Promise<LockInUse | undefined> {
   // What seems to be other data may be a lock that was acquired between the two reads.
-  for (let attempt = 1; attempt <= ATTEMPTS; attempt++) {
+  for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt++) {
     const lock = await lockNamed(holdfast, name)
     if (lock !== undefined || !(await holdsOtherData(holdfast, name))) return lock
   }
-  throw await otherData(holdfast, name)
+  throw await wrongTypeError(holdfast, name)
 }
 
 /** The error for a free lock. On a terminal, `where` has been printed already. */
-export function notHeld(name: string, where: string): Exit {
-  return new Exit(CODES.busy, `Nobody holds ${quoted(name)}${isWatched() ? '' : ` (${where})`}`)
+export function notHeldError(name: string, where: string): Exit {
+  return new Exit(EXIT_CODES.busy, `Nobody holds ${quoted(name)}${isInteractive() ? '' : ` (${where})`}`)
 }
 
 /** The error for a name whose data is not one of our locks. The value may be a secret, so it is not shown. */
-async function otherData(holdfast: Holdfast, name: string): Promise<Exit> {
+async function wrongTypeError(holdfast: Holdfast, name: string): Promise<Exit> {
   const ttl = await ttlOfString(holdfast, name)
   const start = `${quoted(name)} does not hold a lock of Holdfast, but`
   if (ttl === undefined)
-    return new Exit(CODES.unavailable, `${start} other data. Check the name and --prefix`)
-  const expiry = ttl === Infinity ? 'never expires' : `expires in ${span(ttl)}`
-  return new Exit(CODES.unavailable, `${start} a string that ${expiry}. ${MAYBE_SET_NX}`)
+    return new Exit(EXIT_CODES.unavailable, `${start} other data. Check the name and --prefix`)
+  const expiry = ttl === Infinity ? 'never expires' : `expires in ${formatDuration(ttl)}`
+  return new Exit(EXIT_CODES.unavailable, `${start} a string that ${expiry}. ${SET_NX_HINT}`)
 }
 
 /** A number counts as free, because that is how a semaphore without holders is stored. */
@@ -60,9 +60,9 @@ async function holdsOtherData(holdfast: Holdfast, name: string): Promise<boolean
   } catch {
     return true
   }
-  const ttl = isWatched() ? await ttlOfString(holdfast, name) : undefined
+  const ttl = isInteractive() ? await ttlOfString(holdfast, name) : undefined
   if (ttl !== undefined && ttl !== Infinity)
-    note(`${quoted(name)} holds a number that expires in ${span(ttl)}. ${MAYBE_SET_NX}`)
+    logIfInteractive(`${quoted(name)} holds a number that expires in ${formatDuration(ttl)}. ${SET_NX_HINT}`)
   return false
 }
 

@@ -2,7 +2,15 @@ import { once } from 'node:events'
 import { exitBySignal } from './exit.js'
 
 /** The signals that end a wait. */
-export const ENDS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGALRM', 'SIGABRT', 'SIGPWR'] as const
+export const INTERRUPT_SIGNALS = [
+  'SIGINT',
+  'SIGTERM',
+  'SIGHUP',
+  'SIGQUIT',
+  'SIGALRM',
+  'SIGABRT',
+  'SIGPWR',
+] as const
 
 /** Runs `work` with an abort signal that fires on any of `ENDS`. Its reason is the matching `Exit`. */
 export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
@@ -10,11 +18,11 @@ export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>
   const abort = (signal: NodeJS.Signals): void => {
     controller.abort(exitBySignal(signal))
   }
-  for (const signal of ENDS) process.on(signal, abort)
+  for (const signal of INTERRUPT_SIGNALS) process.on(signal, abort)
   try {
     return await work(controller.signal)
   } finally {
-    for (const signal of ENDS) process.off(signal, abort)
+    for (const signal of INTERRUPT_SIGNALS) process.off(signal, abort)
   }
 }
 

@@ -1,26 +1,26 @@
 import { UnavailableError } from 'holdfast'
-import { say } from './output/print.js'
+import { log } from './output/print.js'
 
 /** The looks of a command that goes on through outages, once the server has answered it. */
-export class Looks {
-  readonly #tell: (message: string) => void
-  #state: 'new' | 'answered' | 'away' = 'new'
+export class Poller {
+  readonly #onOutage: (message: string) => void
+  #state: 'initial' | 'available' | 'unavailable' = 'initial'
 
   /** `tell` hears of each outage once. */
-  constructor(tell: (message: string) => void = say) {
-    this.#tell = tell
+  constructor(onOutage: (message: string) => void = log) {
+    this.#onOutage = onOutage
   }
 
   /** What a look has found, or why the server did not say. @throws if the first one fails: most likely rights are missing */
-  async outcomeOf<T>(look: Promise<T>): Promise<T | UnavailableError> {
+  async poll<T>(query: Promise<T>): Promise<T | UnavailableError> {
     try {
-      const found = await look
-      this.#state = 'answered'
+      const found = await query
+      this.#state = 'available'
       return found
     } catch (error) {
-      if (this.#state === 'new' || !(error instanceof UnavailableError)) throw error
-      if (this.#state === 'answered') this.#tell(`${error.message}. Trying again`)
-      this.#state = 'away'
+      if (this.#state === 'initial' || !(error instanceof UnavailableError)) throw error
+      if (this.#state === 'available') this.#onOutage(`${error.message}. Trying again`)
+      this.#state = 'unavailable'
       return error
     }
   }

@@ -6,9 +6,9 @@ import { Writable } from 'node:stream'
 import { isatty } from 'node:tty'
 import { enableCompileCache } from './compile-cache.js'
 import { codeOfSignal } from './exit.js'
-import { ENDS } from './interruptible.js'
-import { say } from './output/print.js'
-import { PASSED_ON } from './running/protocol.js'
+import { INTERRUPT_SIGNALS } from './interruptible.js'
+import { log } from './output/print.js'
+import { FORWARDED_SIGNALS } from './running/protocol.js'
 
 const FULL_PIPE_RETRY_MS = 5
 
@@ -45,7 +45,7 @@ function writeSome(fd: number, chunk: Buffer, offset: number): number {
 
 /** Prints a warning as an ordinary message, with the library's advice translated to the command line. */
 function printWarning({ message }: Error): void {
-  say(
+  log(
     message
       .replace('given in the permits option', 'given in --permits')
       .replace(/call set\((\d+)\)(?= to change the total)/, 'run "holdfast semaphore set <name> $1"'),
@@ -53,7 +53,7 @@ function printWarning({ message }: Error): void {
 }
 
 // NODE_OPTIONS is meant for the command. A preload's handler could exit before the lock is released.
-for (const signal of PASSED_ON) process.removeAllListeners(signal)
+for (const signal of FORWARDED_SIGNALS) process.removeAllListeners(signal)
 // The command needs the debugger's port.
 if (process.features.inspector && process.env['NODE_OPTIONS']?.includes('--inspect') === true)
   process.getBuiltinModule('node:inspector').close()
@@ -63,7 +63,7 @@ for (const signal of ['SIGUSR1', 'SIGUSR2']) process.on(signal, () => undefined)
 
 // The kernel does not apply default actions to PID 1.
 if (process.pid === 1)
-  for (const signal of ENDS)
+  for (const signal of INTERRUPT_SIGNALS)
     process.on(signal, () => {
       if (process.listenerCount(signal) === 1) process.exit(codeOfSignal(signal))
     })

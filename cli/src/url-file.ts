@@ -1,13 +1,14 @@
 import { readFileSync } from 'node:fs'
-import { CODES, Exit } from './exit.js'
+import { EXIT_CODES, Exit } from './exit.js'
 import { quoted } from './output/text.js'
 
 const ASSIGNMENT = /^(export\s+)?\w+\s*=/
 
 /** Reads the address for `--url-file`. Errors never quote the content, which is a secret. @throws Exit */
 export function readUrlFile(path: string): string {
-  if (path.includes('://')) throw new Exit(CODES.usage, '--url-file takes a file name, not an address')
-  const invalid = (problem: string): Exit => new Exit(CODES.usage, `--url-file ${quoted(path)} ${problem}`)
+  if (path.includes('://')) throw new Exit(EXIT_CODES.usage, '--url-file takes a file name, not an address')
+  const invalid = (problem: string): Exit =>
+    new Exit(EXIT_CODES.usage, `--url-file ${quoted(path)} ${problem}`)
   let content: Buffer
   try {
     content = readFileSync(path)
@@ -29,8 +30,8 @@ export function readUrlFile(path: string): string {
 
 /** Windows PowerShell redirects output as UTF-16, and Notepad can save it. */
 function decode(content: Buffer): string | undefined {
-  const mark = content.subarray(0, 2).toString('hex')
-  const encoding = mark === 'fffe' ? 'utf-16le' : mark === 'feff' ? 'utf-16be' : 'utf-8'
+  const bom = content.subarray(0, 2).toString('hex')
+  const encoding = bom === 'fffe' ? 'utf-16le' : bom === 'feff' ? 'utf-16be' : 'utf-8'
   try {
     const text = new TextDecoder(encoding, { fatal: true }).decode(content)
     return text.includes('\0') ? undefined : text

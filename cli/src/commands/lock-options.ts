@@ -2,7 +2,7 @@ import { InvalidArgumentError } from 'commander'
 import type { Holdfast, Lease, PermitLease } from 'holdfast'
 
 /** Which object a command runs under, and how it is taken. Times are seconds. */
-export interface LockChoice {
+export interface LockKindOptions {
   readonly fair?: true
   readonly read?: true
   readonly write?: true
@@ -12,57 +12,57 @@ export interface LockChoice {
 }
 
 /** How long a lock outlives whoever has it, and how long a command gets to end. Times are seconds. */
-export interface LeaseChoice {
+export interface LeaseFlags {
   readonly lease: number
   readonly grace?: number
 }
 
 /** What a command runs under. */
-export type AnyHeld = Lease | PermitLease
+export type AnyLease = Lease | PermitLease
 
 /** Shorter ones are over before a busy machine has renewed them. */
-const SHORTEST_LEASE_S = 2
-const GRACE_S = 5
-const SECOND = 1_000
+const MIN_LEASE_S = 2
+const DEFAULT_GRACE_S = 5
+const SECOND_MS = 1_000
 
 /** The settings of the connection, and the grace period, in milliseconds. @throws InvalidArgumentError */
-export function leaseTimes({ lease, grace }: LeaseChoice): {
+export function leaseTimes({ lease, grace }: LeaseFlags): {
   readonly leaseMs: number
   readonly graceMs: number
 } {
-  if (lease < SHORTEST_LEASE_S)
+  if (lease < MIN_LEASE_S)
     throw new InvalidArgumentError(
-      `--lease must be at least ${String(SHORTEST_LEASE_S)} seconds, but is ${String(lease)}`,
+      `--lease must be at least ${String(MIN_LEASE_S)} seconds, but is ${String(lease)}`,
     )
-  const chosen = grace ?? Math.min(GRACE_S, lease / 4)
-  if (chosen >= lease / 2)
+  const graceS = grace ?? Math.min(DEFAULT_GRACE_S, lease / 4)
+  if (graceS >= lease / 2)
     throw new InvalidArgumentError(
-      `--grace must be shorter than half of --lease (${String(lease)}), but is ${String(chosen)}`,
+      `--grace must be shorter than half of --lease (${String(lease)}), but is ${String(graceS)}`,
     )
-  return { leaseMs: lease * SECOND, graceMs: chosen * SECOND }
+  return { leaseMs: lease * SECOND_MS, graceMs: graceS * SECOND_MS }
 }
 
 /** Takes the object that was chosen. @throws what `acquire` does */
-export function take(
+export function acquireSelected(
   holdfast: Holdfast,
   name: string,
   {
-    choice,
+    kind,
     waitMs,
     signal,
-  }: { readonly choice: LockChoice; readonly waitMs: number | undefined; readonly signal: AbortSignal },
-): Promise<AnyHeld> {
-  const { permits, minHold = 0 } = choice
-  const waiting = { waitTime: waitMs, signal }
-  if (permits !== undefined) return holdfast.permitSemaphore(name, { permits }).acquire(waiting)
-  return lockFor(holdfast, name, choice).acquire({ ...waiting, minHold: minHold * SECOND })
+  }: { readonly kind: LockKindOptions; readonly waitMs: number | undefined; readonly signal: AbortSignal },
+): Promise<AnyLease> {
+  const { permits, minHold = 0 } = kind
+  const waitOptions = { waitTime: waitMs, signal }
+  if (permits !== undefined) return holdfast.permitSemaphore(name, { permits }).acquire(waitOptions)
+  return selectLock(holdfast, name, kind).acquire({ ...waitOptions, minHold: minHold * SECOND_MS })
 }
 
 /** The lock, or the side of a read/write lock, that the options select. */
-export function lockFor(
+export function selectLock(
   holdfast: Holdfast,
   name: string,
-  { fair, read, write, fenced }: LockChoice,
+  { fair, read, write, fenced }: LockKindOptions,
 ): ReturnType<Holdfast['lock']> {
   if (fair === true) return holdfast.fairLock(name)
   if (fenced === true) return holdfast.fencedLock(name)

@@ -1,15 +1,15 @@
 import { WrongTypeError, type CurrentLeader, type Holdfast } from 'holdfast'
-import { inspecting } from '../connection.js'
-import { CODES, Exit } from '../exit.js'
+import { withInspection } from '../connection.js'
+import { EXIT_CODES, Exit } from '../exit.js'
 import { findLock } from '../find-lock.js'
 import { interruptible } from '../interruptible.js'
-import { who } from '../output/locks.js'
+import { describeProcess } from '../output/locks.js'
 import { print } from '../output/print.js'
-import { json, quoted, visible } from '../output/text.js'
-import type { LookOptions } from './inspect.js'
+import { formatJson, quoted, escapeUnprintable } from '../output/text.js'
+import type { OutputOptions } from './inspect.js'
 
 /** Prints the leader and a line for each change, until interrupted. */
-export async function observe(name: string, options: LookOptions): Promise<void> {
+export async function observe(name: string, options: OutputOptions): Promise<void> {
   const format = options.json === true ? asJson : asText
   const work = (holdfast: Holdfast): Promise<void> =>
     interruptible(async (signal) => {
@@ -17,14 +17,14 @@ export async function observe(name: string, options: LookOptions): Promise<void>
     }).catch(async (error: unknown) => {
       if (!(error instanceof WrongTypeError)) throw error
       const type = (await findLock(holdfast, name))?.type ?? 'another kind of object'
-      throw new Exit(CODES.unavailable, `${quoted(name)} is not an election: it is stored as ${type}`)
+      throw new Exit(EXIT_CODES.unavailable, `${quoted(name)} is not an election: it is stored as ${type}`)
     })
   // On PostgreSQL a subscriber marks the lock's row, creating it if necessary. Polling only reads.
-  await inspecting(options, work, { subscriber: 'off' })
+  await withInspection(options, work, { subscriber: 'off' })
 }
 
 function asJson(leader: CurrentLeader | undefined): string {
-  return json(leader === undefined ? null : { ...leader, time: Date.now() })
+  return formatJson(leader === undefined ? null : { ...leader, time: Date.now() })
 }
 
 function asText(leader: CurrentLeader | undefined): string {
@@ -34,5 +34,5 @@ function asText(leader: CurrentLeader | undefined): string {
   const { token, acquiredAs = 'leader' } = leader
   const leads = token > 0 && (acquiredAs === 'leader' || acquiredAs === 'fencedLock')
   const role = leads ? `leads, term ${String(token)}` : 'holds a plain lock, and is not a leader'
-  return `${time}  ${visible(who(leader))} ${role}`
+  return `${time}  ${escapeUnprintable(describeProcess(leader))} ${role}`
 }

@@ -1,25 +1,25 @@
 import type { PermitSemaphore } from 'holdfast'
-import { connected, inspecting } from '../connection.js'
+import { withConnection, withInspection } from '../connection.js'
 import { print } from '../output/print.js'
-import { json } from '../output/text.js'
-import type { LookOptions } from './inspect.js'
+import { formatJson } from '../output/text.js'
+import type { OutputOptions } from './inspect.js'
 
 /** Prints the available and total permits. */
-export async function showSemaphore(name: string, options: LookOptions): Promise<void> {
-  await inspecting(options, (holdfast) => printPermits(holdfast.permitSemaphore(name), options))
+export async function showSemaphore(name: string, options: OutputOptions): Promise<void> {
+  await withInspection(options, (holdfast) => printPermits(holdfast.permitSemaphore(name), options))
 }
 
 /** Sets the total number of permits. Holders keep theirs. */
-export async function setSemaphore(name: string, permits: number, options: LookOptions): Promise<void> {
-  await connected(options, {}, async (holdfast) => {
+export async function setSemaphore(name: string, permits: number, options: OutputOptions): Promise<void> {
+  await withConnection(options, {}, async (holdfast) => {
     const semaphore = holdfast.permitSemaphore(name)
     await semaphore.set(permits)
     await printPermits(semaphore, options)
   })
 }
 
-async function printPermits(semaphore: PermitSemaphore, options: LookOptions): Promise<void> {
+async function printPermits(semaphore: PermitSemaphore, options: OutputOptions): Promise<void> {
   const [total, available] = [await semaphore.total(), await semaphore.available()]
-  if (options.json === true) print(json({ name: semaphore.name, total, available }))
+  if (options.json === true) print(formatJson({ name: semaphore.name, total, available }))
   else print(`${String(available)} of ${String(total)} permits available`)
 }

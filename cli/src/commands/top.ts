@@ -1,34 +1,34 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { UnavailableError, type LockInUse } from 'holdfast'
-import { inspecting } from '../connection.js'
-import { CODES, Exit } from '../exit.js'
-import { allLocks } from '../find-lock.js'
+import { withInspection } from '../connection.js'
+import { EXIT_CODES, Exit } from '../exit.js'
+import { listLocks } from '../find-lock.js'
 import { interruptible } from '../interruptible.js'
 import { onKey } from '../keyboard.js'
-import { Looks } from '../poller.js'
-import { LOCK_HEADS, terminalRow } from '../output/locks.js'
-import { print, say } from '../output/print.js'
-import { tableText } from '../output/table.js'
-import { json, visible } from '../output/text.js'
-import type { LookOptions } from './inspect.js'
+import { Poller } from '../poller.js'
+import { LOCK_HEADINGS, terminalRow } from '../output/locks.js'
+import { print, log } from '../output/print.js'
+import { formatTable } from '../output/table.js'
+import { formatJson, escapeUnprintable } from '../output/text.js'
+import type { OutputOptions } from './inspect.js'
 
 /** The store, the title, the headings, the count of omitted locks, and the shell's next prompt. */
-const OTHER_LINES = 5
+const RESERVED_LINES = 5
 
 /** Shows a live table of held locks, those with the most waiters first, until `q` or a signal. */
 export async function top(
   pattern: string | undefined,
-  options: LookOptions & { readonly interval: number },
+  options: OutputOptions & { readonly interval: number },
 ): Promise<void> {
   if (options.json !== true && !process.stdout.isTTY)
-    throw new Exit(CODES.usage, 'top needs a terminal. In scripts, use top --json or ls')
+    throw new Exit(EXIT_CODES.usage, 'top needs a terminal. In scripts, use top --json or ls')
   // The package is ESM only, and this program is bundled as CommonJS.
   const { default: draw } = await import('log-update')
   // Replaces the table, which may be out of date.
   const showOutage = (message: string): void => {
-    draw(visible(message))
+    draw(escapeUnprintable(message))
   }
-  await inspecting(options, (holdfast) =>
+  await withInspection(options, (holdfast) =>
     interruptible(async (interrupted) => {
       const quit = new AbortController()
       const signal = AbortSignal.any([interrupted, quit.signal])
@@ -36,10 +36,10 @@ export async function top(
         if (key.toLowerCase() === 'q') quit.abort()
       }
       const restoreTerminal = options.json === true ? undefined : onKey(quitOnQ)
-      const looks = new Looks(options.json === true ? say : showOutage)
+      const poller = new Poller(options.json === true ? log : showOutage)
       try {
         while (!signal.aborted) {
-          const found = await looks.outcomeOf(allLocks(holdfast, pattern))
+          const found = await poller.poll(listLocks(holdfast, pattern))
           if (!(found instanceof UnavailableError)) showLocks(found, options, draw)
           await sleep(options.interval * 1_000, undefined, { signal }).catch(() => undefined)
         }
@@ -52,18 +52,18 @@ export async function top(
   )
 }
 
-function showLocks(found: readonly LockInUse[], options: LookOptions, draw: (text: string) => void): void {
+function showLocks(found: readonly LockInUse[], options: OutputOptions, draw: (text: string) => void): void {
   const locks = [...found].sort((one, other) => other.queue.length - one.queue.length)
-  if (options.json === true) print(json(locks))
-  else draw(screen(locks))
+  if (options.json === true) print(formatJson(locks))
+  else draw(renderScreen(locks))
 }
 
-function screen(locks: readonly LockInUse[]): string {
-  const room = Math.max(1, (process.stdout.rows || 24) - OTHER_LINES)
+function renderScreen(locks: readonly LockInUse[]): string {
+  const maxRows = Math.max(1, (process.stdout.rows || 24) - RESERVED_LINES)
   const waiting = locks.reduce((sum, { queue }) => sum + queue.length, 0)
   const title = `${String(locks.length)} held, ${String(waiting)} waiting, ${new Date().toLocaleTimeString()} (q quits)`
-  const shown = locks.slice(0, room)
+  const shown = locks.slice(0, maxRows)
   const more = locks.length > shown.length ? [`and ${String(locks.length - shown.length)} more`] : []
-  const table = shown.length === 0 ? [] : [tableText(LOCK_HEADS, shown.map(terminalRow))]
+  const table = shown.length === 0 ? [] : [formatTable(LOCK_HEADINGS, shown.map(terminalRow))]
   return [title, ...table, ...more].join('\n')
 }

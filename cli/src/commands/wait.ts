@@ -1,34 +1,34 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { UnavailableError } from 'holdfast'
-import { inspecting } from '../connection.js'
-import { CODES, Exit } from '../exit.js'
+import { withInspection } from '../connection.js'
+import { EXIT_CODES, Exit } from '../exit.js'
 import { findLock } from '../find-lock.js'
 import { interruptible } from '../interruptible.js'
-import { Looks } from '../poller.js'
+import { Poller } from '../poller.js'
 import { print } from '../output/print.js'
-import { json, quoted } from '../output/text.js'
-import type { LookOptions } from './inspect.js'
+import { formatJson, quoted } from '../output/text.js'
+import type { OutputOptions } from './inspect.js'
 
-const FIRST_MS = 100
-const LONGEST_MS = 2_000
+const MIN_POLL_MS = 100
+const MAX_POLL_MS = 2_000
 
 /** Waits until a lock is free, without taking it. @throws Exit if `-w` expires while it is held or during an outage */
-export async function waitFor(name: string, options: LookOptions): Promise<void> {
-  const untilMs = performance.now() + (options.wait ?? Infinity) * 1_000
-  const held = await inspecting(options, (holdfast) =>
+export async function waitUntilFree(name: string, options: OutputOptions): Promise<void> {
+  const deadlineMs = performance.now() + (options.wait ?? Infinity) * 1_000
+  const held = await withInspection(options, (holdfast) =>
     interruptible(async (signal) => {
-      const looks = new Looks()
-      for (let ms = FIRST_MS; ; ms = Math.min(ms * 2, LONGEST_MS)) {
-        const found = await looks.outcomeOf(findLock(holdfast, name))
+      const poller = new Poller()
+      for (let delayMs = MIN_POLL_MS; ; delayMs = Math.min(delayMs * 2, MAX_POLL_MS)) {
+        const found = await poller.poll(findLock(holdfast, name))
         if (found === undefined) return false
-        const leftMs = untilMs - performance.now()
-        if (leftMs <= 0 && found instanceof UnavailableError) throw found
-        if (leftMs <= 0) return true
-        await sleep(Math.min(ms, leftMs), undefined, { signal }).catch(() => undefined)
+        const remainingMs = deadlineMs - performance.now()
+        if (remainingMs <= 0 && found instanceof UnavailableError) throw found
+        if (remainingMs <= 0) return true
+        await sleep(Math.min(delayMs, remainingMs), undefined, { signal }).catch(() => undefined)
         signal.throwIfAborted()
       }
     }),
   )
-  if (options.json === true) print(json({ name, held }))
-  if (held) throw new Exit(CODES.busy, `${quoted(name)} is still held`)
+  if (options.json === true) print(formatJson({ name, held }))
+  if (held) throw new Exit(EXIT_CODES.busy, `${quoted(name)} is still held`)
 }

@@ -1,7 +1,7 @@
 /** Separates the command that `run` and `elect` start from their own arguments. */
 import type { Command, Option } from 'commander'
-import type { Words } from '../commands/wrapped-command.js'
-import { CODES, Exit } from '../exit.js'
+import type { CommandArgv } from '../commands/wrapped-command.js'
+import { EXIT_CODES, Exit } from '../exit.js'
 
 const EXAMPLE = 'as in: holdfast run nightly -- ./report.sh'
 
@@ -16,22 +16,24 @@ export function checkSeparator(holdfast: Command, argv: readonly string[]): void
   if (command === undefined || !['run', 'elect'].includes(command.name())) return
   const [, , extra] = operandsOf(argv, [...holdfast.options, ...command.options])
   if (extra !== undefined)
-    throw new Exit(CODES.usage, `Unexpected argument '${extra}'. Put the command after --, ${EXAMPLE}`)
+    throw new Exit(EXIT_CODES.usage, `Unexpected argument '${extra}'. Put the command after --, ${EXAMPLE}`)
 }
 
 /** Returns the command after `--`, or a shell for the line of `-c`. @throws Exit */
 export function commandOf(
   argv: readonly string[],
-  words: readonly string[],
-  line: string | undefined,
-): Words {
-  const [file, ...args] = words
-  if (line !== undefined && file === undefined) return ['/bin/sh', '-c', line]
-  if (line !== undefined) throw new Exit(CODES.usage, 'Either -c LINE or a command after --, not both')
-  const after = argv.includes('--') ? argv.length - argv.indexOf('--') - 1 : 0
-  if (after > words.length) throw new Exit(CODES.usage, `Put the name of the lock before --, ${EXAMPLE}`)
-  if (file === undefined || after !== words.length)
-    throw new Exit(CODES.usage, `Put the command after --, ${EXAMPLE}`)
+  operands: readonly string[],
+  shellLine: string | undefined,
+): CommandArgv {
+  const [file, ...args] = operands
+  if (shellLine !== undefined && file === undefined) return ['/bin/sh', '-c', shellLine]
+  if (shellLine !== undefined)
+    throw new Exit(EXIT_CODES.usage, 'Either -c LINE or a command after --, not both')
+  const countAfterSeparator = argv.includes('--') ? argv.length - argv.indexOf('--') - 1 : 0
+  if (countAfterSeparator > operands.length)
+    throw new Exit(EXIT_CODES.usage, `Put the name of the lock before --, ${EXAMPLE}`)
+  if (file === undefined || countAfterSeparator !== operands.length)
+    throw new Exit(EXIT_CODES.usage, `Put the command after --, ${EXAMPLE}`)
   return [file, ...args]
 }
 
@@ -39,21 +41,21 @@ export function commandOf(
 function operandsOf(argv: readonly string[], options: readonly Option[]): readonly string[] {
   const operands: string[] = []
   let isValue = false
-  for (const word of argv) {
+  for (const arg of argv) {
     if (isValue) isValue = false
-    else if (word === '--') break
+    else if (arg === '--') break
     // Commander takes a negative number for an operand.
-    else if (/^-[^\d.]/.test(word)) isValue = takesNextWord(word, options)
-    else operands.push(word)
+    else if (/^-[^\d.]/.test(arg)) isValue = takesNextArgument(arg, options)
+    else operands.push(arg)
   }
   return operands
 }
 
-function takesNextWord(word: string, options: readonly Option[]): boolean {
+function takesNextArgument(arg: string, options: readonly Option[]): boolean {
   const needsValue = (flag: string): boolean =>
     options.some(({ short, long, required }) => required && (flag === short || flag === long))
-  if (word.startsWith('--')) return needsValue(word)
+  if (arg.startsWith('--')) return needsValue(arg)
   // In a group such as `-nw5`, the first option with a value takes the rest of the word.
-  const letters = word.slice(1).split('')
+  const letters = arg.slice(1).split('')
   return letters.findIndex((letter) => needsValue(`-${letter}`)) === letters.length - 1
 }

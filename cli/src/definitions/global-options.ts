@@ -1,11 +1,11 @@
 import { Option, type Command } from 'commander'
 import { cleanTable, nameWarnings, prefixWarning } from '../env-files.js'
-import { CODES, Exit } from '../exit.js'
-import { say } from '../output/print.js'
-import { visibleLines } from '../output/text.js'
+import { EXIT_CODES, Exit } from '../exit.js'
+import { log } from '../output/print.js'
+import { escapeLines } from '../output/text.js'
 import { readUrlFile } from '../url-file.js'
 
-const LOCAL = 'redis://127.0.0.1:6379'
+const DEFAULT_URL = 'redis://127.0.0.1:6379'
 
 /** Adds the options that every command accepts. Call it before adding commands, which inherit the output settings. */
 export function addGlobalOptions(holdfast: Command): void {
@@ -13,7 +13,7 @@ export function addGlobalOptions(holdfast: Command): void {
     .addOption(
       new Option('--url <address>', 'store address: redis://, postgres://, mysql://, zookeeper:// …')
         .env('HOLDFAST_URL')
-        .default(LOCAL),
+        .default(DEFAULT_URL),
     )
     .option('--url-file <path>', 'read the address from a file')
     .addOption(new Option('--prefix <text>', 'prefix for lock names').env('HOLDFAST_PREFIX'))
@@ -22,7 +22,7 @@ export function addGlobalOptions(holdfast: Command): void {
     .configureOutput({
       // Commander quotes a mistyped option or misplaced argument, which may be an address with a password.
       outputError: (message, write) => {
-        write(visibleLines(message.replace(/(=|:\/\/).*(?=')/s, '$1…')))
+        write(escapeLines(message.replace(/(=|:\/\/).*(?=')/s, '$1…')))
       },
     })
     .hook('preAction', (_, command) => {
@@ -36,12 +36,12 @@ function resolveOptions(holdfast: Command): void {
   const isFromEnv = (option: string): boolean => holdfast.getOptionValueSource(option) === 'env'
   if (urlFile !== undefined) {
     if (holdfast.getOptionValueSource('url') === 'cli')
-      throw new Exit(CODES.usage, 'Use either --url or --url-file, not both')
+      throw new Exit(EXIT_CODES.usage, 'Use either --url or --url-file, not both')
     holdfast.setOptionValue('url', readUrlFile(urlFile))
   }
   if (isFromEnv('table'))
     holdfast.setOptionValue('table', cleanTable(table)).setOptionValue('tableFromEnv', true)
   // These are printed without a terminal, too: each can mean two holders.
   for (const warning of [...nameWarnings(process.env), prefixWarning(prefix, isFromEnv('prefix'))])
-    if (warning !== undefined) say(`Warning: ${warning}`)
+    if (warning !== undefined) log(`Warning: ${warning}`)
 }

@@ -1,23 +1,23 @@
 import type { Command } from 'commander'
-import type { ExaminationOptions } from '../commands/doctor.js'
-import { add, withWait } from './simple-command.js'
-import { seconds } from './values.js'
+import type { DoctorCommandOptions } from '../commands/doctor.js'
+import { addSimpleCommand, withWait } from './simple-command.js'
+import { parseSeconds } from './values.js'
 
-const INTERRUPTED = { 130: 'stopped with Ctrl-C' }
-const OTHER_DATA = { 69: 'the server is unreachable or refused, or the name holds other data' }
+const INTERRUPTED_EXIT = { 130: 'stopped with Ctrl-C' }
+const UNAVAILABLE_EXIT = { 69: 'the server is unreachable or refused, or the name holds other data' }
 
 /** Defines the commands that inspect locks and servers. */
 export function addInspection(holdfast: Command): void {
   addListings(holdfast)
   addLockCommands(holdfast)
-  add(holdfast, {
+  addSimpleCommand(holdfast, {
     usage: 'doctor',
     description: 'check the server configuration',
     example: 'doctor --objects lock,mutex',
     exits: { 0: 'no errors or warnings', 1: 'at least one error or warning' },
     load: async () => {
       const { doctor } = await import('../commands/doctor.js')
-      return (_: undefined, options: ExaminationOptions) => doctor(options)
+      return (_: undefined, options: DoctorCommandOptions) => doctor(options)
     },
   })
     .option('--objects <kinds>', 'check only what these need, e.g. lock,mutex', (kinds) => kinds.split(','))
@@ -25,51 +25,55 @@ export function addInspection(holdfast: Command): void {
 }
 
 function addListings(holdfast: Command): void {
-  add(holdfast, {
+  addSimpleCommand(holdfast, {
     usage: 'ls [pattern]',
     description: 'list held locks, optionally matching a glob',
     example: "ls 'orders:*'",
     exits: { 0: 'success, even if no lock is held' },
     load: async () => (await import('../commands/inspect.js')).list,
   })
-  add(holdfast, {
+  addSimpleCommand(holdfast, {
     usage: 'top [pattern]',
     description: 'show a live table of held locks; q quits',
     example: "top 'orders:*' -d 5",
-    exits: { 0: 'quit with q', ...INTERRUPTED },
+    exits: { 0: 'quit with q', ...INTERRUPTED_EXIT },
     load: async () => (await import('../commands/top.js')).top,
-  }).option('-d, --interval <duration>', 'refresh interval, e.g. 2 or 500ms', seconds, 1)
+  }).option('-d, --interval <duration>', 'refresh interval, e.g. 2 or 500ms', parseSeconds, 1)
 }
 
 function addLockCommands(holdfast: Command): void {
-  add(holdfast, {
+  addSimpleCommand(holdfast, {
     usage: 'show <name>',
     description: "show a lock's holders and waiters",
     example: 'show orders:42',
-    exits: { 0: 'the lock is held', 1: 'the lock is free', ...OTHER_DATA },
+    exits: { 0: 'the lock is held', 1: 'the lock is free', ...UNAVAILABLE_EXIT },
     load: async () => (await import('../commands/inspect.js')).show,
   })
   withWait(
-    add(holdfast, {
+    addSimpleCommand(holdfast, {
       usage: 'wait <name>',
       description: 'wait until a lock is free, without taking it',
       example: 'wait migrate -w 5m',
-      exits: { 0: 'the lock is free', 1: 'the lock was still held when -w expired', ...OTHER_DATA },
-      load: async () => (await import('../commands/wait.js')).waitFor,
+      exits: { 0: 'the lock is free', 1: 'the lock was still held when -w expired', ...UNAVAILABLE_EXIT },
+      load: async () => (await import('../commands/wait.js')).waitUntilFree,
     }),
   )
-  add(holdfast, {
+  addSimpleCommand(holdfast, {
     usage: 'free <name>',
     description: 'force the release of a lock',
     example: 'free orders:42',
-    exits: { 0: 'the lock was released', 1: 'not held, not confirmed, or the holder changed', ...OTHER_DATA },
+    exits: {
+      0: 'the lock was released',
+      1: 'not held, not confirmed, or the holder changed',
+      ...UNAVAILABLE_EXIT,
+    },
     load: async () => (await import('../commands/free.js')).free,
   }).option('-y, --yes', 'do not ask for confirmation')
-  add(holdfast, {
+  addSimpleCommand(holdfast, {
     usage: 'observe <name>',
     description: 'print the current leader and each change',
     example: 'observe scheduler',
-    exits: { ...OTHER_DATA, ...INTERRUPTED },
+    exits: { ...UNAVAILABLE_EXIT, ...INTERRUPTED_EXIT },
     load: async () => (await import('../commands/observe.js')).observe,
   })
 }

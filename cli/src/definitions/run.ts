@@ -1,19 +1,19 @@
 import { InvalidArgumentError, Option, type Command } from 'commander'
-import { CODES } from '../exit.js'
+import { EXIT_CODES } from '../exit.js'
 import { preforkGuardian } from '../running/guardian-process.js'
 import { commandOf } from './command-arguments.js'
-import { between, seconds } from './values.js'
+import { integerParser, parseSeconds } from './values.js'
 
-const LEASE_S = 30
+const DEFAULT_LEASE_S = 30
 const MAX_HOLDER_LENGTH = 64
 /** Just below the longest timer of Node. */
 const MAX_HOLD_DAYS = 24
 const DAY_S = 86_400
 
-const DURATIONS = 'Times are seconds, or durations such as 500ms, 30s, 5m, 2h and 1d.'
+const DURATIONS_HELP = 'Times are seconds, or durations such as 500ms, 30s, 5m, 2h and 1d.'
 
 const RUN_HELP = `
-${DURATIONS}
+${DURATIONS_HELP}
 flock's --timeout, --nb, --shared and --exclusive also work. -s and -x use a
 read/write lock, which cannot share a name with a plain run.
 
@@ -31,7 +31,7 @@ Exit codes:
   126, 127  the command is not executable, or was not found`
 
 const ELECT_HELP = `
-${DURATIONS}
+${DURATIONS_HELP}
 A leader that loses its term ends the command and campaigns again.
 
 Example:
@@ -63,44 +63,53 @@ class Alias extends Option {
 
 /** Defines `run`. */
 export function addRun(holdfast: Command): void {
-  const command = addWrapper(holdfast, 'run', 'the name of the lock')
+  const command = addWrapperCommand(holdfast, 'run', 'the name of the lock')
     .description('run a command while holding a lock')
     .option('-n, --nonblock', 'fail at once if the lock is busy')
-    .option('-w, --wait <seconds>', 'fail if the lock is not acquired within this time', seconds)
-    .option('-E, --conflict-exit-code <n>', 'exit code for a busy lock', between(0, 255), CODES.busy)
-    .option('--min-hold <seconds>', 'hold the lock for at least this long', seconds)
+    .option('-w, --wait <seconds>', 'fail if the lock is not acquired within this time', parseSeconds)
+    .option(
+      '-E, --conflict-exit-code <n>',
+      'exit code for a busy lock',
+      integerParser(0, 255),
+      EXIT_CODES.busy,
+    )
+    .option('--min-hold <seconds>', 'hold the lock for at least this long', parseSeconds)
     .option('--stay', 'do not exit until --min-hold is over (needed on ZooKeeper)')
-    .option('--max-hold <seconds>', 'end the command after this time', maxHold)
+    .option('--max-hold <seconds>', 'end the command after this time', parseMaxHold)
     .option('-v, --verbose', 'print the holder even when stderr is not a terminal')
-    .addOption(new Alias('--timeout <seconds>', 'wait').argParser(seconds))
+    .addOption(new Alias('--timeout <seconds>', 'wait').argParser(parseSeconds))
     .addOption(new Alias('--nb, --nonblocking', 'nonblock'))
     .addHelpText('after', RUN_HELP)
   addLockKinds(command)
   addHolderOptions(command)
-  command.action(async (name: string, words: string[], { command: line }: { readonly command?: string }) => {
-    const wanted = commandOf(process.argv, words, line)
-    preforkGuardian()
-    const { run } = await import('../commands/run.js')
-    process.exitCode = await run(name, wanted, command.optsWithGlobals())
-  })
+  command.action(
+    async (name: string, operands: string[], { command: line }: { readonly command?: string }) => {
+      const argv = commandOf(process.argv, operands, line)
+      preforkGuardian()
+      const { run } = await import('../commands/run.js')
+      process.exitCode = await run(name, argv, command.optsWithGlobals())
+    },
+  )
 }
 
 /** Defines `elect`. */
 export function addElect(holdfast: Command): void {
-  const command = addWrapper(holdfast, 'elect', 'the name of the election')
+  const command = addWrapperCommand(holdfast, 'elect', 'the name of the election')
     .description('run a command on one machine, with failover to the others')
     .option('-v, --verbose', 'also log the start of the campaign')
     .addHelpText('after', ELECT_HELP)
   addHolderOptions(command)
-  command.action(async (name: string, words: string[], { command: line }: { readonly command?: string }) => {
-    const wanted = commandOf(process.argv, words, line)
-    preforkGuardian()
-    const { elect } = await import('../commands/elect.js')
-    process.exitCode = await elect(name, wanted, command.optsWithGlobals())
-  })
+  command.action(
+    async (name: string, operands: string[], { command: line }: { readonly command?: string }) => {
+      const argv = commandOf(process.argv, operands, line)
+      preforkGuardian()
+      const { elect } = await import('../commands/elect.js')
+      process.exitCode = await elect(name, argv, command.optsWithGlobals())
+    },
+  )
 }
 
-function addWrapper(holdfast: Command, subcommand: string, nameHelp: string): Command {
+function addWrapperCommand(holdfast: Command, subcommand: string, nameHelp: string): Command {
   return holdfast
     .command(subcommand)
     .usage('[options] <name> -- <command…>')
@@ -115,7 +124,9 @@ function addLockKinds(command: Command): void {
     new Option('-s, --read', 'take the read (shared) side of a read/write lock'),
     new Option('-x, --write', 'take the write (exclusive) side of a read/write lock'),
     new Option('--fenced', 'pass an increasing fencing token in HOLDFAST_TOKEN'),
-    new Option('--permits <n>', 'allow up to n holders at a time').argParser(between(1)).conflicts('minHold'),
+    new Option('--permits <n>', 'allow up to n holders at a time')
+      .argParser(integerParser(1))
+      .conflicts('minHold'),
     new Alias('--shared', 'read'),
     new Alias('-e, --exclusive', 'write'),
   ]
@@ -126,22 +137,22 @@ function addLockKinds(command: Command): void {
 
 function addHolderOptions(command: Command): void {
   command
-    .option('--holder <name>', "the name that others see, instead of the command's", holderName)
-    .option('--lease <seconds>', 'how long the lock outlives a crashed holder', seconds, LEASE_S)
+    .option('--holder <name>', "the name that others see, instead of the command's", parseHolderName)
+    .option('--lease <seconds>', 'how long the lock outlives a crashed holder', parseSeconds, DEFAULT_LEASE_S)
     .option(
       '--grace <seconds>',
       'time from TERM to KILL when the command must end (default: 5, or a quarter of the lease)',
-      seconds,
+      parseSeconds,
     )
 }
 
-function maxHold(text: string): number {
-  const value = seconds(text)
+function parseMaxHold(text: string): number {
+  const value = parseSeconds(text)
   if (value > 0 && value <= MAX_HOLD_DAYS * DAY_S) return value
   throw new InvalidArgumentError(`It must be more than 0 and at most ${String(MAX_HOLD_DAYS)} days.`)
 }
 
-function holderName(text: string): string {
+function parseHolderName(text: string): string {
   if (text.length <= MAX_HOLDER_LENGTH && /^[^\p{C}\p{Zl}\p{Zp}]+$/u.test(text)) return text
   throw new InvalidArgumentError(`It must have 1 to ${String(MAX_HOLDER_LENGTH)} printable characters.`)
 }

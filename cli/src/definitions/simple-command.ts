@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { CODES } from '../exit.js'
-import { seconds } from './values.js'
+import { EXIT_CODES } from '../exit.js'
+import { parseSeconds } from './values.js'
 
 /** The end of a command's help. */
 interface Help {
@@ -19,12 +19,12 @@ interface SimpleCommand<O> extends Help {
 }
 
 const COMMON_EXITS = {
-  [CODES.usage]: 'invalid command line or address',
-  [CODES.unavailable]: 'the server is unreachable or refused the request',
+  [EXIT_CODES.usage]: 'invalid command line or address',
+  [EXIT_CODES.unavailable]: 'the server is unreachable or refused the request',
 }
 
 /** Defines a subcommand of `parent`. */
-export function add<O extends object>(parent: Command, definition: SimpleCommand<O>): Command {
+export function addSimpleCommand<O extends object>(parent: Command, definition: SimpleCommand<O>): Command {
   const command = parent.command(definition.usage).description(definition.description)
   return withHelp(command, definition).action(async () => {
     const action = await definition.load()
@@ -45,5 +45,5 @@ export function withHelp(command: Command, { example, exits }: Help): Command {
 
 /** Adds `-w`. */
 export function withWait(command: Command): Command {
-  return command.option('-w, --wait <duration>', 'give up after this long, e.g. 30, 30s or 5m', seconds)
+  return command.option('-w, --wait <duration>', 'give up after this long, e.g. 30, 30s or 5m', parseSeconds)
 }

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { add, withHelp, withWait } from './simple-command.js'
-import { between, seconds } from './values.js'
+import { addSimpleCommand, withHelp, withWait } from './simple-command.js'
+import { integerParser, parseSeconds } from './values.js'
 
 const SUCCESS = { 0: 'success' }
 
@@ -14,8 +14,8 @@ export function addLatch(holdfast: Command): void {
   const set = latch
     .command('set <name>')
     .description('create a latch with this count')
-    .argument('<count>', '', between(1))
-    .option('--ttl <duration>', 'delete the latch after this long, e.g. 600 or 10m', seconds)
+    .argument('<count>', '', integerParser(1))
+    .option('--ttl <duration>', 'delete the latch after this long, e.g. 600 or 10m', parseSeconds)
   withHelp(set, {
     example: 'latch set parts 3 --ttl 1h',
     exits: { ...SUCCESS, 1: 'the latch is already set' },
@@ -24,7 +24,7 @@ export function addLatch(holdfast: Command): void {
     const { setLatch } = await import('../commands/latch.js')
     await setLatch(name, count, set.optsWithGlobals<Parameters<typeof setLatch>[2]>())
   })
-  add(latch, {
+  addSimpleCommand(latch, {
     usage: 'down <name>',
     description: 'count down by one and print the new count',
     example: 'latch down parts',
@@ -32,7 +32,7 @@ export function addLatch(holdfast: Command): void {
     load: async () => (await import('../commands/latch.js')).countDown,
   })
   withWait(
-    add(latch, {
+    addSimpleCommand(latch, {
       usage: 'wait <name>',
       description: 'wait until the count is zero',
       example: 'latch wait parts -w 5m',
@@ -40,14 +40,14 @@ export function addLatch(holdfast: Command): void {
       load: async () => (await import('../commands/latch.js')).waitForLatch,
     }),
   )
-  add(latch, {
+  addSimpleCommand(latch, {
     usage: 'show <name>',
     description: 'print the count',
     example: 'latch show parts',
     exits: SUCCESS,
     load: async () => (await import('../commands/latch.js')).showLatch,
   })
-  add(latch, {
+  addSimpleCommand(latch, {
     usage: 'delete <name>',
     description: 'delete a latch, which releases its waiters',
     example: 'latch delete parts',
@@ -61,7 +61,7 @@ export function addSemaphore(holdfast: Command): void {
   const semaphore = holdfast.command('semaphore').description('manage the permits of run --permits')
   const help = { example: 'semaphore set uploads 4', exits: SUCCESS }
   withHelp(semaphore, help)
-  add(semaphore, {
+  addSimpleCommand(semaphore, {
     usage: 'show <name>',
     description: 'print the available and total permits',
     example: 'semaphore show uploads',
@@ -71,7 +71,7 @@ export function addSemaphore(holdfast: Command): void {
   const set = semaphore
     .command('set <name>')
     .description('set the total; holders keep their permits')
-    .argument('<permits>', '', between(0))
+    .argument('<permits>', '', integerParser(0))
   withHelp(set, help).action(async (name: string, permits: number) => {
     const { setSemaphore } = await import('../commands/semaphore.js')
     await setSemaphore(name, permits, set.optsWithGlobals<Parameters<typeof setSemaphore>[2]>())

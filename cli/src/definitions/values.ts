@@ -4,7 +4,7 @@ const SECONDS_PER_UNIT: Readonly<Record<string, number>> = { ms: 0.001, s: 1, m:
 const WITH_UNIT = /^(\d+(?:\.\d*)?|\.\d+)(ms|s|m|h|d)$/
 
 /** Parses a duration such as `1.5`, `30s` or `5m` into seconds. @throws InvalidArgumentError */
-export function seconds(text: string): number {
+export function parseSeconds(text: string): number {
   const [, amount = text, unit = 's'] = WITH_UNIT.exec(text) ?? []
   const value = Number(amount) * (SECONDS_PER_UNIT[unit] ?? NaN)
   if (text.trim() !== '' && Number.isFinite(value) && value >= 0) return value
@@ -14,7 +14,7 @@ export function seconds(text: string): number {
 }
 
 /** Returns a parser for whole numbers from `min` to `max`. */
-export function between(min: number, max = Number.MAX_SAFE_INTEGER): (text: string) => number {
+export function integerParser(min: number, max = Number.MAX_SAFE_INTEGER): (text: string) => number {
   return (text) => {
     const value = Number(text)
     if (text.trim() !== '' && Number.isSafeInteger(value) && value >= min && value <= max) return value

@@ -1,21 +1,21 @@
 import type { Holder, LockInUse, Waiter } from 'holdfast'
-import { span } from './text.js'
+import { formatDuration } from './text.js'
 
 /** The headings for `terminalRow`. */
-export const LOCK_HEADS = ['NAME', 'TYPE', 'HELD BY', 'FOR', 'TTL', 'WAITING']
+export const LOCK_HEADINGS = ['NAME', 'TYPE', 'HELD BY', 'FOR', 'TTL', 'WAITING']
 
 /** An owner's UUID or a permit's id; the first eight digits identify it well enough for a table. */
 const LONG_ID = /^([\da-f]{8})[\da-f:-]{24,}/
 
 /** The columns that scripts parse. */
 export function pipedRow(lock: LockInUse): readonly string[] {
-  return [lock.name, lock.type, heldBy(lock), ...numbersOf(lock)]
+  return [lock.name, lock.type, heldBy(lock), ...numericColumns(lock)]
 }
 
 /** The same columns for people, with the more precise type and shorter ids. */
 export function terminalRow(lock: LockInUse): readonly string[] {
   const holder = lock.holders[0]?.process === undefined ? heldBy(lock).replace(LONG_ID, '$1…') : heldBy(lock)
-  return [lock.name, acquiredAs(lock), holder, ...numbersOf(lock)]
+  return [lock.name, acquiredAs(lock), holder, ...numericColumns(lock)]
 }
 
 /** The kind of lock that the holder reports, or else the stored type. */
@@ -24,22 +24,24 @@ export function acquiredAs({ type, holders }: LockInUse): string {
 }
 
 /** Formats a process as `name@host, pid 412`, or returns the owner if the process is unknown. */
-export function who({ process, owner }: Pick<Holder | Waiter, 'process' | 'owner'>): string {
+export function describeProcess({ process, owner }: Pick<Holder | Waiter, 'process' | 'owner'>): string {
   if (process === undefined) return owner ?? 'an unknown process'
   const { name, host, pid } = process
   return `${name === undefined ? '' : `${name}@`}${host}, pid ${String(pid)}`
 }
 
 /** The duration of a hold or wait; empty until its process has published it, after a second or two. */
-export function sinceWhen({ since }: Pick<Holder | Waiter, 'since'>): string {
-  return since === undefined ? '' : span(Date.now() - since)
+export function formatElapsed({ since }: Pick<Holder | Waiter, 'since'>): string {
+  return since === undefined ? '' : formatDuration(Date.now() - since)
 }
 
 function heldBy({ holders: [first, ...others] }: LockInUse): string {
   if (first === undefined) return ''
-  return others.length === 0 ? who(first) : `${who(first)} and ${String(others.length)} more`
+  return others.length === 0
+    ? describeProcess(first)
+    : `${describeProcess(first)} and ${String(others.length)} more`
 }
 
-function numbersOf({ holders: [first], remaining, queue }: LockInUse): readonly string[] {
-  return [first === undefined ? '' : sinceWhen(first), span(remaining), String(queue.length)]
+function numericColumns({ holders: [first], remaining, queue }: LockInUse): readonly string[] {
+  return [first === undefined ? '' : formatElapsed(first), formatDuration(remaining), String(queue.length)]
 }

@@ -1,18 +1,18 @@
-import { visibleLines } from './text.js'
+import { escapeLines } from './text.js'
 
 /** Whether people read the messages, and not a log or a mail. */
-export function isWatched(): boolean {
+export function isInteractive(): boolean {
   return process.stderr.isTTY
 }
 
 /** A message beside the output. */
-export function say(message: string): void {
-  process.stderr.write(`holdfast: ${visibleLines(message)}\n`)
+export function log(message: string): void {
+  process.stderr.write(`holdfast: ${escapeLines(message)}\n`)
 }
 
 /** The same where somebody reads along. */
-export function note(message: string): void {
-  if (isWatched()) say(message)
+export function logIfInteractive(message: string): void {
+  if (isInteractive()) log(message)
 }
 
 /** A line of the output. */

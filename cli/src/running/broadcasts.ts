@@ -2,9 +2,9 @@ import { setImmediate as afterPendingEvents, setTimeout as sleep } from 'node:ti
 import { monotonicMs } from './protocol.js'
 
 /** The time that a sender gets to go from the supervisor to the other processes. */
-const SENDER_MS = 50
+const SENDER_DELAY_MS = 50
 /** The time that the kill switch gets to die of the signal. */
-const KILL_SWITCH_MS = 1_000
+const KILL_SWITCH_TIMEOUT_MS = 1_000
 const POLL_MS = 10
 /** An older signal is unrelated to the one that the supervisor has received. */
 const MAX_AGE_MS = 2_000
@@ -16,7 +16,7 @@ type Receiver = 'guardian' | 'kill switch'
  * The guardian alone is no evidence: `pkill node` reaches it too. The kill switch shares neither a name nor a process
  * group with the supervisor.
  */
-export class Broadcasts {
+export class BroadcastDetector {
   readonly #receivedMs = new Map<`${Receiver} ${NodeJS.Signals}`, number>()
 
   /** Records that one of our processes has received the signal. */
@@ -35,10 +35,11 @@ export class Broadcasts {
     const sinceMs = monotonicMs() - MAX_AGE_MS
     const reached = (receiver: Receiver): boolean =>
       (this.#receivedMs.get(`${receiver} ${signal}`) ?? -Infinity) > sinceMs
-    await sleep(SENDER_MS)
+    await sleep(SENDER_DELAY_MS)
     await afterPendingEvents()
     if (!reached('guardian')) return false
-    for (let ms = 0; ms < KILL_SWITCH_MS && !reached('kill switch'); ms += POLL_MS) await sleep(POLL_MS)
+    for (let ms = 0; ms < KILL_SWITCH_TIMEOUT_MS && !reached('kill switch'); ms += POLL_MS)
+      await sleep(POLL_MS)
     this.#receivedMs.delete(`guardian ${signal}`)
     return reached('kill switch')
   }

@@ -9,7 +9,7 @@ interface Descriptor {
   readonly mode: number
 }
 
-const AT_START = findInherited()
+const INHERITED_AT_START = findInherited()
 
 /**
  * The descriptors above 2 that this process was started with. Empty on systems without Linux's /proc. Those of a
@@ -18,7 +18,7 @@ const AT_START = findInherited()
 export function inheritedDescriptors(): readonly number[] {
   const isUnchanged = ({ fd, target }: Descriptor): boolean =>
     orEmpty(() => [readlinkSync(`/proc/self/fd/${String(fd)}`)]).includes(target)
-  return AT_START.filter(isUnchanged).map(({ fd }) => fd)
+  return INHERITED_AT_START.filter(isUnchanged).map(({ fd }) => fd)
 }
 
 /**

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer'
 import { readFileSync } from 'node:fs'
-import { CODES, Exit } from '../exit.js'
+import { EXIT_CODES, Exit } from '../exit.js'
 import { quoted } from '../output/text.js'
 
 /** What Node substitutes for bytes that are not UTF-8. */
@@ -10,21 +10,21 @@ const REPLACEMENT = '\uFFFD'
  * Refuses arguments and environment variables that are not UTF-8, because Node would pass on different bytes.
  * @throws Exit
  */
-export function checkEncoding(words: readonly string[]): void {
-  const suspects = words.filter((word) => word.includes(REPLACEMENT))
+export function checkEncoding(argv: readonly string[]): void {
+  const suspects = argv.filter((arg) => arg.includes(REPLACEMENT))
   const invalid = invalidEntries('cmdline', suspects)
   // The entry for a shell line may start with its option.
-  const word = suspects.find((suspect) => invalid.some((entry) => entry.endsWith(suspect)))
-  if (word !== undefined)
+  const invalidArg = suspects.find((suspect) => invalid.some((entry) => entry.endsWith(suspect)))
+  if (invalidArg !== undefined)
     throw new Exit(
-      CODES.usage,
-      `The argument ${quoted(word)} is not valid UTF-8 and cannot be passed on unchanged. Put it in a script, or read it from a file`,
+      EXIT_CODES.usage,
+      `The argument ${quoted(invalidArg)} is not valid UTF-8 and cannot be passed on unchanged. Put it in a script, or read it from a file`,
     )
   const variables = Object.entries(process.env).map(([name, value = '']) => `${name}=${value}`)
   const [name] = invalidEntries('environ', variables).map((entry) => entry.split('=')[0])
   if (name !== undefined)
     throw new Exit(
-      CODES.usage,
+      EXIT_CODES.usage,
       `The environment variable ${name} is not valid UTF-8 and cannot be passed on unchanged. Unset it, or set it inside the command`,
     )
 }

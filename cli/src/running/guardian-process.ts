@@ -1,7 +1,7 @@
 import { fork, type ChildProcess, type IOType } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { inheritedDescriptors } from './descriptors.js'
-import { extraStdio, firstFree } from './stdio.js'
+import { extraStdio, firstFreeFd } from './stdio.js'
 import { isInForeground } from './terminal.js'
 
 let preforked: ChildProcess | undefined
@@ -35,7 +35,7 @@ export function takeGuardian(foreground: boolean): ChildProcess {
 /** Without NODE_OPTIONS, Node cannot read Yarn's archives, so package.json sets `preferUnplugged`. */
 function forkGuardian(foreground: boolean): ChildProcess {
   const descriptors = inheritedDescriptors()
-  const channel = firstFree(descriptors)
+  const channel = firstFreeFd(descriptors)
   const stdio: (IOType | 'ipc' | number)[] = ['inherit', 'inherit', 'inherit', ...extraStdio(descriptors)]
   stdio[channel] = 'ipc'
   return fork(fileURLToPath(new URL('guardian.js', import.meta.url)), [], {

@@ -3,9 +3,9 @@
  * lease expires, even if the supervisor, which renews the lock, is stopped or killed.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { codeOfSignal, CODES } from '../exit.js'
-import { Broadcasts } from './broadcasts.js'
-import { runInGroup, type Ended, type Started } from './process-group.js'
+import { codeOfSignal, EXIT_CODES } from '../exit.js'
+import { BroadcastDetector } from './broadcasts.js'
+import { runInGroup, type CommandExit, type StartedCommand } from './process-group.js'
 import { KillSwitch } from './kill-switch.js'
 import {
   isAlive,
@@ -17,152 +17,157 @@ import {
 } from './processes.js'
 import {
   monotonicMs,
-  PASSED_ON,
-  STOPS,
-  TERMINATING,
-  type FromGuardian,
-  type Order,
-  type ToGuardian,
+  FORWARDED_SIGNALS,
+  STOP_SIGNALS,
+  TERMINATING_SIGNALS,
+  type GuardianMessage,
+  type CommandSpec,
+  type SupervisorMessage,
 } from './protocol.js'
 
 /** So long before the end of the lease nothing is to be left: timers may be late. */
-const MARGIN_SHARE = 0.2
-const LOOK_MS = 100
+const KILL_MARGIN_RATIO = 0.2
+const POLL_MS = 100
 /** The longer something lasts that the command has left, the rarer the looks for it: each one reads of all processes. */
-const LOOK_SHARE = 0.2
-const LONGEST_LOOK_MS = 1_000
+const POLL_BACKOFF_RATIO = 0.2
+const MAX_POLL_MS = 1_000
 /** The time that a killed process gets to die. */
-const DYING_MS = 1_000
+const KILL_TIMEOUT_MS = 1_000
 /** Node ends longer timers at once. */
-const LONGEST_TIMER_MS = 2 ** 31 - 1
+const MAX_TIMER_MS = 2 ** 31 - 1
 
 /** Ends a command in time: TERM when only the grace period is left, KILL before others can enter. */
-class Guard {
+class Terminator {
   readonly #graceMs: number
-  #untilMs: number
+  #validUntilMs: number
   #timer: NodeJS.Timeout | undefined
-  #ending = false
+  #terminating = false
 
-  constructor({ graceMs, untilMs }: Pick<Order, 'graceMs' | 'untilMs'>) {
+  constructor({ graceMs, untilMs }: Pick<CommandSpec, 'graceMs' | 'untilMs'>) {
     this.#graceMs = graceMs
-    this.#untilMs = untilMs
-    this.renewed(untilMs)
+    this.#validUntilMs = untilMs
+    this.extend(untilMs)
   }
 
   /** The lock lasts longer. What was told to end, ends all the same. */
-  renewed(untilMs: number): void {
-    if (this.#ending) return
-    this.#untilMs = untilMs
-    this.#at(untilMs - this.#graceMs, () => {
-      tell({ tell: 'ending' })
-      this.end()
+  extend(untilMs: number): void {
+    if (this.#terminating) return
+    this.#validUntilMs = untilMs
+    this.#schedule(untilMs - this.#graceMs, () => {
+      notifySupervisor({ tell: 'ending' })
+      this.terminate()
     })
   }
 
   /** The command has to end now. */
-  end(): void {
-    if (this.#ending) return
-    this.#ending = true
-    signalAll(groups(), 'SIGTERM')
+  terminate(): void {
+    if (this.#terminating) return
+    this.#terminating = true
+    signalAll(commandGroups(), 'SIGTERM')
     // One that was stopped hears of it, too.
-    signalAll(groups(), 'SIGCONT')
+    signalAll(commandGroups(), 'SIGCONT')
     const nowMs = monotonicMs()
-    const lastMs = this.#untilMs - this.#graceMs * MARGIN_SHARE
+    const latestKillMs = this.#validUntilMs - this.#graceMs * KILL_MARGIN_RATIO
     // If the lock is lost already, nothing is gained by haste but what the command cannot clean up.
-    const killAtMs = lastMs > nowMs ? Math.min(nowMs + this.#graceMs, lastMs) : nowMs + this.#graceMs
-    this.#at(killAtMs, this.#kill)
+    const killAtMs =
+      latestKillMs > nowMs ? Math.min(nowMs + this.#graceMs, latestKillMs) : nowMs + this.#graceMs
+    this.#schedule(killAtMs, this.#kill)
   }
 
   /** Nothing is left to end, and its number may soon be that of others. */
-  stop(): void {
-    this.#ending = true
+  cancel(): void {
+    this.#terminating = true
     clearTimeout(this.#timer)
   }
 
   /** Until nobody is left: one may have been started while the others were told. */
   readonly #kill = (): void => {
-    signalAll(groups(), 'SIGKILL')
-    this.#at(monotonicMs() + LOOK_MS, this.#kill)
+    signalAll(commandGroups(), 'SIGKILL')
+    this.#schedule(monotonicMs() + POLL_MS, this.#kill)
   }
 
-  #at(atMs: number, then: () => void): void {
+  #schedule(atMs: number, callback: () => void): void {
     clearTimeout(this.#timer)
     const ms = Math.max(0, atMs - monotonicMs())
     const again = (): void => {
-      this.#at(atMs, then)
+      this.#schedule(atMs, callback)
     }
-    this.#timer = ms > LONGEST_TIMER_MS ? setTimeout(again, LONGEST_TIMER_MS) : setTimeout(then, ms)
+    this.#timer = ms > MAX_TIMER_MS ? setTimeout(again, MAX_TIMER_MS) : setTimeout(callback, ms)
   }
 }
 
 /** Whoever is told may have been killed meanwhile, which is heard of a moment later. */
-function tell(message: FromGuardian): void {
+function notifySupervisor(message: GuardianMessage): void {
   if (process.connected) process.send?.(message, undefined, undefined, () => undefined)
 }
 
 /** Why a command cannot be started, in the words of shells. */
-const WHY: Readonly<Record<string, string>> = { ENOENT: 'not found', EACCES: 'permission denied' }
+const SPAWN_ERROR_TEXT: Readonly<Record<string, string>> = {
+  ENOENT: 'not found',
+  EACCES: 'permission denied',
+}
 
 /** What was told before the command had started. */
-const early: ToGuardian[] = []
-let guard: Guard | undefined
+const pendingMessages: SupervisorMessage[] = []
+let terminator: Terminator | undefined
 let group = 0
 /** The command's process id, until it ends. */
 let commandPid: number | undefined
 /** The signals that only the command has received. */
-const reloads = new Set<NodeJS.Signals>()
+const reloadSignals = new Set<NodeJS.Signals>()
 /** Keeps the signals in order while one of them is delayed. */
 let forwarding = Promise.resolve()
 let state: 'idle' | 'running' | 'finished' = 'idle'
-const broadcasts = new Broadcasts()
+const broadcasts = new BroadcastDetector()
 // Started before the order arrives, so that it does not delay the command.
 const killSwitch = new KillSwitch((signal) => {
   broadcasts.record('kill switch', signal)
 })
 
 /** The command's process group, and the one that the command may have started itself, as `timeout` and `setsid` do. */
-function groups(): readonly number[] {
+function commandGroups(): readonly number[] {
   return commandPid === undefined || commandPid === group ? [group] : [group, commandPid]
 }
 
-async function start(order: Order): Promise<void> {
+async function start(order: CommandSpec): Promise<void> {
   state = 'running'
-  let ended: Ended
+  let ended: CommandExit
   try {
     ended = await runInGroup(order, (started) => {
-      begin(started, order)
+      onCommandStarted(started, order)
     })
   } catch (error) {
     const { code = '', message } = error as NodeJS.ErrnoException
-    const why = WHY[code]
-    tell({
+    const reason = SPAWN_ERROR_TEXT[code]
+    notifySupervisor({
       tell: 'unstartable',
       found: code !== 'ENOENT',
-      message: why === undefined ? message : `${order.file}: ${why}`,
+      message: reason === undefined ? message : `${order.file}: ${reason}`,
     })
     finish()
     return
   }
   if (ended.code === codeOfSignal('SIGKILL') && (await isCommandOrphaned())) {
     // Its exit code can no longer be known. The supervisor reports this as the death of the guardian.
-    signalAll(groups(), 'SIGKILL')
-    process.exit(CODES.internal)
+    signalAll(commandGroups(), 'SIGKILL')
+    process.exit(EXIT_CODES.internal)
   }
   commandPid = undefined
-  if (guard !== undefined) killSwitch.arm(groups())
+  if (terminator !== undefined) killSwitch.arm(commandGroups())
   // A command that dies of the signal was not reloading, so the rest of its group should end too.
-  for (const signal of reloads) if (ended.code === codeOfSignal(signal)) signalAll(groups(), signal)
-  await allOthers()
-  guard?.stop()
-  tell({ tell: 'ended', ...ended })
+  for (const signal of reloadSignals)
+    if (ended.code === codeOfSignal(signal)) signalAll(commandGroups(), signal)
+  await waitForBackgroundProcesses()
+  terminator?.cancel()
+  notifySupervisor({ tell: 'ended', ...ended })
   finish()
 }
 
 /** Whether a KILL has hit the command's parent shell but not the command. */
 async function isCommandOrphaned(): Promise<boolean> {
-  for (let ms = 0; commandPid !== undefined && isAlive(commandPid); ms += LOOK_MS) {
-    if (ms >= DYING_MS) return true
-    await sleep(LOOK_MS)
+  for (let ms = 0; commandPid !== undefined && isAlive(commandPid); ms += POLL_MS) {
+    if (ms >= KILL_TIMEOUT_MS) return true
+    await sleep(POLL_MS)
   }
   return false
 }
@@ -173,63 +178,63 @@ function finish(): void {
   if (process.connected) process.disconnect()
 }
 
-function begin(started: Started, order: Order): void {
+function onCommandStarted(started: StartedCommand, order: CommandSpec): void {
   group = started.group
   commandPid = started.pid
-  killSwitch.arm(groups())
+  killSwitch.arm(commandGroups())
   // This comes first, so that the supervisor can end the command if this process is killed.
-  tell({ tell: 'started', group })
-  guard = new Guard(order)
+  notifySupervisor({ tell: 'started', group })
+  terminator = new Terminator(order)
   // A signal that was sent before the command existed has not reached it.
   forwarding = broadcasts.reset()
-  early.forEach(hear)
-  if (!process.connected) guard.end()
+  pendingMessages.forEach(handleMessage)
+  if (!process.connected) terminator.terminate()
 }
 
 /** What the command has left in the background is its work, too. */
-async function allOthers(): Promise<void> {
+async function waitForBackgroundProcesses(): Promise<void> {
   const endedMs = monotonicMs()
-  for (let isTold = false; isAnyAlive(group);) {
-    const lastedMs = monotonicMs() - endedMs
-    if (!isTold && lastedMs > LOOK_MS) {
-      tell({ tell: 'lingering' })
-      isTold = true
+  for (let isReported = false; isAnyAlive(group);) {
+    const elapsedMs = monotonicMs() - endedMs
+    if (!isReported && elapsedMs > POLL_MS) {
+      notifySupervisor({ tell: 'lingering' })
+      isReported = true
     }
-    await sleep(Math.min(Math.max(1, lastedMs * LOOK_SHARE), LONGEST_LOOK_MS))
+    await sleep(Math.min(Math.max(1, elapsedMs * POLL_BACKOFF_RATIO), MAX_POLL_MS))
   }
 }
 
 async function forward(signal: NodeJS.Signals): Promise<void> {
-  const terminates = TERMINATING.includes(signal)
+  const terminates = TERMINATING_SIGNALS.includes(signal)
   // Many programs take a second TERM as the order to stop without cleaning up.
   if (terminates && (await broadcasts.consume(signal)) && sharesControlGroup(commandPid ?? process.pid))
     return
   if (state === 'finished') return
-  if (commandPid === undefined) signalAll(groups(), signal)
-  else if (terminates) for (const id of groups()) signalGroup(id, signal)
+  if (commandPid === undefined) signalAll(commandGroups(), signal)
+  else if (terminates) for (const id of commandGroups()) signalGroup(id, signal)
   else {
-    reloads.add(signal)
+    reloadSignals.add(signal)
     signalProcess(commandPid, signal)
   }
 }
 
-function hear(message: ToGuardian): void {
+function handleMessage(message: SupervisorMessage): void {
   if (message.tell === 'start') void start(message.order)
-  else if (guard === undefined) early.push(message)
-  else if (message.tell === 'until') guard.renewed(message.untilMs)
+  else if (terminator === undefined) pendingMessages.push(message)
+  else if (message.tell === 'until') terminator.extend(message.untilMs)
   else if (message.tell === 'signal') forwarding = forwarding.then(() => forward(message.signal))
-  else guard.end()
+  else terminator.terminate()
 }
 
-process.on('message', hear)
+process.on('message', handleMessage)
 // The supervisor is gone, so the lock is no longer renewed.
 process.once('disconnect', () => {
   if (state === 'idle') finish()
-  else guard?.end()
+  else terminator?.terminate()
 })
 // The supervisor forwards these signals to the command. A stopped guardian could not end the command in time.
-for (const signal of [...PASSED_ON, ...STOPS, 'SIGTTOU'] as const)
+for (const signal of [...FORWARDED_SIGNALS, ...STOP_SIGNALS, 'SIGTTOU'] as const)
   process.on(signal, () => {
     broadcasts.record('guardian', signal)
   })
-tell({ tell: 'ready' })
+notifySupervisor({ tell: 'ready' })

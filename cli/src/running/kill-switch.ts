@@ -1,6 +1,6 @@
 import { spawn, type ChildProcessByStdio } from 'node:child_process'
 import type { Writable } from 'node:stream'
-import { PASSED_ON } from './protocol.js'
+import { FORWARDED_SIGNALS } from './protocol.js'
 
 /** Each line replaces the groups to kill. The input ends when the guardian dies. */
 const SCRIPT = 'while read -r line; do groups=$line; done; [ -n "$groups" ] && kill -s KILL -- $groups'
@@ -41,7 +41,7 @@ export class KillSwitch {
     // An image without a shell still has the guardian and the supervisor, each of which covers the other's death.
     shell.on('error', () => undefined).stdin.on('error', () => undefined)
     shell.once('exit', (_code, signal) => {
-      if (signal === null || !PASSED_ON.includes(signal)) return
+      if (signal === null || !FORWARDED_SIGNALS.includes(signal)) return
       this.#shell = this.#start()
       this.arm(this.#groups)
       this.#onSignal(signal)

@@ -2,21 +2,21 @@
 import { quoted } from '../output/text.js'
 
 /** The owners of the enclosing locks. They are unique, so a lock of the same name on another server never matches. */
-const ENCLOSING = (process.env['HOLDFAST_OWNERS'] ?? '').split(' ').filter((owner) => owner !== '')
+const ENCLOSING_OWNERS = (process.env['HOLDFAST_OWNERS'] ?? '').split(' ').filter((owner) => owner !== '')
 
 /** Whether this process runs under another `holdfast`. */
 export function isNested(): boolean {
-  return ENCLOSING.length > 0
+  return ENCLOSING_OWNERS.length > 0
 }
 
 /** The value of `HOLDFAST_OWNERS` for a command that runs under these owners. */
 export function ownersWith(owners: readonly string[]): string {
-  return [...ENCLOSING, ...owners].join(' ')
+  return [...ENCLOSING_OWNERS, ...owners].join(' ')
 }
 
 /** Counts the enclosing owners that pass `holds`. A rejection, as in an outage or for a malformed permit id, counts as no. */
 export async function countEnclosing(holds: (owner: string) => Promise<boolean>): Promise<number> {
-  const answers = await Promise.all(ENCLOSING.map((owner) => holds(owner).catch(() => false)))
+  const answers = await Promise.all(ENCLOSING_OWNERS.map((owner) => holds(owner).catch(() => false)))
   return answers.filter(Boolean).length
 }
 

@@ -5,13 +5,13 @@ import { constants } from 'node:os'
 import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { isatty } from 'node:tty'
-import { codeOfSignal, CODES } from '../exit.js'
-import { PASSED_ON, type Order } from './protocol.js'
-import { ENV, shellEnvironment } from './shell-environment.js'
-import { extraStdio, firstFree } from './stdio.js'
+import { codeOfSignal, EXIT_CODES } from '../exit.js'
+import { FORWARDED_SIGNALS, type CommandSpec } from './protocol.js'
+import { ENV_PROGRAM, shellEnvironment } from './shell-environment.js'
+import { extraStdio, firstFreeFd } from './stdio.js'
 
 /** How a command has ended. */
-export interface Ended {
+export interface CommandExit {
   /** As a shell reports it: 128 plus the signal number if it was killed. */
   readonly code: number
   /** Ctrl-C was pressed in its terminal. */
@@ -19,21 +19,22 @@ export interface Ended {
 }
 
 /** A running command and its process group. */
-export interface Started {
+export interface StartedCommand {
   readonly pid: number
   readonly group: number
 }
 
-type OnStart = (started: Started) => void
+type OnStart = (started: StartedCommand) => void
 
-const INTERRUPTED = codeOfSignal('SIGINT')
+const SIGINT_EXIT_CODE = codeOfSignal('SIGINT')
 /** The highest descriptor that every shell can redirect. */
 const MAX_SHELL_FD = 9
 const SHELL = '/bin/sh'
 /** Where `execvp` searches without a PATH. */
 const DEFAULT_PATH = '/usr/bin:/bin'
 /** The numbers of the real-time signals, from 34 to 64. */
-const REAL_TIME = process.platform === 'linux' ? Array.from({ length: 31 }, (_, index) => 34 + index) : []
+const REAL_TIME_SIGNALS =
+  process.platform === 'linux' ? Array.from({ length: 31 }, (_, index) => 34 + index) : []
 
 /**
  * Runs a command in its own process group, and resolves when the command itself has ended. Its parent is a shell,
@@ -41,16 +42,16 @@ const REAL_TIME = process.platform === 'linux' ? Array.from({ length: 31 }, (_, 
  * another group either, so in the foreground a second shell with job control does that.
  * @throws what `spawn` does for a file that cannot be started
  */
-export function runInGroup(order: Order, onStart: OnStart): Promise<Ended> {
+export function runInGroup(spec: CommandSpec, onStart: OnStart): Promise<CommandExit> {
   // For a command that cannot be started, `spawn` gives the better error.
-  if (![SHELL, ENV].every(isExecutable) || !isCommand(order)) return withoutShell(order, onStart)
-  if (order.foreground) return asForegroundJob(order, onStart)
-  return firstFree(order.descriptors) > MAX_SHELL_FD
-    ? withoutShell(order, onStart)
-    : inOwnSession(order, onStart)
+  if (![SHELL, ENV_PROGRAM].every(isExecutable) || !isCommand(spec)) return runWithoutShell(spec, onStart)
+  if (spec.foreground) return runAsForegroundJob(spec, onStart)
+  return firstFreeFd(spec.descriptors) > MAX_SHELL_FD
+    ? runWithoutShell(spec, onStart)
+    : runInOwnSession(spec, onStart)
 }
 
-function isCommand({ file, env }: Order): boolean {
+function isCommand({ file, env }: CommandSpec): boolean {
   if (file.includes('/')) return isExecutable(file)
   return (env['PATH'] ?? DEFAULT_PATH).split(':').some((folder) => isExecutable(join(folder, file)))
 }
@@ -69,7 +70,10 @@ function backgroundInput(): IOType {
   return isatty(0) ? 'ignore' : 'inherit'
 }
 
-async function withoutShell({ file, args, env, descriptors }: Order, onStart: OnStart): Promise<Ended> {
+async function runWithoutShell(
+  { file, args, env, descriptors }: CommandSpec,
+  onStart: OnStart,
+): Promise<CommandExit> {
   const child = spawn(file, args, {
     stdio: [backgroundInput(), 'inherit', 'inherit', ...extraStdio(descriptors)],
     env,
@@ -80,11 +84,11 @@ async function withoutShell({ file, args, env, descriptors }: Order, onStart: On
 }
 
 /** The shell's stderr is the channel, which also swallows messages such as "Killed". The real one is on `spare`. */
-async function inOwnSession(
-  { file, args, env: wanted, descriptors }: Order,
+async function runInOwnSession(
+  { file, args, env: commandEnv, descriptors }: CommandSpec,
   onStart: OnStart,
-): Promise<Ended> {
-  const spare = firstFree(descriptors)
+): Promise<CommandExit> {
+  const spare = firstFreeFd(descriptors)
   const stdio: (IOType | number)[] = [
     backgroundInput(),
     'inherit',
@@ -92,7 +96,7 @@ async function inOwnSession(
     ...extraStdio([...descriptors, spare]),
   ]
   stdio[spare] = 2
-  const { env, launcher } = shellEnvironment(file, wanted)
+  const { env, launcher } = shellEnvironment(file, commandEnv)
   const script = leaderScript('2', `${launcher} "$@" 2>&${String(spare)} ${String(spare)}>&-`)
   const child = spawn(SHELL, ['-c', script, 'holdfast', file, ...args], { stdio, env, detached: true })
   const [exitCode, report] = await Promise.all([exitOf(child), readReport(child.stdio[2] as Duplex, onStart)])
@@ -115,7 +119,7 @@ exec ${spare}>&2 2>/dev/null
 [ -n "$holdfast_by" ] || /bin/sh -c "$@" 2>&${spare} ${spare}>&-
 holdfast_code=$?
 while jobs %% >/dev/null; do fg >/dev/null; holdfast_code=$?; done
-[ -n "$holdfast_by" ] && exit ${String(INTERRUPTED)}
+[ -n "$holdfast_by" ] && exit ${String(SIGINT_EXIT_CODE)}
 exit "$holdfast_code"
 `
 }
@@ -126,11 +130,13 @@ exit "$holdfast_code"
  * report the exit code.
  */
 function leaderScript(channel: string, command: string): string {
-  const named = PASSED_ON.filter((signal) => signal !== 'SIGINT').map((signal) => constants.signals[signal])
+  const named = FORWARDED_SIGNALS.filter((signal) => signal !== 'SIGINT').map(
+    (signal) => constants.signals[signal],
+  )
   return `
 holdfast_by=
 trap 'holdfast_by=INT' INT
-trap : ${[...named, ...REAL_TIME].join(' ')} 2>/dev/null
+trap : ${[...named, ...REAL_TIME_SIGNALS].join(' ')} 2>/dev/null
 /bin/sh -c 'echo "pid $$ $PPID" >&${channel} && read -r holdfast_go <&${channel} && exec ${command}' holdfast "$@"
 holdfast_code=$?
 echo "code $holdfast_code $holdfast_by" >&${channel}
@@ -138,40 +144,40 @@ exit "$holdfast_code"
 `
 }
 
-async function asForegroundJob(order: Order, onStart: OnStart): Promise<Ended> {
+async function runAsForegroundJob(spec: CommandSpec, onStart: OnStart): Promise<CommandExit> {
   // The scripts need two descriptors. If the command uses nearly all, it loses the highest.
-  const channel = Math.min(firstFree(order.descriptors), MAX_SHELL_FD - 1)
-  const spare = Math.min(firstFree([...order.descriptors, channel]), MAX_SHELL_FD)
+  const channel = Math.min(firstFreeFd(spec.descriptors), MAX_SHELL_FD - 1)
+  const spare = Math.min(firstFreeFd([...spec.descriptors, channel]), MAX_SHELL_FD)
   const stdio: (IOType | number)[] = [
     'inherit',
     'inherit',
     'inherit',
-    ...extraStdio([...order.descriptors, channel]),
+    ...extraStdio([...spec.descriptors, channel]),
   ]
   stdio[channel] = 'pipe'
-  const { env, launcher } = shellEnvironment(order.file, order.env)
+  const { env, launcher } = shellEnvironment(spec.file, spec.env)
   const leader = leaderScript(String(channel), `${launcher} "$@" ${String(channel)}>&-`)
   const scripts = [jobScript(String(spare)), 'holdfast', leader, 'holdfast']
-  const child = spawn(SHELL, ['-c', ...scripts, order.file, ...order.args], { stdio, env })
+  const child = spawn(SHELL, ['-c', ...scripts, spec.file, ...spec.args], { stdio, env })
   const [exitCode, report] = await Promise.all([
     exitOf(child),
     readReport(child.stdio[channel] as Duplex, onStart),
   ])
   // Ctrl-C reached the outer shell, not the command.
-  if (exitCode === INTERRUPTED && report?.code !== INTERRUPTED)
-    return { code: INTERRUPTED, interrupted: true }
+  if (exitCode === SIGINT_EXIT_CODE && report?.code !== SIGINT_EXIT_CODE)
+    return { code: SIGINT_EXIT_CODE, interrupted: true }
   return { code: codeOf(report, exitCode), interrupted: report?.interrupted ?? false }
 }
 
 /** There is no report if the leader was killed. A shell's exit code of 0 then stands for a signal unknown to Node. */
-function codeOf(report: Ended | undefined, exitCode: number): number {
-  return report?.code ?? (exitCode === 0 ? CODES.signal : exitCode)
+function codeOf(report: CommandExit | undefined, exitCode: number): number {
+  return report?.code ?? (exitCode === 0 ? EXIT_CODES.signal : exitCode)
 }
 
 /** Acknowledges the line with the process ids, and resolves to the leader's report when the channel closes. */
-function readReport(channel: Duplex, onStart: OnStart): Promise<Ended | undefined> {
+function readReport(channel: Duplex, onStart: OnStart): Promise<CommandExit | undefined> {
   let text = ''
-  let report: Ended | undefined
+  let report: CommandExit | undefined
   channel.on('data', (chunk: Buffer) => {
     const lines = (text + chunk.toString()).split('\n')
     text = lines.pop() ?? ''
@@ -194,5 +200,5 @@ function readReport(channel: Duplex, onStart: OnStart): Promise<Ended | undefine
 
 async function exitOf(child: ChildProcess): Promise<number> {
   const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals | null]
-  return code ?? (signal === null ? CODES.signal : codeOfSignal(signal))
+  return code ?? (signal === null ? EXIT_CODES.signal : codeOfSignal(signal))
 }

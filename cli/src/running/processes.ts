@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 
 /** A process, as the system tells of it. */
-interface Process {
+interface ProcessInfo {
   readonly pid: number
   readonly group: number
   /** Undefined where the system does not tell. */
@@ -11,27 +11,27 @@ interface Process {
 }
 
 /** The first process of a command. */
-export interface Leader {
+export interface GroupLeader {
   /** Its number, and that of its group. */
   readonly id: number
   /** When it began, in the system's own count; undefined: nobody tells, or it has ended. */
-  readonly began: string | undefined
+  readonly startTime: string | undefined
 }
 
 /** Notes who has this number now. */
-export function leaderOf(id: number): Leader {
-  return { id, began: startTimeOf(id) }
+export function identifyLeader(id: number): GroupLeader {
+  return { id, startTime: startTimeOf(id) }
 }
 
 /** Whether the number belongs to another process by now: the system gives it again when nobody of the group is left. */
-export function isReplaced({ id, began }: Leader): boolean {
-  const now = startTimeOf(id)
-  return now !== undefined && now !== began
+export function isPidReused({ id, startTime: began }: GroupLeader): boolean {
+  const current = startTimeOf(id)
+  return current !== undefined && current !== began
 }
 
 /** The processes that have this owner in `HOLDFAST_OWNERS`. Empty without a /proc of our own. */
-export function startedUnder(owner: string): readonly number[] {
-  const hasOwner = ({ pid }: Process): boolean => {
+export function findByOwner(owner: string): readonly number[] {
+  const hasOwner = ({ pid }: ProcessInfo): boolean => {
     try {
       return readFileSync(`/proc/${String(pid)}/environ`, 'utf8')
         .split('\0')
@@ -40,7 +40,7 @@ export function startedUnder(owner: string): readonly number[] {
       return false
     }
   }
-  return isProcForeign()
+  return isOuterProc()
     ? []
     : processes()
         .filter(hasOwner)
@@ -49,7 +49,7 @@ export function startedUnder(owner: string): readonly number[] {
 
 /** Sends a signal to one process. */
 export function signalProcess(pid: number, signal: NodeJS.Signals): void {
-  if (isOurs(pid)) signalTo(pid, signal)
+  if (isSafeTarget(pid)) signalTo(pid, signal)
 }
 
 /** Sends a signal to a process group. Returns false if the group is empty. */
@@ -62,10 +62,10 @@ export function signalGroup(id: number, signal: NodeJS.Signals | 0): boolean {
  * example, starts a group of its own.
  */
 export function signalAll(ids: readonly number[], signal: NodeJS.Signals): void {
-  const ours = ids.filter(isOurs)
-  for (const id of ours) signalGroup(id, signal)
+  const targets = ids.filter(isSafeTarget)
+  for (const id of targets) signalGroup(id, signal)
   for (const { pid, group, session = 0 } of processes())
-    if (ours.includes(session) && !ours.includes(group)) signalTo(pid, signal)
+    if (targets.includes(session) && !targets.includes(group)) signalTo(pid, signal)
 }
 
 /** Whether the process is in our control group, whose members systemd signals together. True without control groups. */
@@ -77,7 +77,7 @@ export function sharesControlGroup(pid: number): boolean {
       return undefined
     }
   }
-  return isProcForeign() || read(String(pid)) === read('self')
+  return isOuterProc() || read(String(pid)) === read('self')
 }
 
 /** Whether the process exists and is not a zombie. */
@@ -93,12 +93,12 @@ export function isAnyAlive(id: number): boolean {
 }
 
 /** Whoever signals 0 or 1 means its own group, or everybody. No command of ours has such a number. */
-function isOurs(id: number): boolean {
+function isSafeTarget(id: number): boolean {
   return Number.isSafeInteger(id) && id > 1
 }
 
 function signalTo(target: number, signal: NodeJS.Signals | 0): boolean {
-  if (!isOurs(Math.abs(target))) return false
+  if (!isSafeTarget(Math.abs(target))) return false
   try {
     return process.kill(target, signal)
   } catch (error) {
@@ -106,14 +106,14 @@ function signalTo(target: number, signal: NodeJS.Signals | 0): boolean {
   }
 }
 
-function membersOf(id: number): readonly Process[] {
-  return isOurs(id) ? processes().filter(({ group, session }) => group === id || session === id) : []
+function membersOf(id: number): readonly ProcessInfo[] {
+  return isSafeTarget(id) ? processes().filter(({ group, session }) => group === id || session === id) : []
 }
 
-function processes(): readonly Process[] {
+function processes(): readonly ProcessInfo[] {
   try {
     const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
-    if (pids.length > 0) return pids.flatMap(isProcForeign() ? fromForeignProc : fromProc)
+    if (pids.length > 0) return pids.flatMap(isOuterProc() ? fromOuterProc : fromProc)
   } catch {
     // Not every system has this folder, and it may be empty.
   }
@@ -129,14 +129,14 @@ function processes(): readonly Process[] {
     })
 }
 
-function fromProc(pid: string): readonly Process[] {
+function fromProc(pid: string): readonly ProcessInfo[] {
   const [state, , group, session] = statOf(pid)
   if (state === undefined) return []
   return [{ pid: Number(pid), group: Number(group), session: Number(session), isDead: isDead(state) }]
 }
 
 /** Whether /proc belongs to an outer PID namespace, where processes have other ids. */
-function isProcForeign(): boolean {
+function isOuterProc(): boolean {
   try {
     return readlinkSync('/proc/self') !== String(process.pid)
   } catch {
@@ -145,7 +145,7 @@ function isProcForeign(): boolean {
 }
 
 /** Reads the ids that a process has in our namespace, which `status` lists last. Skips other namespaces. */
-function fromForeignProc(pid: string): readonly Process[] {
+function fromOuterProc(pid: string): readonly ProcessInfo[] {
   try {
     if (readlinkSync(`/proc/${pid}/ns/pid`) !== readlinkSync('/proc/self/ns/pid')) return []
     const status = readFileSync(`/proc/${pid}/status`, 'utf8')
@@ -161,7 +161,7 @@ function fromForeignProc(pid: string): readonly Process[] {
 const START_TIME = 19
 
 function startTimeOf(pid: number): string | undefined {
-  return isProcForeign() ? undefined : statOf(pid)[START_TIME]
+  return isOuterProc() ? undefined : statOf(pid)[START_TIME]
 }
 
 /** What Linux tells of a process, from its state on; empty: it has ended, or this is another system. */

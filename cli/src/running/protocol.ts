@@ -2,7 +2,7 @@
 import { constants } from 'node:os'
 
 /** The command, and what it runs with. */
-export interface Order {
+export interface CommandSpec {
   readonly file: string
   readonly args: readonly string[]
   /** The whole environment. */
@@ -18,8 +18,8 @@ export interface Order {
 }
 
 /** To the guardian. */
-export type ToGuardian =
-  | { readonly tell: 'start'; readonly order: Order }
+export type SupervisorMessage =
+  | { readonly tell: 'start'; readonly order: CommandSpec }
   /** The lock was renewed. */
   | { readonly tell: 'until'; readonly untilMs: number }
   /** The supervisor received this signal. */
@@ -28,7 +28,7 @@ export type ToGuardian =
   | { readonly tell: 'end' }
 
 /** From the guardian. */
-export type FromGuardian =
+export type GuardianMessage =
   /** It accepts an order, and ignores the signals that are meant for the command. */
   | { readonly tell: 'ready' }
   | { readonly tell: 'started'; readonly group: number }
@@ -41,18 +41,18 @@ export type FromGuardian =
   | { readonly tell: 'ended'; readonly code: number; readonly interrupted: boolean }
 
 /** Forwarded to the command's process group. */
-export const TERMINATING: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT']
+export const TERMINATING_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT']
 
 /** Forwarded to the command alone: servers handle these, while their workers would die. Only Linux has PWR. */
-export const TO_COMMAND: readonly NodeJS.Signals[] = (
+export const COMMAND_ONLY_SIGNALS: readonly NodeJS.Signals[] = (
   ['SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGABRT', 'SIGPWR', 'SIGWINCH'] as const
 ).filter((signal) => signal in constants.signals)
 
 /** All forwarded signals. */
-export const PASSED_ON: readonly NodeJS.Signals[] = [...TERMINATING, ...TO_COMMAND]
+export const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [...TERMINATING_SIGNALS, ...COMMAND_ONLY_SIGNALS]
 
 /** How a terminal stops a job: by Ctrl-Z, or when it reads in the background. A stopped supervisor cannot renew. */
-export const STOPS = ['SIGTSTP', 'SIGTTIN'] as const
+export const STOP_SIGNALS = ['SIGTSTP', 'SIGTTIN'] as const
 
 /** A monotonic clock that all processes of a machine share. */
 export function monotonicMs(): number {

@@ -1,12 +1,12 @@
 /** Passes an environment through `/bin/sh` unchanged: the shells carry what they would alter, and `env` restores it. */
 
 /** The program that restores the environment. */
-export const ENV = '/usr/bin/env'
+export const ENV_PROGRAM = '/usr/bin/env'
 
 /** Shells export these even if they were not set. */
-const ADDED = ['PWD', 'OLDPWD', 'SHLVL', '_']
+const SHELL_ADDED_VARIABLES = ['PWD', 'OLDPWD', 'SHLVL', '_']
 /** Shells reset, drop or obey these, and our scripts use the last. */
-const SPECIAL =
+const SHELL_SPECIAL_VARIABLES =
   /^(?:IFS|OPT(?:IND|ARG|ERR)|P?PID|PS\d|LINENO|S?RANDOM|SECONDS|TMOUT|SHELLOPTS|POSIXLY_CORRECT|BASH\w*|holdfast_\w*)$/
 /** Shells may drop other names, such as `db.url` and the exported functions of bash. */
 const IDENTIFIER = /^[A-Za-z_]\w*$/
@@ -20,26 +20,26 @@ export interface ShellEnvironment {
 }
 
 /** Prepares the start of `file` with exactly the variables of `wanted`. */
-export function shellEnvironment(file: string, wanted: NodeJS.ProcessEnv): ShellEnvironment {
-  const entries = Object.entries(wanted)
+export function shellEnvironment(file: string, commandEnv: NodeJS.ProcessEnv): ShellEnvironment {
+  const entries = Object.entries(commandEnv)
   const carriers = entries
-    .filter(([name]) => isFragile(name))
+    .filter(([name]) => isAlteredByShell(name))
     .map(([name, value = ''], index) => [`holdfast_${String(index)}`, `${name}=${value}`] as const)
   const names = carriers.map(([name]) => name)
   const words = [
-    ENV,
-    ...[...ADDED, ...names].map((name) => `-u ${name}`),
+    ENV_PROGRAM,
+    ...[...SHELL_ADDED_VARIABLES, ...names].map((name) => `-u ${name}`),
     '--',
     ...names.map((name) => `"$${name}"`),
     // `env` would take a file name with `=` for one more variable.
     ...(file.includes('=') ? ['nice -n 0'] : []),
   ]
   return {
-    env: Object.fromEntries([...entries.filter(([name]) => !isFragile(name)), ...carriers]),
+    env: Object.fromEntries([...entries.filter(([name]) => !isAlteredByShell(name)), ...carriers]),
     launcher: words.join(' '),
   }
 }
 
-function isFragile(name: string): boolean {
-  return !IDENTIFIER.test(name) || ADDED.includes(name) || SPECIAL.test(name)
+function isAlteredByShell(name: string): boolean {
+  return !IDENTIFIER.test(name) || SHELL_ADDED_VARIABLES.includes(name) || SHELL_SPECIAL_VARIABLES.test(name)
 }

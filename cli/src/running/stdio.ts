@@ -5,7 +5,7 @@ export function extraStdio(fds: readonly number[]): (number | 'ignore')[] {
 }
 
 /** The lowest number above 2 that is not in `fds`. */
-export function firstFree(fds: readonly number[]): number {
+export function firstFreeFd(fds: readonly number[]): number {
   let fd = 3
   while (fds.includes(fd)) fd++
   return fd

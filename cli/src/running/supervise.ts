@@ -2,27 +2,27 @@ import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ReleaseOutcome } from 'holdfast'
-import { CODES, Exit, exitBySignal } from '../exit.js'
+import { EXIT_CODES, Exit, exitBySignal } from '../exit.js'
 import { interruptible } from '../interruptible.js'
-import { note } from '../output/print.js'
+import { logIfInteractive } from '../output/print.js'
 import { quoted } from '../output/text.js'
 import { inheritedDescriptors } from './descriptors.js'
 import { takeGuardian } from './guardian-process.js'
 import { ownersWith } from './nesting.js'
-import { isReplaced, leaderOf, signalAll, startedUnder } from './processes.js'
+import { isPidReused, identifyLeader, signalAll, findByOwner } from './processes.js'
 import {
   monotonicMs,
-  PASSED_ON,
-  STOPS,
-  TERMINATING,
-  type FromGuardian,
-  type Order,
-  type ToGuardian,
+  FORWARDED_SIGNALS,
+  STOP_SIGNALS,
+  TERMINATING_SIGNALS,
+  type GuardianMessage,
+  type CommandSpec,
+  type SupervisorMessage,
 } from './protocol.js'
 import { isInForeground } from './terminal.js'
 
 /** What the command runs under. */
-export interface Held {
+export interface SupervisedLease {
   readonly lock: string
   readonly owner: string
   /** The permits, which the store lists in place of their owner. */
@@ -34,7 +34,7 @@ export interface Held {
 }
 
 /** The command, and how much time it gets to end. */
-export interface Command {
+export interface SupervisedCommand {
   readonly file: string
   readonly args: readonly string[]
   readonly graceMs: number
@@ -43,125 +43,132 @@ export interface Command {
 }
 
 /** What became of the command. */
-export interface Outcome {
+export interface CommandOutcome {
   readonly code: number
   /** The lock was lost, or its time ran out, before the command had ended. */
   readonly lost: boolean
   /** The command was ended because of `maxHoldMs`. */
-  readonly overran: boolean
+  readonly exceededMaxHold: boolean
   /** By Ctrl-C in its terminal, of which others in our process group have heard nothing. */
   readonly interrupted: boolean
   /** What was sent to us for the command. */
-  readonly passedOn: ReadonlySet<NodeJS.Signals>
+  readonly forwardedSignals: ReadonlySet<NodeJS.Signals>
 }
 
 /** How often the guardian is told of renewals. The grace period may begin a sixth of a lease after the next one is due. */
-const TELL_MS = 1_000
-const TELL_SHARE = 1 / 20
+const MAX_REPORT_INTERVAL_MS = 1_000
+const REPORT_INTERVAL_RATIO = 1 / 20
 
 /** How long a signal waits for the lock to be given back. */
-const GIVE_BACK_MS = 1_000
+const RELEASE_TIMEOUT_MS = 1_000
 
-type Ending = Pick<Outcome, 'code' | 'lost' | 'interrupted'>
+type GuardianResult = Pick<CommandOutcome, 'code' | 'lost' | 'interrupted'>
 
 /** Runs a command for no longer than the lock is held, then releases the lock. @throws Exit if it cannot be started */
-export async function supervise(held: Held, command: Command): Promise<Outcome> {
-  const passedOn = new Set<NodeJS.Signals>()
-  const pass = (signal: NodeJS.Signals): void => {
-    passedOn.add(signal)
+export async function supervise(lease: SupervisedLease, command: SupervisedCommand): Promise<CommandOutcome> {
+  const forwardedSignals = new Set<NodeJS.Signals>()
+  const forward = (signal: NodeJS.Signals): void => {
+    forwardedSignals.add(signal)
     send(guardian, { tell: 'signal', signal })
   }
   // Until the guardian is ready, the terminal can stop it.
   const resume = (): void => void guardian.kill('SIGCONT')
   // Listen before the fork: a signal from the terminal reaches both processes.
-  for (const signal of PASSED_ON) process.on(signal, pass)
-  for (const signal of STOPS) process.on(signal, resume)
+  for (const signal of FORWARDED_SIGNALS) process.on(signal, forward)
+  for (const signal of STOP_SIGNALS) process.on(signal, resume)
   const foreground = isInForeground()
   const guardian = takeGuardian(foreground)
   try {
-    const { lost, ...outcome } = await runUnder(held, guardian, { ...command, foreground, passedOn })
-    const wasLost = lost || held.signal.aborted
+    const { lost, ...outcome } = await runWithGuardian(lease, guardian, {
+      ...command,
+      foreground,
+      forwardedSignals,
+    })
+    const wasLost = lost || lease.signal.aborted
     // A lease that outlasted the command may still expire before the release is answered.
-    const inTime = held.remaining > 0
+    const inTime = lease.remaining > 0
     // Signals are still handled here: dying now would leave the lock taken until its lease expires.
-    const released = await giveBack(held)
+    const released = await releaseLease(lease)
     return {
       ...outcome,
       lost: wasLost || (released === 'expired' && !inTime) || released === 'stolen',
-      passedOn,
+      forwardedSignals,
     }
   } finally {
-    for (const signal of PASSED_ON) process.off(signal, pass)
-    for (const signal of STOPS) process.off(signal, resume)
+    for (const signal of FORWARDED_SIGNALS) process.off(signal, forward)
+    for (const signal of STOP_SIGNALS) process.off(signal, resume)
   }
 }
 
-function send(guardian: ChildProcess, message: ToGuardian): void {
+function send(guardian: ChildProcess, message: SupervisorMessage): void {
   // If the guardian has died, its exit event reports that.
   if (guardian.connected) guardian.send(message, () => undefined)
 }
 
 /** Has the guardian start the command, and reports renewals and a loss to it until the command has ended. */
-async function runUnder(
-  held: Held,
+async function runWithGuardian(
+  lease: SupervisedLease,
   guardian: ChildProcess,
-  command: Command & Pick<Order, 'foreground'> & Pick<Outcome, 'passedOn'>,
-): Promise<Omit<Outcome, 'passedOn'>> {
-  const { file, args, graceMs, maxHoldMs, foreground, passedOn } = command
-  let renewals: NodeJS.Timeout | undefined
-  let limit: NodeJS.Timeout | undefined
-  let overran = false
-  const untilMs = (): number => monotonicMs() + held.remaining
+  command: SupervisedCommand & Pick<CommandSpec, 'foreground'> & Pick<CommandOutcome, 'forwardedSignals'>,
+): Promise<Omit<CommandOutcome, 'forwardedSignals'>> {
+  const { file, args, graceMs, maxHoldMs, foreground, forwardedSignals } = command
+  let renewalTimer: NodeJS.Timeout | undefined
+  let maxHoldTimer: NodeJS.Timeout | undefined
+  let exceededMaxHold = false
+  const untilMs = (): number => monotonicMs() + lease.remaining
   const end = (): void => {
     send(guardian, { tell: 'end' })
   }
   const reportRenewal = (): void => {
-    if (!held.signal.aborted) send(guardian, { tell: 'until', untilMs: untilMs() })
+    if (!lease.signal.aborted) send(guardian, { tell: 'until', untilMs: untilMs() })
   }
-  const start = (): Ending | Exit | undefined => {
-    const signal = TERMINATING.find((one) => passedOn.has(one))
+  const start = (): GuardianResult | Exit | undefined => {
+    const signal = TERMINATING_SIGNALS.find((one) => forwardedSignals.has(one))
     if (signal !== undefined) return exitBySignal(signal)
-    if (held.signal.aborted) return { code: 0, lost: true, interrupted: false }
+    if (lease.signal.aborted) return { code: 0, lost: true, interrupted: false }
     const order = {
       file,
       args,
-      env: environmentOf(held),
+      env: environmentOf(lease),
       descriptors: inheritedDescriptors(),
       foreground,
       graceMs,
     }
     send(guardian, { tell: 'start', order: { ...order, untilMs: untilMs() } })
-    renewals = setInterval(reportRenewal, Math.min(TELL_MS, held.remaining * TELL_SHARE))
+    renewalTimer = setInterval(
+      reportRenewal,
+      Math.min(MAX_REPORT_INTERVAL_MS, lease.remaining * REPORT_INTERVAL_RATIO),
+    )
     if (maxHoldMs !== undefined)
-      limit = setTimeout(() => {
-        overran = true
+      maxHoldTimer = setTimeout(() => {
+        exceededMaxHold = true
         end()
       }, maxHoldMs)
     return undefined
   }
-  held.signal.addEventListener('abort', end, { once: true })
+  lease.signal.addEventListener('abort', end, { once: true })
   try {
-    const ending = await endOf(guardian, held, start)
-    return { ...ending, overran }
+    const result = await waitForResult(guardian, lease, start)
+    return { ...result, exceededMaxHold }
   } finally {
-    clearInterval(renewals)
-    clearTimeout(limit)
-    held.signal.removeEventListener('abort', end)
+    clearInterval(renewalTimer)
+    clearTimeout(maxHoldTimer)
+    lease.signal.removeEventListener('abort', end)
   }
 }
 
 /** Ctrl-C is often pressed twice. @throws Exit after a signal */
-function giveBack(held: Held): Promise<ReleaseOutcome> {
+function releaseLease(lease: SupervisedLease): Promise<ReleaseOutcome> {
   return interruptible(async (signal) => {
-    const released = held.release()
-    const late = once(signal, 'abort').then(() => sleep(GIVE_BACK_MS, undefined, { ref: false }))
-    await Promise.race([released, late])
+    const released = lease.release()
+    const timeout = once(signal, 'abort').then(() => sleep(RELEASE_TIMEOUT_MS, undefined, { ref: false }))
+    await Promise.race([released, timeout])
     signal.throwIfAborted()
     return released
   })
 }
 
-function environmentOf({ lock, remaining, token, owner, ids = [owner] }: Held): NodeJS.ProcessEnv {
+function environmentOf({ lock, remaining, token, owner, ids = [owner] }: SupervisedLease): NodeJS.ProcessEnv {
   return {
     ...process.env,
     HOLDFAST_LOCK_NAME: lock,
@@ -173,42 +180,44 @@ function environmentOf({ lock, remaining, token, owner, ids = [owner] }: Held): 
 }
 
 /** Calls `start` when the guardian is ready. If that returns a result, the command was not started. */
-async function endOf(
+async function waitForResult(
   guardian: ChildProcess,
-  { lock, owner, ids = [] }: Held,
-  start: () => Ending | Exit | undefined,
-): Promise<Ending> {
-  let [leader, lost] = [leaderOf(0), false]
-  let outcome: Ending | Exit | undefined
-  const hear = (message: FromGuardian): void => {
+  { lock, owner, ids = [] }: SupervisedLease,
+  start: () => GuardianResult | Exit | undefined,
+): Promise<GuardianResult> {
+  let [leader, lost] = [identifyLeader(0), false]
+  let outcome: GuardianResult | Exit | undefined
+  const handleMessage = (message: GuardianMessage): void => {
     if (message.tell === 'ready') {
       outcome = start()
       if (outcome !== undefined) guardian.disconnect()
-    } else if (message.tell === 'started') leader = leaderOf(message.group)
+    } else if (message.tell === 'started') leader = identifyLeader(message.group)
     else if (message.tell === 'ending') lost = true
     else if (message.tell === 'lingering')
-      note(`The command has ended, and left others running: ${quoted(lock)} is held until they end, too`)
+      logIfInteractive(
+        `The command has ended, and left others running: ${quoted(lock)} is held until they end, too`,
+      )
     else if (message.tell === 'ended') outcome = { ...message, lost }
-    else outcome = new Exit(message.found ? CODES.notExecutable : CODES.notFound, message.message)
+    else outcome = new Exit(message.found ? EXIT_CODES.notExecutable : EXIT_CODES.notFound, message.message)
   }
-  const isOver = new Promise<void>((resolve) => {
-    guardian.on('message', (message: FromGuardian) => {
-      hear(message)
+  const resultReceived = new Promise<void>((resolve) => {
+    guardian.on('message', (message: GuardianMessage) => {
+      handleMessage(message)
       if (outcome !== undefined) resolve()
     })
   })
   // Others wait for the lock, so nobody waits for the end of the guardian that has told all.
-  await Promise.race([isOver, once(guardian, 'exit')])
+  await Promise.race([resultReceived, once(guardian, 'exit')])
   // What it has told last may still be on its way.
   if (outcome === undefined && guardian.connected) await once(guardian, 'disconnect')
   if (outcome instanceof Exit) throw outcome
   if (outcome !== undefined) return outcome
   // Of these it dies only before it is ready, so nothing has begun.
   const { signalCode: signal } = guardian
-  if (signal !== null && PASSED_ON.includes(signal)) throw exitBySignal(signal)
+  if (signal !== null && FORWARDED_SIGNALS.includes(signal)) throw exitBySignal(signal)
   // Nobody else can see to it that the command ends in time. If we were stopped, its number may be that of others by now.
-  if (!isReplaced(leader)) signalAll([leader.id], 'SIGKILL')
+  if (!isPidReused(leader)) signalAll([leader.id], 'SIGKILL')
   // The guardian may have died between starting the command and reporting its group.
-  if (leader.id === 0) signalAll(startedUnder(ids.at(-1) ?? owner), 'SIGKILL')
-  throw new Exit(CODES.internal, `The guardian of the command was killed, so the command was, too`)
+  if (leader.id === 0) signalAll(findByOwner(ids.at(-1) ?? owner), 'SIGKILL')
+  throw new Exit(EXIT_CODES.internal, `The guardian of the command was killed, so the command was, too`)
 }

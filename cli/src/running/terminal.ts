@@ -7,12 +7,12 @@ import { closeSync, fstatSync, openSync, readFileSync } from 'node:fs'
  */
 export function isInForeground(): boolean {
   if (isPipe(0) || isPipe(1) || !hasTerminal()) return false
-  const [own, foreground] = groups()
+  const [own, foreground] = readProcessGroups()
   return own !== undefined && own === foreground
 }
 
-function isPipe(file: number): boolean {
-  return fstatSync(file).isFIFO()
+function isPipe(fd: number): boolean {
+  return fstatSync(fd).isFIFO()
 }
 
 function hasTerminal(): boolean {
@@ -25,7 +25,7 @@ function hasTerminal(): boolean {
 }
 
 /** The process group of this process, and that which its terminal listens to. */
-function groups(): readonly (string | undefined)[] {
+function readProcessGroups(): readonly (string | undefined)[] {
   try {
     // After the program's name in brackets, which may hold anything: state, parent, group, session, terminal, its foreground.
     const [, , own, , , foreground] =
@@ -33,7 +33,7 @@ function groups(): readonly (string | undefined)[] {
     return [own, foreground]
   } catch {
     const columns = ['-o', 'pgid=', '-o', 'tpgid=']
-    const asked = spawnSync('ps', [...columns, '-p', String(process.pid)], { encoding: 'utf8' })
-    return (asked.stdout as string | null)?.trim().split(/\s+/) ?? []
+    const result = spawnSync('ps', [...columns, '-p', String(process.pid)], { encoding: 'utf8' })
+    return (result.stdout as string | null)?.trim().split(/\s+/) ?? []
   }
 }

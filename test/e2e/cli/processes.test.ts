@@ -2,18 +2,18 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { expect, test } from 'vitest'
-import { isReplaced, leaderOf, signalAll, signalGroup } from '../../../cli/src/running/processes.js'
+import { isPidReused, identifyLeader, signalAll, signalGroup } from '../../../cli/src/running/processes.js'
 
 test('a number that belongs to another process by now is told from the first one', async () => {
   const child = spawn('sleep', ['60'], { detached: true, stdio: 'ignore' })
-  const leader = leaderOf(child.pid ?? 0)
-  expect(leader.began).toMatch(/^\d+$/)
-  expect(isReplaced(leader)).toBe(false)
-  expect(isReplaced({ ...leader, began: '1' })).toBe(true)
+  const leader = identifyLeader(child.pid ?? 0)
+  expect(leader.startTime).toMatch(/^\d+$/)
+  expect(isPidReused(leader)).toBe(false)
+  expect(isPidReused({ ...leader, startTime: '1' })).toBe(true)
   signalAll([leader.id], 'SIGKILL')
   expect(await once(child, 'exit')).toEqual([null, 'SIGKILL'])
   // Nobody has it now.
-  expect(isReplaced(leader)).toBe(false)
+  expect(isPidReused(leader)).toBe(false)
 })
 
 test('numbers that mean our own group, or everybody, reach nobody', () => {

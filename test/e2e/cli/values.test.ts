@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { checkSeparator } from '../../../cli/src/definitions/command-arguments.js'
-import { seconds } from '../../../cli/src/definitions/values.js'
+import { parseSeconds } from '../../../cli/src/definitions/values.js'
 import { program } from '../../../cli/src/program.js'
 
 const SEEDED = { seed: 1, numRuns: 200 }
@@ -12,7 +12,7 @@ test('a duration is a number of seconds, or a number with a unit', () => {
   const amounts = fc.nat(1e6).map((hundredths) => hundredths / 100)
   fc.assert(
     fc.property(amounts, fc.constantFrom(...Object.entries(UNITS)), (amount, [unit, factor]) => {
-      expect(seconds(`${amount}${unit}`)).toBe(amount * factor)
+      expect(parseSeconds(`${amount}${unit}`)).toBe(amount * factor)
     }),
     SEEDED,
   )
@@ -21,7 +21,7 @@ test('a duration is a number of seconds, or a number with a unit', () => {
 test.for(['', ' ', 's', '-1', '-1s', '5 m', '5M', '1h30m', '5min', 'Infinity'])(
   '%j is not a duration',
   (text) => {
-    expect(() => seconds(text)).toThrow(/a duration such as/)
+    expect(() => parseSeconds(text)).toThrow(/a duration such as/)
   },
 )
 
