@@ -20,7 +20,7 @@ export function enableCompileCache(): void {
 }
 
 /**
- * Creates our folder in the user's cache, if that exists. Cached code is executed, so this returns undefined if another
+ * Creates `holdfast-cli` in the user's cache folder, if that folder exists. Cached code is executed, so this returns undefined if another
  * user could replace it, as after a `sudo` that keeps HOME.
  */
 export function privateCacheFolder(cacheHome = ''): string | undefined {
@@ -35,7 +35,7 @@ export function privateCacheFolder(cacheHome = ''): string | undefined {
       ? folder
       : undefined
   } catch {
-    // The home is missing or read-only.
+    // The home directory is missing or read-only.
     return undefined
   }
 }

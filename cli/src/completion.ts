@@ -1,8 +1,8 @@
 import { InvalidArgumentError, type Command } from 'commander'
 
-/** What can stand behind some words of the command line. */
+/** The subcommands and options that can follow a given command. */
 interface CompletionContext {
-  /** The words so far, such as `latch set`. */
+  /** The subcommands typed so far, such as `latch set`. Empty at the top level. */
   readonly commandPath: string
   readonly candidates: readonly { readonly word: string; readonly description: string }[]
 }
@@ -13,10 +13,10 @@ const SCRIPT_GENERATORS: Readonly<Record<string, (contexts: readonly CompletionC
   fish: fishScript,
 }
 
-/** The shells that can be helped. */
+/** The shells for which a completion script can be generated. */
 export const SHELLS: readonly string[] = Object.keys(SCRIPT_GENERATORS)
 
-/** A script by which a shell completes commands and options; file names stay its own affair. @throws InvalidArgumentError */
+/** Generates a script that completes commands and options. The shell completes file names. @throws InvalidArgumentError */
 export function completionFor(shell: string, program: Command): string {
   const generate = SCRIPT_GENERATORS[shell]
   if (generate === undefined)
@@ -48,7 +48,7 @@ function optionsOf(command: Command): CompletionContext['candidates'] {
   )
 }
 
-/** The words of a place for a `case`: the longest first, since each may be followed by others. */
+/** Builds the branches of a shell `case`. The patterns match by prefix, so the longest command path comes first. */
 function caseBranches(
   contexts: readonly CompletionContext[],
   line: (context: CompletionContext) => string,

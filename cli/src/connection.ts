@@ -9,13 +9,13 @@ export interface StoreOptions {
   readonly url: string
   readonly prefix?: string
   readonly table?: string
-  /** Whether `table` comes from the environment, which commands for other stores may share. */
+  /** Whether `table` comes from `HOLDFAST_TABLE`. If so, non-SQL stores ignore it instead of failing. */
   readonly tableFromEnv?: boolean
   /** The command's `-w`, in seconds. */
   readonly wait?: number
 }
 
-/** The library's default for `unavailableAfter`, which limits connecting. */
+/** The minimum connect timeout, equal to the library's default for `unavailableAfter`. */
 const CONNECT_TIMEOUT_MS = 10_000
 /** The maximum length of `identity.name`. */
 const MAX_NAME_LENGTH = 64
@@ -39,7 +39,7 @@ export async function withConnection<T>(
 }
 
 /**
- * Like `connected`, but creates no table, ZooKeeper root or presence record. The store, table and prefix are
+ * Like `withConnection`, but creates no table, ZooKeeper root or presence record. The store, table and prefix are
  * reported on a terminal, and passed to `work` as `where`. The `sql` options apply only to databases.
  */
 export async function withInspection<T>(
@@ -77,14 +77,14 @@ function libraryOptions(storeOptions: StoreOptions): HoldfastOptions {
     keyPrefix: prefix,
     table: store === 'sql' ? table : undefined,
     unavailableAfter: Math.max(CONNECT_TIMEOUT_MS, wait * 1_000),
-    // A long wait is normal for a command, and visible to its user.
+    // Disable the long-wait warning: a long wait is normal for a command, and visible to its user.
     longWait: 0,
-    // After a global install, the library is beside this package and cannot find the clients inside it.
+    // After a global install, the library is a sibling of this package and could not resolve our client dependencies.
     resolveFrom: import.meta.url,
   }
 }
 
-/** @throws Exit if the address is malformed or names no shared store */
+/** Returns the kind of store and a printable address. @throws Exit if the address is malformed or is `memory:` */
 function storeOf({ url }: StoreOptions): {
   readonly store: 'redis' | 'sql' | 'zookeeper'
   readonly display: string

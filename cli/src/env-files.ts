@@ -20,8 +20,8 @@ export function cleanTable(value: string): string | undefined {
 }
 
 /**
- * Returns a warning if the prefix seems to contain leftovers of an env file. Removing them would rename the
- * locks, so that this host and one that is not upgraded yet could both hold the same one.
+ * Returns a warning if the prefix seems to contain stray characters from an env file. They are not removed: that would
+ * rename the locks, and a host that still uses them could hold the same lock at the same time.
  */
 export function prefixWarning(prefix: string, fromEnv: boolean): string | undefined {
   // Visible characters on the command line are deliberate.
@@ -33,10 +33,10 @@ export function prefixWarning(prefix: string, fromEnv: boolean): string | undefi
   )
 }
 
-/** Returns a warning for each variable that is set only under a damaged name. Using it would move locks, too. */
+/** Returns a warning for each variable that is set only under a corrupted name. Its value is not used, because that would move the locks. */
 export function nameWarnings(env: NodeJS.ProcessEnv): readonly string[] {
   return Object.keys(env).flatMap((name) => {
-    // Of a UTF-16 file, `node --env-file` keeps only the undecodable byte order mark and the first letter.
+    // From a UTF-16 file, `node --env-file` keeps only the undecodable byte order mark and the first letter.
     if (name.startsWith('\ufffd\ufffd') && !('HOLDFAST_URL' in env))
       return 'HOLDFAST_URL is not set, and an env file seems to be in UTF-16. Save it as UTF-8'
     // `trim` also removes a byte order mark.

@@ -12,10 +12,11 @@ export const EXIT_CODES = {
   internal: 70,
   /** The lock was lost while the command was running. */
   lost: 76,
-  /** As in shells. */
+  /** The command is not executable. Shells use the same code. */
   notExecutable: 126,
+  /** The command was not found. Shells use the same code. */
   notFound: 127,
-  /** Plus the number of the signal. */
+  /** The base to which the number of a fatal signal is added. */
   signal: 128,
 } as const
 
@@ -24,11 +25,11 @@ export function codeOfSignal(signal: NodeJS.Signals): number {
   return EXIT_CODES.signal + constants.signals[signal]
 }
 
-/** Ends the program with an exit code and an optional message. */
+/** Thrown to end the program with an exit code and an optional message. */
 export class Exit extends Error {
   override readonly name: string = 'Exit'
   readonly code: number
-  /** Caused by Ctrl-C. A calling script stops only if this process dies of SIGINT. */
+  /** Whether Ctrl-C caused the exit. The process then has to die of SIGINT, or a calling script would continue. */
   readonly interrupted: boolean
 
   constructor(code: number, message = '', { interrupted = false } = {}) {
@@ -38,7 +39,7 @@ export class Exit extends Error {
   }
 }
 
-/** The silent exit after a signal. */
+/** Returns the `Exit` for a received signal: 128 plus its number, and no message. */
 export function exitBySignal(signal: NodeJS.Signals): Exit {
   return new Exit(codeOfSignal(signal), '', { interrupted: signal === 'SIGINT' })
 }

@@ -40,14 +40,14 @@ export function notHeldError(name: string, where: string): Exit {
 /** The error for a name whose data is not one of our locks. The value may be a secret, so it is not shown. */
 async function wrongTypeError(holdfast: Holdfast, name: string): Promise<Exit> {
   const ttl = await ttlOfString(holdfast, name)
-  const start = `${quoted(name)} does not hold a lock of Holdfast, but`
+  const start = `${quoted(name)} does not hold a Holdfast lock, but`
   if (ttl === undefined)
     return new Exit(EXIT_CODES.unavailable, `${start} other data. Check the name and --prefix`)
   const expiry = ttl === Infinity ? 'never expires' : `expires in ${formatDuration(ttl)}`
   return new Exit(EXIT_CODES.unavailable, `${start} a string that ${expiry}. ${SET_NX_HINT}`)
 }
 
-/** A number counts as free, because that is how a semaphore without holders is stored. */
+/** Whether the name holds data that is not a lock. A number counts as free, because that is how a semaphore without holders is stored. */
 async function holdsOtherData(holdfast: Holdfast, name: string): Promise<boolean> {
   try {
     await holdfast.lock(name).isLocked()

@@ -12,7 +12,7 @@ export const INTERRUPT_SIGNALS = [
   'SIGPWR',
 ] as const
 
-/** Runs `work` with an abort signal that fires on any of `ENDS`. Its reason is the matching `Exit`. */
+/** Runs `work` with an abort signal that fires on any of `INTERRUPT_SIGNALS`. Its reason is the matching `Exit`. */
 export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const controller = new AbortController()
   const abort = (signal: NodeJS.Signals): void => {
@@ -26,7 +26,7 @@ export async function interruptible<T>(work: (signal: AbortSignal) => Promise<T>
   }
 }
 
-/** Awaits a call that takes no signal. @throws the signal's reason as soon as it aborts */
+/** Awaits a call that has no abort support of its own. @throws the signal's reason as soon as it aborts */
 export async function unlessAborted<T>(signal: AbortSignal, call: Promise<T>): Promise<T> {
   await Promise.race([call, signal.aborted || once(signal, 'abort')])
   signal.throwIfAborted()

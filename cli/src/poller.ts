@@ -1,17 +1,20 @@
 import { UnavailableError } from 'holdfast'
 import { log } from './output/print.js'
 
-/** The looks of a command that goes on through outages, once the server has answered it. */
+/** Lets a polling command continue through outages, once its first poll has succeeded. */
 export class Poller {
   readonly #onOutage: (message: string) => void
   #state: 'initial' | 'available' | 'unavailable' = 'initial'
 
-  /** `tell` hears of each outage once. */
+  /** `onOutage` is called once at the start of each outage. */
   constructor(onOutage: (message: string) => void = log) {
     this.#onOutage = onOutage
   }
 
-  /** What a look has found, or why the server did not say. @throws if the first one fails: most likely rights are missing */
+  /**
+   * Returns the query's result, or the `UnavailableError` during an outage.
+   * @throws if the first poll fails, which usually means that permissions are missing
+   */
   async poll<T>(query: Promise<T>): Promise<T | UnavailableError> {
     try {
       const found = await query

@@ -1,5 +1,5 @@
 /** Replaces the defaults of Node that do not suit a wrapper around other commands. Imported before all other code. */
-// First, because Node opens descriptors of its own when a terminal stream is created.
+// This import comes first, because Node opens descriptors of its own when a terminal stream is created.
 import './running/descriptors.js'
 import { writeSync } from 'node:fs'
 import { Writable } from 'node:stream'
@@ -54,14 +54,14 @@ function printWarning({ message }: Error): void {
 
 // NODE_OPTIONS is meant for the command. A preload's handler could exit before the lock is released.
 for (const signal of FORWARDED_SIGNALS) process.removeAllListeners(signal)
-// The command needs the debugger's port.
+// Close our inspector, because the command inherits `--inspect` and needs the port.
 if (process.features.inspector && process.env['NODE_OPTIONS']?.includes('--inspect') === true)
   process.getBuiltinModule('node:inspector').close()
 
-// Without a listener, USR1 opens Node's debugger and USR2 ends a standby that has nothing to reload.
+// Without a listener, USR1 opens Node's debugger and USR2 (often "reload") kills a process that is still waiting for the lock.
 for (const signal of ['SIGUSR1', 'SIGUSR2']) process.on(signal, () => undefined)
 
-// The kernel does not apply default actions to PID 1.
+// The kernel does not apply default signal actions to PID 1, so exit explicitly.
 if (process.pid === 1)
   for (const signal of INTERRUPT_SIGNALS)
     process.on(signal, () => {
@@ -70,15 +70,15 @@ if (process.pid === 1)
 
 useBlockingWrites('stdout', 1)
 useBlockingWrites('stderr', 2)
-// A closed log is no reason to end a command.
+// Keep the command running if stderr is closed.
 process.stderr.on('error', () => undefined)
-// A reader such as `head` may have seen enough.
+// Exit as on SIGPIPE when a reader such as `head` closes the pipe.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') throw error
   process.exit(codeOfSignal('SIGPIPE'))
 })
 
-// Node has no listener under --no-warnings.
+// Replace Node's warning printer. With --no-warnings there is none, and warnings stay off.
 if (process.listenerCount('warning') > 0) process.removeAllListeners('warning').on('warning', printWarning)
 
 enableCompileCache()

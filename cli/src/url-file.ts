@@ -28,7 +28,7 @@ export function readUrlFile(path: string): string {
   return address
 }
 
-/** Windows PowerShell redirects output as UTF-16, and Notepad can save it. */
+/** Decodes UTF-8, or UTF-16 with a byte order mark, which PowerShell and Notepad write. Undefined if it is not text. */
 function decode(content: Buffer): string | undefined {
   const bom = content.subarray(0, 2).toString('hex')
   const encoding = bom === 'fffe' ? 'utf-16le' : bom === 'feff' ? 'utf-16be' : 'utf-8'

@@ -5,10 +5,10 @@ import { print } from '../output/print.js'
 import { formatJson, escapeLines } from '../output/text.js'
 import type { OutputOptions } from './inspect.js'
 
-/** What is examined. */
+/** The options of `holdfast doctor`. */
 export interface DoctorCommandOptions extends OutputOptions, Pick<DoctorOptions, 'objects' | 'name'> {}
 
-/** Examines the servers. @throws Exit if there is an error or a warning, or no connection */
+/** Checks the servers and prints the report. @throws Exit if it has an error or a warning, or if connecting fails */
 export async function doctor(options: DoctorCommandOptions): Promise<void> {
   const { url, objects, name } = options
   const show = (report: DoctorReport): void => {
@@ -21,7 +21,7 @@ export async function doctor(options: DoctorCommandOptions): Promise<void> {
       createTable: true,
     })
   } catch (error) {
-    // ZooKeeper servers report their state even when they give no session.
+    // ZooKeeper servers report their state even when they refuse to open a session.
     if (
       error instanceof Exit &&
       error.code === EXIT_CODES.unavailable &&

@@ -42,13 +42,13 @@ export async function elect(
   return exitCodeOf(name, outcome)
 }
 
-/** Campaigns, and runs the command for one term. Unlike `campaign`, `run` waits through outages but not refusals. */
+/** Campaigns, and runs the command for one term. Uses `leader.run`, which retries after an outage but rejects if the server refuses. */
 function runTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOutcome> {
   return interruptible((interrupted) => {
     const elected = new AbortController()
     const signal = AbortSignal.any([interrupted, elected.signal])
     const lead = async (term: Term): Promise<CommandOutcome> => {
-      // Keeps `run` from campaigning again after a loss, which is for `elect` to decide.
+      // Stops `leader.run` from campaigning again after a loss; `elect` makes that decision.
       elected.abort()
       interrupted.throwIfAborted()
       log(`Elected leader of ${quoted(leader.name)}, term ${String(term.token)}`)
@@ -60,7 +60,7 @@ function runTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOut
   })
 }
 
-/** A former leader also retries when the server refuses, since its permissions were once sufficient. */
+/** Like `runTerm`, but also retries when the server refuses: an earlier term has shown that the permissions suffice. */
 async function runNextTerm(leader: Leader, command: SupervisedCommand): Promise<CommandOutcome> {
   for (;;) {
     try {

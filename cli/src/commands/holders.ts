@@ -1,4 +1,4 @@
-/** Reads the holders of the chosen object. For locks, this needs no scan and no ACL rules beyond the object's. */
+/** Finds out who holds a busy lock or semaphore. For a lock this needs no scan and no additional ACL permissions. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Holder, Holdfast } from 'holdfast'
 import { lockNamed } from '../find-lock.js'
@@ -6,7 +6,7 @@ import { describeProcess } from '../output/locks.js'
 import { countEnclosing } from '../running/nesting.js'
 import { selectLock, type LockKindOptions } from './lock-options.js'
 
-/** A scan of a large Redis takes long, and the caller has already stopped waiting for the lock. */
+/** The time limit for finding permit holders. Scanning a large Redis is slow, and the result only adds to a message. */
 const MAX_SCAN_MS = 3_000
 const MAX_LISTED_HOLDERS = 3
 
@@ -32,7 +32,7 @@ async function permitHolders(holdfast: Holdfast, name: string): Promise<readonly
   return lock?.holders ?? []
 }
 
-/** Names the first known processes, once each. */
+/** Lists up to `MAX_LISTED_HOLDERS` distinct processes that hold permits. Returns undefined if none is known. */
 function describePermitHolders(permits: readonly Holder[]): string | undefined {
   const known = permits.filter(({ process }) => process !== undefined).map(describeProcess)
   const named = [...new Set(known)].sort().slice(0, MAX_LISTED_HOLDERS)
@@ -41,7 +41,7 @@ function describePermitHolders(permits: readonly Holder[]): string | undefined {
   return named.join('; ') + (isComplete ? '' : ' and others')
 }
 
-/** Whether a busy object stays busy until an enclosing command ends. */
+/** Whether an enclosing `holdfast` holds the lock or all acquired permits, in which case waiting would deadlock. */
 export async function isHeldByParent(
   holdfast: Holdfast,
   name: string,
@@ -54,11 +54,11 @@ export async function isHeldByParent(
   }
   const semaphore = holdfast.permitSemaphore(name)
   const enclosing = await countEnclosing(async (id) => (await semaphore.remainingTime(id)) > 0)
-  // Any other holder will return a permit.
+  // If an unrelated process holds a permit, it will release it eventually, so waiting can succeed.
   return enclosing > 0 && enclosing === (await semaphore.acquired().catch(() => undefined))
 }
 
-/** Either side of a read/write lock can block the other. */
+/** The locks whose holders can block the selected one. For a read/write lock, these are both sides. */
 function blockingLocks(
   holdfast: Holdfast,
   name: string,

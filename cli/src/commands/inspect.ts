@@ -45,13 +45,13 @@ function noMatchMessage(pattern: string | undefined): string {
   return `No held lock matches ${quoted(pattern)}${hint}`
 }
 
-/** The term or fencing token, unless the holder is known to have none. */
+/** Reads the holder's term number or fencing token. Returns undefined if it has none or the read fails. */
 async function tokenOf(holdfast: Holdfast, { name, type, holders }: LockInUse): Promise<number | undefined> {
   const [holder] = holders
-  // Until the holder has published its kind, any lock that is stored like a leader may be one.
+  // An election is stored like a lock or fair lock, so either may be one until its holder has published `acquiredAs`.
   const kinds = holder?.acquiredAs === undefined ? ['lock', 'fairLock'] : ['leader', 'fencedLock']
   if (!kinds.includes(holder?.acquiredAs ?? type)) return undefined
-  // An ACL user who needs no fenced locks may not read their tokens.
+  // The ACL may forbid reading tokens if this user needs no fenced locks.
   const current = await holdfast
     .leader(name)
     .current()
@@ -76,7 +76,7 @@ function rowsOf({ holders, queue }: LockInUse): readonly (readonly [string, stri
   ]
 }
 
-/** An owner has over 50 characters, so it gets its own line to fit 80 columns. */
+/** Prints a lock for people. An owner id has over 50 characters, so it gets its own line to fit 80 columns. */
 function showOnTerminal(lock: LockInUse, token: number | undefined): void {
   const ttl = lock.remaining === Infinity ? 'no TTL' : `TTL ${formatDuration(lock.remaining)} unless renewed`
   print(`${escapeUnprintable(lock.name)} (${acquiredAs(lock)})${tokenSuffix(lock, token)}, ${ttl}`)
@@ -86,7 +86,7 @@ function showOnTerminal(lock: LockInUse, token: number | undefined): void {
   }
 }
 
-/** Scripts parse this format. */
+/** Prints a lock in the stable format that scripts parse. */
 function showPiped(lock: LockInUse): void {
   const ttl =
     lock.remaining === Infinity

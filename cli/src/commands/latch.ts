@@ -37,7 +37,7 @@ export async function waitForLatch(name: string, options: OutputOptions): Promis
   const deadlineMs = performance.now() + (options.wait ?? Infinity) * 1_000
   const open = await withInspection(options, async (holdfast) => {
     const latch = holdfast.countDownLatch(name)
-    // The hint is optional, so its read must not end a wait that would survive the outage.
+    // This read only serves a message, so ignore its errors: the wait itself survives an outage.
     if (isInteractive() && (await latch.getCount().catch(() => undefined)) === 0) reportMissingLatch(name)
     const waitTime = Math.max(0, deadlineMs - performance.now())
     return interruptible((signal) => latch.tryWait({ waitTime, signal }))

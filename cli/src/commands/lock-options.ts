@@ -1,7 +1,7 @@
 import { InvalidArgumentError } from 'commander'
 import type { Holdfast, Lease, PermitLease } from 'holdfast'
 
-/** Which object a command runs under, and how it is taken. Times are seconds. */
+/** The flags that select the kind of lock. `minHold` is in seconds. */
 export interface LockKindOptions {
   readonly fair?: true
   readonly read?: true
@@ -11,21 +11,21 @@ export interface LockKindOptions {
   readonly minHold?: number
 }
 
-/** How long a lock outlives whoever has it, and how long a command gets to end. Times are seconds. */
+/** The values of `--lease` and `--grace`, in seconds. */
 export interface LeaseFlags {
   readonly lease: number
   readonly grace?: number
 }
 
-/** What a command runs under. */
+/** The lease on a lock or on a semaphore permit. */
 export type AnyLease = Lease | PermitLease
 
-/** Shorter ones are over before a busy machine has renewed them. */
+/** A shorter lease could expire before a busy machine has renewed it. */
 const MIN_LEASE_S = 2
 const DEFAULT_GRACE_S = 5
 const SECOND_MS = 1_000
 
-/** The settings of the connection, and the grace period, in milliseconds. @throws InvalidArgumentError */
+/** Validates `--lease` and `--grace`, and converts them to milliseconds. @throws InvalidArgumentError */
 export function leaseTimes({ lease, grace }: LeaseFlags): {
   readonly leaseMs: number
   readonly graceMs: number
@@ -42,7 +42,7 @@ export function leaseTimes({ lease, grace }: LeaseFlags): {
   return { leaseMs: lease * SECOND_MS, graceMs: graceS * SECOND_MS }
 }
 
-/** Takes the object that was chosen. @throws what `acquire` does */
+/** Acquires the lock or permit that the flags select. @throws the errors of `acquire` */
 export function acquireSelected(
   holdfast: Holdfast,
   name: string,

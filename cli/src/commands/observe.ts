@@ -19,7 +19,7 @@ export async function observe(name: string, options: OutputOptions): Promise<voi
       const type = (await findLock(holdfast, name))?.type ?? 'another kind of object'
       throw new Exit(EXIT_CODES.unavailable, `${quoted(name)} is not an election: it is stored as ${type}`)
     })
-  // On PostgreSQL a subscriber marks the lock's row, creating it if necessary. Polling only reads.
+  // Poll, to stay read-only: on PostgreSQL a subscriber writes to the lock's row, creating it if necessary.
   await withInspection(options, work, { subscriber: 'off' })
 }
 

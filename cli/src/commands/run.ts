@@ -18,7 +18,7 @@ import {
   type CommandArgv,
 } from './wrapped-command.js'
 
-/** The options of `holdfast run`. Times are seconds. */
+/** The options of `holdfast run`. Durations are in seconds. */
 export interface RunOptions extends StoreOptions, LockKindOptions, HolderOptions {
   readonly nonblock?: true
   readonly wait?: number
@@ -38,7 +38,7 @@ const REPORT_WAIT_AFTER_MS = 1_000
 const STAY_MARGIN_MS = 50
 const MAX_TIMER_MS = 2 ** 31 - 1
 
-/** Runs a command under a lock and returns the exit code. @throws Exit */
+/** Runs a command while holding a lock, and returns the exit code. @throws Exit */
 export async function run(name: string, argv: CommandArgv, options: RunOptions): Promise<number> {
   const { stay, minHold } = options
   if (stay === true && minHold === undefined) throw new Exit(EXIT_CODES.usage, '--stay needs --min-hold')
@@ -61,7 +61,7 @@ export async function run(name: string, argv: CommandArgv, options: RunOptions):
   return exitCodeOf(name, outcome)
 }
 
-/** A signal ends this wait, and the exit code remains the command's. */
+/** Sleeps until `endMs`, for `--stay`. A signal ends the sleep early without changing the exit code. */
 function stayUntil(endMs: number): Promise<void> {
   const ms = Math.min(Math.max(0, endMs - monotonicMs()), MAX_TIMER_MS)
   return interruptible((signal) => sleep(ms, undefined, { signal }).catch(() => undefined))
@@ -84,7 +84,7 @@ async function acquire(holdfast: Holdfast, name: string, request: AcquireRequest
     if (await unlessAborted(signal, isHeldByParent(holdfast, name, request)))
       throw new Exit(conflictExitCode, nestedMessage(name))
   }
-  // For a crontab on several hosts a busy lock is normal, and any output would be mailed.
+  // Stay silent by default: a busy lock is normal when several hosts share a crontab, and cron mails any output.
   const verbose = request.verbose === true || isInteractive()
   const reminder = setTimeout(() => {
     if (verbose) log(`Waiting for ${quoted(name)}`)

@@ -12,7 +12,7 @@ import { formatTable } from '../output/table.js'
 import { formatJson, escapeUnprintable } from '../output/text.js'
 import type { OutputOptions } from './inspect.js'
 
-/** The store, the title, the headings, the count of omitted locks, and the shell's next prompt. */
+/** Terminal lines reserved for the store's address, the title, the headings, "and N more" and the shell's prompt. */
 const RESERVED_LINES = 5
 
 /** Shows a live table of held locks, those with the most waiters first, until `q` or a signal. */
@@ -22,9 +22,9 @@ export async function top(
 ): Promise<void> {
   if (options.json !== true && !process.stdout.isTTY)
     throw new Exit(EXIT_CODES.usage, 'top needs a terminal. In scripts, use top --json or ls')
-  // The package is ESM only, and this program is bundled as CommonJS.
+  // Imported dynamically because log-update is ESM only, and this program is bundled as CommonJS.
   const { default: draw } = await import('log-update')
-  // Replaces the table, which may be out of date.
+  // During an outage the error replaces the table, which may be out of date.
   const showOutage = (message: string): void => {
     draw(escapeUnprintable(message))
   }

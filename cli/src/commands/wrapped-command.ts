@@ -1,4 +1,4 @@
-/** What `run` and `elect` share. */
+/** Validation and exit codes for the command that `run` or `elect` starts. */
 import type { HoldfastOptions } from 'holdfast'
 import { holderNameOf } from '../connection.js'
 import { codeOfSignal, EXIT_CODES, Exit } from '../exit.js'
@@ -12,7 +12,7 @@ import { leaseTimes, type LeaseFlags } from './lock-options.js'
 /** A command's file and arguments. */
 export type CommandArgv = readonly [file: string, ...args: string[]]
 
-/** The options of both commands. */
+/** The options that `run` and `elect` share. */
 export interface HolderOptions extends LeaseFlags {
   readonly holder?: string
   readonly verbose?: true
@@ -26,7 +26,7 @@ export function prepareCommand(
   const [file, ...args] = argv
   const { leaseMs, graceMs } = leaseTimes(options)
   checkEncoding(argv)
-  // Node waits only for the children that it has spawned.
+  // Node reaps only the children that it has spawned.
   if (process.pid === 1)
     log(
       'Running as PID 1, where orphaned processes remain zombies. Start holdfast under an init such as tini',
@@ -54,7 +54,7 @@ export function exitCodeOf(
       `The command was ended because it held ${quoted(name)} for all of --max-hold`,
     )
   if (interrupted) {
-    // Ctrl-C was meant for our whole process group, but reached only the command's.
+    // Ctrl-C reached only the command's process group. Forward it to ours, so that a calling script stops too.
     process.on('SIGINT', () => undefined)
     process.kill(0, 'SIGINT')
   }

@@ -19,7 +19,7 @@ export function checkSeparator(holdfast: Command, argv: readonly string[]): void
     throw new Exit(EXIT_CODES.usage, `Unexpected argument '${extra}'. Put the command after --, ${EXAMPLE}`)
 }
 
-/** Returns the command after `--`, or a shell for the line of `-c`. @throws Exit */
+/** Returns the command after `--`, or `/bin/sh -c LINE` if `-c` was given. @throws Exit */
 export function commandOf(
   argv: readonly string[],
   operands: readonly string[],
@@ -28,7 +28,7 @@ export function commandOf(
   const [file, ...args] = operands
   if (shellLine !== undefined && file === undefined) return ['/bin/sh', '-c', shellLine]
   if (shellLine !== undefined)
-    throw new Exit(EXIT_CODES.usage, 'Either -c LINE or a command after --, not both')
+    throw new Exit(EXIT_CODES.usage, 'Use either -c LINE or a command after --, not both')
   const countAfterSeparator = argv.includes('--') ? argv.length - argv.indexOf('--') - 1 : 0
   if (countAfterSeparator > operands.length)
     throw new Exit(EXIT_CODES.usage, `Put the name of the lock before --, ${EXAMPLE}`)
@@ -44,7 +44,7 @@ function operandsOf(argv: readonly string[], options: readonly Option[]): readon
   for (const arg of argv) {
     if (isValue) isValue = false
     else if (arg === '--') break
-    // Commander takes a negative number for an operand.
+    // Commander treats a negative number as an operand.
     else if (/^-[^\d.]/.test(arg)) isValue = takesNextArgument(arg, options)
     else operands.push(arg)
   }

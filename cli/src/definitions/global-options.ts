@@ -30,7 +30,7 @@ export function addGlobalOptions(holdfast: Command): void {
     })
 }
 
-/** Gives the options their final values, and warns about damage from env files. @throws Exit */
+/** Reads `--url-file`, cleans `HOLDFAST_TABLE`, and warns about variables that an env file has corrupted. @throws Exit */
 function resolveOptions(holdfast: Command): void {
   const { urlFile, prefix = '', table = '' } = holdfast.opts<Partial<Record<string, string>>>()
   const isFromEnv = (option: string): boolean => holdfast.getOptionValueSource(option) === 'env'
@@ -41,7 +41,7 @@ function resolveOptions(holdfast: Command): void {
   }
   if (isFromEnv('table'))
     holdfast.setOptionValue('table', cleanTable(table)).setOptionValue('tableFromEnv', true)
-  // These are printed without a terminal, too: each can mean two holders.
+  // Print these even without a terminal: a wrong address or prefix can let two processes hold the same lock.
   for (const warning of [...nameWarnings(process.env), prefixWarning(prefix, isFromEnv('prefix'))])
     if (warning !== undefined) log(`Warning: ${warning}`)
 }

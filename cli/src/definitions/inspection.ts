@@ -20,7 +20,9 @@ export function addInspection(holdfast: Command): void {
       return (_: undefined, options: DoctorCommandOptions) => doctor(options)
     },
   })
-    .option('--objects <kinds>', 'check only what these need, e.g. lock,mutex', (kinds) => kinds.split(','))
+    .option('--objects <kinds>', 'check only for these object kinds, e.g. lock,mutex', (kinds) =>
+      kinds.split(','),
+    )
     .option('--name <text>', 'name prefix for probe keys; must match your ACL')
 }
 

@@ -6,7 +6,7 @@ import { integerParser, parseSeconds } from './values.js'
 
 const DEFAULT_LEASE_S = 30
 const MAX_HOLDER_LENGTH = 64
-/** Just below the longest timer of Node. */
+/** Just below Node's maximum timer delay of 24.8 days. */
 const MAX_HOLD_DAYS = 24
 const DAY_S = 86_400
 
@@ -61,7 +61,7 @@ class Alias extends Option {
   }
 }
 
-/** Defines `run`. */
+/** Adds the `run` subcommand and its options. */
 export function addRun(holdfast: Command): void {
   const command = addWrapperCommand(holdfast, 'run', 'the name of the lock')
     .description('run a command while holding a lock')
@@ -92,7 +92,7 @@ export function addRun(holdfast: Command): void {
   )
 }
 
-/** Defines `elect`. */
+/** Adds the `elect` subcommand and its options. */
 export function addElect(holdfast: Command): void {
   const command = addWrapperCommand(holdfast, 'elect', 'the name of the election')
     .description('run a command on one machine, with failover to the others')
@@ -137,7 +137,7 @@ function addLockKinds(command: Command): void {
 
 function addHolderOptions(command: Command): void {
   command
-    .option('--holder <name>', "the name that others see, instead of the command's", parseHolderName)
+    .option('--holder <name>', 'holder name shown by ls (default: the command name)', parseHolderName)
     .option('--lease <seconds>', 'how long the lock outlives a crashed holder', parseSeconds, DEFAULT_LEASE_S)
     .option(
       '--grace <seconds>',

@@ -2,9 +2,9 @@ import type { Command } from 'commander'
 import { EXIT_CODES } from '../exit.js'
 import { parseSeconds } from './values.js'
 
-/** The end of a command's help. */
+/** The example and exit codes that are appended to a command's help. */
 interface Help {
-  /** Without the leading `holdfast`. */
+  /** An example command line, without the leading `holdfast`. */
   readonly example: string
   /** The command's own exit codes and their meanings. */
   readonly exits: Readonly<Record<number, string>>
@@ -14,7 +14,7 @@ interface Help {
 interface SimpleCommand<O> extends Help {
   readonly usage: string
   readonly description: string
-  /** Imports the implementation. */
+  /** Imports the command's implementation when the command runs. */
   readonly load: () => Promise<(argument: never, options: O) => Promise<void>>
 }
 
@@ -43,7 +43,7 @@ export function withHelp(command: Command, { example, exits }: Help): Command {
   )
 }
 
-/** Adds `-w`. */
+/** Adds the `-w, --wait` timeout option to a command. */
 export function withWait(command: Command): Command {
   return command.option('-w, --wait <duration>', 'give up after this long, e.g. 30, 30s or 5m', parseSeconds)
 }

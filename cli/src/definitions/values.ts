@@ -19,7 +19,7 @@ export function integerParser(min: number, max = Number.MAX_SAFE_INTEGER): (text
     const value = Number(text)
     if (text.trim() !== '' && Number.isSafeInteger(value) && value >= min && value <= max) return value
     const range =
-      max === Number.MAX_SAFE_INTEGER ? `from ${String(min)} on` : `from ${String(min)} to ${String(max)}`
+      max === Number.MAX_SAFE_INTEGER ? `of at least ${String(min)}` : `from ${String(min)} to ${String(max)}`
     throw new InvalidArgumentError(`It must be a whole number ${range}.`)
   }
 }

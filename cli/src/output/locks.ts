@@ -7,12 +7,12 @@ export const LOCK_HEADINGS = ['NAME', 'TYPE', 'HELD BY', 'FOR', 'TTL', 'WAITING'
 /** An owner's UUID or a permit's id; the first eight digits identify it well enough for a table. */
 const LONG_ID = /^([\da-f]{8})[\da-f:-]{24,}/
 
-/** The columns that scripts parse. */
+/** A lock's row for piped output. Scripts parse these columns. */
 export function pipedRow(lock: LockInUse): readonly string[] {
   return [lock.name, lock.type, heldBy(lock), ...numericColumns(lock)]
 }
 
-/** The same columns for people, with the more precise type and shorter ids. */
+/** A lock's row for a terminal: like `pipedRow`, but with the more precise type and shortened ids. */
 export function terminalRow(lock: LockInUse): readonly string[] {
   const holder = lock.holders[0]?.process === undefined ? heldBy(lock).replace(LONG_ID, '$1…') : heldBy(lock)
   return [lock.name, acquiredAs(lock), holder, ...numericColumns(lock)]

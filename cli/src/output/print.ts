@@ -1,21 +1,21 @@
 import { escapeLines } from './text.js'
 
-/** Whether people read the messages, and not a log or a mail. */
+/** Whether stderr is a terminal, as opposed to a log file or cron's mail. */
 export function isInteractive(): boolean {
   return process.stderr.isTTY
 }
 
-/** A message beside the output. */
+/** Writes a message to stderr, with the prefix `holdfast:` and control characters escaped. */
 export function log(message: string): void {
   process.stderr.write(`holdfast: ${escapeLines(message)}\n`)
 }
 
-/** The same where somebody reads along. */
+/** Like `log`, but only if stderr is a terminal. */
 export function logIfInteractive(message: string): void {
   if (isInteractive()) log(message)
 }
 
-/** A line of the output. */
+/** Writes a line to stdout. */
 export function print(line: string): void {
   process.stdout.write(`${line}\n`)
 }

@@ -3,13 +3,12 @@ import pc from 'picocolors'
 import { print } from './print.js'
 import { escapeUnprintable } from './text.js'
 
-const NOTHING = ''
-/** No lines around the cells: what is copied from a terminal is the text alone. */
+/** Tables have no borders, so that text copied from the terminal contains only the cells. */
 const NO_BORDERS = Object.fromEntries(
   [
     ...['top', 'top-mid', 'top-left', 'top-right', 'bottom', 'bottom-mid', 'bottom-left', 'bottom-right'],
     ...['left', 'left-mid', 'mid', 'mid-mid', 'right', 'right-mid', 'middle'],
-  ].map((part) => [part, NOTHING]),
+  ].map((part) => [part, '']),
 )
 
 /** Formats aligned columns for a terminal. The cells may contain untrusted text. */

@@ -1,20 +1,20 @@
 import { setImmediate as afterPendingEvents, setTimeout as sleep } from 'node:timers/promises'
 import { monotonicMs } from './protocol.js'
 
-/** The time that a sender gets to go from the supervisor to the other processes. */
+/** How long to wait for a sender that has signalled the supervisor to signal the other processes too. */
 const SENDER_DELAY_MS = 50
-/** The time that the kill switch gets to die of the signal. */
+/** How long to wait for the kill switch to die of the signal. */
 const KILL_SWITCH_TIMEOUT_MS = 1_000
 const POLL_MS = 10
-/** An older signal is unrelated to the one that the supervisor has received. */
+/** A signal recorded longer ago than this is unrelated to the one that the supervisor has just received. */
 const MAX_AGE_MS = 2_000
 
 type Receiver = 'guardian' | 'kill switch'
 
 /**
  * Detects a signal that was sent to every process, as systemd does, so that the command does not receive it twice.
- * The guardian alone is no evidence: `pkill node` reaches it too. The kill switch shares neither a name nor a process
- * group with the supervisor.
+ * A signal to the guardian does not prove a broadcast, since `pkill node` reaches it too. A signal to the kill switch
+ * does, because that shares neither a name nor a process group with the supervisor.
  */
 export class BroadcastDetector {
   readonly #receivedMs = new Map<`${Receiver} ${NodeJS.Signals}`, number>()

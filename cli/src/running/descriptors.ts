@@ -5,7 +5,7 @@ interface Descriptor {
   readonly fd: number
   /** A path, or a name such as `pipe:[123]`. */
   readonly target: string
-  /** The permissions of its link, which show whether it is open for reading or writing. */
+  /** The mode of its symlink in /proc, which shows whether it is open for reading or writing. */
   readonly mode: number
 }
 
@@ -46,13 +46,13 @@ function descriptorsOf(pid: string): readonly Descriptor[] {
   )
 }
 
-/** Differs from `process.ppid` if /proc belongs to another PID namespace. */
+/** The parent's pid according to /proc. It differs from `process.ppid` if /proc belongs to another PID namespace. */
 function parentInProc(): string {
   const [, pid = '0'] = orEmpty(() => /^PPid:\s*(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8')) ?? [])
   return pid
 }
 
-/** /proc may be missing or forbidden, and a descriptor may close while it is read. */
+/** Returns an empty list if `read` throws: /proc may be missing or forbidden, or a descriptor may have closed. */
 function orEmpty<T>(read: () => readonly T[]): readonly T[] {
   try {
     return read()

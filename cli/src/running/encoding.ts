@@ -13,7 +13,7 @@ const REPLACEMENT = '\uFFFD'
 export function checkEncoding(argv: readonly string[]): void {
   const suspects = argv.filter((arg) => arg.includes(REPLACEMENT))
   const invalid = invalidEntries('cmdline', suspects)
-  // The entry for a shell line may start with its option.
+  // Match the end, because the raw argument may start with its option, as in `--command=LINE`.
   const invalidArg = suspects.find((suspect) => invalid.some((entry) => entry.endsWith(suspect)))
   if (invalidArg !== undefined)
     throw new Exit(
@@ -29,7 +29,7 @@ export function checkEncoding(argv: readonly string[]): void {
     )
 }
 
-/** Reads the original bytes from /proc. Without it, every replacement character in `decoded` counts as damage. */
+/** Returns the entries that are not UTF-8 in /proc. Without /proc, returns those of `decoded` that contain U+FFFD. */
 function invalidEntries(file: 'cmdline' | 'environ', decoded: readonly string[]): readonly string[] {
   try {
     return readFileSync(`/proc/self/${file}`, 'latin1')

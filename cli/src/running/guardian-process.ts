@@ -32,7 +32,7 @@ export function takeGuardian(foreground: boolean): ChildProcess {
   return guardian
 }
 
-/** Without NODE_OPTIONS, Node cannot read Yarn's archives, so package.json sets `preferUnplugged`. */
+/** Forks a guardian without NODE_OPTIONS. It then cannot read Yarn's zip archives, so package.json sets `preferUnplugged`. */
 function forkGuardian(foreground: boolean): ChildProcess {
   const descriptors = inheritedDescriptors()
   const channel = firstFreeFd(descriptors)
@@ -41,7 +41,7 @@ function forkGuardian(foreground: boolean): ChildProcess {
   return fork(fileURLToPath(new URL('guardian.js', import.meta.url)), [], {
     stdio,
     execArgv: [],
-    // Both are meant for the command, which gets its environment with the order. Parsing certificates takes time.
+    // Both are meant for the command, whose environment is in the `start` message. Parsing certificates would slow start-up.
     env: { ...process.env, NODE_OPTIONS: undefined, NODE_EXTRA_CA_CERTS: undefined },
     // Its own session protects it from a KILL or STOP to our process group, but has no terminal to hand over.
     detached: !foreground,

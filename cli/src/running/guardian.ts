@@ -1,5 +1,5 @@
 /**
- * The guardian of one command, in a process of its own. It starts the command and ends all of its processes before the
+ * The guardian is a separate process for one command. It starts the command and ends all of its processes before the
  * lease expires, even if the supervisor, which renews the lock, is stopped or killed.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -25,18 +25,18 @@ import {
   type SupervisorMessage,
 } from './protocol.js'
 
-/** So long before the end of the lease nothing is to be left: timers may be late. */
+/** KILL is sent at least this fraction of the grace period before the lease expires, because timers can fire late. */
 const KILL_MARGIN_RATIO = 0.2
 const POLL_MS = 100
-/** The longer something lasts that the command has left, the rarer the looks for it: each one reads of all processes. */
+/** Polls for background processes back off to this fraction of the time waited, because each poll scans all processes. */
 const POLL_BACKOFF_RATIO = 0.2
 const MAX_POLL_MS = 1_000
-/** The time that a killed process gets to die. */
+/** How long to wait for a killed process to exit. */
 const KILL_TIMEOUT_MS = 1_000
-/** Node ends longer timers at once. */
+/** Node fires a timer with a longer delay immediately. */
 const MAX_TIMER_MS = 2 ** 31 - 1
 
-/** Ends a command in time: TERM when only the grace period is left, KILL before others can enter. */
+/** Ends the command before its lease expires: sends TERM when only the grace period is left, and then KILL. */
 class Terminator {
   readonly #graceMs: number
   #validUntilMs: number
@@ -49,7 +49,7 @@ class Terminator {
     this.extend(untilMs)
   }
 
-  /** The lock lasts longer. What was told to end, ends all the same. */
+  /** Postpones termination after a renewal. Has no effect once TERM has been sent. */
   extend(untilMs: number): void {
     if (this.#terminating) return
     this.#validUntilMs = untilMs
@@ -59,28 +59,28 @@ class Terminator {
     })
   }
 
-  /** The command has to end now. */
+  /** Sends TERM now and schedules KILL. */
   terminate(): void {
     if (this.#terminating) return
     this.#terminating = true
     signalAll(commandGroups(), 'SIGTERM')
-    // One that was stopped hears of it, too.
+    // A stopped process handles TERM only after it is resumed.
     signalAll(commandGroups(), 'SIGCONT')
     const nowMs = monotonicMs()
     const latestKillMs = this.#validUntilMs - this.#graceMs * KILL_MARGIN_RATIO
-    // If the lock is lost already, nothing is gained by haste but what the command cannot clean up.
+    // If the deadline has already passed, an early KILL would only prevent cleanup, so allow the full grace period.
     const killAtMs =
       latestKillMs > nowMs ? Math.min(nowMs + this.#graceMs, latestKillMs) : nowMs + this.#graceMs
     this.#schedule(killAtMs, this.#kill)
   }
 
-  /** Nothing is left to end, and its number may soon be that of others. */
+  /** Cancels all pending signals once the command's processes have ended, because their group id may be reused. */
   cancel(): void {
     this.#terminating = true
     clearTimeout(this.#timer)
   }
 
-  /** Until nobody is left: one may have been started while the others were told. */
+  /** Repeats KILL until cancelled, because a process may fork while the others are being signalled. */
   readonly #kill = (): void => {
     signalAll(commandGroups(), 'SIGKILL')
     this.#schedule(monotonicMs() + POLL_MS, this.#kill)
@@ -96,30 +96,30 @@ class Terminator {
   }
 }
 
-/** Whoever is told may have been killed meanwhile, which is heard of a moment later. */
+/** Sends a message and ignores errors. If the supervisor has died, the `disconnect` event reports that. */
 function notifySupervisor(message: GuardianMessage): void {
   if (process.connected) process.send?.(message, undefined, undefined, () => undefined)
 }
 
-/** Why a command cannot be started, in the words of shells. */
+/** The wording that shells use for these `spawn` errors. */
 const SPAWN_ERROR_TEXT: Readonly<Record<string, string>> = {
   ENOENT: 'not found',
   EACCES: 'permission denied',
 }
 
-/** What was told before the command had started. */
+/** Messages that arrived before the command had started. */
 const pendingMessages: SupervisorMessage[] = []
 let terminator: Terminator | undefined
 let group = 0
 /** The command's process id, until it ends. */
 let commandPid: number | undefined
-/** The signals that only the command has received. */
+/** The signals that were forwarded to the command alone, not to its group. */
 const reloadSignals = new Set<NodeJS.Signals>()
 /** Keeps the signals in order while one of them is delayed. */
 let forwarding = Promise.resolve()
 let state: 'idle' | 'running' | 'finished' = 'idle'
 const broadcasts = new BroadcastDetector()
-// Started before the order arrives, so that it does not delay the command.
+// Started before the `start` message arrives, so that it does not delay the command.
 const killSwitch = new KillSwitch((signal) => {
   broadcasts.record('kill switch', signal)
 })
@@ -129,12 +129,12 @@ function commandGroups(): readonly number[] {
   return commandPid === undefined || commandPid === group ? [group] : [group, commandPid]
 }
 
-async function start(order: CommandSpec): Promise<void> {
+async function start(spec: CommandSpec): Promise<void> {
   state = 'running'
   let ended: CommandExit
   try {
-    ended = await runInGroup(order, (started) => {
-      onCommandStarted(started, order)
+    ended = await runInGroup(spec, (started) => {
+      onCommandStarted(started, spec)
     })
   } catch (error) {
     const { code = '', message } = error as NodeJS.ErrnoException
@@ -142,7 +142,7 @@ async function start(order: CommandSpec): Promise<void> {
     notifySupervisor({
       tell: 'unstartable',
       found: code !== 'ENOENT',
-      message: reason === undefined ? message : `${order.file}: ${reason}`,
+      message: reason === undefined ? message : `${spec.file}: ${reason}`,
     })
     finish()
     return
@@ -178,20 +178,20 @@ function finish(): void {
   if (process.connected) process.disconnect()
 }
 
-function onCommandStarted(started: StartedCommand, order: CommandSpec): void {
+function onCommandStarted(started: StartedCommand, spec: CommandSpec): void {
   group = started.group
   commandPid = started.pid
   killSwitch.arm(commandGroups())
   // This comes first, so that the supervisor can end the command if this process is killed.
   notifySupervisor({ tell: 'started', group })
-  terminator = new Terminator(order)
+  terminator = new Terminator(spec)
   // A signal that was sent before the command existed has not reached it.
   forwarding = broadcasts.reset()
   pendingMessages.forEach(handleMessage)
   if (!process.connected) terminator.terminate()
 }
 
-/** What the command has left in the background is its work, too. */
+/** Waits for the processes that the command left in the background, which the lock has to cover too. */
 async function waitForBackgroundProcesses(): Promise<void> {
   const endedMs = monotonicMs()
   for (let isReported = false; isAnyAlive(group);) {
@@ -206,7 +206,7 @@ async function waitForBackgroundProcesses(): Promise<void> {
 
 async function forward(signal: NodeJS.Signals): Promise<void> {
   const terminates = TERMINATING_SIGNALS.includes(signal)
-  // Many programs take a second TERM as the order to stop without cleaning up.
+  // Many programs treat a second TERM as a request to stop without cleaning up.
   if (terminates && (await broadcasts.consume(signal)) && sharesControlGroup(commandPid ?? process.pid))
     return
   if (state === 'finished') return

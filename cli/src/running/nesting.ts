@@ -4,12 +4,12 @@ import { quoted } from '../output/text.js'
 /** The owners of the enclosing locks. They are unique, so a lock of the same name on another server never matches. */
 const ENCLOSING_OWNERS = (process.env['HOLDFAST_OWNERS'] ?? '').split(' ').filter((owner) => owner !== '')
 
-/** Whether this process runs under another `holdfast`. */
+/** Whether this process was started, directly or indirectly, by another `holdfast run` or `elect`. */
 export function isNested(): boolean {
   return ENCLOSING_OWNERS.length > 0
 }
 
-/** The value of `HOLDFAST_OWNERS` for a command that runs under these owners. */
+/** Returns the command's `HOLDFAST_OWNERS`: the enclosing owners, followed by these. */
 export function ownersWith(owners: readonly string[]): string {
   return [...ENCLOSING_OWNERS, ...owners].join(' ')
 }
@@ -20,7 +20,7 @@ export async function countEnclosing(holds: (owner: string) => Promise<boolean>)
   return answers.filter(Boolean).length
 }
 
-/** Explains why a nested command gives up. */
+/** The error message for a nested `holdfast` that would deadlock with an enclosing one. */
 export function nestedMessage(name: string): string {
   return `${quoted(name)} is held by the holdfast that started this command, and locks are not re-entrant across processes. Remove the inner holdfast, or use another name`
 }

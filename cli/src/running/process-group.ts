@@ -12,9 +12,9 @@ import { extraStdio, firstFreeFd } from './stdio.js'
 
 /** How a command has ended. */
 export interface CommandExit {
-  /** As a shell reports it: 128 plus the signal number if it was killed. */
+  /** The exit code as a shell reports it: 128 plus the signal number if the command was killed. */
   readonly code: number
-  /** Ctrl-C was pressed in its terminal. */
+  /** Whether Ctrl-C was pressed in the command's terminal. */
   readonly interrupted: boolean
 }
 
@@ -40,7 +40,7 @@ const REAL_TIME_SIGNALS =
  * Runs a command in its own process group, and resolves when the command itself has ended. Its parent is a shell,
  * because Node reports a child that was killed by a real-time signal as successful. Node cannot hand a terminal to
  * another group either, so in the foreground a second shell with job control does that.
- * @throws what `spawn` does for a file that cannot be started
+ * @throws the error of `spawn` if the file cannot be started
  */
 export function runInGroup(spec: CommandSpec, onStart: OnStart): Promise<CommandExit> {
   // For a command that cannot be started, `spawn` gives the better error.
@@ -65,7 +65,7 @@ function isExecutable(path: string): boolean {
   }
 }
 
-/** In the background of a terminal, the command would consume input that is meant for the foreground job. */
+/** The stdin of a background command. It must not read a terminal, whose input is meant for the foreground job. */
 function backgroundInput(): IOType {
   return isatty(0) ? 'ignore' : 'inherit'
 }
@@ -83,7 +83,10 @@ async function runWithoutShell(
   return { code: await exitOf(child), interrupted: false }
 }
 
-/** The shell's stderr is the channel, which also swallows messages such as "Killed". The real one is on `spare`. */
+/**
+ * Runs the command in a new session. The shell's stderr is the report channel, which also hides shell messages such as
+ * "Killed". The command gets the real stderr through the descriptor `spare`.
+ */
 async function runInOwnSession(
   { file, args, env: commandEnv, descriptors }: CommandSpec,
   onStart: OnStart,
@@ -104,7 +107,9 @@ async function runInOwnSession(
 }
 
 /**
- * Runs its arguments as a foreground job. A command stopped by Ctrl-Z would keep the lock, so `fg` resumes it. The
+ * Returns a shell script that runs its arguments as a foreground job.
+ *
+ * A command stopped by Ctrl-Z would keep the lock, so `fg` resumes it. The
  * shell's job messages are discarded, while the command gets the real stderr from the spare descriptor. Ctrl-C must not
  * end this shell before or after the job, because only it can return the terminal. Variables have our prefix so that
  * they do not overwrite the command's.
@@ -125,7 +130,9 @@ exit "$holdfast_code"
 }
 
 /**
- * Leads the job's process group. Its child reports the process ids on the channel, waits until the guardian has
+ * Returns the shell script of the process group leader.
+ *
+ * Its child reports the process ids on the channel, waits until the guardian has
  * recorded them, and becomes the command. The leader's traps are not inherited, and let it outlive the command to
  * report the exit code.
  */
@@ -145,7 +152,7 @@ exit "$holdfast_code"
 }
 
 async function runAsForegroundJob(spec: CommandSpec, onStart: OnStart): Promise<CommandExit> {
-  // The scripts need two descriptors. If the command uses nearly all, it loses the highest.
+  // The scripts need two descriptors. If too few of 3 to 9 are free, they replace the command's 8 or 9.
   const channel = Math.min(firstFreeFd(spec.descriptors), MAX_SHELL_FD - 1)
   const spare = Math.min(firstFreeFd([...spec.descriptors, channel]), MAX_SHELL_FD)
   const stdio: (IOType | number)[] = [
@@ -169,7 +176,7 @@ async function runAsForegroundJob(spec: CommandSpec, onStart: OnStart): Promise<
   return { code: codeOf(report, exitCode), interrupted: report?.interrupted ?? false }
 }
 
-/** There is no report if the leader was killed. A shell's exit code of 0 then stands for a signal unknown to Node. */
+/** The command's exit code. A killed leader sends no report; Node then gives its code as 0 if it does not know the signal. */
 function codeOf(report: CommandExit | undefined, exitCode: number): number {
   return report?.code ?? (exitCode === 0 ? EXIT_CODES.signal : exitCode)
 }
@@ -189,7 +196,7 @@ function readReport(channel: Duplex, onStart: OnStart): Promise<CommandExit | un
       }
     }
   })
-  // The job may be killed before it reads the answer.
+  // The job may be killed before it reads the acknowledgement.
   channel.on('error', () => undefined)
   return new Promise((resolve) =>
     channel.once('close', () => {

@@ -1,35 +1,35 @@
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 
-/** A process, as the system tells of it. */
+/** A process as listed by /proc or `ps`. */
 interface ProcessInfo {
   readonly pid: number
   readonly group: number
-  /** Undefined where the system does not tell. */
+  /** The session id. Undefined if the list comes from `ps`. */
   readonly session: number | undefined
   readonly isDead: boolean
 }
 
-/** The first process of a command. */
+/** The leader of a command's process group. */
 export interface GroupLeader {
-  /** Its number, and that of its group. */
+  /** The leader's pid, which is also the group id. */
   readonly id: number
-  /** When it began, in the system's own count; undefined: nobody tells, or it has ended. */
+  /** The start time from /proc, in clock ticks. Undefined without /proc, or if the process has ended. */
   readonly startTime: string | undefined
 }
 
-/** Notes who has this number now. */
+/** Records the pid and start time of a process, so that `isPidReused` can detect a later reuse of the pid. */
 export function identifyLeader(id: number): GroupLeader {
   return { id, startTime: startTimeOf(id) }
 }
 
-/** Whether the number belongs to another process by now: the system gives it again when nobody of the group is left. */
+/** Whether the leader's pid belongs to a different process. The system can reuse it once the group is empty. */
 export function isPidReused({ id, startTime: began }: GroupLeader): boolean {
   const current = startTimeOf(id)
   return current !== undefined && current !== began
 }
 
-/** The processes that have this owner in `HOLDFAST_OWNERS`. Empty without a /proc of our own. */
+/** The processes that have this owner in `HOLDFAST_OWNERS`. Empty unless /proc belongs to our PID namespace. */
 export function findByOwner(owner: string): readonly number[] {
   const hasOwner = ({ pid }: ProcessInfo): boolean => {
     try {
@@ -85,14 +85,14 @@ export function isAlive(id: number): boolean {
   return processes().some(({ pid, isDead }) => pid === id && !isDead)
 }
 
-/** Whether anybody of these still works. In a container nobody may fetch the dead, who stay where they were. */
+/** Whether the group or session has a live process. Zombies do not count: a container may have no init to reap them. */
 export function isAnyAlive(id: number): boolean {
   const members = membersOf(id)
-  // Some systems show nobody the processes of others, as those of `sudo` are.
+  // Some systems hide other users' processes, such as those started by `sudo`, so fall back to signal 0.
   return members.length === 0 ? signalGroup(id, 0) : members.some(({ isDead }) => !isDead)
 }
 
-/** Whoever signals 0 or 1 means its own group, or everybody. No command of ours has such a number. */
+/** Excludes the ids 0 and 1, which no command has: `kill(0)` signals our own group, and `kill(-1)` every process. */
 function isSafeTarget(id: number): boolean {
   return Number.isSafeInteger(id) && id > 1
 }
@@ -115,9 +115,9 @@ function processes(): readonly ProcessInfo[] {
     const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
     if (pids.length > 0) return pids.flatMap(isOuterProc() ? fromOuterProc : fromProc)
   } catch {
-    // Not every system has this folder, and it may be empty.
+    // /proc is missing, so fall back to `ps`.
   }
-  // Each with an option of its own: what follows `=` is the title of a column.
+  // Each column needs its own `-o`, because everything after `=` is taken as the column heading.
   const columns = ['pid', 'pgid', 'stat'].flatMap((column) => ['-o', `${column}=`])
   const { stdout } = spawnSync('ps', ['-A', ...columns], { encoding: 'utf8' })
   return ((stdout as string | null) ?? '')
@@ -164,10 +164,10 @@ function startTimeOf(pid: number): string | undefined {
   return isOuterProc() ? undefined : statOf(pid)[START_TIME]
 }
 
-/** What Linux tells of a process, from its state on; empty: it has ended, or this is another system. */
+/** The fields of /proc/PID/stat, starting with the state. Empty if the process has ended or there is no /proc. */
 function statOf(pid: number | string): readonly string[] {
   try {
-    // After the program's name in brackets, which may hold anything.
+    // Skip the program name, which is in parentheses and may contain any character.
     return (
       readFileSync(`/proc/${String(pid)}/stat`, 'utf8')
         .split(') ')

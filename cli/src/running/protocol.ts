@@ -1,11 +1,14 @@
-/** The messages between the supervisor and the guardian of its command. Times are those of `monotonicMs`. */
+/**
+ * The IPC messages between the supervisor, which renews the lock, and the guardian, which runs the command. Timestamps
+ * come from `monotonicMs`. Keep the format stable: after an upgrade, a running `elect` forks the new guardian.
+ */
 import { constants } from 'node:os'
 
-/** The command, and what it runs with. */
+/** Everything the guardian needs to start a command. */
 export interface CommandSpec {
   readonly file: string
   readonly args: readonly string[]
-  /** The whole environment. */
+  /** The command's complete environment. */
   readonly env: NodeJS.ProcessEnv
   /** The inherited descriptors above 2. The guardian has them under the same numbers. */
   readonly descriptors: readonly number[]
@@ -13,11 +16,11 @@ export interface CommandSpec {
   readonly foreground: boolean
   /** The time from TERM to KILL. TERM is sent at least this long before the lease ends. */
   readonly graceMs: number
-  /** Until when the lock is guaranteed. */
+  /** The time until which the lease is valid. */
   readonly untilMs: number
 }
 
-/** To the guardian. */
+/** A message from the supervisor to the guardian. `tell` is the message type. */
 export type SupervisorMessage =
   | { readonly tell: 'start'; readonly order: CommandSpec }
   /** The lock was renewed. */
@@ -27,9 +30,9 @@ export type SupervisorMessage =
   /** The command has to end. */
   | { readonly tell: 'end' }
 
-/** From the guardian. */
+/** A message from the guardian to the supervisor. `tell` is the message type. */
 export type GuardianMessage =
-  /** It accepts an order, and ignores the signals that are meant for the command. */
+  /** The guardian has installed its signal handlers and is ready for `start`. */
   | { readonly tell: 'ready' }
   | { readonly tell: 'started'; readonly group: number }
   | { readonly tell: 'unstartable'; readonly found: boolean; readonly message: string }
@@ -40,10 +43,10 @@ export type GuardianMessage =
   /** All of the command's processes have ended. `interrupted`: by Ctrl-C in its terminal. */
   | { readonly tell: 'ended'; readonly code: number; readonly interrupted: boolean }
 
-/** Forwarded to the command's process group. */
+/** The signals that are forwarded to the command's whole process group. */
 export const TERMINATING_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT']
 
-/** Forwarded to the command alone: servers handle these, while their workers would die. Only Linux has PWR. */
+/** The signals that are forwarded to the command alone: a server handles them, but its workers would die. PWR is Linux only. */
 export const COMMAND_ONLY_SIGNALS: readonly NodeJS.Signals[] = (
   ['SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGABRT', 'SIGPWR', 'SIGWINCH'] as const
 ).filter((signal) => signal in constants.signals)
@@ -51,7 +54,7 @@ export const COMMAND_ONLY_SIGNALS: readonly NodeJS.Signals[] = (
 /** All forwarded signals. */
 export const FORWARDED_SIGNALS: readonly NodeJS.Signals[] = [...TERMINATING_SIGNALS, ...COMMAND_ONLY_SIGNALS]
 
-/** How a terminal stops a job: by Ctrl-Z, or when it reads in the background. A stopped supervisor cannot renew. */
+/** The signals by which a terminal stops a job, on Ctrl-Z or a background read. A stopped supervisor cannot renew. */
 export const STOP_SIGNALS = ['SIGTSTP', 'SIGTTIN'] as const
 
 /** A monotonic clock that all processes of a machine share. */

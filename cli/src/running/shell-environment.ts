@@ -1,11 +1,11 @@
-/** Passes an environment through `/bin/sh` unchanged: the shells carry what they would alter, and `env` restores it. */
+/** Passes an environment through `/bin/sh` unchanged. Variables that a shell would alter are renamed, and `env` restores them. */
 
 /** The program that restores the environment. */
 export const ENV_PROGRAM = '/usr/bin/env'
 
 /** Shells export these even if they were not set. */
 const SHELL_ADDED_VARIABLES = ['PWD', 'OLDPWD', 'SHLVL', '_']
-/** Shells reset, drop or obey these, and our scripts use the last. */
+/** Shells reset, drop or interpret these variables. Our own scripts use `holdfast_*`. */
 const SHELL_SPECIAL_VARIABLES =
   /^(?:IFS|OPT(?:IND|ARG|ERR)|P?PID|PS\d|LINENO|S?RANDOM|SECONDS|TMOUT|SHELLOPTS|POSIXLY_CORRECT|BASH\w*|holdfast_\w*)$/
 /** Shells may drop other names, such as `db.url` and the exported functions of bash. */
@@ -19,7 +19,7 @@ export interface ShellEnvironment {
   readonly launcher: string
 }
 
-/** Prepares the start of `file` with exactly the variables of `wanted`. */
+/** Prepares the start of `file` with exactly the variables of `commandEnv`. */
 export function shellEnvironment(file: string, commandEnv: NodeJS.ProcessEnv): ShellEnvironment {
   const entries = Object.entries(commandEnv)
   const carriers = entries
@@ -31,7 +31,7 @@ export function shellEnvironment(file: string, commandEnv: NodeJS.ProcessEnv): S
     ...[...SHELL_ADDED_VARIABLES, ...names].map((name) => `-u ${name}`),
     '--',
     ...names.map((name) => `"$${name}"`),
-    // `env` would take a file name with `=` for one more variable.
+    // `env` would treat a file name with `=` as another variable, so start the file through `nice`.
     ...(file.includes('=') ? ['nice -n 0'] : []),
   ]
   return {

@@ -21,11 +21,11 @@ import {
 } from './protocol.js'
 import { isInForeground } from './terminal.js'
 
-/** What the command runs under. */
+/** The members of a lease, permit lease or leader's term that the supervisor uses. */
 export interface SupervisedLease {
   readonly lock: string
   readonly owner: string
-  /** The permits, which the store lists in place of their owner. */
+  /** For a semaphore, the permit ids, which the store lists instead of the owner. */
   readonly ids?: readonly string[]
   readonly remaining: number
   readonly signal: AbortSignal
@@ -33,7 +33,7 @@ export interface SupervisedLease {
   release(): Promise<ReleaseOutcome>
 }
 
-/** The command, and how much time it gets to end. */
+/** A command to run, and its time limits. */
 export interface SupervisedCommand {
   readonly file: string
   readonly args: readonly string[]
@@ -42,24 +42,27 @@ export interface SupervisedCommand {
   readonly maxHoldMs?: number | undefined
 }
 
-/** What became of the command. */
+/** How a supervised command ended. */
 export interface CommandOutcome {
   readonly code: number
-  /** The lock was lost, or its time ran out, before the command had ended. */
+  /** The lock was lost, or its lease was about to expire, before the command had ended. */
   readonly lost: boolean
   /** The command was ended because of `maxHoldMs`. */
   readonly exceededMaxHold: boolean
-  /** By Ctrl-C in its terminal, of which others in our process group have heard nothing. */
+  /** Ctrl-C was pressed in the command's terminal. Our own process group did not receive that SIGINT. */
   readonly interrupted: boolean
-  /** What was sent to us for the command. */
+  /** The signals that the supervisor received and forwarded to the command. */
   readonly forwardedSignals: ReadonlySet<NodeJS.Signals>
 }
 
-/** How often the guardian is told of renewals. The grace period may begin a sixth of a lease after the next one is due. */
+/**
+ * The lease's expiry is reported to the guardian every twentieth of the lease, and at least once a second. Reports have
+ * to be frequent, because the grace period can begin only a sixth of the lease after a renewal is due.
+ */
 const MAX_REPORT_INTERVAL_MS = 1_000
 const REPORT_INTERVAL_RATIO = 1 / 20
 
-/** How long a signal waits for the lock to be given back. */
+/** How long to keep waiting for the release after a signal has arrived. */
 const RELEASE_TIMEOUT_MS = 1_000
 
 type GuardianResult = Pick<CommandOutcome, 'code' | 'lost' | 'interrupted'>
@@ -157,7 +160,7 @@ async function runWithGuardian(
   }
 }
 
-/** Ctrl-C is often pressed twice. @throws Exit after a signal */
+/** Releases the lease. A signal, such as a second Ctrl-C, does not abandon the release at once. @throws Exit after a signal */
 function releaseLease(lease: SupervisedLease): Promise<ReleaseOutcome> {
   return interruptible(async (signal) => {
     const released = lease.release()
@@ -179,7 +182,7 @@ function environmentOf({ lock, remaining, token, owner, ids = [owner] }: Supervi
   }
 }
 
-/** Calls `start` when the guardian is ready. If that returns a result, the command was not started. */
+/** Calls `start` when the guardian is ready, and waits for the command to end. `start` returns a result to cancel the start. */
 async function waitForResult(
   guardian: ChildProcess,
   { lock, owner, ids = [] }: SupervisedLease,
@@ -195,7 +198,7 @@ async function waitForResult(
     else if (message.tell === 'ending') lost = true
     else if (message.tell === 'lingering')
       logIfInteractive(
-        `The command has ended, and left others running: ${quoted(lock)} is held until they end, too`,
+        `The command has ended, but left background processes running: ${quoted(lock)} is held until they end`,
       )
     else if (message.tell === 'ended') outcome = { ...message, lost }
     else outcome = new Exit(message.found ? EXIT_CODES.notExecutable : EXIT_CODES.notFound, message.message)
@@ -206,18 +209,18 @@ async function waitForResult(
       if (outcome !== undefined) resolve()
     })
   })
-  // Others wait for the lock, so nobody waits for the end of the guardian that has told all.
+  // Continue as soon as the result arrives: waiting for the guardian to exit would delay the release.
   await Promise.race([resultReceived, once(guardian, 'exit')])
-  // What it has told last may still be on its way.
+  // The guardian's last message can arrive after its exit event.
   if (outcome === undefined && guardian.connected) await once(guardian, 'disconnect')
   if (outcome instanceof Exit) throw outcome
   if (outcome !== undefined) return outcome
-  // Of these it dies only before it is ready, so nothing has begun.
+  // These signals kill the guardian only before it is ready, so the command has not started.
   const { signalCode: signal } = guardian
   if (signal !== null && FORWARDED_SIGNALS.includes(signal)) throw exitBySignal(signal)
-  // Nobody else can see to it that the command ends in time. If we were stopped, its number may be that of others by now.
+  // Without a guardian the command could outlive the lease, so kill it. If we were stopped, its pid may have been reused.
   if (!isPidReused(leader)) signalAll([leader.id], 'SIGKILL')
   // The guardian may have died between starting the command and reporting its group.
   if (leader.id === 0) signalAll(findByOwner(ids.at(-1) ?? owner), 'SIGKILL')
-  throw new Exit(EXIT_CODES.internal, `The guardian of the command was killed, so the command was, too`)
+  throw new Exit(EXIT_CODES.internal, 'The command was killed because its guardian process died')
 }

@@ -2,8 +2,8 @@ import { spawnSync } from 'node:child_process'
 import { closeSync, fstatSync, openSync, readFileSync } from 'node:fs'
 
 /**
- * Whether this process is in the foreground of a terminal: then a command that asks for a password, or draws on the screen, has to
- * be there, too. But only one group at a time can be: in a pipe that is the group of the others, of which one may be `less`.
+ * Whether this process is in the foreground of a terminal. If so, the command needs the foreground to prompt or draw.
+ * Returns false in a pipeline: only one process group can have the foreground, and a program such as `less` may need it.
  */
 export function isInForeground(): boolean {
   if (isPipe(0) || isPipe(1) || !hasTerminal()) return false
@@ -24,10 +24,10 @@ function hasTerminal(): boolean {
   }
 }
 
-/** The process group of this process, and that which its terminal listens to. */
+/** Returns the ids of this process's group and of its terminal's foreground group. */
 function readProcessGroups(): readonly (string | undefined)[] {
   try {
-    // After the program's name in brackets, which may hold anything: state, parent, group, session, terminal, its foreground.
+    // The program name in parentheses may contain any character. It is followed by state, ppid, pgrp, session, tty and tpgid.
     const [, , own, , , foreground] =
       readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1)?.split(' ') ?? []
     return [own, foreground]

@@ -91,7 +91,7 @@ describe('run', () => {
     ['no command', ['x'], /Put the command after --/],
     ['no name', ['--', 'ls', '-l'], /Put the name of the lock before --/],
     ['a command without dashes', ['x', 'ls'], /Put the command after --/],
-    ['a command and a line', ['x', '-c', 'ls', '--', 'ls'], /Either -c LINE or a command/],
+    ['a command and a line', ['x', '-c', 'ls', '--', 'ls'], /Use either -c LINE or a command/],
     ['an option that is none', ['x', '--bogus', '--', 'ls'], /unknown option '--bogus'/],
     [
       'a time that is none',

@@ -69,7 +69,7 @@ test('Ctrl-C ends the waiting for a lock, and the script around it', async () =>
 
 test('what a command leaves in the background is told of once', async () => {
   const { out } = await onTerminal(server.url, `holdfast run left -- sh -c 'sleep 2 & echo first'`).ended
-  expect(out.match(/left others running: 'left' is held/g)).toHaveLength(1)
+  expect(out.match(/left background processes running: 'left' is held/g)).toHaveLength(1)
 })
 
 test('a command finds the environment that it was given', async () => {
