@@ -1,75 +1,56 @@
-/** What the actors do in the story, whatever the lock is. */
-import { once } from 'node:events'
-import type { MakeLock } from './cast.js'
-import type { Scene } from './scene.js'
+/** The two scenes of the default demo. Each returns whether the lock worked. */
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { monotonicMs } from './jobs.js'
+import { printHeading, printVerdict } from './output.js'
+import { LOCK_TTL_MS } from './store.js'
+import type { Worker } from './workers.js'
 
-/** What came of a scene. */
-export interface Verdict {
-  readonly well: boolean
-  readonly text: string
+/** Two workers request the same lock at the same time, and hold it one after the other. */
+export async function showTurns(workers: readonly Worker[], workMs: number): Promise<boolean> {
+  printHeading(
+    '1  Two workers take turns',
+    `A and B each need the same lock for ${workMs} ms of work.`,
+    `The lock expires after ${LOCK_TTL_MS} ms unless its holder renews it.`,
+  )
+  const job = { type: 'hold', workMs, sceneStartMs: monotonicMs() } as const
+  const turns = await Promise.all(
+    workers.slice(0, 2).map(async (worker) => ({ name: worker.name, ...(await worker.run(job)) })),
+  )
+  const [first, second] = turns.sort((a, b) => a.startMs - b.startMs)
+  console.log()
+  if (first === undefined || second === undefined || second.startMs < first.endMs)
+    return printVerdict(false, 'both workers held the lock at the same time')
+  const gapMs = (second.startMs - first.endMs).toFixed(1)
+  return printVerdict(true, `${second.name} acquired the lock ${gapMs} ms after ${first.name} finished`)
 }
 
-const LATE_LEASE_MS = 400
-const LONG_LEASE_MS = 10_000
-const SHORT_WORK_MS = 100
-const STAY_MS = 300
+/** All workers increment a counter in a temporary file, first without the lock and then with it. */
+export async function showCounter(workers: readonly Worker[], increments: number): Promise<boolean> {
+  const folder = await mkdtemp(join(tmpdir(), 'holdfast-demo-'))
+  const file = join(folder, 'counter')
+  const expected = workers.length * increments
 
-/** A frees the lock only after its time ran out and B is inside; C wants the lock too. */
-export async function lateRelease(scene: Scene, lockOf: MakeLock): Promise<Verdict> {
-  const bIsInside = (): Promise<void> => scene.until(() => scene.isInside('B'))
-  const freed = new AbortController()
-
-  async function late(): Promise<void> {
-    const lock = lockOf(scene, 'A', LATE_LEASE_MS)
-    await lock.take()
-    await scene.visit(lock, (signal) => scene.pause(SHORT_WORK_MS, signal))
-    await lock.give(async () => {
-      scene.tell('A', 'is paused')
-      await bIsInside()
-    })
-    freed.abort()
+  async function runRound(useLock: boolean): Promise<boolean> {
+    await writeFile(file, '0')
+    console.log(useLock ? '\n  with the lock' : '  without the lock')
+    await Promise.all(workers.map((worker) => worker.run({ type: 'count', file, increments, useLock })))
+    const actual = Number(await readFile(file, 'utf8'))
+    const lost = expected - actual
+    const outcome = lost === 0 ? 'none lost' : `${lost} updates lost`
+    return printVerdict(lost === 0, `expected ${expected}, got ${actual}: ${outcome}`)
   }
 
-  async function rightful(): Promise<void> {
-    await scene.until(() => scene.isInside('A'))
-    await scene.use(lockOf(scene, 'B', LONG_LEASE_MS), async (signal) => {
-      if (!freed.signal.aborted) await once(freed.signal, 'abort', { signal })
-      await scene.pause(STAY_MS, signal)
-    })
+  try {
+    printHeading(
+      '2  A shared counter',
+      `${workers.length} workers increment the number in ${file}, ${increments} times each.`,
+      'An increment reads the number, pauses for 1 ms, and writes the number plus one.',
+    )
+    await runRound(false)
+    return await runRound(true)
+  } finally {
+    await rm(folder, { recursive: true })
   }
-
-  async function third(): Promise<void> {
-    await bIsInside()
-    await scene.use(lockOf(scene, 'C', LONG_LEASE_MS), (signal) => scene.pause(SHORT_WORK_MS, signal))
-  }
-
-  await scene.play(late, rightful, third)
-  return judge(scene)
-}
-
-export interface WorkTimes {
-  readonly leaseMs: number
-  readonly workMs: number
-}
-
-/** A works longer than the lock lives unless it is renewed; B waits for it. */
-export async function longWork(scene: Scene, lockOf: MakeLock, times: WorkTimes): Promise<Verdict> {
-  const { leaseMs, workMs } = times
-
-  async function worker(): Promise<void> {
-    await scene.use(lockOf(scene, 'A', leaseMs), (signal) => scene.pause(workMs, signal))
-  }
-
-  async function waiter(): Promise<void> {
-    await scene.until(() => scene.isInside('A'))
-    await scene.use(lockOf(scene, 'B', leaseMs), (signal) => scene.pause(SHORT_WORK_MS, signal))
-  }
-
-  await scene.play(worker, waiter)
-  return judge(scene)
-}
-
-function judge({ together }: Scene): Verdict {
-  if (together === undefined) return { well: true, text: 'no two were ever inside together' }
-  return { well: false, text: `${together.who} were inside together for ${together.ms.toFixed(0)} ms` }
 }

@@ -1,99 +1,143 @@
-/** Why each part of a lock is there: every step fails with plain commands first, and is then mended. */
-import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import type { RenewOkEvent } from '../src/index.js'
-import { Cast } from './cast.js'
-import { BlindLock, CheckingLock, UnrenewedLock } from './plain-lock.js'
-import { nestedByHand, nestedInHoldfast, type Nesting } from './nesting.js'
-import { Scene } from './scene.js'
-import { lateRelease, longWork, type Verdict } from './scenes.js'
-import type { RedisStage } from './stage.js'
-import type { Part } from './turns.js'
+/** Shows three ways in which a plain `SET NX` lock fails, each followed by the same steps with Holdfast. */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Redis } from 'ioredis'
+import { Holdfast, type Lease } from '../src/index.js'
+import { printHeading, printVerdict } from './output.js'
+import type { StoreConfig } from './store.js'
 
-interface StoryPart extends Part {
-  readonly stage: RedisStage
+type Actor = 'A' | 'B' | 'C'
+
+/** The interface that lets a step run on both kinds of lock. Each call prints what it did. */
+interface StoryLock {
+  /** With `stalled`, the actor behaves like a paused process and does not renew the lock. */
+  tryAcquire(actor: Actor, options?: { readonly stalled: boolean }): Promise<boolean>
+  release(actor: Actor): Promise<void>
+  /** Runs `work` while holding the lock. Resolves to false if the lock is busy. */
+  tryUsing(actor: Actor, work: () => Promise<boolean>): Promise<boolean>
 }
 
 interface Step {
   readonly title: string
-  readonly why: readonly string[]
-  readonly fails: (scene: Scene) => Promise<Verdict>
-  readonly mended: (scene: Scene) => Promise<Verdict>
+  readonly description: string
+  readonly success: string
+  readonly failure: string
+  /** Resolves to whether the lock behaved correctly. */
+  run(lock: StoryLock, signal: AbortSignal): Promise<boolean>
 }
 
-const WATCHDOG_MS = 600
-const LONG_WORK_MS = 1_200
+const LOCK = 'story_lock'
+const TTL_MS = 1_000
+const DELAY_MS = 1_200
 
-/** True: with Holdfast every step went well. */
-export async function tellStory({ stage, page, stop }: StoryPart): Promise<boolean> {
-  await using cast = await Cast.gather(stage, WATCHDOG_MS)
-  const steps = stepsOf(cast)
-  let well = true
-  for (const [i, step] of steps.entries()) {
-    page.heading(`${i + 1}  ${step.title}`)
-    for (const line of step.why) page.line(`  ${line}`)
-    const byHand = await step.fails(new Scene(page, 'by hand', stop))
-    page.verdict(byHand.well, byHand.well ? `${byHand.text}, this time` : byHand.text)
-    await cast.tidyUp()
-    const mended = await step.mended(new Scene(page, 'with Holdfast', stop))
-    page.verdict(mended.well, mended.text)
-    await cast.tidyUp()
-    well &&= mended.well
+const STEPS: readonly Step[] = [
+  {
+    title: 'A late release',
+    description: 'A stalls until its lock expires and B acquires it. Then A resumes and releases.',
+    success: "A's release left B's lock alone",
+    failure: "A deleted B's lock, so B and C both hold it",
+    async run(lock, signal) {
+      await lock.tryAcquire('A', { stalled: true })
+      await pause('A', 'stalls', signal)
+      await lock.tryAcquire('B')
+      await lock.release('A')
+      return !(await lock.tryAcquire('C'))
+    },
+  },
+  {
+    title: 'Work that outlasts the TTL',
+    description: `The lock expires after ${TTL_MS} ms in case its holder crashes, but the work takes longer.`,
+    success: 'the watchdog renewed the lock while A worked',
+    failure: 'the lock expired, so A and B both hold it',
+    async run(lock, signal) {
+      await lock.tryAcquire('A')
+      await pause('A', 'works', signal)
+      return !(await lock.tryAcquire('B'))
+    },
+  },
+  {
+    title: 'A nested call',
+    description: 'A function that holds the lock calls another function that needs the same lock.',
+    success: 'the inner call re-entered the lock',
+    failure: 'A is blocked by its own lock',
+    run: (lock) => lock.tryUsing('A', () => lock.tryUsing('A', () => Promise.resolve(true))),
+  },
+]
+
+/** Runs every step on both locks. Returns whether all of them succeeded with Holdfast. */
+export async function showStory({ url, options }: StoreConfig, signal: AbortSignal): Promise<boolean> {
+  const redis = new Redis(url, { retryStrategy: () => null }).on('error', () => undefined)
+  const key = `${options.keyPrefix ?? ''}${LOCK}`
+
+  async function runStep(step: Step, title: string, lock: StoryLock): Promise<boolean> {
+    console.log(title)
+    const ok = await step.run(lock, signal).finally(() => redis.del(key))
+    return printVerdict(ok, ok ? step.success : step.failure)
   }
-  return well
-}
 
-function stepsOf(cast: Cast): readonly Step[] {
-  const times = { leaseMs: WATCHDOG_MS, workMs: LONG_WORK_MS }
-  return [
-    {
-      title: 'Freeing a lock that is somebody else’s by now',
-      why: [
-        'SET … NX PX takes the lock, DEL frees it. A is late: it pauses before its DEL, and',
-        'meanwhile its time runs out and B gets the lock.',
-      ],
-      fails: (scene) => lateRelease(scene, cast.plain(BlindLock)),
-      mended: (scene) => lateRelease(scene, cast.leased),
-    },
-    {
-      title: 'Looking first, in a step of its own',
-      why: ['Now A looks whether the lock is still its own. It is; but A pauses between GET and DEL.'],
-      fails: (scene) => lateRelease(scene, cast.plain(CheckingLock)),
-      mended: (scene) => lateRelease(scene, cast.leased),
-    },
-    {
-      title: 'A function that takes the lock calls another one that takes it too',
-      why: ['outer() holds the lock and calls inner(), which needs the same lock.'],
-      fails: async (scene) => judgeNesting(await nestedByHand(scene, cast)),
-      mended: async (scene) => judgeNesting(await nestedInHoldfast(scene, cast)),
-    },
-    {
-      title: 'Work that takes longer than the lock lives',
-      why: [
-        `The lock lives ${WATCHDOG_MS} ms, so that it does not outlive a process that crashes for long;`,
-        `but the work takes ${LONG_WORK_MS} ms.`,
-      ],
-      fails: (scene) => longWork(scene, cast.plain(UnrenewedLock), times),
-      mended: (scene) => tellingRenewals(scene, cast, () => longWork(scene, cast.renewed, times)),
-    },
-  ]
-}
-
-async function tellingRenewals<T>(scene: Scene, cast: Cast, act: () => Promise<T>): Promise<T> {
-  const told = (event: unknown): void => {
-    const { slack } = event as RenewOkEvent
-    scene.tell('A', 'the watchdog renews the lock', `${slack.toFixed(0)} ms were left`)
-  }
-  subscribe('holdfast:renew:ok', told)
   try {
-    return await act()
+    let allOk = true
+    for (const [i, step] of STEPS.entries()) {
+      printHeading(`${i + 1}  ${step.title}`, step.description)
+      await runStep(step, '  with SET NX', plainLock(redis, key))
+      const holdfast = new Holdfast(redis, { ...options, lockWatchdogTimeout: TTL_MS })
+      const ok = await runStep(step, '\n  with Holdfast', holdfastLock(holdfast)).finally(() =>
+        holdfast.close({ drain: 0 }),
+      )
+      allOk &&= ok
+    }
+    return allOk
   } finally {
-    unsubscribe('holdfast:renew:ok', told)
+    redis.disconnect()
   }
 }
 
-function judgeNesting({ waitedMs, outerHeld }: Nesting): Verdict {
-  const waited = `inner() waited ${waitedMs.toFixed(1)} ms`
-  return outerHeld
-    ? { well: true, text: `${waited} for the lock, which outer() held throughout` }
-    : { well: false, text: `${waited}, until the time of outer()'s own lock had run out` }
+function plainLock(redis: Redis, key: string): StoryLock {
+  return {
+    async tryAcquire(actor) {
+      const reply = await redis.set(key, actor, 'PX', TTL_MS, 'NX')
+      printAction(actor, `SET ${LOCK} ${actor} PX ${TTL_MS} NX`, reply ?? 'nil')
+      return reply === 'OK'
+    },
+    async release(actor) {
+      printAction(actor, `DEL ${LOCK}`, String(await redis.del(key)))
+    },
+    async tryUsing(actor, work) {
+      return (await this.tryAcquire(actor)) && work().finally(() => this.release(actor))
+    },
+  }
+}
+
+function holdfastLock(holdfast: Holdfast): StoryLock {
+  const lock = holdfast.lock(LOCK)
+  const leases = new Map<Actor, Lease | null>()
+  return {
+    async tryAcquire(actor, options) {
+      // A lease with a fixed `leaseTime` is not renewed.
+      const lease = await lock.tryAcquire(options?.stalled === true ? { leaseTime: TTL_MS } : {})
+      leases.set(actor, lease)
+      printAction(actor, 'lock.tryAcquire()', lease === null ? 'busy' : 'acquired')
+      return lease !== null
+    },
+    async release(actor) {
+      const lease = leases.get(actor)
+      printAction(actor, 'lease.held', String(lease?.held))
+      printAction(actor, 'lease.release()', String(await lease?.release()))
+    },
+    async tryUsing(actor, work) {
+      const result = await lock.tryUsing(() => {
+        printAction(actor, 'lock.tryUsing(…)', 'acquired')
+        return work()
+      })
+      return result.acquired && result.value
+    },
+  }
+}
+
+function pause(actor: Actor, activity: string, signal: AbortSignal): Promise<void> {
+  printAction(actor, `${activity} for ${DELAY_MS} ms`)
+  return sleep(DELAY_MS, undefined, { signal })
+}
+
+function printAction(actor: Actor, action: string, result = ''): void {
+  console.log(`    ${actor}  ${action.padEnd(32)}${result}`.trimEnd())
 }

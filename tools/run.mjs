@@ -30,7 +30,7 @@ function bringsOwnServer(args) {
 // Each of these prepares a run without Redis and returns its additional arguments, or undefined if it needs Redis.
 
 function demoInMemory(args) {
-  if (args.includes('story') || args.includes('--monitor')) return undefined
+  if (args.includes('story')) return undefined
   console.error('holdfast: running the demo on memory: instead')
   return ['--memory']
 }

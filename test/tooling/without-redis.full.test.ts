@@ -1,7 +1,7 @@
 /** The README's two commands on a machine that has no Redis and cannot download one. */
 import { spawnSync } from 'node:child_process'
 import { describe, expect, test } from 'vitest'
-import { SHORT } from '../e2e/demo/shown.js'
+import { SHORT } from '../e2e/demo/assertions.js'
 
 function run(args: readonly string[], more: NodeJS.ProcessEnv = {}) {
   const env = { PATH: process.env['PATH'], HOLDFAST_MISSING: 'redis-server', ...more }

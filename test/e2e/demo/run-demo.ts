@@ -1,4 +1,4 @@
-/** Runs the demo as a user does, with its output in a pipe. */
+/** Runs the demo as a child process and captures its output. */
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
@@ -12,20 +12,20 @@ process.on('exit', () => {
 
 export interface DemoRun {
   readonly process: ChildProcess
-  /** Both streams, as far as they have come. */
+  /** The stdout and stderr received so far. */
   readonly output: string
-  readonly ended: Promise<Ended>
+  readonly ended: Promise<DemoResult>
   /** Resolves when the output matches. */
   printed(pattern: RegExp): Promise<RegExpExecArray>
 }
 
-export interface Ended {
+export interface DemoResult {
   readonly code: number | null
   readonly stdout: string
   readonly stderr: string
 }
 
-/** Starts it; `REDIS_URL` of the tests' own environment is left out. */
+/** Starts the demo without inheriting the tests' own `REDIS_URL`. */
 export function startDemo(args: readonly string[], env: NodeJS.ProcessEnv = {}): DemoRun {
   const child = spawn(process.execPath, ['--import', 'tsx', 'demo/main.ts', ...args], {
     cwd: ROOT,
@@ -36,7 +36,7 @@ export function startDemo(args: readonly string[], env: NodeJS.ProcessEnv = {}):
   const text = { stdout: '', stderr: '' }
   child.stdout.setEncoding('utf8').on('data', (chunk: string) => (text.stdout += chunk))
   child.stderr.setEncoding('utf8').on('data', (chunk: string) => (text.stderr += chunk))
-  const ended = new Promise<Ended>((resolve) => {
+  const ended = new Promise<DemoResult>((resolve) => {
     child.once('close', (code) => {
       running.delete(child)
       resolve({ code, ...text })
@@ -49,7 +49,7 @@ export function startDemo(args: readonly string[], env: NodeJS.ProcessEnv = {}):
     },
     ended,
     async printed(pattern: RegExp) {
-      // No deadline of its own: the test has one.
+      // The test's timeout bounds this loop.
       while (!pattern.test(run.output) && child.exitCode === null)
         await Promise.race([once(child.stdout, 'data'), ended])
       const found = pattern.exec(run.output)
@@ -60,27 +60,13 @@ export function startDemo(args: readonly string[], env: NodeJS.ProcessEnv = {}):
   return run
 }
 
-export async function runDemo(args: readonly string[], env?: NodeJS.ProcessEnv): Promise<Ended> {
+export async function runDemo(args: readonly string[], env?: NodeJS.ProcessEnv): Promise<DemoResult> {
   return startDemo(args, env).ended
 }
 
-/** A line of a table: who did what. */
-export interface Row {
-  readonly who: string
-  readonly sent: boolean
-  readonly what: string
-  readonly rest: string
-}
-
-/** The lines of the first part, in order. */
-export function rowsOf(stdout: string): readonly Row[] {
-  const found = stdout.matchAll(/^ *\d+ {2}([A-Z]) {2}([→ ]) (has it|\w+) +(.*)$/gmu)
-  return [...found].map(([, who = '', mark, what = '', rest = '']) => ({
-    who,
-    sent: mark === '→',
-    what,
-    rest,
-  }))
+/** The pids that the workers of the first scene printed. */
+export function workerPids(stdout: string): readonly number[] {
+  return [...stdout.matchAll(/\(pid (\d+)\)/g)].map(([, pid]) => Number(pid))
 }
 
 export function isAlive(pid: number): boolean {

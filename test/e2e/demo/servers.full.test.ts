@@ -1,115 +1,107 @@
-/** The demo on a server that the user names, and without any. */
+/** Runs the demo on an existing Redis, and without a server. */
+import { writeFile } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { eventually } from '../../support/eventually.js'
+import { freePort } from '../../support/ports.js'
 import { startRedis, type RedisServer } from '../../support/server.js'
-import { isAlive, rowsOf, runDemo, startDemo } from './run-demo.js'
-import { expectCounts, expectTurns, SHORT } from './shown.js'
+import { isAlive, runDemo, startDemo, workerPids } from './run-demo.js'
+import { expectCounts, expectTurns, SHORT } from './assertions.js'
 
-describe('the demo on the user’s server', { timeout: 60_000 }, () => {
+describe('the demo on an existing Redis', { timeout: 60_000 }, () => {
   let server: RedisServer
   beforeEach(async () => {
     server = await startRedis()
-    // Names that the demo uses without its prefix.
-    await server.send('MSET', 'turn_lock', 'precious', 'counter', '5')
+    // The names of the demo's locks, without its prefix.
+    await server.send('MSET', 'turn_lock', 'precious', 'counter_lock', '5')
   })
   afterEach(() => server.stop())
 
-  async function expectTidy(): Promise<void> {
+  async function expectOnlyOriginalKeys(): Promise<void> {
     expect(await server.send('INFO', 'keyspace')).toMatch(/^# Keyspace\s+db0:keys=2,\S+\s*$/)
-    expect(await server.send('MGET', 'turn_lock', 'counter')).toEqual(['precious', '5'])
+    expect(await server.send('MGET', 'turn_lock', 'counter_lock')).toEqual(['precious', '5'])
   }
 
-  it('runs on the address in REDIS_URL, and removes its own keys and no others', async () => {
+  it('uses REDIS_URL, leaves no keys behind and changes no others', async () => {
     const { code, stdout } = await runDemo(SHORT, { REDIS_URL: `${server.url}/3` })
     expect(code).toBe(0)
+    expect(stdout).toContain(`:${server.port}/3, prefix holdfast_demo_`)
     expectTurns(stdout)
     expectCounts(stdout, 400)
-    await expectTidy()
+    await expectOnlyOriginalKeys()
   })
 
-  it('leaves MONITOR alone unless it is asked for', async () => {
-    const plain = await runDemo(SHORT, { REDIS_URL: server.url })
-    expect(await server.send('INFO', 'commandstats')).not.toContain('cmdstat_monitor')
-    expect(rowsOf(plain.stdout).filter(({ sent }) => sent)).toEqual([])
-    const asked = await runDemo([...SHORT, '--url', server.url, '--monitor'])
-    expect(rowsOf(asked.stdout).filter(({ sent }) => sent)).not.toEqual([])
-    expectTurns(asked.stdout)
-  })
-
-  it('ends with code 1 when an update is lost although the lock was held', async () => {
-    const args = ['--url', server.url, '--work-ms', '10', '--increments', '100', '--pause-ms', '2']
-    const demo = startDemo(args)
-    const [, prefix = ''] = await demo.printed(/keys (holdfast-demo:\w+:)\*/)
-    const thief = (async () => {
-      while (demo.process.exitCode === null) {
-        const locked = await server.send('EXISTS', `${prefix}counter_lock`)
-        if (locked === 1) await server.send('DECR', `${prefix}counter`)
-        await sleep(1)
-      }
-    })()
+  it('exits with 1 if an update is lost while the lock is held', async () => {
+    const demo = startDemo(['--url', server.url, '--work-ms', '10', '--increments', '100'])
+    const [, file = ''] = await demo.printed(/the number in (.+), 100 times/)
+    await demo.printed(/ {2}with the lock/)
+    while (demo.process.exitCode === null) {
+      // The write fails once the demo has removed the file.
+      await writeFile(file, '0'.padEnd(10), { flag: 'r+' }).catch(() => undefined)
+      await sleep(1)
+    }
     const { code, stdout } = await demo.ended
-    await thief
-    await server.send('DEL', `${prefix}counter`)
-    expect(stdout).toMatch(/✗ expected 400, got -?\d+: \d+ updates lost\n*$/m)
+    expect(stdout).toMatch(/ {2}with the lock\n {2}✗ expected 400, got \d+: \d+ updates lost/)
     expect(code).toBe(1)
   })
 
   it.each([
-    ['SIGINT', 130, /\d+ {2}[AB] {4}has it/],
+    ['SIGINT', 130, /[AB] {2}acquired/],
     ['SIGTERM', 143, /updates lost/],
-  ] as const)('tidies up after %s', async (signal, exitCode, moment) => {
+  ] as const)('stops its workers and releases its locks on %s', async (signal, exitCode, trigger) => {
     const demo = startDemo(['--url', server.url, '--work-ms', '1000', '--increments', '600'])
-    await demo.printed(/B {4}ready +process \d+/)
-    await demo.printed(moment)
+    await demo.printed(/A {2}requests/)
+    await demo.printed(/B {2}requests/)
+    await demo.printed(trigger)
     demo.process.kill(signal)
     const { code, stdout, stderr } = await demo.ended
     expect(stderr).toBe('')
     expect(code).toBe(exitCode)
-    for (const [, pid] of stdout.matchAll(/process (\d+)/g)) expect(isAlive(Number(pid))).toBe(false)
-    await expectTidy()
+    expect(workerPids(stdout).map(isAlive)).toEqual([false, false])
+    await expectOnlyOriginalKeys()
   })
 
-  it('ends in one line when the server goes away', async () => {
+  it('exits with 1 and a one-line error if the server dies', async () => {
     const demo = startDemo(['--url', server.url])
-    await demo.printed(/ {4}has it/)
+    await demo.printed(/[AB] {2}acquired/)
     await server.kill()
     const { code, stderr } = await demo.ended
-    expect(stderr).toMatch(/^demo: broke off: .+\n$/)
+    expect(stderr).toMatch(/^demo: worker [AB]: .+\n$/)
     expect(code).toBe(1)
   })
 
-  it('stops when nobody reads any more', async () => {
-    const demo = startDemo(['--url', server.url])
-    await demo.printed(/ {4}has it/)
+  it('exits with 141 and releases its locks if stdout is closed', async () => {
+    const demo = startDemo(['--url', server.url, '--work-ms', '1000'])
+    await demo.printed(/[AB] {2}acquired/)
     demo.process.stdout?.destroy()
     await demo.ended
     expect(demo.process.exitCode).toBe(141)
-    await eventually(async () => {
-      return !String(await server.send('CLIENT', 'LIST')).includes('holdfast-demo')
-    }, 'the demo has left the server')
-    await expectTidy()
+    await expectOnlyOriginalKeys()
   })
 })
 
 describe('the demo without a server', { timeout: 60_000 }, () => {
-  it('runs in memory when asked to, and says that it is one process', async () => {
-    const { code, stdout } = await runDemo([...SHORT, '--memory'], { HOLDFAST_REDIS_SERVER: '/nowhere' })
+  const NO_REDIS = { HOLDFAST_REDIS_SERVER: '/nowhere' }
+
+  it('runs all workers in one process with --memory, and says so', async () => {
+    const { code, stdout } = await runDemo([...SHORT, '--memory'], NO_REDIS)
     expect(code).toBe(0)
-    expect(stdout).toContain('in this one process')
+    expect(stdout).toContain('in memory, with all workers in this process')
     expectTurns(stdout)
     expectCounts(stdout, 400)
   })
 
-  it.each([
-    [['--url', 'redis://:secret@127.0.0.1:1'], 'demo: cannot reach redis://:***@127.0.0.1:1'],
-    [['story', '--url', 'redis://127.0.0.1:1'], 'demo: cannot reach redis://127.0.0.1:1'],
-    [[], 'demo: redis-server on port'],
-  ])('ends with code 69 and one line (%j)', async (args, line) => {
-    const { code, stdout, stderr } = await runDemo(args, { HOLDFAST_REDIS_SERVER: '/nowhere' })
-    expect(code).toBe(69)
-    expect(stdout).toBe('')
-    expect(stderr).toMatch(/^[^\n]+\n$/)
-    expect(stderr).toContain(line)
+  it('exits with 69 and hides the password if the server is unreachable', async () => {
+    const address = `127.0.0.1:${await freePort()}`
+    const { code, stdout, stderr } = await runDemo(['--url', `redis://:secret@${address}`])
+    expect({ code, stdout }).toEqual({ code: 69, stdout: '' })
+    expect(stderr).toMatch(/^demo: [^\n]+\n$/)
+    expect(stderr).toContain(address)
+    expect(stderr).not.toContain('secret')
+  })
+
+  it('exits with 69 if the private Redis cannot be started', async () => {
+    const { code, stdout, stderr } = await runDemo([], NO_REDIS)
+    expect({ code, stdout }).toEqual({ code: 69, stdout: '' })
+    expect(stderr).toMatch(/^demo: redis-server on port[^\n]+\n$/)
   })
 })

@@ -1,0 +1,88 @@
+/** The code that a worker runs. This is where the demo uses the lock. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { readFile, writeFile } from 'node:fs/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Holdfast, RenewOkEvent } from '../src/index.js'
+
+/** Holds the lock once, for `workMs`. Printed times are relative to `sceneStartMs`. */
+interface HoldJob {
+  readonly type: 'hold'
+  readonly workMs: number
+  readonly sceneStartMs: number
+}
+
+/** Increments the number in `file` repeatedly. */
+interface CountJob {
+  readonly type: 'count'
+  readonly file: string
+  readonly increments: number
+  readonly useLock: boolean
+}
+
+export type Job = HoldJob | CountJob
+
+/** When a worker began and finished its work, by `monotonicMs`. */
+export interface WorkInterval {
+  readonly startMs: number
+  readonly endMs: number
+}
+
+export interface WorkerContext {
+  readonly name: string
+  readonly holdfast: Holdfast
+  /** Aborts when the demo stops. */
+  readonly signal: AbortSignal
+}
+
+/** A monotonic clock that all processes of a machine share. */
+export function monotonicMs(): number {
+  return Number(process.hrtime.bigint()) / 1e6
+}
+
+export function runJob(job: Job, worker: WorkerContext): Promise<WorkInterval> {
+  return job.type === 'hold' ? holdLock(job, worker) : incrementCounter(job, worker)
+}
+
+async function holdLock(job: HoldJob, { name, holdfast, signal }: WorkerContext): Promise<WorkInterval> {
+  const log = (event: string, detail = ''): void => {
+    const time = (monotonicMs() - job.sceneStartMs).toFixed(0).padStart(6)
+    console.log(`${time} ms  ${name}  ${event.padEnd(10)}${detail}`.trimEnd())
+  }
+  log('requests', `the lock (pid ${process.pid})`)
+  const interval = await holdfast.lock('turn_lock').using({ signal }, async (lease) => {
+    const startMs = monotonicMs()
+    log('acquired')
+    using _renewals = onRenewal(lease.owner, ({ slack }) =>
+      log('renewed', `with ${slack.toFixed(0)} ms left`),
+    )
+    await sleep(job.workMs, undefined, { signal: AbortSignal.any([lease.signal, signal]) })
+    log('finished', `after ${job.workMs} ms of work`)
+    return { startMs, endMs: monotonicMs() }
+  })
+  log('released')
+  return interval
+}
+
+function onRenewal(owner: string, listener: (event: RenewOkEvent) => void): Disposable {
+  const onEvent = (event: unknown): void => {
+    if ((event as RenewOkEvent).owner === owner) listener(event as RenewOkEvent)
+  }
+  subscribe('holdfast:renew:ok', onEvent)
+  return { [Symbol.dispose]: () => void unsubscribe('holdfast:renew:ok', onEvent) }
+}
+
+async function incrementCounter(job: CountJob, { holdfast, signal }: WorkerContext): Promise<WorkInterval> {
+  const lock = holdfast.lock('counter_lock')
+  const increment = async (): Promise<void> => {
+    const value = Number(await readFile(job.file, 'utf8'))
+    await sleep(1)
+    // Overwrite in place at a fixed width. Truncating the file would let other workers read it empty.
+    await writeFile(job.file, String(value + 1).padEnd(10), { flag: 'r+' })
+  }
+  const startMs = monotonicMs()
+  for (let i = 0; i < job.increments; i++) {
+    signal.throwIfAborted()
+    await (job.useLock ? lock.using(increment) : increment())
+  }
+  return { startMs, endMs: monotonicMs() }
+}

@@ -1,0 +1,83 @@
+/** Prepares the store that the demo runs on, and cleans up afterwards. */
+import { randomBytes } from 'node:crypto'
+import { describeAddress, Holdfast, type HoldfastOptions } from '../src/index.js'
+import { openSql } from '../src/stores/sql/clients/connect.js'
+import { startRedis } from '../test/support/server.js'
+import { summarize } from './output.js'
+
+/** The arguments for `Holdfast.connect`. They are sent to worker processes, so they must be plain data. */
+export interface StoreConfig {
+  readonly url: string
+  readonly options: HoldfastOptions
+}
+
+export interface DemoStore extends AsyncDisposable {
+  readonly config: StoreConfig
+  /** Where the demo runs, such as `in memory`. */
+  readonly description: string
+}
+
+/** Thrown if the server cannot be started or reached. */
+export class NoServerError extends Error {}
+
+/** The TTL of a lock. It is short so that renewals are visible. */
+export const LOCK_TTL_MS = 2_400
+
+const CONNECT_TIMEOUT_MS = 5_000
+const OPTIONS: HoldfastOptions = {
+  lockWatchdogTimeout: LOCK_TTL_MS,
+  unavailableAfter: CONNECT_TIMEOUT_MS,
+  identity: false,
+  longWait: 0,
+}
+
+/** Opens the store at `url`, or starts a private Redis. @throws NoServerError */
+export async function openStore(url: string | undefined): Promise<DemoStore> {
+  try {
+    return await (url === undefined ? startPrivateRedis() : openExistingStore(url))
+  } catch (error) {
+    throw new NoServerError(summarize(error))
+  }
+}
+
+async function startPrivateRedis(): Promise<DemoStore> {
+  const server = await startRedis()
+  return {
+    config: { url: server.url, options: OPTIONS },
+    description: `on a private Redis on port ${server.port}`,
+    [Symbol.asyncDispose]: () => server.stop(),
+  }
+}
+
+/** Uses a random prefix or table, so that no existing data is touched. */
+async function openExistingStore(url: string): Promise<DemoStore> {
+  const { store, display } = describeAddress(url)
+  const name = `holdfast_demo_${randomBytes(3).toString('hex')}`
+  const isSql = store === 'postgres' || store === 'mysql'
+  const options = { ...OPTIONS, ...(isSql ? { table: name } : { keyPrefix: `${name}:` }) }
+
+  // The first query checks the connection and, in a database, creates the table.
+  await using holdfast = await Holdfast.connect(url, options)
+  await holdfast.lock('probe').isLocked()
+
+  return {
+    // A worker that is slow to exit must not create the table again after it has been dropped.
+    config: { url, options: isSql ? { ...options, createTable: false } : options },
+    description:
+      store === 'memory'
+        ? 'in memory, with all workers in this process'
+        : `on ${display}, ${isSql ? `table ${name}` : `prefix ${name}:`}`,
+    // On the other stores, releasing a lock deletes it.
+    [Symbol.asyncDispose]: () => (isSql ? dropTable(url, name) : Promise.resolve()),
+  }
+}
+
+async function dropTable(url: string, table: string): Promise<void> {
+  try {
+    const driver = await openSql(url, CONNECT_TIMEOUT_MS)
+    const connection = await driver.connect(CONNECT_TIMEOUT_MS)
+    await connection.run(`DROP TABLE IF EXISTS ${table}`, []).finally(() => connection.end())
+  } catch (error) {
+    console.error(`demo: could not drop the table ${table}: ${summarize(error)}`)
+  }
+}

@@ -1,0 +1,47 @@
+/** The entry point of a worker process. It handles the demo's requests, and exits when the demo disconnects. */
+import { Holdfast } from '../src/index.js'
+import { runJob, type Job, type WorkerContext, type WorkInterval } from './jobs.js'
+import { summarize } from './output.js'
+import type { StoreConfig } from './store.js'
+
+/** A message from the demo. The first one is always `connect`. */
+export type WorkerRequest =
+  Job | { readonly type: 'connect'; readonly name: string; readonly store: StoreConfig }
+
+/** The reply to a request. A successful `connect` sets neither field. */
+export interface WorkerReply {
+  readonly interval?: WorkInterval
+  readonly error?: string
+}
+
+const disconnected = new AbortController()
+let context: WorkerContext | undefined
+let currentRequest: Promise<unknown> = Promise.resolve()
+
+async function handle(request: WorkerRequest): Promise<WorkerReply> {
+  if (request.type === 'connect') {
+    const holdfast = await Holdfast.connect(request.store.url, request.store.options)
+    context = { name: request.name, holdfast, signal: disconnected.signal }
+    return {}
+  }
+  if (context === undefined) throw new Error('the worker is not connected')
+  return { interval: await runJob(request, context) }
+}
+
+async function shutDown(): Promise<void> {
+  disconnected.abort()
+  await currentRequest
+  await context?.holdfast.close()
+  process.exit()
+}
+
+process.on('message', (request) => {
+  currentRequest = handle(request as WorkerRequest)
+    .catch((error: unknown) => ({ error: summarize(error) }))
+    // The callback swallows the error if the demo has already disconnected.
+    .then((reply) => process.send?.(reply, undefined, undefined, () => undefined))
+})
+process.on('disconnect', () => void shutDown())
+// The demo handles Ctrl-C and a closed stdout, and then disconnects.
+process.on('SIGINT', () => undefined)
+process.stdout.on('error', () => undefined)

@@ -1,0 +1,61 @@
+/** Starts the workers, sends them jobs and stops them. */
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import { describeAddress, Holdfast } from '../src/index.js'
+import { runJob, type Job, type WorkInterval } from './jobs.js'
+import type { StoreConfig } from './store.js'
+import type { WorkerReply, WorkerRequest } from './worker-process.js'
+
+export interface Worker {
+  readonly name: string
+  connect(): Promise<unknown>
+  run(job: Job): Promise<WorkInterval>
+  stop(): Promise<void>
+}
+
+/** How long a worker process gets to release its lock and exit before it is killed. */
+const STOP_TIMEOUT_MS = 2_000
+
+/** Creates the workers A to D. They are processes, except on the memory store, which processes cannot share. */
+export function createWorkers(store: StoreConfig, signal: AbortSignal): readonly Worker[] {
+  const create = describeAddress(store.url).store === 'memory' ? inProcessWorker : childProcessWorker
+  return ['A', 'B', 'C', 'D'].map((name) => create(name, store, signal))
+}
+
+function inProcessWorker(name: string, store: StoreConfig, signal: AbortSignal): Worker {
+  // A bare `memory:` address would give each worker a store of its own.
+  const connected = Holdfast.connect('memory:demo', store.options)
+  return {
+    name,
+    connect: () => connected,
+    run: async (job) => runJob(job, { name, holdfast: await connected, signal }),
+    stop: async () => (await connected).close({ drain: 0 }),
+  }
+}
+
+function childProcessWorker(name: string, store: StoreConfig, signal: AbortSignal): Worker {
+  const child = fork(new URL('worker-process.ts', import.meta.url))
+  const exited = once(child, 'exit')
+
+  async function request(message: WorkerRequest): Promise<WorkerReply> {
+    child.send(message, () => undefined)
+    const [reply] = (await Promise.race([
+      once(child, 'message', { signal }),
+      exited.then(() => [{ error: 'exited unexpectedly' }]),
+    ])) as [WorkerReply]
+    if (reply.error !== undefined) throw new Error(`worker ${name}: ${reply.error}`)
+    return reply
+  }
+
+  return {
+    name,
+    connect: () => request({ type: 'connect', name, store }),
+    run: async (job) => (await request(job)).interval as WorkInterval,
+    async stop() {
+      if (child.connected) child.disconnect()
+      const timer = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS)
+      await exited
+      clearTimeout(timer)
+    },
+  }
+}
